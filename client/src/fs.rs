@@ -10,8 +10,10 @@
 //! Whoever mounts spawns [`FileSystem::run`] beside its own work: it keeps the session, gives back
 //! what others want, and writes what was buffered.
 
+mod content;
 mod data;
 mod dirty;
+mod early;
 mod give;
 pub mod layout;
 mod link;
@@ -20,12 +22,15 @@ mod names;
 mod nodes;
 mod open;
 mod session;
+mod work;
 mod xattr;
 
+pub use content::Content;
 pub use link::{Link, Service};
 pub use names::{Changes, Entry, NewNode, When};
 
 use crate::{Cluster, ErrorCode, OpError, Pool, Result};
+use early::Early;
 use layout::namespace;
 use locks::Locks;
 use nacre_maps::FileSystem as FileSystemInfo;
@@ -33,13 +38,14 @@ use nacre_types::mutant;
 use nacre_types::{Epoch, Instant};
 use nacre_wire::messages::FsInode;
 use nodes::Nodes;
-use session::{Pending, Work};
+use session::Pending;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::Waker;
+use work::Work;
 
 /// An error as programs get it: a Linux errno.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -69,6 +75,8 @@ struct Mount {
     nodes: RefCell<Nodes>,
     pending: RefCell<BTreeMap<u64, Pending>>,
     next_seq: Cell<u64>,
+    early: RefCell<Early>,
+    takes_early: Cell<bool>,
     /// The session, while it is attached.
     link: RefCell<Option<Rc<Link>>>,
     /// It has been attached to a server of the file system.
@@ -113,6 +121,8 @@ impl FileSystem {
             nodes: RefCell::default(),
             pending: RefCell::default(),
             next_seq: Cell::new(1),
+            early: RefCell::default(),
+            takes_early: Cell::new(true),
             link: RefCell::default(),
             was_attached: Cell::new(false),
             lease_until: Cell::new(Instant::ZERO),
@@ -133,6 +143,16 @@ impl FileSystem {
     /// Who is told before somebody else writes to a file.
     pub fn set_page_cache(&self, pages: Rc<dyn PageCache>) {
         *self.mount.pages.borrow_mut() = Some(pages);
+    }
+
+    /// Whether the mount was shut out, or its file system removed. Every call fails then.
+    pub fn is_lost(&self) -> bool {
+        self.mount.dead.get().is_some()
+    }
+
+    /// Its number in the fsmap.
+    pub fn id(&self) -> u32 {
+        self.mount.fs
     }
 
     pub fn cluster(&self) -> &Cluster {
@@ -170,7 +190,9 @@ impl Mount {
 
     fn start(&self, work: Work) {
         match work {
-            Work::Flush(_) | Work::Run(_) => self.urgent.borrow_mut().push(work),
+            Work::Flush(_) | Work::Run(_) | Work::GiveBack { .. } => {
+                self.urgent.borrow_mut().push(work)
+            }
             _ => self.work.borrow_mut().push_back(work),
         }
         if let Some(waker) = self.work_waker.take() {

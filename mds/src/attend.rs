@@ -99,8 +99,14 @@ fn look(
             let mut hash_key = [0; 16];
             hash_key[..8].copy_from_slice(&cluster.random().to_le_bytes());
             hash_key[8..].copy_from_slice(&cluster.random().to_le_bytes());
-            let config = Config { fs: duty.fs, run: duty.run, hash_key, cache_bytes_max };
-            let term = Term { config, fenced_in: duty.fenced_in, speaks_until: until };
+            let config = Config {
+                fs: duty.fs,
+                run: duty.run,
+                fenced_in: duty.fenced_in,
+                hash_key,
+                cache_bytes_max,
+            };
+            let term = Term { config, speaks_until: until };
             let work = Box::pin(open_and_serve(cluster, term, log.clone()));
             Served { run: duty.run, speaks_until, work }
         });

@@ -11,12 +11,11 @@ mod remove;
 mod rename;
 mod xattr;
 
+use crate::record::NAME_BYTES_MAX;
 use crate::view::{Step, Stop, View};
 use bytes::Bytes;
 use nacre_wire::errno::{EINVAL, ENAMETOOLONG, ENOENT};
 use nacre_wire::messages::{FsHold, FsInode, FsName, FsOp, FsXattr};
-
-const NAME_BYTES_MAX: usize = 255;
 
 /// How a client will hold an inode that it is told of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -29,7 +28,7 @@ pub enum Want {
     Drop,
 }
 
-/// What a request answers, once its changes are durable.
+/// What a request answers.
 #[derive(Debug, Default)]
 pub struct Done {
     pub errno: u32,
@@ -39,6 +38,9 @@ pub struct Done {
     pub xattrs: Vec<FsXattr>,
     /// It must not be done again when it is sent again, by whichever server.
     pub once: bool,
+    /// It changes all that its result depends on. So it has the same result after a crash, whatever
+    /// other sessions did later, and may be answered before it is durable.
+    pub redoable: bool,
 }
 
 impl Done {
@@ -51,6 +53,10 @@ impl Done {
 
     fn once(self) -> Done {
         Done { once: true, ..self }
+    }
+
+    fn redoable_if(self, redoable: bool) -> Done {
+        Done { redoable, ..self.once() }
     }
 }
 
@@ -70,9 +76,12 @@ pub fn execute(view: &mut View<'_>, op: &FsOp) -> Step<Done> {
         FsOp::Written(written) => data::written(view, written),
         FsOp::GetXattrs(look) => xattr::all(view, look.ino),
         FsOp::SetXattr(set) => xattr::set(view, set),
-        FsOp::Give(_) | FsOp::Lock(_) | FsOp::TestLock(_) | FsOp::Cancel(_) | FsOp::Leave(_) => {
-            Err(Stop::Errno(EINVAL))
-        }
+        FsOp::Give(_)
+        | FsOp::Lock(_)
+        | FsOp::TestLock(_)
+        | FsOp::Cancel(_)
+        | FsOp::Leave(_)
+        | FsOp::Sync(_) => Err(Stop::Errno(EINVAL)),
     }
 }
 

@@ -9,7 +9,8 @@
 //! data: clients read and write that at the OSDs. All it has in memory is a cache: a successor reads
 //! the journal and goes on.
 //!
-//! - **Invariant F1:** nothing is answered before all it depends on is durable.
+//! - **Invariant F1:** a change that is not durable is seen by nobody but the client that made it.
+//!   That client keeps it, and a successor carries it out again before anything else.
 //! - **Invariant F2:** a request takes effect once, however often it is sent, and to whichever server.
 //! - **Invariant F3:** what one client may keep, no other changes; what one may write, no other keeps.
 //! - **Invariant F4:** data past a file's end is gone before the file can grow again.

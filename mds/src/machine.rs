@@ -7,10 +7,11 @@
 //!     +--waits--+
 //! ```
 //!
-//! **Invariant F1:** nothing is answered before all it depends on is durable: the changes it made,
-//! and those it has read.
+//! An answer waits for the changes of others that it has read, for earlier answers to the same
+//! client, and for its own changes unless it is an early one ([`early`]).
 
 mod attach;
+mod early;
 mod holding;
 mod purge;
 mod requests;
@@ -20,7 +21,7 @@ mod start;
 use crate::event::{Answer, Effect, Event, Task};
 use crate::holds::Holds;
 use crate::journal::{Batch, Journal, Segment};
-use crate::place::Place;
+use crate::place::{Place, key};
 use crate::record::JournalRecord;
 use crate::sessions::Session;
 use crate::table::{Changed, Table};
@@ -36,17 +37,26 @@ use purge::Purging;
 use settle::Settling;
 use start::Starting;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
 /// Batches on their way to the journal at once: the second gathers while the first is written.
 const BATCHES_MAX: usize = 2;
 /// A batch of so many bytes does not wait for the one before.
 const BATCH_BYTES: usize = 256 << 10;
+/// With so many bytes in the open batch, changes wait: a batch has to fit a segment.
+const BATCH_BYTES_MAX: usize = 1 << 20;
+/// How long a batch gathers changes while no answer waits for it.
+const BATCH_AGE: Duration = Duration::from_millis(10);
+/// How often leases, silence and settling are looked at.
+const TICK: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Debug)]
 pub struct Config {
     pub fs: u32,
     /// Which server of this file system this is, counted by the monitors.
     pub run: u64,
+    /// Osdmap epoch that shuts out the servers before, and the clients that they evicted.
+    pub fenced_in: Epoch,
     /// Random: names are spread in directories by it, if the file system is new.
     pub hash_key: [u8; 16],
     /// Metadata kept in memory.
@@ -64,7 +74,7 @@ enum Wait {
     Inode(u64),
     /// Data past a file's end goes.
     Cut(u64),
-    /// Changes that are not in place yet become fewer.
+    /// Changes that are not in the journal, or not in place yet, become fewer.
     Room,
     /// All clients of the server before this one are back, or have lost what they kept.
     Reclaim,
@@ -122,6 +132,8 @@ pub struct Mds {
     journals: Vec<JournalRecord>,
     open: Batch,
     open_bytes: usize,
+    /// When the open batch got its first change.
+    open_since: Instant,
     /// Batches that are being written, and whether they have arrived.
     writing: VecDeque<(u64, bool)>,
     durable: u64,
@@ -170,6 +182,7 @@ impl Mds {
             journals: Vec::new(),
             open: Batch::new(),
             open_bytes: 0,
+            open_since: now,
             writing: VecDeque::new(),
             durable: 0,
             outgoing: BTreeMap::new(),
@@ -191,7 +204,7 @@ impl Mds {
             segments: BTreeSet::new(),
             tasks: BTreeMap::new(),
             last_task: 0,
-            epoch: Epoch::ZERO,
+            epoch: config.fenced_in,
             config,
         }
     }
@@ -223,7 +236,7 @@ impl Mds {
             (Err(why), Purpose::Load(place)) => {
                 let text = format!("{} cannot be read: {why}", place.object_name());
                 out.push(Effect::Log { level: LogLevel::Error, text });
-                return self.damaged(*place);
+                return self.damaged(*place, out);
             }
             // What is only to be tidied up stays, for the next server to try.
             (Err(why), Purpose::Forgotten | Purpose::Purge(_) | Purpose::Cut(_)) => {
@@ -263,6 +276,12 @@ impl Mds {
             return None;
         }
         let batch = self.open_batch();
+        if self.open.is_empty() {
+            self.open_since = self.now;
+        }
+        if let Some(session) = self.sessions.get_mut(&outcome.session) {
+            session.changed = batch;
+        }
         if !self.obsolete.is_empty() {
             let main = outcome.rows.entry(Place::Main).or_default();
             main.extend(self.obsolete.drain(..).map(|key| (key, None)));
@@ -273,7 +292,10 @@ impl Mds {
         for (place, rows) in outcome.rows {
             for (key, value) in rows {
                 self.open_bytes += key.len() + value.as_ref().map_or(0, Bytes::len) + 24;
-                self.table.change(place, key.clone(), value.clone(), batch);
+                self.table.change(place, key.clone(), value.clone());
+                if let (Place::Inodes(_), Some(ino)) = (place, key::number(&key)) {
+                    self.table.changed_by(ino, batch, outcome.session);
+                }
                 if matches!(place, Place::Purge(_)) {
                     self.purges.noted(&key, value.as_ref(), batch);
                 }
@@ -293,15 +315,25 @@ impl Mds {
         Some(batch)
     }
 
-    /// Writes the open batch unless it can gather some more while others are written.
+    fn is_batch_full(&self) -> bool {
+        self.open_bytes >= BATCH_BYTES_MAX
+    }
+
+    /// Writes the open batch, unless it can gather some more: while others are written, or while
+    /// nobody waits for it.
     fn write_journal(&mut self, out: &mut Outbox<Effect>) {
+        let is_due = self.outgoing.contains_key(&self.open_batch())
+            || self.now >= self.open_since + BATCH_AGE;
         let waits = match self.writing.len() {
-            0 => false,
+            0 if is_due => false,
             BATCHES_MAX.. => true,
             _ => self.open_bytes < BATCH_BYTES,
         };
         if self.open.is_empty() || waits {
             return;
+        }
+        if self.is_batch_full() {
+            self.wake(Wait::Room);
         }
         let batch = std::mem::take(&mut self.open);
         self.open_bytes = 0;
@@ -324,13 +356,14 @@ impl Mds {
             self.writing.pop_front();
             self.durable = number;
         }
+        self.table.durable(self.durable);
     }
 
-    /// Sends a message once a batch is durable.
+    /// Sends a message once a batch is durable, and after all earlier ones to that session.
     fn answer(&mut self, batch: u64, session: u64, seq: u64, message: Message) {
-        if let Some(to) = self.sessions.get_mut(&session) {
-            to.queued = to.queued.max(batch);
-        }
+        let Some(to) = self.sessions.get_mut(&session) else { return };
+        to.queued = to.queued.max(batch);
+        let batch = to.queued;
         self.outgoing.entry(batch).or_default().push(Outgoing { session, seq, message });
     }
 
@@ -339,9 +372,12 @@ impl Mds {
         if self.now >= self.speaks_until {
             return;
         }
-        let is_durable = |batch: u64| batch <= self.durable || mutant!(AnsweredEarly);
-        while let Some(first) = self.outgoing.first_entry().filter(|f| is_durable(*f.key())) {
-            for Outgoing { session, seq, message } in first.remove() {
+        let durable = if mutant!(AnsweredEarly) { self.open_batch() } else { self.durable };
+        while let Some(first) = self.outgoing.first_entry().filter(|f| *f.key() <= durable) {
+            for Outgoing { session, seq, mut message } in first.remove() {
+                if let Message::FsReply(reply) = &mut message {
+                    reply.durable = durable;
+                }
                 let to = self.sessions.get(&session).and_then(|session| session.connection);
                 if let Some(to) = to {
                     out.push(Effect::Send { to, seq, message });
@@ -403,12 +439,12 @@ impl Machine for Mds {
         self.send(out);
         self.say_goodbye(out);
         let since = self.loading.values().map(|loading| loading.since).min().unwrap_or(u64::MAX);
-        self.table.shrink(self.config.cache_bytes_max, self.durable, since);
+        self.table.shrink(self.config.cache_bytes_max, since);
     }
 
     fn next_deadline(&self) -> Option<Instant> {
-        // Leases, silence and settling are counted in seconds.
-        Some(self.now + std::time::Duration::from_millis(100))
+        let gathers = !self.open.is_empty() && self.writing.is_empty();
+        Some(if gathers { self.open_since + BATCH_AGE } else { self.now + TICK })
     }
 
     fn check(&self) {

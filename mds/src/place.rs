@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | `main` | `k`; `n`; `c` | key of the name hash; next inode number; next session number |
 //! | | `s` session | who it is |
+//! | | `a` session | its next inode number; the rest of that chunk is its own |
 //! | | `r` session, request | what a request did, until its answer has arrived |
 //! | `inodes.CHUNK` | number | the inode |
 //! | | number, `x`, name | an extended attribute |
@@ -81,10 +82,15 @@ pub mod key {
     pub const NEXT_SESSION: &[u8] = b"c";
     pub const SESSIONS: u8 = b's';
     pub const ANSWERS: u8 = b'r';
+    pub const NUMBERS: u8 = b'a';
     const XATTRS: u8 = b'x';
 
     pub fn session(session: u64) -> Bytes {
         joined(&[&[SESSIONS], &session.to_be_bytes()])
+    }
+
+    pub fn numbers(session: u64) -> Bytes {
+        joined(&[&[NUMBERS], &session.to_be_bytes()])
     }
 
     pub fn answer(session: u64, seq: u64) -> Bytes {

@@ -19,6 +19,9 @@ pub struct SessionRecord {
     pub client: u64,
     #[prost(string, tag = "3")]
     pub place: String,
+    /// It may have early answers: a successor waits for it.
+    #[prost(bool, tag = "4")]
+    pub early: bool,
 }
 
 /// What a request did. It is answered from that when it comes again.

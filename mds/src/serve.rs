@@ -8,17 +8,14 @@ use futures_util::stream::FuturesUnordered;
 use nacre_client::fs::Service;
 use nacre_client::{Cluster, Heard};
 use nacre_maps::Flag;
-use nacre_types::{Epoch, Instant, Machine as _, Outbox};
+use nacre_types::{Instant, Machine as _, Outbox};
 use nacre_wire::messages::LogLevel;
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
-/// How often leases, silence and settling are looked at.
-const TICK: Duration = Duration::from_millis(100);
 /// Packets taken before other tasks get their turn.
 const PACKETS_PER_TURN: usize = 64;
 
@@ -26,8 +23,6 @@ const PACKETS_PER_TURN: usize = 64;
 #[derive(Debug)]
 pub(crate) struct Term {
     pub config: Config,
-    /// Osdmap epoch that shuts out the servers before.
-    pub fenced_in: Epoch,
     /// Until when it may speak: moved on whenever the monitors say that it still serves.
     pub speaks_until: Rc<Cell<Instant>>,
 }
@@ -43,14 +38,16 @@ pub(crate) async fn serve(
     log: impl Fn(LogLevel, &str),
 ) -> String {
     // What this server reads tells the OSDs of that epoch.
-    if let Err(error) = cluster.wait_for_map(term.fenced_in).await {
+    if let Err(error) = cluster.wait_for_map(term.config.fenced_in).await {
         return error.to_string();
     }
     let service = Service::open(cluster, term.config.fs);
     let mut mds = Mds::new(term.config, cluster.now());
     let mut tasks: FuturesUnordered<Running> = FuturesUnordered::new();
     let mut out = Outbox::new();
-    let mut pause = Box::pin(cluster.sleep(TICK));
+    let until = |at: Instant| Box::pin(cluster.sleep(at.since(cluster.now())));
+    let mut tick_at = cluster.now();
+    let mut pause = until(tick_at);
     let tick = || Event::Tick {
         wall_ns: cluster.wall_ns(),
         speaks_until: term.speaks_until.get(),
@@ -73,6 +70,9 @@ pub(crate) async fn serve(
                 Effect::Stop(why) => return why,
             }
         }
+        if let Some(at) = mds.next_deadline().filter(|&at| at < tick_at) {
+            (tick_at, pause) = (at, until(at));
+        }
         let next = |cx: &mut Context<'_>| {
             while let Poll::Ready(Some((task, result))) = tasks.poll_next_unpin(cx) {
                 events.push(Event::Done { task, result });
@@ -82,9 +82,8 @@ pub(crate) async fn serve(
             {
                 events.push(event_of(storage, heard));
             }
-            if pause.as_mut().poll(cx).is_ready() {
-                pause = Box::pin(cluster.sleep(TICK));
-                let _ = pause.as_mut().poll(cx);
+            if tick_at < Instant::MAX && pause.as_mut().poll(cx).is_ready() {
+                tick_at = Instant::MAX;
                 events.push(tick());
             }
             if events.is_empty() { Poll::Pending } else { Poll::Ready(()) }

@@ -20,6 +20,14 @@ pub const REQUESTS_MAX: usize = 4096;
 /// each time.
 pub const HOLDS_MAX: usize = 200_000;
 
+/// A request that is not answered yet.
+#[derive(Clone, Debug)]
+pub struct Asked {
+    pub op: FsOp,
+    /// The client takes an early answer.
+    pub early: bool,
+}
+
 #[derive(Debug)]
 pub struct Session {
     pub entity: EntityName,
@@ -29,11 +37,15 @@ pub struct Session {
     pub connection: Option<SessionId>,
     pub heard: Instant,
     /// Requests that are not answered yet.
-    pub waiting: BTreeMap<u64, FsOp>,
+    pub waiting: BTreeMap<u64, Asked>,
     /// Requests whose answers are kept in case they are asked again.
     pub answered: BTreeSet<u64>,
-    /// The last batch that an answer to it waits for.
+    /// The last batch that an answer to it waits for. Later answers wait behind that one.
     pub queued: u64,
+    /// The batch of its last change.
+    pub changed: u64,
+    /// When it last took an early answer, while its record says that it may have some.
+    pub early: Option<Instant>,
     /// Somebody waits for what it holds.
     pub wanted: bool,
     /// It is being shut out.
@@ -53,6 +65,8 @@ impl Session {
             waiting: BTreeMap::new(),
             answered: BTreeSet::new(),
             queued: 0,
+            changed: 0,
+            early: None,
             wanted: false,
             evicted: false,
             read_only: false,

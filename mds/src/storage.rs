@@ -2,10 +2,9 @@
 
 use crate::event::{Answer, Rights, Task};
 use crate::place::Place;
-use crate::record::{DATA_OBJECT_BYTES, data_object, namespace};
+use crate::record::namespace;
 use bytes::Bytes;
-use futures_util::StreamExt as _;
-use futures_util::stream;
+use nacre_client::fs::Content;
 use nacre_client::{Cluster, ErrorCode, Object, ObjectRequest, OpError, Pool};
 use nacre_maps::{Access, Fence, FileSystem};
 use nacre_types::{EntityName, Epoch, PoolId};
@@ -16,8 +15,6 @@ const HEAD_BYTES_MAX: u64 = 64 << 10;
 /// Rows changed by one request.
 const ROWS_AT_ONCE: usize = 1000;
 const BYTES_AT_ONCE: usize = 1 << 20;
-/// Data objects removed at once for one file.
-const REMOVALS_AT_ONCE: usize = 16;
 /// An evicted client's run is over: a day is longer than any packet lives.
 const EVICTION: Duration = Duration::from_secs(24 * 3600);
 /// Pause before something is tried again that the cluster could not do.
@@ -97,7 +94,7 @@ impl Storage {
                 done(self.metadata.object(segment.object_name()).remove().await)
             }
             Task::RemoveData { ino, generation, from, to } => {
-                self.remove_data(*ino, *generation, *from, *to).await?;
+                Content::of(&self.data, *ino, *generation).cut(*from, *to).await?;
                 Ok(Answer::Done)
             }
             Task::Evict { entity, client } => Ok(Answer::Epoch(self.evict(entity, *client).await?)),
@@ -106,27 +103,6 @@ impl Storage {
 
     fn object(&self, place: Place) -> Object {
         self.metadata.object(place.object_name())
-    }
-
-    async fn remove_data(
-        &self,
-        ino: u64,
-        generation: u64,
-        from: u64,
-        to: u64,
-    ) -> Result<(), OpError> {
-        let object = |index| self.data.object(data_object(ino, generation, index));
-        let within = from % DATA_OBJECT_BYTES;
-        if within > 0 {
-            done(object(from / DATA_OBJECT_BYTES).truncate(within).await)?;
-        }
-        let first = from.div_ceil(DATA_OBJECT_BYTES);
-        let last = to.div_ceil(DATA_OBJECT_BYTES);
-        // The first object last: as long as it is there, the others may be.
-        let removals = stream::iter((first..last).rev())
-            .map(|index| async move { done(object(index).remove().await) })
-            .buffered(REMOVALS_AT_ONCE);
-        removals.fold(Ok(()), |all, one| async move { all.and(one.map(drop)) }).await
     }
 
     async fn evict(&self, entity: &EntityName, client: u64) -> Result<Epoch, OpError> {

@@ -29,8 +29,6 @@ pub type Changes = BTreeMap<Place, Changed>;
 #[derive(Debug, Default)]
 struct Object {
     rows: Rows,
-    /// The batch that last changed it.
-    batch: u64,
     /// When it was last looked at, on the table's clock.
     used: Cell<u64>,
     bytes: usize,
@@ -44,6 +42,8 @@ pub struct Table {
     sealed: VecDeque<(Changes, usize)>,
     bytes: usize,
     clock: Cell<u64>,
+    /// Inodes whose last change is not durable: its batch, and the session that made it.
+    undurable: BTreeMap<u64, (u64, u64)>,
 }
 
 /// What a row takes in memory besides its bytes, about.
@@ -54,12 +54,27 @@ impl Table {
         self.objects.contains_key(&place)
     }
 
-    /// The rows of an object, and the batch that last changed it.
-    pub fn rows(&self, place: Place) -> Option<(&Rows, u64)> {
+    /// Notes who changed an inode. A change of names or extended attributes changes the inode, too.
+    pub fn changed_by(&mut self, ino: u64, batch: u64, session: u64) {
+        self.undurable.insert(ino, (batch, session));
+    }
+
+    /// The batch that must be durable before a session may hear of an inode; 0 for none.
+    pub fn visible_from(&self, ino: u64, session: u64) -> u64 {
+        self.undurable.get(&ino).filter(|(_, by)| *by != session).map_or(0, |(batch, _)| *batch)
+    }
+
+    /// All up to this batch is durable.
+    pub fn durable(&mut self, durable: u64) {
+        self.undurable.retain(|_, (batch, _)| *batch > durable);
+    }
+
+    /// The rows of an object, if it is in memory.
+    pub fn rows(&self, place: Place) -> Option<&Rows> {
         let object = self.objects.get(&place)?;
         self.clock.set(self.clock.get() + 1);
         object.used.set(self.clock.get());
-        Some((&object.rows, object.batch))
+        Some(&object.rows)
     }
 
     /// Takes what was read of an object; changes that wait go on top.
@@ -80,8 +95,7 @@ impl Table {
             }
         }
         let bytes = rows.iter().map(|(key, value)| row_bytes(key, value)).sum();
-        // What it was changed by before is durable, or it would not have been dropped.
-        let object = Object { rows, batch: 0, used: self.clock.clone(), bytes };
+        let object = Object { rows, used: self.clock.clone(), bytes };
         self.bytes += bytes;
         if let Some(old) = self.objects.insert(place, object) {
             self.bytes -= old.bytes;
@@ -95,7 +109,7 @@ impl Table {
         }
     }
 
-    pub fn change(&mut self, place: Place, key: Bytes, value: Option<Bytes>, batch: u64) {
+    pub fn change(&mut self, place: Place, key: Bytes, value: Option<Bytes>) {
         if let Some(object) = self.objects.get_mut(&place) {
             let new = value.as_ref().map_or(0, |value| row_bytes(&key, value));
             let old = match &value {
@@ -105,7 +119,6 @@ impl Table {
             let old = old.map_or(0, |old| row_bytes(&key, &old));
             object.bytes = object.bytes + new - old;
             self.bytes = self.bytes + new - old;
-            object.batch = batch;
         }
         let size = row_bytes(&key, value.as_ref().unwrap_or(&Bytes::new()));
         match self.growing.entry(place).or_insert_with(|| Changed::Rows(BTreeMap::new())) {
@@ -161,10 +174,9 @@ impl Table {
         self.clock.get()
     }
 
-    /// Drops what was not used for longest, down to `bytes_max`. What changed in a batch that is
-    /// not durable stays: who reads it has to know. So does what was used from `since` on: somebody
-    /// who waits for another object needs it as well.
-    pub fn shrink(&mut self, bytes_max: usize, durable: u64, since: u64) {
+    /// Drops what was not used for longest, down to `bytes_max`. What was used from `since` on
+    /// stays: somebody who waits for another object needs it as well.
+    pub fn shrink(&mut self, bytes_max: usize, since: u64) {
         if self.bytes <= bytes_max {
             return;
         }
@@ -172,9 +184,7 @@ impl Table {
             .objects
             .iter()
             .filter(|(place, object)| {
-                object.batch <= durable
-                    && object.used.get() < since
-                    && !matches!(place, Place::Main | Place::Purge(_))
+                object.used.get() < since && !matches!(place, Place::Main | Place::Purge(_))
             })
             .map(|(&place, object)| (object.used.get(), place))
             .collect();

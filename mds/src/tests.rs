@@ -1,6 +1,7 @@
 //! The machine over a simulated object store: whatever it is asked, and whenever it dies, what was
 //! answered is what a plain tree in memory says.
 
+mod claims;
 mod crashes;
 mod holding;
 mod tree;

@@ -2,10 +2,11 @@
 //! something is lacking, the view is dropped, and the request runs again once that is there.
 
 use crate::holds::Holds;
-use crate::place::{Place, key};
+use crate::place::{CHUNK_INODES, Place, key};
 use crate::record::{NameRecord, is_directory};
 use crate::table::{Rows, Table};
 use bytes::Bytes;
+use nacre_types::mutant;
 use nacre_wire::errno::{EIO, ENOENT, ENOTDIR, ESTALE};
 use nacre_wire::messages::{FsHold, FsInode};
 use prost::Message;
@@ -49,6 +50,8 @@ pub type Listed = (u64, Bytes, NameRecord);
 /// What a request wants done to the table.
 #[derive(Debug, Default)]
 pub struct Outcome {
+    /// Whose request it is; 0 for the server's own work.
+    pub session: u64,
     pub rows: BTreeMap<Place, BTreeMap<Bytes, Option<Bytes>>>,
     /// Objects that begin with this request.
     pub begun: Vec<Place>,
@@ -64,8 +67,10 @@ pub struct View<'a> {
     pub now: i64,
     hash_key: [u8; 16],
     pub outcome: Outcome,
-    /// The newest batch that changed anything this request has read.
+    /// The newest batch in which somebody else changed an inode that this request has read.
     pub batch: u64,
+    /// A former server has answered this request: it has asked the other holders already.
+    pub is_redo: bool,
 }
 
 impl<'a> View<'a> {
@@ -76,18 +81,15 @@ impl<'a> View<'a> {
         now: i64,
         hash_key: [u8; 16],
     ) -> View<'a> {
-        let outcome = Outcome::default();
-        View { table, holds, session, now, hash_key, outcome, batch: 0 }
+        let outcome = Outcome { session, ..Outcome::default() };
+        View { table, holds, session, now, hash_key, outcome, batch: 0, is_redo: false }
     }
 
     /// The rows of an object as they were before this request.
     pub fn rows(&mut self, place: Place) -> Step<&'a Rows> {
         static NONE: Rows = Rows::new();
         match self.table.rows(place) {
-            Some((rows, batch)) => {
-                self.batch = self.batch.max(batch);
-                Ok(rows)
-            }
+            Some(rows) => Ok(rows),
             None if self.outcome.begun.contains(&place) => Ok(&NONE),
             None => Err(Stop::Load(vec![place])),
         }
@@ -115,16 +117,49 @@ impl<'a> View<'a> {
         self.outcome.rows.entry(place).or_default().insert(key, value);
     }
 
-    /// A number that only grows, and its value from now on.
-    pub fn count(&mut self, key: &'static [u8]) -> Step<u64> {
-        let key = Bytes::from_static(key);
-        let value = self.row(Place::Main, &key)?;
-        let value = value.as_deref().and_then(key::number).unwrap_or(1);
-        self.set(Place::Main, key, Some(Bytes::copy_from_slice(&(value + 1).to_be_bytes())));
-        Ok(value)
+    fn number(&mut self, key: &Bytes) -> Step<Option<u64>> {
+        Ok(self.row(Place::Main, key)?.as_deref().and_then(key::number))
+    }
+
+    fn set_number(&mut self, key: Bytes, number: u64) {
+        self.set(Place::Main, key, Some(Bytes::copy_from_slice(&number.to_be_bytes())));
+    }
+
+    /// A number for a new session.
+    pub fn next_session(&mut self) -> Step<u64> {
+        let session = self.number(&key::NEXT_SESSION.into())?.unwrap_or(1);
+        self.set_number(key::NEXT_SESSION.into(), session + 1);
+        Ok(session)
+    }
+
+    /// The session's next inode number, unless its chunk is used up.
+    pub fn own_number(&mut self) -> Step<Option<u64>> {
+        let next = self.number(&key::numbers(self.session))?;
+        Ok(next.filter(|next| !next.is_multiple_of(CHUNK_INODES)))
+    }
+
+    /// A number for a new inode. Each session counts through a chunk of its own, so that its
+    /// requests get the same numbers when they are carried out again.
+    pub fn next_inode(&mut self) -> Step<u64> {
+        let ino = match self.own_number()? {
+            Some(ino) => ino,
+            None => {
+                let ino = self.number(&key::NEXT_INODE.into())?.ok_or(Stop::Errno(EIO))?;
+                self.set_number(key::NEXT_INODE.into(), (ino + 1).next_multiple_of(CHUNK_INODES));
+                ino
+            }
+        };
+        if ino.is_multiple_of(CHUNK_INODES) {
+            self.outcome.begun.push(Place::of_inode(ino));
+        }
+        self.set_number(key::numbers(self.session), ino + 1);
+        Ok(ino)
     }
 
     pub fn find_inode(&mut self, ino: u64) -> Step<Option<FsInode>> {
+        if !mutant!(UndurableShown) {
+            self.batch = self.batch.max(self.table.visible_from(ino, self.session));
+        }
         let Some(bytes) = self.row(Place::of_inode(ino), &key::inode(ino))? else {
             return Ok(None);
         };
@@ -167,6 +202,9 @@ impl<'a> View<'a> {
     }
 
     fn others(&mut self, ino: u64, to: FsHold) -> Step<FsInode> {
+        if self.is_redo {
+            return self.inode(ino);
+        }
         if !self.holds.others_at_most(ino, self.session, to) {
             return Err(Stop::Recall { ino, to });
         }
@@ -232,6 +270,9 @@ impl<'a> View<'a> {
     pub fn list(&mut self, dir: &FsInode, after: u64, least: usize) -> Step<(Vec<Listed>, bool)> {
         let mut names = Vec::new();
         let mut from = after.saturating_add(1).max(POSITION_MIN);
+        if from >= 1 << POSITION_BITS {
+            return Ok((names, false));
+        }
         loop {
             // As far as one fragment of the last layer reaches.
             let shift = POSITION_BITS - 3 * dir.layers;

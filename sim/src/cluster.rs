@@ -185,7 +185,8 @@ impl SimCluster {
         all
     }
 
-    fn start_client(&mut self, id: NodeId) {
+    /// Starts a client as another run than any before.
+    pub fn start_client(&mut self, id: NodeId) {
         let seed = self.world.rng.next_u64();
         let config = self.client_config(id, seed);
         let node = SimNode::Client(Box::new(ClientNode::new(config)));

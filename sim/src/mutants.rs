@@ -2,6 +2,7 @@
 //! seed, until a checker catches it. One that no checker catches stands for a real bug that none
 //! would catch either.
 
+mod files;
 mod probes;
 
 use crate::network::Conditions;
@@ -108,7 +109,8 @@ pub fn is_evidence(bug: Mutant, caught: &Caught) -> bool {
 
 /// Who speaks, by how they say it.
 fn checker_of(failure: &str) -> &'static str {
-    let signs: [(&str, &str); 28] = [
+    let signs: [(&str, &str); 29] = [
+        ("files: ", "files"),
         ("series: ", "series index"),
         ("lease safety: ", "lease safety"),
         ("doors: ", "doors"),
@@ -175,6 +177,16 @@ fn way(bug: Mutant) -> Way {
         Mutant::NotifyLost => Way::Probe(probes::watches),
         Mutant::SnapsetDropped => Way::Probe(probes::whiteouts),
         Mutant::OmapClearForgotten | Mutant::OmapLostInReplay => Way::Probe(probes::omaps),
+        Mutant::UndurableShown => Way::Probe(files::server_and_maker_lost),
+        Mutant::AnsweredEarly | Mutant::RedoReversed | Mutant::RedoNotAwaited => {
+            Way::Probe(files::maker_comes_late)
+        }
+        Mutant::LeaseOverrun => Way::Probe(files::reader_cut_off),
+        Mutant::ReclaimSkipped => Way::Probe(files::reader_misses_failover),
+        Mutant::JournalCutEarly => Way::Probe(files::failover_after_settling),
+        Mutant::GrownUncut => Way::Probe(files::writer_lost),
+        Mutant::WriterUnnoted => Way::Probe(files::server_and_writer_lost),
+        Mutant::HoldWithoutEpoch => Way::Probe(files::evicted_writer_goes_on),
         _ => Way::Sweep,
     }
 }
@@ -387,18 +399,7 @@ fn options(bug: Mutant, seed: u64) -> Options {
             work: Work { registers: false, buckets: true, ..Work::REGISTERS },
             ..busy
         },
-        // Whoever stood still does not know yet what happened meanwhile. Only files are kept that
-        // nobody else works on for a while.
-        LeaseOverrun | ReclaimSkipped => Options {
-            faults: faults("pause"),
-            clients: 2,
-            objects: 30,
-            tasks: 2,
-            think: Duration::from_millis(60),
-            work: Work { registers: false, files: true, ..Work::REGISTERS },
-            ..busy
-        },
-        AnsweredEarly | RepeatedAnew | JournalCutEarly | GivenUnflushed | ClosedInUse => Options {
+        RepeatedAnew | GivenUnflushed | ClosedInUse => Options {
             faults: faults("crash,partition,partial,clog"),
             clients: 3,
             objects: 3,

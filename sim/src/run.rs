@@ -20,11 +20,12 @@ use crate::workload::image::ImageTask;
 use crate::workload::index::{self, IndexTask};
 use crate::workload::listings::ListingTask;
 use crate::workload::snapshots::SnapshotTask;
+use crate::workload::tree::{self, TreeTask};
 use crate::workload::watches::{self, WatchTask};
 use crate::workload::{Shared, Task, Units, Worker, patience};
 use crate::world::entity;
 use bytes::Bytes;
-use futures_util::future::{join, join_all};
+use futures_util::future::{join, join_all, join3};
 use nacre_admin::pg::Pg;
 use nacre_admin::status::{Overview, Status};
 use nacre_admin::{Answer as _, Command, auth, osd, pg, pool};
@@ -293,17 +294,15 @@ fn safety(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
         }
     }
     spawn_more(cluster, &shift);
-    if options.work.files {
-        spawn_files(cluster, &shift);
-    }
+    cluster.mounts().for_each(|mount| spawn_files(cluster, &shift, mount));
     let mut trouble = options.work.files.then(|| FileTrouble::new(options.seed));
     let mut nemesis = Nemesis::new(cluster);
     let mut step = 0;
     while cluster.world.now < until && cluster.world.failure.is_none() {
         cluster.run_for(STEP);
         nemesis.act(cluster);
-        if let Some(trouble) = &mut trouble {
-            trouble.act(cluster);
+        if let Some(mount) = trouble.as_mut().and_then(|trouble| trouble.act(cluster)) {
+            spawn_files(cluster, &shift, mount);
         }
         step += 1;
         if step % AUDIT_STEPS == 0 {
@@ -317,29 +316,24 @@ fn safety(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
 }
 
 /// Every mount is one for several tasks.
-fn spawn_files(cluster: &mut SimCluster, shift: &Shift) {
+fn spawn_files(cluster: &mut SimCluster, shift: &Shift, id: NodeId) {
     let options = cluster.world.options.clone();
     let (files, units) = ((options.objects as u64 / 3).max(2), Units(options.unit));
-    for (client, id) in cluster.mounts().enumerate() {
-        let slot = cluster.world.nodes.get_mut(&id);
-        let Some(node) = slot.and_then(|slot| slot.node.client()) else { continue };
-        let tasks = options.tasks.clamp(1, 3);
-        let workers: Vec<Worker> = (0..tasks)
-            .map(|task| {
-                let number = client * 100 + task;
-                let rng = Rng::new(options.seed ^ 0x0066_696c_6573 ^ number as u64);
-                shift.worker(number, node, rng)
-            })
-            .collect();
-        let cluster_of = node.cluster.clone();
-        node.spawn(async move {
-            let Some(mount) = Mount::open(&cluster_of, workers.len()).await else { return };
-            let task = |worker| FileTask { worker, mount: mount.clone(), files, units }.run();
-            let work = join_all(workers.into_iter().map(task));
-            join(mount.files.run(), work).await;
-        });
-        cluster.as_client(id, |_| async {});
-    }
+    let client = cluster.mounts().take_while(|&mount| mount != id).count();
+    let slot = cluster.world.nodes.get_mut(&id);
+    let Some(node) = slot.and_then(|slot| slot.node.client()) else { return };
+    let worker = |task: usize| {
+        let number = client * 100 + task;
+        shift.worker(number, node, Rng::new(options.seed ^ 0x0066_696c_6573 ^ number as u64))
+    };
+    let workers: Vec<Worker> = (0..options.tasks.clamp(1, 3)).map(worker).collect();
+    let worker = worker(workers.len());
+    cluster.as_client(id, async move |handle| {
+        let Some(mount) = Mount::open(&handle, workers.len() + 1).await else { return };
+        let task = |worker| FileTask { worker, mount: mount.clone(), files, units }.run();
+        let tree = TreeTask { worker, mount: mount.clone(), inodes: BTreeMap::new() };
+        join3(mount.files.run(), join_all(workers.into_iter().map(task)), tree.run()).await;
+    });
 }
 
 /// The kinds of work that were added later, with random numbers of their own.
@@ -522,6 +516,12 @@ fn read_files(
         let work = files::read_again(&mount, units, names, &history);
         let work = async {
             work.await;
+            let trees = history.borrow().trees.clone();
+            for (dir, possible) in trees {
+                if let Err(why) = tree::check(&mount.files, dir, &possible).await {
+                    history.borrow_mut().complain(why);
+                }
+            }
             mount.files.unmount().await
         };
         let (_, unmounted) = join(mount.files.run(), work).await;

@@ -9,6 +9,7 @@ pub mod image;
 pub mod index;
 pub mod listings;
 pub mod snapshots;
+pub mod tree;
 pub mod watches;
 
 use crate::checkers::history::{Action, Answer, Content, History};

@@ -2,8 +2,8 @@
 
 use super::layout::{DATA_OBJECT_BYTES, FILE_BYTES_MAX, data_object, is_directory};
 use super::names::GONE;
-use super::session::Work;
-use super::{Answer, Errno, FileSystem, Mount};
+use super::work::Work;
+use super::{Answer, Content, Errno, FileSystem, Mount};
 use crate::{ErrorCode, Object, ObjectRequest, OpError};
 use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt as _, stream};
@@ -122,20 +122,20 @@ impl FileSystem {
         }
     }
 
-    /// Resolves when all that was written is durable; unless `data_only`, the inode as well.
+    /// Resolves when all that was written is durable, with the file's name; unless `data_only`, its
+    /// times as well.
     pub async fn sync(&self, ino: u64, data_only: bool) -> Answer<()> {
         let mount = &self.mount;
+        let (losses, early) = (mount.losses(ino), self.early_answers());
+        mount.until_flushed(ino).await?;
         let needs_word = mount.nodes.borrow().get(ino).is_some_and(|node| {
             let is_open = node.untold.is_some() || node.telling > 0;
             is_open && (!data_only || node.inode.size != node.told_size)
         });
-        if !needs_word {
-            return mount.flush(ino).await;
+        if needs_word {
+            mount.tell(ino).await?;
         }
-        let losses = mount.losses(ino);
-        let flushed = mount.until_flushed(ino);
-        let (flushed, told) = futures_util::future::join(flushed, mount.tell(ino)).await;
-        flushed.and(told)?;
+        mount.until_durable(early).await?;
         mount.lost_since(ino, losses)
     }
 
@@ -155,17 +155,9 @@ impl FileSystem {
         let _used = mount.using(ino, FsHold::Exclusive, 0).await?;
         mount.flush(ino).await?;
         let inode = mount.nodes.borrow().get(ino).map(|node| node.inode.clone()).ok_or(GONE)?;
-        let length = length.min(inode.size.saturating_sub(offset));
-        let key = inode_key(&inode);
-        for (index, at, length) in parts(offset, length) {
-            let object = mount.object(&key, index);
-            let zeroed = match length {
-                DATA_OBJECT_BYTES => object.remove().await,
-                _ => object.zero(at, length).await,
-            };
-            unless_absent(zeroed)?;
-        }
-        Ok(())
+        let (from, to) = (offset.min(inode.size), offset.saturating_add(length).min(inode.size));
+        let content = Content::of(&mount.data, ino, inode.generation);
+        content.zero(from, to).await.map_err(|error| errno_of(&error))
     }
 }
 
@@ -180,13 +172,6 @@ fn padded(bytes: Bytes, length: usize) -> Bytes {
     let mut padded = BytesMut::from(&bytes[..]);
     padded.resize(length, 0);
     padded.freeze()
-}
-
-fn unless_absent(result: Result<(), OpError>) -> Answer<()> {
-    match result {
-        Err(error) if error.code != ErrorCode::NotFound => Err(errno_of(&error)),
-        _ => Ok(()),
-    }
 }
 
 fn errno_of(error: &OpError) -> Errno {
@@ -270,14 +255,17 @@ impl Mount {
 
     /// Writes a file's buffer to its objects.
     pub(super) async fn write_back(self: &Rc<Mount>, ino: u64) {
+        // Nobody would find, or ever remove, the data of a file whose creation was lost.
+        let made = self.nodes.borrow().get(ino).map_or(0, |node| node.made);
+        if self.until_durable(made).await.is_err() {
+            return;
+        }
         let taken = self.nodes.borrow_mut().get_mut(ino).map(|node| {
             let bytes = node.dirty.bytes();
             (inode_key(&node.inode), node.wrote, bytes, node.dirty.take())
         });
         let Some((key, wrote, bytes, pieces)) = taken else { return };
         let end = pieces.last_key_value().map_or(0, |(&at, piece)| at + piece.len() as u64);
-        // Whoever was shut out before this client could write must not write any more.
-        let _ = self.cluster.wait_for_map(self.epoch.get()).await;
         let mut objects: BTreeMap<u64, ObjectRequest> = BTreeMap::new();
         for (offset, piece) in pieces {
             let request = objects.entry(offset / DATA_OBJECT_BYTES).or_default();
@@ -327,7 +315,10 @@ impl Mount {
         };
         if size < old {
             self.until(ino, |node| !node.flushing).await?;
-            self.cut(ino, size, old).await?;
+            self.set_cutting(ino, true);
+            let cut = self.cut(ino, size, old).await;
+            self.set_cutting(ino, false);
+            cut?;
         }
         let inode = {
             let mut nodes = self.nodes.borrow_mut();
@@ -341,28 +332,25 @@ impl Mount {
         Ok(inode)
     }
 
+    fn set_cutting(&self, ino: u64, cutting: bool) {
+        if let Some(node) = self.nodes.borrow_mut().get_mut(ino) {
+            node.cutting = cutting;
+            node.changed().for_each(Waker::wake);
+        }
+    }
+
     /// The server learns of the new end first: should this client die in between, it cuts the rest.
     async fn cut(self: &Rc<Mount>, ino: u64, size: u64, old: u64) -> Answer<()> {
-        let mtime = Some(self.wall_ns());
+        let (mtime, ctime) = (Some(self.wall_ns()), self.wall_ns());
         let emptied = size == 0;
-        let written = FsWritten { ino, size, mtime, clean: false, emptied };
+        let written = FsWritten { ino, size, mtime, ctime, clean: false, emptied };
         self.ask(FsOp::Written(written)).await?;
         if emptied {
             // A new generation, without any data: the server removes the old one.
             return Ok(());
         }
-        let key = self.nodes.borrow().get(ino).map(|node| inode_key(&node.inode)).ok_or(GONE)?;
-        let within = size % DATA_OBJECT_BYTES;
-        if within > 0 {
-            unless_absent(self.object(&key, size / DATA_OBJECT_BYTES).truncate(within).await)?;
-        }
-        let gone = size.div_ceil(DATA_OBJECT_BYTES)..old.div_ceil(DATA_OBJECT_BYTES);
-        let removals = stream::iter(gone.rev())
-            .map(|index| {
-                let object = self.object(&key, index);
-                async move { unless_absent(object.remove().await) }
-            })
-            .buffer_unordered(OBJECTS_AT_ONCE);
-        removals.fold(Ok(()), |all, one| async move { all.and(one) }).await
+        let generation = self.nodes.borrow().get(ino).ok_or(GONE)?.inode.generation;
+        let content = Content::of(&self.data, ino, generation);
+        content.cut(size, old).await.map_err(|error| errno_of(&error))
     }
 }

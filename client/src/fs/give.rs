@@ -1,7 +1,7 @@
 //! Giving back: what others want, and what nobody uses here.
 
 use super::layout::is_file;
-use super::session::Work;
+use super::work::Work;
 use super::{Errno, Mount};
 use nacre_types::mutant;
 use nacre_wire::messages::{FsGive, FsHold, FsOp, FsWritten};
@@ -92,7 +92,7 @@ impl Mount {
             let written = (node.hold == FsHold::Exclusive).then(|| {
                 node.untold = None;
                 let (size, mtime) = (node.inode.size, Some(node.inode.mtime));
-                FsWritten { ino, size, mtime, clean: true, emptied: false }
+                FsWritten { ino, size, mtime, ctime: node.inode.ctime, clean: true, emptied: false }
             });
             FsGive { ino, hold: hold as i32, written, grant: node.grant.max(grant) }
         };
@@ -136,20 +136,23 @@ impl Mount {
     /// Tells the server what it does not know of a file that is written here. What is being told, with
     /// the file that goes back or by somebody else, is durable then, too.
     pub(super) async fn tell(self: &Rc<Mount>, ino: u64) -> Result<(), Errno> {
-        self.until(ino, |node| node.telling == 0).await?;
+        self.until(ino, |node| node.telling == 0 && !node.cutting).await?;
         let written = {
             let mut nodes = self.nodes.borrow_mut();
             match nodes.get_mut(ino) {
                 Some(node) if node.untold.is_some() && node.hold == FsHold::Exclusive => {
-                    node.untold = None;
+                    let is_flushed = node.dirty.is_empty() && !node.flushing;
+                    node.untold = (!is_flushed).then(|| self.cluster.now());
                     // Who has it open may write on before the next word.
                     let is_idle = node.opens == 0 && node.uses == 0 && !self.is_asked_for(ino);
-                    let clean = is_idle && node.dirty.is_empty();
+                    let clean = is_idle && is_flushed;
                     if clean {
                         node.inode.limit = node.inode.size;
                     }
-                    let (size, mtime) = (node.inode.size, Some(node.inode.mtime));
-                    Some(FsWritten { ino, size, mtime, clean, emptied: false })
+                    // A size comes after its data: a crash leaves no zeroes at the end.
+                    let size = if is_flushed { node.inode.size } else { node.safe_size };
+                    let (mtime, ctime) = (Some(node.inode.mtime), node.inode.ctime);
+                    Some(FsWritten { ino, size, mtime, ctime, clean, emptied: false })
                 }
                 _ => None,
             }

@@ -8,6 +8,8 @@ pub const ROOT: u64 = 1;
 pub const DATA_OBJECT_BYTES: u64 = 4 << 20;
 /// Longest file.
 pub const FILE_BYTES_MAX: u64 = 16 << 40;
+/// Longest name in a directory.
+pub const NAME_BYTES_MAX: usize = 255;
 
 pub const TYPE_MASK: u32 = 0o170_000;
 pub const DIRECTORY: u32 = 0o040_000;
@@ -21,7 +23,12 @@ pub fn namespace(fs: u32) -> String {
 
 /// The name of an object with file data, in the data pool.
 pub fn data_object(ino: u64, generation: u64, index: u64) -> String {
-    format!("{ino:x}.{generation:x}.{index:x}")
+    format!("{}{index:x}", data_prefix(ino, generation))
+}
+
+/// What the names of all objects of a file's generation begin with.
+pub fn data_prefix(ino: u64, generation: u64) -> String {
+    format!("{ino:x}.{generation:x}.")
 }
 
 pub fn is_directory(inode: &FsInode) -> bool {

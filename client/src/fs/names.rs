@@ -1,7 +1,8 @@
 //! Names and attributes: from what is held here, else from the server.
 
 use super::nodes::Nodes;
-use super::session::{Use, Work, tells_size};
+use super::session::{Use, tells_size};
+use super::work::Work;
 use super::{Answer, Errno, FileSystem, Mount};
 use crate::fs::layout::{REGULAR, TYPE_MASK, is_directory};
 use bytes::Bytes;
@@ -155,6 +156,12 @@ impl FileSystem {
 
     /// `flags` are those of `renameat2`.
     pub async fn rename(&self, from: (u64, &Bytes), to: (u64, &Bytes), flags: u32) -> Answer<()> {
+        // Programs replace a file by a new one without `fsync`, and expect one of the two after a
+        // crash.
+        let known = |(dir, name): (u64, &Bytes)| self.mount.nodes.borrow().get(dir)?.find(name);
+        if let Some(Some(new)) = known(from).filter(|_| known(to) != Some(None)) {
+            self.mount.settle(new).await;
+        }
         let closed = match flags {
             0 => self.mount.close_for_good(to.0, to.1).await.map_or(0, Closing::asked),
             _ => 0,
@@ -170,9 +177,12 @@ impl FileSystem {
             Some(When::At(ns)) => Some(ns),
             _ => None,
         };
-        if changes.mtime.is_some() {
-            // What is written later has a later time.
-            self.mount.tell(ino).await?;
+        if let Some(node) = self.mount.nodes.borrow_mut().get_mut(ino)
+            && node.hold == FsHold::Exclusive
+            && changes.mtime.is_some()
+        {
+            // The writer tells this time with every size from now on.
+            node.inode.mtime = at(changes.mtime).unwrap_or_else(|| self.mount.wall_ns());
         }
         let change = FsChange {
             ino,
@@ -222,7 +232,7 @@ impl Mount {
         let nodes = self.nodes.borrow();
         let dir =
             nodes.get(parent).filter(|dir| dir.hold >= FsHold::Shared && !dir.is_leaving())?;
-        let Some(ino) = *dir.names.get(name)? else { return Some(None) };
+        let Some(ino) = dir.find(name)? else { return Some(None) };
         let usable = |hold: FsHold, free: bool| hold >= FsHold::Shared && free;
         let node = nodes
             .get(ino)
@@ -294,6 +304,9 @@ impl Mount {
             && let Some(node) = nodes.get_mut(seen.inode.ino)
         {
             node.inode.limit = seen.inode.limit;
+            if reply.early.is_some() {
+                node.made = self.early.borrow().count();
+            }
         }
         let ino = |at: usize| reply.seen.get(at).map(|seen| seen.inode.ino);
         let begins = match op {
@@ -343,7 +356,7 @@ impl Mount {
         let ino = {
             let nodes = self.nodes.borrow();
             let dir = nodes.get(parent).filter(|dir| dir.hold >= FsHold::Shared)?;
-            (*dir.names.get(name)?)?
+            dir.find(name)??
         };
         let closing = {
             let mut nodes = self.nodes.borrow_mut();
@@ -412,7 +425,8 @@ fn learn_names(nodes: &mut Nodes, op: &FsOp, reply: &FsReply) {
 
 fn renamed(nodes: &mut Nodes, rename: &FsRename, reply: &FsReply) {
     let ino = |at: usize| reply.seen.get(at).map(|seen| seen.inode.ino);
-    let other = ino(3).filter(|_| rename.flags == 2);
+    // Two names of one file both stay.
+    let other = ino(3).filter(|&other| rename.flags == 2 || Some(other) == ino(2));
     nodes.name(rename.to.parent, &rename.to.name, ino(2));
     nodes.name(rename.from.parent, &rename.from.name, other);
 }

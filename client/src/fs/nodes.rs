@@ -1,13 +1,39 @@
 //! What a client knows of inodes, and how much of it counts.
 
 use super::dirty::Dirty;
-use super::layout::DATA_OBJECT_BYTES;
+use super::layout::{DATA_OBJECT_BYTES, NAME_BYTES_MAX, is_directory};
 use bytes::Bytes;
 use nacre_types::Instant;
 use nacre_wire::errno::EIO;
 use nacre_wire::messages::{FsHold, FsInode, FsSeen};
 use std::collections::{BTreeMap, HashMap};
 use std::task::Waker;
+
+/// Names that are kept of one directory; with more, all are forgotten.
+const NAMES_MAX: usize = 200_000;
+
+/// What is known of the names in a directory.
+#[derive(Debug, Default)]
+pub(super) struct Names {
+    /// `None` for a name that is absent.
+    known: HashMap<Box<[u8]>, Option<u64>>,
+    /// How many of them stand for an inode.
+    present: u64,
+}
+
+impl Names {
+    pub(super) fn clear(&mut self) {
+        *self = Names::default();
+    }
+
+    fn set(&mut self, name: &[u8], ino: Option<u64>) {
+        if self.known.len() >= NAMES_MAX {
+            self.clear();
+        }
+        let before = self.known.insert(name.into(), ino).flatten();
+        self.present = self.present + u64::from(ino.is_some()) - u64::from(before.is_some());
+    }
+}
 
 #[derive(Debug)]
 pub(super) struct Node {
@@ -16,8 +42,12 @@ pub(super) struct Node {
     pub(super) hold: FsHold,
     /// Newest number under which it was granted.
     pub(super) grant: u64,
-    /// Names in a directory that is held, as far as they were asked for; `None` for absent ones.
-    pub(super) names: HashMap<Bytes, Option<u64>>,
+    /// Names in a directory that is held.
+    pub(super) names: Names,
+    /// The count of early answers that must be durable before the file's number is its own.
+    pub(super) made: u64,
+    /// It is being made shorter: its size here is the old one until that is done.
+    pub(super) cutting: bool,
     /// Open files and directories.
     pub(super) opens: u32,
     /// Operations that rely on what is held: it is given back after them.
@@ -62,7 +92,9 @@ impl Node {
         Node {
             hold: FsHold::Nothing,
             grant: 0,
-            names: HashMap::new(),
+            names: Names::default(),
+            made: 0,
+            cutting: false,
             opens: 0,
             uses: 0,
             recalled: false,
@@ -85,6 +117,14 @@ impl Node {
             wakers: Vec::new(),
             inode,
         }
+    }
+
+    /// What a name in this directory stands for, if that is known: `Some(None)` for nothing. Where
+    /// all its names are known, every other is absent.
+    pub(super) fn find(&self, name: &[u8]) -> Option<Option<u64>> {
+        let is_complete = is_directory(&self.inode) && self.names.present == self.inode.entries;
+        let is_absent = is_complete && name.len() <= NAME_BYTES_MAX;
+        self.names.known.get(name).copied().or(is_absent.then_some(None))
     }
 
     /// Whoever begins to use it has to wait.
@@ -166,7 +206,8 @@ impl Nodes {
         if is_writer {
             // Its writer knows size and mtime better, and may have given up some of its limit since.
             let FsInode { size, mtime, limit, .. } = node.inode;
-            node.inode = FsInode { size, mtime, limit, ..seen.inode.clone() };
+            let ctime = node.inode.ctime.max(seen.inode.ctime);
+            node.inode = FsInode { size, mtime, ctime, limit, ..seen.inode.clone() };
         } else if seen.inode.change >= node.inode.change {
             node.inode = seen.inode.clone();
         }
@@ -189,7 +230,7 @@ impl Nodes {
         if let Some(dir) = self.all.get_mut(&parent)
             && dir.hold >= FsHold::Shared
         {
-            dir.names.insert(name.clone(), ino);
+            dir.names.set(name, ino);
         }
     }
 

@@ -2,11 +2,14 @@
 
 use super::layout::{DATA_OBJECT_BYTES, FILE_BYTES_MAX};
 use super::names::GONE;
-use super::session::{Use, Work};
+use super::session::Use;
+use super::work::{WORK_AT_ONCE, Work};
 use super::{Answer, Errno, FileSystem, Mount};
+use crate::ErrorCode;
 use futures_util::future::select;
+use futures_util::{StreamExt as _, stream};
 use nacre_types::mutant;
-use nacre_wire::errno::ENOENT;
+use nacre_wire::errno::{EIO, ENOENT};
 use nacre_wire::messages::{FsHold, FsLeave, FsLock, FsLockKind, FsLocking, FsOp, FsWant};
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -34,7 +37,8 @@ impl FileSystem {
             if node.inode.nlink == 0 && node.opens == 0 {
                 return Err(Errno(ENOENT));
             }
-            !node.stale_pages
+            // Pages that did not come through this node are from a time when it was not held.
+            !node.stale_pages && (node.reads > 0 || node.wrote > 0)
         };
         self.mount.opened(ino);
         drop(used);
@@ -91,16 +95,17 @@ impl FileSystem {
     pub async fn sync_all(&self) -> Answer<()> {
         let mount = &self.mount;
         let all: Vec<u64> = mount.nodes.borrow_mut().iter_mut().map(|(ino, _)| ino).collect();
-        let mut result = Ok(());
-        for ino in all {
+        let one = async |ino| {
             // What is all told needs no server, which may be gone.
             let flushed = mount.until_flushed(ino).await;
             let told = mount.tell(ino).await;
             let lost = mount.nodes.borrow().get(ino).map_or(0, |node| node.error);
             let kept = if lost == 0 { Ok(()) } else { Err(Errno(lost)) };
-            result = result.and(flushed).and(told).and(kept);
-        }
-        result
+            flushed.and(told).and(kept)
+        };
+        let each = stream::iter(all).map(&one).buffer_unordered(WORK_AT_ONCE);
+        let result = each.fold(Ok(()), |all, one| async move { all.and(one) }).await;
+        result.and(self.sync_names().await)
     }
 
     /// Writes everything back, lets the server forget this client, and ends [`run`](Self::run).
@@ -155,6 +160,21 @@ impl Mount {
         level: FsHold,
         limit: u64,
     ) -> Answer<Use> {
+        let used = self.hold(ino, level, limit).await?;
+        // Requests to OSDs carry the osdmap's epoch. With this one, no write of a holder that was
+        // shut out lands after them.
+        let epoch = self.epoch.get();
+        let is_behind = || self.cluster.current_osdmap().is_none_or(|map| map.epoch() < epoch);
+        while is_behind() && !mutant!(HoldWithoutEpoch) {
+            if self.cluster.wait_for_map(epoch).await.is_err_and(|e| e.code != ErrorCode::TimedOut)
+            {
+                return Err(Errno(EIO));
+            }
+        }
+        Ok(used)
+    }
+
+    async fn hold(self: &Rc<Mount>, ino: u64, level: FsHold, limit: u64) -> Answer<Use> {
         loop {
             self.until(ino, |node| !node.is_leaving()).await?;
             let suffices = |used_hold: FsHold, used_limit: u64| {

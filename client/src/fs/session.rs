@@ -1,4 +1,4 @@
-//! The session with the metadata server, and the work behind it.
+//! The session with the metadata server.
 //!
 //! ```text
 //!  find the server in the fsmap --> attach: what is held and locked --> ask again what is open
@@ -8,19 +8,17 @@
 
 use super::{Answer, Errno, Link, Mount};
 use crate::fs::nodes::Node;
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
+use crate::fs::work::Work;
 use nacre_types::{Epoch, Instant};
 use nacre_wire::errno::{EAGAIN, EIO};
 use nacre_wire::messages::{
-    FsAlive, FsAttach, FsAttached, FsCancel, FsHold, FsInode, FsOp, FsReply, FsRequest, FsSeen,
+    FS_REDOS_MAX, FsAlive, FsAttach, FsAttached, FsHold, FsInode, FsOp, FsReply, FsRequest, FsSeen,
     LogLevel,
 };
 use nacre_wire::{Message, Packet};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::future::{Future, poll_fn};
-use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
@@ -39,31 +37,6 @@ const ALIVE_PERIOD: Duration = Duration::from_secs(1);
 /// A server that says nothing for so long is dialed anew.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 const RETRY: Duration = Duration::from_millis(100);
-/// How often buffers are looked at.
-const LOOK_PERIOD: Duration = Duration::from_millis(250);
-/// Files that are written back at once, besides those somebody waits for.
-const WORK_AT_ONCE: usize = 64;
-
-/// What goes on without anybody waiting for it.
-pub(super) enum Work {
-    /// Somebody else needs an inode.
-    GiveBack { ino: u64, to: FsHold, grant: u64 },
-    /// Writes back a file's data: its node says that this is under way.
-    Flush(u64),
-    /// Something that must run to its end, whoever waits for it.
-    Run(Running),
-    /// Writes back a file's data, and tells the server its size.
-    Settle(u64),
-    /// Gives back what nobody uses here.
-    Forget(u64),
-    /// Whoever asked is gone: nothing of it may stay.
-    Cancel { seq: u64, op: FsOp },
-}
-
-type Running = Pin<Box<dyn Future<Output = ()>>>;
-
-/// Where the result of something in the background is left, and who waits for it.
-type Ended<T> = (RefCell<Option<T>>, RefCell<Option<Waker>>);
 
 /// A question that is open.
 pub(super) struct Pending {
@@ -171,9 +144,13 @@ impl Mount {
     /// Sends a question if there is a session; else it goes out when there is one.
     fn send(&self, seq: u64, op: &FsOp) {
         let Some(link) = self.link.borrow().clone() else { return };
-        let pending = self.pending.borrow();
-        let answered_below = pending.keys().next().copied().unwrap_or(seq).min(seq);
-        link.send(seq, FsRequest { answered_below, op: Some(op.clone()) });
+        let (pending, kept) = (self.pending.borrow(), self.early.borrow());
+        // A lock may be waited for without end, and the server keeps no answer for it.
+        let open = pending.iter().find(|(_, open)| !matches!(open.op, FsOp::Lock(_)));
+        let needed = kept.kept().map(|redo| redo.seq).chain(open.map(|(&seq, _)| seq));
+        let answered_below = needed.fold(seq, u64::min);
+        let early = self.takes_early.get() && kept.kept().len() + pending.len() < FS_REDOS_MAX;
+        link.send(seq, FsRequest { answered_below, op: Some(op.clone()), early });
     }
 
     /// Keeps the session until the file system is unmounted.
@@ -204,6 +181,7 @@ impl Mount {
     /// Nothing can be done any more: whoever waits is told so.
     fn die(&self, errno: Errno) {
         self.dead.set(Some(errno));
+        self.lease_until.set(Instant::ZERO);
         for (_, pending) in self.pending.take() {
             *pending.slot.answer.borrow_mut() = Some((Err(errno), None));
             if let Some(waker) = pending.slot.waker.take() {
@@ -280,6 +258,7 @@ impl Mount {
                             return self.die(Errno(EIO));
                         }
                         Message::FsAlive(alive) if alive.seq == sent_at.0 => {
+                            self.early.borrow_mut().durable_through(alive.durable);
                             // While the lease had run out, others may have changed what was kept here.
                             if now >= self.lease_until.get() {
                                 self.let_go();
@@ -303,7 +282,7 @@ impl Mount {
                 Next::Time => {
                     if attached {
                         sent_at = now;
-                        link.send(0, FsAlive { seq: sent_at.0, run });
+                        link.send(0, FsAlive { seq: sent_at.0, run, durable: 0 });
                     } else if std::mem::take(&mut refused) {
                         sent_at = now;
                         link.send(sent_at.0, self.attachment(run));
@@ -330,7 +309,8 @@ impl Mount {
         let held = self.nodes.borrow_mut().iter_mut().filter_map(held).collect();
         let locks = self.locks.borrow().of_session(0);
         let again = self.was_attached.get();
-        FsAttach { fs: self.fs, run, held, locks, place: self.place.clone(), again }
+        let redo = self.early.borrow().kept().cloned().collect();
+        FsAttach { fs: self.fs, run, held, locks, place: self.place.clone(), again, redo }
     }
 
     /// Keeps only what is written here. Of the rest others may have made something else.
@@ -346,6 +326,8 @@ impl Mount {
 
     fn attached(&self, link: &Rc<Link>, answer: &FsAttached) {
         self.was_attached.set(true);
+        // A server answers an attachment when all before it is durable.
+        self.early.borrow_mut().durable_through(u64::MAX);
         self.epoch.set(self.epoch.get().max(Epoch(answer.epoch)));
         let mut nodes = self.nodes.borrow_mut();
         for held in &answer.held {
@@ -392,6 +374,7 @@ impl Mount {
     fn answered(self: &Rc<Mount>, seq: u64, reply: FsReply) {
         let Some(Pending { op, slot }) = self.pending.borrow_mut().remove(&seq) else { return };
         self.epoch.set(self.epoch.get().max(Epoch(reply.epoch)));
+        self.early.borrow_mut().answered(seq, &op, &reply);
         let used = self.learn(&op, &reply);
         if slot.abandoned.get() {
             return;
@@ -400,81 +383,5 @@ impl Mount {
         if let Some(waker) = slot.waker.take() {
             waker.wake();
         }
-    }
-
-    /// Works on what nobody waits for, until the file system is unmounted.
-    pub(super) async fn work(self: Rc<Mount>) {
-        let mut running: FuturesUnordered<Running> = FuturesUnordered::new();
-        let mut pause = Box::pin(self.cluster.sleep(LOOK_PERIOD));
-        poll_fn(|cx| {
-            loop {
-                // What others of these wait for is never held up by them.
-                let urgent = std::mem::take(&mut *self.urgent.borrow_mut());
-                for work in urgent {
-                    running.push(Box::pin(self.clone().carry_out(work)));
-                }
-                while running.len() < WORK_AT_ONCE {
-                    let Some(work) = self.work.borrow_mut().pop_front() else { break };
-                    running.push(Box::pin(self.clone().carry_out(work)));
-                }
-                let ended = matches!(running.poll_next_unpin(cx), Poll::Ready(Some(())));
-                let is_time = pause.as_mut().poll(cx).is_ready();
-                if is_time {
-                    pause = Box::pin(self.cluster.sleep(LOOK_PERIOD));
-                    self.look_around();
-                }
-                if !ended && !is_time {
-                    break;
-                }
-            }
-            *self.work_waker.borrow_mut() = Some(cx.waker().clone());
-            // After the goodbye nothing of it is of any use.
-            let is_over = self.unmounted.get() || self.dead.get().is_some();
-            if is_over { Poll::Ready(()) } else { Poll::Pending }
-        })
-        .await;
-    }
-
-    /// Runs something to its end, also if whoever waits for it goes away.
-    pub(super) async fn in_background<T: 'static>(
-        &self,
-        what: impl Future<Output = T> + 'static,
-    ) -> T {
-        let done: Rc<Ended<T>> = Rc::default();
-        let theirs = done.clone();
-        self.start(Work::Run(Box::pin(async move {
-            *theirs.0.borrow_mut() = Some(what.await);
-            if let Some(waker) = theirs.1.take() {
-                waker.wake();
-            }
-        })));
-        poll_fn(|cx| match done.0.take() {
-            Some(result) => Poll::Ready(result),
-            None => {
-                *done.1.borrow_mut() = Some(cx.waker().clone());
-                Poll::Pending
-            }
-        })
-        .await
-    }
-
-    async fn carry_out(self: Rc<Mount>, work: Work) {
-        match work {
-            Work::GiveBack { ino, to, grant } => self.give_back(ino, to, grant).await,
-            Work::Flush(ino) => self.write_back(ino).await,
-            Work::Run(future) => future.await,
-            Work::Settle(ino) => self.settle(ino).await,
-            Work::Forget(ino) => self.forget(ino).await,
-            Work::Cancel { seq, op } => self.cancel_lock(seq, op).await,
-        }
-    }
-
-    /// Nobody waits for that lock any more. If it was granted all the same, it goes.
-    async fn cancel_lock(self: Rc<Mount>, seq: u64, op: FsOp) {
-        let FsOp::Lock(locking) = op else { return };
-        if self.ask(FsOp::Cancel(FsCancel { seq })).await.is_err() {
-            let _ = self.unlock(&locking.lock).await;
-        }
-        self.pending.borrow_mut().remove(&seq);
     }
 }

@@ -28,8 +28,19 @@ impl Directories {
         self.last.get()
     }
 
-    pub fn close(&self, handle: u64) {
-        self.open.borrow_mut().remove(&handle);
+    /// Whether it was opened in the present session.
+    pub fn is_open(&self, handle: u64) -> bool {
+        self.open.borrow().contains_key(&handle)
+    }
+
+    /// Answers whether it was open.
+    pub fn close(&self, handle: u64) -> bool {
+        self.open.borrow_mut().remove(&handle).is_some()
+    }
+
+    /// The session is lost.
+    pub fn forget_all(&self) {
+        self.open.take();
     }
 
     /// A page that has what comes after a position. From the start it is always a new one: whoever

@@ -10,9 +10,9 @@ use nacre_fuse::protocol::{
     Place, SeekTo, SetAttributes, SetTime, SetXattr, Stat, Statfs, Write, XattrMode, ZERO_RANGE,
 };
 use nacre_fuse::{Answer, Features, FileSystem};
-use nacre_wire::errno::ENODATA;
+use nacre_wire::errno::{ENODATA, ESTALE};
 use nacre_wire::messages::{FsInode, FsLock, FsLockKind};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
 /// `.` and `..` stand before all names.
@@ -31,7 +31,9 @@ const BLOCK_BYTES: u64 = 4096;
 
 /// A file system, served to one mount.
 pub struct Served {
-    files: Files,
+    files: RefCell<Files>,
+    /// Counts the sessions of this mount. It is the handle of files that were opened in this one.
+    session: Cell<u64>,
     directories: Directories,
     /// How much space there is, and when that was asked.
     space: RefCell<Option<(Instant, Statfs)>>,
@@ -39,14 +41,37 @@ pub struct Served {
 
 impl Served {
     pub fn new(files: Files) -> Served {
-        Served { files, directories: Directories::default(), space: RefCell::default() }
+        let (files, session) = (RefCell::new(files), Cell::new(0));
+        Served { files, session, directories: Directories::default(), space: RefCell::default() }
+    }
+
+    /// Goes on with a new session after the last was lost. Files that are open answer `EIO` until
+    /// they are closed: their locks are gone, and so is what was not written.
+    pub fn resume(&self, files: Files) {
+        self.files.replace(files);
+        self.session.set(self.session.get() + 1);
+        self.directories.forget_all();
+    }
+
+    /// The present session.
+    pub fn files(&self) -> Files {
+        self.files.borrow().clone()
+    }
+
+    /// The session that a file was opened in, unless that was lost.
+    fn files_of(&self, handle: u64) -> Answer<Files> {
+        if handle == self.session.get() { Ok(self.files()) } else { Err(Errno::IO) }
+    }
+
+    fn opened(&self) -> Opened {
+        Opened { handle: self.session.get(), ..Opened::default() }
     }
 
     /// A file that somebody without the right to it changes loses the rights it gave.
     async fn drop_rights(&self, node: u64, with_mode: bool) -> Answer<()> {
-        let inode = self.files.attributes(node).await.map_err(errno)?;
+        let inode = self.files().attributes(node).await.map_err(errno)?;
         if inode.xattrs > 0 {
-            match self.files.set_xattr(node, &Bytes::from_static(CAPABILITY), None, 0).await {
+            match self.files().set_xattr(node, &Bytes::from_static(CAPABILITY), None, 0).await {
                 Ok(()) | Err(FsErrno(ENODATA)) => {}
                 Err(other) => return Err(errno(other)),
             }
@@ -54,7 +79,7 @@ impl Served {
         let mode = without_set_id(inode.mode);
         if with_mode && mode != inode.mode {
             let changes = Changes { mode: Some(mode), ..Changes::default() };
-            self.files.change(node, changes).await.map_err(errno)?;
+            self.files().change(node, changes).await.map_err(errno)?;
         }
         Ok(())
     }
@@ -104,7 +129,7 @@ impl FileSystem for Served {
     }
 
     async fn lookup(&self, _: Caller, parent: u64, name: Bytes) -> Answer<Found> {
-        match self.files.lookup(parent, &name).await.map_err(errno)? {
+        match self.files().lookup(parent, &name).await.map_err(errno)? {
             Some(inode) => Ok(entry(&inode).into()),
             None => Err(Errno::NOENT),
         }
@@ -114,13 +139,14 @@ impl FileSystem for Served {
     fn forget(&self, _: u64, _: u64) {}
 
     async fn attributes(&self, node: u64, _: Option<u64>) -> Answer<Stat> {
-        Ok(stat(&self.files.attributes(node).await.map_err(errno)?))
+        Ok(stat(&self.files().attributes(node).await.map_err(errno)?))
     }
 
     async fn set_attributes(&self, _: Caller, node: u64, set: SetAttributes) -> Answer<Stat> {
         let mut inode: Option<FsInode> = None;
         if let Some(size) = set.size {
-            inode = Some(self.files.truncate(node, size).await.map_err(errno)?);
+            let files = self.files_of(set.handle.unwrap_or(self.session.get()))?;
+            inode = Some(files.truncate(node, size).await.map_err(errno)?);
             self.drop_rights(node, set.kill_suid_sgid).await?;
         }
         let mut changes = Changes {
@@ -131,7 +157,7 @@ impl FileSystem for Served {
             mtime: set.modified.map(when),
         };
         if set.uid.is_some() || set.gid.is_some() {
-            let before = self.files.attributes(node).await.map_err(errno)?;
+            let before = self.files().attributes(node).await.map_err(errno)?;
             if layout::is_file(&before) {
                 changes.mode = Some(without_set_id(changes.mode.unwrap_or(before.mode)));
             }
@@ -142,13 +168,13 @@ impl FileSystem for Served {
         let only_size = is_own_time
             && matches!(changes, Changes { mode: None, uid: None, gid: None, atime: None, .. });
         if !only_size || inode.is_none() {
-            inode = Some(self.files.change(node, changes).await.map_err(errno)?);
+            inode = Some(self.files().change(node, changes).await.map_err(errno)?);
         }
         inode.map(|inode| stat(&inode)).ok_or(Errno::IO)
     }
 
     async fn read_link(&self, node: u64) -> Answer<Bytes> {
-        Ok(self.files.attributes(node).await.map_err(errno)?.target)
+        Ok(self.files().attributes(node).await.map_err(errno)?.target)
     }
 
     async fn symlink(
@@ -159,7 +185,7 @@ impl FileSystem for Served {
         target: Bytes,
     ) -> Answer<Entry> {
         let node = NewNode { target, ..new_node(caller, layout::SYMLINK | 0o777, 0) };
-        Ok(entry(&self.files.make(parent, &name, node).await.map_err(errno)?))
+        Ok(entry(&self.files().make(parent, &name, node).await.map_err(errno)?))
     }
 
     async fn make_node(
@@ -172,7 +198,7 @@ impl FileSystem for Served {
         umask: u32,
     ) -> Answer<Entry> {
         let node = NewNode { rdev: device, ..new_node(caller, mode, umask) };
-        Ok(entry(&self.files.make(parent, &name, node).await.map_err(errno)?))
+        Ok(entry(&self.files().make(parent, &name, node).await.map_err(errno)?))
     }
 
     async fn make_directory(
@@ -185,15 +211,15 @@ impl FileSystem for Served {
     ) -> Answer<Entry> {
         let mode = layout::DIRECTORY | mode & !layout::TYPE_MASK;
         let node = new_node(caller, mode, umask);
-        Ok(entry(&self.files.make(parent, &name, node).await.map_err(errno)?))
+        Ok(entry(&self.files().make(parent, &name, node).await.map_err(errno)?))
     }
 
     async fn unlink(&self, _: Caller, parent: u64, name: Bytes) -> Answer<()> {
-        self.files.remove(parent, &name, false).await.map_err(errno)
+        self.files().remove(parent, &name, false).await.map_err(errno)
     }
 
     async fn remove_directory(&self, _: Caller, parent: u64, name: Bytes) -> Answer<()> {
-        self.files.remove(parent, &name, true).await.map_err(errno)
+        self.files().remove(parent, &name, true).await.map_err(errno)
     }
 
     async fn rename(
@@ -205,11 +231,11 @@ impl FileSystem for Served {
         new_name: Bytes,
         flags: u32,
     ) -> Answer<()> {
-        self.files.rename((parent, &name), (new_parent, &new_name), flags).await.map_err(errno)
+        self.files().rename((parent, &name), (new_parent, &new_name), flags).await.map_err(errno)
     }
 
     async fn link(&self, _: Caller, node: u64, new_parent: u64, new_name: Bytes) -> Answer<Entry> {
-        Ok(entry(&self.files.link(node, new_parent, &new_name).await.map_err(errno)?))
+        Ok(entry(&self.files().link(node, new_parent, &new_name).await.map_err(errno)?))
     }
 
     async fn create(
@@ -224,11 +250,17 @@ impl FileSystem for Served {
         let mode = layout::REGULAR | mode & !layout::TYPE_MASK;
         let node = new_node(caller, mode, umask);
         let exclusive = flags & O_EXCL != 0;
-        let mut inode = self.files.create(parent, &name, node, exclusive).await.map_err(errno)?;
-        if flags & O_TRUNC != 0 && inode.size > 0 {
-            inode = self.files.truncate(inode.ino, 0).await.map_err(errno)?;
+        let mut inode = self.files().create(parent, &name, node, exclusive).await.map_err(errno)?;
+        // Another machine may have made it just now, and the kernel has not judged who may open it.
+        // `ESTALE` has the kernel look the name up again.
+        if !layout::is_file(&inode) || caller.uid != 0 && caller.uid != inode.uid {
+            self.files().release(inode.ino);
+            return Err(errno(FsErrno(ESTALE)));
         }
-        Ok((entry(&inode), Opened::default()))
+        if flags & O_TRUNC != 0 && inode.size > 0 {
+            inode = self.files().truncate(inode.ino, 0).await.map_err(errno)?;
+        }
+        Ok((entry(&inode), self.opened()))
     }
 
     async fn temporary_file(
@@ -241,45 +273,49 @@ impl FileSystem for Served {
     ) -> Answer<(Entry, Opened)> {
         let mode = layout::REGULAR | mode & !layout::TYPE_MASK;
         let node = new_node(caller, mode, umask);
-        let inode = self.files.create_unnamed(parent, node).await.map_err(errno)?;
-        Ok((entry(&inode), Opened::default()))
+        let inode = self.files().create_unnamed(parent, node).await.map_err(errno)?;
+        Ok((entry(&inode), self.opened()))
     }
 
     async fn open(&self, node: u64, _: u32) -> Answer<Opened> {
-        let keep_cache = self.files.open_node(node).await.map_err(errno)?;
-        Ok(Opened { keep_cache, ..Opened::default() })
+        let keep_cache = self.files().open_node(node).await.map_err(errno)?;
+        Ok(Opened { keep_cache, ..self.opened() })
     }
 
-    async fn read(&self, node: u64, _: u64, offset: u64, length: u32) -> Answer<Bytes> {
-        self.files.read(node, offset, length.into()).await.map_err(errno)
+    async fn read(&self, node: u64, handle: u64, offset: u64, length: u32) -> Answer<Bytes> {
+        self.files_of(handle)?.read(node, offset, length.into()).await.map_err(errno)
     }
 
     async fn write(&self, _: Caller, node: u64, write: Write) -> Answer<u32> {
         let append = write.flags & O_APPEND != 0 && !write.from_cache;
-        self.files.write(node, write.offset, &write.data, append).await.map_err(errno)?;
+        self.files_of(write.handle)?
+            .write(node, write.offset, &write.data, append)
+            .await
+            .map_err(errno)?;
         self.drop_rights(node, write.kill_suid_sgid).await?;
         Ok(write.data.len() as u32)
     }
 
-    async fn flush(&self, node: u64, _: u64, lock_owner: u64) -> Answer<()> {
-        self.files.unlock_all(node, lock_owner, false).await.map_err(errno)
+    async fn flush(&self, node: u64, handle: u64, lock_owner: u64) -> Answer<()> {
+        self.files_of(handle)?.unlock_all(node, lock_owner, false).await.map_err(errno)
     }
 
-    async fn release(&self, node: u64, _: u64, flock_owner: Option<u64>) -> Answer<()> {
+    async fn release(&self, node: u64, handle: u64, flock_owner: Option<u64>) -> Answer<()> {
+        let files = self.files_of(handle)?;
         let unlocked = match flock_owner {
-            Some(owner) => self.files.unlock_all(node, owner, true).await.map_err(errno),
+            Some(owner) => files.unlock_all(node, owner, true).await.map_err(errno),
             None => Ok(()),
         };
-        self.files.release(node);
+        files.release(node);
         unlocked
     }
 
-    async fn sync(&self, node: u64, _: u64, data_only: bool) -> Answer<()> {
-        self.files.sync(node, data_only).await.map_err(errno)
+    async fn sync(&self, node: u64, handle: u64, data_only: bool) -> Answer<()> {
+        self.files_of(handle)?.sync(node, data_only).await.map_err(errno)
     }
 
     async fn open_directory(&self, node: u64, _: u32) -> Answer<Opened> {
-        self.files.open_node(node).await.map_err(errno)?;
+        self.files().open_node(node).await.map_err(errno)?;
         Ok(Opened { handle: self.directories.open(), ..Opened::default() })
     }
 
@@ -293,7 +329,7 @@ impl FileSystem for Served {
     ) -> Answer<Vec<DirectoryEntry>> {
         let mut listed = Vec::new();
         if offset < DOT_DOT {
-            let inode = self.files.attributes(node).await.map_err(errno)?;
+            let inode = self.files().attributes(node).await.map_err(errno)?;
             let dot = |name: &'static [u8], inode, next| DirectoryEntry {
                 inode,
                 mode: layout::DIRECTORY,
@@ -309,7 +345,8 @@ impl FileSystem for Served {
         let mut left = room as usize;
         let mut after = if offset <= DOT_DOT { 0 } else { offset };
         loop {
-            let page = self.directories.page(&self.files, node, handle, after).await;
+            let files = self.files();
+            let page = self.directories.page(&files, node, handle, after).await;
             let page = page.map_err(errno)?;
             for listing in page.entries.iter().filter(|entry| entry.position > after) {
                 let bytes = DirectoryEntry::bytes(listing.name.len(), with_entries);
@@ -333,26 +370,29 @@ impl FileSystem for Served {
     }
 
     async fn release_directory(&self, node: u64, handle: u64) -> Answer<()> {
-        self.directories.close(handle);
-        self.files.release(node);
+        if self.directories.close(handle) {
+            self.files().release(node);
+        }
         Ok(())
     }
 
-    /// Names are durable before anybody hears of them. The root stands for all there is: the kernel
-    /// has no other way to ask for that.
-    async fn sync_directory(&self, node: u64, _: u64, _: bool) -> Answer<()> {
+    /// The root stands for all there is: the kernel has no other way to ask for that.
+    async fn sync_directory(&self, node: u64, handle: u64, _: bool) -> Answer<()> {
+        if !self.directories.is_open(handle) {
+            return Err(Errno::IO);
+        }
         match node {
-            layout::ROOT => self.files.sync_all().await.map_err(errno),
-            _ => Ok(()),
+            layout::ROOT => self.files().sync_all().await.map_err(errno),
+            _ => self.files().sync_names().await.map_err(errno),
         }
     }
 
     async fn xattr(&self, node: u64, name: Bytes) -> Answer<Bytes> {
-        self.files.xattr(node, &name).await.map_err(errno)
+        self.files().xattr(node, &name).await.map_err(errno)
     }
 
     async fn list_xattrs(&self, node: u64) -> Answer<Vec<Bytes>> {
-        let all = self.files.xattrs(node).await.map_err(errno)?;
+        let all = self.files().xattrs(node).await.map_err(errno)?;
         Ok(all.into_iter().map(|(name, _)| name).collect())
     }
 
@@ -362,11 +402,11 @@ impl FileSystem for Served {
             XattrMode::Create => 1,
             XattrMode::Replace => 2,
         };
-        self.files.set_xattr(node, &set.name, Some(set.value), flags).await.map_err(errno)
+        self.files().set_xattr(node, &set.name, Some(set.value), flags).await.map_err(errno)
     }
 
     async fn remove_xattr(&self, _: Caller, node: u64, name: Bytes) -> Answer<()> {
-        self.files.set_xattr(node, &name, None, 0).await.map_err(errno)
+        self.files().set_xattr(node, &name, None, 0).await.map_err(errno)
     }
 
     async fn statfs(&self, _: u64) -> Answer<Statfs> {
@@ -375,9 +415,9 @@ impl FileSystem for Served {
         {
             return Ok(space);
         }
-        let answer = self.files.cluster().ask(&Df::default()).await;
+        let answer = self.files().cluster().ask(&Df::default()).await;
         let space = answer.map_err(|error| Errno::new(error.code.errno() as u32))?;
-        let pool = self.files.data_pool().id();
+        let pool = self.files().data_pool().id();
         let pool = space.pools.iter().find(|of| of.id == pool.0).ok_or(Errno::IO)?;
         let blocks = |bytes: u64| bytes / BLOCK_BYTES;
         let free = blocks(pool.stats.max_avail);
@@ -398,30 +438,31 @@ impl FileSystem for Served {
         &self,
         _: Caller,
         node: u64,
-        _: u64,
+        handle: u64,
         offset: u64,
         length: u64,
         mode: u32,
     ) -> Answer<()> {
+        self.files_of(handle)?;
         let end = offset.checked_add(length).ok_or(Errno::FBIG)?;
         let keeps_size = mode & KEEP_SIZE != 0;
         match mode & !KEEP_SIZE {
             // Nothing is set aside: writes may still find the cluster full.
             0 => {}
             PUNCH_HOLE | ZERO_RANGE => {
-                self.files.zero(node, offset, length).await.map_err(errno)?;
+                self.files().zero(node, offset, length).await.map_err(errno)?;
             }
             _ => return Err(Errno::OPNOTSUPP),
         }
-        if !keeps_size && self.files.attributes(node).await.map_err(errno)?.size < end {
-            self.files.truncate(node, end).await.map_err(errno)?;
+        if !keeps_size && self.files().attributes(node).await.map_err(errno)?.size < end {
+            self.files().truncate(node, end).await.map_err(errno)?;
         }
         Ok(())
     }
 
     /// All of a file counts as data.
     async fn seek(&self, node: u64, _: u64, offset: u64, to: SeekTo) -> Answer<u64> {
-        let size = attributes(&self.files.attributes(node).await.map_err(errno)?).size;
+        let size = attributes(&self.files().attributes(node).await.map_err(errno)?).size;
         match to {
             _ if offset >= size => Err(Errno::NXIO),
             SeekTo::Data => Ok(offset),
@@ -434,11 +475,11 @@ impl FileSystem for Served {
     }
 
     async fn conflicting_lock(&self, node: u64, _: u64, lock: Lock) -> Answer<Option<Lock>> {
-        let held = self.files.test_lock(&to_lock(node, lock)).await.map_err(errno)?;
+        let held = self.files().test_lock(&to_lock(node, lock)).await.map_err(errno)?;
         Ok(held.as_ref().map(of_lock))
     }
 
-    async fn set_lock(&self, node: u64, _: u64, lock: Lock, wait: bool) -> Answer<()> {
-        self.files.lock(&to_lock(node, lock), wait).await.map_err(errno)
+    async fn set_lock(&self, node: u64, handle: u64, lock: Lock, wait: bool) -> Answer<()> {
+        self.files_of(handle)?.lock(&to_lock(node, lock), wait).await.map_err(errno)
     }
 }

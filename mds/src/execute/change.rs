@@ -19,5 +19,5 @@ pub fn change(view: &mut View<'_>, change: &FsChange) -> Step<Done> {
     inode.mtime = time(change.mtime, change.mtime_now, inode.mtime);
     changed(view, &mut inode);
     view.set_inode(&inode);
-    Ok(Done::seen([inode]))
+    Ok(Done::seen([inode]).redoable_if(true))
 }

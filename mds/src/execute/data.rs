@@ -5,11 +5,12 @@
 //! past its size. Where a writer was lost, the server does that before the next one writes, so that
 //! a file which grows again shows zeroes there and nothing older.
 
-use super::{Done, Want, changed};
+use super::{Done, Want};
 use crate::place::{Place, key};
 use crate::record::{FILE_BYTES_MAX, FIRST_LIMIT, is_directory, is_file};
 use crate::view::{Step, Stop, View};
 use bytes::Bytes;
+use nacre_types::mutant;
 use nacre_wire::errno::{EBADF, EFBIG, EINVAL, EISDIR, ESTALE};
 use nacre_wire::messages::{FsHold, FsInode, FsWant, FsWritten};
 
@@ -33,7 +34,7 @@ pub fn hold(view: &mut View<'_>, want: &FsWant) -> Step<Done> {
             return Err(Stop::Errno(EFBIG));
         }
         if inode.writer != view.session {
-            if inode.limit > inode.size {
+            if inode.limit > inode.size && !mutant!(GrownUncut) {
                 return Err(Stop::Cut(inode.ino));
             }
             inode.writer = view.session;
@@ -73,8 +74,9 @@ fn note(view: &mut View<'_>, inode: &mut FsInode, written: &FsWritten) -> Step<(
     if written.clean {
         inode.limit = written.size;
     }
-    changed(view, inode);
-    // As with a write: both times, unless the client knows better.
+    inode.change += 1;
+    // The times are those of the write. Programs have seen them, and take a later one for a change.
+    inode.ctime = inode.ctime.max(written.ctime);
     inode.mtime = written.mtime.unwrap_or(inode.mtime);
     Ok(())
 }

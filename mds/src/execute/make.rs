@@ -1,7 +1,7 @@
 //! New inodes and new names.
 
 use super::{Done, Want, changed, check_name, names_changed};
-use crate::place::{CHUNK_INODES, Place, key};
+use crate::place::{Place, key};
 use crate::record::{
     DIRECTORY, FIRST_LIMIT, NameRecord, REGULAR, SET_GROUP_ID, SYMLINK, TYPE_MASK, is_directory,
 };
@@ -23,6 +23,7 @@ pub fn make(view: &mut View<'_>, make: &FsMake) -> Step<Done> {
         let inode = view.current(found.record.ino)?;
         return Ok(Done { errno: EEXIST, ..Done::seen([dir, inode]) });
     }
+    let has_number = view.own_number()?.is_some();
     let inode = new_inode(view, make, &dir)?;
     let record = NameRecord { ino: inode.ino, kind: inode.mode & TYPE_MASK };
     view.add_name(&mut dir, &make.at.name, record)?;
@@ -33,7 +34,8 @@ pub fn make(view: &mut View<'_>, make: &FsMake) -> Step<Done> {
     view.set_inode(&inode);
     view.set_inode(&dir);
     let want = if inode.writer > 0 { Want::Level(FsHold::Exclusive) } else { Want::Keep };
-    Ok(Done { seen: vec![(dir, Want::Keep), (inode, want)], ..Done::default() }.once())
+    Ok(Done { seen: vec![(dir, Want::Keep), (inode, want)], ..Done::default() }
+        .redoable_if(has_number))
 }
 
 /// A file that goes when it is closed, unless it gets a name before.
@@ -72,10 +74,7 @@ fn new_inode(view: &mut View<'_>, make: &FsMake, dir: &FsInode) -> Step<FsInode>
     if (kind == SYMLINK) == make.target.is_empty() {
         return Err(Stop::Errno(if kind == SYMLINK { ENOENT } else { EINVAL }));
     }
-    let ino = view.count(key::NEXT_INODE)?;
-    if ino.is_multiple_of(CHUNK_INODES) {
-        view.outcome.begun.push(Place::of_inode(ino));
-    }
+    let ino = view.next_inode()?;
     let mut mode = kind | make.mode & PERMISSIONS;
     let mut gid = make.gid;
     // What is made in such a directory belongs to its group.
@@ -123,7 +122,8 @@ pub fn link(view: &mut View<'_>, link: &FsLink) -> Step<Done> {
     if inode.nlink >= LINKS_MAX {
         return Err(Stop::Errno(EMLINK));
     }
-    if inode.nlink == 0 {
+    let had_name = inode.nlink > 0;
+    if !had_name {
         // The kernel lets only a file have one that never had a name.
         if view.holds.level(link.ino, view.session) == FsHold::Nothing {
             return Err(Stop::Errno(ENOENT));
@@ -138,5 +138,5 @@ pub fn link(view: &mut View<'_>, link: &FsLink) -> Step<Done> {
     changed(view, &mut inode);
     view.set_inode(&inode);
     view.set_inode(&dir);
-    Ok(Done::seen([dir, inode]).once())
+    Ok(Done::seen([dir, inode]).redoable_if(had_name))
 }

@@ -26,7 +26,7 @@ pub fn remove(view: &mut View<'_>, remove: &FsRemove) -> Step<Done> {
     names_changed(view, &mut dir);
     view.set_inode(&dir);
     let want = unlinked(view, &mut inode, remove.closed)?;
-    Ok(Done { seen: vec![(dir, Want::Keep), (inode, want)], ..Done::default() }.once())
+    Ok(Done { seen: vec![(dir, Want::Keep), (inode, want)], ..Done::default() }.redoable_if(true))
 }
 
 /// An inode has lost a name. With the last one it goes, as soon as nobody has it open.
@@ -37,7 +37,9 @@ pub fn unlinked(view: &mut View<'_>, inode: &mut FsInode, closed: u64) -> Step<W
         view.set_inode(inode);
         return Ok(Want::Keep);
     }
-    let others = !view.holds.others_at_most(inode.ino, view.session, FsHold::Nothing);
+    // Who has not come back since this server took over may have it open.
+    let others = view.holds.any_absent()
+        || !view.holds.others_at_most(inode.ino, view.session, FsHold::Nothing);
     // Whoever was asked for it writes back first, and gives it back by itself.
     let is_closed = closed == inode.ino && !view.holds.is_recalled(inode.ino, view.session)
         || view.holds.level(inode.ino, view.session) == FsHold::Nothing;

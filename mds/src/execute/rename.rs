@@ -33,7 +33,7 @@ pub fn rename(view: &mut View<'_>, rename: &FsRename) -> Step<Done> {
         // Two names of one file: nothing happens.
         Some(target) if target.record.ino == moved.ino => {
             let to = to.unwrap_or_else(|| from.clone());
-            return Ok(Done::seen([from, to, moved]));
+            return Ok(Done::seen([from, to, moved.clone(), moved]));
         }
         Some(target) => Some(view.alone(target.record.ino)?),
         None => None,
@@ -79,7 +79,9 @@ pub fn rename(view: &mut View<'_>, rename: &FsRename) -> Step<Done> {
     changed(view, &mut moved);
     view.set_inode(&moved);
     let from_ino = from.ino;
-    let mut done = Done::seen([from, to, moved]).once();
+    // Whether a directory may move into another depends on all directories above.
+    let redoable = from.ino == to.ino || moves + replaces == 0;
+    let mut done = Done::seen([from, to, moved]).redoable_if(redoable);
     if let Some(mut other) = other.take() {
         let want = if exchanges {
             other.parent = from_ino;

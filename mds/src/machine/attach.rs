@@ -4,15 +4,13 @@ use super::requests::ATTACH;
 use super::{Effect, Mds, Purpose, Wait};
 use crate::event::{Rights, Task};
 use crate::place::{Place, key};
-use crate::record::SessionRecord;
 use crate::sessions::{LEASE, Session};
 use crate::view::{Outcome, Stop};
 use nacre_types::mutant;
 use nacre_types::{EntityName, Epoch, Outbox};
-use nacre_wire::errno::{EAGAIN, EPERM, ESTALE};
-use nacre_wire::messages::{FsAlive, FsAttach, FsAttached, FsHeld, FsHold, LogLevel};
+use nacre_wire::errno::{EAGAIN, EINVAL, EPERM, ESTALE};
+use nacre_wire::messages::{FS_REDOS_MAX, FsAlive, FsAttach, FsAttached, FsHeld, FsHold, LogLevel};
 use nacre_wire::{Peer, SessionId};
-use prost::Message as _;
 use std::collections::BTreeSet;
 
 /// Sessions at a time.
@@ -52,6 +50,9 @@ impl Mds {
         if !rights.read {
             return refuse(out, EPERM, "its caps do not let it read the file system's data pool");
         }
+        if attach.redo.len() > FS_REDOS_MAX {
+            return refuse(out, EINVAL, "it claims more early answers than a client may have");
+        }
         let mut cut = PLACE_BYTES_MAX.min(attach.place.len());
         while !attach.place.is_char_boundary(cut) {
             cut -= 1;
@@ -69,7 +70,13 @@ impl Mds {
                 }
                 self.begin_session(from.entity.clone(), client, &attach.place)
             }
-            _ => return refuse(out, ESTALE, "this client was silent for too long and is shut out"),
+            _ => {
+                return refuse(
+                    out,
+                    ESTALE,
+                    "this client was shut out: the log of the metadata server says why",
+                );
+            }
         };
         self.connections.retain(|_, of| *of != id);
         self.connections.insert(from.session, id);
@@ -87,19 +94,25 @@ impl Mds {
     }
 
     fn begin_session(&mut self, entity: EntityName, client: u64, place: &str) -> u64 {
-        let record = SessionRecord { entity: entity.to_string(), client, place: place.into() }
-            .encode_to_vec();
-        let (id, mut outcome, _) = self.try_out(0, |view| view.count(key::NEXT_SESSION));
+        let (id, outcome, _) = self.try_out(0, |view| view.next_session());
         let id = id.expect("the main object is always there");
-        outcome.rows.entry(Place::Main).or_default().insert(key::session(id), Some(record.into()));
         self.commit(outcome);
         self.sessions.insert(id, Session::new(entity, client, place.into(), self.now));
+        self.record_session(id);
         id
     }
 
-    /// Looks at what a client says it holds.
+    /// Looks at what a client says it has done and holds.
     pub(super) fn go_on_attaching(&mut self, id: u64, out: &mut Outbox<Effect>) {
-        let Some(Attaching { seq, attach }) = self.attaching.remove(&id) else { return };
+        let Some(Attaching { seq, mut attach }) = self.attaching.remove(&id) else { return };
+        match self.redo(id, &mut attach.redo, out) {
+            Ok(None) => {}
+            Ok(Some(wait)) => {
+                self.attaching.insert(id, Attaching { seq, attach });
+                return self.wait(wait, (id, ATTACH));
+            }
+            Err(why) => return self.evict(id, &why, out),
+        }
         let claims: Vec<(u64, i32)> =
             attach.held.iter().map(|seen| (seen.inode.ino, seen.hold)).collect();
         let (checked, _, batch) = self.try_out(id, |view| {
@@ -145,6 +158,7 @@ impl Mds {
             let _ = self.locks.set((id, ATTACH), lock, false);
         }
         self.came_back(id);
+        self.sessions.entry(id).and_modify(|session| session.wanted = false);
         let message = FsAttached {
             run: self.config.run,
             lease_ms: LEASE.as_millis() as u64,
@@ -159,8 +173,11 @@ impl Mds {
     }
 
     /// What a client claims there cannot be looked at: it is lost, and all else goes on.
-    pub(super) fn disclaim(&mut self, id: u64, place: Place) {
+    pub(super) fn disclaim(&mut self, id: u64, place: Place, out: &mut Outbox<Effect>) {
         if let Some(Attaching { attach, .. }) = self.attaching.get_mut(&id) {
+            if !attach.redo.is_empty() {
+                return self.evict(id, "has changed what cannot be read", out);
+            }
             attach.held.retain(|seen| Place::of_inode(seen.inode.ino) != place);
             self.ready.push_back((id, ATTACH));
         }
@@ -174,8 +191,10 @@ impl Mds {
         }
     }
 
+    /// Whether requests have to wait for clients of the server before.
     pub(super) fn is_reclaiming(&self) -> bool {
-        self.holds.any_absent() && self.now < self.reclaim_until && !mutant!(ReclaimSkipped)
+        let leases_run = self.now < self.reclaim_until && !mutant!(ReclaimSkipped);
+        self.holds.any_absent() && (leases_run || self.awaits_redo())
     }
 
     pub(super) fn alive(
@@ -193,6 +212,7 @@ impl Mds {
             session.heard = self.now;
             session.read_only = !rights.write;
             session.wanted = false;
+            let alive = FsAlive { durable: self.durable, ..alive };
             out.push(Effect::Send { to: from.session, seq: 0, message: alive.into() });
         }
     }
@@ -210,16 +230,16 @@ impl Mds {
         if !self.is_active() || self.now >= self.speaks_until {
             return;
         }
-        if self.now >= self.reclaim_until {
+        self.end_early_answers();
+        if !self.is_reclaiming() {
             self.wake(Wait::Reclaim);
         }
         let mut silent = false;
         let mut late = Vec::new();
-        for (&id, session) in &mut self.sessions {
+        for (&id, session) in &self.sessions {
             silent |= !session.has_lease(self.now);
-            if session.patience() <= self.now && !session.evicted {
-                session.evicted = true;
-                late.push((id, session.entity.clone(), session.client, session.place.clone()));
+            if session.patience() <= self.now {
+                late.push(id);
             }
         }
         if silent {
@@ -227,11 +247,18 @@ impl Mds {
                 self.waits.keys().filter(|wait| matches!(wait, Wait::Inode(_))).copied().collect();
             waits.into_iter().for_each(|wait| self.wake(wait));
         }
-        for (id, entity, client, place) in late {
-            let text = format!("{entity} at {place} does not answer: it is shut out");
-            out.push(Effect::Log { level: LogLevel::Warning, text });
-            self.start_task(Purpose::Evict(id), Task::Evict { entity, client }, out);
-        }
+        late.into_iter().for_each(|id| self.evict(id, "does not answer", out));
+    }
+
+    /// Shuts a client out. What it holds is free once the osdmap says so.
+    fn evict(&mut self, id: u64, why: &str, out: &mut Outbox<Effect>) {
+        let Some(session) = self.sessions.get_mut(&id).filter(|one| !one.evicted) else { return };
+        session.evicted = true;
+        self.attaching.remove(&id);
+        let (entity, client) = (session.entity.clone(), session.client);
+        let text = format!("{entity} at {} {why}: it is shut out", session.place);
+        out.push(Effect::Log { level: LogLevel::Warning, text });
+        self.start_task(Purpose::Evict(id), Task::Evict { entity, client }, out);
     }
 
     pub(super) fn was_evicted(&mut self, id: u64, epoch: Epoch) {
@@ -243,13 +270,19 @@ impl Mds {
     pub(super) fn end_session(&mut self, id: u64) -> u64 {
         let Some(session) = self.sessions.remove(&id) else { return 0 };
         self.connections.retain(|_, of| *of != id);
+        self.attaching.remove(&id);
+        let (unused, ..) = self.try_out(id, |view| view.own_number());
         let mut outcome = Outcome::default();
         let rows = outcome.rows.entry(Place::Main).or_default();
         rows.insert(key::session(id), None);
+        rows.insert(key::numbers(id), None);
         for seq in session.answered {
             rows.insert(key::answer(id, seq), None);
         }
         let batch = self.commit(outcome);
+        if let Ok(Some(ino)) = unused {
+            self.end_chunk(ino);
+        }
         for ino in self.holds.all(id, FsHold::Nothing) {
             self.release(ino, id, FsHold::Nothing);
         }

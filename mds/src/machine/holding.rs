@@ -1,6 +1,6 @@
 //! Inodes on their way back from one client to another; locks.
 
-use super::{Effect, Mds, Outgoing, Request, Wait};
+use super::{Effect, Mds, Request, Wait};
 use crate::execute;
 use nacre_client::fs::locks::Refused;
 use nacre_types::Outbox;
@@ -24,13 +24,7 @@ impl Mds {
             }
             if let Some(grant) = self.holds.recall(ino, id, to, self.now) {
                 let message = FsRecall { ino, hold: to as i32, grant }.into();
-                // After all that was granted before.
-                let batch = session.queued;
-                self.outgoing.entry(batch).or_default().push(Outgoing {
-                    session: id,
-                    seq: 0,
-                    message,
-                });
+                self.answer(0, id, 0, message);
             }
         }
         if holders.is_empty() {

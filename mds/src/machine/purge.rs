@@ -26,6 +26,8 @@ pub(super) struct Purges {
     orphans: BTreeMap<u64, u64>,
     /// Those of them that may have become free.
     candidates: BTreeSet<u64>,
+    /// Those of them whose data is gone.
+    emptied: BTreeSet<u64>,
     running: usize,
 }
 
@@ -105,8 +107,11 @@ impl Mds {
 
     fn purge_inode(&mut self, ino: u64, out: &mut Outbox<Effect>) {
         let (inode, ..) = self.try_out(0, |view| view.find_inode(ino));
+        let is_emptied = inode.is_ok() && self.purges.emptied.remove(&ino);
         match inode {
-            Ok(Some(inode)) if is_file(&inode) && inode.limit.max(inode.size) > 0 => {
+            Ok(Some(inode))
+                if !is_emptied && is_file(&inode) && inode.limit.max(inode.size) > 0 =>
+            {
                 self.purges.orphans.remove(&ino);
                 self.purges.running += 1;
                 let to = inode.limit.max(inode.size);
@@ -130,7 +135,7 @@ impl Mds {
     /// The data is gone, and so may be what led to it.
     pub(super) fn purged(&mut self, purging: Purging) {
         self.purges.running -= 1;
-        let (_, outcome, _) = self.try_out(0, |view| {
+        let (result, outcome, _) = self.try_out(0, |view| {
             match purging {
                 Purging::Data { ino, generation } => {
                     view.set(Place::of_purge(ino), key::purge(ino, generation), None);
@@ -150,6 +155,11 @@ impl Mds {
             }
             Ok(())
         });
+        if let (Err(Stop::Load(_)), Purging::Inode(ino)) = (result, purging) {
+            // The inode was dropped from memory meanwhile: it goes when it has been read.
+            self.purges.emptied.insert(ino);
+            return self.purges.noted(&key::orphan(ino), Some(&Bytes::new()), 0);
+        }
         self.commit(outcome);
         if let Purging::Inode(ino) = purging {
             self.end_chunk(ino);
@@ -157,14 +167,15 @@ impl Mds {
     }
 
     /// Numbers are not used again: an object whose inodes are all gone goes with them.
-    fn end_chunk(&mut self, ino: u64) {
+    pub(super) fn end_chunk(&mut self, ino: u64) {
         let place = Place::of_inode(ino);
-        let is_empty = self.table.rows(place).is_some_and(|(rows, _)| rows.is_empty());
-        let next = self
-            .table
-            .rows(Place::Main)
-            .and_then(|(rows, _)| rows.get(key::NEXT_INODE).and_then(|value| key::number(value)));
-        if is_empty && next.unwrap_or(0) / CHUNK_INODES > ino / CHUNK_INODES {
+        if !self.table.rows(place).is_some_and(|rows| rows.is_empty()) {
+            return;
+        }
+        let main = self.table.rows(Place::Main).expect("the main object is always there");
+        let of_sessions = main.range(key::numbers(0)..=key::numbers(u64::MAX)).map(|row| row.1);
+        let mut nexts = of_sessions.chain(main.get(key::NEXT_INODE)).filter_map(|v| key::number(v));
+        if !nexts.any(|next| Place::of_inode(next) == place && !next.is_multiple_of(CHUNK_INODES)) {
             let ended = vec![place];
             self.commit(crate::view::Outcome { ended, ..Default::default() });
         }

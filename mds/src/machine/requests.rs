@@ -5,13 +5,13 @@ use crate::event::{Rights, Task};
 use crate::execute::{Done, Want, execute};
 use crate::place::{Place, key};
 use crate::record::AnswerRecord;
-use crate::sessions::{HOLDS_MAX, REQUESTS_MAX};
+use crate::sessions::{Asked, HOLDS_MAX, REQUESTS_MAX};
 use crate::view::{Outcome, Step, Stop, View};
 use bytes::Bytes;
 use nacre_types::Outbox;
 use nacre_types::mutant;
 use nacre_wire::errno::{EINVAL, EIO, ENOSPC, EROFS};
-use nacre_wire::messages::{FsEntry, FsHold, FsInode, FsOp, FsReply, FsRequest, FsSeen};
+use nacre_wire::messages::{FsEarly, FsEntry, FsHold, FsInode, FsOp, FsReply, FsRequest, FsSeen};
 use nacre_wire::{Message, Peer};
 use prost::Message as _;
 
@@ -42,7 +42,7 @@ impl Mds {
 
     fn request(&mut self, id: u64, seq: u64, request: FsRequest, out: &mut Outbox<Effect>) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
-        if session.waiting.contains_key(&seq) {
+        if session.waiting.contains_key(&seq) || seq == ATTACH {
             return;
         }
         if session.waiting.len() >= REQUESTS_MAX {
@@ -58,7 +58,7 @@ impl Mds {
             let reply = FsReply { errno: EINVAL, ..FsReply::default() };
             return self.answer(0, id, seq, reply.into());
         };
-        session.waiting.insert(seq, op);
+        session.waiting.insert(seq, Asked { op, early: request.early });
         self.ready.push_back((id, seq));
     }
 
@@ -72,7 +72,10 @@ impl Mds {
             return self.go_on_attaching(id, out);
         }
         let Some(session) = self.sessions.get(&id) else { return };
-        let Some(op) = session.waiting.get(&seq).cloned() else { return };
+        let Some(Asked { op, early }) = session.waiting.get(&seq).cloned() else { return };
+        if session.evicted {
+            return;
+        }
         if self.is_reclaiming() {
             return self.wait(Wait::Reclaim, request);
         }
@@ -85,6 +88,7 @@ impl Mds {
             FsOp::TestLock(lock) => return self.test_lock(request, lock),
             FsOp::Cancel(cancel) => return self.cancel(request, cancel.seq),
             FsOp::Leave(_) => return self.leave(request),
+            FsOp::Sync(_) => return self.reply(request, FsReply::default(), session.changed),
             // What is on its way back to somebody else comes after that.
             FsOp::Hold(want) if self.holds.is_recalled(want.ino, id) => {
                 return self.wait(Wait::Inode(want.ino), request);
@@ -97,12 +101,24 @@ impl Mds {
         if self.is_full && takes_space(&op) {
             return self.refuse(request, ENOSPC, 0);
         }
-        if changes(&op) && self.table.unsettled_bytes() > UNSETTLED_BYTES_MAX {
+        let lacks_room = self.is_batch_full() || self.table.unsettled_bytes() > UNSETTLED_BYTES_MAX;
+        if changes(&op) && lacks_room {
             return self.wait(Wait::Room, request);
         }
         let (result, outcome, batch) = self.try_out(id, |view| execute(view, &op));
         match result {
-            Ok(done) => self.finish(request, done, outcome, batch),
+            Ok(done) => {
+                let is_early = early && done.redoable && self.may_answer_early(id);
+                let own = self.take_effect(request, &done, outcome);
+                let early = is_early.then_some(FsEarly { batch: own, wall_ns: self.wall_ns });
+                let reply = FsReply { early, ..self.reply_of(id, done) };
+                let is_hasty = mutant!(WriterUnnoted) && matches!(op, FsOp::Hold(_));
+                self.reply(
+                    request,
+                    reply,
+                    if is_early || is_hasty { batch } else { batch.max(own) },
+                );
+            }
             Err(stop) => self.stopped(request, stop, batch, out),
         }
     }
@@ -169,18 +185,23 @@ impl Mds {
     }
 
     /// An object cannot be read: whoever wants it is told so.
-    pub(super) fn damaged(&mut self, place: Place) {
+    pub(super) fn damaged(&mut self, place: Place, out: &mut Outbox<Effect>) {
         self.loading.remove(&place);
         for request in self.waits.remove(&Wait::Load(place)).into_iter().flatten() {
             match request {
-                (id, ATTACH) => self.disclaim(id, place),
+                (id, ATTACH) => self.disclaim(id, place, out),
                 request => self.refuse(request, EIO, 0),
             }
         }
     }
 
-    /// A request has run to its end.
-    fn finish(&mut self, request: Request, done: Done, mut outcome: Outcome, batch: u64) {
+    /// A request has run to its end. Answers the batch of its changes, 0 if it has none.
+    pub(super) fn take_effect(
+        &mut self,
+        request: Request,
+        done: &Done,
+        mut outcome: Outcome,
+    ) -> u64 {
         let (id, seq) = request;
         if done.once && done.errno == 0 {
             let inodes = done.seen.iter().map(|(inode, _)| inode.ino).collect();
@@ -190,9 +211,7 @@ impl Mds {
                 session.answered.insert(seq);
             }
         }
-        let batch = self.commit(outcome).unwrap_or(batch);
-        let reply = self.reply_of(id, done);
-        self.reply(request, reply, batch);
+        self.commit(outcome).unwrap_or(0)
     }
 
     fn reply_of(&mut self, session: u64, done: Done) -> FsReply {

@@ -128,7 +128,7 @@ impl Mds {
                 Changed::Gone => self.table.end(place),
                 Changed::Rows(rows) => {
                     for (key, value) in rows {
-                        self.table.change(place, key, value, 0);
+                        self.table.change(place, key, value);
                     }
                 }
             }
@@ -147,7 +147,7 @@ impl Mds {
     }
 
     fn started(&mut self, starting: &Starting, out: &mut Outbox<Effect>) {
-        let (main, _) = self.table.rows(Place::Main).expect("it was read");
+        let main = self.table.rows(Place::Main).expect("it was read");
         let rows: Vec<(Bytes, Bytes)> =
             main.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
         match main.get(key::HASH_KEY).and_then(|key| <[u8; 16]>::try_from(&key[..]).ok()) {
@@ -174,7 +174,7 @@ impl Mds {
             }
         }
         for place in Place::purges() {
-            let (rows, _) = self.table.rows(place).expect("it was read");
+            let rows = self.table.rows(place).expect("it was read");
             for (key, value) in rows {
                 self.purges.noted(key, Some(value), 0);
             }
@@ -198,7 +198,9 @@ impl Mds {
             let text = format!("session {id} is damaged and forgotten");
             return out.push(Effect::Log { level: LogLevel::Error, text });
         };
-        let session = Session::new(entity, record.client, record.place, self.now);
+        let mut session = Session::new(entity, record.client, record.place, self.now);
+        // Everybody waits for a client that may have early answers.
+        (session.early, session.wanted) = (record.early.then_some(self.now), record.early);
         self.sessions.insert(id, session);
         self.holds.set_absent(id, true);
     }

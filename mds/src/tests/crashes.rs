@@ -48,6 +48,7 @@ fn what_was_answered_survives_every_crash_and_happened_once() {
     for seed in 0..60 {
         let mut world = World::new(seed, 1);
         let mut tree = Tree::new();
+        world.clients[0].early = seed % 2 == 0;
         for _ in 0..150 {
             let op = tree.some_request(&mut world.rng);
             let seq = world.begin(0, op.clone());
@@ -63,6 +64,9 @@ fn what_was_answered_survives_every_crash_and_happened_once() {
                 world.turn();
             };
             check_answer(&mut tree, &op, &reply);
+            if world.rng.chance(1, 20) {
+                world.crash();
+            }
             if world.rng.chance(1, 50) {
                 world.settle();
             }

@@ -10,11 +10,11 @@ use nacre_wire::messages::{
 };
 use std::time::Duration;
 
-fn named(name: &'static str) -> FsName {
+pub fn named(name: &'static str) -> FsName {
     FsName { parent: ROOT, name: Bytes::from(name) }
 }
 
-fn make(world: &mut World, at: usize, name: &'static str) -> FsReply {
+pub fn make(world: &mut World, at: usize, name: &'static str) -> FsReply {
     let hold = FsHold::Exclusive as i32;
     let make = FsMake { at: named(name), mode: REGULAR | 0o644, hold, ..FsMake::default() };
     let reply = world.ask(at, FsOp::Make(make));
@@ -35,7 +35,8 @@ fn a_writer_is_asked_before_anybody_else_sees_the_file() {
     let recall = world.clients[0].recalls.pop_front().expect("the writer is asked");
     assert_eq!((recall.ino, recall.hold), (ino, FsHold::Shared as i32));
     // Giving back an older grant does not count.
-    let written = Some(FsWritten { ino, size: 77, mtime: Some(5), clean: true, emptied: false });
+    let written =
+        Some(FsWritten { ino, size: 77, mtime: Some(5), ctime: 0, clean: true, emptied: false });
     let give = FsGive { ino, hold: FsHold::Shared as i32, written, grant: made.grant - 1 };
     world.ask(0, FsOp::Give(give));
     assert_eq!(world.answer(1, look), None);
@@ -49,7 +50,7 @@ fn a_writer_is_asked_before_anybody_else_sees_the_file() {
 fn a_removed_file_stays_while_somebody_has_it_open() {
     let mut world = World::new(2, 2);
     let ino = make(&mut world, 0, "a").seen[1].inode.ino;
-    let written = FsWritten { ino, size: 9, mtime: None, clean: true, emptied: false };
+    let written = FsWritten { ino, size: 9, mtime: None, ctime: 0, clean: true, emptied: false };
     world.ask(0, FsOp::Written(written));
     let remove =
         world.begin(1, FsOp::Remove(FsRemove { at: named("a"), directory: false, closed: 0 }));
@@ -120,7 +121,7 @@ fn after_a_failover_the_writer_goes_on_and_others_wait_for_it() {
     world.clients[0].silent = false;
     world.clients[0].held = vec![FsSeen { hold: FsHold::Exclusive as i32, ..seen }];
     world.attach(0);
-    let written = FsWritten { ino, size: 5, mtime: None, clean: true, emptied: false };
+    let written = FsWritten { ino, size: 5, mtime: None, ctime: 0, clean: true, emptied: false };
     assert_eq!(world.ask(0, FsOp::Written(written)).errno, 0);
     let recall = loop {
         world.turn();

@@ -1,11 +1,14 @@
 //! A machine, the objects it keeps its records in, and clients that speak to it by hand.
 
 use crate::event::{Answer, Effect, Event, Rights, Task};
+use crate::journal::SEGMENT_BYTES_MAX;
 use crate::machine::{Config, Mds};
 use crate::place::Place;
 use bytes::Bytes;
 use nacre_types::{EntityName, Epoch, Instant, Machine as _, Outbox, Rng};
-use nacre_wire::messages::{FsAlive, FsAttach, FsHold, FsOp, FsRecall, FsReply, FsRequest, FsSeen};
+use nacre_wire::messages::{
+    FsAlive, FsAttach, FsHold, FsOp, FsRecall, FsRedo, FsReply, FsRequest, FsSeen,
+};
 use nacre_wire::{Message, Peer, SessionId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -44,7 +47,8 @@ impl Objects {
             }
             Task::RemoveObject(place) => drop(self.rows.remove(place)),
             Task::ReadJournal(segment) => {
-                return Answer::Bytes(self.journal.get(segment).map(|b| b.clone().into()));
+                let read = |all: &Vec<u8>| all[..all.len().min(SEGMENT_BYTES_MAX)].to_vec().into();
+                return Answer::Bytes(self.journal.get(segment).map(read));
             }
             Task::WriteJournal { segment, offset, bytes } => {
                 let object = self.journal.entry(*segment).or_default();
@@ -85,6 +89,10 @@ pub struct Client {
     /// Why it was not attached.
     pub refused: u32,
     pub silent: bool,
+    /// It takes early answers.
+    pub early: bool,
+    /// Those that are not durable, with their batches.
+    pub kept: Vec<(u64, FsRedo)>,
 }
 
 impl Client {
@@ -163,9 +171,13 @@ impl World {
         let held = std::mem::take(&mut client.held);
         let again = client.was_attached;
         client.attached = false;
-        let attach = FsAttach { fs: FS, run: self.run, held, again, ..FsAttach::default() };
+        let redo = client.kept.iter().map(|(_, redo)| redo.clone()).collect();
+        let attach = FsAttach { fs: FS, run: self.run, held, again, redo, ..FsAttach::default() };
         self.send(at, 0, attach.into());
         while !self.clients[at].attached && self.clients[at].refused == 0 {
+            if self.objects.evicted.contains(&self.clients[at].number) {
+                return;
+            }
             self.turn();
         }
         let open: Vec<u64> = self.clients[at].open.keys().copied().collect();
@@ -182,9 +194,14 @@ impl World {
 
     fn send_request(&mut self, at: usize, seq: u64) {
         let client = &self.clients[at];
-        let answered_below = *client.open.keys().next().unwrap_or(&seq);
+        let answered_below = client
+            .kept
+            .iter()
+            .map(|(_, redo)| redo.seq)
+            .chain(client.open.keys().copied())
+            .fold(seq, u64::min);
         let op = client.open.get(&seq).cloned();
-        self.send(at, seq, FsRequest { answered_below, op }.into());
+        self.send(at, seq, FsRequest { answered_below, op, early: client.early }.into());
     }
 
     /// Asks something and does not wait.
@@ -244,7 +261,7 @@ impl World {
         self.now = self.now + by;
         for at in 0..self.clients.len() {
             if self.clients[at].attached && !self.clients[at].silent {
-                self.send(at, 0, FsAlive { seq: 1, run: self.run }.into());
+                self.send(at, 0, FsAlive { seq: 1, run: self.run, durable: 0 }.into());
             }
         }
         self.step(Event::Tick {
@@ -286,9 +303,17 @@ impl World {
                 client.attached = answer.errno == 0;
                 client.was_attached |= client.attached;
                 client.refused = answer.errno;
+                client.kept.clear();
             }
-            // One that nobody waits for any more came twice.
-            Message::FsReply(reply) if client.open.remove(&seq).is_some() => {
+            Message::FsReply(reply) => {
+                // One that nobody waits for any more came twice.
+                let op @ Some(_) = client.open.remove(&seq) else { return };
+                if let Some(early) = reply.early {
+                    let request = Some(Box::new(FsRequest { op, ..FsRequest::default() }));
+                    let (wall_ns, ino) = (early.wall_ns, reply.seen.last().unwrap().inode.ino);
+                    client.kept.push((early.batch, FsRedo { seq, request, wall_ns, ino }));
+                }
+                client.kept.retain(|(batch, _)| *batch > reply.durable);
                 client.answers.insert(seq, reply);
             }
             Message::FsRecall(recall) => client.recalls.push_back(recall),
@@ -311,5 +336,5 @@ impl World {
 }
 
 fn config(run: u64) -> Config {
-    Config { fs: FS, run, hash_key: [7; 16], cache_bytes_max: 20_000 }
+    Config { fs: FS, run, fenced_in: Epoch::ZERO, hash_key: [7; 16], cache_bytes_max: 20_000 }
 }

@@ -1,6 +1,7 @@
 //! What clients asked of objects and what they were told, in the order it happened.
 
 use super::{compound, index};
+use crate::workload::tree::Possible;
 use nacre_types::Instant;
 use std::collections::BTreeMap;
 
@@ -63,6 +64,8 @@ pub struct History {
     compound: Objects<compound::Action, compound::Answer>,
     /// Calls on an index, by range.
     index: Objects<index::Action, index::Answer>,
+    /// Directories, each with what it may hold.
+    pub trees: Vec<(u64, Possible)>,
 }
 
 /// Names an operation in a history until it is answered.

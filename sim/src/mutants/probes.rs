@@ -11,10 +11,16 @@ use std::time::Duration;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 fn cluster(print: bool) -> Result<SimCluster, String> {
+    cluster_with(print, |_| {})
+}
+
+/// A small cluster in which nothing breaks by itself.
+pub fn cluster_with(print: bool, adjust: fn(&mut Options)) -> Result<SimCluster, String> {
     let mut options =
         Options { mons: 1, osds: 3, size: 3, min_size: 2, pg_num: 1, ..Options::draw(1) };
     options.faults = Faults::default();
     options.conditions = options.calm();
+    adjust(&mut options);
     let mut cluster = SimCluster::new(options, Trace::new(print));
     start(&mut cluster)?;
     Ok(cluster)

@@ -19,12 +19,16 @@ impl FileTrouble {
         FileTrouble { rng: Rng::new(seed ^ 0x0073_6572_7665), cut: None }
     }
 
-    pub fn act(&mut self, cluster: &mut SimCluster) {
+    /// Answers a client that has crashed and is to mount anew.
+    pub fn act(&mut self, cluster: &mut SimCluster) -> Option<NodeId> {
+        let mut odds = 600;
         for at in 0..SERVERS {
             if cluster.world.is_up(NodeId::Mds(at)) {
                 if self.rng.chance(1, 100) {
                     cluster.world.mark("fault: metadata server died");
                     cluster.crash_mds(at);
+                    // Early answers are at stake where both are lost together.
+                    odds = 8;
                 }
             } else if self.rng.chance(1, 20) {
                 cluster.start_mds(at);
@@ -38,6 +42,14 @@ impl FileTrouble {
             }
             None => {}
         }
+        if !cluster.world.options.faults.crash || !self.rng.chance(1, odds) {
+            return None;
+        }
+        let mount = *self.rng.pick(&cluster.mounts().collect::<Vec<_>>())?;
+        cluster.world.mark("fault: mount died");
+        cluster.world.kill(mount, self.rng.chance(1, 2));
+        cluster.start_client(mount);
+        Some(mount)
     }
 
     pub fn heal(&mut self, cluster: &mut SimCluster) {

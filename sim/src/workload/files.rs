@@ -2,13 +2,14 @@
 //! file that is written elsewhere and renamed changes as a whole.
 
 use super::{Shared, Units, Worker};
-use crate::checkers::history::{Action, Answer};
+use crate::checkers::history::{Action, Answer, Invocation};
 use bytes::Bytes;
 use nacre_client::Cluster;
 use nacre_client::fs::{Errno, FileSystem, NewNode, layout};
+use nacre_types::Instant;
 use nacre_wire::errno::{EEXIST, ENOENT, ESTALE};
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -24,13 +25,28 @@ pub struct Mount {
     users: Cell<usize>,
     /// Directories of single files, by their numbers.
     dirs: RefCell<BTreeMap<u64, u64>>,
+    /// Answers that count once so many early answers are durable: a mount that is lost before
+    /// takes them along.
+    provisional: RefCell<VecDeque<(u64, Invocation, Instant, Answer)>>,
+    /// Appends under way.
+    appends: Cell<usize>,
 }
 
 impl Mount {
     /// Mounts, and keeps that going until all users have left.
     pub async fn open(cluster: &Cluster, users: usize) -> Option<Rc<Mount>> {
         let files = FileSystem::open(cluster, NAME, "sim").await.ok()?;
-        Some(Rc::new(Mount { files, users: Cell::new(users), dirs: RefCell::default() }))
+        let (dirs, provisional, appends) = Default::default();
+        Some(Rc::new(Mount { files, users: Cell::new(users), dirs, provisional, appends }))
+    }
+
+    /// Enters the answers that are final into the history, with the times at which they came.
+    fn confirm(&self, history: &Shared) {
+        let (mut open, durable) =
+            (self.provisional.borrow_mut(), self.files.early_answers_durable());
+        while let Some((_, invocation, at, answer)) = open.pop_front_if(|one| one.0 <= durable) {
+            history.borrow_mut().answer(&invocation, at, answer);
+        }
     }
 
     /// Files of an even number have a directory of their own: nobody else changes it for a while, so
@@ -59,9 +75,16 @@ impl Mount {
         Ok(dir.ino)
     }
 
-    async fn leave(&self) -> Result<(), Errno> {
+    /// The last user unmounts.
+    pub async fn leave(&self, worker: &Worker) {
         self.users.set(self.users.get() - 1);
-        if self.users.get() > 0 { Ok(()) } else { self.files.unmount().await }
+        let left = if self.users.get() > 0 { Ok(()) } else { self.files.unmount().await };
+        self.confirm(&worker.history);
+        if let Err(Errno(errno)) = left
+            && !worker.is_shut_out_at_last().await
+        {
+            worker.complain(format!("unmounting says errno {errno}"));
+        }
     }
 }
 
@@ -74,7 +97,7 @@ pub struct FileTask {
 
 impl FileTask {
     pub async fn run(mut self) {
-        while self.worker.is_on() && !self.is_shut_out() {
+        while self.worker.is_on() && !self.worker.is_shut_out() && !self.mount.files.is_lost() {
             let name = format!("{PREFIX}{}", self.worker.rng.below(self.files));
             let id = self.worker.history.borrow_mut().fresh_id();
             let action = match self.worker.rng.below(10) {
@@ -87,21 +110,19 @@ impl FileTask {
             let invocation =
                 self.worker.history.borrow_mut().invoke(number, &name, now, action.clone());
             let answer = perform(&self.mount, self.units, &name, &action).await;
-            self.worker.history.borrow_mut().answer(&invocation, self.worker.clock.now(), answer);
+            let (early, now) = (self.mount.files.early_answers(), self.worker.clock.now());
+            self.mount.provisional.borrow_mut().push_back((early, invocation, now, answer));
+            self.mount.confirm(&self.worker.history);
             self.worker.pause(2.0).await;
         }
-        if let Err(Errno(errno)) = self.mount.leave().await
-            && !self.is_shut_out_at_last().await
-        {
-            self.worker.complain(format!("unmounting says errno {errno}"));
-        }
+        self.mount.leave(&self.worker).await;
     }
 }
 
-impl FileTask {
+impl Worker {
     /// Whoever was silent for too long has lost the mount.
     fn is_shut_out(&self) -> bool {
-        let cluster = &self.worker.cluster;
+        let cluster = &self.cluster;
         let map = cluster.current_osdmap();
         map.is_some_and(|map| map.is_blocklisted(&cluster.entity(), cluster.client_id()))
     }
@@ -112,7 +133,7 @@ impl FileTask {
             if self.is_shut_out() {
                 return true;
             }
-            self.worker.clock.sleep(Duration::from_millis(500)).await;
+            self.clock.sleep(Duration::from_millis(500)).await;
         }
         false
     }
@@ -145,11 +166,16 @@ async fn perform_in(
     let (files, name) = (&mount.files, Bytes::copy_from_slice(name.as_bytes()));
     let place = (dir, &name);
     match action {
-        Action::Read => read(files, place)
+        Action::Read => read(mount, place)
             .await
             .map(|bytes| Answer::Content(bytes.map(|bytes| units.decode(&bytes)))),
         Action::WriteFull(id) => replace(files, place, *id, &units.encode(*id), false).await,
-        Action::Append(id) => append(files, place, *id, &units.encode(*id)).await,
+        Action::Append(id) => {
+            mount.appends.update(|count| count + 1);
+            let appended = append(files, place, *id, &units.encode(*id)).await;
+            mount.appends.update(|count| count - 1);
+            appended
+        }
         Action::Remove => match files.remove(dir, &name, false).await {
             Ok(()) => Ok(Answer::Done),
             Err(Errno(ENOENT)) => Ok(Answer::NotFound),
@@ -159,7 +185,8 @@ async fn perform_in(
     }
 }
 
-async fn read(files: &FileSystem, (dir, name): Place<'_>) -> Result<Option<Bytes>, Errno> {
+async fn read(mount: &Mount, (dir, name): Place<'_>) -> Result<Option<Bytes>, Errno> {
+    let files = &mount.files;
     loop {
         let Some(inode) = files.lookup(dir, name).await? else { return Ok(None) };
         match files.open_node(inode.ino).await {
@@ -169,12 +196,15 @@ async fn read(files: &FileSystem, (dir, name): Place<'_>) -> Result<Option<Bytes
             Err(errno) => return Err(errno),
         }
         let bytes = files.read(inode.ino, 0, READ_BYTES).await;
+        // It may show what another task has written and not synced, which a crash takes along.
+        let is_final = mount.appends.get() == 0 && !files.is_lost();
+        let synced = if is_final { Ok(()) } else { files.sync(inode.ino, true).await };
         files.release(inode.ino);
-        return bytes.map(Some);
+        return synced.and(bytes).map(Some);
     }
 }
 
-fn regular() -> NewNode {
+pub fn regular() -> NewNode {
     NewNode { mode: layout::REGULAR | 0o644, ..NewNode::default() }
 }
 

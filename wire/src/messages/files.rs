@@ -146,6 +146,40 @@ pub struct FsAttach {
     /// may have been carried out, and are not to be carried out once more.
     #[prost(bool, tag = "6")]
     pub again: bool,
+    /// Changes that were answered early and may not be durable, in the order of their answers. At
+    /// most [`FS_REDOS_MAX`].
+    #[prost(message, repeated, tag = "7")]
+    pub redo: Vec<FsRedo>,
+}
+
+/// Early answers that a client may have open. Beyond, it asks for durable ones.
+pub const FS_REDOS_MAX: usize = 512;
+
+/// A change that a new server carries out as the former did, unless the journal has it.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct FsRedo {
+    /// The request's id.
+    #[prost(uint64, tag = "1")]
+    pub seq: u64,
+    #[prost(message, optional, boxed, tag = "2")]
+    pub request: Option<Box<FsRequest>>,
+    /// As [`FsEarly`] said.
+    #[prost(sint64, tag = "3")]
+    pub wall_ns: i64,
+    /// The last inode of the answer. Another result ends the session.
+    #[prost(uint64, tag = "4")]
+    pub ino: u64,
+}
+
+/// Marks an answer that did not wait for the journal.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct FsEarly {
+    /// The client keeps the request until this batch is durable.
+    #[prost(uint64, tag = "1")]
+    pub batch: u64,
+    /// When it was carried out, in nanoseconds since 1970.
+    #[prost(sint64, tag = "2")]
+    pub wall_ns: i64,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -182,14 +216,17 @@ pub struct FsHeld {
 /// One operation. It may be sent again under its id, and takes effect once.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct FsRequest {
-    /// All requests below this id have been answered: the server may forget them.
+    /// All requests below this id have been answered and are durable: the server may forget them.
     #[prost(uint64, tag = "1")]
     pub answered_below: u64,
     #[prost(
         oneof = "FsOp",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20"
     )]
     pub op: Option<FsOp>,
+    /// The client takes an answer that is not durable yet.
+    #[prost(bool, tag = "32")]
+    pub early: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
@@ -247,6 +284,9 @@ pub enum FsOp {
     /// The client is about to go, and has given back all it held.
     #[prost(message, tag = "19")]
     Leave(FsLeave),
+    /// Answers when all earlier changes of this client are durable.
+    #[prost(message, tag = "20")]
+    Sync(FsSync),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
@@ -394,6 +434,9 @@ pub struct FsWritten {
     /// The content goes: the size is 0, and data written from now on is another generation's.
     #[prost(bool, tag = "5")]
     pub emptied: bool,
+    /// When the holder last changed the file.
+    #[prost(sint64, tag = "6")]
+    pub ctime: i64,
 }
 
 /// `ENODATA` or `EEXIST` as `setxattr` and `removexattr` have it.
@@ -421,6 +464,9 @@ pub struct FsLocking {
 
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct FsLeave {}
+
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct FsSync {}
 
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct FsCancel {
@@ -452,6 +498,11 @@ pub struct FsReply {
     /// It was done earlier, and that answer was lost: names may have changed since.
     #[prost(bool, tag = "8")]
     pub repeated: bool,
+    #[prost(message, optional, tag = "9")]
+    pub early: Option<FsEarly>,
+    /// The newest durable batch of this server.
+    #[prost(uint64, tag = "10")]
+    pub durable: u64,
 }
 
 /// A name in a directory.
@@ -486,4 +537,7 @@ pub struct FsAlive {
     pub seq: u64,
     #[prost(uint64, tag = "2")]
     pub run: u64,
+    /// From the server: its newest durable batch.
+    #[prost(uint64, tag = "3")]
+    pub durable: u64,
 }

@@ -62,12 +62,13 @@ fn translate(arguments: &[String]) -> anyhow::Result<Option<Vec<String>>> {
             Some(("timeout", seconds)) => before.extend(["--timeout", seconds]),
             Some(("log", file)) => after.extend(["--log", file]),
             None if option == "ro" => after.push("--read-only"),
+            None if option == "dirsync" => after.push("--dirsync"),
             None if matches!(option, "suid" | "dev") => after.push("--suid-dev"),
             None if IGNORED.contains(&option) => {}
             _ if sloppy || option.starts_with("x-") || option.starts_with("comment=") => {}
             _ => bail!(
                 "'{option}' is no option of a Nacre file system: there are credential=FILE, \
-                 log=FILE, timeout=SECONDS, ro, suid and dev"
+                 log=FILE, timeout=SECONDS, ro, dirsync, suid and dev"
             ),
         }
     }

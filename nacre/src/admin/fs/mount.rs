@@ -12,7 +12,8 @@ use clap::Args;
 use nacre_client::fs::{Errno, FileSystem, layout::ROOT};
 use nacre_files::{Pages, Served};
 use nacre_fuse::{Ended, MountOptions, Notifier, Options, Unmount, mount, serve, unmount};
-use nacre_runtime::driver::{block_on, connect};
+use nacre_runtime::driver::{Connection, block_on, connect};
+use nacre_runtime::tls::Credentials;
 use rustix::process::geteuid;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -21,10 +22,21 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::rc::Rc;
-use tokio::task::spawn_local;
+use std::time::Duration;
+use tokio::task::{JoinSet, spawn_local};
 
 /// What the process in the background says once the file system is there.
 const MOUNTED: &str = "mounted";
+/// Between attempts to get a new session.
+const RETRY_PERIOD: Duration = Duration::from_secs(1);
+
+/// One client of the cluster, attached to the file system. It ends when it is dropped.
+struct Session {
+    connection: Connection,
+    files: FileSystem,
+    /// Ends when the file system is unmounted, or the client is shut out.
+    running: JoinSet<()>,
+}
 
 #[derive(Args, Clone)]
 pub struct MountArgs {
@@ -33,6 +45,9 @@ pub struct MountArgs {
     /// Nothing can be changed through this mount.
     #[arg(long)]
     read_only: bool,
+    /// A change of names or attributes is durable when its call returns, not 10 ms later.
+    #[arg(long)]
+    dirsync: bool,
     /// Programs with setuid and device files work as on a local disk.
     #[arg(long)]
     suid_dev: bool,
@@ -87,21 +102,12 @@ impl MountArgs {
     fn serve(self, context: &Context) -> anyhow::Result<()> {
         log::start();
         let (credentials, timeout) = (context.credentials()?, context.timeout);
-        let place = format!("{}:{}", host_name(), self.dir.display());
         block_on(async move {
-            let connection = connect(credentials, timeout).await?;
-            let cluster = connection.cluster();
-            let files = FileSystem::open(&cluster, &self.name, &place).await?;
-            let keeper = files.clone();
-            let kept = spawn_local(async move { keeper.run().await });
-            // Nobody is served by a mount that waits for its server.
-            let root = tokio::time::timeout(timeout, files.attributes(ROOT)).await;
-            root.context("no metadata server answers: see 'nacre fs status'")?
-                .map_err(|Errno(errno)| std::io::Error::from_raw_os_error(errno as i32))
-                .context("its metadata server refuses this client")?;
+            let mut session = self.attach(&credentials, timeout).await?;
             let device = mount(&self.dir, &self.options())
                 .with_context(|| format!("cannot mount on {}", self.dir.display()))?;
-            files.set_page_cache(Rc::new(Pages(Notifier::new(device.as_fd())?)));
+            let pages = Rc::new(Pages(Notifier::new(device.as_fd())?));
+            session.files.set_page_cache(pages.clone());
             tell_mounted()?;
             let dir = self.dir.clone();
             spawn_local(async move {
@@ -111,18 +117,69 @@ impl MountArgs {
                     tracing::warn!("cannot unmount {}: {error}", dir.display());
                 }
             });
-            let served = Rc::new(Served::new(files.clone()));
+            let served = Rc::new(Served::new(session.files.clone()));
             let never = std::future::pending();
-            let ended = serve(device, served, Options::default(), never).await?;
+            let resuming = async {
+                loop {
+                    session.running.join_next().await;
+                    session = self.attach_anew(&credentials, timeout, session.files.id()).await;
+                    session.files.set_page_cache(pages.clone());
+                    served.resume(session.files.clone());
+                }
+            };
+            let ended = tokio::select! {
+                ended = serve(device, served.clone(), Options::default(), never) => ended?,
+                never = resuming => never,
+            };
             ensure!(ended == Ended::Unmounted, "the mount is served no more");
-            if let Err(Errno(errno)) = files.unmount().await {
+            if let Err(Errno(errno)) = session.files.unmount().await {
                 let error = std::io::Error::from_raw_os_error(errno as i32);
                 tracing::error!("something that was written is lost: {error}");
             }
-            let _ = kept.await;
-            connection.shutdown().await;
+            session.connection.shutdown().await;
             Ok(())
         })?
+    }
+
+    async fn attach(
+        &self,
+        credentials: &Credentials,
+        timeout: Duration,
+    ) -> anyhow::Result<Session> {
+        let place = format!("{}:{}", host_name(), self.dir.display());
+        let connection = connect(credentials.clone(), timeout).await?;
+        let cluster = connection.cluster();
+        let files = FileSystem::open(&cluster, &self.name, &place).await?;
+        if self.dirsync {
+            files.refuse_early_answers();
+        }
+        let keeper = files.clone();
+        let mut running = JoinSet::new();
+        running.spawn_local(async move { keeper.run().await });
+        // Nobody is served by a mount that waits for its server.
+        let root = tokio::time::timeout(timeout, files.attributes(ROOT)).await;
+        root.context("no metadata server answers: see 'nacre fs status'")?
+            .map_err(|Errno(errno)| std::io::Error::from_raw_os_error(errno as i32))
+            .context("its metadata server refuses this client")?;
+        Ok(Session { connection, files, running })
+    }
+
+    /// Attaches as a new client, however long that takes.
+    async fn attach_anew(&self, credentials: &Credentials, timeout: Duration, fs: u32) -> Session {
+        tracing::error!("shut out: what was not durable is lost, and open files answer EIO");
+        loop {
+            match self.attach(credentials, timeout).await {
+                Ok(session) if session.files.id() == fs => return session,
+                // The kernel's inode numbers mean nothing there.
+                Ok(other) => {
+                    tracing::error!("'{}' is another file system now: unmount it", self.name);
+                    let _ = other.files.unmount().await;
+                    return std::future::pending().await;
+                }
+                Err(error) => tracing::warn!("cannot attach again yet: {error:#}"),
+            }
+            tokio::time::sleep(RETRY_PERIOD).await;
+        }
     }
 
     fn options(&self) -> MountOptions {

@@ -1,0 +1,93 @@
+//! The objects of one file, and how ranges of them go: for its writer and for metadata servers.
+
+use super::layout::{DATA_OBJECT_BYTES, data_object, data_prefix};
+use crate::{ErrorCode, ListCursor, Object, Pool, Result};
+use futures_util::{StreamExt as _, stream};
+use std::ops::Range;
+
+/// Objects that are removed at once.
+const REMOVALS_AT_ONCE: usize = 16;
+/// A longer range of objects may be mostly holes: a listing says which exist.
+const BLIND_REMOVALS_MAX: u64 = 1024;
+const PAGE_NAMES: u32 = 1000;
+/// A page of a listing costs about as much as so many removals.
+const PAGE_COST: u64 = 16;
+
+/// One generation of a file's data.
+pub struct Content<'a> {
+    pool: &'a Pool,
+    ino: u64,
+    generation: u64,
+}
+
+impl Content<'_> {
+    /// `pool` is the data pool, with the file system's namespace.
+    pub fn of(pool: &Pool, ino: u64, generation: u64) -> Content<'_> {
+        Content { pool, ino, generation }
+    }
+
+    fn object(&self, index: u64) -> Object {
+        self.pool.object(data_object(self.ino, self.generation, index))
+    }
+
+    /// Removes all bytes from an offset on. None lies past `end`.
+    pub async fn cut(&self, from: u64, end: u64) -> Result<()> {
+        let within = from % DATA_OBJECT_BYTES;
+        if within > 0 {
+            unless_absent(self.object(from / DATA_OBJECT_BYTES).truncate(within).await)?;
+        }
+        self.remove(from.div_ceil(DATA_OBJECT_BYTES)..end.div_ceil(DATA_OBJECT_BYTES)).await
+    }
+
+    /// Makes the bytes between two offsets read as zeroes.
+    pub(super) async fn zero(&self, from: u64, to: u64) -> Result<()> {
+        let first = from.next_multiple_of(DATA_OBJECT_BYTES).min(to);
+        let last = (to - to % DATA_OBJECT_BYTES).max(first);
+        for edge in [from..first, last..to].into_iter().filter(|edge| !edge.is_empty()) {
+            let object = self.object(edge.start / DATA_OBJECT_BYTES);
+            unless_absent(
+                object.zero(edge.start % DATA_OBJECT_BYTES, edge.end - edge.start).await,
+            )?;
+        }
+        self.remove(first / DATA_OBJECT_BYTES..last / DATA_OBJECT_BYTES).await
+    }
+
+    async fn remove(&self, objects: Range<u64>) -> Result<()> {
+        let (listed, blind) = match self.existing(&objects).await? {
+            Some(listed) => (listed, 0..0),
+            None => (Vec::new(), objects),
+        };
+        let removals = stream::iter(listed.into_iter().chain(blind))
+            .map(|index| async move { unless_absent(self.object(index).remove().await) })
+            .buffer_unordered(REMOVALS_AT_ONCE);
+        removals.fold(Ok(()), |all, one| async move { all.and(one) }).await
+    }
+
+    /// Which of these objects exist; `None` where finding out costs more than removing them all.
+    async fn existing(&self, objects: &Range<u64>) -> Result<Option<Vec<u64>>> {
+        let count = objects.end.saturating_sub(objects.start);
+        if count <= BLIND_REMOVALS_MAX {
+            return Ok(None);
+        }
+        let prefix = data_prefix(self.ino, self.generation);
+        let index = |name: &str| u64::from_str_radix(name.strip_prefix(&prefix)?, 16).ok();
+        let (mut found, mut cursor) = (Vec::new(), ListCursor::default());
+        for _ in 0..count / PAGE_COST {
+            let (page, next) = self.pool.list_page(cursor, PAGE_NAMES, false).await?;
+            let own = page.iter().filter_map(|object| index(&object.name));
+            found.extend(own.filter(|index| objects.contains(index)));
+            match next {
+                Some(next) => cursor = next,
+                None => return Ok(Some(found)),
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn unless_absent(result: Result<()>) -> Result<()> {
+    match result {
+        Err(error) if error.code == ErrorCode::NotFound => Ok(()),
+        result => result,
+    }
+}
