@@ -20,11 +20,13 @@ mod clones;
 mod data;
 mod directory;
 mod gate;
+mod group;
 mod header;
 mod io;
 mod layout;
 mod manage;
 mod metadata;
+mod namespaces;
 mod numbers;
 mod open;
 mod owner;
@@ -33,6 +35,7 @@ mod trash;
 mod usage;
 
 pub use changes::Changes;
+pub use group::{GROUP_IMAGES_MAX, snapshot_together};
 pub use header::{Parent, Snapshot};
 pub use io::{ImageExtent, Segment};
 pub use manage::CreateOptions;
@@ -49,6 +52,7 @@ use header::Header;
 use layout::Layout;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::task::Waker;
 
 /// Largest image: what a signed 64-bit offset reaches, as every block client uses.
 pub const IMAGE_BYTES_MAX: u64 = i64::MAX as u64;
@@ -83,6 +87,8 @@ struct Inner {
     lease: RefCell<Option<Lease>>,
     /// What others have said about the header and this has not dealt with.
     news: RefCell<Vec<Notice>>,
+    /// Writes that wait for another header.
+    held: RefCell<Vec<Waker>>,
     gone: Cell<bool>,
     closed: Cell<bool>,
 }

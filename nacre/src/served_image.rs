@@ -71,7 +71,7 @@ impl Writers {
             membership.opens(&cluster.run_name(), &spec.to_string()).await;
         }
         let opened =
-            async { cluster.pool(&spec.pool).await?.open_image(&spec.image, options).await };
+            async { cluster.image_pool(&spec.pool).await?.open_image(&spec.image, options).await };
         match opened.await {
             Ok(image) => Ok((connection, image)),
             Err(error) => {

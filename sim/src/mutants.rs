@@ -409,6 +409,13 @@ fn options(bug: Mutant, seed: u64) -> Options {
             work: Work { registers: false, files: true, ..Work::REGISTERS },
             ..busy
         },
+        HoldIgnored => Options {
+            faults: faults("none"),
+            think: Duration::from_micros(100),
+            safety: Duration::from_secs(5),
+            work: Work { registers: false, groups: true, ..Work::REGISTERS },
+            ..busy
+        },
         DroppedAtMapChange => Options { images: true, ..crashing },
         _ => busy,
     }

@@ -102,6 +102,8 @@ pub struct Work {
     pub files: bool,
     /// A bucket, served by gateways that die.
     pub buckets: bool,
+    /// Snapshots of several images together.
+    pub groups: bool,
 }
 
 impl Work {
@@ -118,6 +120,7 @@ impl Work {
         index: false,
         files: false,
         buckets: false,
+        groups: false,
     };
 }
 
@@ -264,6 +267,7 @@ impl Work {
             ("index", &mut self.index),
             ("files", &mut self.files),
             ("buckets", &mut self.buckets),
+            ("groups", &mut self.groups),
         ]
     }
 }
@@ -354,7 +358,7 @@ impl Options {
         let faults = Faults { hostile: rng.chance(1, 3), ..faults };
         let work = Work { clones: rng.chance(1, 2), ..swarm.work };
         let work = Work { index: rng.chance(1, 3), files: rng.chance(1, 4), ..work };
-        let work = Work { buckets: rng.chance(1, 4), ..work };
+        let work = Work { buckets: rng.chance(1, 4), groups: rng.chance(1, 5), ..work };
         Options { faults, work, lag_max, ..swarm }.within_budget()
     }
 
@@ -396,6 +400,7 @@ impl Options {
             index: false,
             files: false,
             buckets: false,
+            groups: false,
         };
         let clients = if maybe(8) { 8 } else { drawn.clients };
         Options { faults, work, clients, ..drawn }.within_budget()

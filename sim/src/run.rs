@@ -22,7 +22,7 @@ use crate::workload::listings::ListingTask;
 use crate::workload::snapshots::SnapshotTask;
 use crate::workload::tree::{self, TreeTask};
 use crate::workload::watches::{self, WatchTask};
-use crate::workload::{Shared, Task, Units, Worker, patience};
+use crate::workload::{Shared, Task, Units, Worker, groups, patience};
 use crate::world::entity;
 use bytes::Bytes;
 use futures_util::future::{join, join_all, join3};
@@ -292,6 +292,10 @@ fn safety(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
             let clones = options.work.clones.then(|| rng(0x0063_6c6f_6e65_7300));
             shift.begin(cluster, client, |worker| ImageTask { worker, discards, clones }.run());
         }
+    }
+    if options.work.groups {
+        shift.begin(cluster, 0, async |worker| drop(groups::write(worker).await));
+        shift.begin(cluster, options.clients - 1, groups::take);
     }
     spawn_more(cluster, &shift);
     cluster.mounts().for_each(|mount| spawn_files(cluster, &shift, mount));

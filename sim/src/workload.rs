@@ -5,6 +5,7 @@ pub mod buckets;
 pub mod compound;
 pub mod files;
 pub mod filler;
+pub mod groups;
 pub mod image;
 pub mod index;
 pub mod listings;

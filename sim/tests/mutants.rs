@@ -22,6 +22,7 @@ const QUICK: &[&str] = &[
     "source-not-awaited",
     "rollback-ignored",
     "discarded-removed",
+    "hold-ignored",
     "clone-not-made",
     "snapset-dropped",
     "blocklist-ignored",

@@ -131,6 +131,7 @@ mutants! {
     GivenUnflushed "given-unflushed" "a file is given back before its data is at the OSDs",
     ClosedInUse "closed-in-use" "a file is removed as closed while somebody begins to use it",
     // Clients.
+    HoldIgnored "hold-ignored" "a writer goes on while snapshots of several images are taken",
     ResentAsNew "resent-as-new" "a request sent again has a new id",
     AnsweredTooFar "answered-too-far" "a client says that it has answers it still waits for",
     DroppedAtMapChange "dropped-at-map-change" "an operation under way is forgotten when its PG moves",

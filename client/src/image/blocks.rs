@@ -14,7 +14,7 @@ impl Image {
     pub async fn discard(&self, offset: u64, length: u64) -> Result<()> {
         self.check_writable()?;
         self.ready().await?;
-        let _pass = self.inner.writes.enter().await;
+        let _pass = self.begin_write().await?;
         self.check_range(offset, length)?;
         self.clear(offset, length).await
     }

@@ -7,7 +7,7 @@ use super::header::Header;
 use crate::{ErrorCode, ObjectRequest, OpError, Pool, Result};
 use bytes::Bytes;
 
-const DIRECTORY: &str = "image_directory";
+pub(super) const DIRECTORY: &str = "image_directory";
 const NAME_PREFIX: &str = "name.";
 const UPDATE_ATTEMPTS: usize = 100;
 
@@ -52,7 +52,7 @@ fn id_in(entry: &Option<Bytes>) -> Option<String> {
 /// An image's id and header by its name. Removes an entry that leads nowhere.
 pub(super) async fn find(pool: &Pool, name: &str) -> Result<(String, Header)> {
     let missing = || {
-        let text = format!("there is no image '{name}' in pool '{}'", pool.name());
+        let text = format!("there is no image '{name}' in pool '{}'", pool.path());
         OpError::new(ErrorCode::NotFound, text)
     };
     let id = lookup(pool, name).await?.ok_or_else(missing)?;
@@ -84,7 +84,7 @@ pub(super) async fn must_be_free(pool: &Pool, name: &str, found: Option<&str>) -
         Err(error) if error.code == ErrorCode::NotFound => Ok(()),
         Err(error) => Err(error),
         Ok(_) => {
-            let text = format!("there is an image '{name}' in pool '{}' already", pool.name());
+            let text = format!("there is an image '{name}' in pool '{}' already", pool.path());
             Err(OpError::new(ErrorCode::AlreadyExists, text))
         }
     }
@@ -108,7 +108,7 @@ pub(super) async fn rename(pool: &Pool, from: &str, to: &str, id: &str) -> Resul
             // Done by an attempt whose answer was lost.
             _ if target.as_deref() == Some(id) => return Ok(None),
             _ => {
-                let text = format!("there is no image '{from}' in pool '{}' any more", pool.name());
+                let text = format!("there is no image '{from}' in pool '{}' any more", pool.path());
                 return Err(OpError::new(ErrorCode::NotFound, text));
             }
         }
@@ -152,6 +152,6 @@ pub(super) async fn change(
             result => return result.map(drop),
         }
     }
-    let text = format!("the image directory of pool '{}' changes too fast, gave up", pool.name());
+    let text = format!("the image directory of pool '{}' changes too fast, gave up", pool.path());
     Err(OpError::new(ErrorCode::Busy, text))
 }

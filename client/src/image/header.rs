@@ -68,6 +68,9 @@ pub(super) struct Fields {
     /// What programs note about the image.
     #[prost(btree_map = "string, string", tag = "16")]
     pub(super) metadata: Metadata,
+    /// Not 0: writes wait, for a snapshot of several images. Names that attempt.
+    #[prost(fixed64, tag = "17")]
+    pub(super) hold: u64,
 }
 
 impl Fields {

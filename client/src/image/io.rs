@@ -72,7 +72,7 @@ impl Image {
         let bytes = bytes.into();
         self.check_writable()?;
         self.ready().await?;
-        let _pass = self.inner.writes.enter().await;
+        let _pass = self.begin_write().await?;
         self.check_range(offset, bytes.len() as u64)?;
         let data = self.data();
         let mut pieces = self.inner.layout.pieces(offset, bytes.len() as u64);
@@ -106,7 +106,7 @@ impl Image {
         let (expected, new) = (expected.into(), new.into());
         self.check_writable()?;
         self.ready().await?;
-        let _pass = self.inner.writes.enter().await;
+        let _pass = self.begin_write().await?;
         let length = expected.len().max(new.len()) as u64;
         self.check_range(offset, length)?;
         let mut pieces = self.inner.layout.pieces(offset, length);

@@ -2,14 +2,15 @@
 
 use super::data::Data;
 use super::header::Header;
-use super::{Gate, Image, Inner, Ownership, State, check_name, directory};
+use super::{Gate, Image, Inner, Ownership, State, check_name, directory, group};
 use crate::{ErrorCode, Notice, OpError, Pool, Result, WatchStream};
 use bytes::Bytes;
+use nacre_wire::op::NotifyReply;
 use std::cell::{Cell, RefCell};
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::rc::Rc;
-use std::task::Poll;
+use std::task::{Poll, Waker};
 use std::time::Duration;
 
 /// How long a change of the header waits for others to have seen it.
@@ -118,6 +119,7 @@ impl Pool {
             watch: RefCell::new(Some(Rc::new(watch))),
             lease: RefCell::new(lease),
             news: RefCell::default(),
+            held: RefCell::default(),
             gone: Cell::new(false),
             closed: Cell::new(false),
         };
@@ -201,9 +203,13 @@ impl Image {
         self.inner.news.borrow_mut().drain(..news.len());
         let me = self.inner.pool.cluster().run_name();
         for notice in news {
-            if let Notice::Notified { notify_id, .. } = notice {
-                // Whoever wants to remove the image says with this who has it open.
-                watch.ack(notify_id, Bytes::from(format!("{me} ({})", self.inner.place)));
+            if let Notice::Notified { notify_id, payload } = notice {
+                let answer = match payload == group::HOLD && self.inner.lease.borrow().is_some() {
+                    true => Bytes::from(group::OWNER),
+                    // Whoever wants to remove the image says with this who has it open.
+                    false => Bytes::from(format!("{me} ({})", self.inner.place)),
+                };
+                watch.ack(notify_id, answer);
             }
         }
         Ok(())
@@ -221,17 +227,31 @@ impl Image {
     }
 
     pub(super) fn set_header(&self, header: Header) -> Result<()> {
+        // Two that were read side by side may arrive in any order.
+        if header.version < self.inner.state.borrow().header.version {
+            return Ok(());
+        }
         let new =
             State::new(&self.inner.pool, &self.inner.id, header, self.inner.snapshot.as_ref())?;
         *self.inner.state.borrow_mut() = new;
+        self.inner.held.take().into_iter().for_each(Waker::wake);
         Ok(())
     }
 
     /// Tells all who have the image open that its header has changed, and waits a moment for them
     /// to follow.
     pub(super) async fn tell_others(&self) -> Result<()> {
+        match self.notify("header").await {
+            // Nobody was told, but the change stands: they see it when they next look.
+            Err(error) if error.code == ErrorCode::TimedOut => Ok(()),
+            result => result.map(drop),
+        }
+    }
+
+    /// Has all openings read the header again, and says who did.
+    pub(super) async fn notify(&self, word: &'static str) -> Result<NotifyReply> {
         let object = self.inner.pool.object(super::layout::header_name(&self.inner.id));
-        let mut telling = pin!(object.notify("header", NOTIFY_TIMEOUT));
+        let mut telling = pin!(object.notify(word, NOTIFY_TIMEOUT));
         // This opening watches too and must answer itself.
         let mut following = pin!(self.follow());
         let told = poll_fn(|cx| {
@@ -241,11 +261,7 @@ impl Image {
             let _never_ends = following.as_mut().poll(cx);
             Poll::Pending
         });
-        match told.await {
-            // Nobody was told, but the change stands: they see it when they next look.
-            Err(error) if error.code == ErrorCode::TimedOut => Ok(()),
-            result => result.map(drop),
-        }
+        told.await
     }
 
     /// Ends this opening: waits for writes, gives the lease back, and is not waited for by others

@@ -20,6 +20,15 @@ impl Image {
 
     /// Takes a snapshot of what is written now.
     pub async fn create_snapshot(&self, name: &str) -> Result<Snapshot> {
+        self.snapshot_if(name, |_| Ok(())).await
+    }
+
+    /// The same in one step with another change of the header, which may refuse.
+    pub(super) async fn snapshot_if(
+        &self,
+        name: &str,
+        change: impl Fn(&mut Header) -> Result<()>,
+    ) -> Result<Snapshot> {
         check_name("snapshot", name)?;
         self.check_writable()?;
         self.ready().await?;
@@ -34,6 +43,7 @@ impl Image {
         let created_ms = self.inner.pool.cluster().wall_ms();
         let number = self.change_numbered(|header, number| {
             taken(header)?;
+            change(header)?;
             let record = SnapshotRecord {
                 name: name.into(),
                 size: header.fields.size,

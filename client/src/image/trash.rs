@@ -64,7 +64,7 @@ fn entered(image: &TrashedImage) -> ObjectRequest {
 }
 
 fn absent(pool: &Pool, id: &str) -> OpError {
-    let text = format!("there is no image of id {id} in the trash of pool '{}'", pool.name());
+    let text = format!("there is no image of id {id} in the trash of pool '{}'", pool.path());
     OpError::new(ErrorCode::NotFound, text)
 }
 

@@ -4,6 +4,7 @@
 //! several processes at once. Nothing is attached here either. A volume is taken by the node that
 //! stages it, and the cluster, not the orchestrator, decides whether it may.
 
+mod groups;
 mod lists;
 mod publish;
 mod snapshots;

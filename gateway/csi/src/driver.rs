@@ -47,7 +47,11 @@ pub async fn serve(
     };
     tracing::info!(driver, socket = %socket.display(), "serving");
     let services = Services {
-        identity: Some(Arc::new(Identity { driver, version })),
+        identity: Some(Arc::new(Identity {
+            driver,
+            version,
+            has_groups: volumes.groups().is_some(),
+        })),
         controller: controller.map(|config| Arc::new(Controller::new(volumes, config))),
         node: node.map(|config| Arc::new(Node::new(config))),
         ..Services::default()

@@ -8,6 +8,7 @@ use std::sync::Arc;
 pub(crate) struct Identity {
     pub driver: String,
     pub version: String,
+    pub has_groups: bool,
 }
 
 impl Identity {
@@ -33,8 +34,12 @@ impl Identity {
             PluginCapabilityType::Service(service),
             PluginCapabilityType::VolumeExpansion(expansion),
         ];
+        let groups = PluginService { r#type: PluginServiceType::GroupControllerService as i32 };
+        let able = able
+            .into_iter()
+            .chain(self.has_groups.then_some(PluginCapabilityType::Service(groups)));
         let capability = |r#type| PluginCapability { r#type: Some(r#type) };
-        Ok(GetPluginCapabilitiesResponse { capabilities: able.map(capability).into() })
+        Ok(GetPluginCapabilitiesResponse { capabilities: able.map(capability).collect() })
     }
 
     /// Ready as soon as it answers. The cluster is not asked: an orchestrator that restarted the

@@ -35,6 +35,13 @@ pub(crate) fn mapped(field: &str, name: &str) -> Result<String, Refused> {
     Ok(mapped)
 }
 
+/// The id of a group of snapshots. It is a hash, as a name may be as long as an id.
+pub(crate) fn group_id(name: &str) -> Result<String, Refused> {
+    let (name, mut id) = (mapped("name", name)?, String::from("group"));
+    push_hex(&mut id, '-', &digest(&SHA256, name.as_bytes()).as_ref()[..HASH_BYTES]);
+    Ok(id)
+}
+
 fn push_hex(text: &mut String, mark: char, bytes: &[u8]) {
     text.push(mark);
     for byte in bytes {

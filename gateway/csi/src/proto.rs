@@ -6,12 +6,14 @@
 
 mod capability;
 mod controller;
+mod group;
 mod identity;
 mod node;
 mod registration;
 
 pub use capability::*;
 pub use controller::*;
+pub use group::*;
 pub use identity::*;
 pub use node::*;
 pub use registration::*;

@@ -57,6 +57,18 @@ impl Services {
                     _ => unknown(),
                 }
             }
+            "csi.v1.GroupController" => {
+                let calls = self.calls.to(&self.controller, method, request);
+                match method {
+                    "GroupControllerGetCapabilities" => {
+                        calls.quick(Controller::group_capabilities).await
+                    }
+                    "CreateVolumeGroupSnapshot" => calls.run(Controller::create_group).await,
+                    "GetVolumeGroupSnapshot" => calls.run(Controller::get_group).await,
+                    "DeleteVolumeGroupSnapshot" => calls.run(Controller::delete_group).await,
+                    _ => unknown(),
+                }
+            }
             "csi.v1.Node" => {
                 let calls = self.calls.to(&self.node, method, request);
                 match method {

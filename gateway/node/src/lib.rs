@@ -33,4 +33,4 @@ pub use local::Local;
 pub use mounts::Mounts;
 pub use node::{Config, Node};
 pub use refusal::{Kind, Refusal};
-pub use volumes::{Call, Content, NewVolume, Page, Snapshot, Source, Volume, Volumes};
+pub use volumes::{Call, Content, Groups, NewVolume, Page, Snapshot, Source, Volume, Volumes};

@@ -63,6 +63,23 @@ pub trait Volumes: Send + Sync {
     /// Notes that a file system is being made on a volume (`Content::Formatting`), or that this has
     /// been done. `Exists` if the volume holds data that is not an unfinished file system.
     fn note_formatting(&self, id: &str, done: bool) -> Call<'_, ()>;
+
+    /// `None` where several volumes cannot be kept at one moment.
+    fn groups(&self) -> Option<&dyn Groups> {
+        None
+    }
+}
+
+/// Snapshots of several volumes at one moment. The caller chooses a group's id.
+pub trait Groups: Send + Sync {
+    /// The same id for the same volumes again gets the same snapshots; for others `Exists`.
+    fn create_group(&self, id: String, volumes: Vec<String>) -> Call<'_, Vec<Snapshot>>;
+
+    /// `NotFound` unless all its snapshots are there.
+    fn find_group(&self, id: String) -> Call<'_, Vec<Snapshot>>;
+
+    /// Removes all its snapshots. One that is absent counts as removed.
+    fn remove_group(&self, id: String) -> Call<'_, ()>;
 }
 
 /// What a volume holds.
@@ -124,6 +141,8 @@ pub struct Snapshot {
     pub bytes: u64,
     /// Milliseconds since 1970.
     pub created_ms: u64,
+    /// The group that it was taken with, by id.
+    pub group: Option<String>,
 }
 
 /// Some of a list.

@@ -12,7 +12,7 @@ use clap::{Args, Subcommand};
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
 use nacre_admin::text::human_bytes;
-use nacre_client::image::{CreateOptions, ImageOwner, Parent, Segment};
+use nacre_client::image::{CreateOptions, ImageOwner, Parent, Segment, snapshot_together};
 use nacre_client::{Cluster, ErrorCode, Image, OpenOptions, Pool};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -24,6 +24,7 @@ const PIECES_AT_ONCE: usize = 8;
 
 #[derive(Clone, Debug)]
 pub struct ImageSpec {
+    /// `POOL`, or `POOL/NAMESPACE`.
     pub pool: String,
     pub image: String,
     pub snapshot: Option<String>,
@@ -34,14 +35,11 @@ impl FromStr for ImageSpec {
 
     fn from_str(text: &str) -> Result<ImageSpec, String> {
         let bad = || format!("'{text}' names no image: write POOL/IMAGE or POOL/IMAGE@SNAP");
-        let (pool, rest) = text.split_once('/').ok_or_else(bad)?;
+        let (pool, rest) = text.rsplit_once('/').ok_or_else(bad)?;
         let (image, snapshot) = match rest.split_once('@') {
             Some((image, snapshot)) => (image, Some(snapshot.to_string())),
             None => (rest, None),
         };
-        if image.contains('/') {
-            return Err(format!("'{image}' cannot be an image's name: it contains '/'"));
-        }
         if pool.is_empty() || image.is_empty() || snapshot.as_deref() == Some("") {
             return Err(bad());
         }
@@ -63,11 +61,11 @@ impl ImageSpec {
             self.snapshot.is_none(),
             "{self} is a snapshot; this command is for images"
         );
-        Ok(cluster.pool(&self.pool).await?)
+        Ok(cluster.image_pool(&self.pool).await?)
     }
 
     async fn open(&self, cluster: &Cluster, options: OpenOptions) -> anyhow::Result<Image> {
-        let pool = cluster.pool(&self.pool).await?;
+        let pool = cluster.image_pool(&self.pool).await?;
         let options = OpenOptions { snapshot: self.snapshot.clone(), ..options };
         match pool.open_image(&self.image, options).await {
             Err(error) if error.code == ErrorCode::Busy => {
@@ -113,7 +111,7 @@ pub enum ImageCommand {
         #[arg(long, value_parser = parse_size)]
         size: u64,
     },
-    /// Lists a pool's images.
+    /// Lists the images of POOL, or of POOL/NAMESPACE.
     Ls { pool: String },
     /// Size, objects and snapshots of an image.
     Info { image: ImageSpec },
@@ -162,6 +160,9 @@ pub enum ImageCommand {
     /// Makes an image that begins as what a snapshot holds. It shares the data, so this takes no
     /// space and no time, whatever the size.
     Clone { snapshot: ImageSpec, image: ImageSpec },
+    /// Parts of a pool that caps keep apart.
+    #[command(subcommand)]
+    Namespace(super::image_namespace::NamespaceCommand),
     /// Images that can be had back.
     #[command(subcommand)]
     Trash(super::image_trash::TrashCommand),
@@ -193,8 +194,12 @@ pub struct ImageBenchArgs {
 
 #[derive(Subcommand)]
 pub enum SnapCommand {
-    /// Keeps the image's present state under a name.
-    Create { snapshot: ImageSpec },
+    /// Keeps the image's present state under a name. Several snapshots are all of one moment, as
+    /// a database needs it whose log lies on another image.
+    Create {
+        #[arg(required = true)]
+        snapshots: Vec<ImageSpec>,
+    },
     /// Lists an image's snapshots.
     Ls { image: ImageSpec },
     /// Removes a snapshot.
@@ -255,6 +260,7 @@ impl ImageCommand {
             ImageCommand::Unmap(args) => super::map::unmap(&args),
             ImageCommand::Showmapped(place) => super::map::show(context, &place),
             ImageCommand::Snap(command) => command.run(context),
+            ImageCommand::Namespace(command) => command.run(context),
             ImageCommand::Trash(command) => command.run(context),
             ImageCommand::Clone { snapshot, image } => context.with_cluster(async |cluster: Cluster| {
                 anyhow::ensure!(
@@ -289,10 +295,13 @@ impl SnapCommand {
     fn run(self, context: &Context) -> anyhow::Result<()> {
         let image_of = |spec: &ImageSpec| ImageSpec { snapshot: None, ..spec.clone() };
         match self {
-            SnapCommand::Create { snapshot } => context.with_cluster(async |cluster: Cluster| {
+            SnapCommand::Create { snapshots } => context.with_cluster(async |cluster: Cluster| {
+                let [snapshot] = &snapshots[..] else {
+                    return Ok(snapshot_group(&cluster, &snapshots, "image snap create").await?);
+                };
                 let name = snapshot.snapshot()?;
                 let work = async |image: &Image| Ok(image.create_snapshot(name).await.map(drop)?);
-                image_of(&snapshot).with(&cluster, beside_others("image snap create"), work).await
+                image_of(snapshot).with(&cluster, beside_others("image snap create"), work).await
             }),
             SnapCommand::Rm { snapshot } => context.with_cluster(async |cluster: Cluster| {
                 let name = snapshot.snapshot()?;
@@ -332,9 +341,31 @@ impl SnapCommand {
     }
 }
 
+/// Takes these snapshots, all of one moment. `command` is what others see as having the images open.
+pub async fn snapshot_group(
+    cluster: &Cluster,
+    snapshots: &[ImageSpec],
+    command: &str,
+) -> nacre_client::Result<()> {
+    let mut members = Vec::new();
+    let taken = async {
+        for spec in snapshots {
+            let pool = cluster.image_pool(&spec.pool).await?;
+            let image = pool.open_image(&spec.image, beside_others(command)).await?;
+            members.push((image, spec.snapshot.clone().unwrap_or_default()));
+        }
+        snapshot_together(&members).await.map(drop)
+    };
+    let mut result = taken.await;
+    for (image, _) in &members {
+        result = result.and(image.close().await);
+    }
+    result
+}
+
 fn list(context: &Context, pool: &str) -> anyhow::Result<()> {
     let images = context.with_cluster(async |cluster: Cluster| {
-        let pool = cluster.pool(pool).await?;
+        let pool = cluster.image_pool(pool).await?;
         let mut images = Vec::new();
         for name in pool.images().await? {
             // Somebody may remove it in between.
@@ -382,7 +413,7 @@ async fn parent(pool: &Pool, parent: &Parent) -> anyhow::Result<Value> {
             Err(error) => return Err(error.into()),
         }
     }
-    Ok(json!({"pool": pool.name(), "image": image, "id": parent.image, "snapshot": snapshot}))
+    Ok(json!({"pool": pool.path(), "image": image, "id": parent.image, "snapshot": snapshot}))
 }
 
 fn sentences(owners: &[ImageOwner], now_ms: u64) -> String {
@@ -392,7 +423,7 @@ fn sentences(owners: &[ImageOwner], now_ms: u64) -> String {
 
 fn info(context: &Context, spec: &ImageSpec) -> anyhow::Result<()> {
     let (info, owners, parent, now_ms) = context.with_cluster(async |cluster: Cluster| {
-        let pool = cluster.pool(&spec.pool).await?;
+        let pool = cluster.image_pool(&spec.pool).await?;
         let info = pool.image_info(&spec.image).await?;
         let parent = match &info.parent {
             Some(named) => parent(&pool, named).await?,

@@ -42,7 +42,7 @@ pub fn du(context: &Context, counted: &Counted) -> anyhow::Result<()> {
 
 fn du_image(context: &Context, spec: &ImageSpec) -> anyhow::Result<()> {
     let usage = context.with_cluster(async |cluster: Cluster| {
-        let pool = cluster.pool(&spec.pool).await?;
+        let pool = cluster.image_pool(&spec.pool).await?;
         let size = pool.image_info(&spec.image).await?.size;
         let bar = progress(size, "du");
         let show = |share| bar.set_position((size as f64 * share) as u64);
@@ -69,7 +69,7 @@ fn du_image(context: &Context, spec: &ImageSpec) -> anyhow::Result<()> {
 
 fn du_pool(context: &Context, pool: &str) -> anyhow::Result<()> {
     let (images, unknown) = context.with_cluster(async |cluster: Cluster| {
-        Ok(cluster.pool(pool).await?.images_usage(&|_| ()).await?)
+        Ok(cluster.image_pool(pool).await?.images_usage(&|_| ()).await?)
     })?;
     let list: Vec<Value> = images.iter().map(to_json).collect();
     let total: u64 = images.iter().map(ImageUsage::total).sum();

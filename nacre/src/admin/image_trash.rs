@@ -100,7 +100,7 @@ impl TrashCommand {
                     let keep = Duration::from_secs(3600 * u64::from(keep));
                     let options = to_write("image trash mv");
                     Ok(cluster
-                        .pool(&image.pool)
+                        .image_pool(&image.pool)
                         .await?
                         .trash_image(&image.image, keep, &options)
                         .await?)
@@ -112,7 +112,7 @@ impl TrashCommand {
             }
             TrashCommand::Ls { pool } => {
                 let images = context.with_cluster(async |cluster: Cluster| {
-                    let images = cluster.pool(&pool).await?.trash().await?;
+                    let images = cluster.image_pool(&pool).await?.trash().await?;
                     let now_ms = cluster.wall_ms();
                     Ok(images.iter().map(|image| describe(image, now_ms)).collect::<Vec<_>>())
                 })?;
@@ -130,7 +130,7 @@ impl TrashCommand {
             }
             TrashCommand::Restore { image, name } => {
                 let restored = context.with_cluster(async |cluster: Cluster| {
-                    let pool = cluster.pool(&image.pool).await?;
+                    let pool = cluster.image_pool(&image.pool).await?;
                     let found = find(&pool, &image).await?;
                     Ok(pool.restore_image(&found.id, name.as_deref()).await?)
                 })?;
@@ -140,17 +140,17 @@ impl TrashCommand {
             }
             TrashCommand::Rm { image, yes } => {
                 let found = context.with_cluster(async |cluster: Cluster| {
-                    find(&cluster.pool(&image.pool).await?, &image).await
+                    find(&cluster.image_pool(&image.pool).await?, &image).await
                 })?;
                 let size = human_bytes(found.size);
                 confirm(&format!("{image}, {size}: remove it for good, with its snapshots?"), yes)?;
                 context.with_cluster(async |cluster: Cluster| {
-                    remove(&cluster.pool(&image.pool).await?, &found).await
+                    remove(&cluster.image_pool(&image.pool).await?, &found).await
                 })?;
             }
             TrashCommand::Purge { pool, all, yes } => {
                 let images = context.with_cluster(async |cluster: Cluster| {
-                    let images = cluster.pool(&pool).await?.trash().await?;
+                    let images = cluster.image_pool(&pool).await?.trash().await?;
                     let now_ms = cluster.wall_ms();
                     let goes =
                         |image: &TrashedImage| all || image.removing || image.until_ms <= now_ms;
@@ -164,7 +164,7 @@ impl TrashCommand {
                     )?;
                 }
                 context.with_cluster(async |cluster: Cluster| {
-                    let pool = cluster.pool(&pool).await?;
+                    let pool = cluster.image_pool(&pool).await?;
                     for image in &images {
                         remove(&pool, image).await?;
                     }

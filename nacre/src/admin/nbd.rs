@@ -150,7 +150,7 @@ impl Images {
     }
 
     async fn open_image(&self, spec: &ImageSpec) -> nacre_client::Result<Image> {
-        let pool = self.cluster.pool(&spec.pool).await?;
+        let pool = self.cluster.image_pool(&spec.pool).await?;
         let options = OpenOptions { snapshot: spec.snapshot.clone(), ..to_read(COMMAND) };
         // A block device has no use for a time-out: it waits for the cluster to heal, as a disk
         // behind a bad cable would.
@@ -159,10 +159,10 @@ impl Images {
 
     async fn all(&self) -> nacre_client::Result<Vec<ExportInfo>> {
         let mut list = Vec::new();
-        for (_, pool) in self.cluster.pools().await? {
-            for image in self.cluster.pool(&pool).await?.images().await? {
+        for pool in self.cluster.image_pools().await? {
+            for image in pool.images().await? {
                 list.push(ExportInfo {
-                    name: format!("{pool}/{image}"),
+                    name: format!("{}/{image}", pool.path()),
                     description: String::new(),
                 });
             }

@@ -27,7 +27,7 @@ impl ImageDisks {
     ) -> Result<Rc<dyn Disk>, Refusal> {
         let spec = self.images.image(volume).await?;
         let read_only = options.read_only || spec.snapshot.is_some();
-        let pool = self.images.cluster.pool(&spec.pool).await.map_err(refusal)?;
+        let pool = self.images.cluster.image_pool(&spec.pool).await.map_err(refusal)?;
         let reading = OpenOptions { snapshot: spec.snapshot.clone(), ..to_read("node serve") };
         // Once it is open, a device waits for the cluster to heal, as a disk behind a bad cable
         // would.

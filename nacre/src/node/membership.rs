@@ -24,7 +24,7 @@ pub struct Membership {
 
 impl Membership {
     async fn roster(&self) -> Result<Roster> {
-        Ok(Roster(self.cluster.pool(&self.pool).await?))
+        Ok(Roster(self.cluster.image_pool(&self.pool).await?))
     }
 
     /// Has the cluster know this machine for as long as this runs. `is_shut_out` says whether any

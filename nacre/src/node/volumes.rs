@@ -6,6 +6,7 @@
 //! that comes again is told from another one of the same name.
 
 mod catalogue;
+mod groups;
 mod id;
 mod making;
 mod notes;
@@ -16,7 +17,9 @@ pub use catalogue::{CHANGEABLE, Catalogue, PARAMETERS};
 pub use id::VolumeId;
 
 use nacre_client::{ErrorCode, OpError};
-use nacre_node::{Call, Content, Kind, Local, NewVolume, Page, Refusal, Snapshot, Volume, Volumes};
+use nacre_node::{
+    Call, Content, Groups, Kind, Local, NewVolume, Page, Refusal, Snapshot, Volume, Volumes,
+};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -40,6 +43,10 @@ pub fn refusal(error: OpError) -> Refusal {
 pub struct ClusterVolumes(pub Local<Catalogue>);
 
 impl Volumes for ClusterVolumes {
+    fn groups(&self) -> Option<&dyn Groups> {
+        Some(self)
+    }
+
     fn create(&self, wanted: NewVolume) -> Call<'_, Volume> {
         self.0.call(async move |images: Rc<Catalogue>| images.create(wanted).await)
     }
@@ -116,5 +123,19 @@ impl Volumes for ClusterVolumes {
     fn note_formatting(&self, id: &str, done: bool) -> Call<'_, ()> {
         let id = id.to_owned();
         self.0.call(async move |images: Rc<Catalogue>| images.note_formatting(&id, done).await)
+    }
+}
+
+impl Groups for ClusterVolumes {
+    fn create_group(&self, id: String, volumes: Vec<String>) -> Call<'_, Vec<Snapshot>> {
+        self.0.call(async move |images: Rc<Catalogue>| images.create_group(&id, &volumes).await)
+    }
+
+    fn find_group(&self, id: String) -> Call<'_, Vec<Snapshot>> {
+        self.0.call(async move |images: Rc<Catalogue>| images.find_group(&id).await)
+    }
+
+    fn remove_group(&self, id: String) -> Call<'_, ()> {
+        self.0.call(async move |images: Rc<Catalogue>| images.remove_group(&id).await)
     }
 }

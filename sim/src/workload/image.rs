@@ -6,9 +6,11 @@ mod blocks;
 
 use super::{Shared, Worker};
 use blocks::{BLOCK, BLOCKS, Blocks, Taken};
+use futures_util::future::select;
 use nacre_client::image::{CreateOptions, OpenOptions};
 use nacre_client::{ErrorCode, OpError, Pool};
 use nacre_types::Rng;
+use std::pin::pin;
 use std::time::Duration;
 
 /// Of the size of an image's objects.
@@ -186,7 +188,12 @@ async fn change(
             let _ = family.remove(at).remove(pool).await;
         }
         // Full, or without monitors: the next one goes on from there.
-        (8.., _) => drop(member.blocks.image.settle(&|_| ()).await),
+        (8, _) => {
+            // Killed at some step.
+            let death = worker.clock.sleep(Duration::from_micros(1 << rng.range(7, 18)));
+            select(pin!(member.blocks.image.settle(&|_| ())), death).await;
+        }
+        (9.., _) => drop(member.blocks.image.settle(&|_| ()).await),
         _ => {}
     }
     Ok(())

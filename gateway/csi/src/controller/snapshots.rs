@@ -60,6 +60,7 @@ pub(super) fn described(snapshot: nacre_node::Snapshot) -> SnapshotEntry {
             source_volume_id: snapshot.volume,
             creation_time: Some(created),
             ready_to_use: true,
+            group_snapshot_id: snapshot.group.unwrap_or_default(),
         }),
     }
 }

@@ -280,6 +280,8 @@ pub struct Snapshot {
     pub creation_time: Option<Timestamp>,
     #[prost(bool, tag = "5")]
     pub ready_to_use: bool,
+    #[prost(string, tag = "6")]
+    pub group_snapshot_id: String,
 }
 
 /// `google.protobuf.Timestamp`.

@@ -91,6 +91,7 @@ impl SnapshotRecord {
             volume: self.volume.clone(),
             bytes: self.bytes,
             created_ms: self.created_ms,
+            group: None,
         }
     }
 }

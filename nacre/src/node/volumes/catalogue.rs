@@ -63,7 +63,13 @@ pub(super) fn check_changeable(values: &BTreeMap<String, String>) -> Result<()> 
 
 impl Catalogue {
     pub(super) fn id(&self, found: &Found) -> String {
-        VolumeId::new(&self.cluster.fsid(), found.pool.id().0, &found.image.id).to_string()
+        VolumeId::new(
+            &self.cluster.fsid(),
+            found.pool.id().0,
+            found.pool.namespace(),
+            &found.image.id,
+        )
+        .to_string()
     }
 
     pub(super) async fn pool_of(&self, parameters: &BTreeMap<String, String>) -> Result<Pool> {
@@ -72,11 +78,20 @@ impl Catalogue {
             return invalid(format!("'{unknown}' is no parameter of a volume: there is '{POOL}'"));
         }
         let name = parameters.get(POOL).unwrap_or(&self.pool);
-        self.cluster.pool(name).await.map_err(refusal)
+        self.cluster.image_pool(name).await.map_err(refusal)
+    }
+
+    /// Where volumes may lie. A credential for one namespace cannot list that.
+    pub(super) async fn pools(&self) -> Result<Vec<Pool>> {
+        let mut pools = self.cluster.image_pools().await.map_err(refusal)?;
+        if self.pool.contains('/') && !pools.iter().any(|pool| pool.path() == self.pool) {
+            pools.push(self.cluster.image_pool(&self.pool).await.map_err(refusal)?);
+        }
+        Ok(pools)
     }
 
     pub async fn roster(&self) -> nacre_client::Result<Roster> {
-        Ok(Roster(self.cluster.pool(&self.pool).await?))
+        Ok(Roster(self.cluster.image_pool(&self.pool).await?))
     }
 
     /// An image by its volume's id, or as `POOL/IMAGE`; also by the id of a snapshot of it.
@@ -103,12 +118,13 @@ impl Catalogue {
             let pool = map.pool(PoolId(id.pool)).map(|pool| pool.name.clone());
             let absent =
                 || Refusal::new(Kind::NotFound, format!("the pool of volume {id} does not exist"));
-            let pool = self.cluster.pool(&pool.ok_or_else(absent)?).await.map_err(refusal)?;
+            let pool = self.cluster.image_pool(&pool.ok_or_else(absent)?).await.map_err(refusal)?;
+            let pool = pool.with_namespace(&id.namespace);
             let image = pool.image_of_id(&id.image).await.map_err(refusal)?;
             return Ok(Found { pool, image });
         }
         let spec = id.parse::<ImageSpec>().map_err(|text| Refusal::new(Kind::NotFound, text))?;
-        let pool = self.cluster.pool(&spec.pool).await.map_err(refusal)?;
+        let pool = self.cluster.image_pool(&spec.pool).await.map_err(refusal)?;
         let image = pool.image_info(&spec.image).await.map_err(refusal)?;
         Ok(Found { pool, image })
     }
@@ -117,7 +133,7 @@ impl Catalogue {
     pub async fn image(&self, id: &str) -> Result<ImageSpec> {
         let snapshot = parts(id).1.map(str::to_owned);
         let found = self.locate(id).await?;
-        Ok(ImageSpec { pool: found.pool.name().into(), image: found.image.name, snapshot })
+        Ok(ImageSpec { pool: found.pool.path(), image: found.image.name, snapshot })
     }
 
     pub(super) async fn volume(&self, found: Found) -> Result<Volume> {
@@ -140,8 +156,7 @@ impl Catalogue {
     }
 
     pub async fn find_by_name(&self, name: &str) -> Result<Option<Volume>> {
-        for (_, pool) in self.cluster.pools().await.map_err(refusal)? {
-            let pool = self.cluster.pool(&pool).await.map_err(refusal)?;
+        for pool in self.pools().await? {
             match pool.image_info(name).await {
                 // One that is half removed is none: whoever makes it anew finishes that.
                 Ok(image)
@@ -198,12 +213,11 @@ impl Catalogue {
         wanted: impl Fn(&Found) -> bool,
     ) -> Result<Page<Found>> {
         let mut names = Vec::new();
-        for (_, pool) in self.cluster.pools().await.map_err(refusal)? {
-            let pool = self.cluster.pool(&pool).await.map_err(refusal)?;
+        for pool in self.pools().await? {
             let images = pool.images().await.map_err(refusal)?;
             names.extend(images.into_iter().map(|image| (pool.clone(), image)));
         }
-        let cursor = |pool: &Pool, image: &str| format!("{}/{image}", pool.name());
+        let cursor = |pool: &Pool, image: &str| format!("{}/{image}", pool.path());
         names.sort_by_cached_key(|(pool, image)| cursor(pool, image));
         let start = after.map_or(0, |after| {
             names.partition_point(|(pool, image)| *cursor(pool, image) <= *after)

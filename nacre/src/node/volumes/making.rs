@@ -32,7 +32,7 @@ impl Catalogue {
             Some(Source::Snapshot(id) | Source::Volume(id)) => Some(self.locate(id).await?),
             None => None,
         };
-        if origin.as_ref().is_some_and(|origin| origin.pool.id() != pool.id()) {
+        if origin.as_ref().is_some_and(|origin| origin.pool.path() != pool.path()) {
             return invalid(format!("the source of '{}' is in another pool", wanted.name));
         }
         let least = match (wanted.bytes_min, &origin) {
@@ -179,6 +179,6 @@ impl Catalogue {
 }
 
 /// What a snapshot is called that is there only until something has been made of it.
-fn passing(name: &str) -> String {
+pub(super) fn passing(name: &str) -> String {
     format!("{PASSING}{name}").chars().take(200).collect()
 }

@@ -8,6 +8,10 @@ use std::collections::BTreeMap;
 pub const KIND: &str = "volume.kind";
 pub const BYTES: &str = "volume.bytes";
 pub const SOURCE: &str = "volume.source";
+/// Of a snapshot that was taken with others: their group, the attempt, and how many they are.
+pub const GROUP: &str = "volume.group";
+pub const GROUP_ATTEMPT: &str = "volume.group.attempt";
+pub const GROUP_MEMBERS: &str = "volume.group.members";
 pub const STATE: &str = "volume.state";
 pub const FORMATTING: &str = "formatting";
 /// Begins the names of what was asked for when it was made.

@@ -66,8 +66,8 @@ impl Catalogue {
     }
 
     async fn purge_once(&self) -> Result<()> {
-        for (_, name) in self.cluster.pools().await.map_err(refusal)? {
-            let pool = self.cluster.pool(&name).await.map_err(refusal)?;
+        for pool in self.pools().await? {
+            let name = pool.path();
             let images = pool.trash().await.map_err(refusal)?;
             if images.is_empty() {
                 continue;

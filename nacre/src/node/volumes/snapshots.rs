@@ -3,14 +3,14 @@
 
 use super::catalogue::{Catalogue, Result, invalid, parts};
 use super::making::CONTENT;
-use super::notes::{Found, KIND, SNAPSHOT, SOURCE, source_text};
+use super::notes::{Found, GROUP, KIND, SNAPSHOT, SOURCE, source_text};
 use super::refusal;
 use crate::admin::opening::beside_others;
 use nacre_client::ErrorCode;
 use nacre_node::{Kind, Page, Refusal, Snapshot, Source};
 
 /// Ends the names of images that are snapshots: a volume may be called the same.
-const SNAPSHOT_SUFFIX: &str = ".snapshot";
+pub(super) const SNAPSHOT_SUFFIX: &str = ".snapshot";
 
 impl Catalogue {
     pub async fn create_snapshot(&self, volume: &str, name: &str) -> Result<Snapshot> {
@@ -35,8 +35,13 @@ impl Catalogue {
             return Err(Refusal::new(Kind::Exists, text));
         }
         self.uncut(&self.locate(volume).await?, &image).await?;
+        self.seal(found).await
+    }
+
+    /// The last step of making a snapshot's image: volumes can be made of it then.
+    pub(super) async fn seal(&self, found: Found) -> Result<Snapshot> {
         if !found.image.snapshots.iter().any(|one| one.name == CONTENT) {
-            let open = found.pool.open_image(&image, beside_others("node serve")).await;
+            let open = found.pool.open_image(&found.image.name, beside_others("node serve")).await;
             let open = open.map_err(refusal)?;
             let taken = open.create_snapshot(CONTENT).await;
             open.close().await.map_err(refusal)?;
@@ -60,6 +65,7 @@ impl Catalogue {
             volume,
             bytes: found.image.size,
             created_ms: found.image.created_ms,
+            group: found.note(GROUP).map(str::to_owned),
         }
     }
 
@@ -81,6 +87,7 @@ impl Catalogue {
             volume: self.id(&found),
             bytes: taken.size,
             created_ms: taken.created_ms,
+            group: None,
         })
     }
 
@@ -92,6 +99,13 @@ impl Catalogue {
         if parts(id).1.is_some() || found.note(KIND) != Some(SNAPSHOT) {
             return invalid(format!("{id} is no snapshot that was taken through this driver"));
         }
+        if let Some(group) = found.note(GROUP) {
+            return invalid(format!("{id} is a part of {group}: remove that as a whole"));
+        }
+        self.remove_sealed(found).await
+    }
+
+    pub(super) async fn remove_sealed(&self, found: Found) -> Result<()> {
         if found.image.snapshots.iter().any(|one| one.name == CONTENT) {
             let open = found.pool.open_image(&found.image.name, beside_others("node serve")).await;
             let open = open.map_err(refusal)?;
