@@ -1,6 +1,7 @@
 //! Reading an object's content: from its range, from the pieces of its blob, or from those of the
 //! parts that it was put together from. What is missing is an error, never a short success.
 
+use crate::hold::Hold;
 use crate::tree::Tree;
 use crate::window::Window;
 use crate::writer::piece;
@@ -40,6 +41,7 @@ pub struct Content {
     ready: Bytes,
     extents: VecDeque<Extent>,
     reading: Window<Bytes>,
+    hold: Option<Hold>,
 }
 
 impl Bucket {
@@ -51,6 +53,7 @@ impl Bucket {
             ready: Bytes::new(),
             extents: VecDeque::new(),
             reading: Window::new(),
+            hold: got.version.blob.as_ref().map(|blob| Hold::new(self.store.anchor(blob).0)),
         };
         if range.is_empty() {
             return Ok(content);
@@ -103,6 +106,9 @@ impl Content {
     pub async fn next(&mut self) -> Result<Option<Bytes>> {
         if !self.ready.is_empty() {
             return Ok(Some(std::mem::take(&mut self.ready)));
+        }
+        if let Some(hold) = &mut self.hold {
+            hold.renew().await;
         }
         while self.reading.len() < READS_AHEAD && self.read_on().await {}
         self.reading.next().await.transpose()

@@ -33,6 +33,7 @@ mod chores;
 mod content;
 mod copy;
 mod error;
+mod hold;
 mod id;
 mod objects;
 mod reclaim;

@@ -1,5 +1,7 @@
 //! Removing what nothing names any more. Each step can be repeated: the garbage row goes last.
 
+use crate::error::unless_full;
+use crate::hold::is_held;
 use crate::references::release;
 use crate::tree::Tree;
 use crate::window::Window;
@@ -25,12 +27,15 @@ impl Store {
             let mut names = Vec::new();
             for item in list.items {
                 let garbage = &item.garbage;
+                if !aged.is_zero() && is_held(&self.anchor(&garbage.blob).0).await? {
+                    continue;
+                }
                 let is_upload = garbage.blob.list > 0 || garbage.blob.pieces == 0;
                 let is_gone = match is_upload {
-                    true => Box::pin(self.reclaim_upload(garbage)).await?,
-                    false => self.reclaim(&garbage.blob).await?,
+                    true => Box::pin(self.reclaim_upload(garbage)).await,
+                    false => self.reclaim(&garbage.blob).await,
                 };
-                if is_gone {
+                if unless_full(is_gone)? {
                     names.push(item.name);
                 }
             }
@@ -60,7 +65,7 @@ impl Store {
                 Err(error) if error.is(Reason::NoRange) => true,
                 result => {
                     let header = result?;
-                    tree.tend(merged, &header).await?;
+                    unless_full(tree.tend(merged, &header).await)?;
                     blobs += self.clear(tree, merged, aged).await?;
                     let age = self.pool().cluster().wall_ms().saturating_sub(header.merged_ms);
                     age >= MERGED_KEPT.as_millis() as u64 && remove_range(tree, merged).await?
@@ -124,7 +129,7 @@ impl Store {
         Ok(true)
     }
 
-    async fn prune(&self, tree: &Tree, list: u32) -> Result<()> {
+    pub(crate) async fn prune(&self, tree: &Tree, list: u32) -> Result<()> {
         let mut after = Bytes::new();
         loop {
             match tree.call(0, Prune { list, after }).await {

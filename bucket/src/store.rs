@@ -104,7 +104,7 @@ impl Store {
     pub async fn work(&self, failed: &dyn Fn(&Error)) {
         loop {
             let done = match self.shared.chores.next().await {
-                Chore::Split(tree, range) => tree.split(range).await,
+                Chore::Split(tree, range) => tree.split_if_crowded(range).await,
                 Chore::Abandon(place, blob) => place.abandon(blob).await,
             };
             if let Err(error) = done {

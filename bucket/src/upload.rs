@@ -10,6 +10,7 @@ use nacre_index::{
     AbortUpload, Blob, Choice, Completion, GetSealed, GetUpload, List, Lock, Object, Put, Reason,
     Request, Seal, SealedList, SealedPart, StartUpload, Stored, part_key,
 };
+use nacre_types::mutant;
 
 /// Parts that one call takes.
 const CHOICES_MAX: usize = 400;
@@ -64,6 +65,9 @@ impl Bucket {
     /// Makes a list of parts the object. Whoever does it again, with whatever list, gets the first
     /// answer again.
     pub async fn complete_upload(&self, id: &Bytes, list: u32, put: Put) -> Result<Stored> {
+        if mutant!(PartsDroppedEarly) {
+            self.store.prune(&self.store.upload_tree(id), list).await?;
+        }
         self.put(Put { completes: Some(Completion { upload: id.clone(), list }), ..put }).await
     }
 }

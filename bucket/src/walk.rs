@@ -2,6 +2,7 @@
 //! were begun, blobs that nothing names, buckets that are gone: each leaves a row that says so, and
 //! this is where those rows end. Any number of walks may go on at once.
 
+use crate::error::unless_full;
 use crate::reclaim::{remove_range, sweep};
 use crate::records::BucketRecord;
 use crate::tree::Tree;
@@ -13,6 +14,8 @@ use std::time::Duration;
 const LOCK: &str = "walk";
 /// A walker that is gone is replaced after this.
 const LOCK_DURATION: Duration = Duration::from_secs(60);
+/// Between two walks while the pool is full.
+const FULL_PERIOD: Duration = Duration::from_secs(5);
 
 /// What a walk found.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -24,10 +27,18 @@ pub struct Walked {
 }
 
 impl Store {
-    /// Walks now and then, if nobody else does. Never ends.
+    /// Walks now and then, if nobody else does. While the pool is full, garbage goes at once. Never
+    /// ends.
     pub async fn keep_tidy(&self, period: Duration, aged: Duration, told: &dyn Fn(Result<Walked>)) {
+        let cluster = self.pool().cluster();
         loop {
-            self.pool().cluster().sleep(period).await;
+            let due = cluster.now() + period;
+            while cluster.now() < due {
+                cluster.sleep(FULL_PERIOD.min(period)).await;
+                if self.pool().is_full() {
+                    told(self.walk(Duration::ZERO).await);
+                }
+            }
             let mut request = LockRequest::exclusive(LOCK, "");
             request.duration = Some(LOCK_DURATION);
             match self.shared.names.tree.range(0).lease(request).await {
@@ -42,7 +53,7 @@ impl Store {
     }
 
     /// Looks at every range once. Garbage that is younger than `aged` stays: somebody may be reading
-    /// it.
+    /// it. So does what a long download holds, unless `aged` is zero.
     pub async fn walk(&self, aged: Duration) -> Result<Walked> {
         let mut walked = Walked::default();
         let shared = &self.shared;
@@ -72,8 +83,8 @@ impl Store {
                 Err(error) if error.is(nacre_index::Reason::NoRange) => break,
                 result => result?,
             };
-            tree.note_in_map(range, &header).await?;
-            tree.tend(range, &header).await?;
+            unless_full(tree.note_in_map(range, &header).await)?;
+            unless_full(tree.tend(range, &header).await)?;
             sweep(tree, range).await?;
             walked.blobs += self.clear(tree, range, aged).await?;
             let header = tree.header(range).await?;
@@ -81,7 +92,7 @@ impl Store {
             if header.next == 0 {
                 break;
             }
-            if !tree.merge_next(range, &header).await? {
+            if !unless_full(tree.merge_next(range, &header).await)? {
                 ranges.push(header.next);
             }
         }

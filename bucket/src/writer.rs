@@ -9,6 +9,7 @@ use crate::{Bucket, Error, PIECE_BYTES, Result, Upload, hex};
 use bytes::{Bytes, BytesMut};
 use nacre_client::Pool;
 use nacre_index::{Abandon, Blob, BlobName, Condition, Intend, Put, Renew, Stored, part_key};
+use nacre_types::mutant;
 use std::time::Duration;
 
 /// A writer that has said nothing for so long counts as dead.
@@ -160,7 +161,7 @@ impl Writer {
     }
 
     /// Makes what was written the object. All of it is durable by then.
-    pub async fn put(mut self, put: Put) -> Result<Stored> {
+    pub async fn put(mut self, mut put: Put) -> Result<Stored> {
         if self.taken != self.length {
             return Err(Error::Length { announced: self.length, found: self.taken });
         }
@@ -170,6 +171,7 @@ impl Writer {
         while let Some(written) = self.writing.next().await {
             written?;
         }
+        put.condition.take_if(|_| mutant!(ConditionJudgedEarly));
         let stored = self.place.put(Put { blob: Some(self.blob.clone()), ..put }).await?;
         self.is_put = true;
         Ok(stored)

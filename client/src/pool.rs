@@ -72,6 +72,13 @@ impl Pool {
         &self.namespace
     }
 
+    /// Whether the osdmap here says that the cluster is full, or the pool has reached its quota.
+    pub fn is_full(&self) -> bool {
+        let Some(map) = self.cluster.current_osdmap() else { return false };
+        map.flags().contains(nacre_maps::Flag::Full)
+            || map.pool(self.id).is_some_and(|pool| pool.full)
+    }
+
     pub fn timeout(&self) -> Option<Duration> {
         self.timeout
     }

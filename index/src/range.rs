@@ -2,6 +2,7 @@
 
 use crate::call::{CloseRange, CreateRange, Done, Reason};
 use crate::table::{Result, Table};
+use nacre_types::mutant;
 
 pub(crate) fn create(table: &mut Table<'_>, create: &CreateRange) -> Result<Done> {
     if !table.exists() {
@@ -24,7 +25,8 @@ pub(crate) fn close(table: &mut Table<'_>, close: &CloseRange) -> Result<Done> {
             return Err(Reason::NotNow.into());
         }
         let counters = table.header.counters;
-        if counters.objects + counters.versions + counters.uploads > 0 {
+        let uploads = if mutant!(UploadsOverlooked) { 0 } else { counters.uploads };
+        if counters.objects + counters.versions + uploads > 0 {
             return Err(Reason::NotEmpty.into());
         }
     }

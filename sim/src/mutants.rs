@@ -2,6 +2,7 @@
 //! seed, until a checker catches it. One that no checker catches stands for a real bug that none
 //! would catch either.
 
+mod buckets;
 mod files;
 mod probes;
 
@@ -187,6 +188,11 @@ fn way(bug: Mutant) -> Way {
         Mutant::GrownUncut => Way::Probe(files::writer_lost),
         Mutant::WriterUnnoted => Way::Probe(files::server_and_writer_lost),
         Mutant::HoldWithoutEpoch => Way::Probe(files::evicted_writer_goes_on),
+        Mutant::ReaderOverlooked => Way::Probe(buckets::long_download),
+        Mutant::ConditionJudgedEarly => Way::Probe(buckets::overtaken_put),
+        Mutant::PartsDroppedEarly | Mutant::UploadsOverlooked => {
+            Way::Probe(buckets::upload_goes_on)
+        }
         _ => Way::Sweep,
     }
 }

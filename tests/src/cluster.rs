@@ -10,6 +10,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 pub struct Cluster {
+    program: PathBuf,
     folder: tempfile::TempDir,
     gateway: Option<Child>,
 }
@@ -17,14 +18,21 @@ pub struct Cluster {
 impl Cluster {
     /// `nacre dev up` with these options.
     pub fn up(options: &[&str]) -> anyhow::Result<Cluster> {
-        let cluster = Cluster { folder: tempfile::tempdir()?, gateway: None };
+        Cluster::of(nacre(), options)
+    }
+
+    /// The same of another build than the one under test.
+    pub fn of(program: PathBuf, options: &[&str]) -> anyhow::Result<Cluster> {
+        let cluster = Cluster { program, folder: tempfile::tempdir()?, gateway: None };
         cluster.dev_up(options)?;
         Ok(cluster)
     }
 
     pub fn dev_up(&self, options: &[&str]) -> anyhow::Result<()> {
-        let out =
-            run(Command::new(nacre()).args(["dev", "up", "--dir"]).arg(self.dir()).args(options))?;
+        let out = run(Command::new(&self.program)
+            .args(["dev", "up", "--dir"])
+            .arg(self.dir())
+            .args(options))?;
         ensure!(out.lines().last() == Some("ready"), "dev up did not end with 'ready': {out}");
         Ok(())
     }
@@ -40,7 +48,7 @@ impl Cluster {
 
     /// A `nacre` command for this cluster, to be run in the test's own folder.
     pub fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(nacre());
+        let mut command = Command::new(&self.program);
         command
             .env("NACRE_CLUSTER", self.dir().join("admin.nacre"))
             .args(args)
@@ -74,7 +82,7 @@ impl Cluster {
     }
 
     pub fn dev(&self, action: &str, daemon: &str) -> anyhow::Result<()> {
-        run(Command::new(nacre()).args(["dev", action, daemon, "--dir"]).arg(self.dir()))?;
+        run(Command::new(&self.program).args(["dev", action, daemon, "--dir"]).arg(self.dir()))?;
         Ok(())
     }
 

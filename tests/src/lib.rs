@@ -6,6 +6,7 @@ pub mod cluster;
 pub mod daemon;
 pub mod mounts;
 pub mod nbd;
+pub mod page;
 pub mod sample;
 pub mod thrash;
 pub mod tool;

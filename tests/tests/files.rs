@@ -1,13 +1,17 @@
 //! The file system through the kernel: two mounts, and whatever serves them killed.
 
 use anyhow::Context as _;
-use nacre_tests::cluster::{Cluster, alone, says, wait_for};
+use nacre_admin::status::Df;
+use nacre_tests::cluster::{Cluster, alone, says, send_signal, wait_for};
 use nacre_tests::mounts::can_mount;
+use nacre_tests::page::type_page;
 use nacre_tests::sample::tree;
 use nacre_tests::tool::run;
+use std::ffi::OsStr;
 use std::fs;
-use std::io::Write as _;
-use std::os::unix::fs::symlink;
+use std::io::{ErrorKind, Write as _};
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::{FileExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -153,4 +157,101 @@ fn what_cannot_be_mounted_says_why() -> anyhow::Result<()> {
     says(&said, &["no file system 'files'", "nacre fs ls"])?;
     let said = cluster.fails(&["fs", "mount", "files", "nowhere"])?;
     says(&said, &["nowhere is no directory"])
+}
+
+/// Runs a test on a cluster with a file system, where this machine lets us mount.
+fn with_files(test: impl FnOnce(&Cluster) -> anyhow::Result<()>) -> anyhow::Result<()> {
+    let _alone = alone();
+    if !can_mount() {
+        return Ok(());
+    }
+    let cluster = Cluster::up(&["--size", "1G", "--fs"])?;
+    test(&cluster)?;
+    cluster.assert_no_panic()
+}
+
+#[test]
+fn every_line_of_the_page_works() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        // Unmounted also if a line fails.
+        let _mounts = ["one", "two"].map(|name| Mounted { cluster, dir: cluster.path(name) });
+        says(&type_page(cluster, include_str!("../../docs/FILES.md"))?, &["hello\nagain"])
+    })
+}
+
+#[test]
+fn any_name_and_the_largest_file_come_and_go() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, two) = (Mounted::new(cluster, "one")?, Mounted::new(cluster, "two")?);
+        let long = one.path(&"n".repeat(256));
+        assert_eq!(fs::metadata(&long).unwrap_err().kind(), ErrorKind::InvalidFilename);
+        assert_eq!(fs::write(&long, "").unwrap_err().kind(), ErrorKind::InvalidFilename);
+        let every_byte: Vec<u8> =
+            (1..=255).map(|byte| if byte == b'/' { 1 } else { byte }).collect();
+        for name in [&every_byte[..], b"...", b" ", b"\n"].map(OsStr::from_bytes) {
+            fs::write(one.dir.join(name), "x")?;
+            assert_eq!(fs::read_dir(&two.dir)?.next().context("no name")??.file_name(), name);
+            fs::remove_file(two.dir.join(name))?;
+        }
+        let (file, end) = (fs::File::create(one.path("sparse"))?, 16 << 40);
+        for at in [0, end / 4, end - 1] {
+            file.write_all_at(b"x", at)?;
+        }
+        assert_eq!(file.write_at(b"x", end).unwrap_err().kind(), ErrorKind::FileTooLarge);
+        file.sync_all()?;
+        file.set_len(end / 2)?;
+        file.set_len(end)?;
+        for (at, expected) in [(end / 4, b'x'), (end - 1, 0)] {
+            let mut byte = [1];
+            fs::File::open(two.path("sparse"))?.read_exact_at(&mut byte, at)?;
+            assert_eq!(byte, [expected]);
+        }
+        drop(file);
+        let wait_objects = |count: u64| {
+            wait_for("the data pool's objects", 60 * SECOND, || {
+                let space = cluster.told::<<Df as nacre_admin::Command>::Answer>(&["df"])?;
+                Ok(space
+                    .pools
+                    .iter()
+                    .any(|pool| pool.name == "files.data" && pool.stats.objects == count))
+            })
+        };
+        wait_objects(2)?;
+        fs::remove_file(two.path("sparse"))?;
+        wait_objects(0)
+    })
+}
+
+#[test]
+fn rm_makes_room_on_a_full_cluster() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (mount, piece) = (Mounted::new(cluster, "mount")?, vec![7; 16 << 20]);
+        let fill = |name: &str, pieces: u32| {
+            let mut file = fs::File::create(mount.path(name))?;
+            (0..pieces).try_for_each(|_| file.write_all(&piece).and_then(|()| file.sync_all()))
+        };
+        assert_eq!(fill("large", 100).unwrap_err().kind(), ErrorKind::StorageFull);
+        fs::remove_file(mount.path("large"))?;
+        wait_for("space", 120 * SECOND, || Ok(fill("next", 4).is_ok()))
+    })
+}
+
+#[test]
+fn a_silent_mount_is_shut_out_and_comes_back_by_itself() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, two) = (Mounted::new(cluster, "one")?, Mounted::new(cluster, "two")?);
+        let pattern = format!("fs mount files {}", one.dir.display());
+        let process = run(Command::new("pgrep").args(["-nf", &pattern]))?.trim().parse()?;
+        let mut open = fs::File::create(one.path("file"))?;
+        open.write_all(b"one")?;
+        open.sync_all()?;
+        send_signal(process, libc::SIGSTOP)?;
+        let taken = fs::write(two.path("file"), "two");
+        send_signal(process, libc::SIGCONT)?;
+        taken?;
+        wait_for("a new session", 60 * SECOND, || Ok(fs::read(one.path("file")).is_ok()))?;
+        assert_eq!(open.write(b"late").unwrap_err().raw_os_error(), Some(libc::EIO));
+        assert_eq!(fs::read(one.path("file"))?, b"two");
+        Ok(())
+    })
 }

@@ -2,12 +2,16 @@
 
 use anyhow::{Context as _, ensure};
 use nacre_tests::cluster::{Cluster, alone, fails, says, wait_for};
-use nacre_tests::sample::{assert_same_file, noise};
-use nacre_tests::tool::{installed, run};
+use nacre_tests::page::type_page;
+use nacre_tests::sample::{assert_same_file, noise, tree};
+use nacre_tests::tool::run;
 use std::fs;
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
+
+const MINUTE: Duration = Duration::from_secs(60);
 
 /// A cluster with a gateway, an account and a bucket.
 struct Buckets {
@@ -19,7 +23,11 @@ struct Buckets {
 
 impl Buckets {
     fn up() -> anyhow::Result<Buckets> {
-        let cluster = Cluster::up(&["--size", "2G"])?;
+        Buckets::on("2G")
+    }
+
+    fn on(disks: &str) -> anyhow::Result<Buckets> {
+        let cluster = Cluster::up(&["--size", disks])?;
         let made = cluster.json(&["s3", "user", "create", "alice"])?;
         let field = |name: &str| made[name].as_str().map(String::from).context("no such field");
         let key = (field("access_key")?, field("secret_key")?);
@@ -56,7 +64,16 @@ impl Buckets {
     /// A client that finds the gateway and the key in its environment.
     fn client(&self, program: &str, args: &[&str]) -> Command {
         let mut command = Command::new(program);
+        if program == "aws" {
+            // Before version 2.13 it takes none from the environment.
+            command.args(["--endpoint-url", &self.endpoint]);
+        }
         command
+            .env_clear()
+            .env("PATH", std::env::var_os("PATH").unwrap_or_default())
+            .env("LANG", "C.UTF-8")
+            .env("RESTIC_PASSWORD", "test")
+            .env("AWS_MAX_ATTEMPTS", "10")
             .args(args)
             .current_dir(self.cluster.path(""))
             .env("HOME", self.cluster.path(""))
@@ -66,6 +83,28 @@ impl Buckets {
             .env("AWS_DEFAULT_REGION", "us-east-1")
             .env("AWS_EC2_METADATA_DISABLED", "true");
         command
+    }
+
+    /// Runs a client that must succeed, while the gateway and an OSD are killed under it.
+    fn beside_kills(&mut self, program: &str, args: &[&str]) -> anyhow::Result<()> {
+        let objects =
+            |cluster: &Cluster| cluster.nacre(&["object", "ls", "s3"]).map(|all| all.len());
+        let (before, mut client) = (objects(&self.cluster)?, self.client(program, args));
+        let running = std::thread::spawn(move || run(&mut client));
+        wait_for("its first object", MINUTE, || {
+            Ok(running.is_finished() || objects(&self.cluster)? > before)
+        })?;
+        self.cluster.dev("kill", "osd.1")?;
+        self.kill_and_serve()?;
+        self.cluster.dev("start", "osd.1")?;
+        running.join().expect("no panic").map(drop)
+    }
+
+    /// Runs one class of `s3_boto3.py`.
+    fn boto3(&self, class: &str) -> anyhow::Result<()> {
+        // Debian's own, which finds Debian's boto3.
+        run(&mut self.client("/usr/bin/python3", &["-c", include_str!("s3_boto3.py"), class]))?;
+        self.cluster.assert_alive()
     }
 
     fn aws(&self, args: &[&str]) -> anyhow::Result<String> {
@@ -92,9 +131,6 @@ fn file(path: &Path, bytes: usize) -> anyhow::Result<()> {
 #[test]
 fn aws_cli_copies_syncs_and_cleans_up() -> anyhow::Result<()> {
     let _alone = alone();
-    if !installed("aws") {
-        return Ok(());
-    }
     let mut buckets = Buckets::up()?;
     let folder = buckets.cluster.path("tree/sub");
     fs::create_dir_all(&folder)?;
@@ -126,73 +162,62 @@ fn aws_cli_copies_syncs_and_cleans_up() -> anyhow::Result<()> {
     buckets.cluster.assert_alive()
 }
 
-/// Conditions, ranges, pages, versions: what programs do rather than people.
-const PROGRAM: &str = r#"
-import boto3, botocore, io
-s3 = boto3.client("s3")
-s3.create_bucket(Bucket="bucket")
-
-def code(call, **args):
-    try:
-        call(**args)
-    except botocore.exceptions.ClientError as error:
-        return error.response["Error"]["Code"]
-
-s3.put_object(Bucket="bucket", Key="k", Body=b"one", IfNoneMatch="*", Metadata={"a": "b"})
-assert code(s3.put_object, Bucket="bucket", Key="k", Body=b"two", IfNoneMatch="*") == "PreconditionFailed"
-got = s3.get_object(Bucket="bucket", Key="k")
-assert got["Body"].read() == b"one" and got["Metadata"] == {"a": "b"}
-s3.put_object(Bucket="bucket", Key="k", Body=b"two", IfMatch=got["ETag"])
-assert s3.get_object(Bucket="bucket", Key="k", Range="bytes=1-")["Body"].read() == b"wo"
-for algorithm in ["CRC32", "SHA1", "SHA256"]:
-    s3.put_object(Bucket="bucket", Key="sum", Body=b"x" * 50000, ChecksumAlgorithm=algorithm)
-    head = s3.head_object(Bucket="bucket", Key="sum", ChecksumMode="ENABLED")
-    assert "Checksum" + algorithm in head, head
-for number in range(25):
-    s3.put_object(Bucket="bucket", Key=f"many/{number:02}", Body=b"")
-pages = s3.get_paginator("list_objects_v2").paginate(Bucket="bucket", Prefix="many/", PaginationConfig={"PageSize": 7})
-assert [o["Key"] for page in pages for o in page["Contents"]] == [f"many/{n:02}" for n in range(25)]
-s3.put_bucket_versioning(Bucket="bucket", VersioningConfiguration={"Status": "Enabled"})
-first = s3.put_object(Bucket="bucket", Key="v", Body=b"1")["VersionId"]
-s3.put_object(Bucket="bucket", Key="v", Body=b"2")
-s3.delete_object(Bucket="bucket", Key="v")
-assert code(s3.get_object, Bucket="bucket", Key="v") == "NoSuchKey"
-assert s3.get_object(Bucket="bucket", Key="v", VersionId=first)["Body"].read() == b"1"
-listed = s3.list_object_versions(Bucket="bucket")
-all = [{"Key": o["Key"], "VersionId": o["VersionId"]} for o in listed["Versions"] + listed["DeleteMarkers"]]
-assert len([o for o in all if o["Key"] == "v"]) == 3
-assert "Errors" not in s3.delete_objects(Bucket="bucket", Delete={"Objects": all})
-s3.delete_bucket(Bucket="bucket")
-"#;
-
 #[test]
 fn boto3_finds_what_programs_rely_on() -> anyhow::Result<()> {
     let _alone = alone();
-    let has_boto3 = Command::new("python3").args(["-c", "import boto3"]).output();
-    if !has_boto3.is_ok_and(|output| output.status.success()) {
-        eprintln!("skipped: boto3 is not installed");
-        return Ok(());
+    Buckets::up()?.boto3("Requests")
+}
+
+#[test]
+fn a_full_cluster_is_emptied_through_s3_alone() -> anyhow::Result<()> {
+    let _alone = alone();
+    Buckets::on("1G")?.boto3("Full")
+}
+
+#[test]
+fn backups_are_whole_although_gateways_and_osds_are_killed() -> anyhow::Result<()> {
+    let _alone = alone();
+    let mut buckets = Buckets::up()?;
+    let folder = buckets.cluster.path("tree");
+    tree(&folder, 100)?;
+    file(&folder.join("large"), 100 << 20)?;
+    buckets.aws(&["s3", "mb", "s3://bucket"])?;
+    let endpoint = buckets.endpoint.clone();
+    let remote = |to| format!(":s3,provider=Other,env_auth=true,endpoint='{endpoint}':bucket/{to}");
+    buckets.beside_kills("aws", &["s3", "sync", "tree", "s3://bucket/aws"])?;
+    buckets
+        .beside_kills("rclone", &["sync", "--s3-upload-cutoff", "6M", "tree", &remote("rclone")])?;
+    let host = endpoint.trim_start_matches("http://");
+    let s3cmd =
+        format!("--region=us-east-1 --host={host} --host-bucket={host} --no-ssl sync tree/");
+    buckets.beside_kills(
+        "s3cmd",
+        &s3cmd.split(' ').chain(["s3://bucket/s3cmd/"]).collect::<Vec<_>>(),
+    )?;
+    for to in ["aws", "rclone", "s3cmd"] {
+        run(&mut buckets.client("rclone", &["check", "--download", "tree", &remote(to)]))?;
     }
-    let buckets = Buckets::up()?;
-    run(&mut buckets.client("python3", &["-c", PROGRAM]))?;
+    let repository = format!("--repo=s3:{endpoint}/backup");
+    run(&mut buckets.client("restic", &[&repository, "init"]))?;
+    buckets.beside_kills("restic", &[&repository, "backup", "tree"])?;
+    run(&mut buckets.client("restic", &[&repository, "check", "--read-data"]))?;
     buckets.cluster.assert_alive()
 }
 
 #[test]
-fn rclone_finds_both_sides_the_same() -> anyhow::Result<()> {
+fn ten_thousand_silent_connections_are_closed_and_stop_nobody() -> anyhow::Result<()> {
     let _alone = alone();
-    if !installed("rclone") {
-        return Ok(());
-    }
-    let buckets = Buckets::up()?;
-    let folder = buckets.cluster.path("tree");
-    fs::create_dir_all(&folder)?;
-    file(&folder.join("small"), 5_000)?;
-    file(&folder.join("large"), 12 << 20)?;
-    let remote = format!(":s3,provider=Other,env_auth=true,endpoint='{}':bucket", buckets.endpoint);
-    let rclone = |args: &[&str]| run(&mut buckets.client("rclone", args));
-    rclone(&["sync", "--s3-upload-cutoff", "6M", "tree", &remote])?;
-    rclone(&["check", "--download", "tree", &remote])?;
-    rclone(&["purge", &remote])?;
-    buckets.cluster.assert_alive()
+    Buckets::up()?.boto3("Silent")
+}
+
+#[test]
+fn every_line_of_the_page_works() -> anyhow::Result<()> {
+    let _alone = alone();
+    let cluster = Cluster::up(&["--size", "1G"])?;
+    tree(&cluster.path("docs"), 5)?;
+    file(&cluster.path("README.md"), 100)?;
+    let free = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
+    let said =
+        type_page(&cluster, &include_str!("../../docs/S3.md").replace("127.0.0.1:7481", &free))?;
+    says(&said, &["100 README.md", "X-Amz-Signature", "remove_bucket: photos"])
 }

@@ -93,6 +93,10 @@ mutants! {
     EndIgnored "end-ignored" "a range lists keys that it has handed over",
     ReceiptForgotten "receipt-forgotten" "who completes an upload once more is told that there is none",
     SharedRemoved "shared-removed" "the first of several copies that goes takes their content along",
+    ReaderOverlooked "reader-overlooked" "garbage goes although a long download holds it",
+    ConditionJudgedEarly "condition-judged-early" "a put's condition is judged before its content comes, and not again",
+    PartsDroppedEarly "parts-dropped-early" "parts that were not chosen go before the upload has become an object",
+    UploadsOverlooked "uploads-overlooked" "a bucket is removed although uploads to it go on",
     // Doors.
     MapsBelieved "maps-believed" "whoever sends a map is believed, also that a pool is gone",
     EpochsBelieved "epochs-believed" "a client's epoch is waited for, whatever it is",

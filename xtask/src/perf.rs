@@ -4,11 +4,14 @@
 mod ageing;
 mod buckets;
 mod clones;
+mod endpoint;
 mod files;
+mod keys;
 mod meter;
 mod monitors;
 mod recovery;
 mod side;
+mod versus;
 
 use anyhow::{Context as _, bail, ensure};
 use serde_json::Value;
@@ -28,6 +31,10 @@ usage:
       files made, looked at, written, unpacked and removed, also in DIR of another file system
   cargo xtask perf s3       [--seconds S] [--peer http://ACCESS_KEY:SECRET_KEY@HOST:PORT]
       objects put, read and listed, also at another endpoint
+  cargo xtask perf keys     [--keys N]
+      lists of 1,000 keys in a bucket of ten thousand, and in one of N, ten million unless given
+  cargo xtask perf versus   --peer PROGRAM [--seconds S] [--size 1G] [--rounds N]
+      the same loads on this build and on another one
   --set KEY=VALUE   a setting of our OSDs, as `nacre config set osd` takes it";
 
 pub struct Args {
@@ -37,6 +44,8 @@ pub struct Args {
     size: String,
     snapshots: u32,
     subscribers: u32,
+    keys: u64,
+    rounds: usize,
     peer: Option<String>,
     /// Settings of our OSDs.
     set: Vec<(String, String)>,
@@ -49,6 +58,8 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
         size: "1G".into(),
         snapshots: 100,
         subscribers: 100,
+        keys: 10_000_000,
+        rounds: 10,
         peer: None,
         set: Vec::new(),
     };
@@ -60,6 +71,8 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
             "--size" => args.size = value.into(),
             "--snapshots" => args.snapshots = value.parse().context("--snapshots")?,
             "--subscribers" => args.subscribers = value.parse().context("--subscribers")?,
+            "--keys" => args.keys = value.parse().context("--keys")?,
+            "--rounds" => args.rounds = value.parse().context("--rounds")?,
             "--peer" => args.peer = Some(value.into()),
             "--set" => {
                 let (key, value) = value.split_once('=').context("--set wants KEY=VALUE")?;
@@ -70,7 +83,9 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     }
     ensure!(args.seconds >= 1.0, "--seconds must be at least 1");
     ensure!((1..=4000).contains(&args.subscribers), "--subscribers must be 1 to 4000");
-    let has_peer = matches!(what, "recovery" | "files" | "s3");
+    ensure!(args.keys >= keys::FEW, "--keys must be at least {}", keys::FEW);
+    ensure!(args.rounds >= 2, "--rounds must be at least 2");
+    let has_peer = matches!(what, "recovery" | "files" | "s3" | "versus");
     ensure!(has_peer || args.peer.is_none(), "'{what}' has no peer");
     ensure!(what != "monitors" || args.set.is_empty(), "'monitors' takes no settings of OSDs");
     nacre_tests::tool::use_binary(crate::release::nacre()?);
@@ -80,6 +95,8 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
         "recovery" => recovery::run(&args),
         "monitors" => monitors::run(&args),
         "files" => files::run_all(&args),
+        "keys" => keys::run(&args),
+        "versus" => versus::run(&args),
         "s3" => buckets::run(&args),
         _ => bail!("there is no measurement '{what}'\n{USAGE}"),
     }?;

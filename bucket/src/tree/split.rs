@@ -31,6 +31,11 @@ impl Tree {
         Ok(())
     }
 
+    /// The same, unless that was done since somebody asked for it: puts beside a split ask again.
+    pub async fn split_if_crowded(&self, range: u64) -> Result<()> {
+        if self.header(range).await?.is_crowded() { self.split(range).await } else { Ok(()) }
+    }
+
     /// The same of the range that has a key.
     pub async fn split_at(&self, key: &Bytes) -> Result<()> {
         let list = List { from: key.clone(), max: 1, ..List::default() };

@@ -7,7 +7,6 @@ use super::{Answer, Content, Errno, FileSystem, Mount};
 use crate::{ErrorCode, Object, ObjectRequest, OpError};
 use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt as _, stream};
-use nacre_maps::Flag;
 use nacre_wire::errno::{EFBIG, EISDIR, ENOSPC};
 use nacre_wire::messages::{FsHold, FsInode, FsOp, FsWritten};
 use std::collections::BTreeMap;
@@ -88,7 +87,7 @@ impl FileSystem {
     /// [`sync`](Self::sync).
     pub async fn write(&self, ino: u64, offset: u64, data: &[u8], append: bool) -> Answer<()> {
         let mount = &self.mount;
-        if mount.is_full() {
+        if mount.data.is_full() {
             return Err(Errno(ENOSPC));
         }
         let mut offset = offset;
@@ -181,10 +180,6 @@ fn errno_of(error: &OpError) -> Errno {
 impl Mount {
     fn object(&self, &(ino, generation): &(u64, u64), index: u64) -> Object {
         self.data.object(data_object(ino, generation, index))
-    }
-
-    fn is_full(&self) -> bool {
-        self.cluster.current_osdmap().is_some_and(|map| map.flags().contains(Flag::Full))
     }
 
     /// Waits until the buffers have room.

@@ -209,8 +209,9 @@ const NOTE_BYTES_MAX: usize = 1024;
 const NOTES_MAX: usize = 64;
 
 /// Whether a request takes space: such requests are refused while the cluster is full. Whoever
-/// makes room has to note what it does: a new value of a key that exists, no longer than the old
-/// one or [`NOTE_BYTES_MAX`], takes none. Nor does a small record of an index in place of another.
+/// makes room has to note what it does: a new value of a key or xattr that exists, no longer than the
+/// old one or [`NOTE_BYTES_MAX`], takes none. Nor does a small record of an index in place of
+/// another.
 pub fn takes_space(
     store: &dyn ObjectStore,
     object: &ObjectId,
@@ -220,6 +221,10 @@ pub fn takes_space(
     for kind in kinds.filter(|kind| kind.effect() == Effect::Writes) {
         let list = match kind {
             ObjectOpKind::OmapSet(list) => list,
+            ObjectOpKind::SetXattr(pair) => {
+                let old = store.attr(object, &info::prefixed(USER_PREFIX, &pair.key))?;
+                if is_note(old, &pair.value) { continue } else { return Ok(true) }
+            }
             ObjectOpKind::Index(call) => match call.replaces() {
                 Some(row) if store.omap_get(object, &row)?.is_some() => continue,
                 _ => return Ok(true),
@@ -231,12 +236,16 @@ pub fn takes_space(
         }
         for pair in &list.pairs {
             let old = store.omap_get(object, &pair.key)?;
-            if old.is_none_or(|old| pair.value.len() > old.len().max(NOTE_BYTES_MAX)) {
+            if !is_note(old, &pair.value) {
                 return Ok(true);
             }
         }
     }
     Ok(false)
+}
+
+fn is_note(old: Option<Bytes>, new: &[u8]) -> bool {
+    old.is_some_and(|old| new.len() <= old.len().max(NOTE_BYTES_MAX))
 }
 
 /// Whether a request removes its object and does nothing else.

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-fn cluster(print: bool) -> Result<SimCluster, String> {
+pub fn cluster(print: bool) -> Result<SimCluster, String> {
     cluster_with(print, |_| {})
 }
 

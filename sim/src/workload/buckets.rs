@@ -290,7 +290,7 @@ impl BucketTask {
 }
 
 /// Puts content that tells whose it is: the owner of the object says it, too.
-async fn put(place: Place, id: u64, etag: u64, size: usize, when: Condition) -> Result<Stored> {
+pub async fn put(place: Place, id: u64, etag: u64, size: usize, when: Condition) -> Result<Stored> {
     let mut condition = nacre_index::Condition::default();
     match when {
         Condition::Nothing => {}

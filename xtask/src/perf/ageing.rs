@@ -4,7 +4,7 @@ use super::Args;
 use super::meter::Meter;
 use super::side::{IMAGE, Load, Nacre, Side as _};
 
-const LOADS: [Load; 6] = [
+pub const LOADS: [Load; 6] = [
     Load { rw: "randwrite", block: 4096, depth: 32 },
     Load { rw: "randwrite", block: 4096, depth: 1 },
     Load { rw: "randread", block: 4096, depth: 32 },

@@ -51,7 +51,17 @@ pub struct Nacre(pub Cluster);
 impl Nacre {
     /// A new cluster; `size` is the image's.
     pub fn up(size: &str, osd_size: &str, settings: &[(String, String)]) -> anyhow::Result<Nacre> {
-        let nacre = Nacre(Cluster::up(&["--osds", "3", "--size", osd_size])?);
+        Nacre::of(nacre_tests::tool::nacre(), size, osd_size, settings)
+    }
+
+    /// The same of another build.
+    pub fn of(
+        program: PathBuf,
+        size: &str,
+        osd_size: &str,
+        settings: &[(String, String)],
+    ) -> anyhow::Result<Nacre> {
+        let nacre = Nacre(Cluster::of(program, &["--osds", "3", "--size", osd_size])?);
         for (key, value) in settings {
             nacre.0.nacre(&["config", "set", "osd", key, value])?;
         }

@@ -10,6 +10,7 @@ use nacre_bucket::{Error, Store, Walked};
 use nacre_runtime::driver::{block_on, connect};
 use nacre_runtime::tls::Credentials;
 use nacre_s3::{Config, Server};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::net::SocketAddr;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -51,6 +52,11 @@ impl ServeArgs {
     pub fn run(self, context: &Context, pool: &str) -> anyhow::Result<()> {
         check_addresses(&self.listen, self.unencrypted)?;
         crate::daemon::log::start();
+        // Each connection is a descriptor, and shells allow 1,024.
+        let most = getrlimit(Resource::Nofile).maximum;
+        if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: most, maximum: most }) {
+            tracing::warn!("cannot raise the limit of open files: {error}");
+        }
         let parts = Parts {
             credentials: context.credentials()?,
             timeout: context.timeout,

@@ -1,0 +1,26 @@
+//! Types what a page of the documentation shows.
+
+use crate::cluster::Cluster;
+use crate::tool::{nacre, run};
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::process::Command;
+
+/// Runs all code blocks of a page in one shell, and answers what they printed. The cluster stands
+/// where `./x up` would have made one, and that line is left out.
+pub fn type_page(cluster: &Cluster, page: &str) -> anyhow::Result<String> {
+    let programs = cluster.path(".cache/nacre/target/release");
+    fs::create_dir_all(&programs)?;
+    symlink(nacre(), programs.join("nacre"))?;
+    fs::create_dir_all(cluster.path(".local/state/nacre"))?;
+    symlink(cluster.dir(), cluster.path(".local/state/nacre/dev"))?;
+    let lines: String = page.split("```\n").skip(1).step_by(2).collect();
+    let script = format!("trap 'jobs -p | xargs -r kill' EXIT\n{}", lines.replace("./x up\n", ""));
+    run(Command::new("bash")
+        .args(["-exo", "pipefail", "-c", &script])
+        .current_dir(cluster.path(""))
+        .env_clear()
+        .env("HOME", cluster.path(""))
+        .env("PATH", format!("{}:/usr/bin:/usr/sbin", programs.display()))
+        .env("NACRE_CLUSTER", cluster.dir().join("admin.nacre")))
+}

@@ -1,0 +1,42 @@
+//! This build beside another one: the same loads on an image, in turns.
+//!
+//! Each round has new clusters, as where an image's objects happen to lie changes its rates.
+
+use super::Args;
+use super::ageing::LOADS;
+use super::side::{Nacre, Side as _};
+use anyhow::Context as _;
+use std::path::Path;
+
+pub fn run(args: &Args) -> anyhow::Result<()> {
+    let other = args.peer.as_ref().context("--peer names the other build's program")?;
+    let programs = [nacre_tests::tool::nacre(), Path::new(other).canonicalize()?];
+    let mut rates = vec![Vec::new(); LOADS.len()];
+    for round in 0..args.rounds {
+        let mut sides = Vec::new();
+        for side in [round % 2, 1 - round % 2] {
+            sides.push((side, Nacre::of(programs[side].clone(), &args.size, "4G", &args.set)?));
+        }
+        for (load, rates) in LOADS.iter().zip(&mut rates) {
+            let mut pair = [0.0; 2];
+            for (side, nacre) in &sides {
+                pair[*side] = nacre.load(load, args.seconds)?.per_second;
+            }
+            rates.push(pair);
+        }
+    }
+    println!(
+        "{} rounds of {} s: this, the other, ratio with standard error",
+        args.rounds, args.seconds
+    );
+    for (load, pairs) in LOADS.iter().zip(rates) {
+        let count = pairs.len() as f64;
+        let mean = |of: &dyn Fn(&[f64; 2]) -> f64| pairs.iter().map(of).sum::<f64>() / count;
+        let log_ratio = |pair: &[f64; 2]| (pair[0] / pair[1]).ln();
+        let middle = mean(&log_ratio);
+        let error = (mean(&|pair| (log_ratio(pair) - middle).powi(2)) / (count - 1.0)).sqrt();
+        let (this, other, ratio) = (mean(&|pair| pair[0]), mean(&|pair| pair[1]), middle.exp());
+        println!("{:30} {this:7.0}/s {other:7.0}/s  {ratio:.3} +- {error:.3}", load.name());
+    }
+    Ok(())
+}
