@@ -15,7 +15,7 @@ use disks::ImageDisks;
 use doors::{Doors, Kubelet};
 use membership::Membership;
 use nacre_node::keeper::{Keeper, keep};
-use nacre_node::{Condition, Config, Local, Node};
+use nacre_node::{Condition, Config, Driver, Local, Node};
 use nacre_runtime::driver::{block_on, connect};
 use rustix::fs::Mode;
 use std::os::unix::process::CommandExt as _;
@@ -81,6 +81,9 @@ pub struct ServeArgs {
     /// Where links with volumes' names are made.
     #[arg(long, value_name = "DIR", default_value = NAMES)]
     names: PathBuf,
+    /// How new devices are made: ublk, loop or nbd. Unless given, the best that the kernel has.
+    #[arg(long, env = "NACRE_DRIVER")]
+    driver: Option<Driver>,
     /// The pool for volumes whose makers name none.
     #[arg(long, default_value = "rbd")]
     pool: String,
@@ -143,7 +146,8 @@ fn serve(context: &Context, args: ServeArgs) -> anyhow::Result<()> {
         });
         let writers = Writers::new(credentials, timeout, "node serve", membership.clone());
         let disks = Rc::new(ImageDisks { images: images.clone(), writers: writers.clone() });
-        let config = Config { folder: args.place.devices(), names: args.names };
+        let config =
+            Config { folder: args.place.devices(), names: args.names, driver: args.driver };
         let node = Node::start(config, disks, keeper, found)?;
         if let Some(membership) = membership {
             let node = node.clone();

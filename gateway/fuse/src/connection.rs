@@ -88,8 +88,7 @@ impl Connection {
     }
 }
 
-/// The only `unsafe` outside `runtime/`: tokio has no safe way to wait for a descriptor of no kind
-/// that it knows.
+/// Tokio has no safe way to wait for a descriptor of no kind that it knows.
 #[expect(unsafe_code, reason = "AsyncFd wants a promise about its descriptor")]
 fn watch(device: OwnedFd) -> io::Result<AsyncFd<OwnedFd>> {
     // SAFETY: the descriptor is owned by the `AsyncFd` alone, and stays open and the same for as

@@ -1,11 +1,9 @@
 //! One device: what stands behind it, and how it is.
 
-use crate::aside::aside;
 use crate::disk::Disk;
-use crate::loop_device::{LoopDevice, SECTOR_BYTES};
+use crate::kernel::{BlockDevice, SECTOR_BYTES};
 use crate::record::{Place, Record};
-use crate::{Condition, Device, Refusal};
-use nacre_fuse::Connection;
+use crate::{Condition, Device};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -14,7 +12,7 @@ use tokio::task::JoinHandle;
 pub(crate) struct Attached {
     pub(crate) place: Place,
     pub(crate) record: Record,
-    pub(crate) device: LoopDevice,
+    pub(crate) device: BlockDevice,
     pub(crate) number: (u32, u32),
     pub(crate) stage: Stage,
 }
@@ -25,7 +23,6 @@ pub(crate) enum Stage {
     Waiting {
         reason: String,
         since_ms: u64,
-        connection: Rc<Connection>,
     },
     Served(Served),
     /// Nobody any more: every request fails until it is detached.
@@ -66,31 +63,20 @@ impl Attached {
         }
     }
 
-    /// Whether it still waits for that connection to be served.
-    pub(crate) fn waits_for(&self, wanted: &Rc<Connection>) -> bool {
-        matches!(&self.stage, Stage::Waiting { connection, .. } if Rc::ptr_eq(connection, wanted))
+    /// Whether it is that device, and still waits to be served.
+    pub(crate) fn waits_as(&self, device: &BlockDevice) -> bool {
+        matches!(self.stage, Stage::Waiting { .. }) && self.device == *device
     }
 }
 
-/// Makes a device as large as its file is.
-pub(crate) async fn grow(device: &LoopDevice, file: PathBuf) -> Result<(), Refusal> {
-    // The kernel looks at a file's size when somebody asks for it, and this thread answers.
-    let look = move || {
-        std::fs::metadata(file)
-            .map_err(|error| Refusal::internal("cannot look at the volume's file", error))
-    };
-    aside(look).await?;
-    device.grow().await
-}
-
 /// Has a device follow its volume's size, also what happened while nobody served it. Never ends.
-pub(crate) async fn follow_size(disk: Rc<dyn Disk>, device: LoopDevice, file: PathBuf) {
+pub(crate) async fn follow_size(disk: Rc<dyn Disk>, device: BlockDevice, file: PathBuf) {
     loop {
         let resized = disk.resized();
         let bytes = disk.export().size() / SECTOR_BYTES * SECTOR_BYTES;
         if device.is_there()
             && device.bytes() != bytes
-            && let Err(refusal) = grow(&device, file.clone()).await
+            && let Err(refusal) = device.grow(file.clone(), bytes).await
         {
             tracing::warn!(volume = disk.name(), "its device does not follow its size: {refusal}");
         }

@@ -2,19 +2,19 @@
 //! from a daemon that died.
 //!
 //! ```text
-//!  attach:  open the volume -> record -> descriptor to the keeper -> mount the file -> loop device
-//!  detach:  loop device -> descriptor -> the file -> close the volume -> record
+//!  attach:  open the volume -> record -> what the driver needs -> device
+//!  detach:  device -> what the driver needed -> close the volume -> record
 //! ```
 //!
 //! A daemon may die between any two steps. The next one finds the record and looks what is there: a
-//! loop device means that somebody may use it, so it goes on; without one the rest is taken away.
+//! device means that somebody may use it, so it goes on; without one the rest is taken away.
 
-use crate::attached::{Attached, Served, Stage, follow_size, grow, now_ms};
+use crate::attached::{Attached, Served, Stage, follow_size, now_ms};
 use crate::disk::{Disk, Disks};
 use crate::keeper::Keeper;
-use crate::loop_device::LoopDevice;
+use crate::kernel::{BlockDevice, Driver, file, nbd, ublk};
 use crate::record::{Place, Record};
-use crate::{Attach, Device, Kind, Refusal, file, names};
+use crate::{Attach, Device, Kind, Refusal, names};
 use nacre_fuse::{Connection, mount_file, open_device, unmount_file};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -41,6 +41,8 @@ pub struct Config {
     pub folder: PathBuf,
     /// Links with volumes' names, such as `/dev/nacre`.
     pub names: PathBuf,
+    /// For new devices; `None` takes the best that the kernel has.
+    pub driver: Option<Driver>,
 }
 
 pub struct Node {
@@ -91,10 +93,10 @@ impl Node {
         record: Record,
         descriptor: Option<OwnedFd>,
     ) -> io::Result<()> {
-        let noted = record.device.clone().filter(LoopDevice::is_there);
+        let noted = record.device.clone().filter(BlockDevice::is_there);
         let device = match noted {
             Some(device) => Some(device),
-            None => LoopDevice::find(&place.file())?,
+            None => BlockDevice::find(&place.file())?,
         };
         let Some(device) = device else {
             // Nobody was told of a device.
@@ -103,51 +105,48 @@ impl Node {
             return self.remove_rest(&place);
         };
         let (number, slot) = (device.number()?, self.slot(&record.volume));
-        let Some(descriptor) = descriptor else {
+        if descriptor.is_none() && device.driver() == Driver::Loop {
             let reason = "its daemon and its keeper died together: detach it and attach it anew";
             tracing::error!(volume = record.name, "{reason}");
             let stage = Stage::Over(reason.into());
             slot.device.replace(Some(Attached { place, record, device, number, stage }));
             return Ok(());
-        };
-        let connection = Rc::new(Connection::new(descriptor)?);
-        if let Err(error) = self.keeper.keep(&place.key(), connection.descriptor()) {
+        }
+        let connection = descriptor.map(Connection::new).transpose()?;
+        if let Some(connection) = &connection
+            && let Err(error) = self.keeper.keep(&place.key(), connection.descriptor())
+        {
             tracing::warn!(%error, "the keeper does not answer");
         }
         let stage = Stage::Waiting {
             reason: "it is being taken over from a former daemon".into(),
             since_ms: now_ms(),
-            connection: connection.clone(),
         };
+        let waiting = device.clone();
         slot.device.replace(Some(Attached { place, record, device, number, stage }));
         let node = self.clone();
-        spawn_local(async move { node.resume(&slot, connection).await });
+        spawn_local(async move { node.resume(&slot, waiting, connection).await });
         Ok(())
     }
 
     /// Opens a volume until that works, then serves what its device has been waiting for.
-    async fn resume(&self, slot: &Slot, connection: Rc<Connection>) {
+    async fn resume(&self, slot: &Slot, kernel: BlockDevice, connection: Option<Connection>) {
         loop {
             // It may have been detached meanwhile, and attached anew.
-            let waiting =
-                slot.device.borrow().as_ref().and_then(|device| {
-                    device.waits_for(&connection).then(|| device.record.clone())
-                });
+            let waiting = slot
+                .device
+                .borrow()
+                .as_ref()
+                .and_then(|device| device.waits_as(&kernel).then(|| device.record.clone()));
             let Some(record) = waiting else { return };
             let opened = self.disks.open(&record.volume, &record.options, true).await;
             // Whoever lists the devices meanwhile must find them free.
             {
                 let mut device = slot.device.borrow_mut();
-                let device = device.as_mut().filter(|device| device.waits_for(&connection));
+                let device = device.as_mut().filter(|device| device.waits_as(&kernel));
                 match (opened, device) {
                     (Ok(disk), Some(device)) => {
-                        if let Err(error) = connection.resend() {
-                            tracing::error!(
-                                volume = record.name, %error,
-                                "requests that a former daemon had begun stay unanswered: this needs Linux 6.9"
-                            );
-                        }
-                        let requests = self.serve(disk.clone(), connection, &record.name);
+                        let requests = self.serve_again(device, &disk, connection);
                         device.stage = Stage::Served(following(disk, requests, device));
                         tracing::info!(volume = record.name, "taken over from a former daemon");
                         return;
@@ -161,7 +160,7 @@ impl Node {
                         // The last descriptors: whatever waits for the device fails.
                         self.forget(&device.place.key());
                         device.stage = Stage::Over(refusal.message);
-                        return;
+                        break;
                     }
                     (Err(refusal), Some(device)) => {
                         tracing::warn!(volume = record.name, "cannot be taken over yet: {refusal}");
@@ -173,6 +172,36 @@ impl Node {
                 }
             }
             tokio::time::sleep(RETRY_PERIOD).await;
+        }
+        if connection.is_none()
+            && let Err(refusal) = kernel.end().await
+        {
+            tracing::error!("requests to a lost volume go on waiting: {refusal}");
+        }
+    }
+
+    /// Serves a former daemon's device. Only loop devices have a connection.
+    fn serve_again(
+        &self,
+        attached: &Attached,
+        disk: &Rc<dyn Disk>,
+        connection: Option<Connection>,
+    ) -> JoinHandle<()> {
+        let (device, stop) = (attached.device.clone(), self.stop.subscribe());
+        match (connection, device.driver()) {
+            (Some(connection), _) => {
+                if let Err(error) = connection.resend() {
+                    tracing::error!(
+                        volume = attached.record.name, %error,
+                        "requests that a former daemon had begun stay unanswered before Linux 6.9"
+                    );
+                }
+                self.serve(disk.clone(), Rc::new(connection), &attached.record.name)
+            }
+            (None, Driver::Ublk) => spawn_local(ublk::resume(device, disk.export(), stop)),
+            (None, _) => {
+                spawn_local(nbd::serve(device, attached.place.file(), None, disk.export(), stop))
+            }
         }
     }
 
@@ -199,7 +228,7 @@ impl Node {
         let _turn = slot.turn.lock().await;
         let gone = slot.device.borrow().as_ref().is_some_and(|one| !one.device.is_there());
         if gone {
-            // Somebody took the loop device away: its number may be another volume's by now.
+            // Somebody took the device away: its number may be another volume's by now.
             self.clear(&slot).await?;
         }
         if let Some(attached) = slot.device.borrow().as_ref() {
@@ -239,28 +268,28 @@ impl Node {
         mut record: Record,
         disk: Rc<dyn Disk>,
     ) -> Result<Attached, Refusal> {
-        let failed = |what: &'static str| move |error| Refusal::internal(what, error);
         // Of an attempt that was cut short: nobody serves it.
         unmount_file(&place.file()).map_err(failed("the volume's file is mounted and in use"))?;
         place.write(&record).map_err(failed("cannot note the device"))?;
-        let fuse = open_device().map_err(failed("cannot open /dev/fuse"))?;
-        let kept = self.keeper.keep(&place.key(), fuse.as_fd());
-        kept.map_err(failed("the keeper of devices does not answer"))?;
-        mount_file(&fuse, &place.file()).map_err(failed("cannot mount the volume's file"))?;
-        let connection = Connection::new(fuse).map_err(failed("cannot serve the volume's file"))?;
-        let requests = self.serve(disk.clone(), Rc::new(connection), &record.name);
-        let made = async {
-            let device = LoopDevice::attach(&place.file(), record.options.read_only).await?;
-            let number = device.number().map_err(failed("cannot look at the loop device"))?;
-            record.device = Some(device.clone());
-            place.save(&record).map_err(failed("cannot note the device"))?;
-            Ok((device, number))
-        };
-        let (device, number) = match made.await {
-            Ok(made) => made,
-            Err(refusal) => {
-                requests.abort();
-                return Err(refusal);
+        let mut made = Err(Refusal::new(Kind::Unsupported, "there is no driver for devices"));
+        for driver in Driver::candidates(self.config.driver).await {
+            made = match driver {
+                Driver::Ublk => {
+                    ublk::make(place.file(), disk.export(), self.stop.subscribe()).await
+                }
+                Driver::Nbd => nbd::make(place.file(), disk.export(), self.stop.subscribe()).await,
+                Driver::Loop => self.make_loop(place, &record, &disk).await,
+            };
+            let Err(refusal) = &made else { break };
+            tracing::warn!(volume = record.name, ?driver, "{refusal}");
+        }
+        let (device, requests) = made?;
+        record.device = Some(device.clone());
+        let number = match place.save(&record).and_then(|()| device.number()) {
+            Ok(number) => number,
+            Err(error) => {
+                device.end().await?;
+                return Err(failed("cannot note the device")(error));
             }
         };
         if let Err(error) = names::link(&self.config.names, &record.name, &device.path()) {
@@ -270,6 +299,22 @@ impl Node {
         let mut attached = Attached { place, record, device, number, stage };
         attached.stage = Stage::Served(following(disk, requests, &attached));
         Ok(attached)
+    }
+
+    async fn make_loop(
+        &self,
+        place: &Place,
+        record: &Record,
+        disk: &Rc<dyn Disk>,
+    ) -> Result<(BlockDevice, JoinHandle<()>), Refusal> {
+        let fuse = open_device().map_err(failed("cannot open /dev/fuse"))?;
+        let kept = self.keeper.keep(&place.key(), fuse.as_fd());
+        kept.map_err(failed("the keeper of devices does not answer"))?;
+        mount_file(&fuse, &place.file()).map_err(failed("cannot mount the volume's file"))?;
+        let connection = Connection::new(fuse).map_err(failed("cannot serve the volume's file"))?;
+        let requests = self.serve(disk.clone(), Rc::new(connection), &record.name);
+        let device = BlockDevice::of_file(&place.file(), record.options.read_only).await;
+        Ok((device.inspect_err(|_| requests.abort())?, requests))
     }
 
     /// See [`Devices::detach`](crate::Devices::detach).
@@ -282,7 +327,7 @@ impl Node {
         self.clear(&slot).await
     }
 
-    /// Takes away what stands behind a loop device that is gone: the kernel has written everything,
+    /// Takes away what stands behind a device that is gone: the kernel has written everything,
     /// and nobody can ask for more.
     async fn clear(&self, slot: &Slot) -> Result<(), Refusal> {
         let place = {
@@ -305,11 +350,12 @@ impl Node {
         Ok(())
     }
 
-    /// What is left of a device when its loop device is gone, or never was. Unmounting ends what
+    /// What is left when a device is gone, or never was. Unmounting ends what
     /// serves the file, and asks it nothing.
     fn remove_rest(&self, place: &Place) -> io::Result<()> {
         self.forget(&place.key());
         unmount_file(&place.file())?;
+        ublk::remove(&place.file())?;
         place.remove()
     }
 
@@ -324,12 +370,16 @@ impl Node {
         let slot = self.slot(volume);
         let _turn = slot.turn.lock().await;
         let absent = || Refusal::new(Kind::NotFound, format!("{volume} is not attached here"));
-        let (device, file) = {
+        let (device, file, bytes) = {
             let attached = slot.device.borrow();
             let attached = attached.as_ref().ok_or_else(absent)?;
-            (attached.device.clone(), attached.place.file())
+            let Stage::Served(served) = &attached.stage else {
+                let text = format!("{volume} is not served just now: see 'nacre image showmapped'");
+                return Err(Refusal::new(Kind::Unavailable, text));
+            };
+            (attached.device.clone(), attached.place.file(), served.disk.export().size())
         };
-        grow(&device, file).await?;
+        device.grow(file, bytes).await?;
         let attached = slot.device.borrow();
         Ok(attached.as_ref().ok_or_else(absent)?.describe())
     }
@@ -366,6 +416,10 @@ impl Node {
             tracing::warn!("requests are still under way: the next daemon does them again");
         }
     }
+}
+
+fn failed(what: &'static str) -> impl Fn(io::Error) -> Refusal {
+    move |error| Refusal::internal(what, error)
 }
 
 fn following(disk: Rc<dyn Disk>, requests: JoinHandle<()>, device: &Attached) -> Served {

@@ -4,7 +4,7 @@
 //! lies where a reboot clears, as devices end with a reboot, too.
 
 use crate::Attach;
-use crate::loop_device::LoopDevice;
+use crate::kernel::BlockDevice;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -23,7 +23,7 @@ pub(crate) struct Record {
     pub(crate) options: Attach,
     /// Once it has been made.
     #[serde(default)]
-    pub(crate) device: Option<LoopDevice>,
+    pub(crate) device: Option<BlockDevice>,
 }
 
 /// The folder of one device.

@@ -36,7 +36,8 @@ fn serve(folder: &Path, keeper: &Path) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let work = async {
         let (keeper, found) = Keeper::connect(keeper).unwrap();
-        let config = Config { folder: folder.join("run"), names: folder.join("names") };
+        let driver = std::env::var("NACRE_DRIVER").ok().map(|name| name.parse().unwrap());
+        let config = Config { folder: folder.join("run"), names: folder.join("names"), driver };
         let volumes = Files(folder.join("volumes"));
         let disks = Rc::new(Files(volumes.0.clone()));
         let node = Node::start(config, disks, keeper, found).unwrap();

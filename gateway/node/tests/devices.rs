@@ -1,6 +1,6 @@
 //! Devices of the real kernel, whose daemon is killed while a file system on them is written to.
 //!
-//! Needs root, FUSE and loop devices.
+//! Needs root, and FUSE and loop devices unless `$NACRE_DRIVER` names another driver.
 
 use nacre_node::control::{Ask, ask};
 use nacre_node::{Attach, Condition, Device, Kind, Refusal};
@@ -109,6 +109,18 @@ impl Drop for Mounted {
     }
 }
 
+/// Waits until the kernel has counted some hundred more writes.
+fn until_written(device: &Device) {
+    let stat = format!("/sys/dev/block/{}:{}/stat", device.number.0, device.number.1);
+    let count =
+        || fs::read_to_string(&stat).unwrap().split_whitespace().nth(4)?.parse::<u64>().ok();
+    let (before, begun) = (count().unwrap(), Instant::now());
+    while count().unwrap() < before + 300 {
+        assert!(begun.elapsed() < Duration::from_secs(60), "writes have stopped");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
 fn is_root() -> bool {
     let root = rustix::process::geteuid().is_root();
     if !root {
@@ -129,7 +141,7 @@ fn a_device_survives_the_death_of_its_daemon() {
     assert_eq!(fs::read_link(&link).unwrap(), device.path);
     let mounted = Mounted::ext4(&device, &machine.folder.path().join("mnt"));
     let file = mounted.0.join("file");
-    let mut fio = Command::new("fio")
+    let fio = Command::new("fio")
         .args(
             "--name=v --size=48M --ioengine=libaio --direct=1 --rw=randwrite --bsrange=4k-64k"
                 .split(' '),
@@ -138,27 +150,26 @@ fn a_device_survives_the_death_of_its_daemon() {
             "--iodepth=8 --verify=crc32c --verify_fatal=1 --do_verify=1 --serialize_overlap=1"
                 .split(' '),
         )
-        .args("--time_based --runtime=6 --verify_backlog=256".split(' '))
+        .args("--time_based --runtime=3600 --verify_backlog=256".split(' '))
         .arg(format!("--filename={}", file.display()))
         // It leaves a file of its own where it runs.
         .current_dir(machine.folder.path())
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    let mut replaced = 0;
+    let kills = std::env::var("NACRE_KILLS").map_or(25, |count| count.parse().unwrap());
     let mut longest = Duration::ZERO;
-    while fio.try_wait().unwrap().is_none() {
-        // Work goes on in between: bytes arrive in the volume.
-        std::thread::sleep(Duration::from_millis(150));
+    until_written(&device);
+    for _ in 0..kills {
         let begun = Instant::now();
         machine.replace_daemon();
+        until_written(&device);
         longest = longest.max(begun.elapsed());
-        replaced += 1;
     }
-    let output = fio.wait_with_output().unwrap();
-    let said = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success() && said.contains("err= 0"), "{said}");
-    assert!(replaced >= 10, "only {replaced} daemons died; the longest pause was {longest:?}");
+    println!("{}: {kills} kills, 300 more writes after at most {longest:?}", device.path.display());
+    run("kill", &["-INT", &fio.id().to_string()]);
+    let said = String::from_utf8(fio.wait_with_output().unwrap().stdout).unwrap();
+    assert!(said.contains("err= 0") && said.contains("READ:"), "{said}");
     drop(mounted);
     run("e2fsck", &["-fn", device.path.to_str().unwrap()]);
     machine.detach("db").unwrap();
@@ -202,4 +213,23 @@ fn a_device_grows_while_it_is_mounted_and_keeps_growing_after_a_restart() {
         assert_eq!((grown.bytes, &grown.path), (bytes, &device.path));
         machine.replace_daemon();
     }
+}
+
+#[test]
+fn long_requests_discards_and_read_only_devices_do_what_they_say() {
+    if !is_root() {
+        return;
+    }
+    let machine = Machine::start(&[("db", 8 << 20)]);
+    let device = machine.attach("db");
+    let mut content: Vec<u8> = (0..8 << 20).map(|at| (at % 251) as u8).collect();
+    fs::write(&device.path, &content).unwrap();
+    run("blkdiscard", &["-o", "4096", "-l", "2M", device.path.to_str().unwrap()]);
+    content[4096..4096 + (2 << 20)].fill(0);
+    machine.detach("db").unwrap();
+    assert!(fs::read(machine.folder.path().join("volumes/db")).unwrap() == content);
+    let options = Attach { read_only: true, ..Attach::default() };
+    let device = machine.ask(Ask::Attach { volume: "db".into(), options }).unwrap().remove(0);
+    fs::write(&device.path, "no").unwrap_err();
+    assert!(fs::read(&device.path).unwrap() == content);
 }

@@ -1,5 +1,9 @@
-//! The kernel's loop devices: making one of a file, finding and growing it, taking it away.
+//! A block device of any driver: finding and growing it, taking it away.
+//!
+//! A device is found again by the path of its volume's file, which only loop devices read.
 
+use super::{Driver, nbd, ublk};
+use crate::aside;
 use crate::mounts::{holders, listed};
 use crate::program::run;
 use crate::{Kind, Refusal};
@@ -18,18 +22,18 @@ const LOOK_PERIOD: Duration = Duration::from_millis(10);
 /// The kernel counts in these, whatever a device's own blocks are.
 pub const SECTOR_BYTES: u64 = 512;
 
-/// A loop device that is in use.
+/// A block device that is in use.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct LoopDevice {
+pub struct BlockDevice {
     /// Such as `loop3`.
     name: String,
     /// Which use of that name it is: the kernel counts them (Linux 5.15; 0 before).
     use_number: u64,
 }
 
-impl LoopDevice {
-    /// Makes a device of a file that this process may be serving: nothing here blocks its thread.
-    pub async fn attach(file: &Path, read_only: bool) -> Result<LoopDevice, Refusal> {
+impl BlockDevice {
+    /// Makes a loop device of a file that this process may be serving: nothing here blocks its thread.
+    pub async fn of_file(file: &Path, read_only: bool) -> Result<BlockDevice, Refusal> {
         let mut arguments = vec!["--find", "--show", "--direct-io=on"];
         if read_only {
             arguments.push("--read-only");
@@ -38,33 +42,49 @@ impl LoopDevice {
         let said = run("losetup", arguments).await?.success()?.out;
         let name = said.trim().strip_prefix("/dev/").filter(|name| name.starts_with("loop"));
         let odd = || Refusal::internal("losetup answered", &said);
-        Ok(LoopDevice::now(name.ok_or_else(odd)?))
+        Ok(BlockDevice::now(name.ok_or_else(odd)?))
     }
 
-    fn now(name: &str) -> LoopDevice {
-        LoopDevice { name: name.into(), use_number: use_number(name) }
+    pub(super) fn now(name: &str) -> BlockDevice {
+        BlockDevice { name: name.into(), use_number: use_number(name) }
+    }
+
+    pub fn driver(&self) -> Driver {
+        match self.name.trim_end_matches(char::is_numeric) {
+            "ublkb" => Driver::Ublk,
+            "nbd" => Driver::Nbd,
+            _ => Driver::Loop,
+        }
+    }
+
+    /// The number in its name.
+    pub fn index(&self) -> u32 {
+        self.name.trim_start_matches(char::is_alphabetic).parse().unwrap_or(u32::MAX)
     }
 
     /// Whether it is in use still, and not again. Holds in every mount namespace, where the path of
     /// its file may read differently.
     pub fn is_there(&self) -> bool {
-        self.file().is_some() && use_number(&self.name) == self.use_number
+        let is_used = self.driver() == Driver::Ublk || self.file().is_some();
+        is_used && use_number(&self.name) == self.use_number
     }
 
     /// The device of a file, if there is one.
-    pub fn find(file: &Path) -> io::Result<Option<LoopDevice>> {
+    pub fn find(file: &Path) -> io::Result<Option<BlockDevice>> {
         for entry in fs::read_dir("/sys/block")? {
-            let device = LoopDevice::now(&entry?.file_name().to_string_lossy());
-            if device.name.starts_with("loop") && device.file().as_deref() == Some(file) {
+            let device = BlockDevice::now(&entry?.file_name().to_string_lossy());
+            if device.file().as_deref() == Some(file) {
                 return Ok(Some(device));
             }
         }
-        Ok(None)
+        let ublk = ublk::find(file)?.map(|index| BlockDevice::now(&format!("ublkb{index}")));
+        Ok(ublk.filter(|device| device.number().is_ok()))
     }
 
     /// What lies behind it; `None` when it is free.
     fn file(&self) -> Option<PathBuf> {
-        let text = fs::read_to_string(self.system("loop/backing_file")).ok()?;
+        let note = if self.driver() == Driver::Nbd { "backend" } else { "loop/backing_file" };
+        let text = fs::read_to_string(self.system(note)).ok()?;
         let text = text.strip_suffix('\n').unwrap_or(&text);
         Some(text.strip_suffix(" (deleted)").unwrap_or(text).into())
     }
@@ -91,10 +111,35 @@ impl LoopDevice {
         text.trim().parse().unwrap_or(0) * SECTOR_BYTES
     }
 
-    /// Makes it as large as its file is now.
-    pub async fn grow(&self) -> Result<(), Refusal> {
-        run("losetup", ["--set-capacity".as_ref(), self.path().as_os_str()]).await?.success()?;
+    /// Makes it as large as its volume is now.
+    pub async fn grow(&self, file: PathBuf, bytes: u64) -> Result<(), Refusal> {
+        let (driver, index) = (self.driver(), self.index());
+        let tell = move || match driver {
+            Driver::Ublk => ublk::resize(index, bytes),
+            Driver::Nbd => nbd::resize(index, &file, bytes),
+            // The kernel looks at a file's size when somebody asks for it.
+            Driver::Loop => fs::metadata(file).map(drop),
+        };
+        blocking("cannot resize the device", tell).await?;
+        if driver == Driver::Loop {
+            run("losetup", ["--set-capacity".as_ref(), self.path().as_os_str()])
+                .await?
+                .success()?;
+        }
         Ok(())
+    }
+
+    /// Ends it, whoever uses it. A loop device goes when they have closed it.
+    pub async fn end(&self) -> Result<(), Refusal> {
+        let index = self.index();
+        match self.driver() {
+            Driver::Ublk => blocking("cannot stop the device", move || ublk::stop(index)).await,
+            Driver::Nbd => blocking("cannot stop the device", move || nbd::disconnect(index)).await,
+            Driver::Loop => run("losetup", ["--detach".as_ref(), self.path().as_os_str()])
+                .await?
+                .success()
+                .map(drop),
+        }
     }
 
     /// Takes it away. `InUse` while it is mounted or open, with whoever has it; the kernel would
@@ -103,7 +148,7 @@ impl LoopDevice {
         if !self.is_there() {
             return Ok(());
         }
-        let number = self.number().map_err(|error| Refusal::internal("a loop device", error))?;
+        let number = self.number().map_err(|error| Refusal::internal("a block device", error))?;
         let deadline = Instant::now() + RELEASE_TIMEOUT;
         loop {
             let holders = holders(number).await?;
@@ -116,7 +161,7 @@ impl LoopDevice {
             }
             tokio::time::sleep(LOOK_PERIOD).await;
         }
-        run("losetup", ["--detach".as_ref(), self.path().as_os_str()]).await?.success()?;
+        self.end().await?;
         let gone = async {
             // The kernel tells nobody when the last user of a device is gone.
             while self.is_there() {
@@ -130,6 +175,14 @@ impl LoopDevice {
             Refusal::new(Kind::InUse, text)
         })
     }
+}
+
+/// Calls the kernel on another thread: it may wait for requests that this one has to answer.
+pub(super) async fn blocking<T: Send + 'static>(
+    what: &'static str,
+    call: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> Result<T, Refusal> {
+    aside(move || call().map_err(|error| Refusal::internal(what, error))).await
 }
 
 fn use_number(name: &str) -> u64 {

@@ -3,12 +3,13 @@
 //! Requests run side by side, as many as the kernel sends and memory allows. One that was begun runs
 //! to its end and is answered before [`serve`] returns in order.
 
+use super::request::{DATA_BYTES_MAX, LENGTH_MAX, REQUEST_BYTES, errno, read, slices, write, zero};
 use nacre_fuse::Connection;
 use nacre_fuse::protocol::{
     ASYNC_DIO, ASYNC_READ, Attributes, BIG_WRITES, Init, InitReply, MAX_PAGES, Opened, Operation,
     PUNCH_HOLE, Request, SetAttributes, Stat, Write, ZERO_RANGE, length,
 };
-use nacre_gateway::{Errno, Export, ExportFuture, Failure, Segment};
+use nacre_gateway::{Errno, Export, Failure};
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -16,19 +17,8 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
-/// Data of one device that may be on its way: four sequential streams of the longest requests at
-/// the usual queue depths, and thousands of small ones.
-const DATA_BYTES_MAX: u32 = 32 << 20;
-/// What a request takes besides its data.
-const REQUEST_BYTES: u32 = 4 << 10;
-/// Pause before a write is tried again for which there was no space.
-const FULL_RETRY_PERIOD: Duration = Duration::from_secs(1);
 /// More than the queue of a loop device.
 const BACKGROUND_MAX: u16 = 256;
-/// The longest that a single one may ask for.
-const LENGTH_MAX: u32 = nacre_fuse::protocol::DATA_BYTES_MAX;
-/// What holes are answered from.
-static ZEROES: [u8; 64 << 10] = [0; 64 << 10];
 
 /// Answers requests until the file is unmounted or `stop` turns true.
 pub async fn serve(
@@ -101,22 +91,18 @@ async fn handle(
             let opened = Opened { direct_io: true, ..Opened::default() };
             return connection.answer(unique, &[&opened.encode()]);
         }
-        Operation::Read { offset, length, .. } => match read(export, offset, length).await {
-            Ok(segments) => return connection.answer(unique, &slices(&segments)),
-            Err(failure) => Err(failure),
-        },
-        Operation::Write(Write { offset, data, .. }) => {
-            match check_write(&*export, offset, data.len() as u64) {
-                Ok(()) if !data.is_empty() => {
-                    let write = || export.clone().write(offset, data.clone(), false);
-                    if let Err(failure) = when_there_is_space(write).await {
-                        return refuse(connection, unique, &failure);
-                    }
-                }
-                Ok(()) => {}
-                Err(failure) => return refuse(connection, unique, &failure),
+        Operation::Read { offset, length, .. } => {
+            match read(export, offset, length.min(LENGTH_MAX)).await {
+                Ok(segments) => return connection.answer(unique, &slices(&segments)),
+                Err(failure) => Err(failure),
             }
-            return connection.answer(unique, &[&length(data.len() as u32)]);
+        }
+        Operation::Write(Write { offset, data, .. }) => {
+            let bytes = data.len() as u32;
+            match write(export, offset, data).await {
+                Ok(()) => return connection.answer(unique, &[&length(bytes)]),
+                Err(failure) => Err(failure),
+            }
         }
         Operation::Sync { .. } => export.flush().await,
         Operation::Allocate { offset, length, mode, .. } => {
@@ -135,7 +121,7 @@ async fn handle(
     };
     match done {
         Ok(()) => connection.answer(unique, &[]),
-        Err(failure) => refuse(connection, unique, &failure),
+        Err(failure) => connection.refuse(unique, errno(&failure)),
     }
 }
 
@@ -161,51 +147,6 @@ fn agree(init: Init) -> InitReply {
     InitReply { readahead_bytes_max, flags, background_max: BACKGROUND_MAX }
 }
 
-fn refuse(connection: &Connection, unique: u64, failure: &Failure) -> io::Result<()> {
-    tracing::debug!(unique, %failure, "a request of a device failed");
-    let errno = match failure.errno {
-        // Programs know what to make of EIO; ESHUTDOWN is a socket's.
-        Errno::Shutdown => Errno::Io,
-        errno => errno,
-    };
-    connection.refuse(unique, errno.code())
-}
-
-/// What lies beyond the end is not there, as in any file.
-async fn read(export: Rc<dyn Export>, offset: u64, length: u32) -> Result<Vec<Segment>, Failure> {
-    let left = export.size().saturating_sub(offset);
-    let length = u64::from(length.min(LENGTH_MAX)).min(left) as u32;
-    if length == 0 { Ok(Vec::new()) } else { export.read(offset, length).await }
-}
-
-fn slices(segments: &[Segment]) -> Vec<&[u8]> {
-    let mut slices = Vec::with_capacity(segments.len());
-    for segment in segments {
-        match segment {
-            Segment::Data(data) => slices.push(&data[..]),
-            Segment::Zero(length) => {
-                let mut left = *length as usize;
-                while left > 0 {
-                    let piece = left.min(ZEROES.len());
-                    slices.push(&ZEROES[..piece]);
-                    left -= piece;
-                }
-            }
-        }
-    }
-    slices
-}
-
-fn check_write(export: &dyn Export, offset: u64, length: u64) -> Result<(), Failure> {
-    if export.read_only() {
-        return Err(Failure::new(Errno::Perm, "the volume is attached read-only"));
-    }
-    match offset.checked_add(length) {
-        Some(end) if end <= export.size() => Ok(()),
-        _ => Err(Failure::new(Errno::NoSpace, "beyond the end of the volume")),
-    }
-}
-
 /// Discards and zeroing arrive as holes to punch: both have to read as zeroes afterwards.
 async fn allocate(
     export: Rc<dyn Export>,
@@ -216,28 +157,5 @@ async fn allocate(
     if mode & (PUNCH_HOLE | ZERO_RANGE) == 0 {
         return Err(Failure::new(Errno::NotSupported, "space is taken when it is written to"));
     }
-    check_write(&*export, offset, length)?;
-    if length == 0 {
-        return Ok(());
-    }
-    when_there_is_space(|| export.clone().write_zeroes(offset, length, false, false)).await
-}
-
-/// Waits while the cluster is full: a file system that is told so of a disk loses what it had to
-/// write, and goes on read-only.
-async fn when_there_is_space(
-    write: impl Fn() -> ExportFuture<'static, Result<(), Failure>>,
-) -> Result<(), Failure> {
-    let mut told = false;
-    loop {
-        match write().await {
-            Err(failure) if failure.errno == Errno::NoSpace => {
-                if !std::mem::replace(&mut told, true) {
-                    tracing::warn!("a device waits until the cluster has space: {failure}");
-                }
-                tokio::time::sleep(FULL_RETRY_PERIOD).await;
-            }
-            result => return result,
-        }
-    }
+    zero(export, offset, length).await
 }
