@@ -79,7 +79,7 @@ pub(crate) fn in_time<T>(result: nacre_client::Result<T>) -> nacre_client::Resul
 }
 
 /// What a full cluster refuses counts as not done: the walk has to go on to what frees space.
-pub(crate) fn unless_full<T: Default>(result: Result<T>) -> Result<T> {
+pub(crate) fn unless_full<T: Default>(result: crate::Result<T>) -> crate::Result<T> {
     match result {
         Err(Error::Cluster(error))
             if matches!(error.code, ErrorCode::NoSpace | ErrorCode::QuotaExceeded) =>

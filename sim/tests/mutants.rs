@@ -45,6 +45,8 @@ const QUICK: &[&str] = &[
     "lease-overrun",
     "reclaim-skipped",
     "journal-cut-early",
+"closed-in-use",
+"repeated-anew",
     "grown-uncut",
     "writer-unnoted",
     "hold-without-epoch",

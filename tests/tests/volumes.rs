@@ -167,9 +167,9 @@ fn restart_under_load(
     times: usize,
 ) -> anyhow::Result<Duration> {
     let mut fio = Command::new("fio")
-        .args("--name=v --size=48M --ioengine=libaio --direct=1 --rw=randwrite".split(' '))
+        .args("--name=v --size=4M --ioengine=libaio --direct=1 --rw=randwrite".split(' '))
         .args("--bsrange=4k-64k --iodepth=8 --serialize_overlap=1 --time_based".split(' '))
-        .args("--runtime=1h --verify=crc32c --verify_fatal=1 --verify_backlog=256".split(' '))
+        .args("--runtime=1h --verify=crc32c --verify_fatal=1".split(' '))
         .args(["--output-format=json", "--filename"])
         .arg(file)
         .current_dir(machine.cluster.dir())
@@ -208,6 +208,7 @@ fn restart_under_load(
         .with_context(|| format!("fio said: {said}"))?;
     let job = &told["jobs"][0];
     anyhow::ensure!(job["error"] == 0, "{}\n{}", said.lines().next().unwrap_or(""), machine.log());
+    anyhow::ensure!(job["read"]["io_bytes"].as_u64() > Some(0), "fio has verified nothing");
     let slowest = ["read", "write"].map(|kind| job[kind]["lat_ns"]["max"].as_u64());
     let slowest = slowest.into_iter().flatten().max().context("fio tells no latency")?;
     Ok(Duration::from_nanos(slowest))

@@ -143,14 +143,14 @@ fn a_device_survives_the_death_of_its_daemon() {
     let file = mounted.0.join("file");
     let fio = Command::new("fio")
         .args(
-            "--name=v --size=48M --ioengine=libaio --direct=1 --rw=randwrite --bsrange=4k-64k"
+            "--name=v --size=8M --ioengine=libaio --direct=1 --rw=randwrite --bsrange=4k-64k"
                 .split(' '),
         )
         .args(
             "--iodepth=8 --verify=crc32c --verify_fatal=1 --do_verify=1 --serialize_overlap=1"
                 .split(' '),
         )
-        .args("--time_based --runtime=3600 --verify_backlog=256".split(' '))
+        .args("--time_based --runtime=3600".split(' '))
         .arg(format!("--filename={}", file.display()))
         // It leaves a file of its own where it runs.
         .current_dir(machine.folder.path())

@@ -46,6 +46,8 @@ impl Lab {
             lab.mounts.push(files);
             lab.call(node, async |files| files.attributes(ROOT).await)?;
         }
+        // The first takes a chunk of numbers, the second has the session marked.
+        lab.make("first")?;
         lab.file = lab.make("file")?;
         Ok(lab)
     }
@@ -251,4 +253,21 @@ pub fn evicted_writer_goes_on(print: bool) -> Verdict {
     lab.cluster.world.heal_network();
     let (first, second) = (lab.wait(&first)?, lab.read());
     same("a file that nobody may write", lab.wait(&second)?, first)
+}
+
+/// A file stays for whoever opens it while another task of the same mount removes it.
+pub fn opened_beside_removal(print: bool) -> Verdict {
+    let mut lab = Lab::new(print)?;
+    let (written, file) = (lab.write(b"old"), lab.file);
+    lab.wait(&written)?;
+    lab.call(A, async |files| files.unmount().await)?;
+    lab.cluster.run_for(2 * SECOND);
+    lab.begin(B, async |files| {
+        files.lookup(ROOT, &"file".into()).await?;
+        files.remove(ROOT, &"file".into(), false).await
+    });
+    lab.call(B, async move |files| files.open_node(file).await)?;
+    lab.cluster.run_for(SECOND);
+    let read = lab.read();
+    same("an open file", &lab.wait(&read)?[..], b"old")
 }

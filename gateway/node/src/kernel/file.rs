@@ -7,7 +7,7 @@ use super::request::{DATA_BYTES_MAX, LENGTH_MAX, REQUEST_BYTES, errno, read, sli
 use nacre_fuse::Connection;
 use nacre_fuse::protocol::{
     ASYNC_DIO, ASYNC_READ, Attributes, BIG_WRITES, Init, InitReply, MAX_PAGES, Opened, Operation,
-    PUNCH_HOLE, Request, SetAttributes, Stat, Write, ZERO_RANGE, length,
+    PUNCH_HOLE, Request, SetAttributes, Stat, Statfs, Write, ZERO_RANGE, length,
 };
 use nacre_gateway::{Errno, Export, Failure};
 use std::io;
@@ -103,6 +103,11 @@ async fn handle(
                 Ok(()) => return connection.answer(unique, &[&length(bytes)]),
                 Err(failure) => Err(failure),
             }
+        }
+        // A loop device takes discards only if it learns a block size here.
+        Operation::Statfs => {
+            let space = Statfs { block_bytes: 4096, ..Statfs::default() };
+            return connection.answer(unique, &[&space.encode()]);
         }
         Operation::Sync { .. } => export.flush().await,
         Operation::Allocate { offset, length, mode, .. } => {
