@@ -185,7 +185,7 @@ fn way(bug: Mutant) -> Way {
         Mutant::LeaseOverrun => Way::Probe(files::reader_cut_off),
         Mutant::ReclaimSkipped => Way::Probe(files::reader_misses_failover),
         Mutant::JournalCutEarly => Way::Probe(files::failover_after_settling),
-Mutant::ClosedInUse => Way::Probe(files::opened_beside_removal),
+        Mutant::ClosedInUse => Way::Probe(files::opened_beside_removal),
         Mutant::GrownUncut => Way::Probe(files::writer_lost),
         Mutant::WriterUnnoted => Way::Probe(files::server_and_writer_lost),
         Mutant::HoldWithoutEpoch => Way::Probe(files::evicted_writer_goes_on),

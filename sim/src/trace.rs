@@ -52,6 +52,10 @@ impl Trace {
             let name = packet.message.name();
             match packet.pg {
                 Some(pg) => println!("{at} {from} -> {to} {name} {pg} e{}", packet.epoch),
+                // What is held, and under which grant, shows nowhere else.
+                None if name.starts_with("Fs") => {
+                    println!("{at} {from} -> {to} #{} {:?}", packet.request.seq, packet.message);
+                }
                 None => println!("{at} {from} -> {to} {name} e{}", packet.epoch),
             }
         }

@@ -255,3 +255,29 @@ fn a_silent_mount_is_shut_out_and_comes_back_by_itself() -> anyhow::Result<()> {
         Ok(())
     })
 }
+
+#[test]
+fn two_mounts_that_read_and_write_the_same_pages_do_not_wait_for_each_other() -> anyhow::Result<()>
+{
+    with_files(|cluster| {
+        let mounts = [Mounted::new(cluster, "one")?, Mounted::new(cluster, "two")?];
+        fs::write(mounts[0].path("file"), vec![0; 2 << 20])?;
+        let writers = [0, 1].map(|at: u64| {
+            let path = mounts[at as usize].path("file");
+            std::thread::spawn(move || {
+                let (file, mut found) =
+                    (fs::File::options().read(true).write(true).open(path)?, [0; 4]);
+                for round in 1..500_u32 {
+                    // A page that is written in part, and was not read, stays locked meanwhile.
+                    let place = |round: u32| (u64::from(round % 2) << 20) + 8 * at;
+                    file.read_exact_at(&mut found, place(round - 1))?;
+                    assert_eq!(u32::from_le_bytes(found), round - 1);
+                    file.write_all_at(&round.to_le_bytes(), place(round))?;
+                }
+                anyhow::Ok(())
+            })
+        });
+        wait_for("both writers", 60 * SECOND, || Ok(writers.iter().all(|one| one.is_finished())))?;
+        writers.into_iter().try_for_each(|writer| writer.join().expect("it read what it wrote"))
+    })
+}

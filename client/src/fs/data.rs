@@ -84,8 +84,8 @@ impl FileSystem {
     }
 
     /// Writes at an offset, or with `append` at the end of the file. It is durable after
-    /// [`sync`](Self::sync).
-    pub async fn write(&self, ino: u64, offset: u64, data: &[u8], append: bool) -> Answer<()> {
+    /// [`sync`](Self::sync). Answers the inode as it is then.
+    pub async fn write(&self, ino: u64, offset: u64, data: &[u8], append: bool) -> Answer<FsInode> {
         let mount = &self.mount;
         if mount.data.is_full() {
             return Err(Errno(ENOSPC));
@@ -117,7 +117,7 @@ impl FileSystem {
                 node.flushing = true;
                 mount.start(Work::Flush(ino));
             }
-            return Ok(());
+            return Ok(node.inode.clone());
         }
     }
 

@@ -3,8 +3,10 @@
 use super::layout::is_file;
 use super::work::Work;
 use super::{Errno, Mount};
+use futures_util::future::{Either, select};
 use nacre_types::mutant;
 use nacre_wire::messages::{FsGive, FsHold, FsOp, FsWritten};
+use std::pin::pin;
 use std::rc::Rc;
 use std::task::Waker;
 use std::time::Duration;
@@ -35,7 +37,14 @@ impl Mount {
             return drop(self.ask(FsOp::Give(give)).await);
         }
         if to < FsHold::Shared {
-            self.drop_pages(ino).await;
+            // A write may have a page locked while it asks for more than is held, which it gets only
+            // after this. The kernel then drops that page later, and before anybody reads again.
+            let is_needed = pin!(self.until(ino, |_| self.is_asked_for(ino)));
+            if let Either::Right(_) = select(pin!(self.drop_pages(ino)), is_needed).await
+                && let Some(node) = self.nodes.borrow_mut().get_mut(ino)
+            {
+                node.stale_pages = true;
+            }
         }
         self.give(ino, to, grant).await;
     }
@@ -46,7 +55,7 @@ impl Mount {
         let Some(pages) = self.pages.borrow().clone() else { return };
         let reads = || self.nodes.borrow().get(ino).map_or(0, |node| node.reads);
         let mut before = reads();
-        if before == 0 {
+        if self.nodes.borrow().get(ino).is_none_or(|node| node.reads == 0 && !node.stale_pages) {
             return;
         }
         for _ in 0..PAGE_ROUNDS {

@@ -265,6 +265,9 @@ impl Mount {
                 // Unless it was granted anew since, or now.
                 if let Some(node) = nodes.get_mut(give.ino).filter(|node| node.grant <= give.grant)
                 {
+                    if reply.errno != 0 && give.written.is_some() {
+                        self.dirty_bytes.set(self.dirty_bytes.get() - node.lose());
+                    }
                     // A server that had it from the one before may have left it less.
                     let hold = FsHold::try_from(give.hold).unwrap_or(FsHold::Nothing);
                     node.hold = node.hold.min(hold);

@@ -124,6 +124,12 @@ impl Mount {
         }
         self.send(seq, &op);
         self.pending.borrow_mut().insert(seq, Pending { op, slot: slot.clone() });
+        if let FsOp::Hold(want) = &self.pending.borrow()[&seq].op
+            && let Some(node) = self.nodes.borrow_mut().get_mut(want.ino)
+        {
+            // A recall may be waiting for the very page that this is for.
+            node.changed().for_each(Waker::wake);
+        }
         let mut asked = Asked { mount: self, seq, slot, done: false };
         let (answer, used) = poll_fn(|cx| match asked.slot.answer.take() {
             Some(answer) => Poll::Ready(answer),

@@ -67,9 +67,10 @@ impl Served {
         Opened { handle: self.session.get(), ..Opened::default() }
     }
 
-    /// A file that somebody without the right to it changes loses the rights it gave.
-    async fn drop_rights(&self, node: u64, with_mode: bool) -> Answer<()> {
-        let inode = self.files().attributes(node).await.map_err(errno)?;
+    /// A file that somebody without the right to it changes loses the rights it gave. It must not
+    /// ask for attributes: those wait for a recall, and that for the page that a write has locked.
+    async fn drop_rights(&self, inode: &FsInode, with_mode: bool) -> Answer<()> {
+        let node = inode.ino;
         if inode.xattrs > 0 {
             match self.files().set_xattr(node, &Bytes::from_static(CAPABILITY), None, 0).await {
                 Ok(()) | Err(FsErrno(ENODATA)) => {}
@@ -146,8 +147,8 @@ impl FileSystem for Served {
         let mut inode: Option<FsInode> = None;
         if let Some(size) = set.size {
             let files = self.files_of(set.handle.unwrap_or(self.session.get()))?;
-            inode = Some(files.truncate(node, size).await.map_err(errno)?);
-            self.drop_rights(node, set.kill_suid_sgid).await?;
+            let cut = inode.insert(files.truncate(node, size).await.map_err(errno)?);
+            self.drop_rights(cut, set.kill_suid_sgid).await?;
         }
         let mut changes = Changes {
             mode: set.mode,
@@ -161,7 +162,7 @@ impl FileSystem for Served {
             if layout::is_file(&before) {
                 changes.mode = Some(without_set_id(changes.mode.unwrap_or(before.mode)));
             }
-            self.drop_rights(node, false).await?;
+            self.drop_rights(&before, false).await?;
         }
         // The time of a truncation is set with it.
         let is_own_time = set.size.is_some() && matches!(set.modified, None | Some(SetTime::Now));
@@ -288,11 +289,12 @@ impl FileSystem for Served {
 
     async fn write(&self, _: Caller, node: u64, write: Write) -> Answer<u32> {
         let append = write.flags & O_APPEND != 0 && !write.from_cache;
-        self.files_of(write.handle)?
+        let inode = self
+            .files_of(write.handle)?
             .write(node, write.offset, &write.data, append)
             .await
             .map_err(errno)?;
-        self.drop_rights(node, write.kill_suid_sgid).await?;
+        self.drop_rights(&inode, write.kill_suid_sgid).await?;
         Ok(write.data.len() as u32)
     }
 

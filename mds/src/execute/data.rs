@@ -84,7 +84,7 @@ fn note(view: &mut View<'_>, inode: &mut FsInode, written: &FsWritten) -> Step<(
 /// A client gives back a file it could write.
 pub fn give(view: &mut View<'_>, ino: u64, written: Option<&FsWritten>) -> Step<()> {
     let Some(mut inode) = view.find_inode(ino)? else { return Ok(()) };
-    if inode.writer != view.session {
+    if inode.writer != view.session && written.is_none() {
         return Ok(());
     }
     if let Some(written) = written {

@@ -3,7 +3,7 @@
 //! A removal is noted in the same batch as what made it necessary, and begins when that is durable.
 //! An inode without a name waits until nobody has it open.
 
-use super::requests::PURGE;
+use super::requests::{CUT, PURGE};
 use super::{Effect, Mds, Purpose, Wait};
 use crate::event::Task;
 use crate::execute::{forget, settle_writer};
@@ -210,8 +210,9 @@ impl Mds {
     pub(super) fn was_cut(&mut self, ino: u64, out: &mut Outbox<Effect>) {
         let (result, outcome, _) = self.try_out(0, |view| settle_writer(view, ino));
         if let Err(Stop::Load(places)) = result {
-            // It was dropped from memory meanwhile: once it is back, whoever waits cuts again.
+            // It was dropped from memory meanwhile.
             self.load(places[0], out);
+            return self.wait(Wait::Load(places[0]), (CUT, ino));
         }
         self.cutting.remove(&ino);
         self.commit(outcome);

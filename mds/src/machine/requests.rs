@@ -68,6 +68,9 @@ impl Mds {
         if id == PURGE.0 {
             return self.purges.look_at(seq);
         }
+        if id == CUT {
+            return self.was_cut(seq, out);
+        }
         if seq == ATTACH {
             return self.go_on_attaching(id, out);
         }
@@ -89,6 +92,10 @@ impl Mds {
             FsOp::Cancel(cancel) => return self.cancel(request, cancel.seq),
             FsOp::Leave(_) => return self.leave(request),
             FsOp::Sync(_) => return self.reply(request, FsReply::default(), session.changed),
+            // Also its former writer: the cut would take what that writes now.
+            FsOp::Hold(want) if writes(&op) && self.cutting.contains(&want.ino) => {
+                return self.wait(Wait::Cut(want.ino), request);
+            }
             // What is on its way back to somebody else comes after that.
             FsOp::Hold(want) if self.holds.is_recalled(want.ino, id) => {
                 return self.wait(Wait::Inode(want.ino), request);
@@ -189,6 +196,7 @@ impl Mds {
         self.loading.remove(&place);
         for request in self.waits.remove(&Wait::Load(place)).into_iter().flatten() {
             match request {
+                (CUT, ino) => self.not_cut(ino),
                 (id, ATTACH) => self.disclaim(id, place, out),
                 request => self.refuse(request, EIO, 0),
             }
@@ -271,6 +279,7 @@ impl Mds {
     /// A request that was done before: its answer did not arrive.
     fn repeat(&mut self, request: Request, out: &mut Outbox<Effect>) {
         let (id, seq) = request;
+        let cutting = self.cutting.clone();
         let (result, _, batch) = self.try_out(id, |view| {
             let record = view.row(Place::Main, &key::answer(id, seq))?.ok_or(Stop::Errno(EIO))?;
             let record = AnswerRecord::decode(record).map_err(|_| Stop::Errno(EIO))?;
@@ -280,8 +289,9 @@ impl Mds {
                 // One that went with the request is of no use to anybody.
                 let gone = FsInode { ino, ..FsInode::default() };
                 let inode = view.find_inode(ino)?.unwrap_or(gone);
-                let may_write =
-                    inode.writer == id && view.holds.possible(ino, id) == FsHold::Exclusive;
+                let may_write = inode.writer == id
+                    && !cutting.contains(&ino)
+                    && view.holds.possible(ino, id) == FsHold::Exclusive;
                 let want = match may_write {
                     true => Want::Level(FsHold::Exclusive),
                     false => Want::Keep,
@@ -315,6 +325,8 @@ impl Mds {
 pub(super) const ATTACH: u64 = u64::MAX;
 /// In place of a request: the inode named by its second half may be purged, which lacked something.
 pub(super) const PURGE: (u64, u64) = (0, 0);
+/// In place of a session: a file was cut, and its inode has to be read to note that.
+pub(super) const CUT: u64 = u64::MAX;
 
 /// Whether a request needs the right to write.
 fn writes(op: &FsOp) -> bool {

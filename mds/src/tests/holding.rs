@@ -212,3 +212,17 @@ fn damage_is_its_own_affair() {
     assert_eq!(world.ask(0, FsOp::Look(FsLook { ino: bad })).errno, EIO);
     assert_eq!(world.ask(0, FsOp::Look(FsLook { ino: good })).errno, 0);
 }
+
+#[test]
+fn a_file_that_is_being_cut_does_not_go_to_its_former_writer() {
+    for seed in 0..20 {
+        let mut world = World::new(seed, 2);
+        let ino = make(&mut world, 0, "a").seen[1].inode.ino;
+        // It comes back without the file, as if that answer had been lost.
+        world.attach(0);
+        let want = FsOp::Hold(FsWant { ino, hold: FsHold::Exclusive as i32, limit: 100 });
+        let (other, former) = (world.begin(1, want.clone()), world.begin(0, want));
+        world.settle();
+        assert!(world.answer(1, other).is_some() && world.answer(0, former).is_none());
+    }
+}

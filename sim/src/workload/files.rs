@@ -219,7 +219,7 @@ async fn replace(
     let new = Bytes::from(format!("new-{id}"));
     let inode = files.create(dir, &new, regular(), true).await?;
     let written = match files.write(inode.ino, 0, content, false).await {
-        Ok(()) => files.sync(inode.ino, false).await,
+        Ok(_) => files.sync(inode.ino, false).await,
         Err(errno) => Err(errno),
     };
     files.release(inode.ino);
@@ -252,7 +252,7 @@ async fn append(
         }
     };
     let written = match files.write(inode.ino, 0, content, true).await {
-        Ok(()) => files.sync(inode.ino, false).await,
+        Ok(_) => files.sync(inode.ino, false).await,
         Err(errno) => Err(errno),
     };
     files.release(inode.ino);
