@@ -14,9 +14,28 @@
 use crate::buckets::ATTEMPTS_MAX;
 use crate::records::BucketRecord;
 use crate::{Bucket, Error, Result, Store};
-use nacre_index::{CloseRange, Reason};
+use nacre_index::{CloseRange, List, Listing, Reason};
 
 impl Bucket {
+    /// Removes this bucket as S3 does: where it has no objects, its uploads are aborted first.
+    pub async fn remove_with_uploads(&self) -> Result<()> {
+        let list = |listing: Listing, max| List { listing: listing as i32, max, ..List::default() };
+        for _ in 0..ATTEMPTS_MAX {
+            let uploads = self.list(list(Listing::Uploads, 1000)).await?.items;
+            if uploads.is_empty() || !self.list(list(Listing::Versions, 1)).await?.items.is_empty()
+            {
+                break;
+            }
+            for upload in uploads {
+                match self.abort_upload(&upload.name, &upload.upload).await {
+                    Err(error) if error.is(Reason::NoUpload) => {}
+                    result => result?,
+                }
+            }
+        }
+        self.remove().await
+    }
+
     /// Removes this bucket if it is empty: never another that has its name by now.
     pub async fn remove(&self) -> Result<()> {
         let (name, names) = (&self.name, &self.store.shared.names);

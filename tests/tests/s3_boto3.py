@@ -82,6 +82,14 @@ class Requests(Bucket):
             assert said == code, said
         assert self.get("k") == bodies[0] + b"last"
 
+    def test_uploads_go_with_their_bucket(self):
+        self.ask("create_multipart_upload", Key="k")
+        self.put("object")
+        assert self.refusal("delete_bucket") == "BucketNotEmpty"
+        assert len(self.ask("list_multipart_uploads")["Uploads"]) == 1
+        self.ask("delete_object", Key="object")
+        self.ask("delete_bucket")
+
     def test_copy(self):
         for body in [b"small", os.urandom(100_000)]:
             self.put("from", body)

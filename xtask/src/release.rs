@@ -35,6 +35,8 @@ pub fn build(package: &str, name: &str) -> anyhow::Result<PathBuf> {
     let built = Command::new(env!("CARGO"))
         .envs(rocksdb()?)
         .args(["build", "--quiet", "--release", "--package", package, "--bin", name])
+        // With the binary's features, so that what it depends on is compiled once.
+        .args(["--package", "nacre"])
         .current_dir(tidy::root())
         .stdin(Stdio::null())
         .status()?;

@@ -11,13 +11,14 @@ pub(crate) struct Footprint {
 }
 
 impl Footprint {
-    /// `None` for requests that order means nothing to: watching and notifying.
+    /// `None` for requests that order means nothing to: watching, notifying, and calls on an
+    /// index. Those are transactions of their own, which other clients send in any order anyway.
     pub(crate) fn of(ops: &[ObjectOp]) -> Option<Footprint> {
         use ObjectOpKind::*;
         let mut all: Option<Footprint> = None;
         for kind in ops.iter().filter_map(|op| op.kind.as_ref()) {
             let (start, end) = match kind {
-                Watch(_) | Notify(_) | NotifyAck(_) | AssertLocked(_) => continue,
+                Watch(_) | Notify(_) | NotifyAck(_) | AssertLocked(_) | Index(_) => continue,
                 Read(e) | Write(e) | Zero(e) | Compare(e) | MapExtents(e) => {
                     (e.offset, e.offset.saturating_add(e.length))
                 }

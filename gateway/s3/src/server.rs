@@ -35,6 +35,8 @@ const UNREAD_TIMEOUT: Duration = Duration::from_secs(5);
 const XML_BYTES_MAX: usize = 2 << 20;
 /// How long requests have to end once the server stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+/// What a stranger's unfinished request may hold in memory. The guard names smaller excesses.
+const HEAD_BYTES_MAX: usize = 32 << 10;
 const BACKLOG: i32 = 1024;
 
 /// See the crate's description. Runs on a `LocalSet`.
@@ -141,6 +143,7 @@ async fn serve(shared: Rc<Shared>, stream: TcpStream, mut stopping: watch::Recei
     let answer = service_fn(|request| shared.answer(peer, request));
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
+        .max_header_size(HEAD_BYTES_MAX)
         .header_read_timeout(shared.config.headers_timeout)
         .serve_connection(TokioIo::new(stream), answer);
     let mut connection = pin!(connection);

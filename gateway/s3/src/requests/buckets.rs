@@ -59,7 +59,7 @@ pub async fn delete_bucket(
     let (input, asker) = gateway.open(request).await?;
     let (expected, action) = (&input.expected_bucket_owner, Action::DeleteBucket);
     let bucket = gateway.bucket(&asker, &input.bucket, expected, action).await?;
-    bucket.remove().await.map_err(to_s3)?;
+    bucket.remove_with_uploads().await.map_err(to_s3)?;
     Ok(S3Response::new(DeleteBucketOutput::default()))
 }
 
