@@ -141,7 +141,7 @@ Things to try:
     nacre dev start osd.1 --dir $DEV_DIR
     nacre image bench $image --rw randwrite --bs 4k --qd 32 --seconds 10
     (cd $DEV_DIR/files && git init project)
-    . $DEV_DIR/s3.env && aws s3 mb s3://photos
+    . $DEV_DIR/s3.env && aws --endpoint-url \$AWS_ENDPOINT_URL s3 mb s3://photos
 
     ./x down          # stops it; the data stays
 TRY

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  client --request--> machine --changes--> table (memory) --settled--> omaps of objects
-//!                          \--changes--> journal (objects) --durable--> answers
+//!                          \--changes--> journal (objects) --durable--> what others see
 //! ```
 //!
 //! One server has one file system's whole tree. It knows inodes, names, who holds what, and no file
