@@ -150,6 +150,13 @@ impl FileSystem {
         self.mount.dead.get().is_some()
     }
 
+    /// Inodes with changes that are not known to be durable, or with a loss that nobody was told.
+    pub fn unsynced(&self) -> Vec<u64> {
+        let mut nodes = self.mount.nodes.borrow_mut();
+        let files = nodes.iter_mut().filter(|(_, node)| !node.is_synced() || node.error != 0);
+        files.map(|(ino, _)| ino).chain(self.mount.early.borrow().inodes()).collect()
+    }
+
     /// Its number in the fsmap.
     pub fn id(&self) -> u32 {
         self.mount.fs

@@ -245,6 +245,7 @@ fn a_silent_mount_is_shut_out_and_comes_back_by_itself() -> anyhow::Result<()> {
         let mut open = fs::File::create(one.path("file"))?;
         open.write_all(b"one")?;
         open.sync_all()?;
+        fs::write(one.path("closed"), "buffered")?;
         send_signal(process, libc::SIGSTOP)?;
         let taken = fs::write(two.path("file"), "two");
         send_signal(process, libc::SIGCONT)?;
@@ -252,6 +253,12 @@ fn a_silent_mount_is_shut_out_and_comes_back_by_itself() -> anyhow::Result<()> {
         wait_for("a new session", 60 * SECOND, || Ok(fs::read(one.path("file")).is_ok()))?;
         assert_eq!(open.write(b"late").unwrap_err().raw_os_error(), Some(libc::EIO));
         assert_eq!(fs::read(one.path("file"))?, b"two");
+        // As a database does it: one process writes and closes, another opens and syncs.
+        let sync = || fs::File::open(one.path("closed"))?.sync_all();
+        if sync().is_ok() {
+            assert_eq!(fs::read(two.path("closed"))?, b"buffered", "fsync hid a loss");
+        }
+        sync().context("a loss is told once")?;
         Ok(())
     })
 }

@@ -37,6 +37,17 @@ impl Early {
         self.kept.iter().map(|(_, redo)| redo)
     }
 
+    /// The inodes and directories that the kept requests changed.
+    pub(super) fn inodes(&self) -> impl Iterator<Item = u64> {
+        self.kept().flat_map(|redo| match redo.request.as_ref().and_then(|one| one.op.as_ref()) {
+            Some(FsOp::Make(make)) => vec![redo.ino, make.at.parent],
+            Some(FsOp::Link(link)) => vec![redo.ino, link.to.parent],
+            Some(FsOp::Remove(remove)) => vec![redo.ino, remove.at.parent],
+            Some(FsOp::Rename(rename)) => vec![redo.ino, rename.from.parent, rename.to.parent],
+            _ => vec![redo.ino],
+        })
+    }
+
     /// How many early answers there were since the mount began.
     pub(super) fn count(&self) -> u64 {
         self.durable + self.kept.len() as u64

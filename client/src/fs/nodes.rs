@@ -149,13 +149,12 @@ impl Node {
 
     /// Nothing would be lost with it but memory.
     pub(super) fn is_idle(&self) -> bool {
-        self.opens == 0
-            && self.uses == 0
-            && !self.is_leaving()
-            && !self.flushing
-            && self.dirty.is_empty()
-            && self.untold.is_none()
-            && self.telling == 0
+        self.opens == 0 && self.uses == 0 && !self.is_leaving() && self.is_synced()
+    }
+
+    /// No data and no size is still to be written.
+    pub(super) fn is_synced(&self) -> bool {
+        !self.flushing && self.dirty.is_empty() && self.untold.is_none() && self.telling == 0
     }
 
     pub(super) fn changed(&mut self) -> impl Iterator<Item = Waker> + use<> {

@@ -13,6 +13,7 @@ use nacre_fuse::{Answer, Features, FileSystem};
 use nacre_wire::errno::{ENODATA, ESTALE};
 use nacre_wire::messages::{FsInode, FsLock, FsLockKind};
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// `.` and `..` stand before all names.
@@ -34,6 +35,8 @@ pub struct Served {
     files: RefCell<Files>,
     /// Counts the sessions of this mount. It is the handle of files that were opened in this one.
     session: Cell<u64>,
+    /// Inodes whose changes a lost session may have taken along. The next `fsync` of each fails.
+    losses: RefCell<BTreeSet<u64>>,
     directories: Directories,
     /// How much space there is, and when that was asked.
     space: RefCell<Option<(Instant, Statfs)>>,
@@ -42,15 +45,23 @@ pub struct Served {
 impl Served {
     pub fn new(files: Files) -> Served {
         let (files, session) = (RefCell::new(files), Cell::new(0));
-        Served { files, session, directories: Directories::default(), space: RefCell::default() }
+        let (losses, directories, space) = Default::default();
+        Served { files, session, losses, directories, space }
     }
 
     /// Goes on with a new session after the last was lost. Files that are open answer `EIO` until
     /// they are closed: their locks are gone, and so is what was not written.
     pub fn resume(&self, files: Files) {
-        self.files.replace(files);
+        let lost = self.files.replace(files).unsynced();
+        // The root stands for all there is.
+        self.losses.borrow_mut().extend(lost.into_iter().flat_map(|ino| [ino, layout::ROOT]));
         self.session.set(self.session.get() + 1);
         self.directories.forget_all();
+    }
+
+    /// Fails once for an inode that may have lost changes with a former session.
+    fn report_loss(&self, node: u64) -> Answer<()> {
+        if self.losses.borrow_mut().remove(&node) { Err(Errno::IO) } else { Ok(()) }
     }
 
     /// The present session.
@@ -313,7 +324,8 @@ impl FileSystem for Served {
     }
 
     async fn sync(&self, node: u64, handle: u64, data_only: bool) -> Answer<()> {
-        self.files_of(handle)?.sync(node, data_only).await.map_err(errno)
+        self.files_of(handle)?.sync(node, data_only).await.map_err(errno)?;
+        self.report_loss(node)
     }
 
     async fn open_directory(&self, node: u64, _: u32) -> Answer<Opened> {
@@ -384,9 +396,10 @@ impl FileSystem for Served {
             return Err(Errno::IO);
         }
         match node {
-            layout::ROOT => self.files().sync_all().await.map_err(errno),
-            _ => self.files().sync_names().await.map_err(errno),
+            layout::ROOT => self.files().sync_all().await.map_err(errno)?,
+            _ => self.files().sync_names().await.map_err(errno)?,
         }
+        self.report_loss(node)
     }
 
     async fn xattr(&self, node: u64, name: Bytes) -> Answer<Bytes> {
