@@ -383,7 +383,8 @@ fn names_and_sizes_that_cannot_be() -> anyhow::Result<()> {
     let cluster = serving(&[])?;
     let long = format!("rbd/{}", "x".repeat(4096));
     for (name, words) in [
-        ("rbd/a/b", &["'/'"][..]),
+        ("rbd/a/b", &["no namespace 'a'"][..]),
+        ("rbd/a/b/c", &["'a/b' names no namespace"]),
         ("rbd/", &["POOL/IMAGE"]),
         ("", &["POOL/IMAGE"]),
         ("/", &["POOL/IMAGE"]),
