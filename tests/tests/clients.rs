@@ -451,9 +451,6 @@ fn a_live_crush_map_goes_out_and_in() -> anyhow::Result<()> {
             .current_dir(cluster.path("")))?;
     }
     // As it is, from a pipe, nothing changes.
-    let epoch = |cluster: &Cluster| -> anyhow::Result<Value> {
-        Ok(cluster.json(&["osd", "dump"])?["epoch"].take())
-    };
     let before = cluster.json(&["pg", "ls"])?;
     cluster.nacre(&["crush", "import", "map.txt"])?;
     ensure!(cluster.nacre(&["crush", "export"])? == exported, "the import changed the map");
@@ -470,11 +467,11 @@ fn a_live_crush_map_goes_out_and_in() -> anyhow::Result<()> {
     let osd =
         list(&tree["nodes"])?.iter().find(|node| node["name"] == "osd.0").context("no osd.0")?;
     ensure!(osd["crush_weight"].as_f64().is_some_and(|weight| weight > 1.0), "{osd}");
-    // A broken one does not.
-    let epoch_before = epoch(&cluster)?;
+    // A broken one does not. The epoch cannot tell: the new pool's peering makes epochs, too.
+    let changed = cluster.nacre(&["crush", "export"])?;
     std::fs::write(cluster.path("map.txt"), "nonsense\n")?;
     cluster.fails_saying(&["crush", "import", "map.txt"], &["map.txt", "line 1"])?;
-    ensure!(epoch(&cluster)? == epoch_before, "a broken map made a new epoch");
+    ensure!(cluster.nacre(&["crush", "export"])? == changed, "a broken map took effect");
     cluster.wait_clean(60 * SECOND)?;
     cluster.assert_alive()
 }

@@ -637,7 +637,9 @@ mod tests {
             ("rbd", "vm", Some("monday"))
         );
         assert_eq!("rbd/vm".parse::<ImageSpec>().unwrap().to_string(), "rbd/vm");
-        for bad in ["", "vm", "/vm", "rbd/", "rbd/vm@", "rbd/a/b"] {
+        let spec: ImageSpec = "rbd/team/vm".parse().unwrap();
+        assert_eq!((spec.pool.as_str(), spec.image.as_str()), ("rbd/team", "vm"));
+        for bad in ["", "vm", "/vm", "rbd/", "rbd/vm@", "rbd/team/"] {
             assert!(bad.parse::<ImageSpec>().is_err(), "{bad}");
         }
     }

@@ -67,6 +67,7 @@ fn answers() {
         source_volume_id: "v".into(),
         creation_time: Some(Timestamp { seconds: 3, nanos: 4 }),
         ready_to_use: true,
+        ..Snapshot::default()
     };
     let snapshot = SnapshotEntry { snapshot: Some(snapshot) };
     golden("0a1008051201731a01762204080310042801", snapshot);
