@@ -185,6 +185,9 @@ pub struct EnableApplication {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SnapCreate {
     pub pool: String,
+    /// Only who may write in this namespace can remove the snapshot.
+    #[serde(default)]
+    pub namespace: String,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -198,5 +201,8 @@ impl Answer for Snap {}
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SnapRm {
     pub pool: String,
+    /// The one that the snapshot was made for.
+    #[serde(default)]
+    pub namespace: String,
     pub snapid: u64,
 }

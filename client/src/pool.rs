@@ -117,16 +117,18 @@ impl Pool {
         Object { pool: self.clone(), name: name.into(), sources: Vec::new() }
     }
 
-    /// A new self-managed snapshot of this pool: nothing is preserved until writers have it in
+    /// A new self-managed snapshot of this namespace: nothing is preserved until writers have it in
     /// their context.
     pub async fn create_snap(&self) -> Result<SnapId> {
-        let snap = self.cluster.ask(&SnapCreate { pool: self.name.to_string() }).await?;
+        let (pool, namespace) = (self.name.to_string(), self.namespace.to_string());
+        let snap = self.cluster.ask(&SnapCreate { pool, namespace }).await?;
         Ok(SnapId(snap.snapid))
     }
 
     /// Removes a self-managed snapshot; the OSDs trim what only it needed.
     pub async fn remove_snap(&self, snap: SnapId) -> Result<()> {
-        self.cluster.ask(&SnapRm { pool: self.name.to_string(), snapid: snap.0 }).await
+        let (pool, namespace) = (self.name.to_string(), self.namespace.to_string());
+        self.cluster.ask(&SnapRm { pool, namespace, snapid: snap.0 }).await
     }
 }
 

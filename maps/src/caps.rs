@@ -73,12 +73,6 @@ impl Caps {
         })
     }
 
-    /// Whether there is any namespace of a pool in which `needed` is granted.
-    pub fn allow_in_pool(&self, needed: Access, pool: &str) -> bool {
-        let fits = |only: &Option<String>| only.as_deref().is_none_or(|only| only == pool);
-        self.grants.iter().any(|grant| grant.access.includes(needed) && fits(&grant.pool))
-    }
-
     /// Whether there is any pool and namespace in which `needed` is granted.
     pub fn allow_somewhere(&self, needed: Access) -> bool {
         self.grants.iter().any(|grant| grant.access.includes(needed))
@@ -164,11 +158,6 @@ mod tests {
         assert!(caps.allow(Access::READ, "b", "anything"));
         assert!(!caps.allow(Access::READ, "c", ""));
         assert!(!caps.allow_anywhere(Access::READ));
-        assert!(
-            caps.allow_in_pool(rw, "a")
-                && !caps.allow_in_pool(rw, "b")
-                && !caps.allow_in_pool(rw, "c")
-        );
         assert!(caps.allow_somewhere(rw) && !caps.allow_somewhere(Access::ALL));
         assert!(Caps::all().allow(Access::ALL, "x", "y"));
         assert!(!Caps::default().allow(Access::READ, "x", ""));

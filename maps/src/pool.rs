@@ -5,6 +5,10 @@ use std::collections::BTreeMap;
 
 /// Most PGs in a pool: bounds the table every daemon computes.
 pub const PG_NUM_MAX: u32 = 65_536;
+/// Most namespaces of a pool that have snapshots: the osdmap lists them.
+pub const SNAP_OWNERS_MAX: usize = 4096;
+/// Most snapshots of a namespace other than the default one.
+pub const OWNED_SNAPS_MAX: usize = 16_384;
 
 /// A replicated pool.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -55,6 +59,15 @@ pub struct Pool {
     /// was ordered.
     #[prost(btree_map = "uint32, uint64", tag = "17")]
     pub begun_anew: BTreeMap<u32, u64>,
+    /// The snapshots that each namespace has. Those that none has are the default namespace's.
+    #[prost(btree_map = "string, message", tag = "18")]
+    snap_owners: BTreeMap<String, Snaps>,
+}
+
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+struct Snaps {
+    #[prost(uint64, repeated, tag = "1")]
+    ids: Vec<u64>,
 }
 
 /// Snapshots `start..start + length`.
@@ -106,6 +119,30 @@ impl Pool {
         SnapId(self.snap_seq)
     }
 
+    /// The same for a namespace, which [`Pool::has_snap_room`].
+    pub fn create_snap_in(&mut self, namespace: &str) -> SnapId {
+        let snap = self.create_snap();
+        if !namespace.is_empty() {
+            self.snap_owners.entry(namespace.into()).or_default().ids.push(snap.0);
+        }
+        snap
+    }
+
+    /// Whether a namespace may have one more snapshot.
+    pub fn has_snap_room(&self, namespace: &str) -> bool {
+        match self.snap_owners.get(namespace) {
+            Some(snaps) => snaps.ids.len() < OWNED_SNAPS_MAX,
+            None => namespace.is_empty() || self.snap_owners.len() < SNAP_OWNERS_MAX,
+        }
+    }
+
+    /// The namespace that a snapshot was made for; `None` if there is no such snapshot.
+    pub fn snap_owner(&self, snap: SnapId) -> Option<&str> {
+        let exists = (1..=self.snap_seq).contains(&snap.0) && !self.snap_is_removed(snap);
+        let owner = self.snap_owners.iter().find(|(_, snaps)| snaps.ids.contains(&snap.0));
+        exists.then(|| owner.map_or("", |(namespace, _)| namespace))
+    }
+
     pub fn snap_is_removed(&self, snap: SnapId) -> bool {
         let before = self.removed_snaps.partition_point(|range| range.start <= snap.0);
         before > 0 && {
@@ -116,9 +153,13 @@ impl Pool {
 
     /// Marks a snapshot removed. False if it never existed or already is.
     pub fn remove_snap(&mut self, snap: SnapId) -> bool {
-        if snap.0 == 0 || snap.0 > self.snap_seq || self.snap_is_removed(snap) {
+        if self.snap_owner(snap).is_none() {
             return false;
         }
+        self.snap_owners.retain(|_, snaps| {
+            snaps.ids.retain(|id| *id != snap.0);
+            !snaps.ids.is_empty()
+        });
         let at = self.removed_snaps.partition_point(|range| range.start < snap.0);
         self.removed_snaps.insert(at, SnapRange { start: snap.0, length: 1 });
         let mut merged: Vec<SnapRange> = Vec::with_capacity(self.removed_snaps.len());

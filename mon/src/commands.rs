@@ -228,14 +228,14 @@ pub(crate) fn permit_change(
     if let Change::HostJoin(order) = order {
         host::knows(service, order)?;
     }
-    // Clients of object storage allocate snapshots in the pools they may write to, in whatever
-    // namespace.
+    // Clients of object storage allocate snapshots in the namespaces they may write to.
     let write = Access { read: true, write: true, execute: false };
-    let may_write =
-        |pool| service.auth.caps(entity, "osd").is_some_and(|caps| caps.allow_in_pool(write, pool));
+    let may_write = |pool, namespace| {
+        service.auth.caps(entity, "osd").is_some_and(|caps| caps.allow(write, pool, namespace))
+    };
     let as_client = || match order {
-        Change::SnapCreate(order) => Ok(may_write(&order.pool)),
-        Change::SnapRm(order) => Ok(may_write(&order.pool)),
+        Change::SnapCreate(order) => Ok(may_write(&order.pool, &order.namespace)),
+        Change::SnapRm(order) => Ok(may_write(&order.pool, &order.namespace)),
         Change::FenceAdd(order) => fence::permits(service, entity, order),
         _ => Ok(false),
     };

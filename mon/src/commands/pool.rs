@@ -9,8 +9,8 @@ use nacre_admin::pool::{
     Create, Created, EnableApplication, Get, Ls, Pools, Rename, Rm, Set, SetQuota, Settings, Snap,
     SnapCreate, SnapRm,
 };
-use nacre_maps::{FileSystem, OsdMap, PG_NUM_MAX, Pool};
-use nacre_types::{EntityName, PoolId, SnapId};
+use nacre_maps::{FileSystem, OWNED_SNAPS_MAX, OsdMap, PG_NUM_MAX, Pool, SNAP_OWNERS_MAX};
+use nacre_types::{EntityName, NAMESPACE_BYTES_MAX, PoolId, SnapId};
 use nacre_wire::ErrorCode;
 
 const NAME_BYTES_MAX: usize = 128;
@@ -430,25 +430,35 @@ pub(super) fn snap_create(
     draft: &mut Draft<'_>,
     order: &SnapCreate,
 ) -> Result<Done<Snap>, Failure> {
-    let name = &order.pool;
+    let SnapCreate { pool: name, namespace } = order;
     let id = find(draft, name)?;
-    let pool = draft.pool_mut(id).ok_or_else(|| no_pool(name))?;
-    let snap = pool.create_snap();
+    if namespace.len() > NAMESPACE_BYTES_MAX {
+        return Err(Failure::invalid(format!(
+            "a namespace has at most {NAMESPACE_BYTES_MAX} bytes"
+        )));
+    }
+    if draft.pool(id).is_some_and(|pool| !pool.has_snap_room(namespace)) {
+        return Err(Failure::invalid(format!(
+            "no more snapshots for '{name}/{namespace}': {SNAP_OWNERS_MAX} namespaces of a pool \
+             can have {OWNED_SNAPS_MAX} each; remove some"
+        )));
+    }
+    let snap = draft.pool_mut(id).ok_or_else(|| no_pool(name))?.create_snap_in(namespace);
     Ok(Done::new("").with(Snap { snapid: snap.0 }))
 }
 
 pub(super) fn snap_rm(draft: &mut Draft<'_>, order: &SnapRm) -> Result<Done, Failure> {
-    let name = &order.pool;
-    let id = find(draft, name)?;
-    let snap = SnapId(order.snapid);
-    let known = draft.pool(id).is_some_and(|pool| snap.0 > 0 && snap <= pool.snap_seq());
-    if !known {
-        return Err(Failure::not_found(format!("pool '{name}' has no snapshot {snap}")));
-    }
-    if draft.pool(id).is_some_and(|pool| !pool.snap_is_removed(snap))
-        && let Some(pool) = draft.pool_mut(id)
-    {
-        pool.remove_snap(snap);
+    let SnapRm { pool: name, namespace, snapid } = order;
+    let (id, snap) = (find(draft, name)?, SnapId(*snapid));
+    let pool = draft.pool(id).ok_or_else(|| no_pool(name))?;
+    if !pool.snap_is_removed(snap) {
+        // Also for an administrator, who may have the number from a header that a tenant wrote.
+        if pool.snap_owner(snap) != Some(namespace.as_str()) {
+            return Err(Failure::not_found(format!(
+                "pool '{name}' has no snapshot {snap} in namespace '{namespace}'"
+            )));
+        }
+        draft.pool_mut(id).ok_or_else(|| no_pool(name))?.remove_snap(snap);
     }
     Ok(Done::new(format!("snapshot {snap} of pool '{name}' removed")))
 }

@@ -331,6 +331,37 @@ fn osds_stay_where_somebody_put_them() {
 }
 
 #[test]
+fn a_tenant_removes_no_snapshot_but_its_own() {
+    let mut world = world();
+    let caps = json!({"osd": "allow rw pool=p namespace=own"});
+    world.ok(json!({"prefix": "auth get-or-create", "entity": "client.x", "caps": caps}));
+    let create =
+        |of: &str| json!({"prefix": "selfmanaged-snap create", "pool": "p", "namespace": of});
+    let rm = |of: &str, snap: u64| json!({"prefix": "selfmanaged-snap rm", "pool": "p", "namespace": of, "snapid": snap});
+    world.ok(create(""));
+    world.ok(create("other"));
+    for (order, code) in [
+        (create("own"), ErrorCode::Ok),
+        (create("other"), ErrorCode::NotPermitted),
+        (rm("", 1), ErrorCode::NotPermitted),
+        (rm("other", 2), ErrorCode::NotPermitted),
+        (rm("own", 1), ErrorCode::NotFound),
+        (rm("own", 2), ErrorCode::NotFound),
+        (rm("own", 3), ErrorCode::Ok),
+        (rm("own", 3), ErrorCode::Ok),
+    ] {
+        assert_eq!(
+            world.command_as("client.x", 0, order.clone(), b"").code,
+            code as i32,
+            "{order}"
+        );
+    }
+    let (_, pool) = world.mon(0).osdmap().pool_by_name("p").unwrap();
+    let owners = [1, 2, 3].map(|snap| pool.snap_owner(nacre_types::SnapId(snap)));
+    assert_eq!(owners, [Some(""), Some("other"), None]);
+}
+
+#[test]
 fn caps_are_checked_and_revoked_at_once() {
     let mut world = world();
     let caps = json!({"mon": "allow r", "osd": "allow rw pool=p"});
@@ -354,7 +385,7 @@ fn caps_are_checked_and_revoked_at_once() {
     world.ok(
         json!({"prefix": "auth caps", "entity": "client.x", "caps": {"osd": "allow rw pool=p namespace=n"}}),
     );
-    assert_eq!(as_x(&mut world, json!({"prefix": "selfmanaged-snap create", "pool": "p"})), 0);
+    assert_eq!(as_x(&mut world, json!({"prefix": "selfmanaged-snap create", "pool": "p"})), denied);
     assert_eq!(as_x(&mut world, json!({"prefix": "status"})), denied);
     world.ok(json!({"prefix": "auth caps", "entity": "client.x", "caps": {"mon": "allow r"}}));
     assert_eq!(as_x(&mut world, json!({"prefix": "status"})), 0);
