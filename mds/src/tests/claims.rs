@@ -36,6 +36,7 @@ fn more_changes_at_once_than_a_segment_holds_survive_a_crash() {
 fn who_claims_another_result_of_an_early_answer_is_shut_out() {
     let mut world = World::new(3, 2);
     world.clients[0].early = true;
+    assert_eq!(make(&mut world, 0, "zeroth").early, None, "it has no inode numbers yet");
     assert_eq!(make(&mut world, 0, "first").early, None, "no successor would wait for it yet");
     assert!(make(&mut world, 0, "second").early.is_some());
     world.clients[0].kept[0].1.ino = ROOT;

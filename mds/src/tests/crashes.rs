@@ -74,12 +74,12 @@ fn what_was_answered_survives_every_crash_and_happened_once() {
         compare(&mut world, &tree);
         world.crash();
         compare(&mut world, &tree);
-        // Nothing is left of what was removed.
-        for (place, rows) in &world.objects.rows {
-            let is_purge = matches!(place, Place::Purge(_));
-            assert!(!is_purge || rows.is_empty() || world.objects.segments() > 0);
-        }
+        // At rest nothing is left of what was removed, and that takes no further restart.
         world.settle();
+        assert!(
+            !world.places().iter().any(|place| matches!(place, Place::Purge(_))),
+            "seed {seed}"
+        );
         world.crash();
         world.settle();
         compare(&mut world, &tree);

@@ -67,10 +67,6 @@ impl Objects {
         }
         Answer::Done
     }
-
-    pub fn segments(&self) -> usize {
-        self.journal.len()
-    }
 }
 
 /// One client: what it has asked and not been answered, what came.
