@@ -9,6 +9,8 @@ pub const PG_NUM_MAX: u32 = 65_536;
 pub const SNAP_OWNERS_MAX: usize = 4096;
 /// Most snapshots of a namespace other than the default one.
 pub const OWNED_SNAPS_MAX: usize = 16_384;
+/// Most snapshots of all those namespaces of a pool together.
+pub const LISTED_SNAPS_MAX: usize = 131_072;
 
 /// A replicated pool.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -130,10 +132,12 @@ impl Pool {
 
     /// Whether a namespace may have one more snapshot.
     pub fn has_snap_room(&self, namespace: &str) -> bool {
-        match self.snap_owners.get(namespace) {
+        let listed: usize = self.snap_owners.values().map(|snaps| snaps.ids.len()).sum();
+        let has_own_room = match self.snap_owners.get(namespace) {
             Some(snaps) => snaps.ids.len() < OWNED_SNAPS_MAX,
-            None => namespace.is_empty() || self.snap_owners.len() < SNAP_OWNERS_MAX,
-        }
+            None => self.snap_owners.len() < SNAP_OWNERS_MAX,
+        };
+        namespace.is_empty() || (has_own_room && listed < LISTED_SNAPS_MAX)
     }
 
     /// The namespace that a snapshot was made for; `None` if there is no such snapshot.
@@ -185,5 +189,28 @@ impl Pool {
     pub(crate) fn same_placement(&self, other: &Pool) -> bool {
         (self.size, self.pg_num, self.pgp_num, self.rule)
             == (other.size, other.pg_num, other.pgp_num, other.rule)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use prost::Message as _;
+
+    #[test]
+    fn the_list_of_owned_snapshots_is_bounded_and_stored() {
+        for (owners, each, refused) in [
+            (1, OWNED_SNAPS_MAX, "0"),
+            (SNAP_OWNERS_MAX, 1, "new"),
+            (16, LISTED_SNAPS_MAX / 16, "0"),
+        ] {
+            let mut pool = Pool::default();
+            for at in 0..owners * each {
+                pool.create_snap_in(&(at % owners).to_string());
+            }
+            let mut pool = Pool::decode(&*pool.encode_to_vec()).unwrap();
+            assert!(!pool.has_snap_room(refused) && pool.has_snap_room(""), "{owners}");
+            assert!(pool.remove_snap(SnapId(1)) && pool.has_snap_room(refused), "{owners}");
+        }
     }
 }

@@ -9,7 +9,9 @@ use nacre_admin::pool::{
     Create, Created, EnableApplication, Get, Ls, Pools, Rename, Rm, Set, SetQuota, Settings, Snap,
     SnapCreate, SnapRm,
 };
-use nacre_maps::{FileSystem, OWNED_SNAPS_MAX, OsdMap, PG_NUM_MAX, Pool, SNAP_OWNERS_MAX};
+use nacre_maps::{
+    FileSystem, LISTED_SNAPS_MAX, OWNED_SNAPS_MAX, OsdMap, PG_NUM_MAX, Pool, SNAP_OWNERS_MAX,
+};
 use nacre_types::{EntityName, NAMESPACE_BYTES_MAX, PoolId, SnapId};
 use nacre_wire::ErrorCode;
 
@@ -440,7 +442,7 @@ pub(super) fn snap_create(
     if draft.pool(id).is_some_and(|pool| !pool.has_snap_room(namespace)) {
         return Err(Failure::invalid(format!(
             "no more snapshots for '{name}/{namespace}': {SNAP_OWNERS_MAX} namespaces of a pool \
-             can have {OWNED_SNAPS_MAX} each; remove some"
+             can have {OWNED_SNAPS_MAX} each, and {LISTED_SNAPS_MAX} together; remove some"
         )));
     }
     let snap = draft.pool_mut(id).ok_or_else(|| no_pool(name))?.create_snap_in(namespace);
