@@ -28,10 +28,12 @@ def write(writer):
     for number in itertools.count():
         if Path("end").exists():
             return added, won, refused
-        word, padding = f"{writer}.{number}".encode(), PADDING * (number % 2)
+        word = f"{writer}.{number}".encode()
         try:
             got = store.get("list")
             etag, before = got.meta["e_tag"], words(got)
+            # Rivals put the same size, or small puts would win the races.
+            padding = PADDING * (len(before) % 2)
             name = f"names/{len(before)}"
             try:
                 store.put(name, word + padding, mode="create")
@@ -53,6 +55,8 @@ with ThreadPoolExecutor(WRITERS) as threads:
 added, won, found = sum(added, []), sum(won, []), words(store.get("list"))
 print(f"{len(added)} updates, {len(won)} names won, {sum(refused)} puts refused")
 assert min(len(added), len(won), sum(refused)) >= 100, "the writers hardly raced"
+large = len(set(added) & set(found[1::2]))
+assert min(large, len(added) - large) >= 20, "puts of one size hardly ever succeeded"
 assert len(found) == len(set(found)), "an update was done twice"
 assert set(added) <= set(found), f"lost: {set(added) - set(found)}"
 for name, word in won:
