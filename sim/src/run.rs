@@ -440,13 +440,24 @@ fn liveness(cluster: &mut SimCluster) -> Result<(), String> {
     let limit = cluster.world.options.liveness;
     let users: Vec<NodeId> = cluster.users().collect();
     let operator = Operator::begin(cluster);
-    let answered = cluster.run_while(limit, |cluster| {
+    let is_busy = |cluster: &mut SimCluster| {
         users.iter().any(|id| {
             let slot = cluster.world.nodes.get_mut(id);
             slot.and_then(|slot| slot.node.client().map(|client| !client.is_idle()))
                 .unwrap_or(false)
         })
-    });
+    };
+    let mut answered = cluster.run_while(limit, is_busy);
+    // Uploads that were given up can fill small disks, and writers of images wait for room.
+    let may_fill = cluster.world.options.faults.full && cluster.world.options.work.buckets;
+    if !answered
+        && may_fill
+        && cluster.world.failure.is_none()
+        && ask(cluster, Status {})?.health.checks.contains_key("OSD_FULL")
+    {
+        buckets::make_room(cluster)?;
+        answered = cluster.run_while(limit, is_busy);
+    }
     if !answered && cluster.world.failure.is_none() {
         let waiting = cluster.waiting().join("; ");
         return Err(format!(

@@ -28,7 +28,7 @@ pub fn check(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
         store.walk(Duration::ZERO).await.map_err(|error| format!("the walk: {error}"))?;
         read(&handle, &bucket, &history).await?;
         audit(&handle).await?;
-        buckets::remove(&store, &bucket).await.map_err(|error| format!("removing it: {error}"))
+        buckets::remove(&bucket).await.map_err(|error| format!("removing it: {error}"))
     })?;
     pass(cluster, 2);
     admin(cluster, LIMIT, "bucket: clearing away", |handle| async move {
@@ -38,6 +38,17 @@ pub fn check(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
     })?;
     cluster.world.unskew();
     Ok(())
+}
+
+/// What gateways and their users do on a full cluster: uploads are aborted, and garbage goes.
+pub fn make_room(cluster: &mut SimCluster) -> Result<(), String> {
+    cluster.world.mark("operator: made room in a bucket");
+    admin(cluster, LIMIT, "bucket: making room", |handle| async move {
+        let store = open(&handle).await?;
+        let Some(bucket) = find(&store).await? else { return Ok(()) };
+        buckets::abort_uploads(&bucket).await.map_err(|error| error.to_string())?;
+        buckets::left(&store).await.map(drop).map_err(|error| error.to_string())
+    })
 }
 
 /// Clocks say that so many times the patience with writers has passed.

@@ -389,18 +389,23 @@ async fn versions(bucket: &Bucket, key: &str) -> Result<Vec<(nacre_index::testin
 }
 
 /// Removes all there is, as a person would.
-pub async fn remove(store: &Store, bucket: &Bucket) -> Result<()> {
+pub async fn remove(bucket: &Bucket) -> Result<()> {
     let listing = Listing::Versions as i32;
     for item in list(bucket, List { listing, max: 1000, ..List::default() }).await? {
         let version = Some(item.order);
         let target = Target { key: item.name, version, condition: None };
         bucket.delete_one(target, Delete::default()).await?;
     }
+    bucket.remove_with_uploads().await
+}
+
+/// Ends every upload that is open.
+pub async fn abort_uploads(bucket: &Bucket) -> Result<()> {
     let listing = Listing::Uploads as i32;
     for item in list(bucket, List { listing, max: 1000, ..List::default() }).await? {
         bucket.abort_upload(&item.name, &item.upload).await?;
     }
-    store.remove_bucket(BUCKET).await
+    Ok(())
 }
 
 /// What is still there after all has been cleared away.
