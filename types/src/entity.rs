@@ -1,7 +1,7 @@
 //! Who somebody is: the name in a certificate's SAN, in caps, in logs.
 
 use crate::OsdId;
-use crate::hash::fnv1a64;
+use crate::hash::{fnv1a64, fnv1a64_joined};
 use std::fmt;
 use std::str::FromStr;
 
@@ -36,7 +36,12 @@ impl EntityName {
     /// The name as a number, never zero. Stored in PG logs: it must not change. Only administrators
     /// choose names, so nobody gains by looking for two with the same tag.
     pub fn tag(&self) -> u64 {
-        fnv1a64(self.to_string().as_bytes()).max(1)
+        let hash = match self {
+            // Asked for with each of its requests.
+            EntityName::Client(name) => fnv1a64_joined(&[b"client.", name.as_bytes()]),
+            daemon => fnv1a64(daemon.to_string().as_bytes()),
+        };
+        hash.max(1)
     }
 }
 

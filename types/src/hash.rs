@@ -2,7 +2,12 @@
 
 /// FNV-1a, 64 bits: compares map encodings and traces.
 pub fn fnv1a64(bytes: &[u8]) -> u64 {
-    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, &byte| {
+    fnv1a64_joined(&[bytes])
+}
+
+/// [`fnv1a64`] of several parts, one behind the other.
+pub(crate) fn fnv1a64_joined(parts: &[&[u8]]) -> u64 {
+    parts.iter().copied().flatten().fold(0xcbf2_9ce4_8422_2325, |hash, &byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
     })
 }

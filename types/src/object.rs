@@ -10,6 +10,7 @@
 use crate::{PgId, PoolId, SnapId, TAG_END, object_hash, stable_mod};
 use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 
 /// Longest object name, in bytes. Keeps index keys small; longer ones are refused at the client.
 pub const NAME_BYTES_MAX: usize = 1024;
@@ -17,7 +18,7 @@ pub const NAME_BYTES_MAX: usize = 1024;
 pub const NAMESPACE_BYTES_MAX: usize = 256;
 
 /// One object, or one clone of it.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, Eq, Debug)]
 pub struct ObjectId {
     pub pool: PoolId,
     /// [`object_hash`] of namespace and name; kept because everything asks for it.
@@ -143,8 +144,23 @@ impl ObjectId {
         (key(first), key(end))
     }
 
-    fn sort_key(&self) -> (PoolId, u32, &str, &str, SnapId) {
-        (self.pool, self.hash.reverse_bits(), &self.namespace, &self.name, self.snap)
+    fn sort_key(&self) -> (PoolId, u32, Option<&str>, &str, SnapId) {
+        // An empty string points at no page, on which the masked load of AVX-512's memcmp is slow.
+        let namespace = Some(&self.namespace[..]).filter(|namespace| !namespace.is_empty());
+        (self.pool, self.hash.reverse_bits(), namespace, &self.name, self.snap)
+    }
+}
+
+impl PartialEq for ObjectId {
+    fn eq(&self, other: &ObjectId) -> bool {
+        self.sort_key() == other.sort_key()
+    }
+}
+
+impl Hash for ObjectId {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        // Not by `self.hash`: clients choose names, and can make it the same for all.
+        (self.pool, &self.namespace, &self.name, self.snap).hash(state);
     }
 }
 

@@ -62,7 +62,12 @@ impl Layout {
 /// begins with the image's family, the first of a line of clones, so that equal parts of all of
 /// them lie together.
 pub(super) fn data_name(family: &str, object: u64, id: &str) -> String {
-    format!("{family}.{object:016x}{TAG_END}{id}")
+    let digit = |at: u32| char::from(b"0123456789abcdef"[(object >> (4 * at)) as usize % 16]);
+    // Every request makes one, and `format!` would move it three times.
+    let mut name = String::with_capacity(family.len() + 18 + id.len());
+    name.extend([family, "."]);
+    name.extend((0..16).rev().map(digit).chain([TAG_END]));
+    name + id
 }
 
 /// Which data object of an image of the family a name is; `None` if it is none.

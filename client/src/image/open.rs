@@ -166,7 +166,8 @@ impl Image {
     pub(super) async fn ready(&self) -> Result<()> {
         let watched = self.inner.watch.borrow().as_ref().is_some_and(|watch| watch.has_notices());
         if watched || !self.inner.news.borrow().is_empty() {
-            self.handle().await?;
+            // Boxed, as the future of every read and write would be as large.
+            Box::pin(self.handle()).await?;
         }
         let problem = match (self.inner.gone.get(), self.inner.closed.get()) {
             (false, false) => return Ok(()),
