@@ -13,11 +13,15 @@ use std::io::{self, IoSliceMut};
 use std::net::{SocketAddr, UdpSocket};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
+
+/// About so much is taken from the socket at once. It is then still in the processor's cache when
+/// it is decrypted and put together.
+const BATCH_BYTES: usize = 128 << 10;
 
 /// quinn's tokio runtime with sockets of ours.
 #[derive(Debug)]
@@ -36,7 +40,8 @@ impl Runtime for Reactor {
         socket.set_nonblocking(true)?;
         let state = UdpSocketState::new((&socket).into())?;
         let socket = watch(socket, Interest::READABLE)?;
-        Ok(Arc::new(EndpointSocket { socket, state, full: AtomicBool::new(false) }))
+        let (full, batch) = (AtomicBool::new(false), AtomicUsize::new(BATCH_SIZE));
+        Ok(Arc::new(EndpointSocket { socket, state, full, batch }))
     }
 
     fn now(&self) -> Instant {
@@ -57,6 +62,8 @@ struct EndpointSocket {
     state: UdpSocketState,
     /// The last send found no room.
     full: AtomicBool,
+    /// Datagrams to ask for next, by the size of the last ones.
+    batch: AtomicUsize,
 }
 
 impl AsyncUdpSocket for EndpointSocket {
@@ -78,11 +85,14 @@ impl AsyncUdpSocket for EndpointSocket {
         buffers: &mut [IoSliceMut<'_>],
         meta: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
-        let batch = buffers.len().min(meta.len()).min(BATCH_SIZE);
+        let batch = buffers.len().min(meta.len()).min(self.batch.load(Ordering::Relaxed));
         loop {
             let mut guard = ready!(self.socket.poll_read_ready(cx))?;
             match self.state.recv(self.socket.get_ref().into(), buffers, meta) {
                 Ok(count) => {
+                    let bytes: usize = meta[..count].iter().map(|meta| meta.len).sum();
+                    let next = (BATCH_BYTES * count / bytes.max(1)).clamp(1, BATCH_SIZE);
+                    self.batch.store(next, Ordering::Relaxed);
                     if count < batch {
                         // What arrives from now on is reported anew.
                         guard.clear_ready();

@@ -32,7 +32,9 @@ pub struct FrameDecoder {
 
 /// How much to allocate of `wanted` bytes when `here` are there.
 fn room(here: usize, wanted: usize) -> usize {
-    wanted.min(RESERVE_BYTES.max(here * RESERVE_TIMES))
+    let allowed = RESERVE_BYTES.max(here * RESERVE_TIMES);
+    // What is gathered before all may be reserved is copied again: no more than earns that right.
+    if wanted <= allowed { wanted } else { allowed.min(wanted.div_ceil(RESERVE_TIMES)) }
 }
 
 /// Bytes that begin at a multiple of the block size in memory.
