@@ -122,6 +122,9 @@ impl Writer {
         if self.taken > self.length {
             return Err(Error::Length { announced: self.length, found: self.taken });
         }
+        if self.length == bytes.len() as u64 && (1..=PIECE_BYTES).contains(&self.length) {
+            return self.send(bytes).await;
+        }
         while !bytes.is_empty() {
             if self.filling.capacity() == 0 {
                 let left = self.length - self.piece * PIECE_BYTES;
@@ -131,19 +134,23 @@ impl Writer {
             let part = bytes.split_to(room.min(bytes.len()));
             self.filling.extend_from_slice(&part);
             if self.filling.len() as u64 == PIECE_BYTES {
-                self.send().await?;
+                self.send_filled().await?;
             }
         }
         Ok(())
     }
 
-    async fn send(&mut self) -> Result<()> {
+    async fn send_filled(&mut self) -> Result<()> {
+        let bytes = std::mem::take(&mut self.filling).freeze();
+        self.send(bytes).await
+    }
+
+    async fn send(&mut self, bytes: Bytes) -> Result<()> {
         self.renew().await?;
         while self.writing.len() >= PIECES_AT_ONCE {
             self.writing.next().await.transpose()?;
         }
         let piece = piece(self.place.pool(), &self.blob.id, self.piece);
-        let bytes = std::mem::take(&mut self.filling).freeze();
         self.piece += 1;
         self.writing.begin(async move { Ok(piece.write_full(bytes).await?) }).await;
         Ok(())
@@ -166,7 +173,7 @@ impl Writer {
             return Err(Error::Length { announced: self.length, found: self.taken });
         }
         if !self.filling.is_empty() {
-            self.send().await?;
+            self.send_filled().await?;
         }
         while let Some(written) = self.writing.next().await {
             written?;

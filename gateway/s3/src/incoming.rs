@@ -1,13 +1,14 @@
 //! A body that becomes an object or a part. It is written as it comes, checked as it goes by, and
 //! nobody sees it before all of it has been found right.
 
-use crate::digest::{Algorithm, Expected, Sums};
+use crate::digest::{Algorithm, Digests, Expected, Sums};
 use crate::error::{of_body, to_s3};
 use crate::gateway::Inner;
 use bytes::{Bytes, BytesMut};
+use futures_util::future::join;
 use futures_util::{Stream, StreamExt as _};
 use http::HeaderMap;
-use nacre_bucket::{Place, SMALL_BYTES};
+use nacre_bucket::{PIECE_BYTES, Place, SMALL_BYTES};
 use nacre_index::{Condition, Put, Stored};
 use s3s::dto::ETagCondition;
 use s3s::{S3Result, StdError, TrailingHeaders, s3_error};
@@ -57,31 +58,32 @@ pub async fn receive(
 ) -> S3Result<(Stored, Sums)> {
     let Incoming { length, condition, .. } = incoming;
     let mut digests = incoming.expected.start(incoming.kept);
-    let finish = |digests: crate::digest::Digests, taken: u64| {
+    let finish = |digests: Digests, taken: u64| {
         if taken != length {
             return Err(s3_error!(IncompleteBody, "{taken} bytes came, {length} were announced"));
         }
         let trailers = incoming.trailers.as_ref().and_then(TrailingHeaders::take);
         digests.finish(&trailers.unwrap_or_default())
     };
-    let mut taken = 0;
     if length <= SMALL_BYTES {
-        let mut all = BytesMut::new();
-        while let Some(bytes) = body.next().await {
-            let bytes = bytes.map_err(|error| of_body(&error))?;
-            taken += bytes.len() as u64;
-            if taken > length {
-                break;
-            }
-            digests.update(&bytes);
-            all.extend_from_slice(&bytes);
-        }
-        let sums = finish(digests, taken)?;
-        let put = Put { bytes: all.freeze(), condition, ..make(&sums) };
+        let bytes = gather(body, length, &mut digests).await?;
+        let sums = finish(digests, bytes.len() as u64)?;
+        let put = Put { bytes, condition, ..make(&sums) };
         return Ok((place.put(put).await.map_err(to_s3)?, sums));
     }
     let _room = gateway.room(length).await?;
     let now = condition.clone().filter(|_| !incoming.is_repeated);
+    if length <= PIECE_BYTES && now.is_none() {
+        // No condition can spare the upload, so the body comes while the intent is written.
+        let (writer, bytes) =
+            join(place.write(length, None), gather(body, length, &mut digests)).await;
+        let (mut writer, bytes) = (writer.map_err(to_s3)?, bytes?);
+        let sums = finish(digests, bytes.len() as u64)?;
+        writer.push(bytes).await.map_err(to_s3)?;
+        let put = Put { condition, ..make(&sums) };
+        return Ok((writer.put(put).await.map_err(to_s3)?, sums));
+    }
+    let mut taken = 0;
     let mut writer = place.write(length, now).await.map_err(to_s3)?;
     while let Some(bytes) = body.next().await {
         let bytes = bytes.map_err(|error| of_body(&error))?;
@@ -92,6 +94,25 @@ pub async fn receive(
     let sums = finish(digests, taken)?;
     let put = Put { condition, ..make(&sums) };
     Ok((writer.put(put).await.map_err(to_s3)?, sums))
+}
+
+/// A body in one piece. Of one that is longer than announced, no more than shows that.
+async fn gather(
+    mut body: impl Stream<Item = Result<Bytes, StdError>> + Unpin,
+    length: u64,
+    digests: &mut Digests,
+) -> S3Result<Bytes> {
+    let mut all = BytesMut::with_capacity(length as usize);
+    while let Some(bytes) = body.next().await {
+        let mut bytes = bytes.map_err(|error| of_body(&error))?;
+        bytes.truncate(length as usize + 1 - all.len());
+        digests.update(&bytes);
+        all.extend_from_slice(&bytes);
+        if all.len() as u64 > length {
+            break;
+        }
+    }
+    Ok(all.freeze())
 }
 
 /// `If-Match` and `If-None-Match` of a change.
