@@ -4,18 +4,22 @@ use super::endpoint::{Connection, Endpoint, serve};
 use super::{Args, median};
 use anyhow::{Context as _, ensure};
 use nacre_tests::cluster::Cluster;
+use nacre_tests::tool;
+use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 const CONNECTIONS: usize = 16;
-const ROUNDS: usize = 3;
+const ROUNDS: usize = 5;
 const BUCKET: &str = "perf";
 
 /// One kind of request.
 #[derive(Clone, Copy)]
 enum Load {
     Put(usize),
-    /// Of those that were put before.
+    /// Of those that were put before, each once: no earlier read has left it in a cache.
+    FirstGet(usize),
+    /// The same again and again.
     Get(usize),
     List,
 }
@@ -29,6 +33,7 @@ impl Load {
         match self {
             Load::Put(bytes) => format!("put {}", size(bytes)),
             Load::Get(bytes) => format!("get {}", size(bytes)),
+            Load::FirstGet(bytes) => format!("first get {}", size(bytes)),
             Load::List => "list 1,000 keys".into(),
         }
     }
@@ -58,7 +63,8 @@ fn load(
             let key = |bytes: usize, at: usize| format!("/{BUCKET}/{bytes}/{round}/{at:09}");
             let (status, got) = match load {
                 Load::Put(bytes) => connection.ask("PUT", &key(bytes, at), "", &body)?,
-                Load::Get(bytes) => {
+                Load::FirstGet(_) if at >= puts.load(Ordering::Relaxed) => break,
+                Load::FirstGet(bytes) | Load::Get(bytes) => {
                     let at = at % puts.load(Ordering::Relaxed).max(1);
                     connection.ask("GET", &key(bytes, at), "", &[])?
                 }
@@ -71,7 +77,9 @@ fn load(
             };
             let length = got.len();
             ensure!(status == 200, "{} answered {status}", load.name());
-            ensure!(!matches!(load, Load::Get(bytes) if bytes != length), "{length} bytes came");
+            if let Load::FirstGet(bytes) | Load::Get(bytes) = load {
+                ensure!(bytes == length, "{length} bytes came");
+            }
             times.push(before.elapsed().as_secs_f64() * 1e3);
         }
         anyhow::Ok(times)
@@ -93,8 +101,20 @@ fn load(
     Ok(Sample { per_second, p50_ms: part(0.5), p99_ms: part(0.99) })
 }
 
+/// Writes each OSD's file onto itself, so that it behaves as a device does. The first write to a
+/// block that is only reserved costs the file system below a commit, and puts make no others.
+fn write_stores(cluster: &mut Cluster) -> anyhow::Result<()> {
+    cluster.kill_everything()?;
+    for osd in cluster.daemons()?.iter().filter(|name| name.starts_with("osd.")) {
+        let copy = "if=data of=data bs=16M iflag=direct oflag=direct conv=notrunc,fsync";
+        tool::run(Command::new("dd").args(copy.split(' ')).current_dir(cluster.dir().join(osd)))?;
+    }
+    cluster.dev_up(&[])
+}
+
 pub fn run(args: &Args) -> anyhow::Result<()> {
-    let cluster = Cluster::up(&["--osds", "3", "--size", "6G"])?;
+    let mut cluster = Cluster::up(&["--osds", "3", "--size", "6G"])?;
+    write_stores(&mut cluster)?;
     let (_gateway, ours) = serve(&cluster)?;
     let mut sides = vec![ours];
     if let Some(url) = &args.peer {
@@ -105,8 +125,14 @@ pub fn run(args: &Args) -> anyhow::Result<()> {
         ensure!(matches!(made, 200 | 409), "making a bucket was answered {made}");
     }
     let (small, large) = (4096, 1 << 20);
-    let loads =
-        [Load::Put(small), Load::Get(small), Load::List, Load::Put(large), Load::Get(large)];
+    let loads = [
+        Load::Put(small),
+        Load::Get(small),
+        Load::List,
+        Load::Put(large),
+        Load::FirstGet(large),
+        Load::Get(large),
+    ];
     let puts: Vec<AtomicUsize> = sides.iter().map(|_| AtomicUsize::new(0)).collect();
     let mut samples = vec![vec![Vec::new(); sides.len()]; loads.len()];
     for round in 0..ROUNDS {
