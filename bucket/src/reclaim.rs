@@ -123,10 +123,8 @@ impl Store {
         if header.counters.intents + header.counters.garbage > 0 {
             return Ok(false);
         }
-        if !garbage.rest {
-            remove_range(&tree, 0).await?;
-        }
-        Ok(true)
+        // Another walk may have touched it meanwhile, and may die: the garbage row must stay then.
+        Ok(garbage.rest || remove_range(&tree, 0).await?)
     }
 
     pub(crate) async fn prune(&self, tree: &Tree, list: u32) -> Result<()> {
