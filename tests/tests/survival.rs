@@ -245,10 +245,8 @@ fn fio_verifies_while_osds_die() -> anyhow::Result<()> {
     let (cluster, _socket) = with_image(&[])?;
     let job = cluster.path("fio.out");
     let uri = format!("--uri={}", cluster.uri(IMAGE));
-    let mut fio = Command::new("fio")
-        .args(["--name=v", "--ioengine=nbd", &uri, "--rw=randrw", "--bs=4k", "--iodepth=32"])
-        .args(["--verify=crc32c", "--verify_fatal=1", "--serialize_overlap=1", "--size=64M"])
-        .args(["--time_based", "--runtime=40"])
+    let mut fio = nacre_tests::fio::verifying()
+        .args(["--ioengine=nbd", &uri, "--bs=4k", "--iodepth=32", "--size=64M", "--runtime=40"])
         .current_dir(cluster.path(""))
         .stdout(std::fs::File::create(&job)?)
         .stderr(std::fs::File::options().append(true).open(&job)?)

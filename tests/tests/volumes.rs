@@ -166,10 +166,8 @@ fn restart_under_load(
     file: &Path,
     times: usize,
 ) -> anyhow::Result<Duration> {
-    let mut fio = Command::new("fio")
-        .args("--name=v --size=4M --ioengine=libaio --direct=1 --rw=randwrite".split(' '))
-        .args("--bsrange=4k-64k --iodepth=8 --serialize_overlap=1 --time_based".split(' '))
-        .args("--runtime=1h --verify=crc32c --verify_fatal=1".split(' '))
+    let mut fio = nacre_tests::fio::verifying()
+        .args("--size=4M --ioengine=libaio --direct=1 --bs=32k --iodepth=8".split(' '))
         .args(["--output-format=json", "--filename"])
         .arg(file)
         .current_dir(machine.cluster.dir())

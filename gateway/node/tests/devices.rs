@@ -141,16 +141,8 @@ fn a_device_survives_the_death_of_its_daemon() {
     assert_eq!(fs::read_link(&link).unwrap(), device.path);
     let mounted = Mounted::ext4(&device, &machine.folder.path().join("mnt"));
     let file = mounted.0.join("file");
-    let fio = Command::new("fio")
-        .args(
-            "--name=v --size=8M --ioengine=libaio --direct=1 --rw=randwrite --bsrange=4k-64k"
-                .split(' '),
-        )
-        .args(
-            "--iodepth=8 --verify=crc32c --verify_fatal=1 --do_verify=1 --serialize_overlap=1"
-                .split(' '),
-        )
-        .args("--time_based --runtime=3600".split(' '))
+    let fio = nacre_tests::fio::verifying()
+        .args("--size=8M --ioengine=libaio --direct=1 --bs=32k --iodepth=8".split(' '))
         .arg(format!("--filename={}", file.display()))
         // It leaves a file of its own where it runs.
         .current_dir(machine.folder.path())

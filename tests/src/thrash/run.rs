@@ -206,27 +206,14 @@ impl Fio {
     fn start(folder: &Path, socket: &Path) -> anyhow::Result<Fio> {
         let uri = format!("--uri=nbd+unix:///rbd/fio?socket={}", socket.display());
         let out = std::fs::File::create(folder.join("fio.out"))?;
-        let child = Command::new("fio")
+        let child = crate::fio::verifying()
             .args([
-                "--name=thrash",
                 "--ioengine=nbd",
                 &uri,
-                "--rw=randwrite",
                 "--bs=4k",
                 "--iodepth=8",
-            ])
-            .args([
-                "--verify=crc32c",
-                "--verify_fatal=1",
-                "--verify_backlog=256",
-                "--serialize_overlap=1",
-            ])
-            .args([
                 "--size=64M",
-                "--time_based",
-                "--runtime=86400",
                 "--rate_iops=300",
-                "--randrepeat=0",
             ])
             .current_dir(folder)
             .stdin(Stdio::null())
