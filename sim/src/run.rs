@@ -448,10 +448,9 @@ fn liveness(cluster: &mut SimCluster) -> Result<(), String> {
         })
     };
     let mut answered = cluster.run_while(limit, is_busy);
-    // Uploads that were given up can fill small disks, and writers of images wait for room.
-    let may_fill = cluster.world.options.faults.full && cluster.world.options.work.buckets;
+    // Old versions and open uploads can fill the disks, and writers of images wait for room.
     if !answered
-        && may_fill
+        && cluster.world.options.work.buckets
         && cluster.world.failure.is_none()
         && ask(cluster, Status {})?.health.checks.contains_key("OSD_FULL")
     {
@@ -460,8 +459,9 @@ fn liveness(cluster: &mut SimCluster) -> Result<(), String> {
     }
     if !answered && cluster.world.failure.is_none() {
         let waiting = cluster.waiting().join("; ");
+        let health = ask(cluster, Status {}).map_or_else(|why| why, |status| status.health.text());
         return Err(format!(
-            "operations are still without an answer {limit:?} after healing: {waiting}"
+            "operations are still without an answer {limit:?} after healing: {waiting}; {health}"
         ));
     }
     let osds = cluster.osds.len();

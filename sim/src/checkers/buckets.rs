@@ -40,13 +40,13 @@ pub fn check(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
     Ok(())
 }
 
-/// What gateways and their users do on a full cluster: uploads are aborted, and garbage goes.
+/// What gateways and their users do on a full cluster: uploads, old versions and garbage go.
 pub fn make_room(cluster: &mut SimCluster) -> Result<(), String> {
     cluster.world.mark("operator: made room in a bucket");
     admin(cluster, LIMIT, "bucket: making room", |handle| async move {
         let store = open(&handle).await?;
         let Some(bucket) = find(&store).await? else { return Ok(()) };
-        buckets::abort_uploads(&bucket).await.map_err(|error| error.to_string())?;
+        buckets::thin_out(&bucket).await.map_err(|error| error.to_string())?;
         buckets::left(&store).await.map(drop).map_err(|error| error.to_string())
     })
 }

@@ -399,8 +399,14 @@ pub async fn remove(bucket: &Bucket) -> Result<()> {
     bucket.remove_with_uploads().await
 }
 
-/// Ends every upload that is open.
-pub async fn abort_uploads(bucket: &Bucket) -> Result<()> {
+/// Leaves nothing but the newest version of each key: no older one, and no upload.
+pub async fn thin_out(bucket: &Bucket) -> Result<()> {
+    let listing = Listing::Versions as i32;
+    let versions = list(bucket, List { listing, max: 1000, ..List::default() }).await?;
+    for item in versions.chunk_by(|a, b| a.name == b.name).flat_map(|of_key| &of_key[1..]) {
+        let target = Target { key: item.name.clone(), version: Some(item.order), condition: None };
+        bucket.delete_one(target, Delete::default()).await?;
+    }
     let listing = Listing::Uploads as i32;
     for item in list(bucket, List { listing, max: 1000, ..List::default() }).await? {
         bucket.abort_upload(&item.name, &item.upload).await?;
