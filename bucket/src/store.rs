@@ -5,15 +5,18 @@ use crate::records::{BucketRecord, KeyRecord, Records, UserRecord};
 use crate::tree::Tree;
 use crate::{Bucket, Error, Result, hex};
 use bytes::Bytes;
+use futures_util::future::join_all;
 use nacre_client::Pool;
 use nacre_index::SealedPart;
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::rc::Rc;
 
 /// Trees whose ranges are remembered, and lists of parts: more than these are looked up anew.
 const TREES_MAX: usize = 4096;
 const LISTS_MAX: usize = 64;
+/// One split at a time would fall behind a few hundred writers.
+const CHORES_AT_ONCE: usize = 4;
 
 /// All buckets of a pool. Cheap to clone; belongs to one thread, as the client does.
 #[derive(Clone)]
@@ -102,15 +105,25 @@ impl Store {
     /// Does what others noticed and nobody waits for. Never ends; `failed` hears of what did not
     /// work, which the walk tries again.
     pub async fn work(&self, failed: &dyn Fn(&Error)) {
-        loop {
+        let moving = RefCell::new(BTreeSet::new());
+        let work = async |_| loop {
             let done = match self.shared.chores.next().await {
-                Chore::Split(tree, range) => tree.split_if_crowded(range).await,
+                Chore::Split(tree, range) => {
+                    let name = (tree.name().to_string(), range);
+                    if !moving.borrow_mut().insert(name.clone()) {
+                        continue;
+                    }
+                    let done = tree.move_if_needed(range).await;
+                    moving.borrow_mut().remove(&name);
+                    done
+                }
                 Chore::Abandon(place, blob) => place.abandon(blob).await,
             };
             if let Err(error) = done {
                 failed(&error);
             }
-        }
+        };
+        join_all((0..CHORES_AT_ONCE).map(&work)).await;
     }
 
     /// A bucket by its name.

@@ -13,15 +13,19 @@ use crate::{Error, Result};
 use bytes::Bytes;
 use nacre_client::{Object, Pool};
 use nacre_index::{CreateRange, Header, Put, Reason, Request, StatRange, Stored};
+use nacre_types::Instant;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::rc::Rc;
+use std::time::Duration;
 
 /// So often one call may be sent to another range. Each hop leads nearer, unless ranges move.
 const HOPS_MAX: usize = 64;
 /// After so many hops it is faster to read where the ranges begin.
 const HOPS_TO_MAP: usize = 8;
+/// Who waits for a move asks again after so long, then after twice as long, and so on.
+const MOVE_PAUSE: Duration = Duration::from_millis(20);
 
 #[derive(Clone)]
 pub(crate) struct Tree {
@@ -36,14 +40,16 @@ struct Inner {
     /// Those that stand in the tree's map.
     mapped: RefCell<BTreeSet<u64>>,
     has_map: Cell<bool>,
+    /// When a call that waited last began to finish a move itself.
+    helped: Cell<Option<Instant>>,
     chores: Chores,
 }
 
 impl Tree {
     pub fn new(pool: &Pool, name: String, chores: &Chores) -> Tree {
         let (pool, chores) = (pool.clone(), chores.clone());
-        let (known, mapped, has_map) = Default::default();
-        Tree { inner: Rc::new(Inner { pool, name, known, mapped, has_map, chores }) }
+        let (known, mapped, has_map, helped) = Default::default();
+        Tree { inner: Rc::new(Inner { pool, name, known, mapped, has_map, helped, chores }) }
     }
 
     pub fn name(&self) -> &str {
@@ -95,7 +101,7 @@ impl Tree {
         key: &[u8],
         request: R,
     ) -> Result<(u64, R::Answer)> {
-        let mut range = self.nearest(key);
+        let (mut range, mut waits) = (self.nearest(key), 0);
         for hop in 1..=HOPS_MAX {
             let refused = match self.range(range).index(request.clone()).await? {
                 Ok(answer) => return Ok((range, answer)),
@@ -117,7 +123,12 @@ impl Tree {
                     self.inner.known.borrow_mut().retain(|_, known| *known != range);
                     self.nearest(key)
                 }
-                Ok(Reason::Filling) => self.open(range, refused.range).await?,
+                Ok(reason @ (Reason::Filling | Reason::Moving)) => {
+                    waits += 1;
+                    self.pool().cluster().sleep(MOVE_PAUSE * waits).await;
+                    let is_late = reason == Reason::Filling && waits > 1;
+                    if is_late { self.open(range, refused.range).await? } else { range }
+                }
                 _ => return Err(refused.into()),
             };
         }

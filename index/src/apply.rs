@@ -38,7 +38,8 @@ pub fn apply(rows: &dyn Rows, now_ms: u64, call: &Call) -> std::result::Result<A
     let done = || {
         let mut table = Table::load(rows, now_ms)?;
         let answer = run(&mut table, call)?;
-        Ok((table.finish()?, answer))
+        let may_wait = !matches!(call.ask, Some(Ask::Sweep(_)));
+        Ok((table.finish(may_wait)?, answer))
     };
     match done() {
         Ok((changes, answer)) => {

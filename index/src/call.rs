@@ -165,6 +165,8 @@ pub enum Reason {
     NotEmpty = 15,
     /// The version would have more headers, metadata and tags than one may have.
     TooLarge = 16,
+    /// The key is being copied to another range, and changes faster than that: ask again soon.
+    Moving = 17,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]

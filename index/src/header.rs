@@ -72,6 +72,9 @@ pub struct Header {
     /// When it gave all its keys to the range before it.
     #[prost(uint64, tag = "20")]
     pub merged_ms: u64,
+    /// When the mover of its offer was last heard of.
+    #[prost(uint64, tag = "21")]
+    pub mover_seen_ms: u64,
 }
 
 /// All rows but the header, dead ones too. They equal a recount at any time.
@@ -153,6 +156,12 @@ const MERGED_PART: u64 = 8;
 pub const SIGNPOSTS_MAX: usize = 32;
 /// After so many keys in a row that came last, it is split at its end: names are dates or numbers.
 pub const AT_TOP_SPLIT: u32 = 256;
+/// With so many notes, changes of offered keys wait. One more put leaves few enough to hand over.
+const NOTES_BEHIND: u64 = 48;
+/// Nobody waits for a mover that has been silent for so long,
+pub const MOVER_SILENT_MS: u64 = 1000;
+/// and after so long another one takes its place.
+const MOVER_GONE_MS: u64 = 3 * MOVER_SILENT_MS;
 
 impl Header {
     /// Whether the key is one that this range answers for.
@@ -191,6 +200,17 @@ impl Header {
     /// Whether keys are on the move, or leftovers of that are in the way of the next one.
     pub fn is_moving(&self) -> bool {
         self.offer.is_some() || self.moved.is_some() || self.filling.is_some() || self.untidy
+    }
+
+    /// Whether changes of offered keys have to wait. Else a few writers outrun the mover for ever.
+    pub fn is_mover_behind(&self, now_ms: u64) -> bool {
+        self.counters.notes >= NOTES_BEHIND && now_ms.abs_diff(self.mover_seen_ms) < MOVER_SILENT_MS
+    }
+
+    /// Whether somebody should begin to split it, or go on where a mover died.
+    pub fn needs_mover(&self, now_ms: u64) -> bool {
+        let is_begun = self.offer.is_some() || self.moved.is_some();
+        self.is_crowded() || is_begun && now_ms.abs_diff(self.mover_seen_ms) >= MOVER_GONE_MS
     }
 
     /// Whether somebody should begin to split it.

@@ -56,7 +56,7 @@ pub use apply::{Applied, Failure, apply};
 pub use audit::{audit, blobs};
 pub use call::*;
 pub use check::{BYTES_MAX, Invalid, ROWS_MAX, SMALL_BYTES_MAX, TARGETS_MAX};
-pub use header::{AT_TOP_SPLIT, Counters, Filling, Header, Moved, Offer};
+pub use header::{AT_TOP_SPLIT, Counters, Filling, Header, MOVER_SILENT_MS, Moved, Offer};
 pub use keys::{ID_BYTES, KEY_BYTES_MAX};
 pub use mover::{Mover, Step};
 pub use parts::part_key;

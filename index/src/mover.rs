@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 
 /// Changed rows are copied until so few are left,
 const NOTES_LEFT: usize = 32;
-/// or for so many rounds.
-const ROUNDS_MAX: u32 = 8;
+/// or, from this round on, until one call takes them all.
+const ROUNDS_MAX: u32 = 2;
 
 /// What to do next.
 #[allow(clippy::large_enum_variant, reason = "there is one at a time")]
@@ -127,6 +127,13 @@ impl Mover {
         Step::Ask(range, call)
     }
 
+    /// What tells the source that this mover lives, while it only reads there. Its answer is of no
+    /// interest. Due well within [`crate::MOVER_SILENT_MS`].
+    pub fn sign_of_life(&self) -> Option<(u64, Call)> {
+        let nothing = ClearNotes { offer: self.offer, notes: Vec::new() };
+        matches!(self.at, At::Export { .. }).then(|| (self.source, nothing.into()))
+    }
+
     /// Takes the reply to what [`Mover::step`] said; `None` if it was lost.
     pub fn answered(&mut self, reply: Option<&Reply>) {
         let at = std::mem::replace(&mut self.at, At::Done);
@@ -213,9 +220,9 @@ impl Mover {
             }
             At::Notes => {
                 let notes = read::<GetNotes>(reply)?;
-                let few = notes.notes.len() <= NOTES_LEFT && !notes.more;
+                let few = notes.notes.len() <= NOTES_LEFT;
                 self.rounds += 1;
-                if few || self.rounds == ROUNDS_MAX {
+                if !notes.more && (few || self.rounds >= ROUNDS_MAX) {
                     At::HandOver
                 } else {
                     At::ImportNotes { notes }

@@ -56,7 +56,7 @@ pub(crate) fn put(table: &mut Table<'_>, put: &Put) -> Result<Stored> {
     if let Some(completes) = &put.completes {
         leave_receipt(table, put, completes, &stored)?;
     }
-    Ok(Stored { crowded: table.header.is_crowded(), ..stored })
+    Ok(Stored { crowded: table.header.needs_mover(table.now_ms), ..stored })
 }
 
 pub(crate) fn answer(version: &Version) -> Stored {

@@ -184,7 +184,8 @@ impl<'a> Table<'a> {
     }
 
     /// What is to be written. Rows of keys that are offered to another range are noted.
-    pub fn finish(mut self) -> Result<Vec<(Bytes, Option<Bytes>)>> {
+    /// `may_wait`: the caller asks again if it is told that the mover is behind.
+    pub fn finish(mut self, may_wait: bool) -> Result<Vec<(Bytes, Option<Bytes>)>> {
         if self.changes.is_empty() && self.stored.as_ref() == Some(&self.header) {
             return Ok(Vec::new());
         }
@@ -195,6 +196,9 @@ impl<'a> Table<'a> {
             };
             let rows: Vec<Bytes> =
                 self.changes.keys().filter(|row| is_offered(row)).cloned().collect();
+            if may_wait && !rows.is_empty() && self.header.is_mover_behind(self.now_ms) {
+                return Err(Reason::Moving.into());
+            }
             let number = self.header.next_number();
             for row in rows {
                 self.set_bytes(keys::note(&row), number.to_be_bytes().to_vec().into())?;

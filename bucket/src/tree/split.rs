@@ -6,11 +6,12 @@ use crate::id::fresh_number;
 use crate::{Error, Result};
 use bytes::Bytes;
 use nacre_client::ErrorCode;
-use nacre_index::{Header, List, Mover, Reason, Step, Tidy, Withdraw};
+use nacre_index::{Header, List, MOVER_SILENT_MS, Mover, Reason, Step, Tidy, Withdraw};
 use std::time::Duration;
 
-/// A move takes two round trips between one range letting go of keys and the other having them.
-const MOVE_PAUSE: Duration = Duration::from_millis(20);
+/// Of all calls that wait here, one in so long finishes a move: each overtakes the one before.
+const HELP_PERIOD: Duration = Duration::from_millis(250);
+const SIGN_OF_LIFE_PERIOD: Duration = Duration::from_millis(MOVER_SILENT_MS / 4);
 /// So many answers of one move may be lost.
 const LOST_MAX: u32 = 10;
 
@@ -20,9 +21,13 @@ impl Tree {
         let new = fresh_number(self.pool().cluster());
         match self.drive(Mover::split(range, new)).await {
             // It has a single key, or somebody else is at it.
-            Err(error) if error.is(Reason::NotNow) || error.is(Reason::Overtaken) => return Ok(()),
+            Err(error) if error.is_race() => {}
             result => result?,
         }
+        self.note_next(range).await
+    }
+
+    async fn note_next(&self, range: u64) -> Result<()> {
         let next = self.header(range).await?.next;
         if next != 0 {
             let header = self.header(next).await?;
@@ -31,12 +36,19 @@ impl Tree {
         Ok(())
     }
 
-    /// The same, unless that was done since somebody asked for it: puts beside a split ask again.
-    pub async fn split_if_crowded(&self, range: u64) -> Result<()> {
-        if self.header(range).await?.is_crowded() { self.split(range).await } else { Ok(()) }
+    /// Splits a range or goes on with its move, unless that was done since a put asked for it.
+    pub async fn move_if_needed(&self, range: u64) -> Result<()> {
+        let header = self.header(range).await?;
+        if header.needs_mover(self.pool().cluster().wall_ms()) {
+            self.tend(range, &header).await?;
+            if header.is_moving() {
+                self.note_next(range).await?;
+            }
+        }
+        Ok(())
     }
 
-    /// The same of the range that has a key.
+    /// Splits the range that has a key.
     pub async fn split_at(&self, key: &Bytes) -> Result<()> {
         let list = List { from: key.clone(), max: 1, ..List::default() };
         let (range, _) = self.ask_range(key, list).await?;
@@ -64,8 +76,16 @@ impl Tree {
     }
 
     async fn drive(&self, mut mover: Mover) -> Result<()> {
-        let mut lost = 0;
+        let cluster = self.pool().cluster();
+        let (mut lost, mut told) = (0, cluster.now());
         loop {
+            if cluster.now().since(told) >= SIGN_OF_LIFE_PERIOD
+                && let Some((source, call)) = mover.sign_of_life()
+            {
+                told = cluster.now();
+                // If it is lost, another mover takes over at worst.
+                let _ = self.range(source).index_call(call).await;
+            }
             let (range, call) = match mover.step() {
                 Step::Ask(range, call) => (range, call),
                 Step::Done => return Ok(()),
@@ -82,12 +102,15 @@ impl Tree {
         }
     }
 
-    /// Waits for keys that are on their way from one range to another, and brings them there if
-    /// nobody else does. Answers where to ask for them.
+    /// Opens a range whose mover seems to have died. Answers where to ask for its keys.
     pub(super) async fn open(&self, range: u64, from: u64) -> Result<u64> {
-        self.pool().cluster().sleep(MOVE_PAUSE).await;
         match self.header(from).await?.moved {
             Some(moved) if moved.offer.to == range => {
+                let now = self.pool().cluster().now();
+                if self.inner.helped.get().is_some_and(|then| now.since(then) < HELP_PERIOD) {
+                    return Ok(range);
+                }
+                self.inner.helped.set(Some(now));
                 match self.drive(Mover::finish(from, moved)).await {
                     Err(error) if error.is(Reason::Overtaken) => {}
                     result => result?,

@@ -13,6 +13,7 @@ use bytes::Bytes;
 
 pub(crate) fn offer(table: &mut Table<'_>, offer: &OfferKeys) -> Result<Done> {
     let header = &mut table.header;
+    header.mover_seen_ms = table.now_ms;
     if header.offer.is_some() {
         return Ok(Done {});
     }
@@ -63,6 +64,7 @@ pub(crate) fn clear(table: &mut Table<'_>, clear: &ClearNotes) -> Result<Done> {
     if offer.is_none_or(|offer| offer.number != clear.offer) {
         return Err(Reason::Overtaken.into());
     }
+    table.header.mover_seen_ms = table.now_ms;
     for seen in &clear.notes {
         let row = keys::note(&seen.row);
         if table.get(&row)?.is_some_and(|value| number(&value) == seen.number) {

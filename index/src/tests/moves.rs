@@ -35,6 +35,10 @@ impl World {
         range.call(call)
     }
 
+    fn pass(&mut self, range: u64, ms: u64) {
+        self.ranges.get_mut(&range).expect("a range").now_ms += ms;
+    }
+
     fn header(&mut self, range: u64) -> Option<Header> {
         self.send(range, &StatRange {}.into()).to::<StatRange>().expect("a header").ok()
     }
@@ -51,6 +55,7 @@ impl World {
                 Err(refused) => match reason(&refused) {
                     Reason::Elsewhere => range = refused.range,
                     Reason::NoRange => range = 0,
+                    Reason::Moving => self.pass(range, MOVER_SILENT_MS),
                     Reason::Filling => {
                         let from = refused.range;
                         match self.header(from).and_then(|header| header.moved) {
@@ -241,6 +246,39 @@ fn no_write_is_lost_whoever_moves_the_keys_and_dies() {
         merges += headers.iter().flat_map(|(_, h)| h).filter(|h| !h.signposts.is_empty()).count();
     }
     assert!(splits > 200 && merges > 12, "{splits} {merges}");
+}
+
+#[test]
+fn a_split_ends_beside_many_writers() {
+    let (mut world, mut stored) = (World::new(4), 0);
+    let mut mover = Mover::split(0, 1);
+    for _ in 0..40 {
+        for _ in 0..60 {
+            let put = small(&format!("{:016x}", world.rng.next_u64()), "x");
+            stored += u64::from(world.send(0, &put.into()).to::<Put>().unwrap().is_ok());
+        }
+        let Step::Ask(range, call) = mover.step() else { break };
+        mover.answered(Some(&world.send(range, &call)));
+    }
+    assert_eq!(mover.step(), Step::Done);
+    let (left, right) = (world.header(0).unwrap().counters, world.header(1).unwrap().counters);
+    assert!(right.objects > 0 && left.objects + right.objects == stored, "{left:?} {right:?}");
+}
+
+#[test]
+fn writers_wait_for_a_dead_mover_briefly_and_then_ask_for_another() {
+    let mut world = World::new(5);
+    world.send(0, &OfferKeys { at: bytes("m"), to: 1 }.into());
+    let put = |world: &mut World, key: &str| {
+        let stored = world.send(0, &small(key, "x").into()).to::<Put>().unwrap();
+        stored.map(|stored| stored.crowded).map_err(|refused| reason(&refused))
+    };
+    assert!((0..64).any(|at| put(&mut world, &format!("z{at}")) == Err(Reason::Moving)));
+    assert_eq!(put(&mut world, "a"), Ok(false), "keys that stay never wait");
+    world.pass(0, MOVER_SILENT_MS);
+    assert_eq!(put(&mut world, "z"), Ok(false));
+    world.pass(0, 2 * MOVER_SILENT_MS);
+    assert_eq!(put(&mut world, "z"), Ok(true));
 }
 
 #[test]
