@@ -14,6 +14,9 @@
 //! Clients notice the two round trips between `HandOver` and `OpenRange`. A mover reads rows only
 //! after it got its token, and gets a new one whenever an answer was lost. [`crate::Mover`] keeps
 //! to that.
+//!
+//! While the source has many notes and its mover lives, changes of offered keys are refused with
+//! `Moving`, and are asked again. Reads, and keys that stay, never wait.
 
 use crate::header::Moved;
 use crate::rows::Row;

@@ -129,7 +129,7 @@ pub struct Stored {
     /// Of an upload that had been completed before.
     #[prost(bytes = "bytes", tag = "5")]
     pub etag: Bytes,
-    /// The range has more than it should: whoever reads this begins to split it.
+    /// The range has more than it should, or its mover died: whoever reads this sees to it.
     #[prost(bool, tag = "6")]
     pub crowded: bool,
 }
