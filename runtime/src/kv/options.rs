@@ -5,7 +5,10 @@
 //! writes come from a reactor, which must not wait.
 #![allow(unsafe_code)]
 
-use rocksdb::{AsRawPtr, BlockBasedOptions, Cache, DBCompressionType, Env, LogLevel, Options};
+use rocksdb::{
+    AsRawPtr, BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, Env, LogLevel,
+    Options,
+};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct KvConfig {
@@ -132,6 +135,11 @@ fn table(config: &KvConfig) -> BlockBasedOptions {
     table.set_cache_index_and_filter_blocks(true);
     table.set_cache_index_and_filter_blocks_with_high_priority(true);
     table.set_pin_l0_filter_and_index_blocks_in_cache(true);
+    // In one piece, the filter of a file with a million keys fits no shard of the cache, and is read
+    // again for each look-up.
+    table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+    table.set_partition_filters(true);
+    table.set_pin_top_level_index_and_filter(true);
     // Not ribbon, which is smaller: building it at compactions made a third of a busy OSD's page
     // faults.
     table.set_bloom_filter(10.0, false);
