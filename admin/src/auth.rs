@@ -10,11 +10,13 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Ls {}
 
+/// The answer to `auth ls`: every entity of the authmap.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Entities {
     pub auth_dump: Vec<Entity>,
 }
 
+/// One entity of the authmap with its caps as text; the answer to `auth get`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Entity {
     pub entity: Word<EntityName>,
@@ -66,6 +68,7 @@ pub struct Issued {
     pub mons: Vec<Mon>,
 }
 
+/// A monitor as it is told to somebody who has to connect: its name and `ip:port`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Mon {
     pub name: String,

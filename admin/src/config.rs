@@ -26,6 +26,7 @@ pub struct Get {
     pub name: Option<String>,
 }
 
+/// The answer to `config get` and `config dump`: one setting if one was named, else a list.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Settings {
@@ -33,6 +34,7 @@ pub enum Settings {
     All(Vec<Setting>),
 }
 
+/// One setting's value, with the section of the configuration that it comes from.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Setting {
     pub name: String,
@@ -63,6 +65,7 @@ pub struct Dump {}
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Ls {}
 
+/// The answer to `config ls`: every setting there is, with its default and its meaning.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Options(pub Vec<Explained>);
 

@@ -13,6 +13,7 @@ pub type Location = BTreeMap<String, String>;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Get {}
 
+/// The answer to `osd crush get`: the osdmap epoch whose CRUSH map is given out beside it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MapEpoch {
     pub epoch: u64,
@@ -32,6 +33,7 @@ pub struct Set {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct RuleLs {}
 
+/// The answer to `osd crush rule ls`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RuleNames(pub Vec<String>);
 
@@ -47,9 +49,11 @@ pub struct RuleDump {
     pub name: Option<String>,
 }
 
+/// The answer to `osd crush rule dump`: the rule that was named, or all.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Rules(pub Vec<Rule>);
 
+/// A CRUSH rule as `osd crush rule dump` shows it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Rule {
     pub rule_id: u32,
@@ -57,6 +61,7 @@ pub struct Rule {
     pub steps: Vec<Step>,
 }
 
+/// One step of a dumped rule. `op` names it; `Other` is any step that neither takes nor chooses.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Step {
@@ -96,6 +101,7 @@ pub struct RuleCreate {
     pub class: Option<String>,
 }
 
+/// The answer to `osd crush rule create-replicated`: the number that the rule has.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RuleCreated {
     pub rule_id: u32,

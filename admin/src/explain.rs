@@ -57,6 +57,7 @@ impl Answer for Testimony {
     }
 }
 
+/// What a monitor knows of one OSD that was asked about.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Osd {
@@ -97,6 +98,7 @@ pub struct Boot {
     pub refused: Option<String>,
 }
 
+/// The report of the OSD `by` that this one has failed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Complaint {
     pub by: u32,
@@ -105,6 +107,7 @@ pub struct Complaint {
     pub age_ms: u64,
 }
 
+/// Why an OSD was marked down, and when, in wall milliseconds.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Down {
     /// For programs: `stopped`, `disk_failed`, `by_hand`, ...
@@ -115,6 +118,7 @@ pub struct Down {
     pub who: Option<String>,
 }
 
+/// How an OSD came to be out: by the monitors' decision or by a command.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Out {
     /// Whether the monitors marked it out by themselves.
@@ -123,6 +127,7 @@ pub struct Out {
     pub at_ms: Option<u64>,
 }
 
+/// A cluster flag that is set, and who set it when, if that is still known.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetFlag {
     pub flag: String,
@@ -131,12 +136,14 @@ pub struct SetFlag {
     pub at_ms: Option<u64>,
 }
 
+/// The OSD that last reported the largest used share of its space, in thousandths.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Fullest {
     pub osd: u32,
     pub used_permille: u64,
 }
 
+/// The PG that was asked about, as it was last reported to the monitors.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Pg {
     pub pgid: Word<PgId>,
@@ -148,6 +155,7 @@ pub struct Pg {
     pub waiting_for: String,
 }
 
+/// The entity that was asked about: whether the authmap has it, and its caps by service.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Entity {
     pub name: Word<EntityName>,

@@ -13,6 +13,7 @@ pub struct Add {
     pub expire: Option<u64>,
 }
 
+/// The answer to `osd blocklist add`: when the fence ends, in wall milliseconds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Fenced {
     pub until_ms: u64,
@@ -30,9 +31,11 @@ pub struct Rm {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Ls {}
 
+/// The answer to `osd blocklist ls`, and a part of that to `osd dump`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Blocklist(pub Vec<Blocked>);
 
+/// One fence of the blocklist, and when it ends, in wall milliseconds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Blocked {
     pub client: Word<Fence>,

@@ -14,6 +14,7 @@ pub struct Create {
     pub data_pool: Option<String>,
 }
 
+/// The answer to `fs create`: the file system's number and the names of its pools.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Created {
     pub id: u32,
@@ -35,9 +36,11 @@ pub struct Rm {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Ls {}
 
+/// The answer to `fs ls`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FileSystems(pub Vec<FileSystem>);
 
+/// A file system with its pools, by name and by number, as `fs ls` lists it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FileSystem {
     pub id: u32,
@@ -66,6 +69,7 @@ pub struct Status {
     pub name: Option<String>,
 }
 
+/// The answer to `fs status`: file systems and metadata servers as the fsmap has them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Standing {
     /// Of the fsmap.
@@ -74,6 +78,7 @@ pub struct Standing {
     pub servers: Vec<Server>,
 }
 
+/// A file system and the metadata server that serves it, as `fs status` shows them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Served {
     pub id: u32,
@@ -86,6 +91,7 @@ pub struct Served {
     pub fenced_in: u64,
 }
 
+/// A metadata server and the file systems that it serves: none while it stands by.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Server {
     /// Without `mds.`.

@@ -22,6 +22,8 @@ pub struct Add {
     pub monitor: bool,
 }
 
+/// The answer to `host add`: when the join token ends, in wall milliseconds, and the monitors to
+/// show it to.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Added {
     pub until_ms: u64,
@@ -35,9 +37,11 @@ impl Answer for Added {}
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Ls {}
 
+/// The answer to `host ls`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Tokens(pub Vec<Token>);
 
+/// A join token as `host ls` shows it: neither its secret nor its proof is told.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Token {
     pub id: String,

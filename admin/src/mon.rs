@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct QuorumStatus {}
 
+/// The answer to `quorum_status`: which monitors are in the quorum, and which of them leads.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Quorum {
     pub election_epoch: u64,
@@ -42,6 +43,7 @@ pub struct Mons {
     pub quorum: Option<Vec<String>>,
 }
 
+/// One monitor of the monmap; `addr` is `ip:port`, `raft_id` its number in the Raft group.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Mon {
     pub rank: usize,
@@ -64,6 +66,7 @@ impl Answer for Mons {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Stat {}
 
+/// The answer to `mon stat`: the monmap's epoch and size, the leader and the quorum.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Counts {
     pub epoch: u64,
@@ -94,6 +97,7 @@ pub struct Add {
     pub address: String,
 }
 
+/// The answer to `mon add`: the monmap with the new monitor in it, also encoded for its store.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Added {
     pub epoch: u64,
@@ -104,6 +108,7 @@ pub struct Added {
 }
 
 impl Added {
+    /// The answer that tells of `monmap`; `Added::monmap` reads the map back from it.
     pub fn new(monmap: &MonMap) -> Added {
         Added {
             epoch: monmap.epoch.0,

@@ -14,6 +14,7 @@ pub struct New {
     pub id: Option<Word<OsdId>>,
 }
 
+/// The answer to `osd new`: the OSD number that the disk has.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Registered {
     pub osdid: u32,
@@ -110,6 +111,7 @@ pub struct OkToStop {
     pub ids: Vec<Word<OsdId>>,
 }
 
+/// The answer to `osd ok-to-stop`, in Ceph's form. It always says yes: no is an error.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Stoppable {
     pub ok_to_stop: bool,
@@ -129,6 +131,7 @@ pub struct SafeToDestroy {
     pub ids: Vec<Word<OsdId>>,
 }
 
+/// The answer to `osd safe-to-destroy`, if it is yes: the numbers of the OSDs that may go.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Destroyable {
     pub safe_to_destroy: Vec<u32>,
@@ -144,6 +147,7 @@ impl Answer for Destroyable {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Tree {}
 
+/// The answer to `osd tree`: the CRUSH hierarchy as a flat list.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Hierarchy {
     /// Each bucket, followed by what is below it.
@@ -152,6 +156,7 @@ pub struct Hierarchy {
     pub stray: Vec<Node>,
 }
 
+/// A bucket or an OSD in the answer to `osd tree`; `depth` is how far below its root it lies.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Node {
     /// Below 0 for buckets.
@@ -167,6 +172,7 @@ pub struct Node {
     pub item: Item,
 }
 
+/// What a `Node` has beyond the common fields: an OSD's state, or the ids of a bucket's items.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Item {
@@ -217,12 +223,14 @@ impl Answer for Hierarchy {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Df {}
 
+/// The answer to `osd df`: the space of each OSD, and of all together.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Fullness {
     pub nodes: Vec<OsdSpace>,
     pub summary: Space,
 }
 
+/// One OSD's line in the answer to `osd df`. The `kb` fields are in KiB.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OsdSpace {
     pub id: u32,
@@ -245,6 +253,7 @@ pub struct OsdSpace {
     pub status: String,
 }
 
+/// The space of all OSDs together, in KiB; the average utilization is in percent.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Space {
     pub total_kb: u64,
@@ -277,6 +286,7 @@ impl Answer for Fullness {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Stat {}
 
+/// The answer to `osd stat`: how many OSDs exist, are up and are in at that osdmap epoch.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Counts {
     pub epoch: u64,
@@ -296,6 +306,7 @@ impl Answer for Counts {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Ls {}
 
+/// The answer to `osd ls`: the number of every OSD that the osdmap has.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Ids(pub Vec<u32>);
 
@@ -312,6 +323,7 @@ pub struct Find {
     pub id: Word<OsdId>,
 }
 
+/// The answer to `osd find`: an OSD's address, its host, and the CRUSH buckets above it by type.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Location {
     pub osd: u32,
@@ -333,6 +345,7 @@ pub struct Dump {
     pub epoch: Option<u64>,
 }
 
+/// The answer to `osd dump`: one epoch of the osdmap, without the CRUSH map.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Map {
     pub epoch: u64,
@@ -355,6 +368,8 @@ pub struct Map {
     pub blocklist: fence::Blocklist,
 }
 
+/// An OSD's entry in the answer to `osd dump`. `up` and `in` are 0 or 1, as in Ceph; `up_from`,
+/// `up_thru`, `down_at` and `lost_at` are epochs.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Osd {
     pub osd: u32,

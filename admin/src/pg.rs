@@ -18,6 +18,7 @@ pub struct Ls {
     pub after: Option<Word<PgId>>,
 }
 
+/// The answer to `pg ls`: one page of the PGs that were asked for.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Page {
     pub pg_stats: Vec<Pg>,
@@ -53,11 +54,13 @@ pub struct Pg {
 }
 
 impl Pg {
+    /// Whether `state`, one word such as `clean`, is among the words of the PG's state.
     pub fn is(&self, state: &str) -> bool {
         self.state.split('+').any(|word| word == state)
     }
 }
 
+/// What a PG holds and has done, as its primary counts it, under Ceph's names.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Sums {
     pub num_objects: u64,
@@ -94,11 +97,13 @@ pub struct Dump {
     pub after: Option<Word<PgId>>,
 }
 
+/// The answer to `pg dump`, nested as Ceph's is.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Dumped {
     pub pg_map: PgMap,
 }
 
+/// One page of all PGs, with the space of all OSDs. `next_after` is absent on the last page.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PgMap {
     pub version: u64,
@@ -107,6 +112,7 @@ pub struct PgMap {
     pub osd_stats_sum: OsdSums,
 }
 
+/// The space of all OSDs together, in KiB.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OsdSums {
     pub kb: u64,
@@ -126,6 +132,7 @@ pub struct Map {
     pub pgid: Word<PgId>,
 }
 
+/// The answer to `pg map`: a PG's up and acting sets at that osdmap epoch.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Place {
     pub epoch: u64,
@@ -145,6 +152,7 @@ impl Answer for Place {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Stat {}
 
+/// The answer to `pg stat`: how many PGs are in each state, and the bytes of data in all of them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct States {
     pub num_pgs: u64,
@@ -152,6 +160,7 @@ pub struct States {
     pub num_bytes: u64,
 }
 
+/// How many PGs are in one state, such as `active+clean`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct InState {
     pub name: String,
@@ -178,6 +187,8 @@ pub struct Locate {
     pub namespace: String,
 }
 
+/// The answer to `osd map`: the PG and the OSDs of an object's name, whether the object exists or
+/// not.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Located {
     pub epoch: u64,

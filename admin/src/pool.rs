@@ -21,6 +21,7 @@ pub struct Create {
     pub application: Option<String>,
 }
 
+/// The answer to `osd pool create`, for a new pool or one that was there.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Created {
     pub pool_id: u32,
@@ -40,6 +41,7 @@ pub struct Ls {
     pub detail: bool,
 }
 
+/// The answer to `osd pool ls`: whole pools with `detail`, else their names.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Pools {
@@ -114,6 +116,7 @@ pub struct Get {
     pub var: Option<String>,
 }
 
+/// The answer to `osd pool get`: the whole pool, or the one setting that was named.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Settings {
@@ -190,6 +193,7 @@ pub struct SnapCreate {
     pub namespace: String,
 }
 
+/// The answer to `selfmanaged-snap create`: the id that writers put into their snapshot context.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Snap {
     pub snapid: u64,

@@ -12,6 +12,7 @@ use std::str::FromStr;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Status {}
 
+/// The answer to `status`: health, the quorum, and a summary of each map.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Overview {
     pub fsid: String,
@@ -29,12 +30,14 @@ pub struct Overview {
     pub pgmap: Pgs,
 }
 
+/// The monmap as `status` sums it up.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Mons {
     pub epoch: u64,
     pub num_mons: usize,
 }
 
+/// The osdmap as `status` sums it up.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Osds {
     pub epoch: u64,
@@ -44,6 +47,7 @@ pub struct Osds {
     pub num_remapped_pgs: u64,
 }
 
+/// The fsmap as `status` sums it up.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Files {
     pub epoch: u64,
@@ -53,6 +57,7 @@ pub struct Files {
     pub standby: usize,
 }
 
+/// A file system and its metadata server, as `status` shows them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FileSystem {
     pub id: u32,
@@ -76,6 +81,7 @@ impl Files {
     }
 }
 
+/// All PGs as `status` sums them up: states, data, space, and the rates of clients and recovery.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Pgs {
     pub pgs_by_state: Vec<InState>,
@@ -97,6 +103,7 @@ pub struct Pgs {
     pub recovering_objects_per_sec: u64,
 }
 
+/// How many PGs are in one state, such as `active+clean`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct InState {
     pub state_name: String,
@@ -176,6 +183,7 @@ pub struct Health {
     pub detail: bool,
 }
 
+/// The answer to `health`, and a part of that to `status`: the checks that found something.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Findings {
     pub status: Severity,
@@ -185,6 +193,7 @@ pub struct Findings {
     pub mutes: Vec<String>,
 }
 
+/// How bad a finding is, or the cluster's health as a whole; written in Ceph's words.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub enum Severity {
     #[serde(rename = "HEALTH_OK")]
@@ -205,6 +214,7 @@ impl fmt::Display for Severity {
     }
 }
 
+/// What one health check found, and what to do about it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Finding {
     pub severity: Severity,
@@ -217,12 +227,14 @@ pub struct Finding {
     pub detail: Option<Vec<Line>>,
 }
 
+/// A finding in one line, and how many things it concerns.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Summary {
     pub message: String,
     pub count: u64,
 }
 
+/// One line of a finding's detail.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Line {
     pub message: String,
@@ -250,12 +262,14 @@ pub struct Df {
     pub detail: bool,
 }
 
+/// The answer to `df`: the space of all OSDs, and what each pool takes of it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Space {
     pub stats: Totals,
     pub pools: Vec<PoolSpace>,
 }
 
+/// The raw space of all OSDs together: every copy counts.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Totals {
     pub total_bytes: u64,
@@ -263,6 +277,7 @@ pub struct Totals {
     pub total_used_bytes: u64,
 }
 
+/// One pool's line in the answer to `df`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PoolSpace {
     pub name: String,
@@ -270,6 +285,7 @@ pub struct PoolSpace {
     pub stats: PoolStats,
 }
 
+/// What a pool holds, what more it could hold, and its quotas, in bytes and objects.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PoolStats {
     /// Without copies.
@@ -307,6 +323,7 @@ impl Answer for Space {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Fsid {}
 
+/// The answer to `fsid`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ClusterId {
     pub fsid: String,
@@ -322,6 +339,7 @@ impl Answer for ClusterId {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Version {}
 
+/// The answer to `version`: that of the leading monitor.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Running {
     pub version: String,
@@ -337,6 +355,7 @@ impl Answer for Running {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Versions {}
 
+/// The answer to `versions`: the leading monitor's version, and those of the OSDs.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AllRunning {
     pub leader: String,
@@ -363,6 +382,7 @@ pub struct LogLast {
     pub level: Option<Word<Level>>,
 }
 
+/// How grave a line of the cluster log is. As text: `debug`, `info`, `warn` or `error`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Level {
     Debug,
@@ -399,9 +419,11 @@ impl FromStr for Level {
     }
 }
 
+/// The answer to `log last`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LogLines(pub Vec<LogLine>);
 
+/// One line of the cluster log; `stamp_ms` is wall time.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LogLine {
     pub seq: u64,

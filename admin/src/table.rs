@@ -74,6 +74,7 @@ macro_rules! commands {
                 }
             }
 
+            /// The command's words, the access that it needs, and whether it is audited.
             pub fn rules(&self) -> Rules {
                 match self {
                     $($group::$name(_) => Rules { words: $words, access: $access, audited: $audited },)*

@@ -17,6 +17,7 @@ pub struct Table {
 }
 
 impl Table {
+    /// A table without rows that has one column for each heading.
     pub fn new(headings: &[&str]) -> Table {
         Table {
             rows: vec![headings.iter().map(|h| h.to_string()).collect()],
@@ -24,12 +25,14 @@ impl Table {
         }
     }
 
+    /// Adds a row. Missing cells are empty; those beyond the last column are dropped.
     pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
         let mut cells: Vec<String> = cells.into_iter().collect();
         cells.resize(self.columns, String::new());
         self.rows.push(cells);
     }
 
+    /// The table as text: the headings, then a line for each row, with two spaces between columns.
     pub fn render(&self) -> String {
         let width = |column: usize| {
             self.rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0)

@@ -4,7 +4,8 @@
 use bytes::Bytes;
 use prost::Message;
 
-/// What a grant allows. Of a bucket, to read is to list it, and to write is to change what is in it.
+/// What a grant allows. Of a bucket, to read is to list it, and to write is to change what is in
+/// it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, prost::Enumeration)]
 #[repr(i32)]
 pub enum Right {
@@ -16,6 +17,7 @@ pub enum Right {
     Full = 5,
 }
 
+/// Whom a grant is for: one account, or one of the groups of S3.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, prost::Enumeration)]
 #[repr(i32)]
 pub enum Group {
@@ -26,6 +28,7 @@ pub enum Group {
     Known = 2,
 }
 
+/// One entry of an `Acl`: a right, given to an account or to a group.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Grant {
     /// An account's name; empty for a group.
@@ -37,6 +40,7 @@ pub struct Grant {
     pub right: i32,
 }
 
+/// The access control list of a bucket or an object. An empty one allows only the owner.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Acl {
     #[prost(message, repeated, tag = "1")]
@@ -44,14 +48,18 @@ pub struct Acl {
 }
 
 impl Grant {
+    /// A grant for one account, by its name.
     pub fn to_user(user: &str, right: Right) -> Grant {
         Grant { user: user.into(), group: Group::One as i32, right: right as i32 }
     }
 
+    /// A grant for all of a group. With `Group::One` it names no account, and allows nobody
+    /// anything.
     pub fn to_group(group: Group, right: Right) -> Grant {
         Grant { user: String::new(), group: group as i32, right: right as i32 }
     }
 
+    /// Whether the grant is for a group, not for one account.
     pub fn is_public(&self) -> bool {
         self.group != Group::One as i32
     }
@@ -75,6 +83,7 @@ impl Acl {
         self.grants.iter().filter(counts).any(|grant| grant.allows(user, right))
     }
 
+    /// Whether any grant is for a group; that of all accounts counts as public, too.
     pub fn is_public(&self) -> bool {
         self.grants.iter().any(Grant::is_public)
     }
@@ -94,6 +103,7 @@ impl Extra {
         Extra::decode(object.extra.clone()).unwrap_or_default()
     }
 
+    /// The encoding that goes into the object's `extra`, which `of` reads back.
     pub fn to_bytes(&self) -> Bytes {
         self.encode_to_vec().into()
     }

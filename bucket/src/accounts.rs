@@ -4,6 +4,7 @@ use crate::records::{KeyRecord, UserRecord};
 use crate::{Error, Result, Store};
 use bytes::Bytes;
 
+/// An account as a listing tells it. `created_ms` is wall time.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct User {
     pub name: String,
@@ -19,16 +20,19 @@ pub struct AccessKey {
 }
 
 impl Store {
+    /// Makes an account, without any access key yet. `UserExists` if the name is taken.
     pub async fn create_user(&self, name: &str) -> Result<()> {
         let record = UserRecord { created_ms: self.pool().cluster().wall_ms() };
         let made = self.shared.users.put(name, &record, None).await?;
         made.map(drop).ok_or_else(|| Error::UserExists(name.into()))
     }
 
+    /// Whether there is an account of that name; never for the empty one.
     pub async fn has_user(&self, name: &str) -> Result<bool> {
         Ok(!name.is_empty() && self.shared.users.get(name).await?.is_some())
     }
 
+    /// All accounts, in the order of their names.
     pub async fn users(&self) -> Result<Vec<User>> {
         let users = self.shared.users.all().await?.into_iter();
         Ok(users.map(|user| User { name: user.name, created_ms: user.created_ms }).collect())
@@ -65,6 +69,7 @@ impl Store {
         found.map(|(record, _)| record).ok_or_else(|| Error::NoKey(id.into()))
     }
 
+    /// The access keys of one account, or with `None` of all. It lists all keys in either case.
     pub async fn access_keys(&self, user: Option<&str>) -> Result<Vec<AccessKey>> {
         let keys = self.shared.keys.all().await?.into_iter();
         let keys = keys.filter(|key| user.is_none_or(|user| user == key.owner));

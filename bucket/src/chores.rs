@@ -33,6 +33,8 @@ struct Shared {
 }
 
 impl Chores {
+    /// Queues a chore and wakes a worker. It is dropped if `CHORES_MAX` wait, or if it is a split
+    /// that waits already.
     pub fn add(&self, chore: Chore) {
         let mut waiting = self.shared.waiting.borrow_mut();
         let is_known = |known: &Chore| match (known, &chore) {

@@ -1,4 +1,5 @@
-//! Copies within the store. Small content is put again; the rest is shared, and no byte of it moves.
+//! Copies within the store. Small content is put again; the rest is shared, and no byte of it
+//! moves.
 
 use crate::id::fresh_number;
 use crate::references::{Anchor, adopt};

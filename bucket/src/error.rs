@@ -3,6 +3,7 @@
 use nacre_client::{ErrorCode, OpError};
 use nacre_index::{Reason, Refused};
 
+/// Why a call on accounts, buckets or objects failed; the S3 gateway makes its answers of these.
 #[derive(Clone, PartialEq, Debug, thiserror::Error)]
 pub enum Error {
     #[error("there is no bucket '{0}'")]

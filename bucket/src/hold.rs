@@ -18,6 +18,7 @@ pub(crate) struct Hold {
 }
 
 impl Hold {
+    /// A hold for a download that begins now. Nothing is written until `renew` finds it due.
     pub fn new(anchor: Object) -> Hold {
         Hold { renewed_ms: anchor.pool().cluster().wall_ms(), anchor }
     }

@@ -14,6 +14,7 @@ pub(crate) fn fresh_number(cluster: &Cluster) -> u64 {
     id.iter().skip(8).fold(0, |number, byte| number << 8 | u64::from(*byte)).max(1)
 }
 
+/// An id as text, two lower-case digits for each byte, as it stands in names of objects.
 pub fn hex(id: &[u8]) -> String {
     id.iter().map(|byte| format!("{byte:02x}")).collect()
 }

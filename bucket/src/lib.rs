@@ -16,11 +16,11 @@
 //! | `TREE.map` | where the ranges of a tree begin: a hint, which may be behind |
 //! | `ID.PIECE` | 4 MiB of a blob |
 //!
-//! Trees are `users`, `keys`, `names`, `b-ID` for each bucket, and `u-ID` for each upload, whose keys
-//! are its parts.
+//! Trees are `users`, `keys`, `names`, `b-ID` for each bucket, and `u-ID` for each upload, whose
+//! keys are its parts.
 //!
-//! **Invariant (s3 B2):** each change that a client sees is one transaction on one range. What has to
-//! happen before it leaves something that is found and removed if it does not come to that: see
+//! **Invariant (s3 B2):** each change that a client sees is one transaction on one range. What has
+//! to happen before it leaves something that is found and removed if it does not come to that: see
 //! [`Store::walk`].
 //!
 //! **Architecture Invariant:** no executor, clock, socket or thread, as in the client. Digests and

@@ -63,13 +63,14 @@ impl Bucket {
         Err(Error::busy(&format!("bucket '{}'", self.name)))
     }
 
-    /// What is known of an object, and its bytes if they are few. Else [`Bucket::content`] has them.
+    /// What is known of an object, and its bytes if they are few. Else [`Bucket::content`] has
+    /// them.
     pub async fn get(&self, get: Get) -> Result<Got> {
         self.ask(&get.key.clone(), get).await
     }
 
-    /// Puts an object whose content is in the call, or in a blob that was written before. The bucket
-    /// says whether versions are kept.
+    /// Puts an object whose content is in the call, or in a blob that was written before. The
+    /// bucket says whether versions are kept.
     pub async fn put(&self, put: Put) -> Result<Stored> {
         let put = Put { versioning: self.record.versioning, ..put };
         self.persist(async || self.tree.put(put.clone()).await).await
@@ -116,6 +117,7 @@ impl Bucket {
         deleted.first().copied().ok_or_else(|| Error::busy("a deletion"))
     }
 
+    /// One page of a listing of the bucket, in the order of its keys, across its ranges.
     pub async fn list(&self, list: List) -> Result<Page> {
         self.persist(async || self.tree.list(list.clone()).await).await
     }

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use nacre_index::{Blob, Forget, Garbage, Header, ListGarbage, Prune, Reason, Sweep};
 use std::time::Duration;
 
-/// A range that was merged into another stays for so long: what was sent to it when it was new would
-/// make it anew.
+/// A range that was merged into another stays for so long: what was sent to it when it was new
+/// would make it anew.
 const MERGED_KEPT: Duration = Duration::from_secs(600);
 /// Pieces of one blob that are removed at once.
 const PIECES_AT_ONCE: usize = 8;
@@ -50,8 +50,8 @@ impl Store {
         }
     }
 
-    /// Looks after the ranges that were merged into this one: they have garbage of their own, and go
-    /// with it. Answers how many blobs went.
+    /// Looks after the ranges that were merged into this one: they have garbage of their own, and
+    /// go with it. Answers how many blobs went.
     pub(crate) async fn clear_merged(
         &self,
         tree: &Tree,

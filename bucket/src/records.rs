@@ -7,12 +7,14 @@ use bytes::Bytes;
 use nacre_index::{Condition, Delete, Get, List, Object, Put, Reason, Target};
 use prost::Message;
 
+/// What is stored of an account, under its name in the tree `users`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct UserRecord {
     #[prost(uint64, tag = "1")]
     pub created_ms: u64,
 }
 
+/// What is stored of an access key, under its id in the tree `keys`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct KeyRecord {
     #[prost(uint64, tag = "1")]
@@ -24,6 +26,8 @@ pub struct KeyRecord {
     pub secret: Bytes,
 }
 
+/// What is stored of a bucket, under its name in the tree `names`. It outlasts the bucket while
+/// something is left to clear away.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct BucketRecord {
     #[prost(uint64, tag = "1")]
@@ -62,6 +66,7 @@ pub struct Setting {
 }
 
 impl BucketRecord {
+    /// The document that the bucket was given under that name, if any.
     pub fn setting(&self, name: &str) -> Option<&str> {
         let setting = self.settings.iter().find(|setting| setting.name == name)?;
         Some(&setting.document)
@@ -135,6 +140,7 @@ pub(crate) struct Records<R> {
 }
 
 impl<R: Record> Records<R> {
+    /// Takes a tree for one of records of this type; nothing is read or made.
     pub fn new(tree: Tree) -> Records<R> {
         Records { tree, kind: std::marker::PhantomData }
     }
@@ -204,6 +210,8 @@ impl<R: Record> Records<R> {
         Ok((listed.collect(), page.more))
     }
 
+    /// All records in the order of their names, also those that are not live. They are read page by
+    /// page, so not at one moment.
     pub async fn all(&self) -> Result<Vec<Listed>> {
         let mut all: Vec<Listed> = Vec::new();
         loop {

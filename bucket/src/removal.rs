@@ -7,9 +7,9 @@
 //!     +-----------------------+ and all open again
 //! ```
 //!
-//! Each arrow changes the name's record. Its order is the number of the decision: a range obeys only
-//! the latest that it heard of. Whoever meets a closed range, or finds a record like that, carries
-//! out what was decided; so it does not matter who dies.
+//! Each arrow changes the name's record. Its order is the number of the decision: a range obeys
+//! only the latest that it heard of. Whoever meets a closed range, or finds a record like that,
+//! carries out what was decided; so it does not matter who dies.
 
 use crate::buckets::ATTEMPTS_MAX;
 use crate::records::BucketRecord;

@@ -65,6 +65,7 @@ impl Store {
         Ok(Store { shared: Rc::new(shared) })
     }
 
+    /// The pool, with its namespace, in which everything of this store lies.
     pub fn pool(&self) -> &Pool {
         &self.shared.pool
     }

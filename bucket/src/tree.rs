@@ -46,12 +46,15 @@ struct Inner {
 }
 
 impl Tree {
+    /// A handle of the tree of that name, which knows no range yet but the first. Nothing is read
+    /// or made; splits that fall due go to `chores`.
     pub fn new(pool: &Pool, name: String, chores: &Chores) -> Tree {
         let (pool, chores) = (pool.clone(), chores.clone());
         let (known, mapped, has_map, helped) = Default::default();
         Tree { inner: Rc::new(Inner { pool, name, known, mapped, has_map, helped, chores }) }
     }
 
+    /// What the names of the tree's objects begin with, such as `users` or `b-ID`.
     pub fn name(&self) -> &str {
         &self.inner.name
     }
@@ -60,6 +63,7 @@ impl Tree {
         &self.inner.pool
     }
 
+    /// The object of a range, `NAME.NUMBER` with the number in hex, whether it exists or not.
     pub fn range(&self, range: u64) -> Object {
         self.inner.pool.object(format!("{}.{range:x}", self.inner.name))
     }
@@ -86,6 +90,8 @@ impl Tree {
         Ok(self.range(range).index(request).await??)
     }
 
+    /// Reads what a range says of itself, such as its bounds. Refused with `NoRange` if it is not
+    /// there.
     pub async fn header(&self, range: u64) -> Result<Header> {
         self.call(range, StatRange {}).await
     }
@@ -212,6 +218,7 @@ impl Tree {
         Ok(found(self.map().omap_remove([[b"r", &low[..]].concat()]).await).map(drop)?)
     }
 
+    /// Removes `NAME.map`, the hints of where ranges begin. It is no error if there is none.
     pub async fn remove_map(&self) -> Result<()> {
         Ok(found(self.map().remove().await).map(drop)?)
     }

@@ -1,6 +1,6 @@
 //! Objects that come in parts. An upload has a range of its own, whose keys are the numbers of its
-//! parts; so ten thousand parts never touch the bucket's ranges. Completing it makes a list of parts
-//! the object's content, and moves no byte.
+//! parts; so ten thousand parts never touch the bucket's ranges. Completing it makes a list of
+//! parts the object's content, and moves no byte.
 
 use crate::id::fresh;
 use crate::tree::Tree;

@@ -52,8 +52,8 @@ impl Store {
         }
     }
 
-    /// Looks at every range once. Garbage that is younger than `aged` stays: somebody may be reading
-    /// it. So does what a long download holds, unless `aged` is zero.
+    /// Looks at every range once. Garbage that is younger than `aged` stays: somebody may be
+    /// reading it. So does what a long download holds, unless `aged` is zero.
     pub async fn walk(&self, aged: Duration) -> Result<Walked> {
         let mut walked = Walked::default();
         let shared = &self.shared;

@@ -18,10 +18,12 @@ pub(crate) struct Window<T> {
 }
 
 impl<T> Window<T> {
+    /// An empty window. It has no bound of its own: the caller keeps one by `len`.
     pub fn new() -> Window<T> {
         Window { slots: VecDeque::new() }
     }
 
+    /// How many results are still to be taken, whether their futures run or are done.
     pub fn len(&self) -> usize {
         self.slots.len()
     }

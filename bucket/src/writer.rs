@@ -1,6 +1,6 @@
 //! Writing an object that is too large for its range: first an intent, then the pieces, then the
-//! one call that makes it the newest version. Until that call nobody sees any of it, and if it never
-//! comes, the intent says what to remove.
+//! one call that makes it the newest version. Until that call nobody sees any of it, and if it
+//! never comes, the intent says what to remove.
 
 use crate::chores::{Chore, Chores};
 use crate::id::fresh;

@@ -29,6 +29,7 @@ impl Duty {
     /// it is answered again.
     pub const HOLDS: Duration = Duration::from_secs(2);
 
+    /// Whether the server may still speak at `now`: an answered beacon was sent within `HOLDS`.
     pub fn holds(&self, now: Instant) -> bool {
         now.since(self.last_answered_beacon_sent_at) < Duty::HOLDS
     }
@@ -54,7 +55,8 @@ impl Beacons {
     /// Sends the next beacon when it is due, and waits for the answer. [`ErrorCode::Fenced`] says
     /// that this run is over for good. After any other error the next beacon may be answered.
     pub async fn beat(&self) -> Result<()> {
-        // Also for no time at all: what the cluster takes for now is when its driver last stepped it.
+        // Also for no time at all: what the cluster takes for now is when its driver last stepped
+        // it.
         self.cluster.sleep(self.next.get().since(self.cluster.now())).await;
         let sent_at = self.cluster.now();
         self.next.set(sent_at + EVERY);

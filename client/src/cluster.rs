@@ -49,6 +49,7 @@ impl std::fmt::Debug for Cluster {
 }
 
 impl Cluster {
+    /// A client that knows no map yet. Nothing is sent until a driver steps it.
     pub fn new(config: ClientConfig) -> Cluster {
         let timeout = Cell::new(config.timeout);
         let shared = Shared {
@@ -64,6 +65,8 @@ impl Cluster {
 
     // What the driver uses.
 
+    /// Gives the machine one event, and wakes the futures whose answers have come. Calls and
+    /// watches that were dropped since the last step are forgotten first.
     pub fn step(&self, now: Instant, event: ClientEvent) {
         let wakers = {
             let mut objecter = self.shared.objecter.borrow_mut();
@@ -84,6 +87,7 @@ impl Cluster {
         self.shared.effects.borrow_mut().take()
     }
 
+    /// When the driver has to tick at the latest; `None` if nothing waits for a time.
     pub fn next_deadline(&self) -> Option<Instant> {
         self.shared.objecter.borrow().next_deadline()
     }
@@ -93,12 +97,15 @@ impl Cluster {
         *self.shared.driver.borrow_mut() = Some(waker);
     }
 
+    /// Panics if an invariant of the machine does not hold. The simulator calls it after each
+    /// event.
     pub fn check(&self) {
         self.shared.objecter.borrow().check();
     }
 
     // What everybody uses.
 
+    /// The id of this run of the client, which all its requests carry.
     pub fn client_id(&self) -> ClientId {
         self.shared.objecter.borrow().config().client_id
     }
@@ -108,10 +115,12 @@ impl Cluster {
         Fence::run(self.entity(), self.client_id().number)
     }
 
+    /// The name that stands in this client's certificate, such as `client.admin`.
     pub fn entity(&self) -> EntityName {
         self.shared.objecter.borrow().config().entity.clone()
     }
 
+    /// The id of the cluster that this client was configured for.
     pub fn fsid(&self) -> String {
         self.shared.objecter.borrow().config().fsid.clone()
     }
@@ -122,6 +131,7 @@ impl Cluster {
         self.shared.timeout.set(timeout);
     }
 
+    /// The default deadline of what is started from here on; `None` waits for ever.
     pub fn timeout(&self) -> Option<Duration> {
         self.shared.timeout.get()
     }
@@ -261,6 +271,8 @@ impl Cluster {
         Ok(pools)
     }
 
+    /// A handle of the pool of that name, in its default namespace. If the osdmap here lacks it,
+    /// the monitors are asked for a newer one before the answer is `NotFound`.
     pub async fn pool(&self, name: &str) -> Result<Pool> {
         let mut map = self.osdmap().await?;
         if map.pool_by_name(name).is_none() {
@@ -287,6 +299,7 @@ impl Cluster {
         self.ask(&fence::Add { client: who.clone().into(), expire }).await.map(drop)
     }
 
+    /// Takes a fence off the blocklist. Answers once the map that says so is here.
     pub async fn blocklist_remove(&self, who: &Fence) -> Result<()> {
         self.ask(&fence::Rm { client: who.clone().into() }).await
     }
@@ -308,6 +321,7 @@ impl Cluster {
         self.shared.objecter.borrow().waiting()
     }
 
+    /// When the monitors were last heard, and why they cannot be reached if that is so.
     pub fn monitor_contact(&self) -> MonitorContact {
         self.shared.objecter.borrow().monitor_contact()
     }

@@ -3,6 +3,7 @@
 use nacre_types::{ClientId, EntityName};
 use std::time::Duration;
 
+/// Who a client is, how it finds its cluster, and how much it may have on the wire.
 #[derive(Clone, Debug)]
 pub struct ClientConfig {
     pub entity: EntityName,

@@ -51,10 +51,11 @@ use work::Work;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Errno(pub u32);
 
+/// The result of a call on a file system: it fails with the errno that a program gets.
 pub type Answer<T> = std::result::Result<T, Errno>;
 
-/// What keeps copies of file data above this client, and has to drop them when somebody else writes:
-/// the kernel.
+/// What keeps copies of file data above this client, and has to drop them when somebody else
+/// writes: the kernel.
 pub trait PageCache {
     /// Resolves when no page of the inode is left.
     fn invalidate(&self, ino: u64) -> Pin<Box<dyn Future<Output = ()>>>;
@@ -162,10 +163,12 @@ impl FileSystem {
         self.mount.fs
     }
 
+    /// The client through which this mount reaches its server and the OSDs.
     pub fn cluster(&self) -> &Cluster {
         &self.mount.cluster
     }
 
+    /// The pool in which the content of files lies.
     pub fn data_pool(&self) -> &Pool {
         &self.mount.data
     }

@@ -31,6 +31,7 @@ impl ListCursor {
     }
 }
 
+/// An object as a listing of its pool names it. The default namespace is the empty one.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ListedObject {
     pub namespace: String,

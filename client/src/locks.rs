@@ -20,6 +20,7 @@ pub struct LockRequest {
 }
 
 impl LockRequest {
+    /// A request for a lock that nobody shares and that never runs out.
     pub fn exclusive(name: &str, cookie: &str) -> LockRequest {
         LockRequest {
             name: name.into(),
@@ -113,6 +114,8 @@ impl Object {
         Ok(Lease { handle, object: self.clone(), request })
     }
 
+    /// Gives back a lock that this run of the client holds under `cookie`; `NotFound` if it does
+    /// not.
     pub async fn unlock(&self, name: &str, cookie: &str) -> Result<()> {
         let lock = LockRequest::exclusive(name, cookie).op(false);
         self.one(ObjectOpKind::Unlock(lock)).await.map(drop)
@@ -125,6 +128,7 @@ impl Object {
         self.one(ObjectOpKind::BreakLock(lock)).await.map(drop)
     }
 
+    /// Who holds the lock of that name; `NotFound` if the object does not exist.
     pub async fn lock_holders(&self, name: &str) -> Result<Vec<LockHolder>> {
         let key = Key { key: bytes::Bytes::copy_from_slice(name.as_bytes()) };
         let response = self.one(ObjectOpKind::GetLock(key)).await?;

@@ -68,6 +68,7 @@ pub struct MonitorContact {
     pub rejected: bool,
 }
 
+/// The machine behind a `Cluster`: its maps, its sessions, and all calls that wait.
 #[derive(Debug)]
 pub struct Objecter {
     config: ClientConfig,

@@ -56,18 +56,22 @@ impl Pool {
         }
     }
 
+    /// The client that this handle's operations go through.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
+    /// The pool's number in the osdmap, by which operations are routed.
     pub fn id(&self) -> PoolId {
         self.id
     }
 
+    /// The name that the pool had when it was looked up.
     pub fn name(&self) -> &str {
         &self.name
     }
 
+    /// The namespace that this handle reads and writes in; empty for the default one.
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
@@ -79,6 +83,7 @@ impl Pool {
             || map.pool(self.id).is_some_and(|pool| pool.full)
     }
 
+    /// After how long operations through this handle fail; `None` waits for ever.
     pub fn timeout(&self) -> Option<Duration> {
         self.timeout
     }
@@ -113,6 +118,8 @@ impl Pool {
         Pool { lease: Some(lease.id()), ..self.clone() }
     }
 
+    /// A handle of one object, with this handle's namespace, snapshots, timeout and lease. Nothing
+    /// is sent, and the name is checked only when it is used.
     pub fn object(&self, name: impl Into<String>) -> Object {
         Object { pool: self.clone(), name: name.into(), sources: Vec::new() }
     }
@@ -142,10 +149,12 @@ pub struct Object {
 }
 
 impl Object {
+    /// The handle of the pool that the object was named through, with its settings.
     pub fn pool(&self) -> &Pool {
         &self.pool
     }
 
+    /// The object's name within its namespace.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -232,30 +241,39 @@ impl Object {
         Ok(self.run(ObjectRequest::new().read(offset, length)).await?.data(0))
     }
 
+    /// Writes at a byte offset, making or growing the object as needed.
     pub async fn write(&self, offset: u64, bytes: impl Into<Bytes>) -> Result<()> {
         self.run(ObjectRequest::new().write(offset, bytes)).await.map(drop)
     }
 
+    /// Replaces all of the object's data, making the object if needed.
     pub async fn write_full(&self, bytes: impl Into<Bytes>) -> Result<()> {
         self.run(ObjectRequest::new().write_full(bytes)).await.map(drop)
     }
 
+    /// Adds bytes at the object's end, making the object if needed.
     pub async fn append(&self, bytes: impl Into<Bytes>) -> Result<()> {
         self.run(ObjectRequest::new().append(bytes)).await.map(drop)
     }
 
+    /// Sets the object's size in bytes: what lies beyond goes, and what is added reads as zeroes.
+    /// It does not make the object.
     pub async fn truncate(&self, size: u64) -> Result<()> {
         self.run(ObjectRequest::new().truncate(size)).await.map(drop)
     }
 
+    /// Makes a range of bytes read as zeroes. It neither makes nor grows the object.
     pub async fn zero(&self, offset: u64, length: u64) -> Result<()> {
         self.run(ObjectRequest::new().zero(offset, length)).await.map(drop)
     }
 
+    /// Makes the object, empty, if there is none. With `exclusive`, one that exists is
+    /// `AlreadyExists`.
     pub async fn create(&self, exclusive: bool) -> Result<()> {
         self.run(ObjectRequest::new().create(exclusive)).await.map(drop)
     }
 
+    /// Removes the object with its xattrs and omap; `NotFound` if there is none.
     pub async fn remove(&self) -> Result<()> {
         self.run(ObjectRequest::new().remove()).await.map(drop)
     }
@@ -266,6 +284,7 @@ impl Object {
         self.one(ObjectOpKind::Settle(Empty {})).await.map(drop)
     }
 
+    /// The object's size, time of last change and version; `NotFound` if there is none.
     pub async fn stat(&self) -> Result<StatReply> {
         self.run(ObjectRequest::new().stat()).await?.stat(0)
     }
@@ -280,22 +299,27 @@ impl Object {
         self.run(ObjectRequest::new().compare(offset, expected).write(offset, new)).await.map(drop)
     }
 
+    /// The value of one xattr; `NotFound` if it is not there, or the object is not.
     pub async fn get_xattr(&self, name: impl AsRef<[u8]>) -> Result<Bytes> {
         Ok(self.run(ObjectRequest::new().get_xattr(name)).await?.data(0))
     }
 
+    /// All xattrs of the object, as (name, value).
     pub async fn xattrs(&self) -> Result<Vec<(Bytes, Bytes)>> {
         Ok(self.run(ObjectRequest::new().get_xattrs()).await?.pairs(0)?.0)
     }
 
+    /// Sets or replaces one xattr, making the object if needed.
     pub async fn set_xattr(&self, name: impl AsRef<[u8]>, value: impl Into<Bytes>) -> Result<()> {
         self.run(ObjectRequest::new().set_xattr(name, value)).await.map(drop)
     }
 
+    /// Removes one xattr, if it is there; `NotFound` only if the object is not.
     pub async fn remove_xattr(&self, name: impl AsRef<[u8]>) -> Result<()> {
         self.run(ObjectRequest::new().remove_xattr(name)).await.map(drop)
     }
 
+    /// The omap's pairs for these keys; keys that do not exist are left out.
     pub async fn omap_get<K: AsRef<[u8]>>(
         &self,
         keys: impl IntoIterator<Item = K>,
@@ -327,6 +351,7 @@ impl Object {
         }
     }
 
+    /// Sets or replaces pairs of the omap, all or none, making the object if needed.
     pub async fn omap_set<K: AsRef<[u8]>, V: Into<Bytes>>(
         &self,
         pairs: impl IntoIterator<Item = (K, V)>,
@@ -334,6 +359,7 @@ impl Object {
         self.run(ObjectRequest::new().omap_set(pairs)).await.map(drop)
     }
 
+    /// Removes keys from the omap, all or none.
     pub async fn omap_remove<K: AsRef<[u8]>>(
         &self,
         keys: impl IntoIterator<Item = K>,
@@ -341,6 +367,7 @@ impl Object {
         self.run(ObjectRequest::new().omap_remove(keys)).await.map(drop)
     }
 
+    /// Removes all keys of the omap; data and xattrs stay.
     pub async fn omap_clear(&self) -> Result<()> {
         self.run(ObjectRequest::new().omap_clear()).await.map(drop)
     }
@@ -350,6 +377,7 @@ impl Object {
         self.run(ObjectRequest::new().map_extents(offset, length)).await?.extents(0)
     }
 
+    /// The object's clones with the snapshots that each serves, and whether its head exists.
     pub async fn list_snaps(&self) -> Result<SnapList> {
         self.run(ObjectRequest::new().list_snaps()).await?.snaps(0)
     }

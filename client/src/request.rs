@@ -21,10 +21,12 @@ pub struct ObjectRequest {
 }
 
 impl ObjectRequest {
+    /// A request without operations; each method of the builder adds one at the end.
     pub fn new() -> ObjectRequest {
         ObjectRequest::default()
     }
 
+    /// How many operations there are so far, which is the number that the next one gets.
     pub fn len(&self) -> usize {
         self.ops.len()
     }
@@ -45,19 +47,25 @@ impl ObjectRequest {
         self
     }
 
+    /// Makes the object, empty, if there is none. With `exclusive`, one that exists fails the
+    /// request with `AlreadyExists`.
     pub fn create(self, exclusive: bool) -> ObjectRequest {
         self.op(ObjectOpKind::Create(Create { exclusive }))
     }
 
+    /// Reads up to `length` bytes, fewer at the object's end. `Response::data` has them.
     pub fn read(self, offset: u64, length: u64) -> ObjectRequest {
         self.op(ObjectOpKind::Read(Extent { offset, length }))
     }
 
+    /// Writes at a byte offset, making or growing the object as needed. The checksums are computed
+    /// here.
     pub fn write(self, offset: u64, bytes: impl Into<Bytes>) -> ObjectRequest {
         let bytes = bytes.into();
         self.with(ObjectOpKind::Write(extent(offset, &bytes)), offset, bytes)
     }
 
+    /// Replaces all of the object's data, making the object if needed.
     pub fn write_full(self, bytes: impl Into<Bytes>) -> ObjectRequest {
         let bytes = bytes.into();
         self.with(ObjectOpKind::WriteFull(extent(0, &bytes)), 0, bytes)
@@ -69,6 +77,7 @@ impl ObjectRequest {
         self.with(ObjectOpKind::Fill(extent(0, &bytes)), 0, bytes)
     }
 
+    /// Adds bytes at the object's end, making the object if needed.
     pub fn append(self, bytes: impl Into<Bytes>) -> ObjectRequest {
         let bytes = bytes.into();
         self.with(ObjectOpKind::Append(extent(0, &bytes)), 0, bytes)
@@ -80,42 +89,54 @@ impl ObjectRequest {
         self.with(ObjectOpKind::Compare(extent(offset, &bytes)), offset, bytes)
     }
 
+    /// Sets the object's size in bytes: what lies beyond goes, and what is added reads as zeroes.
+    /// It does not make the object.
     pub fn truncate(self, size: u64) -> ObjectRequest {
         self.op(ObjectOpKind::Truncate(Size { size }))
     }
 
+    /// Makes a range of bytes read as zeroes. It neither makes nor grows the object.
     pub fn zero(self, offset: u64, length: u64) -> ObjectRequest {
         self.op(ObjectOpKind::Zero(Extent { offset, length }))
     }
 
+    /// Removes the object; fails with `NotFound` if there is none.
     pub fn remove(self) -> ObjectRequest {
         self.op(ObjectOpKind::Remove(Empty {}))
     }
 
+    /// Asks for size, time of last change and version. `Response::stat` has them.
     pub fn stat(self) -> ObjectRequest {
         self.op(ObjectOpKind::Stat(Empty {}))
     }
 
+    /// Fails with `Canceled` unless the object is at this version, as `Response::version` told it.
     pub fn assert_version(self, version: EVersion) -> ObjectRequest {
         self.op(ObjectOpKind::AssertVersion(Version { epoch: version.epoch.0, seq: version.seq }))
     }
 
+    /// Reads one xattr. `Response::data` has its value.
     pub fn get_xattr(self, name: impl AsRef<[u8]>) -> ObjectRequest {
         self.op(ObjectOpKind::GetXattr(key(name)))
     }
 
+    /// Reads all xattrs. `Response::pairs` has them.
     pub fn get_xattrs(self) -> ObjectRequest {
         self.op(ObjectOpKind::GetXattrs(Empty {}))
     }
 
+    /// Sets or replaces one xattr, making the object if needed.
     pub fn set_xattr(self, name: impl AsRef<[u8]>, value: impl Into<Bytes>) -> ObjectRequest {
         self.op(ObjectOpKind::SetXattr(Pair { key: key(name).key, value: value.into() }))
     }
 
+    /// Removes one xattr, if it is there. The object has to exist.
     pub fn remove_xattr(self, name: impl AsRef<[u8]>) -> ObjectRequest {
         self.op(ObjectOpKind::RemoveXattr(key(name)))
     }
 
+    /// Fails with `Canceled` unless the stored value, on the left, compares with `value` as asked.
+    /// They are compared as byte strings; a missing xattr is empty.
     pub fn compare_xattr(
         self,
         name: impl AsRef<[u8]>,
@@ -126,6 +147,7 @@ impl ObjectRequest {
         self.op(ObjectOpKind::CompareXattr(CompareXattr { key, value, comparison }))
     }
 
+    /// Reads these keys of the omap. `Response::pairs` has those that exist.
     pub fn omap_get<K: AsRef<[u8]>>(self, keys: impl IntoIterator<Item = K>) -> ObjectRequest {
         self.op(ObjectOpKind::OmapGet(key_list(keys)))
     }
@@ -142,6 +164,7 @@ impl ObjectRequest {
         self.op(ObjectOpKind::OmapList(OmapList { after, prefix, entries_max }))
     }
 
+    /// Sets or replaces pairs of the omap, making the object if needed.
     pub fn omap_set<K: AsRef<[u8]>, V: Into<Bytes>>(
         self,
         pairs: impl IntoIterator<Item = (K, V)>,
@@ -151,18 +174,22 @@ impl ObjectRequest {
         self.op(ObjectOpKind::OmapSet(PairList { pairs, more: false }))
     }
 
+    /// Removes these keys from the omap. A full cluster takes this, too.
     pub fn omap_remove<K: AsRef<[u8]>>(self, keys: impl IntoIterator<Item = K>) -> ObjectRequest {
         self.op(ObjectOpKind::OmapRemove(key_list(keys)))
     }
 
+    /// Removes all keys of the omap; data and xattrs stay.
     pub fn omap_clear(self) -> ObjectRequest {
         self.op(ObjectOpKind::OmapClear(Empty {}))
     }
 
+    /// Asks which parts of a range of bytes are allocated. `Response::extents` has them.
     pub fn map_extents(self, offset: u64, length: u64) -> ObjectRequest {
         self.op(ObjectOpKind::MapExtents(Extent { offset, length }))
     }
 
+    /// Asks for the object's clones. `Response::snaps` has them.
     pub fn list_snaps(self) -> ObjectRequest {
         self.op(ObjectOpKind::ListSnaps(Empty {}))
     }
@@ -235,6 +262,7 @@ impl Response {
         self.results.get(at).map(|result| result.answer.clone()).unwrap_or_default()
     }
 
+    /// What operation `at`, a `stat`, answered.
     pub fn stat(&self, at: usize) -> Result<StatReply> {
         StatReply::decode(self.answer(at)).map_err(undecodable)
     }
@@ -251,6 +279,7 @@ impl Response {
         Ok(list.extents.iter().map(|e| (e.offset, e.length)).collect())
     }
 
+    /// The clones that operation `at`, a `list_snaps`, answered.
     pub fn snaps(&self, at: usize) -> Result<SnapList> {
         SnapList::decode(self.answer(at)).map_err(undecodable)
     }

@@ -29,6 +29,7 @@ pub struct Slot {
 }
 
 impl Slot {
+    /// An empty slot, for a call and its future to share.
     pub fn new() -> Rc<Slot> {
         Rc::default()
     }
@@ -39,6 +40,7 @@ impl Slot {
         self.waker.take()
     }
 
+    /// Takes the answer out if it has come; else keeps `waker` for `fill` to hand out.
     pub fn poll(&self, waker: &Waker) -> Poll<Result<Reply, OpError>> {
         if let Some(result) = self.result.take() {
             return Poll::Ready(result);

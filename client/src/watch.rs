@@ -49,6 +49,7 @@ impl WatchStream {
         self.handle.shared.notices.borrow_mut().pop_front()
     }
 
+    /// Whether a notice is here already; it stays to be taken.
     pub fn has_notices(&self) -> bool {
         !self.handle.shared.notices.borrow().is_empty()
     }

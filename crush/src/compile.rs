@@ -1,5 +1,5 @@
-//! [`Compiled`]: the map as immutable flat arrays, shadow trees built in, every id resolved to an index, ready to
-//! map without allocating.
+//! [`Compiled`]: the map as immutable flat arrays, shadow trees built in, every id resolved to an
+//! index, ready to map without allocating.
 
 use std::collections::BTreeMap;
 
@@ -89,6 +89,7 @@ pub struct Compiled {
 }
 
 impl Compiled {
+    /// Whether the map has a rule of this id; mapping by one that it lacks chooses nothing.
     pub fn rule_exists(&self, rule: u32) -> bool {
         self.steps(rule).is_some()
     }

@@ -32,9 +32,11 @@ pub const DEPTH_MAX: usize = 32;
 pub const CLASSES_MAX: usize = 64;
 /// Shadow buckets of all classes together.
 pub const SHADOWS_MAX: usize = 500_000;
+/// Types of one map, such as `host` and `rack`.
 pub const TYPES_MAX: usize = 256;
 /// Ceph numbers rules with a byte.
 pub const RULES_MAX: usize = 256;
+/// Steps of one rule.
 pub const STEPS_MAX: usize = 100;
 /// Highest count of tries a tunable or a step may ask for: bounds the time of one mapping.
 pub const TRIES_MAX: u32 = 10_000;
@@ -118,6 +120,7 @@ pub enum Alg {
 }
 
 impl Alg {
+    /// The algorithm's name in the text form, after `alg`.
     pub fn as_str(self) -> &'static str {
         match self {
             Alg::Uniform => "uniform",
@@ -129,6 +132,7 @@ impl Alg {
     }
 }
 
+/// One entry of a bucket: a device or another bucket, with the weight that it has there.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Item {
     /// A device (>= 0) or a bucket (< 0).
@@ -163,12 +167,14 @@ impl Bucket {
     }
 }
 
+/// The kind of pool that a rule is meant for. Kept for the text form: mapping does not look at it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RuleKind {
     Replicated,
     Erasure,
 }
 
+/// What a choose step does with a position for which it finds nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mode {
     /// Closes ranks where something was rejected: replicas.
@@ -177,6 +183,8 @@ pub enum Mode {
     Indep,
 }
 
+/// One step of a rule, as in the text form: `Take` starts from an item, `Choose` goes down from
+/// there, `Emit` adds what was chosen to the result. The others override retry settings.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Step {
     Take {
@@ -199,6 +207,8 @@ pub enum Step {
     Emit,
 }
 
+/// How copies are placed: the steps that lead from the hierarchy to a list of OSDs. Each pool names
+/// one by its id.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Rule {
     pub id: u32,
@@ -223,6 +233,7 @@ pub struct CrushMap {
 }
 
 impl CrushMap {
+    /// The retry settings of all rules, where their own steps do not override them.
     pub fn tunables(&self) -> &Tunables {
         &self.tunables
     }
@@ -232,6 +243,7 @@ impl CrushMap {
         self.devices.iter().map(|(&id, device)| (id, device))
     }
 
+    /// The device of that OSD number, whether a bucket holds it or not.
     pub fn device(&self, osd: u32) -> Option<&Device> {
         self.devices.get(&osd)
     }
@@ -241,10 +253,12 @@ impl CrushMap {
         self.types.iter().map(|(&id, name)| (id, name.as_str()))
     }
 
+    /// A type's id by its name, such as `host`.
     pub fn type_id(&self, name: &str) -> Option<u32> {
         self.types.iter().find(|(_, known)| *known == name).map(|(&id, _)| id)
     }
 
+    /// A type's name by its id; `None` if the map declares no such type.
     pub fn type_name(&self, id: u32) -> Option<&str> {
         self.types.get(&id).map(String::as_str)
     }
@@ -254,6 +268,7 @@ impl CrushMap {
         self.buckets.values().rev()
     }
 
+    /// A bucket by its id, which is below 0. `None` for the id of a shadow.
     pub fn bucket(&self, id: i32) -> Option<&Bucket> {
         self.buckets.get(&id)
     }
@@ -268,6 +283,7 @@ impl CrushMap {
         parents.into_iter().map(|(bucket, _)| bucket).collect()
     }
 
+    /// A bucket by its name; looks through all buckets.
     pub fn bucket_by_name(&self, name: &str) -> Option<&Bucket> {
         self.buckets.values().find(|bucket| bucket.name == name)
     }
@@ -277,14 +293,17 @@ impl CrushMap {
         self.rules.values()
     }
 
+    /// A rule by its id, the number that a pool names it by.
     pub fn rule(&self, id: u32) -> Option<&Rule> {
         self.rules.get(&id)
     }
 
+    /// Whether a pool could name this rule id.
     pub fn rule_exists(&self, id: u32) -> bool {
         self.rules.contains_key(&id)
     }
 
+    /// A rule by its name, which people give in place of its id.
     pub fn rule_by_name(&self, name: &str) -> Option<&Rule> {
         self.rules.values().find(|rule| rule.name == name)
     }

@@ -35,6 +35,7 @@ pub struct Scratch {
 }
 
 impl Scratch {
+    /// Empty working memory; it grows to fit each map that it is used with.
     pub fn new() -> Scratch {
         Scratch::default()
     }

@@ -6,8 +6,10 @@
 //! loop that vectorises:
 //!
 //! ```text
-//! hash -> u -> low end <= what ln(u) is short, in octaves <= high end      a polynomial in f32, see `ln::bounds`
-//!      * scale: low end <= cost <= high end                                what an octave costs at this weight
+//! hash -> u -> low end <= what ln(u) is short, in octaves <= high end
+//!                         (a polynomial in f32, see `ln::bounds`)
+//!      * scale: low end <= cost <= high end
+//!                         (scale: what an octave costs at this weight)
 //! ```
 //!
 //! The winner's low end is at most the lowest high end. Where one item alone is that low, it has

@@ -18,6 +18,7 @@ pub enum Want {
     MonOsd(OsdId),
 }
 
+/// All that was gathered for one question: the map, and what monitors and OSDs answered.
 #[derive(Clone, Debug, Default)]
 pub struct Evidence {
     pub map: Option<Rc<OsdMap>>,
@@ -35,6 +36,7 @@ pub struct Evidence {
     pub asked: Vec<OsdId>,
 }
 
+/// What came of asking one OSD to `explain` itself.
 #[derive(Clone, Debug)]
 pub enum OsdAnswer {
     Told(OsdView),
@@ -53,6 +55,8 @@ pub struct Wait {
 }
 
 impl Wait {
+    /// Reads a wait from an OSD's JSON. Absent fields count as empty or zero; `needs` is `None`
+    /// where the record is not understood.
     pub fn read(value: &Value) -> Wait {
         let text = |name: &str| value[name].as_str().unwrap_or_default().to_string();
         let numbers: Vec<u64> = list(&value["numbers"], Value::as_u64);
@@ -68,6 +72,7 @@ impl Wait {
         }
     }
 
+    /// Whether it is a client's request that waits, not a PG or the OSD itself.
     pub fn is_operation(&self) -> bool {
         self.on.starts_with("osd_op ")
     }
@@ -90,10 +95,12 @@ fn osds(value: &Value) -> Vec<OsdId> {
 pub struct OsdView(pub Value);
 
 impl OsdView {
+    /// Where the OSD stands between its start and its stop, such as `Up`; `unknown` if untold.
     pub fn phase(&self) -> &str {
         self.0["phase"].as_str().unwrap_or("unknown")
     }
 
+    /// The epoch of the OSD's osdmap.
     pub fn epoch(&self) -> u64 {
         self.0["epoch"].as_u64().unwrap_or(0)
     }
@@ -108,10 +115,12 @@ impl OsdView {
         self.0["store"]["oldest_request_ms"].as_u64().unwrap_or(0)
     }
 
+    /// How often its store found data whose checksum fails.
     pub fn checksum_errors(&self) -> u64 {
         self.0["store"]["checksum_errors"].as_u64().unwrap_or(0)
     }
 
+    /// How full its store is, in thousandths; zero if the size is not told.
     pub fn used_permille(&self) -> u64 {
         let number = |name: &str| u128::from(self.0["store"][name].as_u64().unwrap_or(0));
         match number("total_bytes") {
@@ -128,18 +137,22 @@ impl OsdView {
         Some((peer["silent_ms"].as_u64()?, peer["refused"] == true))
     }
 
+    /// The OSDs that it watches by heartbeats.
     pub fn peers(&self) -> Vec<OsdId> {
         list(&self.0["heartbeats"], |peer| osd_id(&peer["osd"]))
     }
 
+    /// What the OSD as a whole waits for; each PG tells its own waits.
     pub fn waits(&self) -> Vec<Wait> {
         list(&self.0["waits"], |wait| Some(Wait::read(wait)))
     }
 
+    /// What the OSD says of a PG; `None` if its answer does not name it.
     pub fn pg(&self, pg: PgId) -> Option<PgView<'_>> {
         self.pgs().find(|view| view.id() == Some(pg))
     }
 
+    /// The PGs that the answer tells of, which need not be all that the OSD has.
     pub fn pgs(&self) -> impl Iterator<Item = PgView<'_>> {
         self.0["pgs"].as_array().into_iter().flatten().map(PgView)
     }
@@ -150,6 +163,7 @@ impl OsdView {
         Some((caps["known"] == true, caps["read"] == true, caps["write"] == true))
     }
 
+    /// The PGs that hold its recovery slots: those lent to other primaries if `lent`, else its own.
     pub fn slot_holders(&self, lent: bool) -> Vec<String> {
         let field = if lent { "slots_lent" } else { "recovery_slots" };
         list(&self.0[field], |pg| pg.as_str().map(String::from))
@@ -161,22 +175,27 @@ impl OsdView {
 pub struct PgView<'a>(&'a Value);
 
 impl PgView<'_> {
+    /// Which PG it is; `None` if the answer has no readable id.
     pub fn id(&self) -> Option<PgId> {
         self.0["pgid"].as_str()?.parse().ok()
     }
 
+    /// The PG's state in words joined by `+`, such as `active+clean`.
     pub fn state(&self) -> &str {
         self.0["state"].as_str().unwrap_or("unknown")
     }
 
+    /// Whether `word` is one of the words of the PG's state.
     pub fn has(&self, word: &str) -> bool {
         self.state().split('+').any(|known| known == word)
     }
 
+    /// Whether the OSD that answered is the PG's primary.
     pub fn is_primary(&self) -> bool {
         self.0["primary"] == true
     }
 
+    /// The acting set as that OSD sees it, the primary first.
     pub fn acting(&self) -> Vec<OsdId> {
         osds(&self.0["acting"])
     }
@@ -192,6 +211,7 @@ impl PgView<'_> {
         osds(&self.0["past_down"])
     }
 
+    /// What the PG and the operations in it wait for.
     pub fn waits(&self) -> Vec<Wait> {
         list(&self.0["waits"], |wait| Some(Wait::read(wait)))
     }
@@ -201,10 +221,13 @@ impl PgView<'_> {
         self.0.get("gate").map(Wait::read)
     }
 
+    /// Whether the object asked about is `unfound`, `missing_here`, `damaged` or `unseen`, as
+    /// `what` says. False if no object was asked about.
     pub fn object(&self, what: &str) -> bool {
         self.0["object"][what] == true
     }
 
+    /// How many errors scrub has found in the PG that are not repaired.
     pub fn scrub_errors(&self) -> u64 {
         self.0["scrub_errors"].as_u64().unwrap_or(0)
     }
@@ -215,10 +238,12 @@ impl PgView<'_> {
 pub struct MonView(pub Testimony);
 
 impl MonView {
+    /// The name of the monitor that answered: `a` of `mon.a`.
     pub fn name(&self) -> &str {
         &self.0.mon
     }
 
+    /// The name of the leading monitor; `None` if the one that answered knows of none.
     pub fn leader(&self) -> Option<&str> {
         self.0.leader.as_deref()
     }
@@ -228,22 +253,27 @@ impl MonView {
         self.0.led_ms.unwrap_or(0)
     }
 
+    /// The monitors that it has not heard lately, by name.
     pub fn silent(&self) -> &[String] {
         &self.0.silent
     }
 
+    /// The voting monitors that it hears, itself included, by name.
     pub fn in_quorum(&self) -> &[String] {
         &self.0.in_quorum
     }
 
+    /// How many monitors the monmap has.
     pub fn mons(&self) -> usize {
         self.0.mons.len()
     }
 
+    /// The address of the monitor of that name; `?` if the monmap has none such.
     pub fn address(&self, mon: &str) -> &str {
         self.0.mons.iter().find(|known| known.name == mon).map_or("?", |known| &known.address)
     }
 
+    /// The epoch of the monitor's osdmap.
     pub fn epoch(&self) -> u64 {
         self.0.epoch
     }
@@ -267,6 +297,7 @@ impl MonView {
         Some(self.osd(id)?.report.as_ref()?.age_ms)
     }
 
+    /// For how long the monitor has been leading; zero if it does not lead.
     pub fn leading_ms(&self) -> u64 {
         self.0.leading_ms
     }
@@ -277,6 +308,8 @@ impl MonView {
         reports.map(|report| (OsdId(report.by), report.refused)).collect()
     }
 
+    /// The line of the cluster log that tells why an OSD is out; `None` if it is in, or the log
+    /// does not reach back so far.
     pub fn out(&self, id: OsdId) -> Option<&str> {
         self.osd(id)?.out.as_ref()?.text.as_deref()
     }
@@ -287,6 +320,7 @@ impl MonView {
         Some((found.by.as_deref()?, found.at_ms?))
     }
 
+    /// The fullest OSD that has reported to this monitor, and its used space in thousandths.
     pub fn fullest(&self) -> Option<(OsdId, u64)> {
         self.0.fullest.as_ref().map(|fullest| (OsdId(fullest.osd), fullest.used_permille))
     }
@@ -297,10 +331,12 @@ impl MonView {
         acting.map(|&id| OsdId(id)).collect()
     }
 
+    /// Whether the authmap has the entity asked about; `None` if none was asked about.
     pub fn entity_known(&self) -> Option<bool> {
         self.0.entity.as_ref().map(|entity| entity.known)
     }
 
+    /// The caps of the entity asked about for a service such as `osd`; `None` if it has none there.
     pub fn entity_caps(&self, service: &str) -> Option<&str> {
         self.0.entity.as_ref()?.caps.get(service).map(String::as_str)
     }

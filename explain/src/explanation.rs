@@ -10,6 +10,7 @@ macro_rules! causes {
         pub enum Cause { $($(#[$doc])* $name),* }
 
         impl Cause {
+            /// The word that stands for the cause in JSON.
             pub fn code(self) -> &'static str {
                 match self { $(Cause::$name => $code),* }
             }
@@ -98,6 +99,7 @@ pub struct Step {
     pub starts: Option<String>,
 }
 
+/// The answer of `nacre explain` to one question: why something is stuck, and what to do.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Explanation {
     pub question: String,
@@ -110,10 +112,12 @@ pub struct Explanation {
 }
 
 impl Explanation {
+    /// The last link of the chain, which tells the cause; `None` if the chain is empty.
     pub fn leaf(&self) -> Option<&Link> {
         self.chain.last()
     }
 
+    /// The explanation for programs, with the cause as its code.
     pub fn to_json(&self) -> Value {
         let chain: Vec<Value> =
             self.chain.iter().map(|l| json!({"on": l.on, "says": l.says})).collect();

@@ -4,6 +4,7 @@ use nacre_maps::Fence;
 use nacre_types::{EntityName, OsdId, PgId};
 use std::fmt;
 
+/// What `nacre explain` is asked about: where its walk from wait to wait begins.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Question {
     Pg(PgId),

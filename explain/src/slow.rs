@@ -73,6 +73,8 @@ pub struct Times {
     pub blame: Blame,
 }
 
+/// The time that measured operations spent in one stage, with its `name` in records and its `title`
+/// for people.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Stage {
     pub name: String,

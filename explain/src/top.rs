@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fmt;
 
+/// The answer of `nacre top`: the clients at work, and which OSDs were asked.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Top {
     /// Most operations first.
@@ -105,6 +106,7 @@ impl Top {
         Top { rows, asked }
     }
 
+    /// The rows for programs, with the OSDs that did not answer.
     pub fn to_json(&self) -> Value {
         let rows = self.rows.iter().map(|row| {
             json!({

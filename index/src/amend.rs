@@ -1,4 +1,5 @@
-//! Changes of a version that exists: its tags, its lock, who gets at it, and that its blob is shared.
+//! Changes of a version that exists: its tags, its lock, who gets at it, and that its blob is
+//! shared.
 
 use crate::call::{Amend, Reason, Share, Shared, Stored};
 use crate::check::OBJECT_BYTES_MAX;

@@ -39,6 +39,8 @@ pub trait Request: Into<Call> {
 
 macro_rules! calls {
     ($tags:literal $($tag:tt $name:ident $effect:ident -> $answer:ident,)*) => {
+        /// One call on a range, as an object operation carries it. `ask` is absent if this version
+        /// does not know the call.
         #[derive(Clone, PartialEq, prost::Message)]
         pub struct Call {
             #[prost(oneof = "Ask", tags = $tags)]
@@ -53,6 +55,8 @@ macro_rules! calls {
         }
 
         impl Call {
+            /// What the call does to its range. An unknown one counts as a read; `check` refuses
+            /// it.
             pub fn effect(&self) -> Effect {
                 match &self.ask {
                     $(Some(Ask::$name(_)) => Effect::$effect,)*
@@ -169,6 +173,7 @@ pub enum Reason {
     Moving = 17,
 }
 
+/// A range's refusal of a call: a `Reason`, with the range or the part that the reason speaks of.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Refused {
     #[prost(enumeration = "Reason", tag = "1")]
@@ -193,6 +198,7 @@ pub struct Reply {
     pub outcome: Option<Outcome>,
 }
 
+/// How a call ended: refused, with nothing changed, or answered.
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub enum Outcome {
     #[prost(message, tag = "1")]
@@ -203,7 +209,8 @@ pub enum Outcome {
 }
 
 impl Reply {
-    /// The answer to a request of that type, or why the range refused it; `None` if this is neither.
+    /// The answer to a request of that type, or why the range refused it; `None` if this is
+    /// neither.
     pub fn to<R: Request>(&self) -> Option<Result<R::Answer, Refused>> {
         match &self.outcome {
             Some(Outcome::Refused(refused)) => Some(Err(*refused)),

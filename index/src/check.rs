@@ -17,6 +17,7 @@ pub const ROW_BYTES_MAX: usize = 32 << 10;
 pub const ROW_KEY_BYTES_MAX: usize = 1 + 2 * KEY_BYTES_MAX + 2 + ID_BYTES + 8;
 /// **Invariant (s3 B13):** one call touches no more: no other request waits for a large bucket.
 pub const ROWS_MAX: usize = 1000;
+/// Most bytes of rows that one call reads or brings along (s3 B13).
 pub const BYTES_MAX: usize = 4 << 20;
 /// Most notes that are read at once: their rows fit [`BYTES_MAX`]. No more than these may be left
 /// when keys are handed over.

@@ -149,6 +149,7 @@ pub struct Filling {
 
 /// More than this is a reason to split.
 pub const ROWS_SPLIT: u64 = 10_000;
+/// More bytes of rows than this, keys and values, are a reason to split.
 pub const BYTES_SPLIT: u64 = 8 << 20;
 /// Two neighbours that have together less than this part of it are a reason to merge them.
 const MERGED_PART: u64 = 8;
@@ -192,6 +193,7 @@ impl Header {
         self.last_order
     }
 
+    /// Gives out a number for an offer, a mover or a note: larger than all before in this range.
     pub fn next_number(&mut self) -> u64 {
         self.last_number = self.last_number.saturating_add(1);
         self.last_number
@@ -288,10 +290,12 @@ impl Counters {
         }
     }
 
+    /// Counts a row that is added; `row` comes from `Counters::of`.
     pub fn add(&mut self, row: Counters) {
         self.each(row, u64::saturating_add);
     }
 
+    /// Takes back what a row that goes has counted; no counter goes below zero.
     pub fn take(&mut self, row: Counters) {
         self.each(row, u64::saturating_sub);
     }

@@ -51,12 +51,14 @@ impl Kind {
         Kind::Version,
     ];
 
+    /// What the row of this key holds; `None` if the key is empty or its first byte is no kind's.
     pub fn of(row: &[u8]) -> Option<Kind> {
         use Kind::*;
         let all = [Header, Object, Version, Null, Data, Upload, Receipt, Intent, Garbage, Note];
         all.into_iter().chain([Sealed]).find(|kind| row.first() == Some(&(*kind as u8)))
     }
 
+    /// Whether rows of this kind belong to an S3 key, and so move with it to another range.
     pub fn is_of_keys(self) -> bool {
         Kind::OF_KEYS.contains(&self)
     }
@@ -86,7 +88,8 @@ pub fn past(kind: Kind, prefix: &[u8]) -> Option<Vec<u8>> {
     while out.len() > 1 && out.last() == Some(&0xff) {
         out.pop();
     }
-    // A row's key cannot be this one: 00 is followed by ff or 01, and never by what 00 becomes here.
+    // A row's key cannot be this one: 00 is followed by ff or 01, and never by what 00 becomes
+    // here.
     let last = out.last_mut().filter(|_| prefix.iter().any(|&byte| byte != 0xff))?;
     *last += 1;
     Some(out)
@@ -99,10 +102,12 @@ pub fn row(kind: Kind, key: &[u8]) -> Vec<u8> {
     out
 }
 
+/// The key of a version's row. The order is inverted, so that newer versions sort first.
 pub fn version(key: &[u8], order: u64) -> Vec<u8> {
     [&row(Kind::Version, key)[..], &(!order).to_be_bytes()].concat()
 }
 
+/// The key of the row that holds the bytes of a small object's version.
 pub fn data(key: &[u8], order: u64) -> Vec<u8> {
     [&row(Kind::Data, key)[..], &order.to_be_bytes()].concat()
 }
@@ -112,6 +117,7 @@ pub fn upload(kind: Kind, key: &[u8], upload: &[u8]) -> Vec<u8> {
     [&row(kind, key)[..], upload].concat()
 }
 
+/// The key of the row that announces one reference to a blob that is being written.
 pub fn intent(key: &[u8], blob: &[u8], reference: u64) -> Vec<u8> {
     [&row(Kind::Intent, key)[..], blob, &reference.to_be_bytes()].concat()
 }
@@ -121,8 +127,10 @@ pub fn garbage(blob: &[u8], reference: u64, rest: bool) -> Vec<u8> {
     [&[Kind::Garbage as u8], blob, &reference.to_be_bytes(), &[u8::from(rest)]].concat()
 }
 
+/// Length of the key of every garbage row: kind, blob, reference, and the `rest` byte.
 pub const GARBAGE_BYTES: usize = 1 + ID_BYTES + 8 + 1;
 
+/// The key of the note that says that `row` has changed since it was offered.
 pub fn note(row: &[u8]) -> Vec<u8> {
     [&[Kind::Note as u8], row].concat()
 }

@@ -118,6 +118,7 @@ pub struct Served {
     pub null: bool,
 }
 
+/// Who may remove a version before its lock's `until_ms`: the modes of S3 Object Lock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, prost::Enumeration)]
 #[repr(i32)]
 pub enum Retention {

@@ -61,6 +61,7 @@ pub(crate) struct Table<'a> {
 }
 
 impl<'a> Table<'a> {
+    /// Reads the range's header for one call. Where there is none, `exists` is false.
     pub fn load(rows: &'a dyn Rows, now_ms: u64) -> Result<Table<'a>> {
         let row = [Kind::Header as u8];
         let stored = match rows.get(&row)? {
@@ -106,6 +107,7 @@ impl<'a> Table<'a> {
         Ok(value)
     }
 
+    /// A row's value as the call's own changes leave it; `None` if there is no such row.
     pub fn get(&self, row: &[u8]) -> Result<Option<Bytes>> {
         match self.changes.get(row) {
             Some(changed) => Ok(changed.clone()),
@@ -113,6 +115,7 @@ impl<'a> Table<'a> {
         }
     }
 
+    /// A row's value as `get` finds it, decoded; `Stop::Damaged` if it does not decode.
     pub fn read<M: Message + Default>(&self, row: &[u8]) -> Result<Option<M>> {
         self.get(row)?.map(|value| decode(row, &value)).transpose()
     }
@@ -162,14 +165,17 @@ impl<'a> Table<'a> {
         Ok(())
     }
 
+    /// Writes a row with this value as it is. Reads the old one, to keep the counters right.
     pub fn set_bytes(&mut self, row: Vec<u8>, value: Bytes) -> Result<()> {
         self.change(row, Some(value))
     }
 
+    /// Writes a row with this value encoded. Reads the old one, to keep the counters right.
     pub fn set(&mut self, row: Vec<u8>, value: &impl Message) -> Result<()> {
         self.change(row, Some(value.encode_to_vec().into()))
     }
 
+    /// Removes a row and takes it off the counters; one that is not there is no error.
     pub fn remove(&mut self, row: Vec<u8>) -> Result<()> {
         if self.get(&row)?.is_some() {
             self.change(row, None)?;

@@ -15,6 +15,7 @@ pub struct AuthEntry {
     pub created_ms: u64,
 }
 
+/// All entities and their caps at one epoch. Its epochs are its own, not the osdmap's.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct AuthMap {
     pub epoch: Epoch,
@@ -40,6 +41,7 @@ struct EntityBytes {
 }
 
 impl AuthMap {
+    /// Whether the entity exists, whatever it may do.
     pub fn contains(&self, entity: &EntityName) -> bool {
         self.entities.contains_key(entity)
     }
@@ -60,6 +62,7 @@ impl AuthMap {
         self.caps(entity, "osd").is_some_and(|caps| caps.allow(needed, pool, namespace))
     }
 
+    /// The whole map as the monitors send it to daemons, with caps in their text form.
     pub fn encode(&self) -> Bytes {
         let entity = |(name, entry): (&EntityName, &AuthEntry)| EntityBytes {
             name: name.to_string(),
@@ -74,6 +77,7 @@ impl AuthMap {
         AuthMapBytes { epoch: self.epoch.0, entities }.encode_to_vec().into()
     }
 
+    /// Reads what `encode` wrote. One name or cap that does not parse makes the whole map an error.
     pub fn decode(bytes: &[u8]) -> Result<AuthMap, MapError> {
         let bad = |e: &dyn ToString| MapError::malformed("authmap", e.to_string());
         let raw = AuthMapBytes::decode(bytes).map_err(|e| bad(&e))?;

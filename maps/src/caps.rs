@@ -16,8 +16,11 @@ pub struct Access {
 }
 
 impl Access {
+    /// Reading alone: the letter `r`.
     pub const READ: Access = Access { read: true, write: false, execute: false };
+    /// Writing alone, the letter `w`: it does not include reading.
     pub const WRITE: Access = Access { read: false, write: true, execute: false };
+    /// All three letters: `*`.
     pub const ALL: Access = Access { read: true, write: true, execute: true };
 
     fn includes(self, needed: Access) -> bool {
@@ -40,6 +43,7 @@ pub struct Caps {
     grants: Vec<Grant>,
 }
 
+/// Why a text is not a cap; repeats at most 200 characters of it.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("'{text}' is not a cap: {reason}; write for example 'allow rw pool=rbd'")]
 pub struct CapsError {
@@ -53,6 +57,7 @@ impl Caps {
         Caps { grants: vec![Grant { access: Access::ALL, pool: None, namespace: None }] }
     }
 
+    /// Whether the cap has no grant, and so allows nothing.
     pub fn is_empty(&self) -> bool {
         self.grants.is_empty()
     }

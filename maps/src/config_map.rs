@@ -9,6 +9,7 @@ use nacre_types::{EntityName, Epoch};
 use prost::Message;
 use std::collections::BTreeMap;
 
+/// All settings that were made, at one epoch. Values are text, and defaults are not in it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ConfigMap {
     pub epoch: Epoch,
@@ -58,6 +59,7 @@ impl ConfigMap {
         self.sections.retain(|_, section| !section.is_empty());
     }
 
+    /// The whole configuration as the monitors send it.
     pub fn encode(&self) -> Bytes {
         let section = |(who, values): (&String, &BTreeMap<String, String>)| SectionBytes {
             who: who.clone(),
@@ -67,6 +69,7 @@ impl ConfigMap {
         ConfigMapBytes { epoch: self.epoch.0, sections }.encode_to_vec().into()
     }
 
+    /// Reads what `encode` wrote. Does not check that the settings exist or their values fit.
     pub fn decode(bytes: &[u8]) -> Result<ConfigMap, MapError> {
         let raw =
             ConfigMapBytes::decode(bytes).map_err(|e| MapError::malformed("configuration", e))?;

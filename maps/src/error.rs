@@ -2,6 +2,7 @@
 
 use nacre_types::Epoch;
 
+/// Why a map or an incremental was refused: it does not decode, or does not follow the map at hand.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum MapError {
     #[error("the {what} does not decode: {reason}")]

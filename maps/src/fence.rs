@@ -34,6 +34,7 @@ pub enum FenceError {
 }
 
 impl Fence {
+    /// The fence that shuts one run of a client out of everything.
     pub fn run(entity: EntityName, run: u64) -> Fence {
         Fence { entity, run: Some(run), series: None }
     }

@@ -10,8 +10,10 @@ macro_rules! flags {
         pub enum Flag { $($(#[$doc])* $name),* }
 
         impl Flag {
+            /// Every flag, in the order of their bits.
             pub const ALL: &[Flag] = &[$(Flag::$name),*];
 
+            /// The name that `osd set` and `osd unset` know the flag by.
             pub fn as_str(self) -> &'static str {
                 match self { $(Flag::$name => $text),* }
             }
@@ -48,24 +50,30 @@ flags! {
 pub struct Flags(pub(crate) u64);
 
 impl Flags {
+    /// Whether the flag is set.
     pub fn contains(self, flag: Flag) -> bool {
         self.0 & flag.bit() != 0
     }
 
+    /// These flags with `flag` set as well.
     #[must_use]
     pub fn with(self, flag: Flag) -> Flags {
         Flags(self.0 | flag.bit())
     }
 
+    /// These flags with `flag` cleared.
     #[must_use]
     pub fn without(self, flag: Flag) -> Flags {
         Flags(self.0 & !flag.bit())
     }
 
+    /// The flags that are set, in the order of their bits; bits unknown to this version are left
+    /// out.
     pub fn iter(self) -> impl Iterator<Item = Flag> {
         Flag::ALL.iter().copied().filter(move |&flag| self.contains(flag))
     }
 
+    /// The set as a word, with the bits that the wire has.
     pub fn bits(self) -> u64 {
         self.0
     }

@@ -13,6 +13,7 @@ use nacre_types::{Epoch, PoolId};
 use prost::Message;
 use std::collections::BTreeMap;
 
+/// The file systems and metadata servers at one epoch. Its epochs are its own, not the osdmap's.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct FsMap {
     pub epoch: Epoch,
@@ -24,6 +25,7 @@ pub struct FsMap {
     pub servers: BTreeMap<String, MdsInfo>,
 }
 
+/// One file system: its two pools, and the run of a metadata server that serves it, if one does.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FileSystem {
     pub name: String,
@@ -43,6 +45,7 @@ pub struct Serving {
     pub instance: u64,
 }
 
+/// One metadata server as its beacons describe it, whether it serves or stands by.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MdsInfo {
     /// Its number as a client of the OSDs: what it is shut out by.
@@ -93,6 +96,7 @@ struct MdsInfoBytes {
 }
 
 impl FsMap {
+    /// The file system of that name, with its number.
     pub fn by_name(&self, name: &str) -> Option<(u32, &FileSystem)> {
         self.file_systems.iter().find(|(_, fs)| fs.name == name).map(|(&id, fs)| (id, fs))
     }
@@ -113,6 +117,7 @@ impl FsMap {
         (info.instance == serving.instance).then_some((serving.name.as_str(), info))
     }
 
+    /// The whole map as the monitors send it to clients and metadata servers.
     pub fn encode(&self) -> Bytes {
         let file_system = |(&id, fs): (&u32, &FileSystem)| {
             let bytes = FileSystemBytes {
@@ -139,6 +144,7 @@ impl FsMap {
         raw.encode_to_vec().into()
     }
 
+    /// Reads what `encode` wrote. Does not check that the servers it names are in `servers`.
     pub fn decode(bytes: &[u8]) -> Result<FsMap, MapError> {
         let raw = FsMapBytes::decode(bytes).map_err(|e| MapError::malformed("fsmap", e))?;
         let file_system = |(id, fs): (u32, FileSystemBytes)| {

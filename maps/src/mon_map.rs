@@ -17,6 +17,7 @@ pub struct MonInfo {
     pub raft_id: u64,
 }
 
+/// The monitors of the cluster `fsid` at one epoch. Its epochs are its own, not the osdmap's.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct MonMap {
     pub fsid: String,
@@ -53,10 +54,12 @@ impl MonMap {
         }
     }
 
+    /// The name, without `mon.`, of the monitor with this Raft number; `None` if it is no member.
     pub fn name_of(&self, raft_id: u64) -> Option<&str> {
         self.mons.iter().find(|(_, info)| info.raft_id == raft_id).map(|(name, _)| name.as_str())
     }
 
+    /// The whole map as the monitors send it, and as a new monitor's store begins with it.
     pub fn encode(&self) -> Bytes {
         let bytes = MonMapBytes {
             fsid: self.fsid.clone(),
@@ -67,6 +70,7 @@ impl MonMap {
         bytes.encode_to_vec().into()
     }
 
+    /// Reads what `encode` wrote. Does not check which cluster the map is of.
     pub fn decode(bytes: &[u8]) -> Result<MonMap, MapError> {
         let raw = MonMapBytes::decode(bytes).map_err(|e| MapError::malformed("monmap", e))?;
         let MonMapBytes { fsid, epoch, mons, last_raft_id } = raw;

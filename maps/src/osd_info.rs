@@ -60,6 +60,7 @@ pub struct OsdInfo {
 }
 
 impl OsdInfo {
+    /// The entry of an OSD that has never booted: down, out, with the default primary affinity.
     pub fn new(uuid: &str) -> OsdInfo {
         OsdInfo {
             uuid: uuid.into(),
@@ -79,6 +80,7 @@ impl OsdInfo {
         Epoch(self.created)
     }
 
+    /// Whether placement may use it: its weight is above zero. It may be down all the same.
     pub fn is_in(&self) -> bool {
         self.weight > WEIGHT_OUT
     }
@@ -109,18 +111,22 @@ impl OsdInfo {
         !self.up && self.booted && self.lost_at <= self.down_at
     }
 
+    /// Marks it up from `epoch` on; from then on it counts as booted.
     pub fn mark_up(&mut self, epoch: Epoch) {
         (self.up, self.up_from, self.booted, self.down_since_ms) = (true, epoch.0, true, 0);
     }
 
+    /// Marks it down in `epoch`, at the wall time `now_ms`. It stays in.
     pub fn mark_down(&mut self, epoch: Epoch, now_ms: u64) {
         (self.up, self.down_at, self.down_since_ms) = (false, epoch.0, now_ms.max(1));
     }
 
+    /// Records that it was alive in `epoch`; `up_thru` never goes back.
     pub fn set_up_thru(&mut self, epoch: Epoch) {
         self.up_thru = self.up_thru.max(epoch.0);
     }
 
+    /// Records that an administrator gave up its data in `epoch`, so that PGs stop waiting for it.
     pub fn mark_lost(&mut self, epoch: Epoch) {
         self.lost_at = epoch.0;
     }

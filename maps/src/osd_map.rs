@@ -69,46 +69,57 @@ impl OsdMap {
         })
     }
 
+    /// The id of the cluster that the map belongs to.
     pub fn fsid(&self) -> &str {
         &self.fsid
     }
 
+    /// The map's number: 0 before the cluster's first, then one more with each incremental.
     pub fn epoch(&self) -> Epoch {
         self.epoch
     }
 
+    /// The hash chained over all incrementals so far: the same in every daemon at the same epoch.
     pub fn hash(&self) -> u64 {
         self.hash
     }
 
+    /// When the cluster's first map was made, in wall milliseconds.
     pub fn created_ms(&self) -> u64 {
         self.created_ms
     }
 
+    /// When this epoch was made, in wall milliseconds.
     pub fn modified_ms(&self) -> u64 {
         self.modified_ms
     }
 
+    /// The cluster-wide switches that are set, such as `noout`.
     pub fn flags(&self) -> Flags {
         self.flags
     }
 
+    /// From which share of its space an OSD counts as nearly full, too full for backfill, and full.
     pub fn ratios(&self) -> Ratios {
         self.ratios
     }
 
+    /// All OSDs that exist, up or not, in the order of their numbers.
     pub fn osds(&self) -> impl Iterator<Item = (OsdId, &OsdInfo)> {
         self.osds.iter().map(|(&id, info)| (id, &**info))
     }
 
+    /// An OSD's entry; `None` if it was never made, or was purged.
     pub fn osd(&self, id: OsdId) -> Option<&OsdInfo> {
         self.osds.get(&id).map(|info| &**info)
     }
 
+    /// Whether the OSD is marked up; false for one that does not exist.
     pub fn is_up(&self, id: OsdId) -> bool {
         self.osds.get(&id).is_some_and(|osd| osd.up)
     }
 
+    /// Whether placement may use the OSD, up or not; false for one that does not exist.
     pub fn is_in(&self, id: OsdId) -> bool {
         self.osds.get(&id).is_some_and(|osd| osd.is_in())
     }
@@ -118,42 +129,55 @@ impl OsdMap {
         self.osds.get(&id).filter(|osd| osd.up).map(|osd| osd.address.as_str())
     }
 
+    /// All pools, in the order of their numbers.
     pub fn pools(&self) -> impl Iterator<Item = (PoolId, &Pool)> {
         self.pools.iter().map(|(&id, pool)| (id, pool))
     }
 
+    /// A pool by its number; `None` if it was removed, or is not made yet at this epoch.
     pub fn pool(&self, id: PoolId) -> Option<&Pool> {
         self.pools.get(&id)
     }
 
+    /// The pool of that name, with its number; looks through all pools.
     pub fn pool_by_name(&self, name: &str) -> Option<(PoolId, &Pool)> {
         self.pools().find(|(_, pool)| pool.name == name)
     }
 
+    /// The highest pool number ever given. A missing pool whose number is not above it was removed.
     pub fn last_pool(&self) -> PoolId {
         self.last_pool
     }
 
+    /// The CRUSH map with its names: the form to show, or to copy and edit.
     pub fn crush(&self) -> &CrushMap {
         &self.crush
     }
 
+    /// The CRUSH map in the form that computes placement.
     pub fn compiled(&self) -> &Compiled {
         &self.compiled
     }
 
+    /// Acting sets that primaries have asked for in place of the up set, while their PGs recover.
     pub fn pg_temp(&self) -> &BTreeMap<PgId, Vec<OsdId>> {
         &self.pg_temp
     }
 
+    /// PGs that are pinned to OSDs in place of what CRUSH says. A pin counts only while all of its
+    /// OSDs are in.
     pub fn pg_upmap(&self) -> &BTreeMap<PgId, Vec<OsdId>> {
         &self.pg_upmap
     }
 
+    /// Pairs (from, to) by PG: `to` takes the place of `from` in what CRUSH says, if it is in and
+    /// not there already.
     pub fn pg_upmap_items(&self) -> &BTreeMap<PgId, Vec<(OsdId, OsdId)>> {
         &self.pg_upmap_items
     }
 
+    /// Every fence, with the wall millisecond at which it ends. It holds as long as it is in the
+    /// map.
     pub fn blocklist(&self) -> &BTreeMap<Fence, u64> {
         &self.blocklist
     }
@@ -205,10 +229,13 @@ impl OsdMap {
         incremental.apply_to(self)
     }
 
+    /// The whole map as it is sent and stored, without the placement that is computed from it.
     pub fn encode(&self) -> Bytes {
         encode::encode_map(self)
     }
 
+    /// Reads what `encode` wrote and compiles its CRUSH map. An error if a part is malformed or out
+    /// of bounds.
     pub fn decode(bytes: &[u8]) -> Result<OsdMap, MapError> {
         encode::decode_map(bytes)
     }

@@ -15,10 +15,12 @@ pub struct PgPlacement {
 }
 
 impl PgPlacement {
+    /// The first OSD of the up set; `None` if none of the PG's OSDs is up.
     pub fn up_primary(&self) -> Option<OsdId> {
         self.up.first().copied()
     }
 
+    /// The OSD that orders the PG's writes and serves its reads; `None` if the acting set is empty.
     pub fn primary(&self) -> Option<OsdId> {
         self.acting.first().copied()
     }

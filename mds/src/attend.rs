@@ -32,8 +32,8 @@ struct Served {
     work: Pin<Box<dyn Future<Output = String>>>,
 }
 
-/// Works until the run is over. `told` hears of each beacon whether it was answered. Dropping it is a
-/// crash, which loses nothing that was answered.
+/// Works until the run is over. `told` hears of each beacon whether it was answered. Dropping it is
+/// a crash, which loses nothing that was answered.
 pub async fn attend(
     cluster: &Cluster,
     beacons: &Beacons,

@@ -14,6 +14,7 @@ pub struct Rights {
     pub write: bool,
 }
 
+/// What goes into a metadata server's machine: time, clients' messages, and the ends of its tasks.
 #[derive(Clone, PartialEq, Debug)]
 #[expect(clippy::large_enum_variant, reason = "nearly all events are requests")]
 pub enum Event {
@@ -42,6 +43,7 @@ pub enum Event {
     },
 }
 
+/// What a metadata server's machine asks of its driver, to be carried out in order.
 #[derive(Clone, PartialEq, Debug)]
 #[expect(clippy::large_enum_variant, reason = "nearly all effects are answers")]
 pub enum Effect {
@@ -99,6 +101,7 @@ pub enum Task {
     },
 }
 
+/// What a `Task` brought; it comes back in `Event::Done`.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Answer {
     Done,

@@ -2,8 +2,8 @@
 //!
 //! Two levels conflict if one of them is `Exclusive` and the other at least `Shared`. Whoever needs
 //! an inode for itself has the others asked for theirs first; they answer by giving back. A recall
-//! and a grant may cross on the way, so each grant has a number, and only giving back the newest one
-//! counts.
+//! and a grant may cross on the way, so each grant has a number, and only giving back the newest
+//! one counts.
 
 use nacre_types::Instant;
 use nacre_wire::messages::FsHold;
@@ -14,6 +14,7 @@ use std::time::Duration;
 /// itself: two hosts at work in one directory would recall it from each other all the time.
 const CONTENDED: Duration = Duration::from_secs(1);
 
+/// What one session holds of one inode, and the number of the newest grant.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Held {
     pub level: FsHold,
@@ -22,6 +23,8 @@ pub struct Held {
     pub recalled: Option<FsHold>,
 }
 
+/// Who holds which inodes of a file system, by inode and session. It lies in memory alone: clients
+/// say again what they hold when a server takes over.
 #[derive(Debug, Default)]
 pub struct Holds {
     by_inode: BTreeMap<u64, BTreeMap<u64, Held>>,
@@ -38,14 +41,18 @@ impl Holds {
         Holds { last_grant: run << 32, ..Holds::default() }
     }
 
+    /// Whether a session has not come back since this server took over, so that what it holds is
+    /// unknown.
     pub fn is_absent(&self, session: u64) -> bool {
         self.absent.contains(&session)
     }
 
+    /// Whether some session has not come back yet: then any inode may be open there.
     pub fn any_absent(&self) -> bool {
         !self.absent.is_empty()
     }
 
+    /// Notes that a session of a former server is awaited, or that it is not any more.
     pub fn set_absent(&mut self, session: u64, absent: bool) {
         match absent {
             true => self.absent.insert(session),
@@ -53,14 +60,17 @@ impl Holds {
         };
     }
 
+    /// What a session holds of an inode; `None` if nothing.
     pub fn of(&self, ino: u64, session: u64) -> Option<&Held> {
         self.by_inode.get(&ino)?.get(&session)
     }
 
+    /// The level at which a session holds an inode; `Nothing` if it does not.
     pub fn level(&self, ino: u64, session: u64) -> FsHold {
         self.of(ino, session).map_or(FsHold::Nothing, |held| held.level)
     }
 
+    /// Whether any session holds the inode, if only as open. Absent ones do not count.
     pub fn is_held(&self, ino: u64) -> bool {
         self.by_inode.contains_key(&ino)
     }
@@ -92,6 +102,7 @@ impl Holds {
         }
     }
 
+    /// Whether the inode was recalled from somebody within the last `CONTENDED`.
     pub fn is_contended(&self, ino: u64, now: Instant) -> bool {
         self.contended.get(&ino).is_some_and(|&until| until > now)
     }
@@ -117,6 +128,7 @@ impl Holds {
         (level, held.grant)
     }
 
+    /// A session keeps at most `level` of an inode from now on. A recall that this meets is over.
     pub fn lower(&mut self, ino: u64, session: u64, level: FsHold) {
         let Some(holders) = self.by_inode.get_mut(&ino) else { return };
         let Some(held) = holders.get_mut(&session) else { return };
@@ -135,12 +147,13 @@ impl Holds {
         }
     }
 
+    /// Whether a session was asked to give back some of an inode, and has not done so yet.
     pub fn is_recalled(&self, ino: u64, session: u64) -> bool {
         self.of(ino, session).is_some_and(|held| held.recalled.is_some())
     }
 
-    /// A client that came back still holds what it did, under a new grant: it does not know what was
-    /// asked of it meanwhile.
+    /// A client that came back still holds what it did, under a new grant: it does not know what
+    /// was asked of it meanwhile.
     pub fn renew(&mut self, ino: u64, session: u64, level: FsHold) -> u64 {
         if let Some(held) = self.by_inode.get_mut(&ino).and_then(|all| all.get_mut(&session)) {
             held.recalled = None;
@@ -148,8 +161,8 @@ impl Holds {
         self.grant(ino, session, level).1
     }
 
-    /// Notes that a session is asked to keep at most `level`. Answers its newest grant, or none if it
-    /// was asked before.
+    /// Notes that a session is asked to keep at most `level`. Answers its newest grant, or none if
+    /// it was asked before.
     pub fn recall(&mut self, ino: u64, session: u64, level: FsHold, now: Instant) -> Option<u64> {
         self.contended.insert(ino, now + CONTENDED);
         if self.contended.len() > 10_000 {
@@ -169,6 +182,7 @@ impl Holds {
         self.by_inode.iter().filter(|(_, holders)| held(holders)).map(|(&ino, _)| ino).collect()
     }
 
+    /// Panics if an inode is held `Exclusive` by one session and at least `Shared` by another (F3).
     pub fn check(&self) {
         for (ino, holders) in &self.by_inode {
             let exclusive = holders.values().filter(|h| h.level == FsHold::Exclusive).count();

@@ -4,7 +4,7 @@
 //!
 //! | 0 | 4 | 8 | 12 | 16 | 24 |
 //! |---|---|---|---|---|---|
-//! | `NFSB` | crc32 of what follows | bytes of the body | crc32 of the batch before | number | body |
+//! | `NFSB` | crc32 of what follows | bytes of body | crc32 of the batch before | number | body |
 //!
 //! Replay takes batches as long as each follows from the one before: a gap, a torn write and an old
 //! batch all end it.
@@ -18,6 +18,7 @@ use prost::Message;
 
 const MAGIC: &[u8; 4] = b"NFSB";
 const HEADER_BYTES: usize = 24;
+/// A batch that would take its segment beyond so many bytes begins the next one.
 pub const SEGMENT_BYTES_MAX: usize = 4 << 20;
 
 /// One segment of one run.
@@ -28,6 +29,7 @@ pub struct Segment {
 }
 
 impl Segment {
+    /// The segment's object in the metadata pool: `journal.RUN.NUMBER`, both in hex.
     pub fn object_name(self) -> String {
         format!("journal.{:x}.{:x}", self.run, self.number)
     }
@@ -78,6 +80,7 @@ pub struct Written {
 }
 
 impl Journal {
+    /// The empty journal of one run of a server. Its first batch gets number 1, in segment 0.
     pub fn begin(run: u64) -> Journal {
         Journal { segment: Segment { run, number: 0 }, offset: 0, last: 0, crc: 0 }
     }
@@ -90,6 +93,8 @@ impl Journal {
         }
     }
 
+    /// Numbers and encodes the next batch, padded to whole blocks, and says where it goes. The
+    /// caller does the writing.
     pub fn write(&mut self, batch: &Batch) -> Written {
         self.last += 1;
         let bytes = encode(self.last, self.crc, batch);
@@ -143,8 +148,8 @@ pub struct Replay {
 }
 
 impl Replay {
-    /// The batches of the next segment. What does not follow ends it, and the run's journal with it:
-    /// then the second value is false.
+    /// The batches of the next segment. What does not follow ends it, and the run's journal with
+    /// it: then the second value is false.
     pub fn segment(&mut self, mut bytes: Bytes) -> (Vec<Batch>, bool) {
         let mut batches = Vec::new();
         while !bytes.is_empty() {

@@ -6,18 +6,20 @@
 //! ```
 //!
 //! One server has one file system's whole tree. It knows inodes, names, who holds what, and no file
-//! data: clients read and write that at the OSDs. All it has in memory is a cache: a successor reads
-//! the journal and goes on.
+//! data: clients read and write that at the OSDs. All it has in memory is a cache: a successor
+//! reads the journal and goes on.
 //!
 //! - **Invariant F1:** a change that is not durable is seen by nobody but the client that made it.
 //!   That client keeps it, and a successor carries it out again before anything else.
-//! - **Invariant F2:** a request takes effect once, however often it is sent, and to whichever server.
-//! - **Invariant F3:** what one client may keep, no other changes; what one may write, no other keeps.
+//! - **Invariant F2:** a request takes effect once, however often it is sent, and to whichever
+//!   server.
+//! - **Invariant F3:** what one client may keep, no other changes; what one may write, no other
+//!   keeps.
 //! - **Invariant F4:** data past a file's end is gone before the file can grow again.
 //! - **Invariant F5:** data is removed only after it is durable that nobody can reach it.
 //!
-//! **Architecture Invariant:** no thread, socket, file or clock here. [`Mds`] is a machine; [`attend`]
-//! drives it as a client of the cluster, under whatever driver that has.
+//! **Architecture Invariant:** no thread, socket, file or clock here. [`Mds`] is a machine;
+//! [`attend`] drives it as a client of the cluster, under whatever driver that has.
 
 mod attend;
 mod event;

@@ -50,6 +50,7 @@ const BATCH_AGE: Duration = Duration::from_millis(10);
 /// How often leases, silence and settling are looked at.
 const TICK: Duration = Duration::from_millis(100);
 
+/// What one run of a server is told of the file system that it has to serve.
 #[derive(Clone, Debug)]
 pub struct Config {
     pub fs: u32,
@@ -114,6 +115,8 @@ struct Outgoing {
     message: Message,
 }
 
+/// The machine of one file system, for one run of a server: it takes each `Event` and leaves
+/// `Effect`s.
 #[derive(Debug)]
 pub struct Mds {
     config: Config,
@@ -269,8 +272,8 @@ impl Mds {
         self.journal.last + 1
     }
 
-    /// Takes a request's changes: everybody sees them from now on, and they become durable together.
-    /// Answers the batch, if there are any.
+    /// Takes a request's changes: everybody sees them from now on, and they become durable
+    /// together. Answers the batch, if there are any.
     fn commit(&mut self, mut outcome: Outcome) -> Option<u64> {
         if outcome.rows.is_empty() && outcome.ended.is_empty() {
             return None;

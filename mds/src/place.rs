@@ -31,18 +31,22 @@ pub enum Place {
 }
 
 impl Place {
+    /// The object that has an inode and its extended attributes: that of its chunk.
     pub fn of_inode(ino: u64) -> Place {
         Place::Inodes(ino / CHUNK_INODES)
     }
 
+    /// The shard in which it is noted what of an inode is to be removed.
     pub fn of_purge(ino: u64) -> Place {
         Place::Purge(ino % PURGE_SHARDS)
     }
 
+    /// All shards of what is to be removed.
     pub fn purges() -> impl Iterator<Item = Place> {
         (0..PURGE_SHARDS).map(Place::Purge)
     }
 
+    /// The object's name in the file system's namespace, as in the table above.
     pub fn object_name(self) -> String {
         match self {
             Place::Main => "main".into(),
@@ -62,6 +66,7 @@ impl Place {
         }
     }
 
+    /// Reads back what `to_numbers` gave; `None` for an unknown kind.
     pub fn from_numbers(kind: u32, a: u64, b: u32, c: u64) -> Option<Place> {
         match kind {
             1 => Some(Place::Main),
@@ -77,38 +82,53 @@ impl Place {
 pub mod key {
     use super::Bytes;
 
+    /// The row of `main` with the key by which names are hashed.
     pub const HASH_KEY: &[u8] = b"k";
+    /// The row of `main` with the first inode number that no session was given.
     pub const NEXT_INODE: &[u8] = b"n";
+    /// The row of `main` with the number that the next session gets.
     pub const NEXT_SESSION: &[u8] = b"c";
+    /// The first byte of the keys that `session` makes.
     pub const SESSIONS: u8 = b's';
+    /// The first byte of the keys that `answer` makes.
     pub const ANSWERS: u8 = b'r';
+    /// The first byte of the keys that `numbers` makes.
     pub const NUMBERS: u8 = b'a';
     const XATTRS: u8 = b'x';
 
+    /// The row of `main` that says who a session is: a `SessionRecord`.
     pub fn session(session: u64) -> Bytes {
         joined(&[&[SESSIONS], &session.to_be_bytes()])
     }
 
+    /// The row of `main` with a session's next inode number.
     pub fn numbers(session: u64) -> Bytes {
         joined(&[&[NUMBERS], &session.to_be_bytes()])
     }
 
+    /// The row of `main` that says what a session's request did: an `AnswerRecord`.
     pub fn answer(session: u64, seq: u64) -> Bytes {
         joined(&[&[ANSWERS], &session.to_be_bytes(), &seq.to_be_bytes()])
     }
 
+    /// The row of an inode in its chunk.
     pub fn inode(ino: u64) -> Bytes {
         Bytes::copy_from_slice(&ino.to_be_bytes())
     }
 
+    /// The row of an extended attribute, behind that of its inode. With an empty name, the prefix
+    /// of all of them.
     pub fn xattr(ino: u64, name: &[u8]) -> Bytes {
         joined(&[&ino.to_be_bytes(), &[XATTRS], name])
     }
 
+    /// The row of a name in a fragment of its directory; such rows sort by position.
     pub fn name(position: u64, name: &[u8]) -> Bytes {
         joined(&[&position.to_be_bytes(), name])
     }
 
+    /// The row of a purge shard that says up to where a generation of a file's data is to be
+    /// removed.
     pub fn purge(ino: u64, generation: u64) -> Bytes {
         joined(&[&ino.to_be_bytes(), &generation.to_be_bytes()])
     }

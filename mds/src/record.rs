@@ -6,6 +6,7 @@ pub use nacre_client::fs::layout::*;
 
 /// How far a client may write into a new file before it asks.
 pub const FIRST_LIMIT: u64 = DATA_OBJECT_BYTES;
+/// `S_ISGID`: what is made in a directory with this bit gets the directory's group.
 pub const SET_GROUP_ID: u32 = 0o2000;
 
 /// Who has a file system mounted.
@@ -41,6 +42,7 @@ pub struct HeadRecord {
     pub journals: Vec<JournalRecord>,
 }
 
+/// The journal of one run of a server, as the head names it for replay.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct JournalRecord {
     #[prost(uint64, tag = "1")]
@@ -59,12 +61,14 @@ pub struct NameRecord {
 }
 
 impl NameRecord {
+    /// Nine bytes: the inode number, big-endian, and the type bits of the mode.
     pub fn encode(self) -> Bytes {
         let mut bytes = self.ino.to_be_bytes().to_vec();
         bytes.push((self.kind >> 12) as u8);
         bytes.into()
     }
 
+    /// Reads what `encode` made; `None` unless it is nine bytes long.
     pub fn decode(bytes: &[u8]) -> Option<NameRecord> {
         let (ino, rest) = bytes.split_first_chunk()?;
         let [kind] = rest else { return None };

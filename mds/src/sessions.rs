@@ -13,6 +13,7 @@ pub const LEASE: Duration = Duration::from_secs(3);
 pub const LEASE_OVER: Duration = Duration::from_millis(3_100);
 /// A client that is silent for so long is shut out: at once if somebody waits for what it holds.
 pub const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// The silence after which a client is shut out while somebody waits for what it holds.
 pub const SILENCE_MAX_WANTED: Duration = Duration::from_secs(10);
 /// Requests of one client at a time.
 pub const REQUESTS_MAX: usize = 4096;
@@ -28,6 +29,7 @@ pub struct Asked {
     pub early: bool,
 }
 
+/// What a server has in memory of one mount. It outlasts the client's connections.
 #[derive(Debug)]
 pub struct Session {
     pub entity: EntityName,
@@ -55,6 +57,7 @@ pub struct Session {
 }
 
 impl Session {
+    /// A session without a connection yet, which counts as heard at `now`.
     pub fn new(entity: EntityName, client: u64, place: String, now: Instant) -> Session {
         Session {
             entity,

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 
+/// The omap of one object, by key.
 pub type Rows = BTreeMap<Bytes, Bytes>;
 
 /// What happened to an object since the last table.
@@ -24,6 +25,7 @@ pub enum Changed {
     Gone,
 }
 
+/// What happened to each object that changed while one table grew.
 pub type Changes = BTreeMap<Place, Changed>;
 
 #[derive(Debug, Default)]
@@ -34,6 +36,7 @@ struct Object {
     bytes: usize,
 }
 
+/// A server's cache of the metadata pool, with the changes that are not settled yet.
 #[derive(Debug, Default)]
 pub struct Table {
     objects: BTreeMap<Place, Object>,
@@ -50,6 +53,7 @@ pub struct Table {
 const ROW_BYTES: usize = 100;
 
 impl Table {
+    /// Whether an object's rows are in memory. Unlike `rows`, this does not count as a use.
     pub fn is_loaded(&self, place: Place) -> bool {
         self.objects.contains_key(&place)
     }
@@ -109,6 +113,7 @@ impl Table {
         }
     }
 
+    /// Sets a row, or with `None` removes it, whether its object is in memory or not.
     pub fn change(&mut self, place: Place, key: Bytes, value: Option<Bytes>) {
         if let Some(object) = self.objects.get_mut(&place) {
             let new = value.as_ref().map_or(0, |value| row_bytes(&key, value));
@@ -140,6 +145,7 @@ impl Table {
         self.growing_bytes += ROW_BYTES;
     }
 
+    /// About how much memory the changes since the last `seal` take.
     pub fn growing_bytes(&self) -> usize {
         self.growing_bytes
     }
@@ -149,6 +155,7 @@ impl Table {
         self.growing_bytes + self.sealed.iter().map(|(_, bytes)| bytes).sum::<usize>()
     }
 
+    /// Whether anything has changed since the last `seal`.
     pub fn has_changes(&self) -> bool {
         !self.growing.is_empty()
     }

@@ -34,6 +34,7 @@ pub enum Stop {
     Cut(u64),
 }
 
+/// The result of a part of a request: a value, or why the request stops there.
 pub type Step<T> = Result<T, Stop>;
 
 /// A name that was found, and where.
@@ -59,6 +60,7 @@ pub struct Outcome {
     pub ended: Vec<Place>,
 }
 
+/// The table as one request sees it. What it changes gathers in `outcome`, not in the table.
 pub struct View<'a> {
     table: &'a Table,
     pub holds: &'a Holds,
@@ -74,6 +76,8 @@ pub struct View<'a> {
 }
 
 impl<'a> View<'a> {
+    /// A view without changes for a request of `session`, 0 for the server's own work. `now` is
+    /// wall time in nanoseconds.
     pub fn new(
         table: &'a Table,
         holds: &'a Holds,
@@ -106,6 +110,8 @@ impl<'a> View<'a> {
         if missing.is_empty() { Ok(()) } else { Err(Stop::Load(missing)) }
     }
 
+    /// One row, with what this request has done to it. Stops with `Load` if its object has to be
+    /// read.
     pub fn row(&mut self, place: Place, key: &Bytes) -> Step<Option<Bytes>> {
         if let Some(changed) = self.outcome.rows.get(&place).and_then(|rows| rows.get(key)) {
             return Ok(changed.clone());
@@ -113,6 +119,7 @@ impl<'a> View<'a> {
         Ok(self.rows(place)?.get(key).cloned())
     }
 
+    /// Notes in the outcome that a row is set, or with `None` removed.
     pub fn set(&mut self, place: Place, key: Bytes, value: Option<Bytes>) {
         self.outcome.rows.entry(place).or_default().insert(key, value);
     }
@@ -156,6 +163,8 @@ impl<'a> View<'a> {
         Ok(ino)
     }
 
+    /// An inode, if there is one of that number; `EIO` if it does not decode. If another's change
+    /// of it is not durable yet, the answer will wait for that batch (F1).
     pub fn find_inode(&mut self, ino: u64) -> Step<Option<FsInode>> {
         if !mutant!(UndurableShown) {
             self.batch = self.batch.max(self.table.visible_from(ino, self.session));
@@ -167,10 +176,12 @@ impl<'a> View<'a> {
         FsInode::decode(bytes).map(Some).map_err(|_| Stop::Errno(EIO))
     }
 
+    /// An inode that has to exist, else `ESTALE`. Nobody is asked, so its writer may know better.
     pub fn inode(&mut self, ino: u64) -> Step<FsInode> {
         self.find_inode(ino)?.ok_or(Stop::Errno(ESTALE))
     }
 
+    /// Notes in the outcome that the inode is like this from now on.
     pub fn set_inode(&mut self, inode: &FsInode) {
         let value = inode.encode_to_vec().into();
         self.set(Place::of_inode(inode.ino), key::inode(inode.ino), Some(value));
@@ -223,6 +234,7 @@ impl<'a> View<'a> {
         (hasher.finish() >> (u64::BITS - POSITION_BITS)).max(POSITION_MIN)
     }
 
+    /// Looks a name up in all layers of a directory; `None` if it is not there.
     pub fn find(&mut self, dir: &FsInode, name: &[u8]) -> Step<Option<Found>> {
         let position = self.position(name);
         let key = key::name(position, name);
@@ -255,6 +267,7 @@ impl<'a> View<'a> {
         Ok(())
     }
 
+    /// Removes a name that was found, and counts that in `dir`, which the caller has to store.
     pub fn remove_name(&mut self, dir: &mut FsInode, found: &Found) {
         self.set(found.place, found.key.clone(), None);
         dir.entries = dir.entries.saturating_sub(1);
@@ -265,8 +278,8 @@ impl<'a> View<'a> {
         self.set(found.place, found.key.clone(), Some(record.encode()));
     }
 
-    /// Names after a position in the order of their positions, at least `least` of them if there are
-    /// so many; never some of a position without the others. Whether more follow.
+    /// Names after a position in the order of their positions, at least `least` of them if there
+    /// are so many; never some of a position without the others. Whether more follow.
     pub fn list(&mut self, dir: &FsInode, after: u64, least: usize) -> Step<(Vec<Listed>, bool)> {
         let mut names = Vec::new();
         let mut from = after.saturating_add(1).max(POSITION_MIN);

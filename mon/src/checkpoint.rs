@@ -41,6 +41,7 @@ pub(crate) struct Checkpoints {
 }
 
 impl Checkpoints {
+    /// Notes that a checkpoint has left for a monitor: its timeout runs from now.
     pub fn sent(&mut self, to: u64, now: Instant) {
         self.sent.insert(to, now);
     }
@@ -50,6 +51,7 @@ impl Checkpoints {
         self.sent.remove(&from);
     }
 
+    /// The monitors that have not answered a checkpoint within `SEND_TIMEOUT`; each is named once.
     pub fn overdue(&mut self, now: Instant) -> Vec<u64> {
         let overdue: Vec<u64> = self
             .sent
@@ -94,6 +96,7 @@ impl Checkpoints {
         self.complete()
     }
 
+    /// Takes Raft's message of a checkpoint. Gives it back with the state if all pieces are here.
     pub fn message(&mut self, from: u64, message: Message) -> Option<(Message, Bytes)> {
         let metadata = message.snapshot.as_ref()?.metadata.as_ref()?;
         let arriving = self.slot(from, (metadata.index, metadata.term));

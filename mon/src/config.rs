@@ -3,6 +3,7 @@
 
 use crate::error::OpenError;
 
+/// Who a monitor is, and the bounds that stay fixed while it runs.
 #[derive(Clone, PartialEq, Debug)]
 pub struct MonConfig {
     /// `a` of `mon.a`.
@@ -33,6 +34,7 @@ pub struct CheckpointConfig {
     pub entries_kept: u64,
 }
 
+/// Bounds on the commands that a monitor has taken and not answered yet.
 #[derive(Clone, PartialEq, Debug)]
 pub struct CommandConfig {
     /// A command without an answer by then gets one that says why.
@@ -42,6 +44,7 @@ pub struct CommandConfig {
 }
 
 impl MonConfig {
+    /// The configuration of `mon.NAME` in the cluster `fsid`, with the default bounds.
     pub fn new(name: &str, fsid: &str, seed: u64) -> MonConfig {
         MonConfig {
             name: name.into(),
@@ -58,6 +61,7 @@ impl MonConfig {
         }
     }
 
+    /// Refuses an illegal name, an empty fsid and bounds out of range, as `OpenError::Config`.
     pub fn validate(&self) -> Result<(), OpenError> {
         let entity = format!("mon.{}", self.name);
         let bad = |reason: String| Err(OpenError::Config(reason));

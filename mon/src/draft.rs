@@ -43,6 +43,7 @@ pub(crate) struct Mark {
 }
 
 impl<'a> Draft<'a> {
+    /// A draft without changes. Its time is the wall time `at_ms`, but never before the state's.
     pub fn new(state: &'a Service, at_ms: u64) -> Draft<'a> {
         let at_ms = at_ms.max(state.at_ms);
         Draft {
@@ -65,6 +66,7 @@ impl<'a> Draft<'a> {
         self.step.epoch
     }
 
+    /// Notes how far the draft has come, for `back_to`.
     pub fn mark(&self) -> Mark {
         Mark {
             step: self.step.clone(),
@@ -78,6 +80,7 @@ impl<'a> Draft<'a> {
         }
     }
 
+    /// Takes back all changes and log lines since the mark. Answers stay.
     pub fn back_to(&mut self, mark: Mark) {
         (self.step, self.auth, self.config) = (mark.step, mark.auth, mark.config);
         (self.tokens, self.monmap, self.change) = (mark.tokens, mark.monmap, mark.change);
@@ -87,6 +90,7 @@ impl<'a> Draft<'a> {
 
     // The osdmap.
 
+    /// An OSD as the draft leaves it; `None` if there is none, or the draft removes it.
     pub fn osd(&self, id: OsdId) -> Option<&OsdInfo> {
         match self.step.osds.get(&id) {
             Some(changed) => changed.as_ref(),
@@ -94,6 +98,7 @@ impl<'a> Draft<'a> {
         }
     }
 
+    /// The ids of all OSDs as the draft leaves them, ascending.
     pub fn osd_ids(&self) -> Vec<OsdId> {
         let ids: BTreeSet<OsdId> = self
             .state
@@ -105,14 +110,17 @@ impl<'a> Draft<'a> {
         ids.into_iter().filter(|&id| self.osd(id).is_some()).collect()
     }
 
+    /// All OSDs as the draft leaves them, in the order of their ids.
     pub fn osds(&self) -> impl Iterator<Item = (OsdId, &OsdInfo)> {
         self.osd_ids().into_iter().filter_map(|id| Some((id, self.osd(id)?)))
     }
 
+    /// An OSD to be changed in the next epoch; `None` if there is none such.
     pub fn osd_mut(&mut self, id: OsdId) -> Option<&mut OsdInfo> {
         self.step.osd_mut(&self.state.osdmap, id)
     }
 
+    /// A pool as the draft leaves it; `None` if there is none, or the draft removes it.
     pub fn pool(&self, id: PoolId) -> Option<&Pool> {
         match self.step.pools.get(&id) {
             Some(changed) => changed.as_ref(),
@@ -120,6 +128,7 @@ impl<'a> Draft<'a> {
         }
     }
 
+    /// All pools as the draft leaves them, in the order of their ids.
     pub fn pools(&self) -> impl Iterator<Item = (PoolId, &Pool)> {
         let ids: BTreeSet<PoolId> = self
             .state
@@ -131,10 +140,12 @@ impl<'a> Draft<'a> {
         ids.into_iter().filter_map(|id| Some((id, self.pool(id)?)))
     }
 
+    /// The pool that has this name once the draft is applied.
     pub fn pool_by_name(&self, name: &str) -> Option<(PoolId, &Pool)> {
         self.pools().find(|(_, pool)| pool.name == name)
     }
 
+    /// A pool to be changed in the next epoch; `None` if there is none such.
     pub fn pool_mut(&mut self, id: PoolId) -> Option<&mut Pool> {
         self.step.pool_mut(&self.state.osdmap, id)
     }
@@ -145,28 +156,34 @@ impl<'a> Draft<'a> {
         PoolId(self.state.osdmap.last_pool().0.max(in_step) + 1)
     }
 
+    /// The CRUSH map as the draft leaves it.
     pub fn crush(&self) -> &CrushMap {
         self.step.crush.as_ref().unwrap_or_else(|| self.state.osdmap.crush())
     }
 
+    /// The cluster's flags as the draft leaves them.
     pub fn flags(&self) -> Flags {
         self.step.flags.unwrap_or_else(|| self.state.osdmap.flags())
     }
 
+    /// The thresholds of fullness as the draft leaves them.
     pub fn ratios(&self) -> Ratios {
         self.step.ratios.unwrap_or_else(|| self.state.osdmap.ratios())
     }
 
+    /// Whether the PG's pool exists and has that many PGs once the draft is applied.
     pub fn pg_exists(&self, pg: PgId) -> bool {
         self.pool(pg.pool).is_some_and(|pool| pg.seed < pool.pg_num)
     }
 
+    /// Puts a fence on the blocklist until a wall time, or with `None` takes it off.
     pub fn blocklist(&mut self, who: Fence, until_ms: Option<u64>) {
         self.step.blocklist.insert(who, until_ms);
     }
 
     // Everything else.
 
+    /// An entity's entry in the authmap as the draft leaves it.
     pub fn auth(&self, entity: &EntityName) -> Option<&AuthEntry> {
         match self.auth.get(entity) {
             Some(changed) => changed.as_ref(),
@@ -174,10 +191,12 @@ impl<'a> Draft<'a> {
         }
     }
 
+    /// Replaces an entity's entry in the authmap; `None` removes the entity.
     pub fn set_auth(&mut self, entity: EntityName, entry: Option<AuthEntry>) {
         self.auth.insert(entity, entry);
     }
 
+    /// A setting of exactly the section `who` as the draft leaves it; no default is filled in.
     pub fn config(&self, who: &str, key: &str) -> Option<&str> {
         match self.config.get(&(who.into(), key.into())) {
             Some(changed) => changed.as_deref(),
@@ -185,10 +204,12 @@ impl<'a> Draft<'a> {
         }
     }
 
+    /// Sets a setting in the section `who`; `None` removes it.
     pub fn set_config(&mut self, who: &str, key: &str, value: Option<String>) {
         self.config.insert((who.into(), key.into()), value);
     }
 
+    /// The join token of that id as the draft leaves it, whether or not it has expired.
     pub fn token(&self, id: &str) -> Option<&JoinToken> {
         match self.tokens.get(id) {
             Some(changed) => changed.as_ref(),
@@ -196,15 +217,18 @@ impl<'a> Draft<'a> {
         }
     }
 
+    /// All join tokens as the draft leaves them, in the order of their ids.
     pub fn tokens(&self) -> impl Iterator<Item = &JoinToken> {
         let ids: BTreeSet<&String> = self.state.tokens.keys().chain(self.tokens.keys()).collect();
         ids.into_iter().filter_map(|id| self.token(id))
     }
 
+    /// Adds or replaces a join token; `None` removes it.
     pub fn set_token(&mut self, id: String, token: Option<JoinToken>) {
         self.tokens.insert(id, token);
     }
 
+    /// The monmap as the draft leaves it.
     pub fn monmap(&self) -> &MonMap {
         self.monmap.as_ref().unwrap_or(&self.state.monmap)
     }
@@ -216,6 +240,7 @@ impl<'a> Draft<'a> {
         self.change = Some((change, raft_id));
     }
 
+    /// The fsmap as the draft leaves it.
     pub fn fsmap(&self) -> &FsMap {
         self.fsmap.as_ref().unwrap_or(&self.state.fsmap)
     }
@@ -226,6 +251,7 @@ impl<'a> Draft<'a> {
         self.fsmap.get_or_insert_with(|| FsMap { epoch: now.epoch.next(), ..now.clone() })
     }
 
+    /// Adds a line by `who` to the cluster log, stamped with the draft's time.
     pub fn log(&mut self, level: LogLevel, who: &str, text: impl Into<String>) {
         let at_ms = self.at_ms;
         self.log_line(LogLine {
@@ -255,10 +281,12 @@ impl<'a> Draft<'a> {
         self.log.push(line);
     }
 
+    /// Records a command's reply in the batch, so that a resend gets it without a second effect.
     pub fn answer(&mut self, entity: &str, request: RequestId, reply: CommandReply) {
         self.answers.push(Answer::new(entity, request, reply));
     }
 
+    /// Whether the batch will make a new epoch of the osdmap.
     pub fn changes_osdmap(&self) -> bool {
         !self.step.is_empty()
     }
@@ -291,6 +319,7 @@ impl<'a> Draft<'a> {
         }
     }
 
+    /// The batch to propose. By `nonce` the leader knows it again when it is applied.
     pub fn finish(mut self, nonce: u64) -> Batch {
         self.tidy_pg_temp();
         let entry = |entry: AuthEntry| AuthChangeEntry {

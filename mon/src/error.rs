@@ -1,5 +1,6 @@
 //! Why a monitor's store cannot be opened.
 
+/// Why a monitor cannot start: what is wrong with its store or its configuration.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum OpenError {
     #[error(

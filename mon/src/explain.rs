@@ -34,6 +34,7 @@ struct Sign {
 }
 
 impl Signs {
+    /// Notes a message as a sign of life if an OSD sent it, and whether that asks to be marked up.
     pub fn note(&mut self, now: Instant, entity: &EntityName, message: &Message) {
         let EntityName::Osd(osd) = *entity else { return };
         if self.heard.len() >= SIGNS_MAX && !self.heard.contains_key(&osd) {

@@ -46,10 +46,12 @@ impl Default for Forward {
 }
 
 impl Forward {
+    /// How many commands wait for their answer.
     pub fn len(&self) -> usize {
         self.commands.len()
     }
 
+    /// The command of that number; `None` once it is answered, expired or its session closed.
     pub fn get(&self, id: u64) -> Option<&Outstanding> {
         self.commands.get(&id)
     }
@@ -84,6 +86,7 @@ impl Forward {
         true
     }
 
+    /// Takes a command out and gives its entity's share back; `None` if it is gone already.
     pub fn remove(&mut self, id: u64) -> Option<Outstanding> {
         let outstanding = self.commands.remove(&id)?;
         self.shares.give_back(&outstanding.entity, weight(&outstanding.command));
@@ -91,6 +94,7 @@ impl Forward {
         Some(outstanding)
     }
 
+    /// Forgets the commands of a session. What the leader has of them may still take effect.
     pub fn session_closed(&mut self, session: SessionId) {
         let ids: Vec<u64> =
             self.commands.iter().filter(|(_, c)| c.session == session).map(|(&id, _)| id).collect();
@@ -122,12 +126,14 @@ impl Forward {
         }
     }
 
+    /// Takes out the commands whose deadline has come; the caller tells their senders.
     pub fn expired(&mut self, now: Instant) -> Vec<Outstanding> {
         let ids: Vec<u64> =
             self.commands.iter().filter(|(_, c)| c.deadline <= now).map(|(&id, _)| id).collect();
         ids.into_iter().filter_map(|id| self.remove(id)).collect()
     }
 
+    /// Panics if the shares or the index by request do not fit the commands.
     pub fn check(&self) {
         assert_eq!(
             self.shares.used(),

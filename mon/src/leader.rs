@@ -157,6 +157,7 @@ pub(crate) struct Proposal {
 }
 
 impl Leader {
+    /// A leadership that begins now. Term and Raft number set its batches' nonces apart.
     pub fn new(now: Instant, term: u64, raft_id: u64) -> Leader {
         Leader {
             memory: Memory::new(now),
@@ -173,10 +174,12 @@ impl Leader {
         }
     }
 
+    /// How many changes wait, those of the batch in flight included.
     pub fn queued(&self) -> usize {
         self.queue.len() + self.in_flight.as_ref().map_or(0, |flight| flight.work.len())
     }
 
+    /// Queues a change. The next batch is due after `wait`, unless its time is set already.
     pub fn push(&mut self, now: Instant, work: Work, wait: Duration) {
         self.queue.push_back(work);
         self.batch_at.get_or_insert(now + wait);
@@ -376,6 +379,7 @@ impl Leader {
         Ok(())
     }
 
+    /// Queues a line of level info for the cluster log, in the monitors' name.
     pub fn log(&mut self, now: Instant, wall_ms: u64, text: &str) {
         let level = nacre_wire::messages::LogLevel::Info as i32;
         let line = LogLine { seq: 0, at_ms: wall_ms, who: "mon".into(), level, text: text.into() };
@@ -444,6 +448,7 @@ impl Leader {
         }
     }
 
+    /// Panics unless each command of the batch in flight has its answer.
     pub fn check(&self) {
         if let Some(flight) = &self.in_flight {
             let commands =
@@ -471,6 +476,7 @@ pub(crate) struct Frame<'a> {
 }
 
 impl<'a> Frame<'a> {
+    /// What a command of `entity` sees beside the state; `cert_pem` is a certificate made for it.
     pub fn context(
         &'a self,
         memory: &'a Memory,

@@ -2,9 +2,9 @@
 //!
 //! ```text
 //!            +-- Forward (commands until answered) --+
-//!  Received -+-> Leader (queue, reports, batches) ---+-> Quorum --committed--> Service --> Sessions (maps pushed)
-//!            +-- or handed to the leading monitor    |      ^ |
-//!                                                 Persisted | +-> Persist, Send
+//!  Received -+-> Leader (queue, reports, batches) ---+-> Quorum --committed--> Service
+//!            +-- or handed to the leading monitor    |      ^ |                  +--> Sessions
+//!                                                 Persisted | +-> Persist, Send      (maps pushed)
 //! ```
 
 mod commands_flow;
@@ -124,10 +124,12 @@ impl Mon {
         })
     }
 
+    /// The monitor's name: `a` of `mon.a`.
     pub fn name(&self) -> &str {
         &self.config.name
     }
 
+    /// Whether this monitor leads and has applied an entry of its own term.
     pub fn is_leader(&self) -> bool {
         self.leader.is_some()
     }
@@ -142,10 +144,12 @@ impl Mon {
         &self.service.osdmap
     }
 
+    /// The monmap as this monitor has applied it.
     pub fn monmap(&self) -> &MonMap {
         &self.service.monmap
     }
 
+    /// The fsmap as this monitor has applied it.
     pub fn fsmap(&self) -> &FsMap {
         &self.service.fsmap
     }
@@ -156,6 +160,7 @@ impl Mon {
         (self.quorum.applied(), self.service.hash)
     }
 
+    /// The Raft term that this monitor is in.
     pub fn term(&self) -> u64 {
         self.quorum.term()
     }

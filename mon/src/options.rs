@@ -4,6 +4,7 @@
 use nacre_maps::ConfigMap;
 use nacre_types::EntityName;
 
+/// Which values a setting takes.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Kind {
     /// Whole number between the bounds.
@@ -49,6 +50,7 @@ const fn number(min: u64, max: u64) -> Kind {
 
 const DAY: u64 = 86_400;
 
+/// Every setting that the central configuration knows.
 pub const OPTIONS: &[ConfigOption] = options! {
     mon_osd_down_out_interval ["mon"] number(0, 30 * DAY), "600",
         "Seconds an OSD is down before its data is copied elsewhere; 0 for never.";
@@ -93,6 +95,7 @@ pub const OPTIONS: &[ConfigOption] = options! {
         "Milliseconds after which a request counts as slow.";
 };
 
+/// The setting of exactly that name; `None` if there is none.
 pub fn find(name: &str) -> Option<&'static ConfigOption> {
     OPTIONS.iter().find(|option| option.name == name)
 }

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!  propose --> log --Persist--> Persisted --> sent, counted --> committed --> next() --> Service
-//!                                                                  ^ checkpoint instead, when far behind
+//!                                                                  ^ checkpoint instead,
+//!                                                                    when far behind
 //! ```
 //!
 //! **Architecture Invariant:** nothing here knows what a command means, and no message that

@@ -35,6 +35,7 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
+    /// The identity of a new store, in this version's format; `monmap` is encoded.
     pub fn new(fsid: &str, name: &str, raft_id: u64, monmap: Bytes) -> Identity {
         Identity { format: FORMAT, fsid: fsid.into(), name: name.into(), raft_id, monmap }
     }

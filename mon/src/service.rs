@@ -85,10 +85,12 @@ impl Service {
         }
     }
 
+    /// The id of the cluster.
     pub fn fsid(&self) -> &str {
         self.osdmap.fsid()
     }
 
+    /// What a change was answered before, if it is among the last `ANSWERS_MAX`.
     pub fn answer(&self, entity: &str, request: RequestId) -> Option<&CommandReply> {
         self.answers.get(&(entity.into(), request))
     }
@@ -201,6 +203,7 @@ impl Service {
         }
     }
 
+    /// Panics where the parts of the state contradict each other or pass their bounds.
     pub fn check(&self) {
         assert_eq!(self.history.newest(), self.osdmap.epoch());
         assert_eq!(self.answers.len(), self.answer_order.len());

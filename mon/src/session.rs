@@ -51,6 +51,7 @@ impl Sessions {
         true
     }
 
+    /// Ends the subscription of a session, if it has one.
     pub fn closed(&mut self, session: SessionId) {
         self.subscribers.remove(&session);
     }
@@ -64,10 +65,12 @@ impl Sessions {
         self.subscribers.iter().filter(|(_, s)| gone(s)).map(|(&session, _)| session).collect()
     }
 
+    /// The sessions that follow maps.
     pub fn all(&self) -> Vec<SessionId> {
         self.subscribers.keys().copied().collect()
     }
 
+    /// How many sessions follow maps.
     pub fn count(&self) -> usize {
         self.subscribers.len()
     }
@@ -95,6 +98,7 @@ impl Sessions {
         }
     }
 
+    /// Sends every subscriber what it has not been sent yet.
     pub fn push_all(&mut self, service: &Service, send: &mut impl FnMut(SessionId, Packet)) {
         let sessions: Vec<SessionId> = self.subscribers.keys().copied().collect();
         for session in sessions {

@@ -1,5 +1,5 @@
-//! `nacre csi`: the part of the driver for Kubernetes that a cluster needs once. It makes and removes
-//! volumes, and watches the machines that have some; what volumes are on a machine is
+//! `nacre csi`: the part of the driver for Kubernetes that a cluster needs once. It makes and
+//! removes volumes, and watches the machines that have some; what volumes are on a machine is
 //! `nacre node serve`'s.
 
 mod watch;
@@ -23,8 +23,8 @@ pub struct CsiArgs {
     /// The UNIX socket to make, for the sidecars of Kubernetes.
     #[arg(long, value_name = "PATH")]
     socket: PathBuf,
-    /// The pool for volumes whose storage class names none. What is known of the machines lies there,
-    /// too, so 'nacre node serve' has to be told the same one.
+    /// The pool for volumes whose storage class names none. What is known of the machines lies
+    /// there, too, so 'nacre node serve' has to be told the same one.
     #[arg(long, default_value = "rbd")]
     pool: String,
     /// Kubernetes' API server, such as https://10.0.0.1:6443. In a pod it is found.

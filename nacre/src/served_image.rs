@@ -1,8 +1,8 @@
 //! An image as the block device behind a gateway: NBD's clients and this machine's own devices.
 //!
 //! An image that is only read is open beside others. To write to it, this process becomes its
-//! owner, and for that a client of its own for each image: owners that are pushed out are shut out as
-//! clients, so what happens to one image happens to no other.
+//! owner, and for that a client of its own for each image: owners that are pushed out are shut out
+//! as clients, so what happens to one image happens to no other.
 
 use crate::admin::image::ImageSpec;
 use crate::admin::opening::to_write_on;

@@ -6,6 +6,7 @@ use nacre_wire::messages::LogLevel;
 use nacre_wire::{Address, Packet, Peer, SessionId};
 
 // Most events are packets, so boxing them would only cost an allocation each.
+/// What a driver tells an OSD in one step: time, packets, and the ends of disk requests.
 #[allow(clippy::large_enum_variant)]
 #[derive(Clone, PartialEq, Debug)]
 pub enum OsdEvent {
@@ -34,6 +35,7 @@ pub enum OsdEvent {
     Stop,
 }
 
+/// What an OSD asks of its driver, to be carried out in order.
 #[allow(clippy::large_enum_variant)]
 #[derive(Clone, PartialEq, Debug)]
 pub enum OsdEffect {

@@ -12,7 +12,7 @@
 //! | `config` | who an OSD is, and its settings |
 //! | `event` | what happens to it, and what it does |
 //! | `token` | what requests to the store were for |
-//! | `log` | the log of a PG, what copies miss, past intervals: in memory, in messages, on the disk |
+//! | `log` | a PG's log, what copies miss, past intervals: in memory, in messages, on the disk |
 //! | `objects` | what operations on objects mean: data, snapshots, watchers, rights |
 //! | `stages` | where the time of measured operations goes |
 //! | `pg` | what a PG remembers, what PGs share, and what they see of the world |

@@ -94,11 +94,13 @@ impl<S: ObjectStore> Core<S> {
         }
     }
 
+    /// What a PG sees of this OSD in a step, with the current map.
     pub fn ctx<'a>(&'a mut self, now: Instant, out: &'a mut Outbox<OsdEffect>) -> PgContext<'a> {
         let map = self.maps.current().clone();
         self.ctx_at(now, out, map)
     }
 
+    /// What a PG sees of this OSD with a given map: PGs are advanced one epoch at a time.
     pub fn ctx_at<'a>(
         &'a mut self,
         now: Instant,
@@ -123,14 +125,17 @@ impl<S: ObjectStore> Core<S> {
         }
     }
 
+    /// A packet that carries this OSD's current epoch.
     pub fn packet(&self, message: impl Into<Message>) -> Packet {
         Packet::new(self.maps.epoch(), message)
     }
 
+    /// Sends a message to whichever monitor the driver reaches. It may be lost.
     pub fn send_mon(&self, out: &mut Outbox<OsdEffect>, message: impl Into<Message>) {
         out.push(OsdEffect::Send { to: Address::AnyMon, packet: self.packet(message) });
     }
 
+    /// Has the driver write a line to the daemon's own log, not to the cluster log.
     pub fn log(&self, out: &mut Outbox<OsdEffect>, level: LogLevel, text: impl Into<String>) {
         out.push(OsdEffect::Log { level, text: text.into() });
     }
@@ -302,18 +307,22 @@ impl<S: ObjectStore> Osd<S> {
         self.core.maps.current()
     }
 
+    /// This OSD's copy of a PG, in whatever state; `None` if it has none.
     pub fn pg(&self, id: PgId) -> Option<&Pg> {
         self.pgs.get(&id)
     }
 
+    /// All PGs that this OSD has a copy of, strays too, in the order of their ids.
     pub fn pgs(&self) -> impl Iterator<Item = &Pg> {
         self.pgs.values()
     }
 
+    /// The store, for those who look at it from outside the machine.
     pub fn store(&self) -> &S {
         &self.core.store
     }
 
+    /// The settings in force, with the central configuration laid over those of the start.
     pub fn config(&self) -> &OsdConfig {
         &self.core.config
     }

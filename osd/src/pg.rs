@@ -103,14 +103,17 @@ pub struct Pg {
 }
 
 impl Pg {
+    /// Where this copy stands in peering.
     pub fn state(&self) -> &State {
         &self.state
     }
 
+    /// Whether this OSD is the first of the acting set, active or not.
     pub fn is_primary(&self) -> bool {
         self.members.primary() == Some(self.me)
     }
 
+    /// Whether this OSD is the primary and has activated the PG. False on every replica.
     pub fn is_active(&self) -> bool {
         self.state == State::Active
     }
@@ -119,6 +122,7 @@ impl Pg {
         self.state_since
     }
 
+    /// The first epoch of the current interval, which names it in messages and tokens.
     pub fn interval(&self) -> Epoch {
         self.members.since
     }

@@ -3,7 +3,8 @@
 //!
 //! ```text
 //!  primary   execute -> RepOps out -> local submit ---- Committed(v) --+
-//!  replica              RepOp in -> submit -- Committed(v) -> RepOpReply(v) --> all have v: answer the client
+//!  replica              RepOp in -> submit -- Committed(v) -> RepOpReply(v) --> all have v:
+//!                                                                               answer the client
 //! ```
 //!
 //! Acknowledgements are cumulative and name a version: everything up to it is durable there.

@@ -4,8 +4,8 @@
 //!   chunk held: writes to it wait
 //!      | every member describes its objects (build)
 //!      v
-//!   compare ----> errors counted, told; with repair: bad copies become missing ones and recovery replaces them
-//!      |
+//!   compare ----> errors counted, told; with repair: bad copies become missing ones
+//!      |          and recovery replaces them
 //!      v next chunk, until the PG's end
 //! ```
 //!

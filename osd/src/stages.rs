@@ -1,8 +1,9 @@
 //! Where the time of measured operations goes.
 //!
 //! ```text
-//!  client: queue, retries | network | OSD: pg, lock, recovery, read | own journal: queue, write, flush     | network
-//!                                                                   | or a replica: network, queue, write, flush
+//!  client: queue, retries | network | OSD: pg, lock, recovery, read | commit | network
+//!
+//!  commit: own journal: queue, write, flush; or a replica: network, queue, write, flush
 //! ```
 //!
 //! Clients mark one operation in many; the others cost one branch at each place that would measure
@@ -49,6 +50,7 @@ pub enum Part {
 }
 
 impl Part {
+    /// Every part, at the index that is its number.
     pub const ALL: [Part; 12] = [
         Part::Pg,
         Part::Lock,
@@ -64,6 +66,7 @@ impl Part {
         Part::ReplicaFlush,
     ];
 
+    /// The part's name in answers to `stages`, by which `nacre why-slow` knows it.
     pub fn name(self) -> &'static str {
         match self {
             Part::Pg => "pg",

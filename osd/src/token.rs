@@ -58,6 +58,7 @@ const MARK_INTERVAL: Duration = Duration::from_millis(100);
 const MARKS_MAX: usize = 256;
 
 impl Tokens {
+    /// A token for one store request, never zero and never given before in this run.
     pub fn issue(&mut self, purpose: Purpose) -> u64 {
         self.last += 1;
         self.purposes.insert(self.last, purpose);
@@ -103,6 +104,7 @@ impl Tokens {
         Some(now.since(issued.0))
     }
 
+    /// How many store requests have not come back yet.
     pub fn in_flight(&self) -> usize {
         self.purposes.len()
     }

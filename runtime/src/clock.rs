@@ -21,6 +21,7 @@ fn since_boot() -> Duration {
 }
 
 impl Clock {
+    /// A clock whose instant zero is now.
     pub fn start() -> Clock {
         Clock { start: since_boot() }
     }

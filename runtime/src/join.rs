@@ -66,6 +66,8 @@ pub enum JoinError {
     Unreachable(String),
 }
 
+/// What a machine sends a monitor to join: its token's id and secret, the entity it wants to be,
+/// and a certificate signing request in PEM.
 #[derive(Serialize, Deserialize)]
 pub struct JoinRequest {
     id: String,
@@ -115,10 +117,12 @@ impl JoinToken {
         Ok(JoinToken { monitors: Vec::new(), ca, id, secret })
     }
 
+    /// The name under which monitors keep the token, in hexadecimal digits. It is no secret.
     pub fn id(&self) -> String {
         hex(&self.id)
     }
 
+    /// What monitors keep in place of the secret: the SHA-256 of its hexadecimal digits.
     pub fn proof(&self) -> String {
         proof(hex(&self.secret).as_bytes())
     }
@@ -163,10 +167,12 @@ impl FromStr for JoinToken {
 }
 
 impl JoinRequest {
+    /// The id of the token that the machine shows, unchecked.
     pub fn id(&self) -> &str {
         &self.id
     }
 
+    /// The hash of the secret that the machine shows, to be compared with the token's proof.
     pub fn proof(&self) -> String {
         proof(self.secret.as_bytes())
     }

@@ -217,6 +217,7 @@ impl Messenger {
         }
     }
 
+    /// The counters as of now. It looks at every session.
     pub fn stats(&self) -> MessengerStats {
         self.inner.stats()
     }

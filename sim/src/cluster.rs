@@ -18,6 +18,7 @@ use std::future::Future;
 use std::rc::Rc;
 use std::time::Duration;
 
+/// The id of every simulated cluster.
 pub const FSID: &str = "5e1f0000-0000-4000-8000-000000000001";
 /// More than in a real cluster: what follows from it is to meet all faults.
 const MEASURE_ONE_IN: u32 = 3;
@@ -31,6 +32,7 @@ pub const SERVERS: usize = 2;
 /// Little, so that records are dropped and read again.
 const SERVER_CACHE_BYTES: usize = 4000;
 
+/// The world of one run, with the disks of the daemons that are down, so that they can start again.
 pub struct SimCluster {
     pub world: World<SimNode>,
     /// Disks of monitors that are down.
@@ -129,6 +131,7 @@ impl SimCluster {
         (0..self.world.options.clients).map(NodeId::Client).chain(self.mounts())
     }
 
+    /// The administrator's node: the client after those that do the work.
     pub fn admin(&self) -> NodeId {
         NodeId::Client(self.world.options.clients)
     }
@@ -224,6 +227,7 @@ impl SimCluster {
         self.world.start(node, SimNode::Client(Box::new(client)));
     }
 
+    /// Kills a metadata server. Its host answers, so peers notice at once.
     pub fn crash_mds(&mut self, at: usize) {
         self.world.kill(NodeId::Mds(at), true);
     }
@@ -255,6 +259,7 @@ impl SimCluster {
         self.mon_disks.remove(&at);
     }
 
+    /// Starts a monitor from its disk; nothing happens if it runs or has none.
     pub fn start_mon(&mut self, at: usize) {
         let Some(disk) = self.mon_disks.remove(&at) else { return };
         let config = MonConfig::new(&mon_name(at), FSID, 0);
@@ -279,6 +284,8 @@ impl SimCluster {
         self.start_osd(at);
     }
 
+    /// Starts an OSD from its disk; nothing happens if it runs or has none. If it does not open,
+    /// the run fails, unless its device lied or fails requests at the moment.
     pub fn start_osd(&mut self, at: usize) {
         let Some(disk) = self.osd_disks.remove(&at) else { return };
         let run = self.world.next_run();
@@ -427,10 +434,12 @@ impl SimCluster {
         map.pgs().all(clean)
     }
 
+    /// Whether the OSD's process runs, whatever the osdmap says.
     pub fn osd_is_up(&self, at: usize) -> bool {
         self.world.is_up(NodeId::Osd(at))
     }
 
+    /// Whether the monitor's process runs, in the quorum or not.
     pub fn mon_is_up(&self, at: usize) -> bool {
         self.world.is_up(NodeId::Mon(at))
     }
@@ -463,6 +472,8 @@ impl SimCluster {
         due.into_iter().for_each(|(_, at)| self.start_osd(at));
     }
 
+    /// Lets simulated time pass, or less if the run fails. Every 200 ms, daemons that ended by
+    /// themselves are started again.
     pub fn run_for(&mut self, duration: Duration) {
         let until = self.world.now + duration;
         while self.world.now < until && self.world.failure.is_none() {

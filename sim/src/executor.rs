@@ -36,10 +36,12 @@ impl Wake for WakeTask {
 }
 
 impl Executor {
+    /// An executor without tasks, which moves `clock` forward whenever it runs.
     pub fn new(clock: Clock) -> Executor {
         Executor { tasks: BTreeMap::new(), next: 0, woken: Arc::default(), clock }
     }
 
+    /// Adds a task; it is first polled by the next `run`.
     pub fn spawn(&mut self, task: impl Future<Output = ()> + 'static) {
         self.tasks.insert(self.next, Box::pin(task));
         self.woken.lock().expect("one thread").push(self.next);
@@ -64,10 +66,12 @@ impl Executor {
         }
     }
 
+    /// Whether every task has ended. One that sleeps or waits has not.
     pub fn is_idle(&self) -> bool {
         self.tasks.is_empty()
     }
 
+    /// How many tasks have not ended.
     pub fn tasks(&self) -> usize {
         self.tasks.len()
     }
@@ -77,6 +81,7 @@ impl Executor {
         !self.woken.lock().expect("one thread").is_empty()
     }
 
+    /// When the earliest sleep ends; `None` if no task sleeps.
     pub fn next_timer(&self) -> Option<Instant> {
         self.clock.timers.borrow().keys().next().map(|&(at, _)| at)
     }
@@ -91,10 +96,12 @@ pub struct Clock {
 }
 
 impl Clock {
+    /// The time of the executor's present or last `run`.
     pub fn now(&self) -> Instant {
         self.now.get()
     }
 
+    /// A future that ends so long after this call, in simulated time.
     pub fn sleep(&self, duration: Duration) -> Sleep {
         Sleep { clock: self.clone(), until: self.now.get() + duration, registered: None }
     }

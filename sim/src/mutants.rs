@@ -23,6 +23,7 @@ pub struct Trial {
     pub operations: u64,
 }
 
+/// How a bug showed: which checker failed, and what it said.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Caught {
     /// In a word or two: `linearizability`, `scrub`.

@@ -28,6 +28,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
+/// Injects the faults of one run at random times, and remembers when to end each.
 pub struct Nemesis {
     rng: Rng,
     next_at: Instant,
@@ -90,6 +91,7 @@ enum Fault {
 }
 
 impl Nemesis {
+    /// Prepares the cluster for the faults of its options, and draws the time of the first.
     pub fn new(cluster: &mut SimCluster) -> Nemesis {
         let mut nemesis = Nemesis {
             rng: cluster.world.rng.fork(),

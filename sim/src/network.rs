@@ -109,6 +109,8 @@ pub enum Arrival {
     Dropped,
 }
 
+/// All sessions and links of a run. It delivers nothing by itself: the world takes its events and
+/// hands them back when they are due.
 pub struct Network {
     rng: Rng,
     conditions: Conditions,
@@ -143,6 +145,7 @@ pub struct Trouble {
 }
 
 impl Network {
+    /// A network without nodes, cuts or `Trouble`.
     pub fn new(rng: Rng, conditions: Conditions) -> Network {
         Network {
             rng,
@@ -168,11 +171,13 @@ impl Network {
         std::mem::take(&mut self.queue)
     }
 
+    /// Goes on under these conditions and without `Trouble`. Cut and slow links stay until `heal`.
     pub fn calm(&mut self, conditions: Conditions) {
         self.conditions = conditions;
         self.trouble = Trouble::default();
     }
 
+    /// Sets what else befalls sessions from now on, and the generator that it is drawn from.
     pub fn trouble(&mut self, trouble: Trouble, rng: Rng) {
         (self.trouble, self.trouble_rng) = (trouble, rng);
     }
@@ -195,6 +200,7 @@ impl Network {
         self.let_pass(now, ids);
     }
 
+    /// A node listens from now on, as this run; what names an earlier run does not reach it.
     pub fn node_started(&mut self, node: NodeId, run: u64) {
         self.runs.insert(node, run);
         self.silent.remove(&node);
@@ -223,6 +229,8 @@ impl Network {
         }
     }
 
+    /// Cuts one directed link: its packets are held, and sessions between the two end after
+    /// `IDLE_TIMEOUT` unless the cut does before.
     pub fn cut(&mut self, now: Instant, from: NodeId, to: NodeId) {
         self.cut.insert((from, to));
         for (&id, session) in &mut self.sessions {
@@ -234,10 +242,12 @@ impl Network {
         }
     }
 
+    /// Packets sent over one directed link take `extra` longer, in place of any earlier delay.
     pub fn slow(&mut self, from: NodeId, to: NodeId, extra: Duration) {
         self.slow.insert((from, to), extra);
     }
 
+    /// Ends all cuts and delays of links; what was held passes, in order.
     pub fn heal(&mut self, now: Instant) {
         self.cut.clear();
         self.slow.clear();
@@ -258,6 +268,7 @@ impl Network {
         }
     }
 
+    /// Whether the link is cut in this direction; the other one may be open.
     pub fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
         self.cut.contains(&(from, to))
     }
@@ -413,6 +424,7 @@ impl Network {
         held.into_iter().map(|packet| self.arrive(id, to, packet)).collect()
     }
 
+    /// Handles an `IdleCheck`: ends the session if its link has been cut for `IDLE_TIMEOUT`.
     pub fn idle_check(&mut self, now: Instant, id: SessionId) {
         let cut = self.sessions.get(&id).and_then(|session| session.cut_since);
         if cut.is_some_and(|since| now >= since + IDLE_TIMEOUT) {

@@ -23,6 +23,8 @@ pub enum SimNode {
 }
 
 impl SimNode {
+    /// The node as a client, which mounts and metadata servers are, too; `None` for the hostile one
+    /// and for other daemons.
     pub fn client(&mut self) -> Option<&mut ClientNode> {
         match self {
             SimNode::Client(client) => Some(client),
@@ -30,6 +32,7 @@ impl SimNode {
         }
     }
 
+    /// The node as a monitor; `None` if it is something else.
     pub fn mon(&mut self) -> Option<&mut MonNode> {
         match self {
             SimNode::Mon(mon) => Some(mon),
@@ -37,6 +40,7 @@ impl SimNode {
         }
     }
 
+    /// The node as an OSD; `None` if it is something else.
     pub fn osd(&mut self) -> Option<&mut OsdNode> {
         match self {
             SimNode::Osd(osd) => Some(osd),

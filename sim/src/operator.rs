@@ -20,6 +20,7 @@ pub struct Operator {
 }
 
 impl Operator {
+    /// Starts looking, as a task of the administrator's client.
     pub fn begin(cluster: &mut SimCluster) -> Operator {
         let operator = Operator { stop: Rc::default(), reverted: Rc::default() };
         let (stop, reverted) = (operator.stop.clone(), operator.reverted.clone());
@@ -34,6 +35,8 @@ impl Operator {
         operator
     }
 
+    /// Has the task stop after its next look, and counts in the run's marks what was reverted so
+    /// far.
     pub fn end(self, cluster: &mut SimCluster) {
         self.stop.set(true);
         cluster

@@ -135,6 +135,7 @@ pub enum Plant {
     StaleRead,
 }
 
+/// Everything that decides a run: the same options give the same run.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Options {
     pub seed: u64,
@@ -291,6 +292,8 @@ impl fmt::Display for Faults {
 }
 
 impl Options {
+    /// Draws the cluster's shape, its network and the earliest classes of faults from a seed.
+    /// `sweep` draws from all there is.
     pub fn draw(seed: u64) -> Options {
         let mut rng = Rng::new(seed ^ 0x6f70_7469_6f6e_7321);
         let mut maybe = |of: u64| rng.chance(1, of);

@@ -54,6 +54,7 @@ pub struct Outcome {
     pub marks: BTreeMap<&'static str, u64>,
 }
 
+/// The name of the pool that workloads use.
 pub const POOL: &str = "sim";
 /// A healthy cluster is up and has its pool by then.
 const START_LIMIT: Duration = Duration::from_secs(60);
@@ -70,6 +71,8 @@ pub fn run_seed(seed: u64, print: bool) -> Outcome {
     run(Options::sweep(seed), print)
 }
 
+/// Does one run under these options, cut down to the fault budget. With `print` the trace is
+/// printed as it happens.
 pub fn run(options: Options, print: bool) -> Outcome {
     let options = options.within_budget();
     let seed = options.seed;

@@ -1,8 +1,10 @@
 //! Text scenarios: a cluster, what happens to it step by step, and what must hold.
 //!
 //! ```text
-//! cluster osds=3 size=3 min_size=2 [mons=1 clients=2 log=100 pgs=1 unit=8]   PG 1.0; A, B, C are its acting set, primary first
-//! each n 1..9                      the second line: all of it once for each number, which `$n` stands for
+//! cluster osds=3 size=3 min_size=2 [mons=1 clients=2 log=100 pgs=1 unit=8]
+//!                                  PG 1.0; A, B, C are its acting set, primary first
+//! each n 1..9                      the second line: all of it once for each number, which `$n`
+//!                                  stands for
 //! crash|power|start|wipe NODE      NODE: A, osd.3, mon.a, client.0
 //! order osd down|osd out|osd in NODE   what an operator orders
 //! fence CLIENT                     it is blocklisted

@@ -20,6 +20,7 @@ pub struct Trace {
 const RECENT_MAX: usize = 400;
 
 impl Trace {
+    /// An empty trace. With `print`, each event also goes to standard output.
     pub fn new(print: bool) -> Trace {
         Trace { hash: 0xcbf2_9ce4_8422_2325, events: 0, print, recent: Default::default() }
     }
@@ -70,14 +71,17 @@ impl Trace {
         self.recent.push_back(format!("{at} {text}"));
     }
 
+    /// The hash of all events so far and their times: two runs that differ in it went apart.
     pub fn hash(&self) -> u64 {
         self.hash
     }
 
+    /// How many events were recorded, packets included.
     pub fn events(&self) -> u64 {
         self.events
     }
 
+    /// The newest lines of `note`, at most `RECENT_MAX`, oldest first.
     pub fn recent(&self) -> impl Iterator<Item = &str> {
         self.recent.iter().map(String::as_str)
     }

@@ -24,6 +24,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
+/// The one history of a run, which all its tasks write to.
 pub type Shared = Rc<RefCell<History>>;
 
 /// After so long an operation's outcome counts as unknown.
@@ -78,6 +79,7 @@ impl Worker {
         self.clock.sleep(pause).await;
     }
 
+    /// Enters in the history that this task saw what must not be, which fails the run.
     pub fn complain(&self, what: String) {
         self.history.borrow_mut().complain(what);
     }
@@ -106,11 +108,13 @@ pub struct Task {
     pub patience: Option<Duration>,
 }
 
+/// The name of one of the plain objects that all clients' tasks share.
 pub fn object_name(at: usize) -> String {
     format!("object-{at}")
 }
 
 impl Task {
+    /// Does random operations on the shared objects until time is up, each entered in the history.
     pub async fn run(mut self) {
         let Ok(pool) = self.worker.pool(self.patience).await else { return };
         while self.worker.is_on() {
@@ -184,6 +188,7 @@ impl Units {
         }
     }
 
+    /// One unit of bytes: the id, little-endian, over and over.
     pub fn encode(self, id: u64) -> Bytes {
         id.to_le_bytes().repeat(self.0 / 8).into()
     }

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!  network events ─┐
-//!  node deadlines ─┼─> earliest first ─> node.handle / node.wake ─> effects ─> network, disks, trace, checkers
-//!  faults ─────────┘
+//!  node deadlines ─┼─> earliest first ─> node.handle / node.wake ─> effects ─> network, disks,
+//!  faults ─────────┘                                                           trace, checkers
 //! ```
 
 use crate::checkers::chatter::Chatter;
@@ -71,6 +71,8 @@ pub trait Node {
     }
 }
 
+/// One run of a node in the world: its process, its clock, and what waits for it while it is
+/// paused.
 pub struct Slot<N> {
     pub node: N,
     pub run: u64,
@@ -149,6 +151,8 @@ impl Ord for Due {
     }
 }
 
+/// The nodes that are up and all between them, in simulated time, with the checkers that watch each
+/// step.
 pub struct World<N> {
     pub now: Instant,
     pub options: Options,
@@ -180,6 +184,7 @@ pub struct World<N> {
 }
 
 impl<N: Node> World<N> {
+    /// A world without nodes, whose randomness all comes from the seed in `options`.
     pub fn new(options: Options, trace: Trace) -> World<N> {
         let mut rng = Rng::new(options.seed);
         let network = Network::new(rng.fork(), options.conditions);
@@ -234,6 +239,7 @@ impl<N: Node> World<N> {
         self.mark_times(what, 1);
     }
 
+    /// Counts something that happened so many times; 0 leaves no mark.
     pub fn mark_times(&mut self, what: &'static str, times: u64) {
         if times > 0 {
             *self.marks.entry(what).or_default() += times;
@@ -245,6 +251,8 @@ impl<N: Node> World<N> {
         self.runs + 1
     }
 
+    /// Puts a node into the world as a new run, with a clock of its own and a random monitor to
+    /// talk to.
     pub fn start(&mut self, id: NodeId, node: N) {
         self.runs += 1;
         let run = self.runs;
@@ -293,10 +301,13 @@ impl<N: Node> World<N> {
         self.nodes.get(&id).map_or(self.now, |slot| slot.clock.local(self.now))
     }
 
+    /// Whether the node's process exists; a paused one does.
     pub fn is_up(&self, id: NodeId) -> bool {
         self.nodes.contains_key(&id)
     }
 
+    /// A node is not scheduled for that long, and what arrives waits. A longer pause under way
+    /// stays.
     pub fn pause(&mut self, id: NodeId, duration: Duration) {
         let until = self.now + duration;
         if let Some(slot) = self.nodes.get_mut(&id) {
@@ -306,6 +317,7 @@ impl<N: Node> World<N> {
         self.retime(id);
     }
 
+    /// Ends the run as failed. Only the first reason is kept.
     pub fn fail(&mut self, why: String) {
         if self.failure.is_none() {
             self.trace.note(self.now, format_args!("FAILURE {why}"));
@@ -313,11 +325,13 @@ impl<N: Node> World<N> {
         }
     }
 
+    /// Ends all cuts and delays of links, and sends what was held on its way.
     pub fn heal_network(&mut self) {
         self.network.heal(self.now);
         self.take_network_events();
     }
 
+    /// Queues what calls on `network` have caused. Whoever calls it directly calls this afterwards.
     pub fn take_network_events(&mut self) {
         for (at, event) in self.network.take_events() {
             self.queue.push(Reverse(Due { at, number: self.next_event, event }));
@@ -650,6 +664,7 @@ pub fn osd_address(osd: usize, run: u64) -> String {
     format!("osd.{osd}#{run}")
 }
 
+/// The run that an `osd_address` names; 0, which no run has, if it names none.
 pub fn address_run(address: &str) -> u64 {
     address.rsplit_once('#').and_then(|(_, run)| run.parse().ok()).unwrap_or(0)
 }

@@ -43,6 +43,7 @@ impl Allocator {
         }
     }
 
+    /// Blocks that can be allocated now: with the reserve, without those in quarantine or lent.
     pub fn free_blocks(&self) -> u64 {
         self.free.total()
     }
@@ -172,6 +173,7 @@ impl Allocator {
         }
     }
 
+    /// Makes blocks that `lend` withheld free again.
     pub fn give_back(&mut self, first: u64, count: u64) {
         if !mutant!(DiscardedInUse) {
             self.free.insert(first, first + count);

@@ -31,18 +31,22 @@ impl KeyRanges {
         self.ranges.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back()
     }
 
+    /// Whether the key lies in one of the removed ranges.
     pub fn contains(&self, key: &[u8]) -> bool {
         self.before(key).is_some_and(|(_, end)| key < end.as_slice())
     }
 
+    /// The ranges as (first, end), in key order.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
         self.ranges.iter().map(|(first, end)| (first.as_slice(), end.as_slice()))
     }
 
+    /// How many ranges there are; those that touch count as one.
     pub fn len(&self) -> usize {
         self.ranges.len()
     }
 
+    /// Whether no range is removed.
     pub fn is_empty(&self) -> bool {
         self.ranges.is_empty()
     }
@@ -60,6 +64,7 @@ pub struct Changes {
 }
 
 impl Changes {
+    /// Whether nothing changes: no key, and no range.
     pub fn is_empty(&self) -> bool {
         self.keys.is_empty() && self.ranges.is_empty()
     }

@@ -1,7 +1,8 @@
 //! Write-back and checkpoints: how the journal becomes free again.
 //!
 //! ```text
-//! Idle -> WritingBack (a round with all that is committed) -> Flushing (disk) -> IndexFlushing (Kv) -> Idle
+//! Idle -> WritingBack (a round with all that is committed) -> Flushing (disk)
+//!      -> IndexFlushing (Kv) -> Idle
 //! ```
 //!
 //! The checkpoint's position goes to the index with all that has settled, in one piece, after the

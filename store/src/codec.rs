@@ -28,22 +28,26 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
+    /// Reads `bytes` from their beginning.
     pub fn new(bytes: Bytes) -> Reader {
         Reader { rest: bytes }
     }
 
+    /// The next byte.
     pub fn u8(&mut self) -> Option<u8> {
         let value = *self.rest.first()?;
         self.rest = self.rest.slice(1..);
         Some(value)
     }
 
+    /// The next four bytes, little-endian.
     pub fn u32(&mut self) -> Option<u32> {
         let value = u32::from_le_bytes(*self.rest.first_chunk()?);
         self.rest = self.rest.slice(4..);
         Some(value)
     }
 
+    /// The next number in LEB128; `None` also if it does not fit 64 bits.
     pub fn varint(&mut self) -> Option<u64> {
         let mut value = 0_u64;
         for (at, &byte) in self.rest.iter().take(10).enumerate() {
@@ -60,15 +64,18 @@ impl Reader {
         None
     }
 
+    /// The next `length` bytes. They are not copied, and keep the whole buffer alive.
     pub fn take(&mut self, length: usize) -> Option<Bytes> {
         (length <= self.rest.len()).then(|| self.rest.split_to(length))
     }
 
+    /// Bytes with their length before them, as `put_bytes` wrote them.
     pub fn bytes(&mut self) -> Option<Bytes> {
         let length = usize::try_from(self.varint()?).ok()?;
         self.take(length)
     }
 
+    /// How many bytes have not been read yet.
     pub fn remaining(&self) -> usize {
         self.rest.len()
     }

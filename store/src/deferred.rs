@@ -50,14 +50,17 @@ impl Deferred {
         }
     }
 
+    /// The newest committed bytes of a disk block, if they are not known to be in place yet.
     pub fn get(&self, block: u64) -> Option<Bytes> {
         self.ready.get(&block).or_else(|| self.writing.get(&block)).cloned()
     }
 
+    /// Bytes of the blocks that wait for the next round.
     pub fn ready_bytes(&self) -> usize {
         self.ready.len() * BLOCK
     }
 
+    /// Bytes of the blocks that wait for the next round, and of all in the round under way.
     pub fn total_bytes(&self) -> usize {
         (self.ready.len() + self.writing.len()) * BLOCK
     }
@@ -88,6 +91,7 @@ impl Deferred {
         self.outstanding
     }
 
+    /// Whether a round is under way, also one whose writes a read holds up.
     pub fn is_writing(&self) -> bool {
         !self.writing.is_empty()
     }

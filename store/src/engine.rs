@@ -1,4 +1,5 @@
-//! [`ObjectStore`] for [`Store`]: submission, answers from the index, and the events of disk and index.
+//! [`ObjectStore`] for [`Store`]: submission, answers from the index, and the events of disk and
+//! index.
 
 use crate::index::keys;
 use crate::index::onode::Onode;

@@ -26,6 +26,7 @@ pub struct FormatOptions {
     pub discard: bool,
 }
 
+/// Why `format` made no store.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum FormatError {
     #[error(

@@ -64,6 +64,7 @@ pub struct FsckReport {
 }
 
 impl FsckReport {
+    /// Whether the check found nothing wrong.
     pub fn is_clean(&self) -> bool {
         self.errors.is_empty()
     }

@@ -42,21 +42,25 @@ impl Io {
         self.next_token
     }
 
+    /// Queues a write of the segments, one after the other, at byte `offset` of the device.
     pub fn write(&mut self, purpose: Purpose, offset: u64, segments: Vec<Bytes>) {
         let token = self.token(purpose);
         self.requests.push_back(DiskRequest::Write { token, offset, segments });
     }
 
+    /// Queues a read of `length` bytes at byte `offset` of the device.
     pub fn read(&mut self, purpose: Purpose, offset: u64, length: usize) {
         let token = self.token(purpose);
         self.requests.push_back(DiskRequest::Read { token, offset, length });
     }
 
+    /// Queues a flush of the device, behind the requests queued so far.
     pub fn flush(&mut self, purpose: Purpose) {
         let token = self.token(purpose);
         self.requests.push_back(DiskRequest::Flush { token });
     }
 
+    /// Queues a discard of `length` bytes at byte `offset` of the device.
     pub fn discard(&mut self, offset: u64, length: u64) {
         let token = self.token(Purpose::Discard);
         self.requests.push_back(DiskRequest::Discard { token, offset, length });
@@ -67,6 +71,7 @@ impl Io {
         self.requests.is_empty()
     }
 
+    /// Takes the oldest queued request for the device. Its purpose is kept until `ended`.
     pub fn next_request(&mut self) -> Option<DiskRequest> {
         self.requests.pop_front()
     }
@@ -76,6 +81,7 @@ impl Io {
         self.purposes.remove(&token)
     }
 
+    /// Whether no request is queued or with the device.
     pub fn is_idle(&self) -> bool {
         self.purposes.is_empty()
     }

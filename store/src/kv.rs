@@ -26,10 +26,13 @@ pub enum KvOp {
     },
 }
 
+/// A failure of the key-value store that holds the index, in its own words.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the index failed: {0}")]
 pub struct KvError(pub String);
 
+/// The ordered key-value store that holds the store's index. A write is durable only after a later
+/// flush.
 pub trait Kv {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, KvError>;
 

@@ -36,6 +36,8 @@ pub(crate) struct Merges {
 }
 
 impl Merges {
+    /// Queues the patched logical `block` of the object whose onode has `number`, unless it is
+    /// queued or being read.
     pub fn add(&mut self, id: &ObjectId, number: u64, block: u64) {
         if self.known.insert((number, block)) {
             self.queue.push_back((id.clone(), number, block));

@@ -26,6 +26,7 @@ pub enum StoreEvent {
     Failed(StoreError),
 }
 
+/// Why a read or a look-up failed, or, in `StoreEvent::Failed`, why the store has stopped.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum StoreError {
     #[error("the checksum of block {block} of {object} does not match what the disk returned")]
@@ -86,6 +87,8 @@ pub struct StoreStats {
     pub checksum_errors: u64,
 }
 
+/// What an OSD asks of its store. Metadata is answered at once; commits and reads of data end as
+/// events, once whoever drives the store has carried out its disk requests.
 pub trait ObjectStore {
     /// Queues an atomic change. `Committed { token }` follows once it is durable. Transactions of
     /// one store commit in the order they were submitted. The checksums of its writes are stored as

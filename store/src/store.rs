@@ -5,12 +5,14 @@
 //!                                                     | nothing in flight
 //!                                                     v
 //!                         journal write + flush  -> commit: layer -> settled, payload -> ready
-//!                                                     |                    | enough gathered, or a checkpoint
+//!                                                     |                    | enough gathered,
+//!                                                     |                    | or a checkpoint
 //!        direct writes to fresh blocks ---------------+                    v
 //!                                                              write-back in place, sorted
-//!                                                                          | journal half full, or much settled
+//!                                                                          | journal half full,
+//!                                                                          | or much settled
 //!                                                                          v
-//!                                      checkpoint: disk flush -> settled to the Kv -> journal tail moves
+//!                           checkpoint: disk flush -> settled to the Kv -> journal tail moves
 //! ```
 
 use crate::allocator::Allocator;
@@ -77,6 +79,8 @@ impl Default for StoreConfig {
 }
 
 impl StoreConfig {
+    /// Refuses settings that the store could not work with; the error is a sentence that names
+    /// them.
     pub fn validate(&self) -> Result<(), String> {
         if self.writeback_bytes > self.deferred_bytes_max {
             return Err(
@@ -143,6 +147,7 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
+    /// Bytes of the journal that further records may take before a checkpoint has to free some.
     pub fn room(&self) -> u64 {
         self.ring.bytes - (self.head - self.tail)
     }
@@ -179,6 +184,7 @@ pub struct Store<K> {
 }
 
 impl<K: Kv> Store<K> {
+    /// Who the device belongs to and how it is divided, as read at mount.
     pub fn superblock(&self) -> &Superblock {
         &self.superblock
     }
@@ -193,6 +199,7 @@ impl<K: Kv> Store<K> {
         &self.kv
     }
 
+    /// The index, for whoever has to change it to drive its flushes, as tests do.
     pub fn kv_mut(&mut self) -> &mut K {
         &mut self.kv
     }

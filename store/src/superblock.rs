@@ -96,6 +96,7 @@ pub enum OpenError {
 }
 
 impl Superblock {
+    /// The number of the OSD that the device was formatted for.
     pub fn osd_id(&self) -> OsdId {
         OsdId(self.osd)
     }

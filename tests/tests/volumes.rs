@@ -1,5 +1,5 @@
-//! Images as devices of this machine: used while what serves them is killed, moved to another owner,
-//! and as volumes.
+//! Images as devices of this machine: used while what serves them is killed, moved to another
+//! owner, and as volumes.
 
 use anyhow::Context as _;
 use nacre_tests::cluster::{Cluster, alone, says, wait_for};

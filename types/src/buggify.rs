@@ -63,6 +63,8 @@ mod armed {
             .collect()
     }
 
+    /// Whether to act unusually here, this time. Always false outside a run, and in one that only
+    /// counts.
     pub fn buggify(site: &'static str) -> bool {
         RUN.with_borrow_mut(|run| {
             let Some(run) = run.as_mut().filter(|run| run.acts) else { return false };
@@ -75,6 +77,7 @@ mod armed {
         })
     }
 
+    /// Counts that this place was reached, if a run has begun.
     pub fn reached(site: &'static str) {
         RUN.with_borrow_mut(|run| {
             if let Some(run) = run {

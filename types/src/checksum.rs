@@ -22,6 +22,7 @@ pub struct Mismatch {
     pub found: u32,
 }
 
+/// The crc32 (IEEE) of all of `bytes`; `crcs` gives one for each chunk.
 pub fn crc32(bytes: &[u8]) -> u32 {
     crc32fast::hash(bytes)
 }

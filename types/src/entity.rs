@@ -24,6 +24,7 @@ pub enum EntityKind {
 }
 
 impl EntityName {
+    /// Whether this is a monitor, an OSD, a metadata server or a client.
     pub fn kind(&self) -> EntityKind {
         match self {
             EntityName::Mon(_) => EntityKind::Mon,
@@ -45,6 +46,7 @@ impl EntityName {
     }
 }
 
+/// Text that is no entity name; holds at most its first 100 characters.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
     "'{0}' is not an entity name: expected mon.NAME, osd.NUMBER, mds.NAME or client.NAME, \

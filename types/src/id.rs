@@ -52,14 +52,17 @@ pub struct IdParseError {
 }
 
 impl SnapId {
+    /// Stands for the live object, not for a snapshot; sorts after all of them.
     pub const HEAD: SnapId = SnapId(u64::MAX);
 
+    /// Whether this stands for the live object, not for a snapshot.
     pub fn is_head(self) -> bool {
         self == SnapId::HEAD
     }
 }
 
 impl PgId {
+    /// The PG of number `seed` in a pool. It exists if `seed` is below the pool's `pg_num`.
     pub const fn new(pool: PoolId, seed: u32) -> PgId {
         PgId { pool, seed }
     }
@@ -69,6 +72,7 @@ impl PgId {
         (self.pool.0 as u64) << 32 | self.seed as u64
     }
 
+    /// Reads back what `as_u64` made.
     pub const fn from_u64(raw: u64) -> PgId {
         PgId { pool: PoolId((raw >> 32) as u32), seed: raw as u32 }
     }

@@ -36,18 +36,22 @@ pub struct Outbox<T> {
 }
 
 impl<T> Outbox<T> {
+    /// An empty outbox; a driver may keep one for all steps.
     pub fn new() -> Outbox<T> {
         Outbox { effects: Vec::new() }
     }
 
+    /// Adds an effect, to be carried out after all that were added before.
     pub fn push(&mut self, effect: T) {
         self.effects.push(effect);
     }
 
+    /// Whether no effect waits to be carried out.
     pub fn is_empty(&self) -> bool {
         self.effects.is_empty()
     }
 
+    /// How many effects wait to be carried out.
     pub fn len(&self) -> usize {
         self.effects.len()
     }
@@ -57,10 +61,12 @@ impl<T> Outbox<T> {
         self.effects.drain(..)
     }
 
+    /// Takes all effects out, in order, with their allocation; `drain` keeps that.
     pub fn take(&mut self) -> Vec<T> {
         std::mem::take(&mut self.effects)
     }
 
+    /// The effects that wait, in order, without taking them out.
     pub fn as_slice(&self) -> &[T] {
         &self.effects
     }

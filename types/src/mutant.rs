@@ -15,6 +15,7 @@ macro_rules! mutants {
         }
 
         impl Mutant {
+            /// Every mutant, in the order of the table.
             pub const ALL: &[Mutant] = &[$(Mutant::$variant,)*];
 
             /// As on the command line.
@@ -31,6 +32,7 @@ macro_rules! mutants {
                 }
             }
 
+            /// The mutant that has this name on the command line, such as `ack-before-all`.
             pub fn parse(name: &str) -> Option<Mutant> {
                 Mutant::ALL.iter().copied().find(|mutant| mutant.name() == name)
             }

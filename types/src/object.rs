@@ -28,6 +28,7 @@ pub struct ObjectId {
     pub snap: SnapId,
 }
 
+/// Why a name and a namespace cannot be an object's.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ObjectIdError {
     #[error("an object name must not be empty")]
@@ -78,6 +79,7 @@ impl ObjectId {
         ObjectId { snap, ..self.clone() }
     }
 
+    /// The live object of the same name.
     pub fn head(&self) -> ObjectId {
         self.at(SnapId::HEAD)
     }

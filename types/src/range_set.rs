@@ -11,10 +11,12 @@ pub struct RangeSet {
 }
 
 impl RangeSet {
+    /// The empty set.
     pub fn new() -> RangeSet {
         RangeSet::default()
     }
 
+    /// Whether no number is in the set.
     pub fn is_empty(&self) -> bool {
         self.ranges.is_empty()
     }
@@ -101,6 +103,7 @@ impl RangeSet {
         self.ranges.range(at..).next().map(|(&s, &e)| (s, e))
     }
 
+    /// Takes all ranges out.
     pub fn clear(&mut self) {
         self.ranges.clear();
         self.total = 0;

@@ -9,6 +9,7 @@ pub struct Rng {
 }
 
 impl Rng {
+    /// A generator whose whole sequence follows from `seed`. Any seed will do, also zero.
     pub fn new(seed: u64) -> Rng {
         let mut mix = seed;
         let mut next = || {
@@ -26,6 +27,7 @@ impl Rng {
         Rng::new(self.next_u64())
     }
 
+    /// The next 64 bits of the sequence, uniform over all of `u64`.
     pub fn next_u64(&mut self) -> u64 {
         let s = &mut self.state;
         let result = s[0].wrapping_add(s[3]).rotate_left(23).wrapping_add(s[0]);
@@ -60,12 +62,14 @@ impl Rng {
         items.get(self.below(items.len() as u64) as usize)
     }
 
+    /// Puts the items into a uniformly chosen order (Fisher-Yates).
     pub fn shuffle<T>(&mut self, items: &mut [T]) {
         for i in (1..items.len()).rev() {
             items.swap(i, self.below(i as u64 + 1) as usize);
         }
     }
 
+    /// Overwrites `bytes` with random ones; draws one number for every eight, or part of eight.
     pub fn fill(&mut self, bytes: &mut [u8]) {
         for chunk in bytes.chunks_mut(8) {
             let word = self.next_u64().to_le_bytes();

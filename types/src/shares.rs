@@ -16,6 +16,7 @@ pub struct Shares<K> {
 }
 
 impl<K: Ord + Clone> Shares<K> {
+    /// Shares out `total`, in whatever unit the caller counts; nobody holds anything yet.
     pub fn new(total: u64) -> Shares<K> {
         Shares { total, used: 0, held: BTreeMap::new() }
     }
@@ -67,10 +68,12 @@ impl<K: Ord + Clone> Shares<K> {
         }
     }
 
+    /// How much `who` holds; 0 if nothing.
     pub fn of(&self, who: &K) -> u64 {
         self.held.get(who).copied().unwrap_or(0)
     }
 
+    /// How much all hold together. Only `charge` can bring it above the total.
     pub fn used(&self) -> u64 {
         self.used
     }

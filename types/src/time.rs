@@ -10,13 +10,17 @@ use std::time::Duration;
 pub struct Instant(pub u64);
 
 impl Instant {
+    /// When the driver started its machine: no instant is earlier.
     pub const ZERO: Instant = Instant(0);
+    /// Later than any other instant; adding a duration stops here.
     pub const MAX: Instant = Instant(u64::MAX);
 
+    /// The instant so many milliseconds after the start. Not for wall time.
     pub const fn from_millis(ms: u64) -> Instant {
         Instant(ms * 1_000_000)
     }
 
+    /// Whole milliseconds since the start, rounded down. Not wall time.
     pub const fn as_millis(self) -> u64 {
         self.0 / 1_000_000
     }

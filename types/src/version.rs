@@ -16,21 +16,27 @@ pub struct EVersion {
 }
 
 impl Epoch {
+    /// No epoch: before the first map, or "never".
     pub const ZERO: Epoch = Epoch(0);
 
+    /// The epoch after this one.
     pub fn next(self) -> Epoch {
         Epoch(self.0 + 1)
     }
 
+    /// The epoch before this one; zero stays zero.
     pub fn prev(self) -> Epoch {
         Epoch(self.0.saturating_sub(1))
     }
 }
 
 impl EVersion {
+    /// Before every write: the head of an empty log, the version of an object that does not exist.
     pub const ZERO: EVersion = EVersion { epoch: Epoch(0), seq: 0 };
+    /// After every write: an upper bound for comparisons.
     pub const MAX: EVersion = EVersion { epoch: Epoch(u64::MAX), seq: u64::MAX };
 
+    /// The version of a PG's write number `seq`, which its primary accepted in `epoch`.
     pub const fn new(epoch: Epoch, seq: u64) -> EVersion {
         EVersion { epoch, seq }
     }

@@ -202,6 +202,7 @@ impl WaitRecord {
 }
 
 impl Needs {
+    /// This need in flat parts, to be sent to somebody else; `from_record` reads it back.
     pub fn record(&self) -> WaitRecord {
         use Needs::*;
         let new = WaitRecord::new;

@@ -44,6 +44,7 @@ pub enum ErrorCode {
 }
 
 impl ErrorCode {
+    /// The code of a number on the wire; one that this version does not know becomes `Internal`.
     pub fn from_raw(raw: i32) -> ErrorCode {
         ErrorCode::try_from(raw).unwrap_or(ErrorCode::Internal)
     }
@@ -113,6 +114,7 @@ pub struct OpError {
 }
 
 impl OpError {
+    /// An error whose `message` is all that people see of it: the code is not shown.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> OpError {
         OpError { code, message: message.into() }
     }

@@ -1,8 +1,10 @@
 //! Frames: how a packet lies in a byte stream.
 //!
 //! ```text
-//! 0      4       6     8         12            16          20     24   32     40      48   56        60          64
-//! magic  version kind  body_len  payload_len   crc_count   flags  pg   epoch  client  seq  body_crc  header_crc
+//! 0      4        6     8         12           16         20     24
+//! magic  version  kind  body_len  payload_len  crc_count  flags
+//! 24  32     40      48   56        60          64
+//! pg  epoch  client  seq  body_crc  header_crc
 //! body (prost) | crcs (crc_count x u32) | payload
 //! ```
 //!
@@ -18,6 +20,7 @@ pub use decoder::FrameDecoder;
 use bytes::{Bytes, BytesMut};
 use nacre_types::checksum;
 
+/// Length of the header that every frame begins with, its own checksum included.
 pub const HEADER_BYTES: usize = 64;
 /// "NACR" in a hex dump.
 pub const MAGIC: u32 = u32::from_le_bytes(*b"NACR");
@@ -41,6 +44,8 @@ pub struct Header {
     pub seq: u64,
 }
 
+/// One packet as it lies in a stream: its message still encoded, its payload not yet verified
+/// against `crcs`.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Frame {
     pub header: Header,

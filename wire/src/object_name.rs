@@ -16,9 +16,11 @@ pub struct ObjectName {
     pub snap_plus_one: u64,
 }
 
+/// Why a name that came over the wire cannot be an object's.
 pub type NameError = ObjectIdError;
 
 impl ObjectName {
+    /// The object's id, with its hash computed; an error if its name or namespace is not legal.
     pub fn decode(&self) -> Result<ObjectId, NameError> {
         let head = ObjectId::new(PoolId(self.pool), &self.namespace, &self.name)?;
         Ok(ObjectId { snap: SnapId(self.snap_plus_one.wrapping_sub(1)), ..head })

@@ -97,6 +97,7 @@ impl OsdOp {
     }
 }
 
+/// One operation of a request. `kind` is absent if this version does not know it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ObjectOp {
     #[prost(
@@ -112,6 +113,7 @@ impl From<ObjectOpKind> for ObjectOp {
     }
 }
 
+/// Every operation on an object there is. OSDs carry them out in `osd/src/objects/`.
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub enum ObjectOpKind {
     /// Reads up to `length` bytes; less at the object's end. Answers data.
@@ -287,6 +289,7 @@ impl ObjectOpKind {
     }
 }
 
+/// The argument of an operation that has none.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Empty {}
 
@@ -326,6 +329,7 @@ pub struct Source {
     pub rollbacks: Vec<Rollback>,
 }
 
+/// The answer to `Inherit`: where the object comes from.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Inherited {
     /// The object exists itself: from now on it inherits nothing.
@@ -336,6 +340,7 @@ pub struct Inherited {
     pub source: Option<u32>,
 }
 
+/// A run of an object's bytes: `length` of them from `offset` on.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Extent {
     #[prost(uint64, tag = "1")]
@@ -344,12 +349,14 @@ pub struct Extent {
     pub length: u64,
 }
 
+/// The size in bytes that `Truncate` gives an object.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Size {
     #[prost(uint64, tag = "1")]
     pub size: u64,
 }
 
+/// An eversion on the wire: a write's place in its PG's log.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Version {
     #[prost(uint64, tag = "1")]
@@ -358,6 +365,7 @@ pub struct Version {
     pub seq: u64,
 }
 
+/// Makes the object exist, empty if it did not.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Create {
     /// Fails with `AlreadyExists` if the object exists.
@@ -365,18 +373,21 @@ pub struct Create {
     pub exclusive: bool,
 }
 
+/// The name of an xattr or of a lock.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Key {
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
 }
 
+/// Keys of an omap, to be read or removed.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct KeyList {
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub keys: Vec<Bytes>,
 }
 
+/// Keys with their values: omap pairs to be set, or xattrs or omap pairs that were read.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PairList {
     #[prost(message, repeated, tag = "1")]
@@ -386,6 +397,8 @@ pub struct PairList {
     pub more: bool,
 }
 
+/// Asks for a page of an omap in key order: at most `entries_max` pairs whose keys begin with
+/// `prefix`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct OmapList {
     /// Keys after this one.
@@ -397,6 +410,7 @@ pub struct OmapList {
     pub entries_max: u32,
 }
 
+/// How the stored value of an xattr must compare with the one that `CompareXattr` brings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, prost::Enumeration)]
 #[repr(i32)]
 pub enum Comparison {
@@ -408,6 +422,7 @@ pub enum Comparison {
     LessOrEqual = 5,
 }
 
+/// A condition on an xattr: if it does not hold, the whole request fails with `Canceled`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct CompareXattr {
     #[prost(bytes = "bytes", tag = "1")]
@@ -419,6 +434,7 @@ pub struct CompareXattr {
     pub comparison: i32,
 }
 
+/// The answer to `MapExtents`: the allocated parts of the range, in ascending order.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct ExtentList {
     #[prost(message, repeated, tag = "1")]
@@ -445,6 +461,7 @@ pub struct Lock {
     pub may_renew: bool,
 }
 
+/// Names a lock, and the holder that it is to be taken from.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct BreakLock {
     #[prost(string, tag = "1")]
@@ -458,12 +475,14 @@ pub struct BreakLock {
     pub entity: String,
 }
 
+/// The answer to `GetLock`: who holds the lock; empty if nobody does.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct LockInfo {
     #[prost(message, repeated, tag = "1")]
     pub holders: Vec<LockHolder>,
 }
 
+/// One holder of a lock: a run of a client, its entity, and the cookie that it gave.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct LockHolder {
     #[prost(uint64, tag = "1")]
@@ -484,6 +503,7 @@ pub struct LockHolder {
     pub expired: bool,
 }
 
+/// Begins or renews a watch, or with `unwatch` ends it. `cookie` tells a client's watches apart.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Watch {
     #[prost(uint64, tag = "1")]
@@ -494,6 +514,7 @@ pub struct Watch {
     pub timeout_ms: u64,
 }
 
+/// Sends `payload` to all watchers of the object, and waits `timeout_ms` for their answers.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Notify {
     #[prost(bytes = "bytes", tag = "1")]
@@ -502,6 +523,7 @@ pub struct Notify {
     pub timeout_ms: u64,
 }
 
+/// A watcher's answer to the `WatchEvent` of that `notify_id`; `reply` goes to who notified.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct NotifyAck {
     #[prost(uint64, tag = "1")]
@@ -512,6 +534,7 @@ pub struct NotifyAck {
     pub reply: Bytes,
 }
 
+/// The answer to `Notify`: what the watchers replied, and which of them did not.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct NotifyReply {
     #[prost(message, repeated, tag = "1")]
@@ -521,6 +544,7 @@ pub struct NotifyReply {
     pub missed: Vec<u64>,
 }
 
+/// What one watcher replied to a notification.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct NotifyAckFrom {
     #[prost(uint64, tag = "1")]
@@ -547,6 +571,7 @@ pub struct WatchEvent {
     pub disconnected: bool,
 }
 
+/// The answer to `Stat`: the object's size in bytes, when it was last changed, and its version.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct StatReply {
     #[prost(uint64, tag = "1")]
@@ -557,6 +582,7 @@ pub struct StatReply {
     pub version: Option<Version>,
 }
 
+/// The answer to `ListSnaps`: the object's clones, and whether the live object exists.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SnapList {
     #[prost(uint64, tag = "1")]
@@ -609,6 +635,7 @@ pub struct ListObjects {
     pub usage: bool,
 }
 
+/// The answer to `ListObjects`: one page of a PG's objects.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ObjectList {
     /// Clones under the newest snapshot that they serve.
@@ -648,6 +675,7 @@ pub struct OsdOpReply {
     pub osd_ns: Option<u64>,
 }
 
+/// How one operation of a request ended, and where its answer is; `code` is an `ErrorCode`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct OpResult {
     #[prost(enumeration = "ErrorCode", tag = "1")]

@@ -35,10 +35,13 @@ impl Data {
         Data::checksummed(0, bytes)
     }
 
+    /// Whether there are no bytes.
     pub fn is_empty(&self) -> bool {
         self.bytes.is_empty()
     }
 
+    /// Checks the bytes against their checksums, as one piece at object offset `offset`. A payload
+    /// of several pieces has to be cut first.
     pub fn verify(&self, offset: u64) -> Result<(), checksum::Mismatch> {
         checksum::verify(offset, &self.bytes, &self.crcs)
     }
@@ -104,8 +107,10 @@ pub enum Lane {
 }
 
 impl Lane {
+    /// Every lane, in the order of `index`.
     pub const ALL: [Lane; 4] = [Lane::Control, Lane::Client, Lane::Replication, Lane::Recovery];
 
+    /// The lane's place in `Lane::ALL`, for arrays that have an entry for each.
     pub fn index(self) -> usize {
         self as usize
     }
@@ -133,6 +138,7 @@ const OSD_OP_OPS: u32 = 2;
 /// others.
 const OSD_OP_INDEX: u32 = 35;
 
+/// Why a whole frame is not a packet: its kind is unknown, or its body does not decode.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum PacketError {
     #[error(
@@ -144,11 +150,13 @@ pub enum PacketError {
 }
 
 impl Packet {
+    /// A packet without a PG, a request id or data. `epoch` is that of the sender's osdmap.
     pub fn new(epoch: Epoch, message: impl Into<Message>) -> Packet {
         let request = RequestId::default();
         Packet { epoch, pg: None, request, message: message.into(), data: Data::default() }
     }
 
+    /// This packet, marked as concerning that PG.
     pub fn on(self, pg: PgId) -> Packet {
         Packet { pg: Some(pg), ..self }
     }
@@ -160,10 +168,12 @@ impl Packet {
         Packet { request: RequestId { client, ..request }, ..self }
     }
 
+    /// This packet with `data` as its payload.
     pub fn with(self, data: Data) -> Packet {
         Packet { data, ..self }
     }
 
+    /// The lane that the packet travels on, which its kind of message decides.
     pub fn lane(&self) -> Lane {
         self.message.lane()
     }
@@ -202,6 +212,8 @@ impl Packet {
         })
     }
 
+    /// Encodes the message into a frame that shares the payload. Its bounds are checked only when
+    /// the frame is encoded.
     pub fn to_frame(&self) -> Frame {
         Frame {
             header: self.header(),
@@ -211,6 +223,8 @@ impl Packet {
         }
     }
 
+    /// Decodes a frame's message. It neither verifies the payload's checksums nor asks whether the
+    /// sender may send it.
     pub fn from_frame(frame: Frame) -> Result<Packet, PacketError> {
         let header = frame.header;
         check_parts(header.kind, &frame.body)?;
@@ -277,14 +291,17 @@ macro_rules! messages {
             /// Each message's kind and name.
             pub const KINDS: &[(u16, &str)] = &[$(($kind, stringify!($name))),*];
 
+            /// The number that stands for this kind of message in a frame's header.
             pub fn kind(&self) -> u16 {
                 match self { $(Message::$name(_) => $kind),* }
             }
 
+            /// The name of the message's type, such as `OsdOp`, for people.
             pub fn name(&self) -> &'static str {
                 match self { $(Message::$name(_) => stringify!($name)),* }
             }
 
+            /// The lane that all messages of this kind travel on.
             pub fn lane(&self) -> Lane {
                 match self { $(Message::$name(_) => Lane::$lane),* }
             }
@@ -303,10 +320,12 @@ macro_rules! messages {
                 }
             }
 
+            /// The message as a frame's body; its kind is not part of that.
             pub fn encode(&self) -> Vec<u8> {
                 match self { $(Message::$name(m) => m.encode_to_vec()),* }
             }
 
+            /// How many bytes `encode` would give, without encoding.
             pub fn encoded_len(&self) -> usize {
                 match self { $(Message::$name(m) => m.encoded_len()),* }
             }
@@ -316,6 +335,8 @@ macro_rules! messages {
                 encoded.expect("a BytesMut grows");
             }
 
+            /// Reads a frame's body as a message of that kind. What comes from a peer goes through
+            /// `Packet::from_frame`, which first bounds the parts of a request.
             pub fn decode(kind: u16, body: &[u8]) -> Result<Message, PacketError> {
                 match kind {
                     $($kind => $name::decode(body).map(Message::$name).map_err(|e| {

@@ -19,6 +19,7 @@ pub const DATA_BYTES_MAX: usize = 24 << 20;
 /// Largest object, as Ceph's default; images use 4 MiB.
 pub const OBJECT_BYTES_MAX: u64 = 128 << 20;
 
+/// A transaction as it is encoded, without its data. `Transaction::decode` checks it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct TransactionBody {
     #[prost(uint64, tag = "1")]
@@ -30,6 +31,7 @@ pub struct TransactionBody {
     pub ops: Vec<OpMessage>,
 }
 
+/// One operation as it is encoded. `op` is absent if this version does not know it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct OpMessage {
     #[prost(
@@ -98,12 +100,14 @@ pub enum Op {
     IndexRemove(Keys),
 }
 
+/// The object that an operation is on, by its index in the transaction's object table.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct OnObject {
     #[prost(uint32, tag = "1")]
     pub object: u32,
 }
 
+/// A run of bytes of an object, which is named by its index in the object table.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct OnExtent {
     #[prost(uint32, tag = "1")]
@@ -114,6 +118,7 @@ pub struct OnExtent {
     pub length: u64,
 }
 
+/// An object, by its index in the object table, and the size in bytes that it is to have.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct OnSize {
     #[prost(uint32, tag = "1")]
@@ -122,6 +127,7 @@ pub struct OnSize {
     pub size: u64,
 }
 
+/// The source and the target of a clone or a move, by their indices in the object table.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct OnTwo {
     #[prost(uint32, tag = "1")]
@@ -130,6 +136,8 @@ pub struct OnTwo {
     pub to: u32,
 }
 
+/// A key with its value: an xattr, or an entry of an omap, of a PG's metadata or of the OSD's
+/// index.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Pair {
     #[prost(bytes = "bytes", tag = "1")]
@@ -138,6 +146,7 @@ pub struct Pair {
     pub value: Bytes,
 }
 
+/// Xattrs or omap pairs to be set on an object, which is named by its index in the object table.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct OnPairs {
     #[prost(uint32, tag = "1")]
@@ -146,6 +155,8 @@ pub struct OnPairs {
     pub pairs: Vec<Pair>,
 }
 
+/// Xattrs or omap keys to be removed from an object, which is named by its index in the object
+/// table.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct OnKeys {
     #[prost(uint32, tag = "1")]
@@ -154,18 +165,21 @@ pub struct OnKeys {
     pub keys: Vec<Bytes>,
 }
 
+/// Pairs to be set in the PG's metadata or in the OSD's index of objects.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Pairs {
     #[prost(message, repeated, tag = "1")]
     pub pairs: Vec<Pair>,
 }
 
+/// Keys to be removed from the PG's metadata or from the OSD's index of objects.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Keys {
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub keys: Vec<Bytes>,
 }
 
+/// The keys of a PG's metadata in `[first, end)`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct KeyRange {
     #[prost(bytes = "bytes", tag = "1")]
@@ -208,18 +222,23 @@ pub struct Transaction {
 }
 
 impl Transaction {
+    /// A transaction of `pg` that does nothing yet. Building one checks no bounds; only `decode`
+    /// does.
     pub fn new(pg: PgId) -> Transaction {
         Transaction { pg, objects: Vec::new(), ops: Vec::new(), data: Vec::new() }
     }
 
+    /// The PG whose objects and metadata it changes.
     pub fn pg(&self) -> PgId {
         self.pg
     }
 
+    /// Whether it has no operations.
     pub fn is_empty(&self) -> bool {
         self.ops.is_empty()
     }
 
+    /// The operations in the order in which they apply; `object` resolves their indices.
     pub fn ops(&self) -> &[Op] {
         &self.ops
     }
@@ -229,6 +248,7 @@ impl Transaction {
         &self.objects[index as usize]
     }
 
+    /// The object table, which operations refer to by index.
     pub fn objects(&self) -> &[ObjectId] {
         &self.objects
     }
@@ -238,6 +258,7 @@ impl Transaction {
         &self.data
     }
 
+    /// Bytes of data in all writes together; xattrs, omap and metadata do not count.
     pub fn data_len(&self) -> usize {
         self.data.iter().map(|d| d.bytes.len()).sum()
     }
@@ -260,6 +281,7 @@ impl Transaction {
         index as u32
     }
 
+    /// Makes the object exist, empty if it does not; one that exists stays as it is.
     pub fn create(&mut self, object: &ObjectId) {
         let object = self.index(object);
         self.ops.push(Op::Create(OnObject { object }));
@@ -277,50 +299,61 @@ impl Transaction {
         self.data.push(data);
     }
 
+    /// Makes a range read as zeroes and frees its whole blocks; grows the object like a write.
     pub fn zero(&mut self, object: &ObjectId, offset: u64, length: u64) {
         let object = self.index(object);
         self.ops.push(Op::Zero(OnExtent { object, offset, length }));
     }
 
+    /// Sets the object's size, creating it if need be; what is new reads as zeroes.
     pub fn truncate(&mut self, object: &ObjectId, size: u64) {
         let object = self.index(object);
         self.ops.push(Op::Truncate(OnSize { object, size }));
     }
 
+    /// Removes the object with its data, xattrs and omap; one that does not exist is no error.
     pub fn remove(&mut self, object: &ObjectId) {
         let object = self.index(object);
         self.ops.push(Op::Remove(OnObject { object }));
     }
 
+    /// Sets one xattr, creating the object if need be.
     pub fn set_attr(&mut self, object: &ObjectId, name: &str, value: Bytes) {
         self.set_attrs(object, vec![Pair { key: Bytes::copy_from_slice(name.as_bytes()), value }]);
     }
 
+    /// Sets these xattrs and leaves the others, creating the object if need be.
     pub fn set_attrs(&mut self, object: &ObjectId, pairs: Vec<Pair>) {
         let object = self.index(object);
         self.ops.push(Op::SetAttrs(OnPairs { object, pairs }));
     }
 
+    /// Removes the xattrs of these names.
     pub fn remove_attrs(&mut self, object: &ObjectId, keys: Vec<Bytes>) {
         let object = self.index(object);
         self.ops.push(Op::RemoveAttrs(OnKeys { object, keys }));
     }
 
+    /// Sets these omap pairs and leaves the others, creating the object if need be.
     pub fn omap_set(&mut self, object: &ObjectId, pairs: Vec<Pair>) {
         let object = self.index(object);
         self.ops.push(Op::OmapSet(OnPairs { object, pairs }));
     }
 
+    /// Removes these keys from the object's omap.
     pub fn omap_remove(&mut self, object: &ObjectId, keys: Vec<Bytes>) {
         let object = self.index(object);
         self.ops.push(Op::OmapRemove(OnKeys { object, keys }));
     }
 
+    /// Removes all of the object's omap; its data and xattrs stay.
     pub fn omap_clear(&mut self, object: &ObjectId) {
         let object = self.index(object);
         self.ops.push(Op::OmapClear(OnObject { object }));
     }
 
+    /// Replaces `to` by a copy of `from` that shares its blocks. Every omap pair is written anew,
+    /// so they should be few.
     pub fn clone_object(&mut self, from: &ObjectId, to: &ObjectId) {
         let (from, to) = (self.index(from), self.index(to));
         self.ops.push(Op::Clone(OnTwo { from, to }));
@@ -332,16 +365,19 @@ impl Transaction {
         self.ops.push(Op::CloneData(OnTwo { from, to }));
     }
 
+    /// Gives `to` the omap of `from` in place of its own, however large; `from` has none then.
     pub fn omap_move(&mut self, from: &ObjectId, to: &ObjectId) {
         let (from, to) = (self.index(from), self.index(to));
         self.ops.push(Op::OmapMove(OnTwo { from, to }));
     }
 
+    /// Moves `from` to the name `to`, replacing what is there.
     pub fn rename(&mut self, from: &ObjectId, to: &ObjectId) {
         let (from, to) = (self.index(from), self.index(to));
         self.ops.push(Op::Rename(OnTwo { from, to }));
     }
 
+    /// Sets a key of the PG's own metadata. Several in a row count as one operation.
     pub fn meta_set(&mut self, key: impl Into<Bytes>, value: impl Into<Bytes>) {
         let pair = Pair { key: key.into(), value: value.into() };
         if let Some(Op::MetaSet(last)) = self.ops.last_mut() {
@@ -351,18 +387,22 @@ impl Transaction {
         }
     }
 
+    /// Removes keys of the PG's own metadata.
     pub fn meta_remove(&mut self, keys: Vec<Bytes>) {
         self.ops.push(Op::MetaRemove(Keys { keys }));
     }
 
+    /// Removes the keys of the PG's own metadata in `[first, end)`.
     pub fn meta_remove_range(&mut self, first: impl Into<Bytes>, end: impl Into<Bytes>) {
         self.ops.push(Op::MetaRemoveRange(KeyRange { first: first.into(), end: end.into() }));
     }
 
+    /// Sets keys of the index that the OSD keeps over the objects of all its PGs.
     pub fn index_set(&mut self, pairs: Vec<Pair>) {
         self.ops.push(Op::IndexSet(Pairs { pairs }));
     }
 
+    /// Removes keys of the index that the OSD keeps over the objects of all its PGs.
     pub fn index_remove(&mut self, keys: Vec<Bytes>) {
         self.ops.push(Op::IndexRemove(Keys { keys }));
     }

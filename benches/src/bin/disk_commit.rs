@@ -1,8 +1,8 @@
 //! What one journal commit costs on a disk: 4 KiB write and flush, as the store asks for it,
 //! through the ring.
 //!
-//!     disk_commit PATH [SECONDS]      PATH: a file to create (removed afterwards), or an existing file or block device
-//!                                     whose first 64 MiB are overwritten
+//!     disk_commit PATH [SECONDS]      PATH: a file to create (removed afterwards), or an existing
+//!                                     file or block device whose first 64 MiB are overwritten
 //!
 //! Prints the device, then per way of committing the mean, median and 99th percentile in
 //! microseconds.

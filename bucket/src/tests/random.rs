@@ -1,6 +1,6 @@
-//! Several gateways on a network that loses and doubles, each of which may be cut off at any moment:
-//! what was answered holds, nobody reads half of two writes, and in the end as many blobs are there
-//! as objects name (s3 B4, B5).
+//! Several gateways on a network that loses and doubles, each of which may be cut off at any
+//! moment: what was answered holds, nobody reads half of two writes, and in the end as many blobs
+//! are there as objects name (s3 B4, B5).
 
 use super::*;
 use fake::Faults;

@@ -1,5 +1,5 @@
-//! Keys that move to another range: begun when a range has too many, or two neighbours have few, and
-//! finished by whoever finds them on the way.
+//! Keys that move to another range: begun when a range has too many, or two neighbours have few,
+//! and finished by whoever finds them on the way.
 
 use super::Tree;
 use crate::id::fresh_number;

@@ -204,7 +204,8 @@ impl Mount {
         .await
     }
 
-    /// Resolves when all that was written so far is at the OSDs. Everybody who waited hears of a loss.
+    /// Resolves when all that was written so far is at the OSDs. Everybody who waited hears of a
+    /// loss.
     pub(super) async fn flush(&self, ino: u64) -> Answer<()> {
         let losses = self.losses(ino);
         self.until_flushed(ino).await?;

@@ -37,8 +37,9 @@ impl Mount {
             return drop(self.ask(FsOp::Give(give)).await);
         }
         if to < FsHold::Shared {
-            // A write may have a page locked while it asks for more than is held, which it gets only
-            // after this. The kernel then drops that page later, and before anybody reads again.
+            // A write may have a page locked while it asks for more than is held, which it gets
+            // only after this. The kernel then drops that page later, and before anybody reads
+            // again.
             let is_needed = pin!(self.until(ino, |_| self.is_asked_for(ino)));
             if let Either::Right(_) = select(pin!(self.drop_pages(ino)), is_needed).await
                 && let Some(node) = self.nodes.borrow_mut().get_mut(ino)
@@ -142,8 +143,8 @@ impl Mount {
         }
     }
 
-    /// Tells the server what it does not know of a file that is written here. What is being told, with
-    /// the file that goes back or by somebody else, is durable then, too.
+    /// Tells the server what it does not know of a file that is written here. What is being told,
+    /// with the file that goes back or by somebody else, is durable then, too.
     pub(super) async fn tell(self: &Rc<Mount>, ino: u64) -> Result<(), Errno> {
         self.until(ino, |node| node.telling == 0 && !node.cutting).await?;
         let written = {

@@ -11,9 +11,13 @@ pub const FILE_BYTES_MAX: u64 = 16 << 40;
 /// Longest name in a directory.
 pub const NAME_BYTES_MAX: usize = 255;
 
+/// The bits of a mode that say an inode's type: `S_IFMT`.
 pub const TYPE_MASK: u32 = 0o170_000;
+/// The type of a directory in a mode: `S_IFDIR`.
 pub const DIRECTORY: u32 = 0o040_000;
+/// The type of a regular file in a mode: `S_IFREG`.
 pub const REGULAR: u32 = 0o100_000;
+/// The type of a symbolic link in a mode: `S_IFLNK`.
 pub const SYMLINK: u32 = 0o120_000;
 
 /// The namespace of a file system, in both of its pools.
@@ -35,6 +39,7 @@ pub fn is_directory(inode: &FsInode) -> bool {
     inode.mode & TYPE_MASK == DIRECTORY
 }
 
+/// Whether the inode is a regular file: no directory, symlink or special file.
 pub fn is_file(inode: &FsInode) -> bool {
     inode.mode & TYPE_MASK == REGULAR
 }

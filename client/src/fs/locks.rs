@@ -1,7 +1,7 @@
 //! `flock` and `fcntl` locks of files.
 //!
-//! The server's table, and each client's of its own: they lie in memory alone, and clients say again
-//! what they have when a server takes over.
+//! The server's table, and each client's of its own: they lie in memory alone, and clients say
+//! again what they have when a server takes over.
 
 use nacre_wire::messages::{FsLock, FsLockKind};
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,6 +17,7 @@ struct Held {
     lock: FsLock,
 }
 
+/// A table of locks: the ranges that are held, by inode, and the requests that wait.
 #[derive(Debug, Default)]
 pub struct Locks {
     held: BTreeMap<u64, Vec<Held>>,
@@ -24,6 +25,8 @@ pub struct Locks {
     waiting: Vec<(Request, FsLock)>,
 }
 
+/// Why a lock was not granted at once. `Held` has the lock that is in the way; `Invalid` is for a
+/// bad range or kind, or a file with too many locked ranges.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Refused {
     /// It will be granted.
@@ -38,6 +41,8 @@ pub enum Refused {
 const RANGES_MAX: usize = 10_000;
 
 impl Locks {
+    /// Takes, changes or gives up a lock for the request's session. With `wait`, a request that
+    /// meets another's lock is queued, and the answer is `Waits`.
     pub fn set(&mut self, request: Request, lock: &FsLock, wait: bool) -> Result<(), Refused> {
         if lock.end < lock.start || FsLockKind::try_from(lock.kind).is_err() {
             return Err(Refused::Invalid);

@@ -35,6 +35,7 @@ pub struct NewNode {
     pub target: Bytes,
 }
 
+/// What a time of an inode is set to: the moment of the change, or a given one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum When {
     Now,
@@ -69,6 +70,8 @@ impl FileSystem {
         }
     }
 
+    /// An inode as it is now, as for `stat`: from memory while it is held under the lease, else
+    /// from the server.
     pub async fn attributes(&self, ino: u64) -> Answer<FsInode> {
         let mount = &self.mount;
         mount.until(ino, |node| !node.is_leaving() && !node.recalled).await?;
@@ -142,6 +145,7 @@ impl FileSystem {
         Ok(inode)
     }
 
+    /// Gives an inode that is no directory another name, a hard link, and answers the inode.
     pub async fn link(&self, ino: u64, parent: u64, name: &Bytes) -> Answer<FsInode> {
         let link = FsLink { ino, to: name_at(parent, name) };
         self.mount.last_of(&self.mount.ask(FsOp::Link(link)).await?)

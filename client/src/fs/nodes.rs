@@ -203,7 +203,8 @@ impl Nodes {
             node.safe_size = seen.inode.size;
         }
         if is_writer {
-            // Its writer knows size and mtime better, and may have given up some of its limit since.
+            // Its writer knows size and mtime better, and may have given up some of its limit
+            // since.
             let FsInode { size, mtime, limit, .. } = node.inode;
             let ctime = node.inode.ctime.max(seen.inode.ctime);
             node.inode = FsInode { size, mtime, ctime, limit, ..seen.inode.clone() };

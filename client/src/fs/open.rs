@@ -45,6 +45,8 @@ impl FileSystem {
         Ok(is_good)
     }
 
+    /// Ends one opening of a file. It waits for nothing, and does not make what was written
+    /// durable.
     pub fn release(&self, ino: u64) {
         let mut nodes = self.mount.nodes.borrow_mut();
         let Some(node) = nodes.get_mut(ino) else { return };
@@ -90,8 +92,8 @@ impl FileSystem {
         self.mount.unlock(&lock).await
     }
 
-    /// Writes everything back: what was written before this is durable then. Of what was lost, whoever
-    /// asks for the file itself still hears.
+    /// Writes everything back: what was written before this is durable then. Of what was lost,
+    /// whoever asks for the file itself still hears.
     pub async fn sync_all(&self) -> Answer<()> {
         let mount = &self.mount;
         let all: Vec<u64> = mount.nodes.borrow_mut().iter_mut().map(|(ino, _)| ino).collect();
@@ -112,8 +114,8 @@ impl FileSystem {
     pub async fn unmount(&self) -> Answer<()> {
         let mount = &self.mount;
         let result = self.sync_all().await;
-        // Nothing is lost without it: the server forgets a client that is silent. One that heard it,
-        // and whose answer was lost, does not know this client any more.
+        // Nothing is lost without it: the server forgets a client that is silent. One that heard
+        // it, and whose answer was lost, does not know this client any more.
         let leave = std::pin::pin!(mount.ask(FsOp::Leave(FsLeave {})));
         let patience = std::pin::pin!(mount.cluster.sleep(GOODBYE_MAX));
         select(leave, patience).await;

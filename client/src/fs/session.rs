@@ -265,7 +265,8 @@ impl Mount {
                         }
                         Message::FsAlive(alive) if alive.seq == sent_at.0 => {
                             self.early.borrow_mut().durable_through(alive.durable);
-                            // While the lease had run out, others may have changed what was kept here.
+                            // While the lease had run out, others may have changed what was kept
+                            // here.
                             if now >= self.lease_until.get() {
                                 self.let_go();
                             }

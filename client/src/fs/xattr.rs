@@ -23,6 +23,7 @@ impl FileSystem {
         Ok(reply.xattrs.into_iter().map(pair).collect())
     }
 
+    /// The value of one extended attribute; `ENODATA` if the inode has none of that name.
     pub async fn xattr(&self, ino: u64, name: &[u8]) -> Answer<Bytes> {
         let all = self.xattrs(ino).await?;
         all.into_iter().find(|(key, _)| key == name).map(|(_, value)| value).ok_or(Errno(ENODATA))

@@ -1,8 +1,8 @@
 //! One thing somebody waits for, and where it stands.
 //!
 //! ```text
-//!  Queued --admitted--> Blocked (behind an overlapping one) --> Unroutable (no map, no primary, paused)
-//!                            |                                     |
+//!  Queued --admitted--> Blocked (behind an overlapping one) --> Unroutable (no map, no primary,
+//!                            |                                     |       paused)
 //!                            +---------------> Sent <--------------+
 //!                                               |  ^
 //!                                     TryAgain  v  |  time, map

@@ -26,6 +26,7 @@ pub(super) struct Measure {
 }
 
 impl Measure {
+    /// Begins so that the first operation is measured, unless the configuration turns that off.
     pub fn new(config: &ClientConfig) -> Measure {
         Measure {
             one_in: config.measure_one_in,
@@ -58,6 +59,7 @@ impl Measure {
         self.times.insert(osd, times);
     }
 
+    /// What an OSD has not been told yet, to go with the operation that is being sent to it.
     pub fn take(&mut self, osd: OsdId) -> Option<Box<ClientTimes>> {
         if self.times.is_empty() {
             return None;

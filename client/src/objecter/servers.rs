@@ -1,5 +1,5 @@
-//! Sessions between metadata servers and their clients: packets pass as they are, and whoever uses a
-//! session hears when it ends. What is said over them is the affair of the file system.
+//! Sessions between metadata servers and their clients: packets pass as they are, and whoever uses
+//! a session hears when it ends. What is said over them is the affair of the file system.
 
 use super::Objecter;
 use crate::ClientEffect;

@@ -1,4 +1,5 @@
-//! Looking at all calls now and then: which have waited too long, for what, and which are sent again.
+//! Looking at all calls now and then: which have waited too long, for what, and which are sent
+//! again.
 
 use super::call::{Ask, Call, State};
 use super::{Objecter, earliest, what};

@@ -28,6 +28,7 @@ pub struct ParseError {
     pub problem: ParseProblem,
 }
 
+/// What is wrong with the text of a CRUSH map; `ParseError` adds the line.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ParseProblem {
     #[error("the text is longer than {TEXT_BYTES_MAX} bytes: is it a CRUSH map?")]

@@ -72,6 +72,7 @@ pub struct OsdTimes {
 }
 
 impl Peers {
+    /// Adds measured operations up by OSD and by link, each with its weight.
     pub fn of(records: &[Record]) -> Peers {
         let Peers { mut osds, mut links } = Peers::default();
         let mut add = |of: Of, osd: OsdId, ns: u64, weight: u64| {
@@ -126,6 +127,7 @@ impl Peers {
         stands_out(osds, whole_ns).or_else(|| stands_out(links, whole_ns))
     }
 
+    /// The means of each OSD that took part, in the order of their ids.
     pub fn into_osds(self) -> Vec<OsdTimes> {
         let mut osds: Vec<OsdId> = self.osds.keys().map(|(_, osd)| *osd).collect();
         osds.sort_unstable();
@@ -151,6 +153,7 @@ fn stands_out(mut means: Vec<(f64, Vec<OsdId>)>, whole_ns: f64) -> Option<Outlie
 }
 
 impl OsdTimes {
+    /// The means for programs, in whole nanoseconds; null where nothing was measured.
     pub fn to_json(&self) -> Value {
         let whole = |ns: Option<f64>| ns.map(|ns| ns.round() as u64);
         json!({

@@ -26,6 +26,7 @@ pub(super) struct Member {
 }
 
 impl Record {
+    /// Reads one record of `osd`'s answer to `stages`; `None` if a required field is lacking.
     pub fn read(osd: OsdId, json: &Value) -> Option<Record> {
         let stages = json["stages"].as_object()?.iter();
         Some(Record {
@@ -43,6 +44,7 @@ impl Record {
         })
     }
 
+    /// Nanoseconds spent in the stage of that name; zero if the record does not name it.
     pub fn stage(&self, name: &str) -> u64 {
         self.stages.get(name).copied().unwrap_or_default()
     }

@@ -99,6 +99,7 @@ impl Slowness {
         }]
     }
 
+    /// The answer of `nacre why-slow` for programs.
     pub fn to_json(&self) -> Value {
         json!({
             "of": self.of,

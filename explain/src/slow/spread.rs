@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+/// Mean, median and 99th percentile of durations, each weighted by the operations it stands for.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Spread {
     pub mean_ns: f64,
@@ -34,6 +35,7 @@ impl Spread {
         })
     }
 
+    /// The three figures for programs, in whole nanoseconds.
     pub fn to_json(&self) -> Value {
         json!({"mean_ns": self.mean_ns.round() as u64, "p50_ns": self.p50_ns, "p99_ns": self.p99_ns})
     }

@@ -117,6 +117,7 @@ pub enum Segment {
 }
 
 impl Segment {
+    /// How many bytes of the read it stands for, whether they are sent or not.
     pub fn length(&self) -> u64 {
         match self {
             Segment::Data(data) => data.len() as u64,
@@ -132,6 +133,7 @@ pub struct Extent {
     pub state: ExtentState,
 }
 
+/// Whether a run of bytes takes space, and whether it is known to read as zeroes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExtentState {
     /// Allocated, contents unknown.
@@ -168,6 +170,7 @@ pub struct Failure {
 }
 
 impl Failure {
+    /// A failure whose `message` reaches the client only where the protocol has room for one.
     pub fn new(errno: Errno, message: impl Into<Cow<'static, str>>) -> Failure {
         Failure { errno, message: message.into() }
     }

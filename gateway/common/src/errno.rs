@@ -20,6 +20,7 @@ pub enum Errno {
 }
 
 impl Errno {
+    /// The positive number that NBD replies and Linux both use for it.
     pub fn code(self) -> u32 {
         self as u32
     }

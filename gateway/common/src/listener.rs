@@ -37,6 +37,8 @@ pub struct UnixSocket {
 }
 
 impl UnixSocket {
+    /// Listens at `path`. `InUse` if a server is there already, `NotASocket` if another kind of
+    /// file is.
     pub async fn bind(path: &Path) -> Result<UnixSocket, ListenError> {
         let failed = |source| ListenError::Unix { path: path.to_owned(), source };
         let listener = match UnixListener::bind(path) {
@@ -50,6 +52,7 @@ impl UnixSocket {
         Ok(UnixSocket { listener, path: path.to_owned(), inode: inode(path) })
     }
 
+    /// Waits for the next connection. After an error, callers pause for `ACCEPT_RETRY`.
     pub async fn accept(&self) -> io::Result<UnixStream> {
         Ok(self.listener.accept().await?.0)
     }

@@ -39,6 +39,8 @@ pub(crate) struct Call<'a, S> {
 }
 
 impl Calls {
+    /// Addresses an encoded request to a service. If this process has no such service, the call
+    /// will be refused as not implemented.
     pub fn to<'a, S>(
         &'a self,
         service: &Option<Arc<S>>,

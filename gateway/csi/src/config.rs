@@ -45,6 +45,7 @@ pub struct NodeConfig {
     pub registry: Option<PathBuf>,
 }
 
+/// Why a driver refuses to start with the configuration that it was given.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     #[error(

@@ -32,6 +32,7 @@ pub(crate) struct Controller {
 }
 
 impl Controller {
+    /// A controller over the cluster's `volumes`, with no change under way.
     pub fn new(volumes: Arc<dyn Volumes>, config: ControllerConfig) -> Controller {
         Controller {
             volumes,
@@ -67,6 +68,8 @@ impl Controller {
         self.changes.run(key, what, start).await
     }
 
+    /// Answers `ControllerGetCapabilities`. Publishing is offered only if the nodes are known, and
+    /// modifying only if some parameter can be changed.
     pub async fn capabilities(
         self: Arc<Self>,
         _: ControllerGetCapabilitiesRequest,

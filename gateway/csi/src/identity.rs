@@ -12,6 +12,7 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
+    /// Answers `GetPluginInfo` with the driver's name and version.
     pub async fn info(
         self: Arc<Self>,
         _: GetPluginInfoRequest,

@@ -47,6 +47,8 @@ fn moves(pod: &Value) -> bool {
 }
 
 impl Kubernetes {
+    /// Prepares requests under `account`, without connecting yet. `Invalid` if its address or its
+    /// CA certificate is of no use.
     pub fn open(account: &Account, driver: &str) -> Result<Kubernetes> {
         Ok(Kubernetes { api: Api::open(account)?, driver: driver.into() })
     }

@@ -25,11 +25,14 @@ pub(crate) struct Node {
 }
 
 impl Node {
+    /// The service for the machine that `config` describes. Registering with the kubelet is not its
+    /// business.
     pub fn new(config: NodeConfig) -> Node {
         let NodeConfig { name, volumes_max, mounts, .. } = config;
         Node { name, volumes_max, mounts, works: Joined::default() }
     }
 
+    /// Answers `NodeGetCapabilities`, with the same list on every machine.
     pub async fn capabilities(
         self: Arc<Self>,
         _: NodeGetCapabilitiesRequest,
@@ -48,6 +51,8 @@ impl Node {
         Ok(NodeGetCapabilitiesResponse { capabilities: able.map(capability).into() })
     }
 
+    /// Answers `NodeGetInfo`: the machine's name and how many volumes it takes. There is no
+    /// topology.
     pub async fn info(
         self: Arc<Self>,
         _: NodeGetInfoRequest,

@@ -38,6 +38,7 @@ pub fn may_publish(
     }
 }
 
+/// The refusal that `Nodes::publish` gives for a machine that does not run the driver.
 pub fn unknown(node: &str) -> Refusal {
     let node: String = node.chars().take(100).collect();
     Refusal::new(Kind::NotFound, format!("no node {node:?} runs the driver"))
@@ -51,6 +52,7 @@ pub struct FixedNodes {
 }
 
 impl FixedNodes {
+    /// Machines of these names, each with room for `volumes_max` volumes and none published yet.
     pub fn new<'a>(names: impl IntoIterator<Item = &'a str>, volumes_max: usize) -> FixedNodes {
         let published = names.into_iter().map(|name| (name.to_owned(), BTreeMap::new())).collect();
         FixedNodes { volumes_max, published: Mutex::new(published) }

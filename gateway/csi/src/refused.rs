@@ -14,6 +14,7 @@ pub struct Refused {
 }
 
 impl Refused {
+    /// A refusal with a gRPC code. Its message is cut after 1,000 bytes when it is sent.
     pub fn new(code: Code, message: impl Into<String>) -> Refused {
         Refused { code, message: message.into() }
     }

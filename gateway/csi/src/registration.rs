@@ -23,6 +23,7 @@ pub(crate) fn socket(folder: &Path, driver: &str) -> PathBuf {
 }
 
 impl Registration {
+    /// Answers the kubelet's `GetInfo`: the driver's name, and the socket of its services.
     pub async fn info(self: Arc<Self>, _: InfoRequest) -> Result<PluginInfo, Refused> {
         Ok(PluginInfo {
             r#type: "CSIPlugin".into(),

@@ -21,6 +21,8 @@ pub(crate) struct Services {
 }
 
 impl Services {
+    /// Carries out the call at a gRPC path, `/SERVICE/METHOD`. Request and answer are encoded
+    /// messages; an unknown call is `Unimplemented`.
     pub async fn answer(&self, path: &str, request: Bytes) -> Answer {
         let (service, method) = path.trim_start_matches('/').split_once('/').unwrap_or_default();
         let unknown = || Err(Refused::new(Code::Unimplemented, format!("no call {path:.200}")));

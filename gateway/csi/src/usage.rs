@@ -41,6 +41,8 @@ pub(crate) struct Mounted {
 }
 
 impl Usage {
+    /// Reads a capability. `InvalidArgument` if it is incomplete, or asks for a usage that this
+    /// driver does not offer.
     pub fn of(capability: &VolumeCapability) -> Result<Usage, Refused> {
         let access = match &capability.access_type {
             Some(AccessType::Block(_)) => Access::Block,

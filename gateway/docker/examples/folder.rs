@@ -1,9 +1,9 @@
-//! Docker volumes without a cluster: the plugin over volumes in a folder, for `tests/docker/run` and
-//! for trying things. Root only. Every call is logged.
+//! Docker volumes without a cluster: the plugin over volumes in a folder, for `tests/docker/run`
+//! and for trying things. Root only. Every call is logged.
 //!
-//! `folder FOLDER [SOCKET [SECONDS]]`: SOCKET is where engines find the plugin, SECONDS how old a use
-//! must be to be dropped when no container shows the volume. A file `FOLDER/volumes/silent` makes the
-//! "cluster" silent.
+//! `folder FOLDER [SOCKET [SECONDS]]`: SOCKET is where engines find the plugin, SECONDS how old a
+//! use must be to be dropped when no container shows the volume. A file `FOLDER/volumes/silent`
+//! makes the "cluster" silent.
 
 use nacre_docker::{Config, serve};
 use nacre_node::Mounts;

@@ -11,6 +11,8 @@ const PAGE_ENTRIES: usize = 1000;
 /// An engine shows them all in one answer.
 const VOLUMES_MAX: usize = 100_000;
 
+/// This machine's copy of the list of volumes, from which engines are answered while the cluster is
+/// slow or away.
 pub struct Catalog {
     source: Arc<dyn Volumes>,
     known: Arc<Mutex<Known>>,
@@ -30,6 +32,7 @@ fn lock(known: &Mutex<Known>) -> MutexGuard<'_, Known> {
 }
 
 impl Catalog {
+    /// An empty catalog: `source` is first asked when somebody wants the names.
     pub fn new(source: Arc<dyn Volumes>) -> Catalog {
         Catalog { source, known: Arc::default(), asking: Joined::new(PATIENCE) }
     }
@@ -44,6 +47,8 @@ impl Catalog {
         lock(&self.known).volumes.keys().cloned().collect()
     }
 
+    /// A volume as it was last seen, without asking the cluster. `None` does not prove that there
+    /// is none.
     pub fn get(&self, name: &str) -> Option<Volume> {
         lock(&self.known).volumes.get(name).cloned()
     }
@@ -55,6 +60,7 @@ impl Catalog {
         known.volumes.insert(volume.name.clone(), volume.clone());
     }
 
+    /// Notes that a volume was removed, so that no list that is still on its way brings it back.
     pub fn remove(&self, name: &str) {
         let mut known = lock(&self.known);
         known.changes += 1;

@@ -49,6 +49,8 @@ struct Asked {
     opts: Option<BTreeMap<String, String>>,
 }
 
+/// The volume plugin behind the socket: carries out the engines' calls, and counts who uses which
+/// volume.
 pub struct Driver {
     pub(crate) config: Config,
     /// Volumes under the names that Docker's users know.
@@ -63,6 +65,8 @@ pub struct Driver {
 }
 
 impl Driver {
+    /// Makes the folders that `config` names, and reads the ledger that a former process left. Asks
+    /// nothing of the cluster.
     pub fn open(
         config: Config,
         volumes: Arc<dyn Volumes>,
@@ -320,7 +324,8 @@ impl Driver {
         self.config.mounts.join(name)
     }
 
-    /// The device of a volume that is mounted in its place, as kernel, devices and ledger agree now.
+    /// The device of a volume that is mounted in its place, as kernel, devices and ledger agree
+    /// now.
     async fn mounted(&self, name: &str) -> Result<Option<Device>, Refusal> {
         let volume = self.ledger.entry(name).await.and_then(|entry| entry.volume);
         let Some(volume) = volume else { return Ok(None) };

@@ -30,6 +30,7 @@ pub struct Entry {
 /// By the names of volumes.
 pub type Entries = BTreeMap<String, Entry>;
 
+/// The uses of this machine's volumes, by which the plugin knows when one can be unmounted.
 pub struct Ledger {
     file: PathBuf,
     entries: Arc<Mutex<Entries>>,
@@ -55,10 +56,12 @@ impl Ledger {
         Ok(Ledger { file: file.to_owned(), entries: Arc::new(Mutex::new(entries)) })
     }
 
+    /// A copy of all entries, also of volumes that have no use left and are yet to be unmounted.
     pub async fn entries(&self) -> Entries {
         self.entries.lock().await.clone()
     }
 
+    /// A copy of one volume's entry; `None` if it has no use and is not waiting to be unmounted.
     pub async fn entry(&self, name: &str) -> Option<Entry> {
         self.entries.lock().await.get(name).cloned()
     }

@@ -24,6 +24,8 @@ pub struct Origin {
     pub snapshot: Option<String>,
 }
 
+/// Reads the options for the volume `name`. An unknown option is `Invalid`, with the known one that
+/// may have been meant.
 pub fn parse(name: &str, options: BTreeMap<String, String>) -> Result<Wishes, Refusal> {
     let mut volume = NewVolume { name: name.to_owned(), ..NewVolume::default() };
     let mut from = None;

@@ -34,6 +34,7 @@ const REQUEST_BYTES_MAX: usize = 64 << 10;
 /// No call takes longer by itself; a request that never ends does.
 const ANSWER_MAX: Duration = Duration::from_millis(9_800);
 
+/// Why the plugin cannot start: a file or folder of its own, or its socket.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
     #[error("{path}: {source}")]
@@ -42,8 +43,8 @@ pub enum ServeError {
     Listen(#[from] ListenError),
 }
 
-/// Serves the plugin until `shutdown`. Volumes stay mounted: their containers go on. `volumes` knows
-/// them by the names that Docker's users see; `mounts` is the machine's.
+/// Serves the plugin until `shutdown`. Volumes stay mounted: their containers go on. `volumes`
+/// knows them by the names that Docker's users see; `mounts` is the machine's.
 pub async fn serve(
     config: Config,
     volumes: Arc<dyn Volumes>,

@@ -1,8 +1,8 @@
 //! Counts that heal: uses whose engine never said that they ended, and volumes that nobody uses.
 //!
-//! The truth is the kernel's: a use counts as long as any mount but our own shows the volume, in any
-//! mount namespace. So neither does an engine's crash leave a volume "in use" for ever, nor is one
-//! taken from a container that outlived its engine.
+//! The truth is the kernel's: a use counts as long as any mount but our own shows the volume, in
+//! any mount namespace. So neither does an engine's crash leave a volume "in use" for ever, nor is
+//! one taken from a container that outlived its engine.
 
 use crate::driver::Driver;
 use crate::ledger::{Entries, Entry};

@@ -9,6 +9,7 @@ const NS_PER_S: i64 = 1_000_000_000;
 /// What suits reads and writes: the largest request.
 const BLOCK_BYTES: u32 = 1 << 20;
 
+/// The client's error as the kernel is told it. Both use the numbers of Linux.
 pub fn errno(FsErrno(code): FsErrno) -> Errno {
     Errno::new(code)
 }
@@ -17,6 +18,8 @@ fn time(ns: i64) -> Time {
     Time { seconds: ns.div_euclid(NS_PER_S), nanoseconds: ns.rem_euclid(NS_PER_S) as u32 }
 }
 
+/// A time to set, in the client's nanoseconds since 1970. One beyond their range becomes the
+/// nearest there is.
 pub fn when(set: SetTime) -> When {
     match set {
         SetTime::Now => When::Now,
@@ -26,6 +29,7 @@ pub fn when(set: SetTime) -> When {
     }
 }
 
+/// What stat(2) shows of an inode. Blocks follow from the size: holes count as if they took space.
 pub fn attributes(inode: &FsInode) -> Attributes {
     Attributes {
         inode: inode.ino,
@@ -48,6 +52,7 @@ pub fn stat(inode: &FsInode) -> Stat {
     Stat { attributes: attributes(inode), valid: Duration::ZERO }
 }
 
+/// The answer for a name that leads to this inode. The kernel may keep neither name nor attributes.
 pub fn entry(inode: &FsInode) -> Entry {
     Entry {
         node: inode.ino,

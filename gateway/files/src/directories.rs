@@ -15,6 +15,7 @@ pub struct Page {
     pub more: bool,
 }
 
+/// The open directories of a mount by their handles, each with the page of names that it read last.
 #[derive(Default)]
 pub struct Directories {
     last: Cell<u64>,
@@ -22,6 +23,8 @@ pub struct Directories {
 }
 
 impl Directories {
+    /// Answers a handle for a directory that is being opened. None is given twice, also across
+    /// sessions.
     pub fn open(&self) -> u64 {
         self.last.set(self.last.get() + 1);
         self.open.borrow_mut().insert(self.last.get(), None);

@@ -5,8 +5,9 @@
 //!  programs --> kernel --> /dev/fuse --> Served --> nacre_client::fs --> metadata server, OSDs
 //! ```
 //!
-//! The kernel keeps no name and no attribute: it asks each time, and what this client holds needs no
-//! further question. It keeps pages of files, and drops them when somebody else is about to write.
+//! The kernel keeps no name and no attribute: it asks each time, and what this client holds needs
+//! no further question. It keeps pages of files, and drops them when somebody else is about to
+//! write.
 
 mod attributes;
 mod directories;

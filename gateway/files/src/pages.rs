@@ -5,6 +5,7 @@ use nacre_fuse::Notifier;
 use std::future::Future;
 use std::pin::Pin;
 
+/// Lets the cluster's client drop the pages that the kernel has of a file.
 pub struct Pages(pub Notifier);
 
 impl PageCache for Pages {

@@ -43,6 +43,7 @@ pub struct Served {
 }
 
 impl Served {
+    /// Serves a mount from its first session with the metadata server; `resume` brings later ones.
     pub fn new(files: Files) -> Served {
         let (files, session) = (RefCell::new(files), Cell::new(0));
         let (losses, directories, space) = Default::default();

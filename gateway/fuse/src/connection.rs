@@ -34,6 +34,7 @@ impl Connection {
         Ok(Connection { device: watch(device)?, buffer: buffer.into() })
     }
 
+    /// The open `/dev/fuse`, to hand to whoever keeps the mount alive beyond this process.
     pub fn descriptor(&self) -> BorrowedFd<'_> {
         self.device.as_fd()
     }

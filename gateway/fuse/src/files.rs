@@ -6,6 +6,7 @@ use crate::protocol::{
 };
 use bytes::Bytes;
 
+/// What a request comes to: its result, or the error that the calling program sees.
 pub type Answer<T> = Result<T, Errno>;
 
 /// What a file system can do beyond what all do.

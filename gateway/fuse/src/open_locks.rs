@@ -23,6 +23,8 @@ pub(crate) struct OpenLocks {
 }
 
 impl OpenLocks {
+    /// No locks yet. Marks begin at a number taken from the clock, to differ from a former
+    /// server's.
     pub fn new() -> OpenLocks {
         // Files may be open that a former server has marked.
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
@@ -30,6 +32,8 @@ impl OpenLocks {
         OpenLocks { last_mark, owners: RefCell::default() }
     }
 
+    /// Puts a new mark into the handle of a file that was just opened. `OVERFLOW` if the file
+    /// system's handle has more than 32 bits.
     pub fn mark(&self, opened: Opened) -> Answer<Opened> {
         if opened.handle >> MARK_SHIFT != 0 {
             tracing::error!(

@@ -29,6 +29,7 @@ pub use request::{Caller, Malformed, Request};
 
 /// The version this speaks. A kernel with a newer one falls back to it.
 pub const MAJOR: u32 = 7;
+/// The newest minor version whose requests are understood here.
 pub const MINOR: u32 = 45;
 /// The oldest kernel whose structures have these sizes: Linux 5.4.
 pub const MINOR_LEAST: u32 = 31;
@@ -46,13 +47,19 @@ const HEAD_BYTES_MAX: usize = 4096;
 pub const REQUEST_BYTES_MAX: usize = DATA_BYTES_MAX as usize + HEAD_BYTES_MAX;
 
 // How a range is allocated; the flags of fallocate(2).
+/// `FALLOC_FL_KEEP_SIZE`: the file does not grow, even if the range reaches beyond its end.
 pub const KEEP_SIZE: u32 = 1;
+/// `FALLOC_FL_PUNCH_HOLE`: the range gives its space back, and reads as zeroes.
 pub const PUNCH_HOLE: u32 = 2;
+/// `FALLOC_FL_ZERO_RANGE`: the range reads as zeroes afterwards.
 pub const ZERO_RANGE: u32 = 16;
 
 // How a name is changed; the flags of renameat2(2).
+/// The rename fails with `EEXIST` if the new name is taken.
 pub const RENAME_NOREPLACE: u32 = 1;
+/// Both names must exist, and swap their files at one moment.
 pub const RENAME_EXCHANGE: u32 = 2;
+/// A whiteout takes the old name's place, as overlayfs wants it.
 pub const RENAME_WHITEOUT: u32 = 4;
 
 #[cfg(test)]

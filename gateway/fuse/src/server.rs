@@ -47,6 +47,7 @@ const UNSEEN_PATIENCE: Duration = Duration::from_secs(5);
 /// For requests under way when serving stops.
 const STOP_PATIENCE: Duration = Duration::from_secs(10);
 
+/// How `serve` treats a mount. The default is a new mount with 256 MiB for its requests.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
     /// Of requests and answers under way. Beyond it, requests wait in the kernel, and it must hold

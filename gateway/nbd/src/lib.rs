@@ -1,8 +1,8 @@
 //! The NBD gateway: serves block exports to any NBD client over TCP and UNIX sockets.
 //!
 //! The crate knows the protocol and nothing about the cluster: what it serves, it reaches through
-//! [`Exports`] and [`Export`](nacre_gateway::Export). It links neither the client nor the runtime, so it builds and tests
-//! in seconds.
+//! [`Exports`] and [`Export`](nacre_gateway::Export). It links neither the client nor the runtime,
+//! so it builds and tests in seconds.
 //!
 //! ```text
 //!   client ──► server (accept, limits) ──► session

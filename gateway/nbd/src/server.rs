@@ -50,6 +50,7 @@ struct Shared {
 pub struct StopHandle(Arc<watch::Sender<bool>>);
 
 impl StopHandle {
+    /// Asks the server to stop, and returns at once; `Server::stopped` waits for the end.
     pub fn stop(&self) {
         self.0.send_replace(true);
     }
@@ -170,10 +171,12 @@ impl Server {
         self.shared.task_ended.notify_one();
     }
 
+    /// A way to stop this server that, unlike the server, can be sent to another thread.
     pub fn stop_handle(&self) -> StopHandle {
         StopHandle(Arc::clone(&self.shared.stop))
     }
 
+    /// The counters as they stand now, over all connections since the start.
     pub fn stats(&self) -> Stats {
         self.shared.counters.read()
     }

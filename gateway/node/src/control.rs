@@ -21,8 +21,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Requests that are worked on at once.
 const REQUESTS_MAX: usize = 64;
 
-/// What can be asked. A volume is named by its id or as `POOL/IMAGE`, `POOL/IMAGE@SNAP`; one that is
-/// attached, also by its device's path.
+/// What can be asked. A volume is named by its id or as `POOL/IMAGE`, `POOL/IMAGE@SNAP`; one that
+/// is attached, also by its device's path.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Ask {

@@ -10,8 +10,8 @@ pub trait Disks {
     /// of this machine that died with it is shut out at once, another machine that has it is
     /// `InUse`. What such a former owner still had under way never takes effect after this.
     ///
-    /// With `again`, the kernel still has data of this volume from a former process: if anybody else
-    /// has written since, what is opened is lost and fails every request.
+    /// With `again`, the kernel still has data of this volume from a former process: if anybody
+    /// else has written since, what is opened is lost and fails every request.
     fn open<'a>(
         &'a self,
         volume: &'a str,

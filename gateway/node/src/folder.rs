@@ -1,9 +1,9 @@
-//! Volumes that are sparse files in a folder, and devices that are loop devices over them: for tests
-//! of whatever stands on [`Volumes`] and [`Devices`]. Needs root.
+//! Volumes that are sparse files in a folder, and devices that are loop devices over them: for
+//! tests of whatever stands on [`Volumes`] and [`Devices`]. Needs root.
 //!
-//! It keeps the promises of both traits, with real devices and real file systems, and survives being
-//! opened anew. What it lacks is all that a cluster is for: copies, checksums, other machines. A
-//! snapshot of a volume that is being written is not of one moment.
+//! It keeps the promises of both traits, with real devices and real file systems, and survives
+//! being opened anew. What it lacks is all that a cluster is for: copies, checksums, other
+//! machines. A snapshot of a volume that is being written is not of one moment.
 //!
 //! ```text
 //! next              number of the next volume or snapshot
@@ -50,8 +50,8 @@ impl Folder {
         Ok(Folder { path, state: Mutex::new(state) })
     }
 
-    /// Unmounts and detaches whatever is left of a folder's volumes, in use or not: for the end of a
-    /// test, however it went.
+    /// Unmounts and detaches whatever is left of a folder's volumes, in use or not: for the end of
+    /// a test, however it went.
     pub fn clear(path: &Path) {
         loops::clear(path);
     }

@@ -41,6 +41,7 @@ struct Work {
 pub struct Step(Arc<Mutex<String>>);
 
 impl Step {
+    /// Says what the work does from now on, in words for the refusal that an impatient caller gets.
     pub fn is(&self, step: impl Into<String>) {
         *lock(&self.0) = step.into();
     }
@@ -58,6 +59,7 @@ impl Default for Joined {
 }
 
 impl Joined {
+    /// A registry whose callers wait at most `patience` for an answer; the default is 9 s.
     pub fn new(patience: Duration) -> Joined {
         Joined { works: Arc::default(), patience }
     }

@@ -3,7 +3,7 @@
 //! | driver | while its daemon is dead | needs |
 //! |---|---|---|
 //! | [`ublk`] | the kernel keeps the device, and sends open requests again | Linux 6.16, to grow |
-//! | loop, over a FUSE [`file`] | the keeper holds the session; the successor has requests resent | 6.9, to resend |
+//! | loop, on a FUSE [`file`] | the keeper has the session; requests are resent | 6.9, to resend |
 //! | [`nbd`] | requests wait for a new socket; open ones come again when they time out | 5.15 |
 
 mod device;

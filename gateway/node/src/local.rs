@@ -35,6 +35,8 @@ impl<S> Local<S> {
         Local { jobs }
     }
 
+    /// Starts `work` on the owner's thread, whether or not the answer is awaited. `Unavailable` if
+    /// that thread has ended.
     pub fn call<T, F>(&self, work: impl FnOnce(Rc<S>) -> F + Send + 'static) -> Call<'static, T>
     where
         T: Send + 'static,

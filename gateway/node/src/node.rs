@@ -45,6 +45,8 @@ pub struct Config {
     pub driver: Option<Driver>,
 }
 
+/// The node daemon's devices, at most one for each volume. It stays on one thread; others reach it
+/// through `Local`.
 pub struct Node {
     config: Config,
     disks: Rc<dyn Disks>,

@@ -32,6 +32,8 @@ impl Output {
         if self.code == 0 { Ok(self) } else { Err(self.refusal()) }
     }
 
+    /// An `Internal` refusal with the command line, the exit code, and the first 500 characters of
+    /// what the program said.
     pub fn refusal(&self) -> Refusal {
         let said = if self.err.trim().is_empty() { self.out.trim() } else { self.err.trim() };
         let said = match said.char_indices().nth(SHOWN_CHARS_MAX) {

@@ -31,8 +31,8 @@ pub(crate) struct Record {
 pub(crate) struct Place(PathBuf);
 
 impl Place {
-    /// Volumes' ids may hold anything; a folder's name holds letters, digits, `-` and `_`, and `%XX`
-    /// for the rest.
+    /// Volumes' ids may hold anything; a folder's name holds letters, digits, `-` and `_`, and
+    /// `%XX` for the rest.
     pub(crate) fn of(folder: &Path, volume: &str) -> Place {
         let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
         let escaped = volume.bytes().map(|byte| match plain(byte) {

@@ -33,10 +33,13 @@ pub struct Refusal {
 }
 
 impl Refusal {
+    /// A refusal whose `message` people will read as it is: it should say what to do.
     pub fn new(kind: Kind, message: impl Into<String>) -> Refusal {
         Refusal { kind, message: message.into() }
     }
 
+    /// An `Internal` refusal that reads "what: error", for failures that the caller can do nothing
+    /// about.
     pub fn internal(what: &str, error: impl fmt::Display) -> Refusal {
         Refusal::new(Kind::Internal, format!("{what}: {error}"))
     }

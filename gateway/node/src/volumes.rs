@@ -102,8 +102,8 @@ pub struct NewVolume {
     /// At most so many.
     pub bytes_max: Option<u64>,
     pub source: Option<Source>,
-    /// Of a storage class, or options of a command; unknown ones are `Invalid`. `fstype` is known, and
-    /// kept for whoever mounts the volume first.
+    /// Of a storage class, or options of a command; unknown ones are `Invalid`. `fstype` is known,
+    /// and kept for whoever mounts the volume first.
     pub parameters: BTreeMap<String, String>,
     /// What may be changed later. So it tells nothing about whether two wishes are the same.
     pub changeable: BTreeMap<String, String>,
@@ -116,6 +116,7 @@ pub enum Source {
     Volume(String),
 }
 
+/// A volume as the cluster has it at the moment of the call.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Volume {
     pub id: String,
@@ -131,6 +132,7 @@ pub struct Volume {
     pub node: Option<String>,
 }
 
+/// What a volume held at one moment. It outlives the volume, and new ones can be made from it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Snapshot {
     pub id: String,

@@ -1,7 +1,7 @@
 //! The node daemon over plain files instead of a cluster, for tests of the devices themselves.
 //!
-//! `files keep SOCKET` is the keeper; `files serve FOLDER SOCKET` serves the files in FOLDER/volumes
-//! as volumes, and listens for the command line at FOLDER/node.sock.
+//! `files keep SOCKET` is the keeper; `files serve FOLDER SOCKET` serves the files in
+//! FOLDER/volumes as volumes, and listens for the command line at FOLDER/node.sock.
 
 use bytes::Bytes;
 use nacre_gateway::listener::UnixSocket;

@@ -116,6 +116,7 @@ impl Asker {
         self.user.as_deref().ok_or_else(|| s3_error!(AccessDenied, "requests have to be signed"))
     }
 
+    /// Refuses with `AccessDenied` what `may` does not allow.
     pub fn check(&self, bucket: &Bucket, deed: Deed<'_>) -> S3Result<()> {
         match self.may(bucket, deed) {
             true => Ok(()),
@@ -134,6 +135,8 @@ impl Asker {
         policy
     }
 
+    /// Whether the sender may do that. A policy's denial wins over everything, except that a
+    /// bucket's owner always gets at the policy itself.
     pub fn may(&self, bucket: &Bucket, deed: Deed<'_>) -> bool {
         let record = &bucket.record;
         let is = |owner: &String| self.user.as_ref() == Some(owner);

@@ -157,6 +157,7 @@ impl Inner {
     }
 }
 
+/// The error for a request that brings an ACL to a bucket with `BucketOwnerEnforced`.
 pub fn no_acls() -> S3Error {
     s3_error!(AccessControlListNotSupported, "the bucket's owner owns all of it: no ACL counts")
 }

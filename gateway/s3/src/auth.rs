@@ -43,6 +43,8 @@ impl S3Access for Gateway {
 }
 
 impl Inner {
+    /// The secret to check a signature with, read from the cluster each time; the key's account is
+    /// remembered for `user`. `InvalidAccessKeyId` if there is no such key.
     pub async fn secret(&self, access_key: &str) -> S3Result<SecretKey> {
         let unknown = || s3_error!(InvalidAccessKeyId, "there is no such access key here");
         // A claim so far: it becomes a row's key.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+/// What an S3 server accepts, and how much memory and time it gives to clients.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Buckets are also found as `BUCKET.DOMAIN`, for each of these.

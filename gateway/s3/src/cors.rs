@@ -1,5 +1,5 @@
-//! What browsers want to know before they let a page of one site ask another: CORS. A bucket's rules
-//! say which pages may, and with what.
+//! What browsers want to know before they let a page of one site ask another: CORS. A bucket's
+//! rules say which pages may, and with what.
 
 use crate::describe::unescape;
 use crate::gateway::Inner;

@@ -9,6 +9,7 @@ use s3s::{S3Result, s3_error};
 
 /// Names and values of users' own metadata, as in S3.
 const METADATA_BYTES_MAX: usize = 2 << 10;
+/// Most tags of one object, as in S3.
 pub const TAGS_MAX: usize = 10;
 const META: &str = "x-amz-meta-";
 
@@ -136,6 +137,7 @@ fn without_framing(encoding: &str) -> Option<String> {
     Some(parts.collect::<Vec<_>>().join(", ")).filter(|text| !text.is_empty())
 }
 
+/// Reads `x-amz-tagging`, which has the form of a query string, into checked tags sorted by name.
 pub fn tags_of_header(text: &str) -> S3Result<Vec<Field>> {
     let pairs = text.split('&').filter(|pair| !pair.is_empty());
     let tags = pairs.map(|pair| {
@@ -192,6 +194,7 @@ pub fn escape(text: &str) -> String {
     text.bytes().map(escape).collect()
 }
 
+/// Stored bytes as text for an answer; what is not UTF-8 is replaced.
 pub fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
@@ -201,6 +204,7 @@ pub fn header(object: &Object, name: &str) -> Option<String> {
     object.headers.iter().find(|field| field.name == name).map(|field| text(&field.value))
 }
 
+/// The user's own metadata of an object, by names without `x-amz-meta-`; `None` if it has none.
 pub fn metadata(object: &Object) -> Option<Metadata> {
     let own = object.headers.iter().filter_map(|field| {
         let name = field.name.strip_prefix(META.as_bytes())?;
@@ -209,6 +213,7 @@ pub fn metadata(object: &Object) -> Option<Metadata> {
     Some(own.collect::<Metadata>()).filter(|metadata| !metadata.is_empty())
 }
 
+/// The `Expires` header that an object was stored with, if it has one that reads as a date.
 pub fn expires(object: &Object) -> Option<Timestamp> {
     Timestamp::parse(TimestampFormat::HttpDate, &header(object, "expires")?).ok()
 }

@@ -8,6 +8,7 @@ use nacre_index::{Checksum as Kept, SealedPart};
 use s3s::crypto::{Checksum as _, Crc32, Crc32c, Crc64Nvme, Md5, Sha1, Sha256};
 use s3s::{S3Result, s3_error};
 
+/// The checksums that S3 knows beside the MD5 of an ETag.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Algorithm {
     Crc32,
@@ -33,6 +34,7 @@ impl Algorithm {
         }
     }
 
+    /// The algorithm of that name, in capitals or not; `None` if S3 has no such one.
     pub fn parse(name: &str) -> Option<Algorithm> {
         Algorithm::ALL.into_iter().find(|algorithm| algorithm.name().eq_ignore_ascii_case(name))
     }
@@ -97,6 +99,8 @@ pub struct Expected {
 }
 
 impl Expected {
+    /// Reads `Content-MD5`, and the checksum that a header gives or `x-amz-trailer` announces. A
+    /// malformed MD5, or more than one checksum, is refused.
     pub fn of(headers: &HeaderMap) -> S3Result<Expected> {
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
         let md5 = text("content-md5").map(String::from);
@@ -138,6 +142,7 @@ impl Expected {
     }
 }
 
+/// The MD5 and the checksums of a body that is still going by.
 pub struct Digests {
     expected: Expected,
     md5: Md5,
@@ -154,6 +159,7 @@ pub struct Sums {
 }
 
 impl Digests {
+    /// Takes the body's next bytes into all sums.
     pub fn update(&mut self, bytes: &[u8]) {
         self.md5.update(bytes);
         self.hashers.iter_mut().for_each(|(_, hasher)| hasher.update(bytes));

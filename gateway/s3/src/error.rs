@@ -14,6 +14,8 @@ pub fn custom(code: &'static str, status: u16, text: String) -> S3Error {
     error
 }
 
+/// What a client is told of an error of the buckets. Of an internal one it hears no details: those
+/// are logged.
 pub fn to_s3(error: Error) -> S3Error {
     let text = error.to_string();
     let coded = |code: S3ErrorCode| S3Error::with_message(code, text.clone());

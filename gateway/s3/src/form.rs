@@ -1,5 +1,5 @@
-//! Files that browsers send with a form: `POST` of a bucket, with what is to be known of the object in
-//! fields. Its signature covers a policy, which says what the fields may be.
+//! Files that browsers send with a form: `POST` of a bucket, with what is to be known of the object
+//! in fields. Its signature covers a policy, which says what the fields may be.
 //!
 //! A form becomes the `PutObject` with the same headers, and is judged as one.
 

@@ -26,6 +26,8 @@ pub struct RequestId(pub String);
 #[derive(Clone)]
 pub struct Gateway(Arc<SendWrapper<Rc<Inner>>>);
 
+/// What all requests of one server share: the buckets, the seal of secrets, and the memory for
+/// bodies.
 pub struct Inner {
     pub store: Store,
     pub seal: Seal,
@@ -36,6 +38,7 @@ pub struct Inner {
 }
 
 impl Gateway {
+    /// A gateway that belongs to the calling thread: using it on another one panics.
     pub fn new(store: Store, seal: Seal, config: &Config) -> Gateway {
         let inner = Inner {
             store,
@@ -47,6 +50,7 @@ impl Gateway {
         Gateway(Arc::new(SendWrapper::new(Rc::new(inner))))
     }
 
+    /// The shared state, for a request to hold while it runs. Panics on any thread but the store's.
     pub fn inner(&self) -> Rc<Inner> {
         Rc::clone(&self.0)
     }

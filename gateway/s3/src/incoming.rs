@@ -25,12 +25,14 @@ pub struct Incoming {
     /// The checksum to keep, if the upload says so.
     pub kept: Option<Algorithm>,
     pub condition: Option<Condition>,
-    /// The sender tries it again: an earlier attempt may have made the object, against which its own
-    /// condition would not hold. The range knows the request, once all of it is here.
+    /// The sender tries it again: an earlier attempt may have made the object, against which its
+    /// own condition would not hold. The range knows the request, once all of it is here.
     pub is_repeated: bool,
 }
 
 impl Incoming {
+    /// Reads what a request's headers say of its body. Refused if the length is missing or more
+    /// than 5 GiB.
     pub fn of(
         headers: &HeaderMap,
         length: Option<i64>,
@@ -128,6 +130,7 @@ pub fn condition(
     (condition != Condition::default()).then_some(condition)
 }
 
+/// An ETag of a condition as the range compares it: without quotes, or `*` for any.
 pub fn etag(condition: &ETagCondition) -> Bytes {
     match condition {
         ETagCondition::Any => Bytes::from_static(b"*"),

@@ -36,6 +36,7 @@ macro_rules! asked_lock {
 }
 pub(crate) use asked_lock;
 
+/// A bucket's configuration of object lock; `None` if it has none that can be read.
 pub fn configuration(record: &BucketRecord) -> Option<ObjectLockConfiguration> {
     settings::read(record, OBJECT_LOCK)
 }
@@ -48,6 +49,8 @@ pub fn check_locks(record: &BucketRecord) -> S3Result<()> {
     }
 }
 
+/// A lock of that mode until that date, without a legal hold. An unknown mode is refused, and so is
+/// a date that is not after `now_ms`.
 pub fn retention(mode: &str, until: &Timestamp, now_ms: u64) -> S3Result<Lock> {
     let retention = match mode {
         ObjectLockRetentionMode::GOVERNANCE => Retention::Governance,
@@ -61,6 +64,7 @@ pub fn retention(mode: &str, until: &Timestamp, now_ms: u64) -> S3Result<Lock> {
     Ok(Lock { retention: retention as i32, until_ms, hold: false })
 }
 
+/// Reads the status of a legal hold: `ON` is true, `OFF` false, and anything else refused.
 pub fn hold(status: &str) -> S3Result<bool> {
     match status {
         "ON" => Ok(true),

@@ -1,8 +1,8 @@
-//! Bucket policies: who may do what, in JSON, as AWS has them. What is not understood here is refused
-//! when a policy is stored, not passed over when it is used.
+//! Bucket policies: who may do what, in JSON, as AWS has them. What is not understood here is
+//! refused when a policy is stored, not passed over when it is used.
 //!
-//! A statement counts where its principal, action, resource and conditions all match. One that denies
-//! wins over all that allow; where none counts, ownership and ACLs decide.
+//! A statement counts where its principal, action, resource and conditions all match. One that
+//! denies wins over all that allow; where none counts, ownership and ACLs decide.
 
 mod condition;
 mod pattern;
@@ -23,6 +23,7 @@ pub trait Facts {
     fn values(&self, key: &str) -> Vec<String>;
 }
 
+/// What a policy says of one request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Verdict {
     Denied,
@@ -31,6 +32,7 @@ pub enum Verdict {
     Silent,
 }
 
+/// A bucket's policy, parsed for one request: all its judgments share one budget of steps.
 #[derive(Debug)]
 pub struct Policy {
     statements: Vec<Statement>,

@@ -1,9 +1,9 @@
 //! Secrets of access keys as they are stored.
 //!
 //! A signature can only be checked by whoever has the secret, so it must be kept in a form that can
-//! be undone. It is encrypted with a key that lies in the same pool: secrets are not seen in listings,
-//! dumps and logs, and **whoever may read all of the pool can still get at them**, as at every object
-//! in it.
+//! be undone. It is encrypted with a key that lies in the same pool: secrets are not seen in
+//! listings, dumps and logs, and **whoever may read all of the pool can still get at them**, as at
+//! every object in it.
 
 use bytes::Bytes;
 use nacre_client::{ErrorCode, ObjectRequest, Pool};
@@ -14,6 +14,7 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 const OBJECT: &str = "seal";
 const KEY_BYTES: usize = 32;
 
+/// Why a pool's seal cannot be had, or a secret cannot be made or sealed.
 #[derive(Debug, thiserror::Error)]
 pub enum SealError {
     #[error(transparent)]
@@ -24,6 +25,7 @@ pub enum SealError {
     Damaged,
 }
 
+/// The key, for AES-256-GCM, under which the secrets of a pool's access keys are stored.
 pub struct Seal {
     key: LessSafeKey,
 }
@@ -91,6 +93,8 @@ impl Seal {
         Ok([&nonce[..], &sealed].concat().into())
     }
 
+    /// Undoes `seal`. `None` if the bytes are damaged, or were sealed for another access key or
+    /// under another seal.
     pub fn open_secret(&self, access_key: &str, sealed: &[u8]) -> Option<String> {
         let (nonce, sealed) = sealed.split_at_checked(NONCE_LEN)?;
         let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;

@@ -57,6 +57,8 @@ struct Shared {
 }
 
 impl Server {
+    /// A server of the store's buckets, not listening yet. Reads the pool's seal, or makes it if
+    /// there is none.
     pub async fn new(store: Store, config: Config) -> Result<Server, SealError> {
         let seal = Seal::open(store.pool()).await?;
         let gateway = Gateway::new(store, seal, &config);

@@ -5,13 +5,19 @@ use s3s::dto::{ObjectOwnership, OwnershipControls, PublicAccessBlockConfiguratio
 use s3s::xml::{Deserialize, Deserializer, Serialize, Serializer};
 use s3s::{S3Result, s3_error};
 
+/// Name of the bucket's policy among its settings; the document is JSON.
 pub const POLICY: &str = "policy";
+/// Name of the rules that say which sites' pages may ask the bucket.
 pub const CORS: &str = "cors";
+/// Name of the bucket's own tags, which its objects do not inherit.
 pub const TAGS: &str = "tags";
 /// The region that its maker said it is in: clients sign for it.
 pub const LOCATION: &str = "location";
+/// Name of the configuration of object lock. That it is there means that the bucket has locks.
 pub const OBJECT_LOCK: &str = "object-lock";
+/// Name of the rule that says who owns new objects, and whether ACLs count.
 pub const OWNERSHIP: &str = "ownership";
+/// Name of the four switches that block public ACLs and policies.
 pub const PUBLIC_ACCESS: &str = "public-access";
 
 /// A document; `None` if the bucket has none of that name.
@@ -20,6 +26,7 @@ pub fn read<T: for<'a> Deserialize<'a>>(record: &BucketRecord, name: &str) -> Op
     T::deserialize(&mut Deserializer::new(document.as_bytes())).ok()
 }
 
+/// A document as the XML that is kept in a bucket's record, and that `read` takes.
 pub fn write(document: &impl Serialize) -> S3Result<String> {
     let mut bytes = Vec::new();
     let written = document.serialize(&mut Serializer::new(&mut bytes));

@@ -20,6 +20,8 @@ pub fn made(order: u64, null: bool) -> Option<String> {
     (!null).then(|| id(order, null))
 }
 
+/// The order of the version that a client names: `null`, or 32 hex digits. Anything else is
+/// `InvalidArgument`.
 pub fn parse(id: &str) -> S3Result<u64> {
     let order = match id {
         "null" => return Ok(NULL),
@@ -36,6 +38,7 @@ pub fn time(ms: u64) -> Timestamp {
     Timestamp::from(SystemTime::UNIX_EPOCH + Duration::from_secs(ms / 1000))
 }
 
+/// A client's time in milliseconds since 1970, cut to whole seconds; 0 for an earlier one.
 pub fn to_ms(time: &Timestamp) -> u64 {
     let time = time::OffsetDateTime::from(time.clone()).unix_timestamp();
     u64::try_from(time).unwrap_or(0).saturating_mul(1000)

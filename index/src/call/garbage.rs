@@ -11,6 +11,7 @@ pub struct Sweep {
     pub after: Bytes,
 }
 
+/// The answer to `Sweep`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Swept {
     /// Where to go on; empty at the end.
@@ -18,6 +19,7 @@ pub struct Swept {
     pub after: Bytes,
 }
 
+/// Reads a page of the range's garbage: blobs that nothing names any more.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct ListGarbage {
     /// Only what has been garbage for so long.
@@ -28,6 +30,7 @@ pub struct ListGarbage {
     pub after: Bytes,
 }
 
+/// The answer to `ListGarbage`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct GarbageList {
     #[prost(message, repeated, tag = "1")]
@@ -37,6 +40,7 @@ pub struct GarbageList {
     pub after: Bytes,
 }
 
+/// One blob to be deleted, with the key of the row that says so.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct GarbageItem {
     /// For [`Forget`].

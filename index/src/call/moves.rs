@@ -4,10 +4,10 @@
 //! | step | asked of | what happens |
 //! |---|---|---|
 //! | [`OfferKeys`] | source | from now on it notes which rows it changes |
-//! | [`FillRange`] | target | a mover gets a token; those of earlier movers are worth nothing any more |
+//! | [`FillRange`] | target | a mover gets a token; those of earlier movers become worthless |
 //! | [`ExportRows`], [`ImportRows`] | both | all rows, page by page |
-//! | [`GetNotes`], [`ImportRows`], [`ClearNotes`] | both | rows that changed meanwhile, until few are left |
-//! | [`HandOver`] | source | it answers for those keys no longer; from here on there is no way back |
+//! | [`GetNotes`], [`ImportRows`], [`ClearNotes`] | both | changed rows, until few are left |
+//! | [`HandOver`] | source | it answers for those keys no longer; now there is no way back |
 //! | [`GetNotes`], [`OpenRange`] | both | the last changed rows; the target answers for the keys |
 //! | [`Tidy`] | source | its copies of the rows go |
 //!
@@ -42,6 +42,7 @@ pub struct ExportRows {
     pub after: Bytes,
 }
 
+/// The answer to `ExportRows`: rows as they are stored, and whether more follow.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Page {
     #[prost(message, repeated, tag = "1")]
@@ -60,9 +61,11 @@ pub struct Change {
     pub value: Option<Bytes>,
 }
 
+/// Reads which offered rows have changed, and what they are now. Asked of the source of a move.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct GetNotes {}
 
+/// The answer to `GetNotes`: a page of notes, and whether more follow.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Notes {
     #[prost(message, repeated, tag = "1")]
@@ -71,6 +74,7 @@ pub struct Notes {
     pub more: bool,
 }
 
+/// An offered row that has changed, as it is now. `number` grows with each further change of it.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Note {
     #[prost(uint64, tag = "1")]
@@ -88,6 +92,7 @@ pub struct ClearNotes {
     pub notes: Vec<SeenNote>,
 }
 
+/// A note that the mover has brought to the target: the changed row's key, and the note's number.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SeenNote {
     #[prost(bytes = "bytes", tag = "1")]
@@ -111,6 +116,7 @@ pub struct Tidy {
     pub offer: u64,
 }
 
+/// The answer to `Tidy`.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Tidied {
     /// There is more to do: ask again.
@@ -132,6 +138,7 @@ pub struct FillRange {
     pub handed_over: bool,
 }
 
+/// Writes rows into the range that is being filled, under the token that `FillRange` gave.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct ImportRows {
     #[prost(uint64, tag = "1")]

@@ -42,6 +42,7 @@ pub struct Condition {
     pub if_order: Option<u64>,
 }
 
+/// Reads one version of a key, with its content if that is small.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Get {
     #[prost(bytes = "bytes", tag = "1")]
@@ -56,6 +57,7 @@ pub struct Get {
     pub head: bool,
 }
 
+/// The answer to `Get`. `bytes` is the content only where that lies in a row, not in a blob.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Got {
     /// Perhaps a delete marker.
@@ -114,6 +116,7 @@ pub struct Completion {
     pub list: u32,
 }
 
+/// The answer to `Put` and `Amend`: the version that was written.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Stored {
     #[prost(uint64, tag = "1")]
@@ -152,6 +155,7 @@ pub struct Delete {
     pub invocation: Bytes,
 }
 
+/// One key, or one version of it, that a `Delete` is for.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Target {
     #[prost(bytes = "bytes", tag = "1")]
@@ -192,6 +196,7 @@ pub struct Deleted {
     pub orders: Vec<u64>,
 }
 
+/// What a `List` lists: the keys' current objects, all versions and markers, or open uploads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, prost::Enumeration)]
 #[repr(i32)]
 pub enum Listing {
@@ -227,6 +232,7 @@ pub struct List {
     pub max: u32,
 }
 
+/// The answer to `List`: what this range has of the listing, and where that goes on.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Listed {
     #[prost(message, repeated, tag = "1")]
@@ -299,6 +305,7 @@ pub struct Amend {
     pub extra: Option<Bytes>,
 }
 
+/// All tags of a version. A message of its own, so that `Amend` can tell no tags from no change.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Tags {
     #[prost(message, repeated, tag = "1")]
@@ -314,6 +321,7 @@ pub struct Share {
     pub order: u64,
 }
 
+/// The answer to `Share`: the version's blob, now marked as shared.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Shared {
     /// Absent if the content is small.

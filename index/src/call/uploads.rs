@@ -21,6 +21,7 @@ pub struct StartUpload {
     pub lock: Option<Lock>,
 }
 
+/// Reads the row of an open upload. Asked of the bucket's range.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct GetUpload {
     #[prost(bytes = "bytes", tag = "1")]
@@ -54,6 +55,7 @@ pub struct Seal {
     pub part_bytes_min: u64,
 }
 
+/// A part that a client names to complete an upload with; its ETag must be the stored part's.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Choice {
     #[prost(uint32, tag = "1")]
@@ -62,6 +64,7 @@ pub struct Choice {
     pub etag: Bytes,
 }
 
+/// The answer to `Seal`: the list's number, for the calls that follow, and its sums so far.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Sealed {
     #[prost(uint32, tag = "1")]
@@ -80,6 +83,7 @@ pub struct GetSealed {
     pub after: u32,
 }
 
+/// The answer to `GetSealed`: the list's sums, a page of its parts, and whether more follow.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SealedParts {
     #[prost(message, required, tag = "1")]
@@ -101,6 +105,7 @@ pub struct Prune {
     pub after: Bytes,
 }
 
+/// The answer to `Prune`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Pruned {
     /// Where to go on; empty at the end.

@@ -57,6 +57,8 @@ impl Cursor {
         self.page = 1;
     }
 
+    /// The S3 key of the next row, which stays where it is. Reads a page if none is at hand:
+    /// `wanted` is how many more items the listing can take.
     pub fn peek(&mut self, table: &Table<'_>, wanted: usize) -> Result<Peek> {
         if self.rows.is_empty() && !self.ended {
             let most = if self.jumps { self.page.min(wanted + 1) } else { wanted + 1 };
@@ -75,6 +77,7 @@ impl Cursor {
         Ok(key.map_or(Peek::End, |(key, _)| Peek::Key(key)))
     }
 
+    /// Takes the row that `peek` has shown; reads nothing.
     pub fn take(&mut self) -> Option<Row> {
         self.rows.pop_front()
     }

@@ -5,6 +5,8 @@ use crate::record::TYPE_MASK;
 use crate::view::{Step, View};
 use nacre_wire::messages::FsChange;
 
+/// Sets those of permissions, owner and times that the request names, once nobody else keeps the
+/// inode. Its type never changes.
 pub fn change(view: &mut View<'_>, change: &FsChange) -> Step<Done> {
     let mut inode = view.alone(change.ino)?;
     if let Some(mode) = change.mode {

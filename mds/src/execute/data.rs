@@ -1,9 +1,9 @@
 //! Who may keep or write a file, and what its writer says of it.
 //!
 //! Data may lie up to an inode's `limit`, though its size is less: a writer has asked to write that
-//! far, and what it has written it tells later. Whoever gives the file back clean has cut off what is
-//! past its size. Where a writer was lost, the server does that before the next one writes, so that
-//! a file which grows again shows zeroes there and nothing older.
+//! far, and what it has written it tells later. Whoever gives the file back clean has cut off what
+//! is past its size. Where a writer was lost, the server does that before the next one writes, so
+//! that a file which grows again shows zeroes there and nothing older.
 
 use super::{Done, Want};
 use crate::place::{Place, key};
@@ -14,6 +14,8 @@ use nacre_types::mutant;
 use nacre_wire::errno::{EBADF, EFBIG, EINVAL, EISDIR, ESTALE};
 use nacre_wire::messages::{FsHold, FsInode, FsWant, FsWritten};
 
+/// A client asks to hold an inode at some level. With `Exclusive`, which only regular files have,
+/// it becomes the writer, and the file's limit rises to what it asks for.
 pub fn hold(view: &mut View<'_>, want: &FsWant) -> Step<Done> {
     let level = FsHold::try_from(want.hold).map_err(|_| Stop::Errno(EINVAL))?;
     let mut inode = match level {
@@ -46,6 +48,8 @@ pub fn hold(view: &mut View<'_>, want: &FsWant) -> Step<Done> {
     Ok(Done { seen: vec![(inode, Want::Level(level))], ..Done::default() })
 }
 
+/// Takes the size and times that a file's writer tells. `EBADF` from anybody else, `EINVAL` for a
+/// size beyond the limit.
 pub fn written(view: &mut View<'_>, written: &FsWritten) -> Step<Done> {
     if view.holds.level(written.ino, view.session) != FsHold::Exclusive {
         return Err(Stop::Errno(EBADF));

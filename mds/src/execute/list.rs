@@ -8,6 +8,8 @@ use nacre_wire::messages::FsList;
 
 const ENTRIES_MAX: u32 = 1024;
 
+/// One page of a directory's names, each with its inode. Names whose inodes are damaged are left
+/// out.
 pub fn list(view: &mut View<'_>, list: &FsList) -> Step<Done> {
     let dir = view.directory(list.ino)?;
     let least = list.entries_max.clamp(1, ENTRIES_MAX) as usize;

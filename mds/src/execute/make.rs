@@ -16,6 +16,8 @@ const LINKS_MAX: u32 = 65_000;
 const TARGET_BYTES_MAX: usize = 4095;
 const PERMISSIONS: u32 = 0o7777;
 
+/// Makes a file, directory, symlink or special file under a new name. If the name is taken, the
+/// answer is `EEXIST` together with the inode that stands there.
 pub fn make(view: &mut View<'_>, make: &FsMake) -> Step<Done> {
     check_name(&make.at.name)?;
     let mut dir = view.directory_alone(make.at.parent)?;
@@ -109,6 +111,8 @@ fn new_inode(view: &mut View<'_>, make: &FsMake, dir: &FsInode) -> Step<FsInode>
     })
 }
 
+/// Gives an inode another name: `EPERM` for a directory. A file without any name gets one only from
+/// a client that holds it.
 pub fn link(view: &mut View<'_>, link: &FsLink) -> Step<Done> {
     check_name(&link.to.name)?;
     let mut dir = view.directory_alone(link.to.parent)?;

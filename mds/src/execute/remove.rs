@@ -8,6 +8,7 @@ use crate::view::{Step, Stop, View, fragments};
 use nacre_wire::errno::{EISDIR, ENOENT, ENOTDIR, ENOTEMPTY};
 use nacre_wire::messages::{FsHold, FsInode, FsRemove};
 
+/// `unlink`, or `rmdir` where the request says `directory`: then it has to be empty.
 pub fn remove(view: &mut View<'_>, remove: &FsRemove) -> Step<Done> {
     check_name(&remove.at.name)?;
     let mut dir = view.directory_alone(remove.at.parent)?;

@@ -12,6 +12,8 @@ const EXCHANGE: u32 = 2;
 /// More than this many directories in each other cannot be named by any path the kernel takes.
 const DEPTH_MAX: usize = 4096;
 
+/// Moves a name as `renameat2` does, with no flag, `RENAME_NOREPLACE` or `RENAME_EXCHANGE`. A
+/// directory cannot be moved below itself.
 pub fn rename(view: &mut View<'_>, rename: &FsRename) -> Step<Done> {
     check_name(&rename.from.name)?;
     check_name(&rename.to.name)?;

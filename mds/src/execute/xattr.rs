@@ -12,6 +12,7 @@ const BYTES_MAX: usize = 64 << 10;
 const CREATE: u32 = 1;
 const REPLACE: u32 = 2;
 
+/// Answers all extended attributes of an inode, with their values.
 pub fn all(view: &mut View<'_>, ino: u64) -> Step<Done> {
     let inode = view.inode(ino)?;
     let mut xattrs = Vec::new();
@@ -30,6 +31,8 @@ fn rows(view: &mut View<'_>, ino: u64) -> Step<Vec<(bytes::Bytes, bytes::Bytes)>
     Ok(own.map(|(key, value)| (key.slice(prefix.len()..), value.clone())).collect())
 }
 
+/// Sets an extended attribute under the flags of `setxattr`, or removes it if there is no value.
+/// `ENOSPC` where those of the inode would pass 64 KiB together.
 pub fn set(view: &mut View<'_>, set: &FsXattr) -> Step<Done> {
     if set.name.is_empty() || set.name.len() > NAME_BYTES_MAX {
         return Err(Stop::Errno(if set.name.is_empty() { EINVAL } else { ERANGE }));

@@ -154,7 +154,8 @@ impl Mds {
             self.release(ino, id, FsHold::Nothing);
         }
         for lock in &attach.locks {
-            // One that somebody else has by now is lost, as after any server that was away too long.
+            // One that somebody else has by now is lost, as after any server that was away too
+            // long.
             let _ = self.locks.set((id, ATTACH), lock, false);
         }
         self.came_back(id);

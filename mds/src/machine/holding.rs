@@ -66,7 +66,8 @@ impl Mds {
             match result {
                 Ok(()) => durable = self.commit(outcome).unwrap_or(batch),
                 Err(crate::view::Stop::Errno(errno)) => {
-                    // What it says of the file makes no sense: it counts as given back all the same.
+                    // What it says of the file makes no sense: it counts as given back all the
+                    // same.
                     self.release(give.ino, id, level);
                     return self.refuse(request, errno, batch);
                 }

@@ -1,11 +1,13 @@
-//! Settling: changes go from the journal to the objects they belong to, and the journal gets shorter.
+//! Settling: changes go from the journal to the objects they belong to, and the journal gets
+//! shorter.
 //!
 //! ```text
-//!  growing --16 MiB or 30 s--> sealed --durable--> written, object by object --> head --> segments go
+//!  growing --16 MiB or 30 s--> sealed --durable--> written, object by object
+//!      --> head --> segments go
 //! ```
 //!
-//! The journal goes on in a new segment when a table is sealed: all that comes later lies from there
-//! on, and all before it is no longer needed once the table is in place.
+//! The journal goes on in a new segment when a table is sealed: all that comes later lies from
+//! there on, and all before it is no longer needed once the table is in place.
 
 use super::{Effect, Mds, Purpose, Wait};
 use crate::event::Task;

@@ -1,7 +1,8 @@
 //! Taking over: what the servers before have left is read, and goes on from there.
 //!
 //! ```text
-//!  head --> each journal, segment by segment --> counters, sessions, purges --> head names this run
+//!  head --> each journal, segment by segment --> counters, sessions, purges
+//!      --> head names this run
 //! ```
 //!
 //! The servers before are shut out in the osdmap of the epoch that this one begins with, and every

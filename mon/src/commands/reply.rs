@@ -12,14 +12,17 @@ pub(crate) struct Failure {
 }
 
 impl Failure {
+    /// A failure with a code for programs and a message for people.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Failure {
         Failure { code, message: message.into() }
     }
 
+    /// The command's arguments are wrong.
     pub fn invalid(message: impl Into<String>) -> Failure {
         Failure::new(ErrorCode::InvalidArgument, message)
     }
 
+    /// The command names something that does not exist.
     pub fn not_found(message: impl Into<String>) -> Failure {
         Failure::new(ErrorCode::NotFound, message)
     }
@@ -32,10 +35,12 @@ pub(crate) struct Done<A = ()> {
 }
 
 impl Done {
+    /// A change that answers with nothing but a message for people.
     pub fn new(message: impl Into<String>) -> Done {
         Done { message: message.into(), answer: () }
     }
 
+    /// Adds the command's typed answer to the message.
     pub fn with<A>(self, answer: A) -> Done<A> {
         Done { message: self.message, answer }
     }
@@ -50,6 +55,7 @@ pub(crate) struct Reply {
 }
 
 impl Reply {
+    /// A reply that holds the answer as JSON, or no JSON where that would be null.
     pub fn of<A: Answer>(answer: &A) -> Result<Reply, Failure> {
         let json = serde_json::to_value(answer).map_err(|error| {
             Failure::new(ErrorCode::Internal, format!("the answer is no JSON: {error}"))

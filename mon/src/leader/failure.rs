@@ -39,6 +39,7 @@ pub(crate) struct Verdict {
 const REPORTERS_MAX: usize = 64;
 
 impl Reports {
+    /// Keeps only the reports by OSDs that are up, about runs that the map still shows as up.
     pub fn retain(&mut self, map: &OsdMap) {
         self.about.retain(|&failed, reports| {
             let Some(info) = map.osd(failed).filter(|info| info.up) else { return false };
@@ -49,6 +50,7 @@ impl Reports {
         });
     }
 
+    /// Drops all reports about an OSD, once they have led to a verdict.
     pub fn forget(&mut self, osd: OsdId) {
         self.about.remove(&osd);
     }

@@ -59,6 +59,7 @@ pub(crate) struct Servers {
 }
 
 impl Servers {
+    /// Nobody heard yet, in a leadership that begins now: silence counts from here.
     pub fn new(now: Instant) -> Servers {
         Servers { leads: now, heard: BTreeMap::new(), over: BTreeSet::new() }
     }

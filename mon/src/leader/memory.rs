@@ -105,6 +105,7 @@ pub(crate) struct PoolUse {
 }
 
 impl Memory {
+    /// The empty memory of a leadership that begins now.
     pub fn new(now: Instant) -> Memory {
         Memory {
             since: now,
@@ -118,6 +119,8 @@ impl Memory {
         }
     }
 
+    /// Takes in an OSD's report, unless the map does not show that run as up. Only PGs whose
+    /// primary it is count, and no older report of it replaces a newer one.
     pub fn stats(&mut self, now: Instant, map: &OsdMap, mut stats: OsdStats) {
         let osd = OsdId(stats.osd);
         if !map.osd(osd).is_some_and(|info| info.up && info.instance == stats.instance) {
@@ -186,6 +189,7 @@ impl Memory {
         report.stat.state.clone()
     }
 
+    /// The PGs' last reports added up by pool. A pool none of whose PGs has reported is absent.
     pub fn pool_use(&self) -> BTreeMap<PoolId, PoolUse> {
         let mut pools: BTreeMap<PoolId, PoolUse> = BTreeMap::new();
         for (pg, report) in &self.pgs {

@@ -80,6 +80,8 @@ pub(crate) struct Quorum {
 }
 
 impl Quorum {
+    /// Starts the node of Raft number `id` at its checkpoint; `seed` fixes its election timeouts. A
+    /// sole voter stands at once.
     pub fn open(id: u64, storage: Storage, seed: u64) -> Result<Quorum, String> {
         let checkpoint = storage.checkpoint();
         let (applied, members) = ((checkpoint.index, checkpoint.term), checkpoint.members.clone());
@@ -133,10 +135,12 @@ impl Quorum {
         Ok(quorum)
     }
 
+    /// This monitor's Raft number.
     pub fn id(&self) -> u64 {
         self.node.raft.id
     }
 
+    /// Whether Raft has elected this node. It may not have applied all of earlier terms yet.
     pub fn is_leader(&self) -> bool {
         self.node.raft.state == StateRole::Leader
     }
@@ -146,6 +150,7 @@ impl Quorum {
         Some(self.node.raft.leader_id).filter(|&id| id != 0)
     }
 
+    /// The newest Raft term that this node knows of.
     pub fn term(&self) -> u64 {
         self.node.raft.term
     }
@@ -156,10 +161,12 @@ impl Quorum {
         self.is_leader() && self.node.raft.apply_to_current_term()
     }
 
+    /// Voters and learners, as of the entries applied.
     pub fn members(&self) -> &ConfState {
         &self.members
     }
 
+    /// The index of the last log entry that was applied.
     pub fn applied(&self) -> u64 {
         self.applied.0
     }
@@ -276,6 +283,7 @@ impl Quorum {
         self.node.propose_conf_change(command, change).is_ok()
     }
 
+    /// The index of the log's newest entry, whether or not it is durable or committed.
     pub fn last_index(&self) -> u64 {
         self.node.raft.raft_log.last_index()
     }
@@ -333,6 +341,8 @@ impl Quorum {
         self.node.advance_apply_to(index);
     }
 
+    /// Whether to take a checkpoint: so many entries or bytes were applied since the last, or a
+    /// monitor needs a newer one. Never while the last is not durable, or nothing is new.
     pub fn checkpoint_is_due(&self, entries_max: u64, bytes_max: u64) -> bool {
         let storage = self.node.store();
         let moved = self.applied.0 > storage.checkpoint().index;
@@ -357,6 +367,7 @@ impl Quorum {
         (token, vec![write])
     }
 
+    /// The checkpoint that is sent to a monitor that is too far behind for the log.
     pub fn newest_checkpoint(&self) -> &Checkpoint {
         self.node.store().checkpoint()
     }
@@ -488,6 +499,7 @@ impl Quorum {
         records::hard_state(&self.node.store().hard)
     }
 
+    /// Panics if the log is broken, more is applied than committed, or writes wait out of order.
     pub fn check(&self) {
         self.node.store().check();
         assert!(

@@ -19,6 +19,7 @@ pub(crate) struct Checkpoint {
 }
 
 impl Checkpoint {
+    /// What raft-rs knows of a checkpoint: all but the state.
     pub fn metadata(&self) -> SnapshotMetadata {
         SnapshotMetadata {
             conf_state: Some(self.members.clone()),
@@ -79,18 +80,23 @@ impl Storage {
         }
     }
 
+    /// The index of the oldest entry kept; `last() + 1` if the log is empty.
     pub fn first(&self) -> u64 {
         self.truncated.0 + 1
     }
 
+    /// The index of the newest entry; if the log is empty, of the last one that is gone.
     pub fn last(&self) -> u64 {
         self.truncated.0 + self.log.len() as u64
     }
 
+    /// The newest checkpoint; its index is zero on a joining monitor that has none yet.
     pub fn checkpoint(&self) -> &Checkpoint {
         &self.checkpoint
     }
 
+    /// The term of the entry at `index`, which may be the last one that is gone; else `None`
+    /// outside the log.
     pub fn term_of(&self, index: u64) -> Option<u64> {
         if index == self.truncated.0 {
             return Some(self.truncated.1);
@@ -147,6 +153,7 @@ impl Storage {
         from..first
     }
 
+    /// Panics if the module's invariant does not hold.
     pub fn check(&self) {
         assert!(self.records_from <= self.first());
         assert!(self.truncated.0 <= self.checkpoint.index && self.checkpoint.index <= self.last());

@@ -111,6 +111,7 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
+    /// The reply to a request of `entity`, as it is kept for resends.
     pub fn new(entity: &str, request: RequestId, reply: CommandReply) -> Answer {
         Answer {
             entity: entity.into(),
@@ -120,6 +121,7 @@ impl Answer {
         }
     }
 
+    /// The request that was answered; the default id if its client gave none.
     pub fn request(&self) -> RequestId {
         RequestId { client: ClientId::claimed(self.client), seq: self.seq }
     }

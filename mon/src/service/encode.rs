@@ -45,6 +45,7 @@ struct ServiceBytes {
 }
 
 impl Service {
+    /// The whole state as a checkpoint holds it, the CA's private key included.
     pub fn encode(&self) -> Bytes {
         let answer = |key: &(String, nacre_types::RequestId)| {
             let reply = self.answers.get(key).cloned().unwrap_or_default();
@@ -75,6 +76,8 @@ impl Service {
         bytes.encode_to_vec().into()
     }
 
+    /// Reads a checkpoint's state. Fails if a part does not decode, or the osdmap's history does
+    /// not lead to the osdmap.
     pub fn decode(bytes: Bytes) -> Result<Service, String> {
         let raw = ServiceBytes::decode(bytes).map_err(|e| e.to_string())?;
         let text = |e: MapError| e.to_string();

@@ -18,23 +18,28 @@ pub(crate) struct History {
 }
 
 impl History {
+    /// A history that begins at `base` and has no steps yet.
     pub fn new(base: OsdMap) -> History {
         History { base, steps: VecDeque::new(), bytes: 0 }
     }
 
+    /// A history as a checkpoint holds it. Whether the steps apply is not checked here.
     pub fn from_parts(base: OsdMap, steps: Vec<Bytes>) -> History {
         let bytes = steps.iter().map(Bytes::len).sum();
         History { base, steps: steps.into(), bytes }
     }
 
+    /// The oldest full map, to which the first step applies.
     pub fn base(&self) -> &OsdMap {
         &self.base
     }
 
+    /// The encoded incrementals after the base, oldest first.
     pub fn steps(&self) -> &VecDeque<Bytes> {
         &self.steps
     }
 
+    /// The epoch that the last step leads to.
     pub fn newest(&self) -> Epoch {
         Epoch(self.base.epoch().0 + self.steps.len() as u64)
     }

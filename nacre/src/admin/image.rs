@@ -115,14 +115,14 @@ pub enum ImageCommand {
     Ls { pool: String },
     /// Size, objects and snapshots of an image.
     Info { image: ImageSpec },
-    /// What an image or all of a pool occupy, counting one copy. What an image shares with clones of
-    /// it counts for each.
+    /// What an image or all of a pool occupy, counting one copy. What an image shares with clones
+    /// of it counts for each.
     Du {
         /// POOL or POOL/IMAGE.
         images: Counted,
     },
-    /// Which ranges of an image or snapshot have changed since an earlier snapshot, or hold anything.
-    /// Some of them may be equal.
+    /// Which ranges of an image or snapshot have changed since an earlier snapshot, or hold
+    /// anything. Some of them may be equal.
     Diff {
         image: ImageSpec,
         /// Name of the snapshot to compare with.
@@ -341,7 +341,8 @@ impl SnapCommand {
     }
 }
 
-/// Takes these snapshots, all of one moment. `command` is what others see as having the images open.
+/// Takes these snapshots, all of one moment. `command` is what others see as having the images
+/// open.
 pub async fn snapshot_group(
     cluster: &Cluster,
     snapshots: &[ImageSpec],

@@ -22,8 +22,8 @@ pub struct MapArgs {
     image: super::image::ImageSpec,
     #[arg(long)]
     read_only: bool,
-    /// Let other machines write, too, if all say so: for cluster file systems such as GFS2 and OCFS2
-    /// alone.
+    /// Let other machines write, too, if all say so: for cluster file systems such as GFS2 and
+    /// OCFS2 alone.
     #[arg(long)]
     shared: bool,
     #[command(flatten)]

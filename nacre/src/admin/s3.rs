@@ -32,8 +32,8 @@ enum S3Command {
     /// Buckets.
     #[command(subcommand)]
     Bucket(buckets::BucketCommand),
-    /// Frees the space of what was deleted or replaced. Gateways do it by themselves, a quarter of an
-    /// hour later.
+    /// Frees the space of what was deleted or replaced. Gateways do it by themselves, a quarter of
+    /// an hour later.
     Gc(buckets::GcArgs),
 }
 

@@ -1,5 +1,5 @@
-//! This machine's place among those that the cluster knows: its node daemon keeps it by a lease, and
-//! notes there whatever may write in its name.
+//! This machine's place among those that the cluster knows: its node daemon keeps it by a lease,
+//! and notes there whatever may write in its name.
 
 use super::roster::Roster;
 use nacre_client::{Cluster, Lease, Result};

@@ -128,8 +128,8 @@ impl Roster {
         stream::iter(machines).buffered(REQUESTS_AT_ONCE).try_collect().await
     }
 
-    /// Shuts out everything of a machine that may write, and notes that it is lost. Answers how many
-    /// runs of clients that were.
+    /// Shuts out everything of a machine that may write, and notes that it is lost. Answers how
+    /// many runs of clients that were.
     pub async fn fence(&self, name: &str) -> Result<usize> {
         let runs = pairs(&self.node(name), RUN).await?;
         let fences = runs.iter().filter_map(|(run, _)| run.parse::<Fence>().ok());

@@ -1,7 +1,7 @@
 //! Making room: a target that is too full to be filled first gives up what it should not have.
 //!
 //! ```text
-//!   refused: too full ──> list a window ──> remove what is not here ──> next window ... ──> ask again
+//!   refused: too full ─> list a window ─> remove what is not here ─> next window ... ─> ask again
 //! ```
 //!
 //! Without this, an OSD full of what was deleted while it was away would wait for space that only

@@ -117,6 +117,8 @@ impl Entry {
         self.kind == LogKind::Clone || self.prior_version == EVersion::ZERO
     }
 
+    /// Checks an entry from the wire or the store. Fails without object or version, or for an
+    /// unknown kind or an illegal name.
     pub fn decode(wire: &LogEntry) -> Result<Entry, RecordError> {
         const RECORD: &str = "log entry";
         let absent = |field| RecordError::Absent { record: RECORD, field };
@@ -152,6 +154,7 @@ impl Entry {
         })
     }
 
+    /// Decodes and checks an entry that is still in protobuf bytes.
     pub fn decode_bytes(encoded: &Bytes) -> Result<Entry, RecordError> {
         let malformed = |error: prost::DecodeError| RecordError::Malformed {
             record: "log entry",
@@ -160,6 +163,7 @@ impl Entry {
         Entry::decode(&LogEntry::decode(&encoded[..]).map_err(malformed)?)
     }
 
+    /// The entry as messages carry it and the store keeps it.
     pub fn encode(&self) -> LogEntry {
         LogEntry {
             kind: self.kind as i32,
@@ -189,6 +193,7 @@ pub fn decode_version(wire: Option<Version>) -> EVersion {
     wire.map_or(EVersion::ZERO, |v| EVersion::new(Epoch(v.epoch), v.seq))
 }
 
+/// A version for an optional field of a message; always `Some`, for zero too.
 pub fn encode_version(version: EVersion) -> Option<Version> {
     Some(Version { epoch: version.epoch.0, seq: version.seq })
 }

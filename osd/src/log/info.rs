@@ -39,6 +39,7 @@ impl History {
         *self != before
     }
 
+    /// The history that a message or the store holds, taken as it is.
     pub fn decode(wire: &PgHistory) -> History {
         History {
             created: Epoch(wire.created),
@@ -52,6 +53,7 @@ impl History {
         }
     }
 
+    /// The history as messages carry it and the store keeps it.
     pub fn encode(&self) -> PgHistory {
         PgHistory {
             created: self.created.0,
@@ -78,12 +80,15 @@ pub enum BackfillMark {
 }
 
 impl BackfillMark {
+    /// The mark of a copy whose backfill begins: no object is there.
     pub const START: BackfillMark = BackfillMark::At(Bytes::new());
 
+    /// Whether backfill has nothing left to bring. The missing set may still name objects.
     pub fn is_complete(&self) -> bool {
         *self == BackfillMark::Complete
     }
 
+    /// Whether the object lies at or before the mark, where this copy counts.
     pub fn covers(&self, object: &ObjectId) -> bool {
         match self {
             BackfillMark::Complete => true,
@@ -92,6 +97,7 @@ impl BackfillMark {
         }
     }
 
+    /// Whether the object with this key (`ObjectId::key`) lies at or before the mark.
     pub fn covers_key(&self, object: &[u8]) -> bool {
         match self {
             BackfillMark::Complete => true,
@@ -146,6 +152,7 @@ impl Info {
         Info { history, exists: true, ..Info::absent(pg) }
     }
 
+    /// Whether the copy needs no backfill. It may still miss objects, or not exist at all.
     pub fn is_complete(&self) -> bool {
         self.last_backfill.is_complete()
     }
@@ -163,6 +170,7 @@ impl Info {
         };
     }
 
+    /// Checks an info from the wire or the store; fails if its log's tail is past its head.
     pub fn decode(wire: &PgInfo) -> Result<Info, RecordError> {
         let history = wire.history.as_ref().map(History::decode).unwrap_or_default();
         let mark = if wire.backfilling {
@@ -191,6 +199,7 @@ impl Info {
         Ok(info)
     }
 
+    /// The info as messages carry it and the store keeps it.
     pub fn encode(&self) -> PgInfo {
         let last_backfill = match &self.last_backfill {
             BackfillMark::Complete => Bytes::new(),

@@ -25,6 +25,7 @@ pub struct Interval {
     pub maybe_went_rw: bool,
 }
 
+/// The intervals of a PG since it was last clean, as far as peering needs them.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PastIntervals {
     /// Oldest first; all of them may have taken writes.
@@ -56,10 +57,12 @@ pub fn is_new_interval(pg: PgId, old: &OsdMap, new: &OsdMap) -> bool {
 }
 
 impl PastIntervals {
+    /// A list that covers no epoch.
     pub fn new() -> PastIntervals {
         PastIntervals::default()
     }
 
+    /// Whether it covers no epoch. One that covers some may still hold no interval with writes.
     pub fn is_empty(&self) -> bool {
         self.first == Epoch::ZERO
     }
@@ -117,6 +120,7 @@ impl PastIntervals {
         true
     }
 
+    /// Takes in an interval that has ended. Panics unless it follows all that are covered.
     pub fn add(&mut self, interval: Interval) {
         assert!(
             interval.first <= interval.last && interval.first > self.last,
@@ -145,10 +149,12 @@ impl PastIntervals {
         }
     }
 
+    /// Forgets all intervals and who took part in them.
     pub fn clear(&mut self) {
         *self = PastIntervals::new();
     }
 
+    /// The list as messages carry it and the store keeps it.
     pub fn encode(&self) -> Bytes {
         let ids = |osds: &[OsdId]| osds.iter().map(|osd| osd.0).collect();
         let record = Record {
@@ -170,6 +176,7 @@ impl PastIntervals {
         record.encode_to_vec().into()
     }
 
+    /// Reads what `encode` wrote; fails if it is malformed or its intervals are out of order.
     pub fn decode(bytes: &[u8]) -> Result<PastIntervals, RecordError> {
         let malformed =
             |reason: String| RecordError::Malformed { record: "list of past intervals", reason };

@@ -16,6 +16,7 @@ use nacre_types::{EVersion, ObjectId, mutant};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+/// Why two logs cannot be merged: they share no version, so the log cannot mend that copy.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum MergeError {
     #[error(

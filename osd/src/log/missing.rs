@@ -75,22 +75,27 @@ pub struct MissingSet {
 }
 
 impl MissingSet {
+    /// The set of a copy that misses nothing.
     pub fn new() -> MissingSet {
         MissingSet::default()
     }
 
+    /// Whether the copy has all that its log names.
     pub fn is_empty(&self) -> bool {
         self.objects.is_empty()
     }
 
+    /// How many objects are missing, removals that are still to come included.
     pub fn len(&self) -> usize {
         self.objects.len()
     }
 
+    /// Whether exactly this head or clone is missing.
     pub fn contains(&self, object: &ObjectId) -> bool {
         self.objects.contains_key(object)
     }
 
+    /// What is missing of an object; `None` if nothing is.
     pub fn get(&self, object: &ObjectId) -> Option<Missing> {
         self.objects.get(object).copied()
     }
@@ -150,6 +155,7 @@ impl MissingSet {
         self.by_need.insert((missing.need, object));
     }
 
+    /// Takes an object out, whatever version it needed, and gives back what was missing of it.
     pub fn remove(&mut self, object: &ObjectId) -> Option<Missing> {
         let old = self.objects.remove(object)?;
         let was = self.by_need.remove(&(old.need, object.clone()));
@@ -202,14 +208,17 @@ impl MissingSet {
         self.add(entry.object.clone(), missing);
     }
 
+    /// Forgets all that is missing, in memory only.
     pub fn clear(&mut self) {
         *self = MissingSet::default();
     }
 
+    /// The set as messages carry it, in object order.
     pub fn encode(&self) -> Vec<MissingObject> {
         self.objects.iter().map(|(object, missing)| encode_missing(object, missing)).collect()
     }
 
+    /// Reads a peer's missing set; fails if a record lacks a legal object or the version it needs.
     pub fn decode(wire: &[MissingObject]) -> Result<MissingSet, RecordError> {
         let mut set = MissingSet::new();
         for record in wire {

@@ -3,7 +3,7 @@
 //!
 //! | key | value |
 //! |---|---|
-//! | `i` | [`Info`]; its `last_update`, `last_complete`, `log_tail` and `missing_count` are taken from log and missing set |
+//! | `i` | [`Info`]; its three versions and `missing_count` are taken from log and missing set |
 //! | `s` | objects and bytes, rewritten by writes that change them: newer than the info's |
 //! | `t` | the log's tail |
 //! | `l` epoch seq (big-endian) | one log entry; at or below the tail it only serves as a dup |
@@ -34,6 +34,7 @@ const PAST: &[u8] = b"p";
 const LOG: u8 = b'l';
 const MISSING: u8 = b'm';
 
+/// Why what is kept of a PG cannot be loaded: the store fails, or a record is damaged.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum LoadError {
     #[error(transparent)]
@@ -110,14 +111,17 @@ pub fn counts(t: &mut Transaction, objects: u64, bytes: u64) {
     t.meta_set(COUNTS, record.encode_to_vec());
 }
 
+/// Writes the past intervals in place of those that are kept.
 pub fn past_intervals(t: &mut Transaction, past: &PastIntervals) {
     t.meta_set(PAST, past.encode());
 }
 
+/// Writes down what is missing of one object, in place of what was.
 pub fn add_missing(t: &mut Transaction, object: &ObjectId, missing: &Missing) {
     t.meta_set(missing_key(object), encode_missing(object, missing).encode_to_vec());
 }
 
+/// Writes down that an object is not missing any more.
 pub fn remove_missing(t: &mut Transaction, object: &ObjectId) {
     t.meta_remove(vec![missing_key(object)]);
 }

@@ -81,6 +81,7 @@ impl PgLog {
         PgLog { tail, head: tail, ..PgLog::default() }
     }
 
+    /// The version just before the oldest entry: the log tells all that came after it.
     pub fn tail(&self) -> EVersion {
         self.tail
     }
@@ -90,14 +91,17 @@ impl PgLog {
         self.head
     }
 
+    /// How many entries there are, dups not counted.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
+    /// Whether there are no entries; there may be dups.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
+    /// How many requests are remembered beyond their entries: at most `DUPS_MAX`.
     pub fn dup_count(&self) -> usize {
         self.dups.len()
     }
@@ -107,10 +111,12 @@ impl PgLog {
         self.entries.iter()
     }
 
+    /// The newest entry; `None` if there are no entries.
     pub fn last(&self) -> Option<&Entry> {
         self.entries.back()
     }
 
+    /// Adds an entry and remembers its request. Panics unless its version is past the head.
     pub fn append(&mut self, entry: Entry) {
         assert!(
             entry.version > self.head,
@@ -134,6 +140,8 @@ impl PgLog {
         self.requests.remove(request, version);
     }
 
+    /// What became of a request, by its entry or its dup. `None` if it is not known, or a revert
+    /// has undone it.
     pub fn find_request(&self, request: RequestId) -> Option<FoundRequest> {
         let version = self.requests.get(request)?;
         if let Some(entry) = self.at(version) {

@@ -24,6 +24,7 @@ struct Client {
 }
 
 impl Requests {
+    /// The version that answered the request; `None` if it is not known, or not any more.
     pub fn get(&self, request: RequestId) -> Option<EVersion> {
         let queue = &self.clients.get(&request.client)?.queue;
         let at = place(queue, request.seq).ok()?;

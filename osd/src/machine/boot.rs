@@ -1,9 +1,9 @@
 //! Coming up and going down.
 //!
 //! ```text
-//!  Starting --maps are recent--> Booting --map shows this run up--> Up --Stop--> Stopping --down or late--> Stopped
-//!                                   ^                                |
-//!                                   +---- map shows it down ---------+
+//!  Starting --maps are recent--> Booting --map shows this run up--> Up --Stop--> Stopping
+//!                                   ^                                |              | down or late
+//!                                   +---- map shows it down ---------+              +--> Stopped
 //! ```
 
 use super::Osd;

@@ -23,6 +23,7 @@ pub(crate) struct Asked {
 }
 
 impl Asked {
+    /// Keeps what is needed to answer a request once its packet has been handed on.
     pub fn of(from: &Peer, packet: &Packet) -> Asked {
         Asked { session: from.session, request: packet.request, pg: packet.pg }
     }

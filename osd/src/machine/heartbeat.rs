@@ -20,6 +20,7 @@ struct Watched {
     reported: Option<Instant>,
 }
 
+/// The peers that an OSD pings, and when each last answered.
 #[derive(Debug, Default)]
 pub struct Heartbeat {
     peers: BTreeMap<OsdId, Watched>,
@@ -35,6 +36,7 @@ pub struct Round {
 }
 
 impl Heartbeat {
+    /// When the next round of pings is due.
     pub fn next_deadline(&self) -> Instant {
         self.next_round
     }
@@ -44,6 +46,7 @@ impl Heartbeat {
         self.peers.iter().map(|(&osd, watched)| (osd, watched.heard, watched.refused))
     }
 
+    /// The watched peers, each with when it was last heard or began to be watched.
     pub fn peers(&self) -> impl Iterator<Item = (OsdId, Instant)> + '_ {
         self.peers.iter().map(|(&osd, watched)| (osd, watched.heard))
     }

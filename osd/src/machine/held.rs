@@ -55,10 +55,12 @@ impl Held {
         due
     }
 
+    /// How many packets wait for a map.
     pub fn len(&self) -> usize {
         self.packets.len()
     }
 
+    /// The memory that the waiting packets are counted with.
     pub fn bytes(&self) -> u64 {
         self.shares.used()
     }

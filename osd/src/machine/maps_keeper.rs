@@ -7,7 +7,7 @@
 //!
 //! | key | value |
 //! |---|---|
-//! | `map/full/` epoch (big-endian) | an encoded `OsdMap`: the first, each [`FULL_EVERY`]th, and after gaps |
+//! | `map/full/` epoch (big-endian) | an `OsdMap`: the first, each [`FULL_EVERY`]th, after gaps |
 //! | `map/inc/` epoch | an encoded `Incremental` |
 
 use bytes::Bytes;
@@ -44,6 +44,7 @@ pub enum Step {
     },
 }
 
+/// An OSD's osdmaps, and what it has heard of newer ones.
 #[derive(Debug)]
 pub struct MapsKeeper {
     current: Arc<OsdMap>,
@@ -140,14 +141,17 @@ impl MapsKeeper {
         self.current = map;
     }
 
+    /// The newest map that was applied; an empty one before the first has come.
     pub fn current(&self) -> &Arc<OsdMap> {
         &self.current
     }
 
+    /// The epoch of the current map; zero before the first has come.
     pub fn epoch(&self) -> Epoch {
         self.current.epoch()
     }
 
+    /// The epoch of the oldest incremental kept; the current epoch if there is none.
     pub fn oldest(&self) -> Epoch {
         self.incrementals.first_key_value().map_or(self.epoch(), |(epoch, _)| *epoch)
     }
@@ -288,6 +292,7 @@ impl MapsKeeper {
     }
 }
 
+/// Why the maps that a store holds cannot be loaded at the start.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadMapsError {
     #[error(transparent)]

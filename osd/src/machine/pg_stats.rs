@@ -100,6 +100,7 @@ impl Pg {
         self.pipeline.ops().filter(slow).count() as u32
     }
 
+    /// How many clients' requests the PG holds, waiting or under way.
     pub fn op_count(&self) -> usize {
         self.pipeline.len()
     }

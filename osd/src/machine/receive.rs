@@ -106,8 +106,8 @@ impl<S: ObjectStore> Osd<S> {
         }
     }
 
-    /// Whether a client speaks of a newer authmap than this OSD has: what it may do may have changed.
-    /// If it lies, it alone waits.
+    /// Whether a client speaks of a newer authmap than this OSD has: what it may do may have
+    /// changed. If it lies, it alone waits.
     pub(super) fn may_not_know_yet(&self, message: &Message) -> bool {
         let known = self.core.auth.as_ref().map_or(Epoch::ZERO, |auth| auth.epoch);
         matches!(message, Message::OsdOp(op) if Epoch(op.auth_epoch) > known)

@@ -47,6 +47,7 @@ pub struct SnapContext<'a> {
 }
 
 impl<'a> SnapContext<'a> {
+    /// The snapshots and rollbacks that a client's request names, unchecked.
     pub fn of(op: &'a OsdOp) -> SnapContext<'a> {
         let (seq, snaps, after) = (op.snap_seq, &op.snaps, op.snaps_after);
         SnapContext { seq, snaps, after, rollbacks: &op.rollbacks }
@@ -93,10 +94,12 @@ pub struct ReadCache {
 }
 
 impl ReadCache {
+    /// The cache of a request for which nothing has been read yet.
     pub fn new() -> ReadCache {
         ReadCache::default()
     }
 
+    /// Whether nothing has been read for the request.
     pub fn is_empty(&self) -> bool {
         self.reads.is_empty()
     }
@@ -166,7 +169,8 @@ impl Executed {
 /// One atomic change of a PG's objects.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Mutation {
-    /// Object changes, and those of the indexes over them (`snaps`, `series`), but not the PG's log.
+    /// Object changes, and those of the indexes over them (`snaps`, `series`), but not the PG's
+    /// log.
     pub transaction: Transaction,
     /// Clones first; the last one is the request's own. Versions ascend.
     pub entries: Vec<LogEntry>,
@@ -209,8 +213,8 @@ const NOTE_BYTES_MAX: usize = 1024;
 const NOTES_MAX: usize = 64;
 
 /// Whether a request takes space: such requests are refused while the cluster is full. Whoever
-/// makes room has to note what it does: a new value of a key or xattr that exists, no longer than the
-/// old one or [`NOTE_BYTES_MAX`], takes none. Nor does a small record of an index in place of
+/// makes room has to note what it does: a new value of a key or xattr that exists, no longer than
+/// the old one or [`NOTE_BYTES_MAX`], takes none. Nor does a small record of an index in place of
 /// another.
 pub fn takes_space(
     store: &dyn ObjectStore,

@@ -57,6 +57,7 @@ pub enum WatchOutput {
     },
 }
 
+/// The watchers and notifications of one PG. What is to be sent gathers for `take_outputs`.
 #[derive(Debug)]
 pub struct Registry {
     objects: BTreeMap<ObjectId, BTreeMap<WatcherId, Watcher>>,
@@ -89,6 +90,7 @@ impl Registry {
         std::mem::take(&mut self.out)
     }
 
+    /// Whether nobody watches and no notification is under way.
     pub fn is_empty(&self) -> bool {
         self.objects.is_empty() && self.notifies.is_empty()
     }
@@ -152,6 +154,7 @@ impl Registry {
         Ok(())
     }
 
+    /// Ends a watch at its client's wish. Notifications that wait for it count it as missed.
     pub fn unwatch(&mut self, object: &ObjectId, client: ClientId, cookie: u64) {
         self.drop_watchers(object, &[(client, cookie)], false);
     }
@@ -194,6 +197,8 @@ impl Registry {
         Ok(())
     }
 
+    /// Takes a watcher's reply to a notification; one that nobody waits for is ignored. If the
+    /// notifier's share has no room for the reply, the watcher counts as missed.
     pub fn ack(&mut self, notify_id: u64, client: ClientId, cookie: u64, reply: Bytes) {
         let Some(notify) = self.notifies.get_mut(&notify_id) else { return };
         if notify.waiting.remove(&(client, cookie)) {
@@ -254,6 +259,7 @@ impl Registry {
         }
     }
 
+    /// When the next watch or notification runs out, and `tick` is due.
     pub fn next_deadline(&self) -> Option<Instant> {
         let watchers = self.objects.values().flat_map(BTreeMap::values).map(|w| w.expires);
         watchers.chain(self.notifies.values().map(|n| n.deadline)).min()

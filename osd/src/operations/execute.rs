@@ -61,8 +61,8 @@ impl Pg {
         Ok(ops::takes_space(&*ctx.store, &op.object, &op.message.ops)?.then_some(refusal))
     }
 
-    /// Metadata servers note there what they remove: they write on into half of what is kept free, and
-    /// refuse themselves what takes space.
+    /// Metadata servers note there what they remove: they write on into half of what is kept free,
+    /// and refuse themselves what takes space.
     fn lacks_space(&self, ctx: &PgContext<'_>, who: EntityKind) -> Option<(ErrorCode, String)> {
         let pool = ctx.map.pool(self.id.pool)?;
         let full_permille = ctx.map.ratios().full_permille;

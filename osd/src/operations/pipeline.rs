@@ -1,9 +1,11 @@
 //! Client operations on the primary: queues per object, and what an operation must wait for.
 //!
 //! ```text
-//!   admit -> queue of its object -> gate (PG active? lease? recovered?) -> execute --- read: answer
+//!   admit -> queue of its object -> gate (PG active? lease? recovered?) -> execute -- read: answer
 //!                   ^                                                        |
-//!                   +--- interval change, bad copy ---+                      +-- write: replicate -> commit -> answer
+//!                   +--- interval change, bad copy ---+                      +-- write: replicate
+//!                                                                                -> commit
+//!                                                                                -> answer
 //! ```
 //!
 //! Per object operations start in the order they came. Reads run together; writes follow each other

@@ -36,6 +36,7 @@ pub struct Witness {
 }
 
 impl Witness {
+    /// The worth of an OSD's word, by the info it sent: only a complete copy vouches for a start.
     pub fn of(info: &Info, store_since: Epoch) -> Witness {
         let vouches = info.exists && info.is_complete();
         Witness {
@@ -90,6 +91,7 @@ impl PriorSet {
         prior
     }
 
+    /// Whether the PG has to stay down, because an interval has no member that can be heard.
     pub fn is_down(&self) -> bool {
         !self.blocked_by.is_empty()
     }

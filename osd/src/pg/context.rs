@@ -76,10 +76,12 @@ impl Requests {
 }
 
 impl PgContext<'_> {
+    /// The OSD that the PG is on.
     pub fn me(&self) -> OsdId {
         self.config.id
     }
 
+    /// The epoch of the map that the PG sees in this step.
     pub fn epoch(&self) -> Epoch {
         self.map.epoch()
     }
@@ -116,6 +118,7 @@ impl PgContext<'_> {
         self.store.read(token, object, offset, length);
     }
 
+    /// A packet that carries the epoch of that map, and names no PG yet.
     pub fn packet(&self, message: impl Into<Message>) -> Packet {
         Packet::new(self.epoch(), message)
     }
@@ -133,6 +136,7 @@ impl PgContext<'_> {
         self.out.push(OsdEffect::Send { to: Address::Session(to), packet });
     }
 
+    /// Has the driver write a line to the daemon's own log, not to the cluster log.
     pub fn log(&mut self, level: LogLevel, text: impl Into<String>) {
         self.out.push(OsdEffect::Log { level, text: text.into() });
     }

@@ -49,6 +49,7 @@ pub struct Claim {
 }
 
 impl OsdShared {
+    /// All slots free, with the bounds of these settings.
     pub fn new(tunables: &Tunables) -> OsdShared {
         OsdShared {
             pgs_max: tunables.recovery_pgs_max,
@@ -173,6 +174,7 @@ impl OsdShared {
         (self.local.iter().copied().collect(), self.remote.keys().copied().collect())
     }
 
+    /// The PG that has this OSD's one slot for scrubbing, if any has.
     pub fn scrub_holder(&self) -> Option<PgId> {
         self.scrubbing
     }

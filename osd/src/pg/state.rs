@@ -10,7 +10,7 @@
 //!         +-------------- GetInfo <------> Down                        ReplicaActive
 //!         |     all told us  |   (whom we need is down)
 //!         |                  v
-//!  map or |               GetLog ----> WaitActingChange (pg_temp asked for; ends with the interval)
+//!  map or |               GetLog ----> WaitActingChange (wants pg_temp; ends with the interval)
 //!  peers  |                  |  \
 //!  changed|                  |   +--> Incomplete (no copy can lead) --+
 //!         |                  v                                        |
@@ -104,6 +104,8 @@ impl State {
         }
     }
 
+    /// Whether the state lies between the start of an interval and its activation, `Down` and
+    /// `Incomplete` included.
     pub fn is_peering(&self) -> bool {
         use State::*;
         matches!(
@@ -163,18 +165,22 @@ pub struct Membership {
 }
 
 impl Membership {
+    /// The first of the acting set; `None` if that is empty.
     pub fn primary(&self) -> Option<OsdId> {
         self.acting.first().copied()
     }
 
+    /// The first of the up set; `None` if that is empty.
     pub fn up_primary(&self) -> Option<OsdId> {
         self.up.first().copied()
     }
 
+    /// Whether the OSD is in the acting set.
     pub fn is_acting(&self, osd: OsdId) -> bool {
         self.acting.contains(&osd)
     }
 
+    /// Whether the OSD is in the acting set or in the up set.
     pub fn is_member(&self, osd: OsdId) -> bool {
         self.acting.contains(&osd) || self.up.contains(&osd)
     }

@@ -56,6 +56,7 @@ pub(super) struct Verdict {
 }
 
 impl Verdict {
+    /// Whether it is known what the copies should be: one is right, or none should exist.
     pub fn can_be_repaired(&self) -> bool {
         self.authority.is_some() || self.wanted.is_none()
     }

@@ -86,6 +86,7 @@ impl StageLog {
         record.client = Some(ClientTimes { total_ns, queue_ns, retries_ns, ..*times });
     }
 
+    /// Panics if more is kept than `RECORDS_MAX` allows.
     pub fn check(&self) {
         assert!(self.records.len() <= RECORDS_MAX && self.untold.len() <= self.records.len());
     }

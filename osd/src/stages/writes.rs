@@ -26,6 +26,7 @@ pub(crate) struct MeasuredWrites {
 }
 
 impl MeasuredWrites {
+    /// Forgets all measured writes under way, as primary and as replica.
     pub fn clear(&mut self) {
         self.leading.clear();
         self.following.clear();
@@ -36,6 +37,7 @@ impl MeasuredWrites {
         self.leading.push_back(MeasuredWrite { version, submitted: now, members: Vec::new() });
     }
 
+    /// Primary: whether the write of that version is measured and still under way.
     pub fn leads(&self, version: EVersion) -> bool {
         self.leading.iter().any(|write| write.version == version)
     }

@@ -63,6 +63,7 @@ impl Drop for Raw {
 }
 
 impl BufferPool {
+    /// A pool that keeps nothing yet. Its clones share what it keeps.
     pub fn new() -> BufferPool {
         BufferPool::default()
     }
@@ -83,6 +84,7 @@ impl BufferPool {
         AlignedBuffer { raw: Some(raw), length, home: self.clone() }
     }
 
+    /// The memory that lies ready for reuse; buffers in use are not counted.
     pub fn kept_bytes(&self) -> usize {
         self.lock().kept_bytes
     }
@@ -120,17 +122,20 @@ impl AlignedBuffer {
         self.raw.as_ref().expect("a buffer keeps its memory until it is dropped")
     }
 
+    /// The bytes that were asked for, without the spare capacity behind them.
     pub fn as_slice(&self) -> &[u8] {
         // SAFETY: the allocation has at least `length` initialised bytes and lives as long as
         // `self`.
         unsafe { std::slice::from_raw_parts(self.raw().start.as_ptr(), self.length) }
     }
 
+    /// The bytes that were asked for, to be filled. They may hold what an earlier user left.
     pub fn as_mut_slice(&mut self) -> &mut [u8] {
         // SAFETY: as above, and `&mut self` is the only reference to it.
         unsafe { std::slice::from_raw_parts_mut(self.raw().start.as_ptr(), self.length) }
     }
 
+    /// The address for the kernel to read into. It stays the same when the buffer is moved.
     pub fn as_mut_ptr(&mut self) -> *mut u8 {
         self.raw().start.as_ptr()
     }

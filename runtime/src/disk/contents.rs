@@ -65,6 +65,7 @@ impl Contents {
         Ok(Contents { path: path.into(), found: found.into_iter().collect() })
     }
 
+    /// Whether nothing was found, so that the disk may be used without naming anything.
     pub fn is_empty(&self) -> bool {
         self.found.is_empty()
     }

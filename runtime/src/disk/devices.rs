@@ -31,6 +31,7 @@ impl BlockDevice {
         (kind.is_block_device() && device.folder().exists()).then_some(device)
     }
 
+    /// Its node under `/dev`.
     pub fn path(&self) -> PathBuf {
         Path::new("/dev").join(self.name.replace('!', "/"))
     }
@@ -44,10 +45,12 @@ impl BlockDevice {
         Some(text.trim().to_string()).filter(|text| !text.is_empty())
     }
 
+    /// Its size as the kernel tells it; zero if that cannot be read.
     pub fn size_bytes(&self) -> u64 {
         self.attribute("size").and_then(|sectors| sectors.parse().ok()).unwrap_or(0) * SECTOR_BYTES
     }
 
+    /// The model that the hardware names; `None` for partitions and devices that name none.
     pub fn model(&self) -> Option<String> {
         self.attribute("device/model")
     }
@@ -67,6 +70,7 @@ impl BlockDevice {
         self.folder().join("partition").exists()
     }
 
+    /// The partitions that the kernel knows of on it.
     pub fn partitions(&self) -> Vec<BlockDevice> {
         let parts = names(&self.folder()).into_iter().map(|name| BlockDevice { name });
         parts.filter(BlockDevice::is_partition).collect()

@@ -4,6 +4,7 @@ use nacre_store::DiskError;
 use std::io;
 use std::path::PathBuf;
 
+/// Why a file or block device cannot be made, opened or wiped as an OSD's disk.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenDiskError {
     #[error("{path}: {source}")]

@@ -71,10 +71,12 @@ impl FileDisk {
         })
     }
 
+    /// The path it was opened by, with links not resolved.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
+    /// What was found out about the device when it was opened.
     pub fn geometry(&self) -> &Geometry {
         &self.geometry
     }

@@ -21,6 +21,7 @@ pub enum FlushPolicy {
     WriteThrough,
 }
 
+/// What an open disk is like. Its capacity is rounded down to whole blocks.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Geometry {
     pub capacity_bytes: u64,

@@ -66,6 +66,7 @@ pub struct RingStats {
     pub retried: u64,
 }
 
+/// Carries out a store's disk requests through io_uring, on the thread that started it.
 pub struct DiskRing {
     ring: IoUring,
     disk: FileDisk,
@@ -138,14 +139,17 @@ impl DiskRing {
         self.durable_writes = allowed;
     }
 
+    /// The counters since the ring was started.
     pub fn stats(&self) -> RingStats {
         self.stats
     }
 
+    /// One line on the device and how writes to it are made durable.
     pub fn describe(&self) -> String {
         self.disk.describe()
     }
 
+    /// The disk's size in whole blocks, as bytes; requests beyond it fail.
     pub fn capacity_bytes(&self) -> u64 {
         self.disk.geometry.capacity_bytes
     }

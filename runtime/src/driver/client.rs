@@ -20,6 +20,7 @@ use tokio::task::AbortHandle;
 /// Events handled before the program's tasks, which what they bring has woken, get their turn.
 const EVENTS_PER_TURN: usize = 64;
 
+/// Why a client cannot start on this machine. No monitor has been asked by then.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
     #[error(transparent)]
@@ -88,10 +89,12 @@ impl Connection {
         self.clock
     }
 
+    /// A handle through which the program asks things of the cluster; all share this connection.
     pub fn cluster(&self) -> Cluster {
         self.cluster.clone()
     }
 
+    /// The messenger that carries the client's packets, for its address and counters.
     pub fn messenger(&self) -> &Messenger {
         &self.messenger
     }

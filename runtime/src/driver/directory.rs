@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 const LOCK_FILE: &str = "lock";
 
+/// Why a daemon's directory cannot be locked, read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum DirectoryError {
     #[error("{path}: {source}")]
@@ -44,6 +45,7 @@ impl DirLock {
         DirLock::take(dir)
     }
 
+    /// Locks a directory that exists; fails if it does not, or another process has it.
     pub fn take(dir: &Path) -> Result<DirLock, DirectoryError> {
         if !dir.is_dir() {
             return Err(DirectoryError::Missing { path: dir.into() });

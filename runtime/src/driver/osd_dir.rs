@@ -62,6 +62,7 @@ pub struct FormatOsd {
     pub discard: bool,
 }
 
+/// Why an OSD's directory cannot be made or opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenOsdError {
     #[error(transparent)]

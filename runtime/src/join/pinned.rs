@@ -23,6 +23,7 @@ fn pin_of(certificate: &[u8]) -> [u8; CA_BYTES] {
     pin
 }
 
+/// What a join token holds of a CA: the first bytes of the SHA-256 of its certificate.
 pub fn pin_of_pem(ca_pem: &str) -> Result<[u8; CA_BYTES], String> {
     der_from_pem(ca_pem).map(|der| pin_of(&der))
 }
@@ -40,6 +41,8 @@ pub fn server_config(credentials: &Credentials) -> Result<Arc<ServerConfig>, Str
     config.map(Arc::new).map_err(|e| e.to_string())
 }
 
+/// TLS for a joining machine: it shows no certificate, and accepts only a monitor of the CA that
+/// has this pin.
 pub fn client_config(pin: [u8; CA_BYTES]) -> Arc<ClientConfig> {
     let provider = Arc::new(ring::default_provider());
     let algorithms = provider.signature_verification_algorithms;

@@ -42,6 +42,7 @@ impl KvFlushes {
         }
     }
 
+    /// The next flush that has ended, if one has; never waits.
     pub fn try_flushed(&mut self) -> Option<KvFlushed> {
         self.ended.try_recv().ok()
     }

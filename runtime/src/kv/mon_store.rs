@@ -32,6 +32,7 @@ struct Submission {
     writes: Vec<MonWrite>,
 }
 
+/// A monitor's records in RocksDB. Dropping it waits for what was submitted.
 pub struct MonStore {
     database: Arc<Database>,
     submissions: Option<mpsc::Sender<Submission>>,
@@ -56,6 +57,7 @@ impl MonStore {
         MonStore::open_with(path, true)
     }
 
+    /// Opens the database of an existing monitor; fails if there is none.
     pub fn open(path: &Path) -> Result<MonStore, KvError> {
         MonStore::open_with(path, false)
     }
@@ -115,6 +117,7 @@ impl MonStore {
         }
     }
 
+    /// The next submission that has ended, if one has; never waits.
     pub fn try_done(&mut self) -> Option<Persisted> {
         self.ended.try_recv().ok()
     }

@@ -10,6 +10,7 @@ use rocksdb::{
     Options,
 };
 
+/// What the RocksDB of a store's index may take of the machine.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct KvConfig {
     /// Uncompressed blocks, indexes and filters kept in memory. All that a database's reads may
@@ -135,8 +136,8 @@ fn table(config: &KvConfig) -> BlockBasedOptions {
     table.set_cache_index_and_filter_blocks(true);
     table.set_cache_index_and_filter_blocks_with_high_priority(true);
     table.set_pin_l0_filter_and_index_blocks_in_cache(true);
-    // In one piece, the filter of a file with a million keys fits no shard of the cache, and is read
-    // again for each look-up.
+    // In one piece, the filter of a file with a million keys fits no shard of the cache, and is
+    // read again for each look-up.
     table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     table.set_partition_filters(true);
     table.set_pin_top_level_index_and_filter(true);

@@ -15,6 +15,7 @@ use std::sync::Arc;
 /// What a batch keeps of a change besides its bytes, at most.
 const OP_BYTES: usize = 16;
 
+/// The `Kv` of real OSDs: one RocksDB, and the thread that flushes it.
 pub struct RocksKv {
     // Before `db`: its thread ends before the database closes.
     flusher: Flusher,

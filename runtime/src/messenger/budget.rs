@@ -12,14 +12,17 @@ pub(super) struct Budget {
 }
 
 impl Budget {
+    /// A budget of `total` bytes or places, of which one entity alone gets half.
     pub fn new(total: usize) -> Rc<Budget> {
         Rc::new(Budget { shares: RefCell::new(Shares::new(total as u64)), freed: Notify::new() })
     }
 
+    /// How much all entities hold together.
     pub fn used(&self) -> usize {
         self.shares.borrow().used() as usize
     }
 
+    /// How much the entity of that tag holds.
     pub fn of(&self, who: u64) -> u64 {
         self.shares.borrow().of(&who)
     }
@@ -51,6 +54,7 @@ pub(super) struct Held {
 }
 
 impl Held {
+    /// How much of the budget this holds.
     pub fn amount(&self) -> usize {
         self.amount
     }
@@ -62,6 +66,7 @@ impl Held {
         taken
     }
 
+    /// Gives back part of what is held. Unlike dropping, it wakes nobody who waits.
     pub fn shrink(&mut self, amount: usize) {
         self.amount -= amount;
         self.budget.shares.borrow_mut().give_back(&self.who, amount as u64);

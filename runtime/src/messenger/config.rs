@@ -63,6 +63,7 @@ pub struct MessengerConfig {
 }
 
 impl MessengerConfig {
+    /// The settings meant for use; without `listen`, those of a messenger that only dials.
     pub fn new(credentials: Credentials, listen: Option<SocketAddr>) -> MessengerConfig {
         MessengerConfig {
             credentials,

@@ -32,6 +32,7 @@ struct State {
 }
 
 impl Inbox {
+    /// An empty inbox. Only `poll_room` holds readers to `bytes_max`: `push` takes everything.
     pub fn new(bytes_max: usize) -> Inbox {
         let shares = Shares::new(bytes_max as u64);
         let (urgent, rest) = Default::default();
@@ -55,6 +56,7 @@ impl Inbox {
         }
     }
 
+    /// The next event, urgent ones first. Wakes the readers that wait once it is half empty.
     pub fn pop(&self) -> Option<MessengerEvent> {
         let mut state = self.state.borrow_mut();
         let Entry { event, who, bytes } = match state.urgent.pop_front() {
@@ -70,6 +72,7 @@ impl Inbox {
         Some(event)
     }
 
+    /// The next event, or has the task woken when one comes. Only the last task to ask is woken.
     pub fn poll_next(&self, cx: &mut Context<'_>) -> Poll<MessengerEvent> {
         match self.pop() {
             Some(event) => Poll::Ready(event),
@@ -94,6 +97,7 @@ impl Inbox {
         Poll::Pending
     }
 
+    /// What the waiting events are counted with, `EVENT_BYTES` for each included.
     pub fn bytes(&self) -> usize {
         self.state.borrow().shares.used() as usize
     }

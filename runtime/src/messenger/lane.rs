@@ -78,6 +78,7 @@ impl Lane {
         Poll::Ready(Some(std::mem::take(&mut state.bytes)))
     }
 
+    /// Whether nothing waits for the writer. What that has taken may still be unsent.
     pub fn is_empty(&self) -> bool {
         self.state.borrow().bytes == 0
     }

@@ -14,6 +14,8 @@ pub(super) struct LogLimit {
 }
 
 impl LogLimit {
+    /// Logs a warning, at most `LINES_PER_PERIOD` in a `PERIOD`. Others are only counted, and their
+    /// number is told with the next that is logged.
     pub fn warn(&self, line: impl FnOnce() -> String) {
         let now = Instant::now();
         if self.period_start.get().is_none_or(|start| now.duration_since(start) >= PERIOD) {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!            dial ok, or accepted                     connection lost, or end()
-//! Dialing ─────────────────────────> Open ─────────────────────────────────────> (gone: SessionClosed)
+//! Dialing ─────────────────────────> Open ────────────────────────────────> (gone: SessionClosed)
 //!    └── dial failed, or end(): gone, ConnectFailed unless ended on purpose
 //! ```
 
@@ -40,6 +40,7 @@ pub(super) struct Session {
 }
 
 impl Session {
+    /// A session without a connection yet; `target` is `None` for one that was accepted.
     pub fn new(id: SessionId, target: Option<(Route, String)>) -> Session {
         Session {
             id,
@@ -58,6 +59,7 @@ impl Session {
         }
     }
 
+    /// Whom it was dialed for; `None` for sessions that were accepted.
     pub fn route(&self) -> Option<&Route> {
         self.target.as_ref().map(|(route, _)| route)
     }
@@ -67,10 +69,12 @@ impl Session {
         self.target.as_ref().map_or("", |(_, address)| address)
     }
 
+    /// The QUIC connection; `None` before it is established and once the session is gone.
     pub fn connection(&self) -> Option<Connection> {
         self.connection.borrow().clone()
     }
 
+    /// The peer for log lines: its entity, or whom and where it dials, or the session's id.
     pub fn describe(&self) -> String {
         match (&*self.peer.borrow(), &self.target) {
             (Some(entity), _) => entity.to_string(),
@@ -103,10 +107,12 @@ impl Session {
         }
     }
 
+    /// Whether more was queued than the peer's entity may leave unread: the session is to end.
     pub fn is_over_its_share(&self) -> bool {
         self.over_its_share.get()
     }
 
+    /// Bytes of all lanes that QUIC has not taken yet.
     pub fn queued_bytes(&self) -> usize {
         self.queued.get()
     }
@@ -130,6 +136,7 @@ impl Session {
         }
     }
 
+    /// Whether it was ended here or its connection was lost: nothing more is queued.
     pub fn has_ended(&self) -> bool {
         self.ended.borrow().is_some()
     }

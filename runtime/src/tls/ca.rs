@@ -94,14 +94,17 @@ impl ClusterCa {
         })
     }
 
+    /// The id of the cluster, as the CA's certificate names it.
     pub fn fsid(&self) -> &str {
         &self.fsid
     }
 
+    /// The CA's own certificate, which every entity has and trusts.
     pub fn certificate_pem(&self) -> &str {
         &self.certificate_pem
     }
 
+    /// The CA's private key, unencrypted: for the monitors alone.
     pub fn key_pem(&self) -> &str {
         &self.key_pem
     }
@@ -165,14 +168,17 @@ pub struct Identity {
 }
 
 impl Identity {
+    /// A new key pair, from the system's randomness.
     pub fn generate() -> Result<Identity, CaError> {
         Ok(Identity { key: KeyPair::generate().map_err(CaError::Generate)? })
     }
 
+    /// The key pair of a private key in PEM; `CaError::Key` if the text is none.
     pub fn from_pem(key_pem: &str) -> Result<Identity, CaError> {
         Ok(Identity { key: KeyPair::from_pem(key_pem).map_err(CaError::Key)? })
     }
 
+    /// The private key in PEM, unencrypted, as a credentials file holds it.
     pub fn key_pem(&self) -> String {
         self.key.serialize_pem()
     }

@@ -29,10 +29,13 @@ pub enum CertificateProblem {
 }
 
 impl CertificateInfo {
+    /// Reads the first certificate of a PEM text. Neither signature nor expiry is checked.
     pub fn from_pem(pem: &str) -> Result<CertificateInfo, CertificateProblem> {
         CertificateInfo::from_der(&der_from_pem(pem).map_err(CertificateProblem::Malformed)?)
     }
 
+    /// Reads a certificate, which must name exactly one entity and one cluster. Neither signature
+    /// nor expiry is checked.
     pub fn from_der(der: &[u8]) -> Result<CertificateInfo, CertificateProblem> {
         let certificate = parse(der).map_err(CertificateProblem::Malformed)?;
         let names = certificate

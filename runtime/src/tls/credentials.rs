@@ -131,6 +131,7 @@ impl Credentials {
         Ok(())
     }
 
+    /// The text of the credentials file, the private key included.
     pub fn to_toml(&self) -> String {
         let text = Text {
             fsid: self.fsid.clone(),

@@ -16,6 +16,8 @@ use std::time::Duration;
 const GIVEN_UP: Duration = Duration::from_secs(2 * 3600);
 const LIMIT: Duration = Duration::from_secs(300);
 
+/// Reads and audits the bucket at the end of a run, removes it, and fails if anything is left.
+/// Passes at once where the run had no bucket.
 pub fn check(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
     if !cluster.world.options.work.buckets {
         return Ok(());

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 /// Ten times what the busiest of 180 seeds needed.
 const PACKETS_MAX: u32 = 20_000;
 
+/// Counts the packets of the present simulated second, by sender and kind of message.
 #[derive(Default)]
 pub struct Chatter {
     second: u64,

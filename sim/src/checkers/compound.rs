@@ -14,6 +14,7 @@ pub enum Place {
     Omap(u8),
 }
 
+/// The id that each part of an object holds; a part that holds nothing is absent.
 pub type Parts = BTreeMap<Place, u64>;
 
 /// Who holds the object's lock, and since when at the latest.
@@ -57,6 +58,7 @@ pub enum Action {
     Unlock,
 }
 
+/// What the client was told of an `Action`. `Unknown`: it may have happened, or not.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub enum Answer {
     Done,
@@ -70,6 +72,7 @@ pub enum Answer {
     Unknown,
 }
 
+/// One request of several parts in a history, with its times and its answer.
 pub type Operation = history::Operation<Action, Answer>;
 
 impl Recorded for Operation {

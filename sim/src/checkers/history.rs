@@ -82,6 +82,7 @@ impl History {
         self.next_id
     }
 
+    /// Begins an operation on a plain object. Its outcome is unknown until `answer` is called.
     pub fn invoke(
         &mut self,
         client: usize,
@@ -92,11 +93,13 @@ impl History {
         invoke(&mut self.objects, client, object, now, action)
     }
 
+    /// Enters what came of an `invoke`. With `Unknown` it stays open: it may yet take effect.
     pub fn answer(&mut self, invocation: &Invocation, now: Instant, answer: Answer) {
         self.answered += 1;
         settle(&mut self.objects, invocation, now, answer);
     }
 
+    /// Each plain object's name, with its operations in the order in which they began.
     pub fn objects(&self) -> impl Iterator<Item = (&str, &[Operation])> {
         self.objects.iter().map(|(name, operations)| (name.as_str(), operations.as_slice()))
     }
@@ -112,6 +115,7 @@ impl History {
         invoke(&mut self.compound, client, object, now, action)
     }
 
+    /// Enters what came of an `invoke_compound`. With `Unknown` it stays open.
     pub fn answer_compound(
         &mut self,
         invocation: &Invocation,
@@ -122,6 +126,7 @@ impl History {
         settle(&mut self.compound, invocation, now, answer);
     }
 
+    /// Each object of several parts by name, with its operations in the order in which they began.
     pub fn compound(&self) -> impl Iterator<Item = (&str, &[compound::Operation])> {
         self.compound.iter().map(|(name, operations)| (name.as_str(), operations.as_slice()))
     }
@@ -137,11 +142,13 @@ impl History {
         invoke(&mut self.index, client, range, now, action)
     }
 
+    /// Enters what came of an `invoke_index`. With `Unknown` it stays open.
     pub fn answer_index(&mut self, invocation: &Invocation, now: Instant, answer: index::Answer) {
         self.answered += 1;
         settle(&mut self.index, invocation, now, answer);
     }
 
+    /// Each range, or key of a bucket, by name, with its calls in the order in which they began.
     pub fn index(&self) -> impl Iterator<Item = (&str, &[index::Operation])> {
         self.index.iter().map(|(name, operations)| (name.as_str(), operations.as_slice()))
     }
@@ -156,6 +163,7 @@ impl History {
         self.complaints.push(what);
     }
 
+    /// What tasks saw that must not be, oldest first. Any of them fails the run.
     pub fn complaints(&self) -> &[String] {
         &self.complaints
     }

@@ -17,6 +17,7 @@ pub enum Condition {
     Is(u64),
 }
 
+/// One call on a range. Objects and markers are known by ids that no other write has.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Action {
     /// `null`: without keeping versions.
@@ -48,6 +49,7 @@ pub enum Action {
     Versions,
 }
 
+/// What the client was told of a call on a range. `Unknown`: it may have happened, or not.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub enum Answer {
     Stored,
@@ -61,6 +63,7 @@ pub enum Answer {
     Unknown,
 }
 
+/// One call on a range in a history, with its times and its answer.
 pub type Operation = history::Operation<Action, Answer>;
 
 impl Recorded for Operation {

@@ -3,6 +3,7 @@
 use nacre_types::Epoch;
 use std::collections::BTreeMap;
 
+/// The hash of each osdmap epoch, and who was first seen with it.
 #[derive(Default)]
 pub struct MapHash {
     seen: BTreeMap<Epoch, (u64, String)>,

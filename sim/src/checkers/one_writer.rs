@@ -6,6 +6,7 @@
 use nacre_types::{EVersion, Epoch, OsdId, PgId, RequestId};
 use std::collections::BTreeMap;
 
+/// The versions under which each PG's writes were acknowledged, and for which requests.
 #[derive(Default)]
 pub struct OneWriter {
     pgs: BTreeMap<PgId, Acked>,

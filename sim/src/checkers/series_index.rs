@@ -5,6 +5,7 @@ use crate::cluster::SimCluster;
 use crate::network::NodeId;
 use nacre_osd::objects::series;
 
+/// Compares index and store of each OSD that is up; the error names the first that differs.
 pub fn check(cluster: &mut SimCluster) -> Result<(), String> {
     for at in cluster.osds.clone() {
         let slot = cluster.world.nodes.get_mut(&NodeId::Osd(at));

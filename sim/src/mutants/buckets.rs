@@ -37,6 +37,7 @@ fn failed_its_condition<T>(result: Result<T>) -> bool {
     result.is_err_and(|error| error.reason() == Some(Reason::ConditionFailed))
 }
 
+/// A slow download reads all of an object that was deleted meanwhile, and its blob goes afterwards.
 pub fn long_download(print: bool) -> Verdict {
     probe(print, "a download outlasts its object", async |bucket| {
         put(Place::Key(bucket.clone(), KEY), 1, 1, 6 << 20, Nothing).await?;
@@ -53,6 +54,7 @@ pub fn long_download(print: bool) -> Verdict {
     })
 }
 
+/// A put on condition that the key is absent fails if another put came while it wrote its blob.
 pub fn overtaken_put(print: bool) -> Verdict {
     probe(print, "a condition is judged with the change", async |bucket| {
         let place = Place::Key(bucket, KEY);
@@ -66,6 +68,8 @@ pub fn overtaken_put(print: bool) -> Verdict {
     })
 }
 
+/// An open upload keeps its bucket from being removed, and can be completed after a completion
+/// failed its condition.
 pub fn upload_goes_on(print: bool) -> Verdict {
     probe(print, "an upload keeps its bucket and its parts", async |bucket| {
         let id = bucket.start_upload(&KEY, Object::default(), None).await?;

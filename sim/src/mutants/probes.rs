@@ -10,6 +10,8 @@ use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
+/// A started cluster of one monitor, three OSDs and one PG, without faults. `print` shows its
+/// trace.
 pub fn cluster(print: bool) -> Result<SimCluster, String> {
     cluster_with(print, |_| {})
 }

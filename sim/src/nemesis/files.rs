@@ -8,6 +8,7 @@ use std::time::Duration;
 /// How long a mount does not reach any metadata server. Some are shut out for it, others come back.
 const CUT: std::ops::Range<u64> = 1..20;
 
+/// The file system's own nemesis: it kills metadata servers and mounts, and cuts mounts off.
 pub struct FileTrouble {
     rng: Rng,
     /// The mount that reaches everybody but the metadata servers, and until when.
@@ -15,6 +16,7 @@ pub struct FileTrouble {
 }
 
 impl FileTrouble {
+    /// Takes the run's seed, and draws from a generator of its own.
     pub fn new(seed: u64) -> FileTrouble {
         FileTrouble { rng: Rng::new(seed ^ 0x0073_6572_7665), cut: None }
     }
@@ -52,6 +54,7 @@ impl FileTrouble {
         Some(mount)
     }
 
+    /// Ends the cut, if there is one, and starts the metadata servers that are down.
     pub fn heal(&mut self, cluster: &mut SimCluster) {
         self.reconnect(cluster);
         (0..SERVERS).for_each(|at| cluster.start_mds(at));

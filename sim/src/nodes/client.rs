@@ -6,6 +6,7 @@ use nacre_client::{ClientConfig, ClientEffect, ClientEvent, Cluster};
 use nacre_types::{Epoch, Instant};
 use std::future::Future;
 
+/// One run of a client's process. A metadata server is one of these, with serving as its task.
 pub struct ClientNode {
     pub cluster: Cluster,
     pub clock: Clock,
@@ -13,11 +14,13 @@ pub struct ClientNode {
 }
 
 impl ClientNode {
+    /// A client without tasks, which has sent nothing yet.
     pub fn new(config: ClientConfig) -> ClientNode {
         let clock = Clock::default();
         ClientNode { cluster: Cluster::new(config), executor: Executor::new(clock.clone()), clock }
     }
 
+    /// Adds a task; it begins at the next `turn`.
     pub fn spawn(&mut self, task: impl Future<Output = ()> + 'static) {
         self.executor.spawn(task);
     }
@@ -27,6 +30,7 @@ impl ClientNode {
         self.executor.is_idle()
     }
 
+    /// How many tasks have not ended.
     pub fn tasks(&self) -> usize {
         self.executor.tasks()
     }

@@ -27,6 +27,7 @@ pub const CAPS: [&str; 3] = ["", "allow r pool=elsewhere", "allow rwx pool=sim n
 const PAUSE: Duration = Duration::from_millis(50);
 const BURST: u64 = 40;
 
+/// The hostile client. It makes its packets by hand, without the client library.
 pub struct HostileNode {
     fsid: String,
     rng: Rng,
@@ -39,6 +40,8 @@ pub struct HostileNode {
 }
 
 impl HostileNode {
+    /// `numbers` is what the numbers of other clients' runs are counted from, so that it can claim
+    /// them.
     pub fn new(fsid: &str, numbers: u64, rng: Rng) -> HostileNode {
         let next = Instant::ZERO;
         HostileNode { fsid: fsid.into(), rng, map: None, next, numbers, removed: false }

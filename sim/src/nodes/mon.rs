@@ -14,6 +14,7 @@ pub struct MonDisk {
 }
 
 impl MonDisk {
+    /// A disk with a monitor's first records: those of a bootstrap, or of joining.
     pub fn new(writes: Vec<Write>) -> MonDisk {
         let mut disk = MonDisk::default();
         disk.apply(writes);
@@ -30,6 +31,7 @@ impl MonDisk {
     }
 }
 
+/// A running monitor: the real machine over a disk that takes its batches late, and in order.
 pub struct MonNode {
     mon: Mon,
     disk: MonDisk,
@@ -41,6 +43,8 @@ pub struct MonNode {
 }
 
 impl MonNode {
+    /// Starts a monitor from its disk; each batch will take about `latency_mean`. Panics if the
+    /// records do not open.
     pub fn open(
         config: MonConfig,
         disk: MonDisk,
@@ -64,6 +68,7 @@ impl MonNode {
         self.disk
     }
 
+    /// The machine itself, for checkers and faults to look at.
     pub fn mon(&self) -> &Mon {
         &self.mon
     }

@@ -40,10 +40,12 @@ impl OsdDisk {
         OsdDisk { disk, kv, uuid: uuid.into() }
     }
 
+    /// Whether the disk or the index is set to fail requests now and then.
     pub fn is_flaky(&self) -> bool {
         self.disk.is_flaky() || self.kv.is_flaky()
     }
 
+    /// Checks the store in depth, data and checksums included.
     pub fn fsck(&mut self) -> FsckReport {
         nacre_store::fsck(&mut self.disk, &mut self.kv, true)
     }
@@ -57,6 +59,8 @@ pub enum Refusal {
     Osd(String),
 }
 
+/// A running OSD: the real machine and store, over a disk that completes requests late and in any
+/// order.
 pub struct OsdNode {
     osd: Osd<Store<SimKv>>,
     disk: SimDisk,
@@ -81,6 +85,8 @@ pub struct OsdNode {
 }
 
 impl OsdNode {
+    /// Mounts the store and starts the OSD as a new instance. `latency_mean` is the disk's; `plant`
+    /// is a defect for the checkers to find.
     pub fn open(
         config: OsdConfig,
         mut parts: OsdDisk,
@@ -132,6 +138,7 @@ impl OsdNode {
         OsdDisk { disk: self.disk, kv: self.kv, uuid: self.uuid }
     }
 
+    /// The machine itself, for checkers and faults to look at.
     pub fn osd(&self) -> &Osd<Store<SimKv>> {
         &self.osd
     }
@@ -156,6 +163,7 @@ impl OsdNode {
         self.step(now, OsdEvent::Stop, out);
     }
 
+    /// The disk under the running OSD, to inject faults into.
     pub fn disk_mut(&mut self) -> &mut SimDisk {
         &mut self.disk
     }

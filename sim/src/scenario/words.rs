@@ -5,18 +5,25 @@
 //! pause NODE SECONDS | stop NODE               not scheduled for a while | ends in order
 //! everything crashes|powers|starts             all daemons in one tick
 //! power NODE after N writes                    at that write boundary of its disk
-//! hold NODE                                    its disk answers nothing any more, until it is started again
+//! hold NODE                                    its disk answers nothing any more, until it is
+//!                                              started again
 //! cut NODE... -> NODE...                       one way
-//! flip NODE [all] | eio NODE | lost NODE | misdirect NODE     a bit of a block (of all), a block that cannot be read, the
-//!                                              next write to the data area goes nowhere or beside its place
+//! flip NODE [all] | eio NODE | lost NODE | misdirect NODE
+//!                                              a bit of a block (of all), a block that cannot be
+//!                                              read, the next write to the data area goes nowhere
+//!                                              or beside its place
 //! failing writes|flushes NODE                  from now on
-//! passing reads|writes|flushes NODE COUNT      of a thousand fail from now on and succeed later; 0 for none
-//! lying NODE | forgets NODE                    its flushes make nothing durable | it loses power, and all since then
+//! passing reads|writes|flushes NODE COUNT      of a thousand fail from now on and succeed later;
+//!                                              0 for none
+//! lying NODE | forgets NODE                    its flushes make nothing durable | it loses power,
+//!                                              and all since then
 //! sluggish NODE TIMES                          its disk takes so many times as long
 //! skew NODE SECONDS                            its wall clock
 //! command [fails] {...}                        an operator's, as JSON; $A is the number of A
-//! pg [asks] ORDER [{...}]                      to the PG's primary; with `asks` nobody waits for the answer
-//! mon rm|add NAME                              the first leaves the daemon as it is, the second starts one with an empty store
+//! pg [asks] ORDER [{...}]                      to the PG's primary; with `asks` nobody waits for
+//!                                              the answer
+//! mon rm|add NAME                              the first leaves the daemon as it is, the second
+//!                                              starts one with an empty store
 //! CLIENT append|remove OBJECT [NUMBER]
 //! CLIENT fill PREFIX COUNT NUMBER | CLIENT finds PREFIX COUNT NUMBER     that many objects
 //! CLIENT cannot write OBJECT NUMBER within SECONDS
@@ -24,8 +31,10 @@
 //! CLIENT read OBJECT is N or M | is absent | is not absent within SECONDS | is N N N
 //! CLIENT read OBJECT fails within SECONDS      never with bytes
 //! CLIENT omap OBJECT KEYS NUMBER | CLIENT omap OBJECT has KEYS NUMBER | CLIENT omap OBJECT clear
-//! snap NAME | unsnap NAME | CLIENT read OBJECT at NAME is NUMBER     writes after `snap` preserve it
-//! CLIENT image make NAME | open NAME | take NAME | write NAME BLOCK NUMBER | flush NAME | read NAME BLOCK is NUMBER
+//! snap NAME | unsnap NAME | CLIENT read OBJECT at NAME is NUMBER
+//!                                              writes after `snap` preserve it
+//! CLIENT image make NAME | open NAME | take NAME | write NAME BLOCK NUMBER | flush NAME
+//!     | read NAME BLOCK is NUMBER
 //! CLIENT image write NAME BLOCK NUMBER is refused
 //! scrub|deep-scrub|repair | errors | no errors      after a deep scrub, found by it
 //! state WORD within SECONDS | health CODE within SECONDS | no health CODE within SECONDS

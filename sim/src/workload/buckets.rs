@@ -1,5 +1,5 @@
-//! A bucket that several gateways serve, each of which is killed now and then. What clients see of a
-//! key is judged like calls on a range of an index: a listing counts as a look at each key.
+//! A bucket that several gateways serve, each of which is killed now and then. What clients see of
+//! a key is judged like calls on a range of an index: a listing counts as a look at each key.
 
 use super::index::{KEYS, bytes, entry, id_of};
 use super::{Units, Worker, patience};
@@ -17,7 +17,9 @@ use std::time::Duration;
 
 /// What histories of a bucket's keys are called.
 pub const PREFIX: &str = "key-";
+/// The namespace of the pool in which the store of buckets lies.
 pub const NAMESPACE: &str = "buckets";
+/// The name of the one bucket that all gateways serve.
 pub const BUCKET: &str = "bucket";
 /// Pauses between two walks of one gateway.
 const WALK_EVERY: Duration = Duration::from_secs(3);
@@ -33,6 +35,8 @@ pub struct Gateway {
 }
 
 impl Gateway {
+    /// Serves until time is up. After random lives all its work is dropped where it stands, as by a
+    /// kill, and it begins anew.
     pub async fn run(mut self) {
         while self.worker.is_on() {
             let life = self.worker.think * self.worker.rng.range(50, 1000) as u32;

@@ -14,6 +14,7 @@ const LOCK: &str = "sim";
 const LOCK_DURATION: Duration = Duration::from_secs(3);
 const KEYS: u64 = 6;
 
+/// A task that sends requests of several parts to objects that it shares with others.
 pub struct CompoundTask {
     /// Its number tells this task from all others, as holder of locks too.
     pub worker: Worker,
@@ -28,6 +29,7 @@ pub struct CompoundTask {
 }
 
 impl CompoundTask {
+    /// Sends random requests until time is up, each entered in the history.
     pub async fn run(mut self) {
         let Ok(pool) = self.worker.pool(self.patience).await else { return };
         let kind = if self.locks { "locked" } else { "compound" };

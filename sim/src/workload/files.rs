@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
+/// The name of the simulated file system.
 pub const NAME: &str = "files";
 /// What histories of files are called, as opposed to those of objects.
 pub const PREFIX: &str = "file-";
@@ -49,8 +50,8 @@ impl Mount {
         }
     }
 
-    /// Files of an even number have a directory of their own: nobody else changes it for a while, so
-    /// its names are kept by whoever knows them.
+    /// Files of an even number have a directory of their own: nobody else changes it for a while,
+    /// so its names are kept by whoever knows them.
     async fn directory_of(&self, name: &str) -> Result<u64, Errno> {
         let number: u64 = name.trim_start_matches(PREFIX).parse().map_err(|_| Errno(ENOENT))?;
         if number % 2 == 1 {
@@ -88,6 +89,7 @@ impl Mount {
     }
 }
 
+/// A task that works on the files that all mounts share; `files` says how many there are.
 pub struct FileTask {
     pub worker: Worker,
     pub mount: Rc<Mount>,
@@ -96,6 +98,8 @@ pub struct FileTask {
 }
 
 impl FileTask {
+    /// Works on random files until time is up or the mount is lost, then leaves the mount. An
+    /// answer enters the history only once the early answers before it are durable.
     pub async fn run(mut self) {
         while self.worker.is_on() && !self.worker.is_shut_out() && !self.mount.files.is_lost() {
             let name = format!("{PREFIX}{}", self.worker.rng.below(self.files));
@@ -152,6 +156,8 @@ pub async fn read_again(mount: &Mount, units: Units, names: Vec<String>, history
 /// A directory, and a name in it.
 type Place<'a> = (u64, &'a Bytes);
 
+/// Carries out one action on the file of that name. An unexpected errno makes it `Unknown`, and so
+/// does `CompareAndWrite`, which files do not have.
 pub async fn perform(mount: &Mount, units: Units, name: &str, action: &Action) -> Answer {
     perform_in(mount, units, name, action).await.unwrap_or(Answer::Unknown)
 }
@@ -204,11 +210,13 @@ async fn read(mount: &Mount, (dir, name): Place<'_>) -> Result<Option<Bytes>, Er
     }
 }
 
+/// What makes a regular file of root's with mode 0644.
 pub fn regular() -> NewNode {
     NewNode { mode: layout::REGULAR | 0o644, ..NewNode::default() }
 }
 
-/// Writes a new file and puts it in the place of the old one; with `fresh` only where there is none.
+/// Writes a new file and puts it in the place of the old one; with `fresh` only where there is
+/// none.
 async fn replace(
     files: &FileSystem,
     (dir, name): Place<'_>,

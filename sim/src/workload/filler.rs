@@ -5,6 +5,7 @@ use super::Worker;
 use nacre_client::{ErrorCode, Pool};
 use std::time::Duration;
 
+/// A task that fills the cluster with objects of 512 KiB and empties it, again and again.
 pub struct FillerTask {
     pub worker: Worker,
 }
@@ -13,6 +14,7 @@ const OBJECT_BYTES: usize = 512 << 10;
 const PATIENCE: Duration = Duration::from_secs(5);
 
 impl FillerTask {
+    /// Fills and empties until time is up, and leaves nothing. It complains if a removal fails.
     pub async fn run(mut self) {
         let Ok(pool) = self.worker.pool(Some(PATIENCE)).await else { return };
         let mut written = 0u64;

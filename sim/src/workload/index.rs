@@ -20,8 +20,10 @@ const REMEMBERED: Duration = Duration::from_millis(100);
 /// What histories of ranges are called, as opposed to those of buckets.
 pub const PREFIX: &str = "range-";
 
+/// The keys that tasks use: few, so that they meet, and awkward for prefixes, delimiters and order.
 pub const KEYS: [&str; 6] = ["a", "a/1", "a/2", "a\0", "b/\u{7f}", "\u{10ffff}"];
 
+/// A task that makes calls on ranges that it shares with others; `ranges` says how many there are.
 pub struct IndexTask {
     pub worker: Worker,
     pub ranges: u64,
@@ -34,14 +36,16 @@ pub struct IndexTask {
     pub orders: BTreeMap<u64, u64>,
 }
 
-/// In every second range each key keeps its newest version, and some requests are repeated, as by an
-/// SDK that got no answer. In the others all versions of a key may go: nothing is left there that
-/// could know a request again.
+/// In every second range each key keeps its newest version, and some requests are repeated, as by
+/// an SDK that got no answer. In the others all versions of a key may go: nothing is left there
+/// that could know a request again.
 fn keeps_newest(range: u64) -> bool {
     range.is_multiple_of(2)
 }
 
 impl IndexTask {
+    /// Makes random calls until time is up, each entered in the history. It creates a range before
+    /// it first uses it.
     pub async fn run(mut self) {
         let Ok(pool) = self.worker.pool(self.patience).await else { return };
         let mut ready = Vec::new();

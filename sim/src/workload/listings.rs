@@ -6,6 +6,7 @@ use nacre_client::{ErrorCode, ListCursor, ListedObject, Pool};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+/// A task that lists the pool again and again, while it makes and removes objects of its own.
 pub struct ListingTask {
     pub worker: Worker,
 }
@@ -13,6 +14,7 @@ pub struct ListingTask {
 const STABLE: u64 = 12;
 
 impl ListingTask {
+    /// Lists until time is up; it complains and ends at the first error or wrong listing.
     pub async fn run(mut self) {
         let what = format!("listing of client {}", self.worker.number);
         Worker::complaining(self.worker.history.clone(), what, self.work()).await;

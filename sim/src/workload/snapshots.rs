@@ -8,6 +8,7 @@ use nacre_types::SnapId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+/// A task that writes objects of its own, takes and removes snapshots, and reads at them.
 pub struct SnapshotTask {
     pub worker: Worker,
 }
@@ -19,6 +20,7 @@ const OBJECTS: u64 = 4;
 const SNAPSHOTS_MAX: usize = 5;
 
 impl SnapshotTask {
+    /// Works until time is up; it complains and ends where a read differs from what it knows.
     pub async fn run(mut self) {
         let what = format!("snapshots of client {}", self.worker.number);
         Worker::complaining(self.worker.history.clone(), what, self.work()).await;

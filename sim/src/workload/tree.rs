@@ -60,6 +60,7 @@ impl Step {
     }
 }
 
+/// A task that changes names in a directory of its own, and compares each answer with its model.
 pub struct TreeTask {
     pub worker: Worker,
     pub mount: Rc<Mount>,
@@ -68,6 +69,8 @@ pub struct TreeTask {
 }
 
 impl TreeTask {
+    /// Works until time is up, then leaves the mount. An unexpected errno is a complaint, unless
+    /// the cluster is full or the mount is lost.
     pub async fn run(mut self) {
         if let Err(Errno(errno)) = self.work().await
             && errno != ENOSPC

@@ -16,6 +16,7 @@ pub struct Seen {
     got: BTreeSet<(u64, u64)>,
 }
 
+/// A task on the one object that all clients watch: it runs either `watch` or `notify`.
 pub struct WatchTask {
     pub worker: Worker,
     pub seen: Rc<RefCell<Seen>>,

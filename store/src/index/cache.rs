@@ -30,6 +30,7 @@ pub(crate) struct Cache {
 }
 
 impl Cache {
+    /// An empty cache. Its bounds hold after each `evict`; in between it may have more.
     pub fn new(objects_max: usize, shards_max: usize) -> Cache {
         Cache {
             objects: HashMap::new(),
@@ -40,6 +41,7 @@ impl Cache {
         }
     }
 
+    /// A cached object, without counting as a use. `None` also while a transaction has it.
     pub fn peek(&self, id: &ObjectId) -> Option<&Object> {
         self.objects.get(id)?.as_deref()
     }
@@ -52,6 +54,7 @@ impl Cache {
         Some(object)
     }
 
+    /// Brings back an object that was taken, or adds one. It must not be dirty; nothing is evicted.
     pub fn put(&mut self, id: &ObjectId, object: Box<Object>) {
         debug_assert!(!object.dirty && object.dirty_shards.is_empty());
         self.shards += object.shards.len();
@@ -63,6 +66,8 @@ impl Cache {
         }
     }
 
+    /// Drops objects until both bounds hold, the oldest first, passing once over those that were
+    /// used. Called between transactions.
     pub fn evict(&mut self) {
         while self.objects.len() > self.objects_max || self.shards > self.shards_max {
             let Some(id) = self.queue.pop_front() else { return };

@@ -38,19 +38,23 @@ pub(crate) struct Onode {
 }
 
 impl Onode {
+    /// Decodes an onode's value in the index; `None` if it is damaged or its size cannot be.
     pub fn load(bytes: &[u8]) -> Option<Onode> {
         Onode::decode(bytes).ok().filter(|onode| onode.size <= SIZE_MAX)
     }
 
+    /// The onode's value for the index, which `load` reads.
     pub fn store(&self) -> Bytes {
         self.encode_to_vec().into()
     }
 
+    /// The value of an xattr; `None` if the object has none of that name.
     pub fn attr(&self, name: &[u8]) -> Option<&Bytes> {
         let at = self.attrs.binary_search_by(|p| p.key.as_ref().cmp(name)).ok()?;
         Some(&self.attrs[at].value)
     }
 
+    /// Sets an xattr in place of one of the same name, keeping them in key order.
     pub fn set_attr(&mut self, pair: Pair) {
         match self.attrs.binary_search_by(|p| p.key.cmp(&pair.key)) {
             Ok(at) => self.attrs[at].value = pair.value,
@@ -58,6 +62,7 @@ impl Onode {
         }
     }
 
+    /// Removes an xattr, if the object has it.
     pub fn remove_attr(&mut self, name: &[u8]) {
         if let Ok(at) = self.attrs.binary_search_by(|p| p.key.as_ref().cmp(name)) {
             self.attrs.remove(at);

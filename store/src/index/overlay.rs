@@ -37,6 +37,7 @@ pub(crate) struct Layer {
 }
 
 impl Layer {
+    /// Whether no transaction has gone into it, so that there is no record to write.
     pub fn is_empty(&self) -> bool {
         self.transactions == 0
     }
@@ -55,10 +56,12 @@ impl Layer {
         (head as u64).next_multiple_of(BLOCK_U64) + self.payload.len() as u64 * BLOCK_U64
     }
 
+    /// Sets a key of the index with this record, or with `None` removes it.
     pub fn put(&mut self, key: Vec<u8>, value: Option<Bytes>) {
         self.changes.put(key, value);
     }
 
+    /// Removes the index's keys of `[first, end)` with this record.
     pub fn remove_range(&mut self, first: Vec<u8>, end: Vec<u8>) {
         self.changes.remove_range(first, end);
     }
@@ -86,6 +89,7 @@ pub(crate) struct Overlay {
 }
 
 impl Overlay {
+    /// An overlay without changes, whose gathering layer becomes the record `next_seq`.
     pub fn new(next_seq: u64) -> Overlay {
         let layers = VecDeque::from([Layer { seq: next_seq, ..Layer::default() }]);
         Overlay { layers, settled: Changes::default(), sealed: None }
@@ -114,11 +118,13 @@ impl Overlay {
         self.layers.push_back(Layer { seq, ..Layer::default() });
     }
 
+    /// The layer of record `seq`; `None` if that has settled, or is not begun.
     pub fn layer_mut(&mut self, seq: u64) -> Option<&mut Layer> {
         let first = self.layers.front()?.seq;
         self.layers.get_mut(usize::try_from(seq.checked_sub(first)?).ok()?)
     }
 
+    /// A key's value as all submitted changes leave it; asks `kv` only if none of them concerns it.
     pub fn get<K: Kv>(&self, kv: &K, key: &[u8]) -> Result<Option<Bytes>, KvError> {
         match self.sources().find_map(|changes| changes.get(key)) {
             Some(value) => Ok(value.cloned()),

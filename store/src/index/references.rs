@@ -13,6 +13,7 @@ pub(crate) struct References {
 }
 
 impl References {
+    /// The counts of a chunk in which no block is shared.
     pub fn new() -> References {
         References { extra: [0; CHUNK_BLOCKS as usize] }
     }
@@ -33,6 +34,8 @@ impl References {
         Some(out.into())
     }
 
+    /// Reads what `encode` wrote; `None` if it is cut short, too long, or has a count that cannot
+    /// be.
     pub fn decode(bytes: Bytes) -> Option<References> {
         let mut reader = Reader::new(bytes);
         let bits = u64::from(reader.u32()?) | u64::from(reader.u32()?) << 32;
@@ -56,14 +59,18 @@ pub(crate) struct ReferenceCache {
 }
 
 impl ReferenceCache {
+    /// An empty cache that keeps the counts of at most `chunks_max` chunks.
     pub fn new(chunks_max: usize) -> ReferenceCache {
         ReferenceCache { chunks: HashMap::new(), queue: VecDeque::new(), chunks_max }
     }
 
+    /// The cached counts of a chunk; `None` says only that the index has to be asked.
     pub fn get(&self, chunk: u64) -> Option<&References> {
         self.chunks.get(&chunk)
     }
 
+    /// Keeps a chunk's counts in place of those it had. If that makes too many, the oldest chunk
+    /// goes.
     pub fn put(&mut self, chunk: u64, references: References) {
         if self.chunks.insert(chunk, references).is_some() {
             return;

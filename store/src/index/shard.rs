@@ -49,6 +49,7 @@ pub(crate) struct Shard {
 }
 
 impl Shard {
+    /// A shard that is all holes.
     pub fn new() -> Box<Shard> {
         Box::new(Shard {
             blocks: [0; SHARD_BLOCKS],
@@ -58,18 +59,22 @@ impl Shard {
         })
     }
 
+    /// Whether all of its blocks are holes.
     pub fn is_empty(&self) -> bool {
         self.blocks.iter().all(|&b| b == 0)
     }
 
+    /// Whether the block at position `at` may have other owners: the reference counts know.
     pub fn is_shared(&self, at: usize) -> bool {
         self.shared >> at & 1 == 1
     }
 
+    /// The patches over the block at position `at`, in the order in which they are laid over it.
     pub fn patches_of(&self, at: usize) -> impl Iterator<Item = &Patch> {
         self.patches.iter().filter(move |p| p.block as usize == at)
     }
 
+    /// Forgets the patches over the block at position `at`.
     pub fn drop_patches(&mut self, at: usize) {
         if !self.patches.is_empty() {
             self.patches.retain(|p| p.block as usize != at);
@@ -84,6 +89,7 @@ impl Shard {
         self.drop_patches(at);
     }
 
+    /// The shard's value for the index, laid out as the module's comment says.
     pub fn encode(&self) -> Bytes {
         let mut out = Vec::with_capacity(32 + 4 * SHARD_BLOCKS);
         out.extend_from_slice(&[VERSION, 0]);
@@ -119,6 +125,8 @@ impl Shard {
         out.into()
     }
 
+    /// Reads what `encode` wrote; `None` if it is malformed or of another version. The checksums of
+    /// patches are not verified here.
     pub fn decode(bytes: Bytes) -> Option<Box<Shard>> {
         let mut shard = Shard::new();
         let mut reader = Reader::new(bytes);

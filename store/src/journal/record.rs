@@ -1,8 +1,9 @@
 //! One journal record's bytes.
 //!
 //! ```text
-//! header (80 bytes) | payload table | direct table | key changes | key ranges | zeroes to 4 KiB | payload blocks
-//! \_______________ crc in the header covers all of this ________/               \_ each by its crc in the table _/
+//! head:    header (80 bytes) | payload table | direct table | key changes | key ranges
+//!          (the crc in the header covers all of this), then zeroes to 4 KiB
+//! payload: whole blocks, each covered by its crc in the table
 //! ```
 //!
 //! The payload is whole blocks of data, written in place later. *Direct* data went to fresh blocks
@@ -166,6 +167,7 @@ impl Header {
         (HEADER_BYTES as u64 + u64::from(self.body_bytes)).next_multiple_of(BLOCK as u64)
     }
 
+    /// Bytes of the payload blocks, which follow the head segment.
     pub fn payload_bytes(&self) -> u64 {
         u64::from(self.payload_blocks) * BLOCK as u64
     }

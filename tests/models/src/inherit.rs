@@ -1,5 +1,5 @@
-//! An object of a clone that is made of its parent's, on three OSDs, some of which lack either: when
-//! the first write to it may be done, who makes the object and who is brought it, and when the
+//! An object of a clone that is made of its parent's, on three OSDs, some of which lack either:
+//! when the first write to it may be done, who makes the object and who is brought it, and when the
 //! parent's may go.
 //!
 //! Peering is reduced to what this leans on: a new acting set has a member of the last one, and all

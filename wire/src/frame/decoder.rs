@@ -84,6 +84,7 @@ impl Layout {
 }
 
 impl FrameDecoder {
+    /// A decoder for one stream, which has to be fed from the first byte of a frame.
     pub fn new() -> FrameDecoder {
         FrameDecoder::default()
     }

@@ -75,8 +75,8 @@ pub struct FsInode {
     pub layers: u32,
     #[prost(uint32, tag = "18")]
     pub xattrs: u32,
-    /// Data may lie up to here although `size` is less: a client may write that far, or something is
-    /// yet to be cut off.
+    /// Data may lie up to here although `size` is less: a client may write that far, or something
+    /// is yet to be cut off.
     #[prost(uint64, tag = "19")]
     pub limit: u64,
     /// The session that may write, 0 for none.
@@ -118,6 +118,7 @@ pub struct FsLock {
     pub pid: u32,
 }
 
+/// What an `FsLock` asks for: a shared lock, an exclusive one, or to give one up.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, prost::Enumeration)]
 #[repr(i32)]
 pub enum FsLockKind {
@@ -182,6 +183,7 @@ pub struct FsEarly {
     pub wall_ns: i64,
 }
 
+/// A metadata server's answer to `FsAttach`: the lease, and what the client goes on holding.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct FsAttached {
     /// Linux errno; `EAGAIN`: not this server, or not yet. Then nothing else counts.
@@ -191,7 +193,8 @@ pub struct FsAttached {
     pub message: String,
     #[prost(uint64, tag = "3")]
     pub run: u64,
-    /// What is held counts for so long from when the last answered `FsAttach` or `FsAlive` was sent.
+    /// What is held counts for so long from when the last answered `FsAttach` or `FsAlive` was
+    /// sent.
     #[prost(uint64, tag = "4")]
     pub lease_ms: u64,
     /// What it goes on holding. What was not written to others that it named is lost.
@@ -205,6 +208,7 @@ pub struct FsAttached {
     pub read_only: bool,
 }
 
+/// An inode that a client goes on holding after it has attached, with the number of its new grant.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct FsHeld {
     #[prost(uint64, tag = "1")]
@@ -229,6 +233,7 @@ pub struct FsRequest {
     pub early: bool,
 }
 
+/// Everything that a client can ask of a metadata server; each says what its `FsReply` holds.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum FsOp {
     /// Answers the inode.
@@ -239,8 +244,8 @@ pub enum FsOp {
     Lookup(FsName),
     #[prost(message, tag = "4")]
     List(FsList),
-    /// Makes a file, directory, symlink or special file. Answers directory and inode; of an existing
-    /// name `EEXIST` with both.
+    /// Makes a file, directory, symlink or special file. Answers directory and inode; of an
+    /// existing name `EEXIST` with both.
     #[prost(message, tag = "5")]
     Make(FsMake),
     /// Answers directory and inode.
@@ -289,12 +294,14 @@ pub enum FsOp {
     Sync(FsSync),
 }
 
+/// Names the inode whose attributes, or whose xattrs, are asked for.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct FsLook {
     #[prost(uint64, tag = "1")]
     pub ino: u64,
 }
 
+/// A name in the directory whose inode is `parent`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct FsName {
     #[prost(uint64, tag = "1")]
@@ -315,6 +322,7 @@ pub struct FsList {
     pub entries_max: u32,
 }
 
+/// What to make, and where. The type bits of `mode` say what it is to be, as in `st_mode`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct FsMake {
     #[prost(message, required, tag = "1")]
@@ -335,6 +343,7 @@ pub struct FsMake {
     pub hold: i32,
 }
 
+/// Gives the inode `ino` a further name: a hard link.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct FsLink {
     #[prost(uint64, tag = "1")]
@@ -343,6 +352,7 @@ pub struct FsLink {
     pub to: FsName,
 }
 
+/// Takes a name out of its directory.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct FsRemove {
     #[prost(message, required, tag = "1")]
@@ -356,6 +366,7 @@ pub struct FsRemove {
     pub closed: u64,
 }
 
+/// Moves a name, in place of what `to` names unless `flags` say otherwise.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct FsRename {
     #[prost(message, required, tag = "1")]
@@ -392,6 +403,7 @@ pub struct FsChange {
     pub mtime_now: bool,
 }
 
+/// Asks to hold an inode at a level of `FsHold`; others who hold too much of it are recalled first.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct FsWant {
     #[prost(uint64, tag = "1")]
@@ -454,6 +466,7 @@ pub struct FsXattr {
     pub flags: u32,
 }
 
+/// Takes or gives up a lock. With `wait`, the answer comes only when nothing is in the way.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct FsLocking {
     #[prost(message, required, tag = "1")]
@@ -462,12 +475,15 @@ pub struct FsLocking {
     pub wait: bool,
 }
 
+/// Ends the client's session in order.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct FsLeave {}
 
+/// Asks for an answer once all of the client's earlier changes are durable.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct FsSync {}
 
+/// Takes back a request for a lock that still waits.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct FsCancel {
     /// Of the request that waits.
@@ -475,6 +491,7 @@ pub struct FsCancel {
     pub seq: u64,
 }
 
+/// A metadata server's answer to an `FsRequest`. Which fields count depends on the operation.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct FsReply {
     /// Linux errno, 0 if it was done.

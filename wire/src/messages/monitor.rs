@@ -87,6 +87,7 @@ pub struct Command {
     pub input: Bytes,
 }
 
+/// The monitors' answer to a `Command`; `output` is bulk output, such as a CRUSH map.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct CommandReply {
     #[prost(enumeration = "crate::ErrorCode", tag = "1")]
@@ -189,6 +190,7 @@ pub struct OsdPgTemp {
     pub wants: Vec<PgTempWant>,
 }
 
+/// The acting set that a primary wants for one PG, the first as its primary; empty for the up set.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PgTempWant {
     #[prost(uint64, tag = "1")]
@@ -278,6 +280,7 @@ pub struct PgStat {
     pub recovered_bytes: u64,
 }
 
+/// How grave a line of the cluster log is. The numbers are the wire's.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, prost::Enumeration)]
 #[repr(i32)]
 pub enum LogLevel {
@@ -294,6 +297,7 @@ pub struct ClusterLog {
     pub lines: Vec<LogLine>,
 }
 
+/// One line of the cluster log; `at_ms` is wall time.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct LogLine {
     /// Number in the cluster log, given by the monitors.
@@ -332,6 +336,8 @@ pub struct MonForward {
     pub body: Bytes,
 }
 
+/// The leader's answer to the `MonForward` of that `id`: a message, by kind and encoded body, to be
+/// passed on to who asked.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct MonForwardReply {
     #[prost(uint64, tag = "1")]

@@ -26,6 +26,7 @@ pub struct Ping {
     pub to_instance: u64,
 }
 
+/// The answer to a `Ping`, with its `sent_ns` echoed.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Pong {
     #[prost(uint64, tag = "1")]
@@ -119,6 +120,7 @@ pub struct LeaseAck {
     pub sent_ns: u64,
 }
 
+/// What a log entry says became of its object. The numbers are the wire's.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, prost::Enumeration)]
 #[repr(i32)]
 pub enum LogKind {
@@ -307,6 +309,8 @@ pub struct PgLogRequest {
     pub full: bool,
 }
 
+/// A peer's answer to `PgLogRequest`, or one piece of it: its log after `tail`, and its missing
+/// set.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct PgLog {
     #[prost(uint64, tag = "1")]
@@ -338,6 +342,8 @@ pub struct Piece {
     pub last: bool,
 }
 
+/// One entry of a missing set: an object, and the version of it that the log names and the member
+/// lacks.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct MissingObject {
     #[prost(message, optional, tag = "1")]
@@ -396,6 +402,7 @@ pub struct PgActivate {
     pub unseen: Vec<MissingObject>,
 }
 
+/// A member tells its primary that it has made the `PgActivate` of that interval durable.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PgActivated {
     #[prost(uint64, tag = "1")]
@@ -462,6 +469,8 @@ pub struct Push {
     pub omap_removed: Vec<Bytes>,
 }
 
+/// The answer to the `Push` of that `sequence`. With an error in `code` it also answers a `Pull`
+/// that cannot be served.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct PushReply {
     #[prost(uint64, tag = "1")]
@@ -522,6 +531,8 @@ pub struct BackfillScan {
     pub entries_max: u32,
 }
 
+/// A target's answer to `BackfillScan`: the objects that it has in the key range, with their
+/// versions.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct BackfillDigest {
     #[prost(uint64, tag = "1")]
@@ -535,6 +546,7 @@ pub struct BackfillDigest {
     pub objects: Vec<ObjectVersion>,
 }
 
+/// An object and a version of it: what backfill compares, or has a target remove.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ObjectVersion {
     #[prost(message, optional, tag = "1")]
@@ -575,6 +587,7 @@ pub struct Reserve {
     pub bytes: u64,
 }
 
+/// The answer to a `Reserve` that asked for a slot.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct ReserveReply {
     #[prost(uint64, tag = "1")]
@@ -604,6 +617,7 @@ pub struct ScrubRequest {
     pub at_version: Option<Version>,
 }
 
+/// A member's answer to `ScrubRequest`: its objects in the key range, for the primary to compare.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ScrubMap {
     #[prost(uint64, tag = "1")]
@@ -617,6 +631,7 @@ pub struct ScrubMap {
     pub end: Bytes,
 }
 
+/// One copy of an object as a scrub compares it: size, version and digests.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ScrubObject {
     #[prost(message, optional, tag = "1")]
@@ -649,6 +664,7 @@ pub struct PgAdmin {
     pub json: String,
 }
 
+/// An OSD's answer to `PgAdmin`: an `ErrorCode`, a sentence for people, and JSON for programs.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PgAdminReply {
     #[prost(enumeration = "crate::ErrorCode", tag = "1")]

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use tonic::Code;
 
 impl Controller {
+    /// Answers `GroupControllerGetCapabilities`; `Unimplemented` where the volumes have no groups.
     pub async fn group_capabilities(
         self: Arc<Self>,
         _: GroupCapabilitiesRequest,
@@ -20,6 +21,8 @@ impl Controller {
         Ok(GroupCapabilitiesResponse { capabilities: vec![GroupCapability { rpc }] })
     }
 
+    /// Answers `CreateVolumeGroupSnapshot`. The group's id follows from its name, so a repeated
+    /// call gets the same snapshots.
     pub async fn create_group(
         self: Arc<Self>,
         request: CreateGroupSnapshotRequest,
@@ -38,6 +41,8 @@ impl Controller {
         Ok(whole(&id, self.change(&id, &what, take).await?))
     }
 
+    /// Answers `GetVolumeGroupSnapshot`. If the request lists snapshots, they must be exactly the
+    /// group's.
     pub async fn get_group(
         self: Arc<Self>,
         request: GroupSnapshotRequest,
@@ -52,6 +57,8 @@ impl Controller {
         Ok(whole(id, members))
     }
 
+    /// Answers `DeleteVolumeGroupSnapshot`: removes all snapshots of the group. A group that is
+    /// absent counts as removed.
     pub async fn delete_group(
         self: Arc<Self>,
         request: GroupSnapshotRequest,

@@ -18,6 +18,7 @@ const MARK: char = '>';
 const TOKEN_BYTES_MAX: usize = 1024;
 
 impl Controller {
+    /// Answers `ListVolumes` with at most 5,000 entries. `Aborted` if the token leads nowhere.
     pub async fn list_volumes(
         self: Arc<Self>,
         request: ListVolumesRequest,
@@ -30,6 +31,8 @@ impl Controller {
         Ok(ListVolumesResponse { entries: found.into_iter().map(entry).collect(), next_token })
     }
 
+    /// Answers `ControllerGetVolume`: the volume, and the node that has it for writing if that is
+    /// known.
     pub async fn get_volume(
         self: Arc<Self>,
         request: ControllerGetVolumeRequest,
@@ -38,6 +41,8 @@ impl Controller {
         Ok(entry(self.volumes.find(&request.volume_id).await?))
     }
 
+    /// Answers `ListSnapshots`: a page of all, or of one volume's, or the one that is named. A
+    /// volume or snapshot that is absent gives an empty list.
     pub async fn list_snapshots(
         self: Arc<Self>,
         request: ListSnapshotsRequest,

@@ -13,6 +13,8 @@ use std::sync::Arc;
 use tonic::Code;
 
 impl Controller {
+    /// Answers `ControllerPublishVolume`: notes that a node is to have the volume. Sole writing is
+    /// `FailedPrecondition` while another node has it.
     pub async fn publish_volume(
         self: Arc<Self>,
         request: ControllerPublishVolumeRequest,

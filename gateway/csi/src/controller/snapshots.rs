@@ -10,6 +10,7 @@ use nacre_node::Volumes;
 use std::sync::Arc;
 
 impl Controller {
+    /// Answers `CreateSnapshot`. The same name for the same volume again gets the same snapshot.
     pub async fn create_snapshot(
         self: Arc<Self>,
         request: CreateSnapshotRequest,
@@ -26,6 +27,7 @@ impl Controller {
         Ok(described(made))
     }
 
+    /// Answers `DeleteSnapshot`. A snapshot that is absent counts as removed.
     pub async fn delete_snapshot(
         self: Arc<Self>,
         request: DeleteSnapshotRequest,
@@ -38,6 +40,7 @@ impl Controller {
         Ok(DeleteSnapshotResponse {})
     }
 
+    /// Answers `GetSnapshot`; `NotFound` if none has that id.
     pub async fn get_snapshot(
         self: Arc<Self>,
         request: GetSnapshotRequest,

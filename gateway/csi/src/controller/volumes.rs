@@ -13,6 +13,8 @@ use std::sync::Arc;
 use tonic::Code;
 
 impl Controller {
+    /// Answers `CreateVolume`: a blank volume, or one made from a snapshot or a volume. The same
+    /// request again gets the same volume.
     pub async fn create_volume(
         self: Arc<Self>,
         request: CreateVolumeRequest,
@@ -55,6 +57,8 @@ impl Controller {
         Ok((parameters, changeable))
     }
 
+    /// Answers `ControllerModifyVolume`. Parameters that are not configured as changeable are
+    /// refused.
     pub async fn modify_volume(
         self: Arc<Self>,
         request: ControllerModifyVolumeRequest,
@@ -70,6 +74,8 @@ impl Controller {
         Ok(ControllerModifyVolumeResponse {})
     }
 
+    /// Answers `DeleteVolume`. One that is absent counts as removed; one that is attached is
+    /// `FailedPrecondition`.
     pub async fn delete_volume(
         self: Arc<Self>,
         request: DeleteVolumeRequest,
@@ -81,6 +87,8 @@ impl Controller {
         Ok(DeleteVolumeResponse {})
     }
 
+    /// Answers `ControllerExpandVolume`: grows the volume in the cluster, and always asks for
+    /// `NodeExpandVolume` to follow.
     pub async fn expand_volume(
         self: Arc<Self>,
         request: ControllerExpandVolumeRequest,
@@ -108,6 +116,8 @@ impl Controller {
         })
     }
 
+    /// Answers `GetCapacity`: bytes that new volumes of a storage class could still take; 0 for a
+    /// usage that is not offered.
     pub async fn capacity(
         self: Arc<Self>,
         request: GetCapacityRequest,
@@ -122,6 +132,8 @@ impl Controller {
         })
     }
 
+    /// Answers `ValidateVolumeCapabilities`. A usage or parameter that is not offered is no error:
+    /// the answer lacks the confirmation, and says why.
     pub async fn validate_capabilities(
         self: Arc<Self>,
         request: ValidateVolumeCapabilitiesRequest,

@@ -45,6 +45,8 @@ impl Account {
     }
 }
 
+/// A client of the API server. A request has 10 s; status 404 becomes `NotFound`, 409 `Exists`, and
+/// every other failure `Unavailable`.
 pub struct Api {
     host: String,
     port: u16,
@@ -77,6 +79,7 @@ fn path(parts: &[&str]) -> Result<String> {
 }
 
 impl Api {
+    /// Reads the account's address and `ca.crt`, without connecting yet. Only `https` is taken.
     pub fn open(account: &Account) -> Result<Api> {
         let invalid = |text: String| Refusal::new(Kind::Invalid, text);
         let uri: Uri = account
@@ -106,25 +109,30 @@ impl Api {
         Ok(Api { port: uri.port_u16().unwrap_or(443), host, name, tls, token })
     }
 
+    /// Reads the object whose path has these segments.
     pub async fn get(&self, parts: &[&str]) -> Result<Value> {
         self.ask(Method::GET, &path(parts)?, None).await
     }
 
+    /// Lists the pods that are placed on a machine, of all namespaces.
     pub async fn pods_of(&self, node: &str) -> Result<Value> {
         path(&[node])?;
         let query = format!("/api/v1/pods?fieldSelector=spec.nodeName%3D{node}");
         self.ask(Method::GET, &query, None).await
     }
 
+    /// Creates `object` in the collection whose path has these segments.
     pub async fn post(&self, parts: &[&str], object: &Value) -> Result<Value> {
         self.ask(Method::POST, &path(parts)?, Some(("application/json", object))).await
     }
 
+    /// Applies `change` to an object as a JSON merge patch, which replaces lists as a whole.
     pub async fn patch(&self, parts: &[&str], change: &Value) -> Result<Value> {
         let change = Some(("application/merge-patch+json", change));
         self.ask(Method::PATCH, &path(parts)?, change).await
     }
 
+    /// Deletes an object; `options` are Kubernetes' `DeleteOptions`.
     pub async fn delete(&self, parts: &[&str], options: &Value) -> Result<Value> {
         self.ask(Method::DELETE, &path(parts)?, Some(("application/json", options))).await
     }

@@ -22,6 +22,8 @@ struct Wanted {
 }
 
 impl Node {
+    /// Answers `NodePublishVolume`: binds the staged file system, or the raw device, to a pod's
+    /// path. A volume for one pod alone is refused while another pod has it.
     pub async fn publish(
         self: Arc<Self>,
         request: NodePublishVolumeRequest,
@@ -51,6 +53,8 @@ impl Node {
         Ok(NodePublishVolumeResponse {})
     }
 
+    /// Answers `NodeUnpublishVolume`: unmounts a pod's path and removes it. The volume stays
+    /// staged.
     pub async fn unpublish(
         self: Arc<Self>,
         request: NodeUnpublishVolumeRequest,

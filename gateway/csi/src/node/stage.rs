@@ -46,6 +46,7 @@ impl Node {
         Ok(NodeStageVolumeResponse {})
     }
 
+    /// Answers `NodeUnstageVolume`: unmounts the staging path and gives the volume's device back.
     pub async fn unstage(
         self: Arc<Self>,
         request: NodeUnstageVolumeRequest,

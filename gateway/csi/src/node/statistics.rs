@@ -13,6 +13,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tonic::Code;
 
 impl Node {
+    /// Answers `NodeGetVolumeStats`. Of a raw device, and of a file system that does not answer,
+    /// only the size is told.
     pub async fn stats(
         self: Arc<Self>,
         request: NodeGetVolumeStatsRequest,

@@ -9,6 +9,7 @@ pub struct VolumeCapability {
     pub access_mode: Option<AccessMode>,
 }
 
+/// Whether a pod gets a volume as a raw device or as a mounted file system.
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub enum AccessType {
     #[prost(message, tag = "1")]
@@ -17,9 +18,11 @@ pub enum AccessType {
     Mount(MountVolume),
 }
 
+/// Asks for a raw device: `volumeMode: Block` in Kubernetes.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct BlockVolume {}
 
+/// Asks for a mounted file system. An empty `fs_type` leaves its kind to the driver.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct MountVolume {
     #[prost(string, tag = "1")]
@@ -31,12 +34,14 @@ pub struct MountVolume {
     pub volume_mount_group: String,
 }
 
+/// The protocol's wrapper around a `Mode`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct AccessMode {
     #[prost(enumeration = "Mode", tag = "1")]
     pub mode: i32,
 }
 
+/// How many nodes may use a volume at once, and how many of them may write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, prost::Enumeration)]
 #[repr(i32)]
 pub enum Mode {

@@ -1,8 +1,10 @@
 //! `pluginregistration.Registration`: how the kubelet learns that a driver is there.
 
+/// The kubelet's first question to a socket that it has found in its folder of plugins.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct InfoRequest {}
 
+/// Tells the kubelet which driver a socket speaks for, and which versions of CSI it knows.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct PluginInfo {
     /// `CSIPlugin`.
@@ -17,6 +19,7 @@ pub struct PluginInfo {
     pub supported_versions: Vec<String>,
 }
 
+/// The kubelet's word on whether it has taken the driver, and if not, why.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RegistrationStatus {
     #[prost(bool, tag = "1")]
@@ -25,5 +28,6 @@ pub struct RegistrationStatus {
     pub error: String,
 }
 
+/// Acknowledges a `RegistrationStatus`, whatever that said.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RegistrationStatusResponse {}

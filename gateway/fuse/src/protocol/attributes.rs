@@ -64,6 +64,7 @@ pub struct Stat {
 }
 
 impl Stat {
+    /// As `fuse_attr_out`: the answer to getting or setting attributes.
     pub fn encode(&self) -> [u8; 16 + Attributes::BYTES] {
         let mut reply = [0; 16 + Attributes::BYTES];
         let mut out = &mut reply[..];
@@ -89,6 +90,7 @@ pub struct Entry {
 impl Entry {
     pub(super) const BYTES: usize = 40 + Attributes::BYTES;
 
+    /// As `fuse_entry_out`: the answer to a request that finds or makes a name.
     pub fn encode(&self) -> [u8; Entry::BYTES] {
         let mut reply = [0; Entry::BYTES];
         self.put(&mut &mut reply[..]);
@@ -125,6 +127,7 @@ impl From<Entry> for Found {
 }
 
 impl Found {
+    /// As `fuse_entry_out`: the answer to a lookup, also where nothing was found.
     pub fn encode(&self) -> [u8; Entry::BYTES] {
         match *self {
             Found::Entry(entry) => entry.encode(),

@@ -6,14 +6,17 @@ use bytes::{Buf as _, Bytes};
 pub(super) struct Body(pub Bytes);
 
 impl Body {
+    /// Takes four bytes as a number in the machine's own order.
     pub fn u32(&mut self) -> Option<u32> {
         self.0.try_get_u32_ne().ok()
     }
 
+    /// Takes eight bytes as a number in the machine's own order.
     pub fn u64(&mut self) -> Option<u64> {
         self.0.try_get_u64_ne().ok()
     }
 
+    /// Passes over padding, or over fields that are of no use here.
     pub fn skip(&mut self, bytes: usize) -> Option<()> {
         (self.0.len() >= bytes).then(|| self.0.advance(bytes))
     }

@@ -10,42 +10,75 @@ pub struct Errno(u16);
 const BOUND: u32 = 512;
 
 impl Errno {
+    /// Only the owner or root may do that.
     pub const PERM: Errno = Errno(1);
+    /// There is no such name in the directory.
     pub const NOENT: Errno = Errno(2);
+    /// The request was given up because its caller had a signal.
     pub const INTR: Errno = Errno(4);
+    /// Data cannot be read or written; also what an error without a valid number becomes.
     pub const IO: Errno = Errno(5);
+    /// A seek finds no data or hole from that offset on.
     pub const NXIO: Errno = Errno(6);
+    /// The handle is of no open file, or of one that is not open for that.
     pub const BADF: Errno = Errno(9);
+    /// A lock is another's, and the caller does not want to wait.
     pub const AGAIN: Errno = Errno(11);
+    /// There is no memory for the request.
     pub const NOMEM: Errno = Errno(12);
+    /// Mode or ACL forbid it.
     pub const ACCES: Errno = Errno(13);
+    /// The file or directory is in use in a way that excludes this.
     pub const BUSY: Errno = Errno(16);
+    /// The name, or the xattr, is there already.
     pub const EXIST: Errno = Errno(17);
+    /// A link or rename would lead from one file system to another.
     pub const XDEV: Errno = Errno(18);
+    /// The kind of file does not support the operation.
     pub const NODEV: Errno = Errno(19);
+    /// A directory is needed, and the node is none.
     pub const NOTDIR: Errno = Errno(20);
+    /// The node is a directory, and the operation is not for those.
     pub const ISDIR: Errno = Errno(21);
+    /// An argument makes no sense, or the request cannot be decoded.
     pub const INVAL: Errno = Errno(22);
+    /// The file knows no such ioctl(2).
     pub const NOTTY: Errno = Errno(25);
+    /// The file is a program that is running.
     pub const TXTBSY: Errno = Errno(26);
+    /// The file would grow beyond the largest size there is.
     pub const FBIG: Errno = Errno(27);
+    /// No space is left for data or names.
     pub const NOSPC: Errno = Errno(28);
+    /// The file system takes no changes.
     pub const ROFS: Errno = Errno(30);
+    /// The file has as many names as it can have.
     pub const MLINK: Errno = Errno(31);
+    /// An xattr's value, or the list of names, is longer than the caller's room.
     pub const RANGE: Errno = Errno(34);
+    /// Waiting for the lock could never end.
     pub const DEADLK: Errno = Errno(35);
+    /// A name has more than `NAME_BYTES_MAX` bytes.
     pub const NAMETOOLONG: Errno = Errno(36);
+    /// Too many locks are held or waited for.
     pub const NOLCK: Errno = Errno(37);
     /// The kernel remembers it for most operations, and does not ask again.
     pub const NOSYS: Errno = Errno(38);
+    /// The directory that is to be removed or replaced still has names in it.
     pub const NOTEMPTY: Errno = Errno(39);
+    /// Too many symbolic links lie on a path.
     pub const LOOP: Errno = Errno(40);
     /// There is no such xattr.
     pub const NODATA: Errno = Errno(61);
+    /// The kernel's FUSE is older than what is spoken here.
     pub const PROTO: Errno = Errno(71);
+    /// A value does not fit its field, such as a file's handle of more than 32 bits.
     pub const OVERFLOW: Errno = Errno(75);
+    /// This case of an operation is not supported. Unlike after `NOSYS`, the kernel asks again.
     pub const OPNOTSUPP: Errno = Errno(95);
+    /// The node no longer exists. Where a path led to it, the kernel looks that up anew.
     pub const STALE: Errno = Errno(116);
+    /// A quota is used up.
     pub const DQUOT: Errno = Errno(122);
 
     /// `code` as it is positive. What is no error of a file becomes [`Errno::IO`].
@@ -53,6 +86,7 @@ impl Errno {
         if code == 0 || code >= BOUND { Errno::IO } else { Errno(code as u16) }
     }
 
+    /// The positive number, from 1 to 511. A reply's header has it negated.
     pub const fn code(self) -> u32 {
         self.0 as u32
     }

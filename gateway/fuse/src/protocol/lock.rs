@@ -19,6 +19,7 @@ pub struct Lock {
     pub is_flock: bool,
 }
 
+/// What is wanted of a range: `F_RDLCK`, `F_WRLCK` or `F_UNLCK` of fcntl(2).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum LockKind {
     Shared,

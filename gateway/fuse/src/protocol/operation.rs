@@ -170,6 +170,7 @@ pub struct Write {
     pub from_cache: bool,
 }
 
+/// An extended attribute that a node is to have, as setxattr(2) gives it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SetXattr {
     pub name: Bytes,

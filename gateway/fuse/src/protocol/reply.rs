@@ -34,6 +34,7 @@ pub struct Opened {
 }
 
 impl Opened {
+    /// As `fuse_open_out`: the handle, and the switches as `FOPEN_` flags.
     pub fn encode(&self) -> [u8; 16] {
         let flags = u32::from(self.direct_io)
             | u32::from(self.keep_cache) << 1
@@ -62,6 +63,7 @@ pub struct Statfs {
 }
 
 impl Statfs {
+    /// As `fuse_statfs_out`, with `NAME_BYTES_MAX` as the longest name.
     pub fn encode(&self) -> [u8; 80] {
         let mut reply = [0; 80];
         let mut out = &mut reply[..];

@@ -40,6 +40,7 @@ pub struct ClientFlags {
 }
 
 impl ClientFlags {
+    /// Reads the client's answer to the greeting. A flag that is not known ends the connection.
     pub fn decode(bytes: [u8; CLIENT_FLAGS_BYTES]) -> Result<ClientFlags, HandshakeError> {
         let flags = u32::from_be_bytes(bytes);
         let known = u32::from(FLAG_FIXED_NEWSTYLE | FLAG_NO_ZEROES);
@@ -61,6 +62,8 @@ pub struct OptionHeader {
 }
 
 impl OptionHeader {
+    /// Reads what stands before an option's data. A wrong magic, or more data than
+    /// `MAX_SKIP_BYTES`, ends the connection.
     pub fn decode(bytes: &[u8; OPTION_HEADER_BYTES]) -> Result<OptionHeader, HandshakeError> {
         let mut reader = Reader(bytes);
         let magic = reader.u64().unwrap_or_default();

@@ -34,6 +34,7 @@ impl OptionReply<'_> {
         self.out.put_u32(length as u32);
     }
 
+    /// Accepts the option; the last reply to it.
     pub fn ack(&mut self) {
         self.header(REP_ACK, 0);
     }
@@ -54,6 +55,7 @@ impl OptionReply<'_> {
         self.out.put_slice(description.as_bytes());
     }
 
+    /// Tells the export's size in bytes and its transmission flags.
     pub fn info_export(&mut self, size: u64, flags: u16) {
         self.header(REP_INFO, 12);
         self.out.put_u16(INFO_EXPORT);
@@ -61,10 +63,13 @@ impl OptionReply<'_> {
         self.out.put_u16(flags);
     }
 
+    /// Tells the export's own name. It is not clipped: the caller keeps it within
+    /// `MAX_STRING_BYTES`.
     pub fn info_name(&mut self, name: &str) {
         self.info_text(INFO_NAME, name);
     }
 
+    /// Tells the export's text for people, clipped to `MAX_STRING_BYTES`.
     pub fn info_description(&mut self, description: &str) {
         self.info_text(INFO_DESCRIPTION, clip(description));
     }
@@ -75,6 +80,7 @@ impl OptionReply<'_> {
         self.out.put_slice(text.as_bytes());
     }
 
+    /// Tells how requests are to be aligned, and how long they may be.
     pub fn info_block_size(&mut self, sizes: BlockSizes) {
         self.header(REP_INFO, 14);
         self.out.put_u16(INFO_BLOCK_SIZE);
@@ -83,6 +89,7 @@ impl OptionReply<'_> {
         self.out.put_u32(sizes.maximum);
     }
 
+    /// Names a metadata context, with the id that replies to block status will have for it.
     pub fn meta_context(&mut self, id: u32, name: &str) {
         self.header(REP_META_CONTEXT, 4 + name.len());
         self.out.put_u32(id);

@@ -2,8 +2,9 @@
 //!
 //! ```text
 //!   simple:      magic u32, errno u32, cookie u64 [, data of a read]
-//!   structured:  magic u32, flags u16, type u16, cookie u64, length u32, payload       ─┐ one or more chunks,
-//!   extended:    magic u32, flags u16, type u16, cookie u64, offset u64, length u64, … ─┘ the last flagged DONE
+//!   structured:  magic u32, flags u16, type u16, cookie u64, length u32, payload
+//!   extended:    magic u32, flags u16, type u16, cookie u64, offset u64, length u64, payload
+//!                (structured and extended: one or more chunks, the last flagged DONE)
 //! ```
 
 use bytes::BufMut;
@@ -36,6 +37,7 @@ pub struct ReplyTo {
 }
 
 impl ReplyStyle {
+    /// Whether reads are answered in chunks, so that holes need not cross the wire.
     pub fn chunked(self) -> bool {
         self != ReplyStyle::Simple
     }

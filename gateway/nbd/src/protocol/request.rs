@@ -2,14 +2,18 @@
 //! accepts.
 //!
 //! ```text
-//!   compact:   magic u32, flags u16, command u16, cookie u64, offset u64, length u32 [, length bytes if WRITE]
-//!   extended:  magic u32, flags u16, command u16, cookie u64, offset u64, length u64 [, length bytes if PAYLOAD_LEN]
+//!   compact:   magic u32, flags u16, command u16, cookie u64, offset u64, length u32
+//!              [, length bytes if WRITE]
+//!   extended:  magic u32, flags u16, command u16, cookie u64, offset u64, length u64
+//!              [, length bytes if PAYLOAD_LEN]
 //! ```
 
 use super::*;
 use nacre_gateway::{BlockSizes, Errno, Failure};
 
+/// Length of a request's header, with its magic, unless extended headers are negotiated.
 pub const COMPACT_REQUEST_BYTES: usize = 28;
+/// Length of a request's header, with its magic, once extended headers are negotiated.
 pub const EXTENDED_REQUEST_BYTES: usize = 32;
 
 /// A request as it stands on the wire, before anything is known about its payload.
@@ -28,6 +32,7 @@ pub struct RequestHeader {
 pub struct BadMagic(pub u32);
 
 impl RequestHeader {
+    /// How many bytes of the stream a header takes, with or without extended headers.
     pub fn bytes(extended: bool) -> usize {
         if extended { EXTENDED_REQUEST_BYTES } else { COMPACT_REQUEST_BYTES }
     }

@@ -9,9 +9,11 @@
 //!                 header            room in the budget          payload there
 //!      Header ──────────────► Admit ───────────────────► Payload ─────────────► running ──► output
 //!        ▲                      │ refused: Skip its payload, then reply              │
-//!        └──────────────────────┴──────────────────── next request ◄────────────────┘ (at once, not when it is done)
+//!        └──────────────────────┴──────────────────── next request ◄─────────────────┘
+//!                                                     (at once, not when it is done)
 //!
-//!      Open ── DISC, end of stream, violation, stop ──► Draining ── nothing running, all sent ──► closed
+//!      Open ─────────────────────────────────────────► Draining ──────────────────────────► closed
+//!             DISC, end of stream, violation, stop               nothing running, all sent
 //! ```
 //!
 //! Reading pauses in `Admit` while the budget is used up. A request that was started always runs to

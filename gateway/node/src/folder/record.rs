@@ -65,11 +65,13 @@ impl From<Holds> for Content {
 }
 
 impl VolumeRecord {
+    /// What the volume was made from; `None` if it began blank.
     pub fn source(&self) -> Option<Source> {
         let snapshot = self.wishes.snapshot.clone().map(Source::Snapshot);
         snapshot.or_else(|| self.wishes.volume.clone().map(Source::Volume))
     }
 
+    /// The volume as callers see it. `holder` says in words who has it attached for writing.
     pub fn shown(&self, id: &str, holder: Option<String>) -> Volume {
         Volume {
             id: id.into(),
@@ -84,6 +86,7 @@ impl VolumeRecord {
 }
 
 impl SnapshotRecord {
+    /// The snapshot as callers see it. It is of no group: a folder has none.
     pub fn shown(&self, id: &str) -> Snapshot {
         Snapshot {
             id: id.into(),
@@ -135,6 +138,7 @@ impl<R: Serialize + DeserializeOwned> Shelf<R> {
         self.folder.join(format!("{id}.json"))
     }
 
+    /// Adds or replaces a record: in its file first, and in memory only if that worked.
     pub fn put(&mut self, id: &str, record: R) -> Result<&R, Refusal> {
         let file = self.file(id);
         let text = serde_json::to_vec_pretty(&record).map_err(|error| broken(&file, error))?;
@@ -143,6 +147,7 @@ impl<R: Serialize + DeserializeOwned> Shelf<R> {
         Ok(&self.records[id])
     }
 
+    /// Removes a record's file and then its data. An unknown id counts as removed.
     pub fn remove(&mut self, id: &str) -> Result<(), Refusal> {
         if self.records.contains_key(id) {
             for file in [self.file(id), self.data(id)] {

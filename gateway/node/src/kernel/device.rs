@@ -32,7 +32,8 @@ pub struct BlockDevice {
 }
 
 impl BlockDevice {
-    /// Makes a loop device of a file that this process may be serving: nothing here blocks its thread.
+    /// Makes a loop device of a file that this process may be serving: nothing here blocks its
+    /// thread.
     pub async fn of_file(file: &Path, read_only: bool) -> Result<BlockDevice, Refusal> {
         let mut arguments = vec!["--find", "--show", "--direct-io=on"];
         if read_only {
@@ -49,6 +50,7 @@ impl BlockDevice {
         BlockDevice { name: name.into(), use_number: use_number(name) }
     }
 
+    /// Which driver made it, going by its name.
     pub fn driver(&self) -> Driver {
         match self.name.trim_end_matches(char::is_numeric) {
             "ublkb" => Driver::Ublk,
@@ -93,6 +95,7 @@ impl BlockDevice {
         Path::new("/sys/block").join(&self.name).join(what)
     }
 
+    /// Its node below `/dev`, such as `/dev/loop3`.
     pub fn path(&self) -> PathBuf {
         Path::new("/dev").join(&self.name)
     }

@@ -1,7 +1,7 @@
 //! A volume as one regular file, over FUSE. The loop device on it is what people see.
 //!
-//! Requests run side by side, as many as the kernel sends and memory allows. One that was begun runs
-//! to its end and is answered before [`serve`] returns in order.
+//! Requests run side by side, as many as the kernel sends and memory allows. One that was begun
+//! runs to its end and is answered before [`serve`] returns in order.
 
 use super::request::{DATA_BYTES_MAX, LENGTH_MAX, REQUEST_BYTES, errno, read, slices, write, zero};
 use nacre_fuse::Connection;

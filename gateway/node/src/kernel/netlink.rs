@@ -16,6 +16,7 @@ const HEADER_BYTES: usize = 20;
 /// Marks an attribute that holds others.
 pub const NESTED: u16 = 1 << 15;
 
+/// Encodes one attribute, padded to four bytes. With its header it must be shorter than 64 KiB.
 pub fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
     let length = 4 + value.len() as u16;
     let mut bytes = [&length.to_ne_bytes(), &kind.to_ne_bytes(), value].concat();

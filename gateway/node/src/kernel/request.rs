@@ -45,6 +45,7 @@ impl Request {
     }
 }
 
+/// Logs a failed request, and gives the positive errno that the kernel is told.
 pub fn errno(failure: &Failure) -> u32 {
     tracing::debug!(%failure, "a request of a device failed");
     match failure.errno {
@@ -65,6 +66,8 @@ pub async fn read(
     if length == 0 { Ok(Vec::new()) } else { export.read(offset, length).await }
 }
 
+/// What was read, as slices to write out in a row. Holes point into shared zeroes: nothing is
+/// copied.
 pub fn slices(segments: &[Segment]) -> Vec<&[u8]> {
     let mut slices = Vec::with_capacity(segments.len());
     for segment in segments {
@@ -93,6 +96,8 @@ fn check_write(export: &dyn Export, offset: u64, length: u64) -> Result<(), Fail
     }
 }
 
+/// Writes to a volume, and waits for as long as the cluster is full. `NoSpace` means only that the
+/// range reaches beyond the volume's end.
 pub async fn write(export: Rc<dyn Export>, offset: u64, data: Bytes) -> Result<(), Failure> {
     check_write(&*export, offset, data.len() as u64)?;
     if data.is_empty() {
@@ -101,6 +106,8 @@ pub async fn write(export: Rc<dyn Export>, offset: u64, data: Bytes) -> Result<(
     when_there_is_space(|| export.clone().write(offset, data.clone(), false)).await
 }
 
+/// Makes a range read as zeroes, and lets its space go. Like `write`, it waits while the cluster is
+/// full.
 pub async fn zero(export: Rc<dyn Export>, offset: u64, length: u64) -> Result<(), Failure> {
     check_write(&*export, offset, length)?;
     if length == 0 {

@@ -6,6 +6,7 @@ use std::fmt;
 use std::path::Path;
 use std::str::FromStr;
 
+/// A kind of file system that a volume can be formatted with and mounted as.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum FileSystem {
     #[default]
@@ -15,8 +16,10 @@ pub enum FileSystem {
 }
 
 impl FileSystem {
+    /// Every kind there is; names are parsed by looking through them.
     pub const ALL: [FileSystem; 3] = [FileSystem::Ext4, FileSystem::Xfs, FileSystem::Btrfs];
 
+    /// The word for it in `mount -t`, in the table of mounts, and in the parameter `fstype`.
     pub fn name(self) -> &'static str {
         match self {
             FileSystem::Ext4 => "ext4",

@@ -56,15 +56,19 @@ pub struct Mounts {
 }
 
 impl Mounts {
+    /// Mounts of the cluster's `volumes` over this machine's `devices`. Nothing is read here: each
+    /// call asks the kernel what there is.
     pub fn new(volumes: Arc<dyn Volumes>, devices: Arc<dyn Devices>) -> Mounts {
         let statistics = Joined::new(STATISTICS_PATIENCE);
         Mounts { volumes, devices, works: Joined::default(), statistics }
     }
 
+    /// The cluster's volumes that these mounts are made of.
     pub fn volumes(&self) -> &Arc<dyn Volumes> {
         &self.volumes
     }
 
+    /// This machine's devices. Calls made through this do not wait for the works on a volume.
     pub fn devices(&self) -> &Arc<dyn Devices> {
         &self.devices
     }
@@ -129,8 +133,8 @@ impl Mounts {
         .await
     }
 
-    /// Shows the files of a volume that is mounted on `staged` at a further folder as well, which is
-    /// made if only it is missing.
+    /// Shows the files of a volume that is mounted on `staged` at a further folder as well, which
+    /// is made if only it is missing.
     pub async fn bind(
         &self,
         volume: &str,

@@ -64,8 +64,8 @@ async fn mount(
         step.is(format!("mounting {kind}"));
         mount_device(device, kind, target, &wanted.options).await?;
         if fresh && kind == FileSystem::Ext4 {
-            // Databases and container engines want a new volume to be empty. e2fsck makes the folder
-            // when it needs one.
+            // Databases and container engines want a new volume to be empty. e2fsck makes the
+            // folder when it needs one.
             let _ = run("rmdir", [&target.join("lost+found")]).await?;
         }
         kind

@@ -3,6 +3,7 @@
 use crate::Refusal;
 use std::path::Path;
 
+/// Space and inodes of a mounted file system, as statvfs(3) tells them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Statistics {
     pub bytes_total: u64,

@@ -33,8 +33,8 @@ impl Mount {
         self.number == device || (self.number.0 == 0 && number_of(&self.source) == Some(device))
     }
 
-    /// The device that keeps this mount busy, and is kept busy by it: of the file system, or the one
-    /// whose node is mounted.
+    /// The device that keeps this mount busy, and is kept busy by it: of the file system, or the
+    /// one whose node is mounted.
     pub(crate) fn device(&self) -> (u32, u32) {
         let node = || Path::new("/dev").join(self.root.strip_prefix("/").unwrap_or(&self.root));
         let of_node = (self.file_system == "devtmpfs").then(|| number_of(&node())).flatten();
@@ -46,6 +46,8 @@ impl Mount {
         self.shows(device) || self.device() == device
     }
 
+    /// Whether this mount has the option `ro`. The file system below it may be read-only without
+    /// that.
     pub fn read_only(&self) -> bool {
         self.options.split(',').any(|option| option == "ro")
     }
@@ -83,6 +85,7 @@ impl Table {
         Table::parse(&fs::read(format!("/proc/{process}/mountinfo"))?)
     }
 
+    /// Reads the text of a `mountinfo` file. `InvalidData` if any line is no mount.
     pub fn parse(text: &[u8]) -> io::Result<Table> {
         let lines = text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
         let mounts = lines.map(|line| {
@@ -94,6 +97,7 @@ impl Table {
         mounts.collect::<io::Result<_>>().map(Table)
     }
 
+    /// All mounts in the kernel's order, those included that others cover.
     pub fn mounts(&self) -> &[Mount] {
         &self.0
     }

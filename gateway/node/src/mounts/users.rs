@@ -1,7 +1,7 @@
 //! Who uses a device or its file system: the processes, and the mounts in every mount namespace.
 //!
-//! All of it is read from `/proc`, and no path of the file system itself is looked at: one that does
-//! not answer keeps nobody here.
+//! All of it is read from `/proc`, and no path of the file system itself is looked at: one that
+//! does not answer keeps nobody here.
 
 use super::table::{Mount, Table, ends_with};
 use crate::aside::aside;

@@ -4,6 +4,7 @@ use nacre_bucket::Right;
 
 macro_rules! actions {
     ($($name:ident $(: $right:ident)?,)*) => {
+        /// What a request needs the right for, named as in AWS's policies.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
         pub enum Action {
             $($name,)*

@@ -1,5 +1,5 @@
-//! The parts of a form, as RFC 7578 has them. The file comes last: what follows it does not count. Its
-//! name, without folders, stands for `${filename}` in the key.
+//! The parts of a form, as RFC 7578 has them. The file comes last: what follows it does not count.
+//! Its name, without folders, stands for `${filename}` in the key.
 
 use bytes::Bytes;
 
@@ -9,6 +9,7 @@ const FIELDS_MAX: usize = 200;
 /// Of a key, and of the file's name that may occur in it.
 const KEY_BYTES_MAX: usize = 1024;
 
+/// A form that was taken apart: its fields of text, and the content of its file.
 pub struct Fields {
     /// By names in small letters.
     all: Vec<(String, String)>,
@@ -34,6 +35,8 @@ fn parameter(line: &str, name: &str) -> Option<String> {
 }
 
 impl Fields {
+    /// Takes a whole form apart. `None` if it is malformed, has no file, has a field twice, or
+    /// exceeds the bounds on fields.
     pub fn parse(form: Bytes, boundary: &str) -> Option<Fields> {
         let mut all: Vec<(String, String)> = Vec::new();
         let end = format!("\r\n--{boundary}");
@@ -74,10 +77,12 @@ impl Fields {
         }
     }
 
+    /// Names and values in the order of the form, without the file. Names are in small letters.
     pub fn all(&self) -> &[(String, String)] {
         &self.all
     }
 
+    /// The value of a field; `name` must be in small letters.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.all.iter().find(|(known, _)| known == name).map(|(_, value)| &**value)
     }

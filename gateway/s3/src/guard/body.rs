@@ -29,11 +29,15 @@ pub enum BodyError {
 pub struct Unread(Arc<Mutex<Option<Incoming>>>);
 
 impl Unread {
+    /// The rest of the body, to be drained. `None` while its reader still has it, or if it was read
+    /// to its end.
     pub fn take(&self) -> Option<Incoming> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 }
 
+/// A request's body that fails when no byte comes for too long, and whose chunks are checked on the
+/// way.
 pub struct Guarded {
     inner: Option<Incoming>,
     chunks: Option<Chunks>,
@@ -44,6 +48,8 @@ pub struct Guarded {
 }
 
 impl Guarded {
+    /// Guards a body; `chunks` is for one that comes in Amazon's chunks, `timeout` the longest
+    /// pause. The `Unread` gets what is left when the body is dropped.
     pub fn new(inner: Incoming, chunks: Option<Chunks>, timeout: Duration) -> (Guarded, Unread) {
         let (unread, idle) = (Unread::default(), Box::pin(sleep(timeout)));
         let (inner, ready) = (Some(inner), VecDeque::new());

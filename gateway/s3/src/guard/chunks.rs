@@ -1,7 +1,7 @@
-//! Bodies in Amazon's own chunks: `SIZE[;chunk-signature=..]`, that many bytes, and so on to a chunk
-//! of size 0. s3s gathers each chunk before it hands it on, and some SDKs send all of a body as one.
-//! Where chunks are not signed they are cut anew, as the bytes come; where they are, large ones are
-//! refused.
+//! Bodies in Amazon's own chunks: `SIZE[;chunk-signature=..]`, that many bytes, and so on to a
+//! chunk of size 0. s3s gathers each chunk before it hands it on, and some SDKs send all of a body
+//! as one. Where chunks are not signed they are cut anew, as the bytes come; where they are, large
+//! ones are refused.
 
 use super::body::BodyError;
 use bytes::Bytes;
@@ -22,6 +22,7 @@ enum At {
     Rest,
 }
 
+/// Follows the chunks of one body, in whatever pieces its bytes arrive.
 #[derive(Debug)]
 pub struct Chunks {
     is_signed: bool,
@@ -29,6 +30,8 @@ pub struct Chunks {
 }
 
 impl Chunks {
+    /// Stands before a body's first chunk. Signed chunks are handed on as they are, up to 16 MiB
+    /// each.
     pub fn new(is_signed: bool) -> Chunks {
         Chunks { is_signed, at: At::Head(Vec::new()) }
     }

@@ -27,6 +27,7 @@ const NOT_IN_OLD: [&str; 11] = [
     "session",
 ];
 
+/// The error for a signature of version 2, where `Config::old_signatures` is off.
 pub fn too_old() -> S3Error {
     s3_error!(AccessDenied, "signatures of version 2 are not taken: use version 4")
 }

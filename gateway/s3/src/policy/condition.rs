@@ -69,6 +69,7 @@ enum Of {
     Any,
 }
 
+/// One test of a statement: a key of the request, compared by an operator with a list of values.
 #[derive(Debug)]
 pub struct Condition {
     key: String,
@@ -120,6 +121,8 @@ fn is_in(address: IpAddr, network: IpAddr, bits: u32) -> bool {
 }
 
 impl Condition {
+    /// Reads one key under an operator. The error says, for the policy's author, which key,
+    /// operator or value is not understood.
     pub fn parse(operator: &str, key: &str, values: &[String]) -> Result<Condition, String> {
         if !is_known(key) {
             return Err(format!("the condition key '{key}' is not known here"));
@@ -165,6 +168,8 @@ impl Condition {
         Ok(Condition { key: key.into(), wanted, of, negated, if_exists, presence })
     }
 
+    /// Whether a request passes the test. Once `steps` have run out the answer means nothing, and
+    /// the policy denies.
     pub fn holds(&self, facts: &dyn Facts, steps: &Steps) -> bool {
         let values = facts.values(&self.key);
         if let Some(presence) = self.presence {

@@ -22,11 +22,13 @@ impl Steps {
         self.are_left()
     }
 
+    /// Whether the budget has lasted: if not, some match may have been cut short.
     pub fn are_left(&self) -> bool {
         self.0.get() > 0
     }
 }
 
+/// An action, a resource or a condition's value in a policy, as requests are matched against it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Pattern(Vec<Piece>);
 
@@ -40,6 +42,8 @@ enum Piece {
 }
 
 impl Pattern {
+    /// Reads a pattern, in which `${*}`, `${?}` and `${$}` stand for those characters. Any other
+    /// variable than `${aws:username}` is an error.
     pub fn parse(text: &str) -> Result<Pattern, String> {
         let (mut pieces, mut rest) = (Vec::new(), text);
         while let Some(first) = rest.chars().next() {
@@ -80,6 +84,8 @@ impl Pattern {
         self.0.iter().all(|piece| matches!(piece, Piece::Text(_)))
     }
 
+    /// Whether all of `text` matches. False also if the pattern has the account's name and `user`
+    /// is `None`, or if `steps` run out.
     pub fn matches(&self, text: &str, user: Option<&str>, steps: &Steps) -> bool {
         if !steps.take(text.len() + self.0.len()) {
             return false;

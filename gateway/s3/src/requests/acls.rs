@@ -12,6 +12,7 @@ use nacre_index::{Amend, Get};
 use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
+/// Answers `GetBucketAcl`. A bucket without an ACL shows full control for its owner.
 pub async fn get_bucket_acl(
     gateway: &Inner,
     request: S3Request<GetBucketAclInput>,
@@ -23,6 +24,8 @@ pub async fn get_bucket_acl(
     Ok(S3Response::new(GetBucketAclOutput { grants: shown(acl, of), owner: Some(owner(of)) }))
 }
 
+/// Answers `PutBucketAcl`: replaces the ACL with that of the headers, or else of the XML. Refused
+/// under `BucketOwnerEnforced`.
 pub async fn put_bucket_acl(
     gateway: &Inner,
     request: S3Request<PutBucketAclInput>,
@@ -52,6 +55,8 @@ fn nothing() -> s3s::S3Error {
     s3_error!(MissingSecurityHeader, "which ACL?")
 }
 
+/// Answers `GetObjectAcl`. Under `BucketOwnerEnforced` it shows the bucket's owner alone, whatever
+/// is stored.
 pub async fn get_object_acl(
     gateway: &Inner,
     request: S3Request<GetObjectAclInput>,
@@ -70,6 +75,8 @@ pub async fn get_object_acl(
     Ok(S3Response::new(GetObjectAclOutput { grants, owner, ..Default::default() }))
 }
 
+/// Answers `PutObjectAcl`: replaces the ACL of one version, and makes no new one. Refused under
+/// `BucketOwnerEnforced`.
 pub async fn put_object_acl(
     gateway: &Inner,
     request: S3Request<PutObjectAclInput>,

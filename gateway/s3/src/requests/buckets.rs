@@ -14,6 +14,8 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 const BUCKETS_MAX: i32 = 10_000;
 
+/// Answers `CreateBucket`, for signed requests only. Its owner may ask again, with the same ACL and
+/// object lock, and is answered as before.
 pub async fn create_bucket(
     gateway: &Inner,
     request: S3Request<CreateBucketInput>,
@@ -52,6 +54,7 @@ pub async fn create_bucket(
     Ok(S3Response::new(CreateBucketOutput { location }))
 }
 
+/// Answers `DeleteBucket`. Unfinished uploads go with the bucket; objects make it `BucketNotEmpty`.
 pub async fn delete_bucket(
     gateway: &Inner,
     request: S3Request<DeleteBucketInput>,
@@ -63,6 +66,7 @@ pub async fn delete_bucket(
     Ok(S3Response::new(DeleteBucketOutput::default()))
 }
 
+/// Answers `HeadBucket`: succeeds if the bucket exists and the sender may list it.
 pub async fn head_bucket(
     gateway: &Inner,
     request: S3Request<HeadBucketInput>,
@@ -73,6 +77,8 @@ pub async fn head_bucket(
     Ok(S3Response::new(HeadBucketOutput::default()))
 }
 
+/// Answers `ListBuckets` with up to 10,000 of the sender's own. An unsigned request gets an empty
+/// list.
 pub async fn list_buckets(
     gateway: &Inner,
     request: S3Request<ListBucketsInput>,
@@ -101,6 +107,7 @@ pub async fn list_buckets(
     }))
 }
 
+/// Answers `GetBucketLocation` with the region that was named when the bucket was made, if any.
 pub async fn get_bucket_location(
     gateway: &Inner,
     request: S3Request<GetBucketLocationInput>,
@@ -113,6 +120,7 @@ pub async fn get_bucket_location(
     Ok(S3Response::new(GetBucketLocationOutput { location_constraint }))
 }
 
+/// Answers `GetBucketVersioning`. There is no status if versioning was never set.
 pub async fn get_bucket_versioning(
     gateway: &Inner,
     request: S3Request<GetBucketVersioningInput>,
@@ -130,6 +138,8 @@ pub async fn get_bucket_versioning(
     Ok(S3Response::new(GetBucketVersioningOutput { status, ..Default::default() }))
 }
 
+/// Answers `PutBucketVersioning`. Versioning can be enabled or suspended, but never turned off;
+/// with object lock it cannot be suspended.
 pub async fn put_bucket_versioning(
     gateway: &Inner,
     request: S3Request<PutBucketVersioningInput>,

@@ -85,6 +85,8 @@ fn asked_of_target(headers: &HeaderMap, name: &str) -> S3Result<Option<ETagCondi
     value.transpose().map_err(wrong)
 }
 
+/// Answers `CopyObject`. The copy keeps the source's ETag and checksum, and its metadata and tags
+/// unless the request replaces them.
 pub async fn copy_object(
     gateway: &Inner,
     request: S3Request<CopyObjectInput>,
@@ -150,6 +152,8 @@ pub async fn copy_object(
     Err(s3_error!(SlowDown, "the source changes too fast"))
 }
 
+/// Answers `UploadPartCopy`: reads the source, or a range of it, through this gateway and writes it
+/// as a part.
 pub async fn upload_part_copy(
     gateway: &Inner,
     request: S3Request<UploadPartCopyInput>,

@@ -40,6 +40,8 @@ fn failed(object: &ObjectIdentifier, code: &str, message: &str) -> Error {
     }
 }
 
+/// Answers `DeleteObject`: removes a version, or hides the key behind a delete marker. A locked
+/// version is `AccessDenied`.
 pub async fn delete_object(
     gateway: &Inner,
     request: S3Request<DeleteObjectInput>,
@@ -75,6 +77,8 @@ pub async fn delete_object(
     Ok(S3Response::new(output))
 }
 
+/// Answers `DeleteObjects` for 1 to 1,000 keys, each allowed or refused by itself. Governance is
+/// bypassed only if the sender may do so for all of them.
 pub async fn delete_objects(
     gateway: &Inner,
     request: S3Request<DeleteObjectsInput>,

@@ -40,7 +40,8 @@ macro_rules! reading {
     };
 }
 
-/// A version that is an object, with which the sender may do that, and that he does not have already.
+/// A version that is an object, with which the sender may do that, and that he does not have
+/// already.
 pub async fn find(asker: &Asker, bucket: &Bucket, action: Action, get: Get) -> S3Result<Got> {
     find_for(asker, bucket, (action, None), get).await
 }
@@ -180,6 +181,8 @@ fn refuse_keys(headers: &HeaderMap) -> S3Result<()> {
     }
 }
 
+/// Answers `GetObject` with a version's content, a range of it, or one part. A blob is read as the
+/// client takes it.
 pub async fn get_object(
     gateway: &Inner,
     request: S3Request<GetObjectInput>,
@@ -220,6 +223,7 @@ pub async fn get_object(
     Ok(S3Response::with_status(output, status))
 }
 
+/// Answers `HeadObject`: rights, conditions and ranges as for `GetObject`, without the content.
 pub async fn head_object(
     gateway: &Inner,
     request: S3Request<HeadObjectInput>,
@@ -269,6 +273,8 @@ fn page_of(parts: &[SealedPart], max: Option<i32>, after: Option<i32>) -> GetObj
     }
 }
 
+/// Answers `GetObjectAttributes` with those that the request names; of parts, at most 1,000 at a
+/// time.
 pub async fn get_object_attributes(
     gateway: &Inner,
     request: S3Request<GetObjectAttributesInput>,
@@ -319,6 +325,8 @@ fn next(mut content: Content) -> Reading {
 }
 
 impl Outgoing {
+    /// A body of the `left` bytes that `content` will give. `room` is its share of the memory for
+    /// bodies, held until it is dropped.
     pub fn new(content: Content, left: u64, room: tokio::sync::OwnedSemaphorePermit) -> Outgoing {
         Outgoing { reading: SendWrapper::new(Some(next(content))), left, _room: room }
     }

@@ -14,6 +14,8 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 const KEYS_MAX: i32 = 1000;
 
+/// How many items a page may have: as asked, but at most 1,000, which is also the default. A
+/// negative number is refused.
 pub fn most(asked: Option<i32>) -> S3Result<u32> {
     let asked = asked.unwrap_or(KEYS_MAX).min(KEYS_MAX);
     u32::try_from(asked).map_err(|_| s3_error!(InvalidArgument, "at most {asked} items?"))
@@ -30,10 +32,12 @@ pub struct Names {
 }
 
 impl Names {
+    /// Names are escaped if the request has any `encoding-type`: S3 knows only `url`.
     pub fn of(encoding: &Option<EncodingType>) -> Names {
         Names { escaped: encoding.is_some() }
     }
 
+    /// A key or prefix as the answer has it: percent-encoded if that was asked for.
     pub fn show(self, name: &str) -> String {
         if self.escaped { escape(name) } else { name.into() }
     }
@@ -54,6 +58,7 @@ impl Names {
         self.show(&text(&item.name))
     }
 
+    /// The common prefixes among a page's items; `None` if there are none.
     pub fn prefixes(self, items: &[Item]) -> Option<Vec<CommonPrefix>> {
         let prefixes = items.iter().filter(|item| item.prefix);
         let prefixes = prefixes.map(|item| CommonPrefix { prefix: Some(self.item(item)) });
@@ -86,6 +91,7 @@ fn objects(items: &[Item], names: Names, with_owner: bool) -> Option<Vec<Object>
     Some(objects.map(|item| object(item, names, with_owner)).collect())
 }
 
+/// Answers `ListObjects`, version 1: a page of keys after `marker`, always with their owners.
 pub async fn list_objects(
     gateway: &Inner,
     request: S3Request<ListObjectsInput>,
@@ -124,6 +130,8 @@ fn token(name: &[u8]) -> String {
     URL_SAFE_NO_PAD.encode_to_string(name)
 }
 
+/// Answers `ListObjectsV2`: a page of keys after the continuation token, or else after
+/// `start-after`.
 pub async fn list_objects_v2(
     gateway: &Inner,
     request: S3Request<ListObjectsV2Input>,
@@ -162,6 +170,8 @@ pub async fn list_objects_v2(
     }))
 }
 
+/// Answers `ListObjectVersions`: a page of versions and delete markers, which the answer has in two
+/// lists.
 pub async fn list_object_versions(
     gateway: &Inner,
     request: S3Request<ListObjectVersionsInput>,

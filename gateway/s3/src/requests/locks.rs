@@ -12,6 +12,8 @@ use nacre_index::{Amend, Get, Got, Lock, Versioning};
 use s3s::dto::*;
 use s3s::{S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
+/// Answers `PutObjectLockConfiguration`: turns object lock on for good, and sets the default
+/// retention. Versioning must be enabled.
 pub async fn put_object_lock_configuration(
     gateway: &Inner,
     request: S3Request<PutObjectLockConfigurationInput>,
@@ -35,6 +37,7 @@ pub async fn put_object_lock_configuration(
     }
 }
 
+/// Answers `GetObjectLockConfiguration`; an error if the bucket has no object lock.
 pub async fn get_object_lock_configuration(
     gateway: &Inner,
     request: S3Request<GetObjectLockConfigurationInput>,
@@ -77,6 +80,8 @@ pub fn bypass(asker: &Asker, bucket: &Bucket, name: &str, asked: Option<bool>) -
     asked == Some(true) && asker.may(bucket, deed)
 }
 
+/// Answers `PutObjectRetention`: sets or removes how long a version is kept. The range judges
+/// whether the present retention allows that.
 pub async fn put_object_retention(
     gateway: &Inner,
     request: S3Request<PutObjectRetentionInput>,
@@ -106,6 +111,7 @@ fn no_lock() -> S3ErrorCode {
     S3ErrorCode::NoSuchObjectLockConfiguration
 }
 
+/// Answers `GetObjectRetention`; `NoSuchObjectLockConfiguration` if the version has none.
 pub async fn get_object_retention(
     gateway: &Inner,
     request: S3Request<GetObjectRetentionInput>,
@@ -118,6 +124,7 @@ pub async fn get_object_retention(
     Ok(S3Response::new(GetObjectRetentionOutput { retention }))
 }
 
+/// Answers `PutObjectLegalHold`: sets or lifts a version's hold, and leaves its retention as it is.
 pub async fn put_object_legal_hold(
     gateway: &Inner,
     request: S3Request<PutObjectLegalHoldInput>,
@@ -132,6 +139,7 @@ pub async fn put_object_legal_hold(
     Ok(S3Response::new(PutObjectLegalHoldOutput::default()))
 }
 
+/// Answers `GetObjectLegalHold`; `OFF` also for a version that never had one.
 pub async fn get_object_legal_hold(
     gateway: &Inner,
     request: S3Request<GetObjectLegalHoldInput>,

@@ -12,6 +12,7 @@ use nacre_index::{Object, Put};
 use s3s::dto::*;
 use s3s::{Body, S3Request, S3Response, S3Result, s3_error};
 
+/// Answers `PutObject`, for a body of at most 5 GiB.
 pub async fn put_object(
     gateway: &Inner,
     request: S3Request<PutObjectInput>,
@@ -28,6 +29,7 @@ pub async fn post_object(
     Err(s3_error!(MalformedPOSTRequest, "this is no form"))
 }
 
+/// Judges and stores an object for a sender who is known already: what `PutObject` and forms share.
 pub async fn put(
     gateway: &Inner,
     mut input: PutObjectInput,

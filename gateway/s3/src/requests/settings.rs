@@ -60,6 +60,8 @@ macro_rules! of {
     };
 }
 
+/// Answers `PutBucketPolicy`. Refuses a policy that is not understood in full, and a public one
+/// where the bucket blocks those.
 pub async fn put_bucket_policy(
     gateway: &Inner,
     request: S3Request<PutBucketPolicyInput>,
@@ -77,6 +79,7 @@ pub async fn put_bucket_policy(
     Ok(S3Response::new(PutBucketPolicyOutput::default()))
 }
 
+/// Answers `GetBucketPolicy` with the text as it was sent, or `NoSuchBucketPolicy`.
 pub async fn get_bucket_policy(
     gateway: &Inner,
     request: S3Request<GetBucketPolicyInput>,
@@ -88,6 +91,7 @@ pub async fn get_bucket_policy(
     Ok(S3Response::new(GetBucketPolicyOutput { policy: Some(policy.into()) }))
 }
 
+/// Answers `DeleteBucketPolicy`. The owner may do so whatever the policy says.
 pub async fn delete_bucket_policy(
     gateway: &Inner,
     request: S3Request<DeleteBucketPolicyInput>,
@@ -97,6 +101,8 @@ pub async fn delete_bucket_policy(
     Ok(S3Response::new(DeleteBucketPolicyOutput::default()))
 }
 
+/// Answers `GetBucketPolicyStatus`: public if the policy or the bucket's ACL is, whether or not
+/// public access is blocked.
 pub async fn get_bucket_policy_status(
     gateway: &Inner,
     request: S3Request<GetBucketPolicyStatusInput>,
@@ -112,6 +118,7 @@ pub async fn get_bucket_policy_status(
     Ok(S3Response::new(GetBucketPolicyStatusOutput { policy_status }))
 }
 
+/// Answers `PutBucketCors`: replaces all rules with 1 to 100 new ones.
 pub async fn put_bucket_cors(
     gateway: &Inner,
     request: S3Request<PutBucketCorsInput>,
@@ -137,6 +144,7 @@ pub async fn put_bucket_cors(
     Ok(S3Response::new(PutBucketCorsOutput::default()))
 }
 
+/// Answers `GetBucketCors`; `NoSuchCORSConfiguration` if the bucket has no rules.
 pub async fn get_bucket_cors(
     gateway: &Inner,
     request: S3Request<GetBucketCorsInput>,
@@ -147,6 +155,7 @@ pub async fn get_bucket_cors(
     Ok(S3Response::new(GetBucketCorsOutput { cors_rules: Some(cors.cors_rules) }))
 }
 
+/// Answers `DeleteBucketCors`, which needs the right `s3:PutBucketCORS`.
 pub async fn delete_bucket_cors(
     gateway: &Inner,
     request: S3Request<DeleteBucketCorsInput>,
@@ -156,6 +165,7 @@ pub async fn delete_bucket_cors(
     Ok(S3Response::new(DeleteBucketCorsOutput::default()))
 }
 
+/// Answers `PutBucketTagging`: replaces all tags of the bucket with at most 50 new ones.
 pub async fn put_bucket_tagging(
     gateway: &Inner,
     request: S3Request<PutBucketTaggingInput>,
@@ -169,6 +179,7 @@ pub async fn put_bucket_tagging(
     Ok(S3Response::new(PutBucketTaggingOutput::default()))
 }
 
+/// Answers `GetBucketTagging`; `NoSuchTagSet` if none were set.
 pub async fn get_bucket_tagging(
     gateway: &Inner,
     request: S3Request<GetBucketTaggingInput>,
@@ -179,6 +190,7 @@ pub async fn get_bucket_tagging(
     Ok(S3Response::new(GetBucketTaggingOutput { tag_set: tagging.tag_set }))
 }
 
+/// Answers `DeleteBucketTagging`, which needs the right `s3:PutBucketTagging`.
 pub async fn delete_bucket_tagging(
     gateway: &Inner,
     request: S3Request<DeleteBucketTaggingInput>,
@@ -188,6 +200,8 @@ pub async fn delete_bucket_tagging(
     Ok(S3Response::new(DeleteBucketTaggingOutput::default()))
 }
 
+/// Answers `PutPublicAccessBlock`: replaces all four switches. Stored ACLs and policies stay as
+/// they are.
 pub async fn put_public_access_block(
     gateway: &Inner,
     request: S3Request<PutPublicAccessBlockInput>,
@@ -199,6 +213,7 @@ pub async fn put_public_access_block(
     Ok(S3Response::new(PutPublicAccessBlockOutput::default()))
 }
 
+/// Answers `GetPublicAccessBlock`; status 404 if none was set.
 pub async fn get_public_access_block(
     gateway: &Inner,
     request: S3Request<GetPublicAccessBlockInput>,
@@ -217,6 +232,7 @@ pub async fn get_public_access_block(
     Ok(S3Response::new(GetPublicAccessBlockOutput { public_access_block_configuration }))
 }
 
+/// Answers `DeletePublicAccessBlock`, which needs the right `s3:PutBucketPublicAccessBlock`.
 pub async fn delete_public_access_block(
     gateway: &Inner,
     request: S3Request<DeletePublicAccessBlockInput>,
@@ -236,6 +252,8 @@ pub fn check_ownership(ownership: &ObjectOwnership) -> S3Result<()> {
     }
 }
 
+/// Answers `PutBucketOwnershipControls`, with exactly one rule. `BucketOwnerEnforced` is refused
+/// while the bucket's ACL lets others in.
 pub async fn put_bucket_ownership_controls(
     gateway: &Inner,
     request: S3Request<PutBucketOwnershipControlsInput>,
@@ -262,6 +280,7 @@ pub async fn put_bucket_ownership_controls(
     }
 }
 
+/// Answers `GetBucketOwnershipControls`; `OwnershipControlsNotFoundError` if none were set.
 pub async fn get_bucket_ownership_controls(
     gateway: &Inner,
     request: S3Request<GetBucketOwnershipControlsInput>,
@@ -273,6 +292,7 @@ pub async fn get_bucket_ownership_controls(
     Ok(S3Response::new(GetBucketOwnershipControlsOutput { ownership_controls }))
 }
 
+/// Answers `DeleteBucketOwnershipControls`: objects are their writers' again, and ACLs count.
 pub async fn delete_bucket_ownership_controls(
     gateway: &Inner,
     request: S3Request<DeleteBucketOwnershipControlsInput>,

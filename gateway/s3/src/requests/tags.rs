@@ -10,6 +10,7 @@ use nacre_index::{Amend, Field, Get, Tags};
 use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result};
 
+/// Answers `GetObjectTagging` with a version's tags, sorted by name.
 pub async fn get_object_tagging(
     gateway: &Inner,
     request: S3Request<GetObjectTaggingInput>,
@@ -43,6 +44,8 @@ async fn set(
     Ok(told(bucket.record.versioning, stored.order, stored.null))
 }
 
+/// Answers `PutObjectTagging`: replaces all tags of a version with at most ten, and makes no new
+/// version.
 pub async fn put_object_tagging(
     gateway: &Inner,
     request: S3Request<PutObjectTaggingInput>,
@@ -55,6 +58,7 @@ pub async fn put_object_tagging(
     Ok(S3Response::new(PutObjectTaggingOutput { version_id }))
 }
 
+/// Answers `DeleteObjectTagging`: leaves a version without tags.
 pub async fn delete_object_tagging(
     gateway: &Inner,
     request: S3Request<DeleteObjectTaggingInput>,

@@ -25,6 +25,7 @@ pub struct Open {
 }
 
 impl Open {
+    /// The checksum that is kept of each part, as chosen when the upload began.
     pub fn algorithm(&self) -> Option<Algorithm> {
         Algorithm::parse(&self.upload.info.object.checksum.as_ref()?.algorithm)
     }
@@ -43,6 +44,8 @@ pub async fn upload_of(bucket: &Bucket, name: &str, id: &str, part: i32) -> S3Re
     Ok((Open { upload }, part.unsigned_abs()))
 }
 
+/// Answers `CreateMultipartUpload`. The object's headers, tags, owner, ACL, lock and kind of
+/// checksum (CRC-64/NVME unless named) are settled here.
 pub async fn create_multipart_upload(
     gateway: &Inner,
     request: S3Request<CreateMultipartUploadInput>,
@@ -79,6 +82,7 @@ pub async fn create_multipart_upload(
     }))
 }
 
+/// Answers `UploadPart`: stores at most 5 GiB under a number from 1 to 10,000.
 pub async fn upload_part(
     gateway: &Inner,
     request: S3Request<UploadPartInput>,
@@ -114,6 +118,8 @@ pub async fn upload_part(
     Ok(S3Response::new(output))
 }
 
+/// Answers `CompleteMultipartUpload`: makes the chosen parts one object. A request that is repeated
+/// after it succeeded gets the former answer, if the range still knows it.
 pub async fn complete_multipart_upload(
     gateway: &Inner,
     request: S3Request<CompleteMultipartUploadInput>,
@@ -191,6 +197,7 @@ fn initiator(user: &str) -> Initiator {
     Initiator { display_name, id }
 }
 
+/// Answers `AbortMultipartUpload`: ends an upload without making an object of its parts.
 pub async fn abort_multipart_upload(
     gateway: &Inner,
     request: S3Request<AbortMultipartUploadInput>,
@@ -204,6 +211,7 @@ pub async fn abort_multipart_upload(
     Ok(S3Response::new(AbortMultipartUploadOutput::default()))
 }
 
+/// Answers `ListParts` with up to 1,000 parts of an unfinished upload, by number.
 pub async fn list_parts(
     gateway: &Inner,
     request: S3Request<ListPartsInput>,
@@ -250,6 +258,7 @@ pub async fn list_parts(
     }))
 }
 
+/// Answers `ListMultipartUploads` with up to 1,000 of a bucket's unfinished uploads, by key.
 pub async fn list_multipart_uploads(
     gateway: &Inner,
     request: S3Request<ListMultipartUploadsInput>,

@@ -1,5 +1,5 @@
-//! `mount.nacre`: what `mount(8)` calls for a line of `/etc/fstab`. It is this program under another
-//! name, and says the same as `nacre fs mount`.
+//! `mount.nacre`: what `mount(8)` calls for a line of `/etc/fstab`. It is this program under
+//! another name, and says the same as `nacre fs mount`.
 //!
 //! ```text
 //!  files  /srv/files  nacre  credential=/etc/nacre/web.nacre,_netdev  0 0

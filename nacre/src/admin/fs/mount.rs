@@ -1,8 +1,8 @@
 //! `nacre fs mount` and `umount`: a file system as a directory of this machine.
 //!
 //! ```text
-//!  nacre fs mount NAME DIR --starts--> the same with --foreground --> mounted --> serves until unmounted
-//!        `------------ waits for one line ------------------------------'
+//!  nacre fs mount NAME DIR --starts--> the same with --foreground --> mounted --> serves until
+//!        `------------ waits for one line ------------------------------'         unmounted
 //! ```
 
 use super::super::Context;
@@ -65,7 +65,8 @@ pub struct UmountArgs {
     /// Also while it is used: it vanishes at once, and ends when nobody uses it any more.
     #[arg(long, conflicts_with = "force")]
     lazy: bool,
-    /// Also if the cluster is gone: whoever waits for it gets an error. What was not written is lost.
+    /// Also if the cluster is gone: whoever waits for it gets an error. What was not written is
+    /// lost.
     #[arg(long)]
     force: bool,
 }

@@ -24,14 +24,15 @@ pub struct ServeArgs {
     /// An address to serve on. Requests are signed and checked, but not encrypted.
     #[arg(long, value_name = "IP:PORT", required = true)]
     listen: Vec<SocketAddr>,
-    /// Allows --listen on addresses that other machines reach: something in front of it encrypts, or
-    /// only trusted machines listen in between.
+    /// Allows --listen on addresses that other machines reach: something in front of it encrypts,
+    /// or only trusted machines listen in between.
     #[arg(long)]
     unencrypted: bool,
     /// Buckets are also found as BUCKET.DOMAIN.
     #[arg(long, value_name = "DOMAIN")]
     domain: Vec<String>,
-    /// Takes signatures of version 2, which old clients and forms have: they cover less of a request.
+    /// Takes signatures of version 2, which old clients and forms have: they cover less of a
+    /// request.
     #[arg(long)]
     old_signatures: bool,
     /// Threads that serve; as many as there are processors, and at most 4, unless given.

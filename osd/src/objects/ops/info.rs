@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | `_` | every object | [`ObjectInfo`] |
 //! | `ss` | heads that ever saw a snapshot | [`SnapSet`](crate::objects::snaps::SnapSet) |
-//! | `sc` | heads and clones that have a clone before them | [`Common`](crate::objects::snaps::Common) |
+//! | `sc` | heads and clones that follow a clone | [`Common`](crate::objects::snaps::Common) |
 //! | `lock.NAME` | heads | one advisory lock's holders |
 //! | `u.NAME` | heads, clones | a user's xattr NAME |
 
@@ -46,6 +46,7 @@ pub struct ObjectInfo {
 }
 
 impl ObjectInfo {
+    /// The version of the write that made the object what it is.
     pub fn version(&self) -> EVersion {
         EVersion::new(Epoch(self.epoch), self.seq)
     }
@@ -60,6 +61,7 @@ impl ObjectInfo {
         ObjectInfo::decode(value).ok()
     }
 
+    /// The value of the `_` xattr.
     pub fn to_attr(&self) -> Bytes {
         self.encode_to_vec().into()
     }

@@ -21,6 +21,7 @@ const GRANULES_MAX: u64 = 1024;
 /// Xattr of heads and clones that have a clone before them.
 pub const COMMON_ATTR: &str = "sc";
 
+/// Which bytes of a head or clone are known to be the same in the clone before it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Common {
     /// The id of the clone before.
@@ -60,6 +61,7 @@ impl Common {
         Common { older, end: size, granule, same }
     }
 
+    /// Reads an `sc` xattr; `None` if it does not decode or contradicts itself.
     pub fn from_attr(value: &[u8]) -> Option<Common> {
         let Record { older, end, granule, mut same } = Record::decode(value).ok()?;
         if same.is_empty() && granule == 0 {
@@ -80,6 +82,7 @@ impl Common {
         Some(Common { older, end, granule, same })
     }
 
+    /// The value of the `sc` xattr.
     pub fn to_attr(&self) -> Bytes {
         let used = self.same.iter().rposition(|&byte| byte != 0).map_or(0, |last| last + 1);
         let Common { older, end, granule, .. } = *self;

@@ -5,6 +5,7 @@ use nacre_wire::op::{CloneInfo, Rollback};
 use nacre_wire::snapshots::{Resolved, resolve};
 use prost::Message;
 
+/// The clones of one head and the snapshots they serve, kept in the head's `ss` xattr.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct SnapSet {
     /// Newest snapshot that any write to the head has known of.
@@ -16,10 +17,12 @@ pub struct SnapSet {
 }
 
 impl SnapSet {
+    /// Reads an `ss` xattr; `None` if it does not decode.
     pub fn from_attr(value: &[u8]) -> Option<SnapSet> {
         SnapSet::decode(value).ok()
     }
 
+    /// The value of the `ss` xattr.
     pub fn to_attr(&self) -> Bytes {
         self.encode_to_vec().into()
     }

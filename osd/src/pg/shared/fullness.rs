@@ -21,6 +21,7 @@ pub struct Fullness {
 }
 
 impl Fullness {
+    /// Notes how full an OSD says it is, in thousandths.
     pub fn heard(&mut self, osd: OsdId, used_permille: u32) {
         if used_permille > 0 {
             self.permille.insert(osd, used_permille);
@@ -29,6 +30,7 @@ impl Fullness {
         }
     }
 
+    /// How full an OSD last said it was, in thousandths; zero if it has not said.
     pub fn of(&self, osd: OsdId) -> u32 {
         self.permille.get(&osd).copied().unwrap_or(0)
     }

@@ -33,6 +33,7 @@ const PAUSE_PERCENT_START: u32 = 100;
 /// However long the object took.
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
+/// Decides when the PGs of one OSD may start to recover or backfill another object.
 #[derive(Debug)]
 pub struct Throttle {
     /// Objects on their way.
@@ -57,6 +58,7 @@ pub struct Throttle {
 }
 
 impl Throttle {
+    /// A throttle that begins with one object at a time and never allows more than `limit_max`.
     pub fn new(limit_max: usize) -> Throttle {
         Throttle {
             objects: 0,
@@ -91,6 +93,7 @@ impl Throttle {
         may
     }
 
+    /// Counts an object as on its way, until `object_finished`.
     pub fn object_started(&mut self, now: Instant) {
         if self.objects == 0 {
             self.busy_since = now;
@@ -98,6 +101,7 @@ impl Throttle {
         self.objects += 1;
     }
 
+    /// An object is no longer on its way; after the last a pause may begin. Panics if none was.
     pub fn object_finished(&mut self, now: Instant) {
         assert!(self.objects > 0, "every object that finishes was started");
         self.objects -= 1;

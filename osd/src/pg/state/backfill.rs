@@ -17,6 +17,7 @@ use nacre_types::{EVersion, Instant, ObjectId, mutant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+/// How far the primary has filled one target, and what it is doing for it now.
 #[derive(Debug)]
 pub struct Backfill {
     /// Keys up to it are whole at the target (or a message saying so is on its way).
@@ -119,14 +120,17 @@ impl Window {
         self.remove = objects;
     }
 
+    /// The objects on their way to the target, each with the number of its transfer.
     pub fn in_flight(&self) -> &BTreeMap<ObjectId, u64> {
         &self.in_flight
     }
 
+    /// The head whose further writes wait so that it can be pushed, if there is one.
     pub fn draining(&self) -> Option<&ObjectId> {
         self.draining.as_ref()
     }
 
+    /// Lets writes of that head go on, and says which it was.
     pub fn stop_draining(&mut self) -> Option<ObjectId> {
         self.draining.take()
     }
@@ -149,6 +153,7 @@ impl Window {
         next
     }
 
+    /// The push of an object has begun, as the transfer of that number.
     pub fn started(&mut self, object: ObjectId, transfer: u64) {
         self.pending.remove(&object);
         self.in_flight.insert(object, transfer);
@@ -169,6 +174,7 @@ impl Window {
 }
 
 impl Backfill {
+    /// A backfill that goes on from the target's mark; done at once if that is complete.
     pub fn new(mark: &BackfillMark) -> Backfill {
         let (mark, stage) = match mark {
             BackfillMark::Complete => (Bytes::new(), Stage::Done),
@@ -177,14 +183,17 @@ impl Backfill {
         Backfill { mark, stage, passed: 0, removals: 0, purged: None }
     }
 
+    /// The key up to which the target is filled; empty at the start. It means nothing once done.
     pub fn mark(&self) -> &Bytes {
         &self.mark
     }
 
+    /// Whether the target has noted that it is complete.
     pub fn is_done(&self) -> bool {
         matches!(self.stage, Stage::Done)
     }
 
+    /// Whether the target, too full, is giving up what its primary does not have.
     pub fn is_purging(&self) -> bool {
         matches!(self.stage, Stage::Purging(_))
     }
@@ -197,6 +206,7 @@ impl Backfill {
         }
     }
 
+    /// The window that is being filled; `None` in every other stage.
     pub fn window_mut(&mut self) -> Option<&mut Window> {
         match &mut self.stage {
             Stage::Filling(window) => Some(window),
@@ -204,6 +214,7 @@ impl Backfill {
         }
     }
 
+    /// What the target has been asked and has not answered; `None` if nothing.
     pub fn question(&self) -> Option<Question<'_>> {
         match &self.stage {
             Stage::Scanning { .. } => Some(Question::Scan { after: &self.mark }),
@@ -245,6 +256,7 @@ impl Backfill {
         matches!(self.question(), Some(Question::Scan { after: asked }) if asked == after)
     }
 
+    /// Begins to fill the window that a scan has found. Panics unless a scan was under way.
     pub fn fill(&mut self, window: Window) {
         assert!(matches!(self.stage, Stage::Scanning { .. }), "a window follows a scan");
         self.stage = Stage::Filling(window);

@@ -10,12 +10,14 @@ const FULL_RETRY: Duration = Duration::from_secs(15);
 /// How often held slots are renewed.
 const RENEW_INTERVAL: Duration = Duration::from_secs(10);
 
+/// What a PG wants slots for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Work {
     Recovery,
     Backfill,
 }
 
+/// The slots that one primary has or asks for, and which OSDs are too full to give one.
 #[derive(Debug, Default)]
 pub struct Gate {
     work: Option<Work>,
@@ -33,18 +35,22 @@ pub struct Gate {
 }
 
 impl Gate {
+    /// Whether this OSD's own slot is there and no flag forbids the work. Others' slots may lack.
     pub fn is_open(&self) -> bool {
         self.local && !self.held_by_flag
     }
 
+    /// What the slots are wanted for; `None` while there is nothing to do.
     pub fn work(&self) -> Option<Work> {
         self.work
     }
 
+    /// Since when there is this work, to tell how long it has waited.
     pub fn since(&self) -> Instant {
         self.since
     }
 
+    /// Sets what slots are wanted for, and since when. Slots that are held stay.
     pub fn turn_to(&mut self, work: Option<Work>, since: Instant) {
         (self.work, self.since) = (work, since);
     }
@@ -61,6 +67,7 @@ impl Gate {
         self.held_by_flag
     }
 
+    /// Notes whether one of the cluster's flags forbids the work.
     pub fn hold(&mut self, held: bool) {
         self.held_by_flag = held;
     }
@@ -70,6 +77,7 @@ impl Gate {
         self.local
     }
 
+    /// Notes whether this OSD's own slot was granted.
     pub fn set_own(&mut self, granted: bool) {
         self.local = granted;
     }
@@ -105,6 +113,7 @@ impl Gate {
         self.asking = self.asking.filter(|(osd, _)| *osd != from);
     }
 
+    /// Notes that an OSD has granted its slot, which is renewed from now on.
     pub fn grant(&mut self, now: Instant, from: OsdId) {
         if self.granted.is_empty() {
             self.renewed = now;
@@ -117,18 +126,22 @@ impl Gate {
         self.granted.contains(&osd) && !self.is_too_full(osd)
     }
 
+    /// Whether any OSD is left alone because it is too full.
     pub fn too_full(&self) -> bool {
         !self.too_full.is_empty()
     }
 
+    /// Whether this OSD was found too full and is not yet to be tried again.
     pub fn is_too_full(&self, osd: OsdId) -> bool {
         self.too_full.contains_key(&osd)
     }
 
+    /// The OSDs that are left alone because they are too full, ascending.
     pub fn all_too_full(&self) -> Vec<OsdId> {
         self.too_full.keys().copied().collect()
     }
 
+    /// An OSD is too full: its slot counts no more, and it is left alone for `FULL_RETRY`.
     pub fn found_too_full(&mut self, now: Instant, osd: OsdId) {
         self.granted.remove(&osd);
         self.too_full.insert(osd, now + FULL_RETRY);
@@ -139,6 +152,7 @@ impl Gate {
         self.too_full.retain(|_, until| *until > now);
     }
 
+    /// An OSD that was too full may be tried again at once.
     pub fn has_made_room(&mut self, osd: OsdId) {
         self.too_full.remove(&osd);
     }

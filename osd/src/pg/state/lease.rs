@@ -10,6 +10,7 @@ use std::time::Duration;
 /// Clocks are trusted to run at the same speed to within one part in this.
 const DRIFT_DIVISOR: u32 = 50;
 
+/// The promises that one copy of a PG has given, and as primary has been given.
 #[derive(Clone, Debug, Default)]
 pub struct Lease {
     /// Primary: when the newest lease that each member has acknowledged was sent.
@@ -69,6 +70,7 @@ impl Lease {
         self.granted.retain(|promise| promise.end > now);
     }
 
+    /// Member: promises `to` to help no other primary for `duration`, and for the clocks' drift.
     pub fn grant(&mut self, now: Instant, to: OsdId, duration: Duration) {
         let end = now + with_drift(duration);
         self.granted.retain(|promise| promise.end > now);
@@ -100,6 +102,7 @@ impl Lease {
         }
     }
 
+    /// Primary: what an OSD says it promised in earlier intervals. By that it has joined this one.
     pub fn note_prior(&mut self, from: OsdId, promises: Vec<Promise>) {
         self.prior.insert(from, promises);
     }
@@ -136,6 +139,7 @@ impl Lease {
         self.next_renewal
     }
 
+    /// Primary: sets when members are next to be asked for a lease.
     pub fn renew_at(&mut self, at: Instant) {
         self.next_renewal = at;
     }

@@ -4,6 +4,7 @@ use crate::log::{Best, Pieces};
 use nacre_types::{Epoch, Instant, OsdId};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// What a copy has gathered in the peering of one interval.
 pub struct Peering {
     /// Primary: whom to ask, by the last look at the past.
     pub probe: BTreeSet<OsdId>,
@@ -22,6 +23,7 @@ pub struct Peering {
 }
 
 impl Peering {
+    /// Nothing asked and nothing heard; `next_resend` is when to repeat what stays unanswered.
     pub fn new(next_resend: Instant) -> Peering {
         Peering {
             probe: BTreeSet::new(),

@@ -65,6 +65,7 @@ pub struct ClientOp {
     pub stopwatch: Option<Box<Stopwatch>>,
 }
 
+/// The operations on one head and its clones: those that wait, by number, and those under way.
 #[derive(Clone, Debug, Default)]
 pub struct ObjectQueue {
     pub waiting: VecDeque<u64>,
@@ -95,6 +96,7 @@ impl ClientOp {
     }
 }
 
+/// The clients' requests that a primary holds, numbered in the order they came.
 #[derive(Debug, Default)]
 pub struct Pipeline {
     next: u64,
@@ -129,10 +131,12 @@ impl Pipeline {
         })
     }
 
+    /// Whether no operation waits or is under way.
     pub fn is_empty(&self) -> bool {
         self.ops.is_empty()
     }
 
+    /// How many operations wait or are under way.
     pub fn len(&self) -> usize {
         self.ops.len()
     }
@@ -142,18 +146,22 @@ impl Pipeline {
         self.ops.iter()
     }
 
+    /// All operations in the order they came, without their numbers.
     pub fn ops(&self) -> btree_map::Values<'_, u64, ClientOp> {
         self.ops.values()
     }
 
+    /// The operation of that number; `None` once it has left.
     pub fn get(&self, id: u64) -> Option<&ClientOp> {
         self.ops.get(&id)
     }
 
+    /// The operation of that number, to move it on; `None` once it has left.
     pub fn get_mut(&mut self, id: u64) -> Option<&mut ClientOp> {
         self.ops.get_mut(&id)
     }
 
+    /// The number of the operation that a request is, if it is still here.
     pub fn id_of(&self, request: RequestId) -> Option<u64> {
         self.requests.get(&request).copied()
     }
@@ -182,6 +190,7 @@ impl Pipeline {
         self.ops.insert(id, op);
     }
 
+    /// Takes an operation out, and out of its queue. The queue's counts are the caller's to mend.
     pub fn remove(&mut self, id: u64) -> Option<ClientOp> {
         let op = self.ops.remove(&id)?;
         self.requests.remove(&op.request);
@@ -189,6 +198,7 @@ impl Pipeline {
         Some(op)
     }
 
+    /// Takes out all operations and drops the queues. What clients have as answered stays known.
     pub fn take_all(&mut self) -> BTreeMap<u64, ClientOp> {
         self.objects.clear();
         self.requests.clear();
@@ -213,10 +223,12 @@ impl Pipeline {
         }
     }
 
+    /// The queue of a head; `None` if none is kept for it.
     pub fn queue(&self, head: &ObjectId) -> Option<&ObjectQueue> {
         self.objects.get(head)
     }
 
+    /// The queue of a head, made if there is none; `drop_idle` removes it again.
     pub fn queue_of(&mut self, head: &ObjectId) -> &mut ObjectQueue {
         self.objects.entry(head.clone()).or_default()
     }
@@ -231,6 +243,7 @@ impl Pipeline {
         !self.awaited.is_empty() && self.awaited.remove(head)
     }
 
+    /// Takes an operation out of those that wait for a head. It stays in the pipeline.
     pub fn leave_queue(&mut self, head: &ObjectId, id: u64) {
         if let Some(queue) = self.objects.get_mut(head) {
             queue.waiting.retain(|&other| other != id);

@@ -48,6 +48,7 @@ pub struct Active {
     pub progress: Instant,
 }
 
+/// Which way an object in recovery is going, and in which transfers.
 #[derive(Debug)]
 pub enum Stage {
     /// It comes here from a source.
@@ -100,6 +101,7 @@ impl Tried {
         }
     }
 
+    /// Whether a copy was found damaged, or disks have failed to read it for `PATIENCE`.
     pub fn is_damaged(&self) -> bool {
         self.damaged
             || self
@@ -108,6 +110,7 @@ impl Tried {
                 .is_some_and(|unread| unread.last.since(unread.first) >= PATIENCE)
     }
 
+    /// Whether the pause after the last failed read is over, or no read has failed.
     pub fn may_ask_disks(&self, now: Instant) -> bool {
         self.unread.as_ref().is_none_or(|unread| now.since(unread.last) >= unread.pause)
     }

@@ -6,6 +6,7 @@ use nacre_types::{EVersion, Instant, ObjectId, OsdId};
 use nacre_wire::messages::{ScrubObject, ScrubRequest};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+/// What one copy of a PG remembers of scrubs: the one that runs, is wanted or due, and errors.
 #[derive(Debug, Default)]
 pub struct Scrub {
     run: Option<Run>,
@@ -25,6 +26,7 @@ pub struct Scrub {
     due_ms: Option<u64>,
 }
 
+/// One scrub of a PG on its primary: the key it has come to (`mark`), and what it has counted.
 #[derive(Debug)]
 pub struct Run {
     pub id: u64,
@@ -62,10 +64,12 @@ impl Run {
 }
 
 impl Scrub {
+    /// The scrub that this primary is running, if any.
     pub fn run(&self) -> Option<&Run> {
         self.run.as_ref()
     }
 
+    /// The running scrub, to move it on.
     pub fn run_mut(&mut self) -> Option<&mut Run> {
         self.run.as_mut()
     }
@@ -88,14 +92,17 @@ impl Scrub {
         Some(run)
     }
 
+    /// Drops the run and what it has counted. Unlike after `interrupt`, it is not wanted again.
     pub fn give_up(&mut self) {
         self.run = None;
     }
 
+    /// The earliest time at which to try to begin a run.
     pub fn next_try(&self) -> Instant {
         self.next_try
     }
 
+    /// Sets the earliest time at which to try to begin a run.
     pub fn try_at(&mut self, at: Instant) {
         self.next_try = at;
     }
@@ -105,14 +112,17 @@ impl Scrub {
         self.wanted.or(self.verify.then_some((true, false)))
     }
 
+    /// Whether a scrub that was asked for, or interrupted, waits to begin.
     pub fn is_wanted(&self) -> bool {
         self.wanted.is_some()
     }
 
+    /// When a scrub was last asked for while none ran, to tell how long it has waited.
     pub fn wanted_since(&self) -> Instant {
         self.wanted_since
     }
 
+    /// Whether the time of the next scheduled run has come; false while that is not worked out.
     pub fn is_due(&self, wall_ms: u64) -> bool {
         self.due_ms.is_some_and(|due| wall_ms >= due)
     }
@@ -137,6 +147,7 @@ impl Scrub {
         !std::mem::take(&mut self.inconsistent).is_empty()
     }
 
+    /// Whether a scrub runs or is wanted, or this copy is describing a chunk for one.
     pub fn is_busy(&self) -> bool {
         self.run.is_some() || self.builder.is_some() || self.wanted.is_some()
     }
@@ -165,6 +176,7 @@ impl Scrub {
         self.next_try = Instant::ZERO;
     }
 
+    /// Errors of the last scrub that are not repaired, and inconsistent objects found since.
     pub fn errors(&self) -> u64 {
         self.errors + self.inconsistent.len() as u64
     }

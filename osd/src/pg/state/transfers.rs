@@ -19,6 +19,7 @@ use std::time::Duration;
 /// How long a transfer may stand still before it is started over.
 pub const STALL: Duration = Duration::from_secs(10);
 
+/// The objects that one copy of a PG is sending or receiving for recovery and backfill.
 #[derive(Debug, Default)]
 pub struct Transfers {
     /// Out: from here, or (asked by a Pull) from a member.
@@ -69,6 +70,7 @@ impl Transfers {
         *self = Transfers { last_number: self.last_number, ..Transfers::default() };
     }
 
+    /// A number for a transfer or a store request that this PG has not given before.
     pub fn next_number(&mut self) -> u64 {
         self.last_number += 1;
         self.last_number
@@ -86,10 +88,12 @@ impl Transfers {
         self.waiting.remove(&number)
     }
 
+    /// Whether any object is on its way out.
     pub fn sends(&self) -> bool {
         !self.outgoing.is_empty()
     }
 
+    /// Keeps an outgoing transfer under a number from `next_number`.
     pub fn start(&mut self, number: u64, transfer: Transfer) {
         self.outgoing.insert(number, transfer);
     }
@@ -100,10 +104,12 @@ impl Transfers {
         self.start(number, transfer);
     }
 
+    /// The outgoing transfer of that number; `None` once it has ended.
     pub fn get_mut(&mut self, number: u64) -> Option<&mut Transfer> {
         self.outgoing.get_mut(&number)
     }
 
+    /// Takes an outgoing transfer out, done or not; `None` if it has ended already.
     pub fn end(&mut self, number: u64) -> Option<Transfer> {
         self.outgoing.remove(&number)
     }
@@ -122,18 +128,22 @@ impl Transfers {
         self.outgoing.retain(|_, transfer| now.since(transfer.progress) < STALL * 3);
     }
 
+    /// Where the pieces of an object are gathered, if it is on its way in.
     pub fn incoming(&mut self, object: &ObjectId) -> Option<&mut Sink> {
         self.incoming.get_mut(object)
     }
 
+    /// Begins to take an object in, in place of an earlier attempt at it.
     pub fn receive(&mut self, object: &ObjectId, sink: Sink) {
         self.incoming.insert(object.clone(), sink);
     }
 
+    /// Stops taking an object in. Its temporary object is left to the caller.
     pub fn end_incoming(&mut self, object: &ObjectId) -> Option<Sink> {
         self.incoming.remove(object)
     }
 
+    /// Stops taking any object in. The temporary objects are left to the caller.
     pub fn end_all_incoming(&mut self) -> impl Iterator<Item = Sink> + use<> {
         std::mem::take(&mut self.incoming).into_values()
     }

@@ -33,10 +33,12 @@ impl Trimming {
         self.done.is_none().then_some(self.next)
     }
 
+    /// Whether the pause after the last turn, or after an obstacle, is over.
     pub fn may_go_on(&self, now: Instant) -> bool {
         now >= self.next
     }
 
+    /// Whether trimming has finished for exactly these removed snapshots.
     pub fn has_done(&self, removed: &[SnapRange]) -> bool {
         self.done.as_deref() == Some(removed)
     }
@@ -56,10 +58,12 @@ impl Trimming {
         self.wait = None;
     }
 
+    /// Leaves a clone that contradicts its head alone, until trimming restarts.
     pub fn skip(&mut self, clone: ObjectId) {
         self.skipped.insert(clone);
     }
 
+    /// Whether a clone is left alone because it contradicts its head.
     pub fn skips(&self, clone: &ObjectId) -> bool {
         self.skipped.contains(clone)
     }

@@ -30,6 +30,7 @@ pub struct InFlight {
     pub omap_keys: Option<Vec<Bytes>>,
 }
 
+/// The writes of a PG that are under way, and the versions up to which all is durable.
 #[derive(Debug, Default)]
 pub struct Writes {
     /// Primary: oldest first.
@@ -58,10 +59,12 @@ impl Writes {
         self.in_flight.clear();
     }
 
+    /// Primary: a write is under way, newer than all that are.
     pub fn submitted(&mut self, write: InFlight) {
         self.in_flight.push_back(write);
     }
 
+    /// The version up to which everything is durable on this OSD.
     pub fn durable(&self) -> EVersion {
         self.durable
     }
@@ -71,6 +74,7 @@ impl Writes {
         self.durable = self.durable.max(version);
     }
 
+    /// The version up to which everything is durable on all members.
     pub fn committed_to(&self) -> EVersion {
         self.committed_to
     }
@@ -88,10 +92,12 @@ impl Writes {
         Some(write)
     }
 
+    /// How long the write that was committed last was under way; zero before the first.
     pub fn latency(&self) -> Duration {
         self.latency
     }
 
+    /// The write that has been under way longest, if any is.
     pub fn oldest(&self) -> Option<&InFlight> {
         self.in_flight.front()
     }

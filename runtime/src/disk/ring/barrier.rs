@@ -5,7 +5,8 @@
 //! nothing.
 //!
 //! ```text
-//!  W1 W2 F1 | W3 F2 | W4 ...        F1 starts when W1 and W2 are done; F2 when W1..W3 are; W4 starts at once
+//!  W1 W2 F1 | W3 F2 | W4 ...        F1 starts when W1 and W2 are done; F2 when W1..W3 are;
+//!                                   W4 starts at once
 //! ```
 
 use std::collections::VecDeque;

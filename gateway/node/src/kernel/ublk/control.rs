@@ -10,6 +10,7 @@ use std::io::{self, ErrorKind};
 use std::os::fd::AsRawFd as _;
 use std::path::Path;
 
+/// The driver's control device; it is there once the module `ublk_drv` is loaded.
 pub const CONTROL: &str = "/dev/ublk-control";
 
 /// Makes `_IOR` of `_IOWR`.
@@ -118,6 +119,8 @@ fn parameters(bytes: u64, read_only: bool) -> Vec<u8> {
     all
 }
 
+/// Makes the block device appear, served by this process. Its queue must be served already: the
+/// kernel reads from it before this returns.
 pub fn start(index: u32) -> io::Result<()> {
     order(START, index, std::process::id().into())
 }
@@ -130,18 +133,22 @@ pub fn begin_recovery(index: u32) -> io::Result<bool> {
     }
 }
 
+/// Ends a takeover: from now on this process serves the device. Its queue must be open.
 pub fn end_recovery(index: u32) -> io::Result<()> {
     order(END_RECOVERY, index, std::process::id().into())
 }
 
+/// Tells the kernel the device's new size, rounded down to sectors (Linux 6.16).
 pub fn resize(index: u32, bytes: u64) -> io::Result<()> {
     order(UPDATE_SIZE, index, bytes / SECTOR_BYTES)
 }
 
+/// Takes the block device away, whoever uses it. Its number stays taken until `delete`.
 pub fn stop(index: u32) -> io::Result<()> {
     order(STOP, index, 0)
 }
 
+/// Frees a device's number, without waiting for the last one who has it open.
 pub fn delete(index: u32) -> io::Result<()> {
     order(DELETE_ASYNC, index, 0)
 }

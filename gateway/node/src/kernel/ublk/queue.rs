@@ -23,6 +23,7 @@ use tokio::task::JoinSet;
 
 /// Requests at once, and the longest: 32 MiB, of which only what was used is in memory.
 pub const DEPTH: u16 = 64;
+/// Size of each tag's buffer, and so the longest read or write.
 pub const BUFFER_BYTES: usize = 512 << 10;
 const FETCH: u32 = code(0x20, 16);
 const COMMIT_AND_FETCH: u32 = code(0x21, 16);
@@ -30,6 +31,7 @@ const COMMIT_AND_FETCH: u32 = code(0x21, 16);
 /// `ublksrv_io_desc` of each tag.
 type Descriptors = [[u8; 24]; DEPTH as usize];
 
+/// The one queue of a ublk device: an io_uring whose completions are the kernel's requests.
 pub struct Queue {
     ring: AsyncFd<IoUring>,
     device: File,

@@ -32,10 +32,12 @@ const PIECES_IN_FLIGHT_MAX: u32 = 2;
 /// The low bits of a push's sequence number its piece, the high bits its transfer.
 const PIECE_BITS: u32 = 20;
 
+/// The sequence number of a push: its transfer, and its piece in the low `PIECE_BITS`.
 pub fn sequence(transfer: u64, piece: u32) -> u64 {
     transfer << PIECE_BITS | u64::from(piece)
 }
 
+/// The transfer and the piece that a push's sequence number stands for.
 pub fn split_sequence(sequence: u64) -> (u64, u32) {
     (sequence >> PIECE_BITS, (sequence & ((1 << PIECE_BITS) - 1)) as u32)
 }
@@ -228,6 +230,7 @@ impl Transfer {
         }
     }
 
+    /// Whether the last piece was sent and the receiver has made all of them durable.
     pub fn is_done(&self) -> bool {
         self.last_sent && self.in_flight == 0
     }
@@ -245,6 +248,7 @@ impl Transfer {
         piece.tokens = tokens;
     }
 
+    /// Takes the data of one read for the next piece; a token that is not awaited is ignored.
     pub fn read_done(&mut self, token: u64, data: Data) {
         let Some(piece) = &mut self.reading else { return };
         if let Some(at) = piece.tokens.iter().position(|&t| t == token) {
@@ -252,6 +256,8 @@ impl Transfer {
         }
     }
 
+    /// Moves the transfer on by one step. A piece that is returned counts as sent; an error is the
+    /// store's, in listing the omap.
     pub fn next(&mut self, store: &dyn ObjectStore, interval: Epoch) -> Result<Next, StoreError> {
         if self.last_sent || self.in_flight >= PIECES_IN_FLIGHT_MAX {
             return Ok(Next::Wait);
