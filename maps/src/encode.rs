@@ -2,7 +2,9 @@
 //! typed.
 
 use crate::placement::Tables;
-use crate::{Fence, Flags, Incremental, MapError, OsdInfo, OsdMap, PG_NUM_MAX, Pool, Ratios};
+use crate::{
+    Fence, Flags, Incremental, MapError, OsdInfo, OsdMap, PG_NUM_MAX, Pool, Ratios, SnapChanges,
+};
 use bytes::Bytes;
 use nacre_crush::CrushMap;
 use nacre_types::{Epoch, OsdId, PgId, PoolId};
@@ -73,6 +75,8 @@ struct IncrementalBytes {
     ratios: Option<Ratios>,
     #[prost(message, repeated, tag = "12")]
     blocklist: Vec<Blocked>,
+    #[prost(btree_map = "uint32, message", tag = "13")]
+    snaps: BTreeMap<u32, SnapChanges>,
 }
 
 /// Absent info or pool in an incremental: removed.
@@ -194,6 +198,7 @@ pub(crate) fn encode_incremental(step: &Incremental) -> Bytes {
         at_ms: step.at_ms,
         osds: step.osds.iter().map(osd).collect(),
         pools: step.pools.iter().map(pool).collect(),
+        snaps: step.snaps.iter().map(|(id, changes)| (id.0, changes.clone())).collect(),
         crush: step.crush.as_ref().map(CrushMap::to_text),
         pg_temp: lists(&step.pg_temp),
         pg_upmap: lists(&step.pg_upmap),
@@ -224,6 +229,7 @@ pub(crate) fn decode_incremental(bytes: &[u8]) -> Result<Incremental, MapError> 
         at_ms: raw.at_ms,
         osds,
         pools,
+        snaps: raw.snaps.into_iter().map(|(id, changes)| (PoolId(id), changes)).collect(),
         crush: raw.crush.as_deref().map(parse_crush).transpose()?,
         pg_temp: unlist(raw.pg_temp, WHAT)?,
         pg_upmap: unlist(raw.pg_upmap, WHAT)?,

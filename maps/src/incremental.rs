@@ -1,7 +1,7 @@
 //! What changed from one osdmap epoch to the next.
 
 use crate::placement::Tables;
-use crate::{Fence, Flags, MapError, OsdInfo, OsdMap, Pool, encode};
+use crate::{Fence, Flags, MapError, OsdInfo, OsdMap, Pool, SnapChanges, encode};
 use bytes::Bytes;
 use nacre_crush::CrushMap;
 use nacre_types::{Epoch, OsdId, PgId, PoolId, fnv1a64};
@@ -41,6 +41,8 @@ pub struct Incremental {
     pub at_ms: u64,
     pub osds: BTreeMap<OsdId, Option<OsdInfo>>,
     pub pools: BTreeMap<PoolId, Option<Pool>>,
+    /// Pools of which only snapshots change, see [`Incremental::shorten`].
+    pub snaps: BTreeMap<PoolId, SnapChanges>,
     pub crush: Option<CrushMap>,
     pub pg_temp: BTreeMap<PgId, Vec<OsdId>>,
     pub pg_upmap: BTreeMap<PgId, Vec<OsdId>>,
@@ -89,6 +91,21 @@ impl Incremental {
         }
     }
 
+    /// The last thing to do to a step after `map`: where only a pool's snapshots change, it names
+    /// those changes instead of the whole pool.
+    pub fn shorten(&mut self, map: &OsdMap) {
+        self.pools.retain(|id, pool| {
+            let both = pool.as_ref().zip(map.pools.get(id));
+            match both.and_then(|(pool, before)| pool.snap_changes_since(before)) {
+                Some(changes) => {
+                    self.snaps.insert(*id, changes);
+                    false
+                }
+                None => true,
+            }
+        });
+    }
+
     pub fn encode(&self) -> Bytes {
         encode::encode_incremental(self)
     }
@@ -116,6 +133,12 @@ impl Incremental {
         for (&id, pool) in &self.pools {
             map.last_pool = map.last_pool.max(id);
             set(&mut map.pools, id, pool.clone());
+        }
+        for (id, changes) in &self.snaps {
+            if !map.pools.get_mut(id).is_some_and(|pool| pool.change_snaps(changes)) {
+                let reason = format!("it changes snapshots that pool {id} does not have");
+                return Err(MapError::malformed("osdmap incremental", reason));
+            }
         }
         for (&id, osd) in &self.osds {
             set(&mut map.osds, id, osd.clone().map(Arc::new));

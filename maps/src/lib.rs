@@ -35,4 +35,6 @@ pub use mon_map::{MonInfo, MonMap};
 pub use osd_info::{AFFINITY_ONE, OsdInfo, WEIGHT_IN, WEIGHT_OUT};
 pub use osd_map::OsdMap;
 pub use placement::PgPlacement;
-pub use pool::{LISTED_SNAPS_MAX, OWNED_SNAPS_MAX, PG_NUM_MAX, Pool, SNAP_OWNERS_MAX, SnapRange};
+pub use pool::{
+    LISTED_SNAPS_MAX, OWNED_SNAPS_MAX, PG_NUM_MAX, Pool, SNAP_OWNERS_MAX, SnapChanges, SnapRange,
+};

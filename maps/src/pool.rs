@@ -81,6 +81,18 @@ pub struct SnapRange {
     pub length: u64,
 }
 
+/// What one epoch does to a pool's snapshots. A pool's record lists all of them, which is too much
+/// to send with each.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct SnapChanges {
+    /// The namespace of each new snapshot, oldest first.
+    #[prost(string, repeated, tag = "1")]
+    created: Vec<String>,
+    /// Removed after the new ones were made.
+    #[prost(uint64, repeated, tag = "2")]
+    removed: Vec<u64>,
+}
+
 impl Pool {
     pub fn new(
         name: &str,
@@ -148,11 +160,14 @@ impl Pool {
     }
 
     pub fn snap_is_removed(&self, snap: SnapId) -> bool {
-        let before = self.removed_snaps.partition_point(|range| range.start <= snap.0);
-        before > 0 && {
-            let range = self.removed_snaps[before - 1];
-            snap.0 < range.start.saturating_add(range.length)
-        }
+        self.next_unremoved(snap.0) != snap.0
+    }
+
+    /// The first id from `id` on that is not marked removed.
+    fn next_unremoved(&self, id: u64) -> u64 {
+        let before = self.removed_snaps.partition_point(|range| range.start <= id);
+        let range = self.removed_snaps[..before].last();
+        range.map_or(id, |range| id.max(range.start.saturating_add(range.length)))
     }
 
     /// Marks a snapshot removed. False if it never existed or already is.
@@ -169,14 +184,42 @@ impl Pool {
         let mut merged: Vec<SnapRange> = Vec::with_capacity(self.removed_snaps.len());
         for &range in &self.removed_snaps {
             match merged.last_mut() {
-                Some(last) if last.start + last.length == range.start => {
-                    last.length += range.length
+                Some(last) if last.start.saturating_add(last.length) == range.start => {
+                    last.length = last.length.saturating_add(range.length)
                 }
                 _ => merged.push(range),
             }
         }
         self.removed_snaps = merged;
         true
+    }
+
+    /// What makes this of `before`; `None` if more than its snapshots has changed.
+    pub(crate) fn snap_changes_since(&self, before: &Pool) -> Option<SnapChanges> {
+        let owner = |id| self.snap_owner(SnapId(id)).unwrap_or_default().to_string();
+        let created = (before.snap_seq + 1..=self.snap_seq).map(owner).collect();
+        let mut removed = Vec::new();
+        for range in &self.removed_snaps {
+            let mut id = before.next_unremoved(range.start);
+            while id < range.start + range.length {
+                removed.push(id);
+                id = before.next_unremoved(id + 1);
+            }
+        }
+        let (changes, mut changed) = (SnapChanges { created, removed }, before.clone());
+        let is_all = changed.change_snaps(&changes) && changed == *self;
+        (is_all && changes != SnapChanges::default()).then_some(changes)
+    }
+
+    /// False if they do not fit: a snapshot to remove is not there, or no id is left.
+    pub(crate) fn change_snaps(&mut self, changes: &SnapChanges) -> bool {
+        if self.snap_seq.saturating_add(changes.created.len() as u64) >= SnapId::HEAD.0 {
+            return false;
+        }
+        for namespace in &changes.created {
+            self.create_snap_in(namespace);
+        }
+        changes.removed.iter().all(|&id| self.remove_snap(SnapId(id)))
     }
 
     /// Whether decoding produced something that placement can work with.

@@ -322,6 +322,7 @@ impl<'a> Draft<'a> {
     /// The batch to propose. By `nonce` the leader knows it again when it is applied.
     pub fn finish(mut self, nonce: u64) -> Batch {
         self.tidy_pg_temp();
+        self.step.shorten(&self.state.osdmap);
         let entry = |entry: AuthEntry| AuthChangeEntry {
             caps: entry
                 .caps

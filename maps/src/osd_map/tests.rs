@@ -153,3 +153,28 @@ fn arbitrary_bytes_are_refused_without_a_panic() {
         let _ = Incremental::decode(&bytes);
     }
 }
+
+#[test]
+fn an_epoch_of_snapshots_is_small_however_many_the_pool_has() {
+    let (mut map, mut rng, id) = (cluster(), Rng::new(4), PoolId(1));
+    for round in 0..300 {
+        let mut step = Incremental::after(&map, 0);
+        let pool = step.pool_mut(&map, id).unwrap();
+        for _ in 0..10 {
+            pool.create_snap_in(["", "a", "b"][rng.below(3) as usize]);
+            pool.remove_snap(nacre_types::SnapId(rng.range(1, pool.snap_seq().0 + 1)));
+        }
+        let is_renamed = round % 50 == 0;
+        if is_renamed {
+            pool.name = round.to_string();
+        }
+        let wanted = pool.clone();
+        step.shorten(&map);
+        let bytes = step.encode();
+        assert!(is_renamed || bytes.len() < 100, "{} bytes", bytes.len());
+        map = map.apply(&Incremental::decode(&bytes).unwrap()).unwrap();
+        assert_eq!(map.pool(id), Some(&wanted));
+        let other = Incremental { snaps: step.snaps, ..Incremental::after(&cluster(), 0) };
+        assert!(round < 10 || is_renamed || cluster().apply(&other).is_err());
+    }
+}
