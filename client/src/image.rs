@@ -14,6 +14,7 @@
 //! where asked owns the image, by a lease that fences every former owner. Everything is durable
 //! when its future completes.
 
+mod announce;
 mod blocks;
 mod changes;
 mod clones;
@@ -76,6 +77,8 @@ struct Inner {
     read_only: bool,
     /// What this opening says of itself to whoever finds the image in use.
     place: String,
+    /// See [`OpenOptions::is_over`].
+    is_over: Option<fn(&str) -> bool>,
     /// The snapshot this is opened at.
     snapshot: Option<Snapshot>,
     /// Writes go through it; what must not run beside them closes it.

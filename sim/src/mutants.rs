@@ -417,7 +417,7 @@ fn options(bug: Mutant, seed: u64) -> Options {
             work: Work { registers: false, files: true, ..Work::REGISTERS },
             ..busy
         },
-        HoldIgnored => Options {
+        HoldIgnored | SnapshotUntold => Options {
             faults: faults("none"),
             think: Duration::from_micros(100),
             safety: Duration::from_secs(5),

@@ -23,6 +23,7 @@ const QUICK: &[&str] = &[
     "rollback-ignored",
     "discarded-removed",
     "hold-ignored",
+    "snapshot-untold",
     "clone-not-made",
     "snapset-dropped",
     "blocklist-ignored",

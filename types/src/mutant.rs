@@ -137,6 +137,7 @@ mutants! {
     GivenUnflushed "given-unflushed" "a file is given back before its data is at the OSDs",
     ClosedInUse "closed-in-use" "a file is removed as closed while somebody begins to use it",
     // Clients.
+    SnapshotUntold "snapshot-untold" "a snapshot is shown before the image's owner knows of it",
     HoldIgnored "hold-ignored" "a writer goes on while snapshots of several images are taken",
     ResentAsNew "resent-as-new" "a request sent again has a new id",
     AnsweredTooFar "answered-too-far" "a client says that it has answers it still waits for",

@@ -104,6 +104,9 @@ impl Image {
     /// another snapshot. Without one, all that the image holds counts as changed.
     pub async fn changed(&self, since: Option<&str>) -> Result<Changes> {
         self.ready().await?;
+        if let Some(name) = since {
+            self.require(|header| header.snapshot(name)).await?;
+        }
         let (header, data) = {
             let state = self.inner.state.borrow();
             (state.header.clone(), state.data.clone())

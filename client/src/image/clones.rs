@@ -95,14 +95,13 @@ impl Image {
     pub async fn settle(&self, progress: &dyn Fn(f64)) -> Result<()> {
         self.check_writable()?;
         self.ready().await?;
-        let (objects, newest) = {
-            let fields = &self.inner.state.borrow().header.fields;
-            if fields.sources.is_empty() && fields.rollbacks.is_empty() && fields.parent.is_none() {
-                return Ok(());
-            }
-            let newest = fields.rollbacks.last().map_or(0, |rollback| rollback.number);
-            (self.inner.layout.objects(fields.unsettled_bytes), newest)
-        };
+        let fields = self.inner.state.borrow().header.fields.clone();
+        if fields.sources.is_empty() && fields.rollbacks.is_empty() && fields.parent.is_none() {
+            // The last step of a settling that was cut short.
+            return self.finish_removals().await;
+        }
+        let newest = fields.rollbacks.last().map_or(0, |rollback| rollback.number);
+        let objects = self.inner.layout.objects(fields.unsettled_bytes);
         // What neither the image nor a source has counts as nothing, and needs nobody for that.
         let stored = self.data().all_stored().await?;
         let (count, done) = (stored.len(), &Cell::new(0_u64));
@@ -115,17 +114,11 @@ impl Image {
             Ok(())
         };
         concurrent::all(stored.take_while(|&number| number < objects), WORK_WINDOW, settle).await?;
-        let mut swept = Vec::new();
         let (pool, id) = (&self.inner.pool, &self.inner.id);
+        forget_rollbacks(pool, &fields).await?;
         let header = Header::update(pool, id, |header| {
             let fields = &mut header.fields;
             fields.sources.clear();
-            swept = fields
-                .rollbacks
-                .iter()
-                .map(|one| one.number)
-                .filter(|&one| one <= newest)
-                .collect();
             fields.rollbacks.retain(|one| one.number > newest);
             if fields.rollbacks.is_empty() {
                 fields.unsettled_bytes = 0;
@@ -137,9 +130,6 @@ impl Image {
             Ok(())
         });
         self.set_header(header.await?)?;
-        for number in swept {
-            forget_snap(pool, number).await?;
-        }
         finish_removals(pool, id).await?;
         release_parent(pool, id).await?;
         self.refresh().await?;
@@ -152,6 +142,17 @@ pub(super) async fn forget_snap(pool: &Pool, snap: u64) -> Result<()> {
         Err(error) if error.code == ErrorCode::NotFound => Ok(()),
         result => result,
     }
+}
+
+/// Gives the numbers of rollbacks back, in case those were cut short before they could.
+pub(super) async fn forget_rollbacks(pool: &Pool, fields: &Fields) -> Result<()> {
+    let map = pool.cluster().osdmap().await?;
+    for number in fields.rollbacks.iter().map(|rollback| rollback.number) {
+        if !map.pool(pool.id()).is_some_and(|pool| pool.snap_is_removed(SnapId(number))) {
+            forget_snap(pool, number).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Ends the removals of snapshots that have begun.

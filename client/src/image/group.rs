@@ -10,8 +10,6 @@
 
 use super::gate::Pass;
 use super::header::Header;
-use super::layout::header_name;
-use super::owner::OWNER_LOCK;
 use super::{Image, Snapshot};
 use crate::{ErrorCode, OpError, Result};
 use futures_util::future::{join_all, select};
@@ -24,9 +22,6 @@ use std::time::Duration;
 
 /// Most images of one [`snapshot_together`].
 pub const GROUP_IMAGES_MAX: usize = 100;
-/// What openings are told, and what one answers that owns the image.
-pub(super) const HOLD: &str = "hold";
-pub(super) const OWNER: &str = "owner";
 /// How long a write waits for whoever has set a hold.
 const HOLD_MAX: Duration = Duration::from_secs(10);
 /// How often a write looks for news itself, as nobody may [`follow`](Image::follow) them.
@@ -70,11 +65,7 @@ impl Image {
             header.must_stay()
         });
         self.set_header(update.await?)?;
-        // An owner's watch may be broken just now. Whoever comes later reads the hold.
-        let owners = self.pool().object(header_name(self.id())).lock_holders(OWNER_LOCK).await?;
-        let told = self.notify(HOLD).await?;
-        let heard = |client| told.acks.iter().any(|ack| ack.client == client && ack.reply == OWNER);
-        if told.missed.is_empty() && owners.iter().all(|one| one.expired || heard(one.client)) {
+        if self.tell_owners().await? {
             return Ok(());
         }
         let text =
@@ -91,7 +82,9 @@ impl Image {
                 format!("image {} did not wait for the others: try again", header.fields.name);
             Err(OpError::new(ErrorCode::TryAgain, text))
         };
-        self.snapshot_if(name, end).await
+        let number = self.enter_snapshot(name, false, end).await?;
+        self.tell_others().await?;
+        self.snapshot_numbered(name, number)
     }
 
     async fn end_hold(&self, hold: u64) -> Result<()> {

@@ -108,11 +108,14 @@ pub(super) struct SnapshotRecord {
     /// In force when it was taken.
     #[prost(message, repeated, tag = "7")]
     pub(super) rollbacks: Vec<Rollback>,
+    /// Writes keep it, but some writer may not know of it yet: nobody sees it.
+    #[prost(bool, tag = "8")]
+    pub(super) pending: bool,
 }
 
 impl SnapshotRecord {
     pub(super) fn usable(&self) -> bool {
-        !self.removing && !self.removed
+        !self.removing && !self.removed && !self.pending
     }
 }
 
@@ -301,6 +304,28 @@ impl Header {
     pub(super) fn context_at(&self, snapshot: u64) -> SnapContext {
         let rollbacks = self.snaps.get(&snapshot).map(|record| record.rollbacks.clone());
         SnapContext { rollbacks: rollbacks.unwrap_or_default(), ..SnapContext::default() }
+    }
+
+    /// Begins the removal of pending snapshots that nobody is going to complete.
+    pub(super) fn drop_pending(&mut self, is_given_up: impl Fn(u64, &SnapshotRecord) -> bool) {
+        for (&id, record) in self.snaps.iter_mut().filter(|(_, record)| record.pending) {
+            record.removed |= is_given_up(id, record);
+        }
+        self.drop_unneeded();
+    }
+
+    /// Whether the removal of some snapshot has begun and not ended.
+    pub(super) fn has_removals(&self) -> bool {
+        self.snaps.values().any(|record| record.removing)
+    }
+
+    /// `AlreadyExists` if there is a snapshot of that name.
+    pub(super) fn must_lack_snapshot(&self, name: &str) -> Result<()> {
+        if !self.snaps.values().any(|record| record.name == name && record.usable()) {
+            return Ok(());
+        }
+        let text = format!("image {} has a snapshot '{name}' already", self.fields.name);
+        Err(OpError::new(ErrorCode::AlreadyExists, text))
     }
 
     /// Begins the removal of snapshots that were only kept for others, and are needed no more.

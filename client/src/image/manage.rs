@@ -236,9 +236,10 @@ impl Pool {
         let objects = header.layout()?.objects(reach);
         let data = Data::of(&self.under_lease(&lease), id, &header)?;
         data.remove_own(0..objects, progress).await?;
+        clones::forget_rollbacks(self, fields).await?;
         let kept = Header::update(self, id, |header| {
             header.fields.rollbacks.clear();
-            header.drop_unneeded();
+            header.drop_pending(|_, _| true);
             header.fields.removed = true;
             Ok(())
         });

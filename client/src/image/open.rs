@@ -2,19 +2,13 @@
 
 use super::data::Data;
 use super::header::Header;
-use super::{Gate, Image, Inner, Ownership, State, check_name, directory, group};
+use super::{Gate, Image, Inner, Ownership, State, announce, check_name, directory};
 use crate::{ErrorCode, Notice, OpError, Pool, Result, WatchStream};
 use bytes::Bytes;
-use nacre_wire::op::NotifyReply;
 use std::cell::{Cell, RefCell};
-use std::future::{Future, poll_fn};
-use std::pin::pin;
 use std::rc::Rc;
-use std::task::{Poll, Waker};
+use std::task::Waker;
 use std::time::Duration;
-
-/// How long a change of the header waits for others to have seen it.
-const NOTIFY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How to open an image.
 #[derive(Clone, Debug, Default)]
@@ -23,7 +17,8 @@ pub struct OpenOptions {
     /// The state at this snapshot; implies read-only.
     pub snapshot: Option<String>,
     /// Own it while it is open for writing. `None` asks nobody and is nobody's obstacle: for
-    /// changes that every opening follows, which are snapshots and growing.
+    /// changes that every opening follows, which are snapshots and growing. Only an owner's
+    /// writes are certain to leave alone a snapshot that somebody else takes.
     pub owner: Option<Ownership>,
     /// Wait that long for another owner to go; then fail with `Busy`.
     pub wait: Duration,
@@ -113,6 +108,7 @@ impl Pool {
             state,
             read_only,
             place: options.place,
+            is_over: options.is_over,
             snapshot,
             writes: Gate::default(),
             refreshes: Gate::default(),
@@ -146,7 +142,7 @@ impl State {
 impl Image {
     /// Follows changes made by others while nothing is read or written. Without it they are seen at
     /// the next operation, and whoever makes one waits a few seconds for this opening to answer.
-    /// Never ends.
+    /// Others get no snapshot of an image whose owner does not answer. Never ends.
     pub async fn follow(&self) {
         loop {
             self.follow_next().await;
@@ -205,8 +201,9 @@ impl Image {
         let me = self.inner.pool.cluster().run_name();
         for notice in news {
             if let Notice::Notified { notify_id, payload } = notice {
-                let answer = match payload == group::HOLD && self.inner.lease.borrow().is_some() {
-                    true => Bytes::from(group::OWNER),
+                let is_owner = self.inner.lease.borrow().is_some();
+                let answer = match payload == announce::TO_OWNERS && is_owner {
+                    true => Bytes::from(announce::OWNER),
                     // Whoever wants to remove the image says with this who has it open.
                     false => Bytes::from(format!("{me} ({})", self.inner.place)),
                 };
@@ -227,6 +224,16 @@ impl Image {
         }
     }
 
+    /// Checks something of the header, and reads that again before it says no: whoever changed it
+    /// may have died before telling anybody.
+    pub(super) async fn require<T>(&self, check: impl Fn(&Header) -> Result<T>) -> Result<()> {
+        if check(&self.inner.state.borrow().header).is_ok() {
+            return Ok(());
+        }
+        self.refresh().await?;
+        check(&self.inner.state.borrow().header).map(drop)
+    }
+
     pub(super) fn set_header(&self, header: Header) -> Result<()> {
         // Two that were read side by side may arrive in any order.
         if header.version < self.inner.state.borrow().header.version {
@@ -237,32 +244,6 @@ impl Image {
         *self.inner.state.borrow_mut() = new;
         self.inner.held.take().into_iter().for_each(Waker::wake);
         Ok(())
-    }
-
-    /// Tells all who have the image open that its header has changed, and waits a moment for them
-    /// to follow.
-    pub(super) async fn tell_others(&self) -> Result<()> {
-        match self.notify("header").await {
-            // Nobody was told, but the change stands: they see it when they next look.
-            Err(error) if error.code == ErrorCode::TimedOut => Ok(()),
-            result => result.map(drop),
-        }
-    }
-
-    /// Has all openings read the header again, and says who did.
-    pub(super) async fn notify(&self, word: &'static str) -> Result<NotifyReply> {
-        let object = self.inner.pool.object(super::layout::header_name(&self.inner.id));
-        let mut telling = pin!(object.notify(word, NOTIFY_TIMEOUT));
-        // This opening watches too and must answer itself.
-        let mut following = pin!(self.follow());
-        let told = poll_fn(|cx| {
-            if let Poll::Ready(result) = telling.as_mut().poll(cx) {
-                return Poll::Ready(result);
-            }
-            let _never_ends = following.as_mut().poll(cx);
-            Poll::Pending
-        });
-        told.await
     }
 
     /// Ends this opening: waits for writes, gives the lease back, and is not waited for by others

@@ -76,6 +76,11 @@ impl ImageOwner {
         })
     }
 
+    /// Whether its process is certainly dead, see [`OpenOptions::is_over`].
+    pub(super) fn is_over(&self, judge: Option<fn(&str) -> bool>) -> bool {
+        judge.is_some_and(|is_over| is_over(&self.process))
+    }
+
     /// `client.k8s:1f2e (nacre nbd serve on node7, process 812), for 3 h`.
     pub fn sentence(&self, now_ms: u64) -> String {
         let age = match self.since_ms {
@@ -134,8 +139,7 @@ pub(super) async fn acquire(
         for holder in holders {
             let owner = ImageOwner::of(&holder)?;
             let here = owner.who == cluster.run_name();
-            let is_over = options.is_over.is_some_and(|is_over| is_over(&owner.process));
-            match holder.expired || is_over {
+            match holder.expired || owner.is_over(options.is_over) {
                 false if shared && holder.shared => {}
                 false if here => {
                     let text = format!("image '{image}' is open in this client already");
@@ -216,7 +220,7 @@ fn shortened(text: &str, bytes_max: usize) -> &str {
 }
 
 /// After this nothing of the image that the client still has under way takes effect.
-async fn shut_out(header: &Object, who: &Fence) -> Result<()> {
+pub(super) async fn shut_out(header: &Object, who: &Fence) -> Result<()> {
     let (pool, cluster) = (header.pool(), header.pool().cluster());
     let header = header.id()?;
     let fence = header.series().map_or_else(|| who.clone(), |image| who.clone().of_series(image));

@@ -1,8 +1,11 @@
 //! Snapshots of an image: a snapshot of the pool that the header gives a name.
 //!
 //! A snapshot is taken between writes: those that were acknowledged before are in it, those that
-//! begin after are not. Its removal first marks it, then tells the monitors, then forgets it, so
-//! that one cut short can be repeated. While clones or a rollback need it, only its name goes.
+//! begin after are not. OSDs keep a snapshot only from writes that name it. So it is *pending*, and
+//! seen by nobody, until every owner of the image has said that it knows of it.
+//!
+//! A snapshot's removal first marks it, then tells the monitors, then forgets it, so that one cut
+//! short can be repeated. While clones or a rollback need it, only its name goes.
 //!
 //! A rollback is an entry in the header: objects that were not written since count as what they
 //! were at the snapshot.
@@ -10,7 +13,15 @@
 use super::header::{Header, SnapshotRecord};
 use super::{Image, Snapshot, check_name, clones};
 use crate::{ErrorCode, OpError, Result};
+use nacre_types::mutant;
 use nacre_wire::op::{ROLLBACKS_MAX, Rollback};
+use std::time::Duration;
+
+/// Whoever began a snapshot that has been pending for so long is taken for dead.
+const PENDING_MS_MAX: u64 = 10 * 60 * 1000;
+/// How long other openings get to see a snapshot that is complete. Those that are dead have been
+/// waited for already.
+const SHOW_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Image {
     /// Snapshots, oldest first.
@@ -18,52 +29,99 @@ impl Image {
         self.inner.state.borrow().header.snapshots()
     }
 
-    /// Takes a snapshot of what is written now.
+    /// Takes a snapshot of what is written now. `AlreadyExists` if the name is taken, `TryAgain` if
+    /// the image's owner does not answer.
     pub async fn create_snapshot(&self, name: &str) -> Result<Snapshot> {
-        self.snapshot_if(name, |_| Ok(())).await
+        loop {
+            let number = self.enter_snapshot(name, !mutant!(SnapshotUntold), |_| Ok(())).await?;
+            let completed = self.complete_snapshot(name, number).await;
+            // Where these fail, a later snapshot or the image's removal does it.
+            if completed.is_err() {
+                let given_up = Header::update(self.pool(), self.id(), |header| {
+                    header.drop_pending(|id, _| id == number);
+                    Ok(())
+                });
+                let _ = given_up.await.and_then(|header| self.set_header(header));
+            }
+            let _ = self.finish_removals().await;
+            if completed? {
+                return self.snapshot_numbered(name, number);
+            }
+        }
     }
 
-    /// The same in one step with another change of the header, which may refuse.
-    pub(super) async fn snapshot_if(
+    /// Enters a snapshot in one step with another change of the header, which may refuse; its id.
+    pub(super) async fn enter_snapshot(
         &self,
         name: &str,
+        pending: bool,
         change: impl Fn(&mut Header) -> Result<()>,
-    ) -> Result<Snapshot> {
+    ) -> Result<u64> {
         check_name("snapshot", name)?;
         self.check_writable()?;
         self.ready().await?;
-        let taken = |header: &Header| {
-            let text = format!("image {} has a snapshot '{name}' already", header.fields.name);
-            match header.snaps.values().any(|record| record.name == name && record.usable()) {
-                true => Err(OpError::new(ErrorCode::AlreadyExists, text)),
-                false => Ok(()),
-            }
-        };
-        taken(&self.inner.state.borrow().header)?;
+        self.require(|header| header.must_lack_snapshot(name)).await?;
         let created_ms = self.inner.pool.cluster().wall_ms();
-        let number = self.change_numbered(|header, number| {
-            taken(header)?;
+        let entered = self.change_numbered(|header, number| {
+            header.must_lack_snapshot(name)?;
             change(header)?;
+            header
+                .drop_pending(|_, old| created_ms.saturating_sub(old.created_ms) > PENDING_MS_MAX);
             let record = SnapshotRecord {
                 name: name.into(),
                 size: header.fields.size,
                 created_ms,
                 rollbacks: header.fields.rollbacks.clone(),
+                pending,
                 ..SnapshotRecord::default()
             };
             header.snaps.insert(number, record);
             Ok(())
         });
-        let number = number.await?;
-        self.tell_others().await?;
-        self.snapshots().into_iter().find(|s| s.id == number).ok_or_else(|| {
-            OpError::new(
-                ErrorCode::NotFound,
-                format!("snapshot '{name}' was removed by another client"),
-            )
+        entered.await
+    }
+
+    /// Shows a pending snapshot once every owner keeps it. Of several under one name the first to
+    /// get here counts. False if somebody has taken this one's taker for dead.
+    async fn complete_snapshot(&self, name: &str, number: u64) -> Result<bool> {
+        self.tell_owners().await?;
+        let is_shown = |header: &Header| header.snaps.get(&number).is_some_and(|one| one.usable());
+        let update = Header::update(self.pool(), self.id(), |header| {
+            header.must_stay()?;
+            if is_shown(header) {
+                return Ok(());
+            }
+            header.must_lack_snapshot(name)?;
+            if let Some(record) = header.snaps.get_mut(&number).filter(|one| !one.removed) {
+                record.pending = false;
+                header.drop_pending(|_, other| other.name == name);
+            }
+            Ok(())
+        });
+        let header = update.await?;
+        let is_shown = is_shown(&header);
+        self.set_header(header)?;
+        // The snapshot is whole, whoever hears of that.
+        let _ = self.tell_within(SHOW_TIMEOUT).await;
+        Ok(is_shown)
+    }
+
+    pub(super) fn snapshot_numbered(&self, name: &str, number: u64) -> Result<Snapshot> {
+        self.snapshots().into_iter().find(|snapshot| snapshot.id == number).ok_or_else(|| {
+            let text = format!("snapshot '{name}' was removed by another client");
+            OpError::new(ErrorCode::NotFound, text)
         })
     }
 
+    /// Ends the removals of snapshots that this opening knows to have begun.
+    pub(super) async fn finish_removals(&self) -> Result<()> {
+        if !self.inner.state.borrow().header.has_removals() {
+            return Ok(());
+        }
+        self.set_header(clones::finish_removals(self.pool(), self.id()).await?)
+    }
+
+    /// Removes a snapshot; `NotFound` if there is none of that name. Its clones keep their content.
     pub async fn remove_snapshot(&self, name: &str) -> Result<()> {
         self.check_writable()?;
         self.ready().await?;
@@ -92,12 +150,8 @@ impl Image {
     pub async fn rollback(&self, name: &str) -> Result<()> {
         self.check_writable()?;
         self.ready().await?;
-        let many = {
-            let state = self.inner.state.borrow();
-            state.header.snapshot(name)?;
-            state.header.fields.rollbacks.len() >= ROLLBACKS_MAX
-        };
-        if many {
+        self.require(|header| header.snapshot(name)).await?;
+        if self.inner.state.borrow().header.fields.rollbacks.len() >= ROLLBACKS_MAX {
             self.settle(&|_| ()).await?;
         }
         let rolled_back = self.change_numbered(|header, number| {
@@ -112,7 +166,9 @@ impl Image {
             fields.rollbacks.push(Rollback { number, to: snapshot.id });
             Ok(())
         });
-        rolled_back.await?;
+        let number = rolled_back.await?;
+        // The number only orders writes: no clone is kept for it. Where this fails, settling does it.
+        let _ = clones::forget_snap(self.pool(), number).await;
         self.tell_others().await
     }
 

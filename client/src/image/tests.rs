@@ -12,6 +12,7 @@ use std::time::Duration;
 
 mod changes;
 mod clones;
+mod killed;
 mod trash;
 
 const KB: u64 = 1024;

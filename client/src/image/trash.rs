@@ -154,8 +154,8 @@ impl Pool {
         Ok(header.await?.info(id))
     }
 
-    /// Removes an image in the trash for good, with its snapshots. What clones need stays until they
-    /// are gone or settled.
+    /// Removes an image in the trash for good, with its snapshots. What clones need stays until
+    /// they are gone or settled.
     pub async fn remove_trashed(
         &self,
         id: &str,

@@ -222,6 +222,12 @@ impl Fake {
         self.now = until;
     }
 
+    /// Sends what clients have to send, and goes on to the next message or deadline.
+    pub(crate) fn pass_to_next(&mut self) {
+        self.turn();
+        self.advance();
+    }
+
     fn turn(&mut self) {
         for client in 0..self.clients.len() {
             self.step(client, ClientEvent::Wake);

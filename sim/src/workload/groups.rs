@@ -1,5 +1,6 @@
 //! One client writes a growing number to several images in turn; another takes snapshots of them
-//! together, and dies now and then. Each group must show one moment (F69).
+//! together, or of one alone, and dies now and then. Each group must show one moment (F69), and no
+//! snapshot that can be seen may change.
 
 use super::Worker;
 use futures_util::future::{Either, join_all, select};
@@ -42,6 +43,10 @@ pub async fn take(mut worker: Worker) {
     while worker.is_on() {
         worker.clock.sleep(PAUSE).await;
         let name = format!("s{}", worker.history.borrow_mut().fresh_id());
+        if worker.rng.chance(1, 2) {
+            take_one(&mut worker, &pool, &name).await;
+            continue;
+        }
         let life_ms = if worker.rng.chance(1, 20) { worker.rng.below(100) } else { 600_000 };
         let death = worker.clock.sleep(Duration::from_millis(life_ms));
         if !matches!(select(pin!(together(&pool, &name)), death).await, Either::Left((Ok(()), _))) {
@@ -55,6 +60,28 @@ pub async fn take(mut worker: Worker) {
     }
 }
 
+/// Takes a snapshot of one image, or dies at some step of that. What is there then is judged.
+async fn take_one(worker: &mut Worker, pool: &Pool, name: &str) {
+    let Ok(image) = pool.open_image(IMAGES[0], OpenOptions::default()).await else { return };
+    let life_us = if worker.rng.chance(1, 2) { worker.rng.below(100_000) } else { 600_000_000 };
+    let death = worker.clock.sleep(Duration::from_micros(life_us));
+    let taken =
+        matches!(select(pin!(image.create_snapshot(name)), death).await, Either::Left((Ok(_), _)));
+    drop(image);
+    let first = number(pool, IMAGES[0], name).await;
+    worker.clock.sleep(PAUSE).await;
+    match (first, number(pool, IMAGES[0], name).await) {
+        (Ok(first), Ok(second)) if first != second => {
+            worker.complain(format!("image snapshot {name} held {first}, and then {second}"));
+        }
+        (Err(error), _) if taken && error.code == ErrorCode::NotFound => {
+            worker.complain(format!("image snapshot {name} was taken and is not there"));
+        }
+        (Ok(_), Ok(_)) => worker.history.borrow_mut().count(),
+        _ => {}
+    }
+}
+
 async fn together(pool: &Pool, name: &str) -> Result<(), OpError> {
     let mut members = Vec::new();
     for image in IMAGES {
@@ -65,10 +92,15 @@ async fn together(pool: &Pool, name: &str) -> Result<(), OpError> {
 
 async fn numbers(pool: &Pool, snapshot: &str) -> Result<[u64; 3], OpError> {
     let mut numbers = [0; 3];
-    for (name, number) in IMAGES.iter().zip(&mut numbers) {
-        let image = pool.open_image(name, OpenOptions::at(snapshot)).await?;
-        *number = bytes::Buf::get_u64_le(&mut image.read(0, 8).await?);
-        image.close().await?;
+    for (name, found) in IMAGES.iter().zip(&mut numbers) {
+        *found = number(pool, name, snapshot).await?;
     }
     Ok(numbers)
+}
+
+async fn number(pool: &Pool, image: &str, snapshot: &str) -> Result<u64, OpError> {
+    let image = pool.open_image(image, OpenOptions::at(snapshot)).await?;
+    let number = bytes::Buf::get_u64_le(&mut image.read(0, 8).await?);
+    image.close().await?;
+    Ok(number)
 }

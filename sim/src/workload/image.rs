@@ -1,6 +1,6 @@
 //! A client that uses block images. Each read is judged on the spot: an image holds what was last
 //! written to it, a snapshot never changes, and what is rolled back or cloned goes on from what the
-//! snapshot was.
+//! snapshot was. Whatever takes several steps is now and then killed at one of them, and done again.
 
 mod blocks;
 
@@ -65,7 +65,7 @@ impl ImageTask {
             if let Some(rng) = &mut self.clones {
                 at = rng.below(family.len() as u64) as usize;
                 if rng.chance(1, 15) {
-                    change(&pool, &mut family, at, rng, &self.worker).await?;
+                    change(&pool, &mut family, at, rng, &mut self.worker).await?;
                     continue;
                 }
             }
@@ -92,6 +92,7 @@ impl Member {
             50..95 => self.blocks.read(&mut worker.rng).await?,
             95..97 => {
                 let label = format!("s{}", worker.history.borrow_mut().fresh_id());
+                killed(worker, self.blocks.snapshot(&label)).await;
                 // The monitors may be away: then there is none.
                 if let Ok(snapshot) = self.blocks.snapshot(&label).await {
                     self.taken.push(snapshot);
@@ -105,6 +106,7 @@ impl Member {
             }
             _ if self.taken.len() > 1 => {
                 let snapshot = self.taken.remove(0);
+                killed(worker, self.blocks.image.remove_snapshot(&snapshot.name)).await;
                 // Likewise; it is trimmed some day or not.
                 let _ = self.blocks.image.remove_snapshot(&snapshot.name).await;
             }
@@ -123,8 +125,9 @@ impl Member {
     }
 
     /// Goes back to a snapshot, however often it takes to be told that it is done.
-    async fn roll_back(&mut self, worker: &Worker, at: usize) -> Result<(), String> {
+    async fn roll_back(&mut self, worker: &mut Worker, at: usize) -> Result<(), String> {
         let snapshot = &self.taken[at];
+        killed(worker, self.blocks.image.rollback(&snapshot.name)).await;
         while let Err(error) = self.blocks.image.rollback(&snapshot.name).await {
             if error.code == ErrorCode::NotFound {
                 return Err(format!("rolling back to {}: {error}", snapshot.name));
@@ -139,13 +142,28 @@ impl Member {
     async fn clone(
         &self,
         pool: &Pool,
-        worker: &Worker,
+        worker: &mut Worker,
         at: usize,
     ) -> Result<Option<Member>, String> {
         let snapshot = &self.taken[at];
         let id = worker.history.borrow_mut().fresh_id();
         let name = format!("{}-{id}", self.name);
-        let cloned = pool.clone_image(&self.name, &snapshot.name, &name).await;
+        let clone = || pool.clone_image(&self.name, &snapshot.name, &name);
+        killed(worker, clone()).await;
+        let cloned = loop {
+            // The one that was killed may have made it, or may still hold what it has begun.
+            match clone().await {
+                Err(error) if error.code == ErrorCode::AlreadyExists => {
+                    match pool.image_info(&name).await {
+                        Ok(info) if info.incomplete => {}
+                        found => break found,
+                    }
+                }
+                Err(error) if error.code == ErrorCode::Busy => {}
+                cloned => break cloned,
+            }
+            worker.clock.sleep(RETRY_PAUSE).await;
+        };
         if full(&cloned) {
             return Ok(None);
         }
@@ -157,12 +175,14 @@ impl Member {
     }
 
     /// Removes it with its snapshots, or leaves it as far as that cannot be done now.
-    async fn remove(self, pool: &Pool) -> Result<(), OpError> {
+    async fn remove(self, pool: &Pool, worker: &mut Worker) -> Result<(), OpError> {
         for snapshot in &self.taken {
             self.blocks.image.remove_snapshot(&snapshot.name).await?;
         }
         self.blocks.image.close().await?;
-        pool.remove_image(&self.name, &OpenOptions::default(), &|_| ()).await
+        let options = OpenOptions::default();
+        killed(worker, pool.remove_image(&self.name, &options, &|_| ())).await;
+        pool.remove_image(&self.name, &options, &|_| ()).await
     }
 }
 
@@ -172,7 +192,7 @@ async fn change(
     family: &mut Vec<Member>,
     at: usize,
     rng: &mut Rng,
-    worker: &Worker,
+    worker: &mut Worker,
 ) -> Result<(), String> {
     let count = family.len();
     let member = &mut family[at];
@@ -185,18 +205,22 @@ async fn change(
             family.extend(clone);
         }
         (7, _) if count > 1 => {
-            let _ = family.remove(at).remove(pool).await;
+            let _ = family.remove(at).remove(pool, worker).await;
         }
         // Full, or without monitors: the next one goes on from there.
-        (8, _) => {
-            // Killed at some step.
-            let death = worker.clock.sleep(Duration::from_micros(1 << rng.range(7, 18)));
-            select(pin!(member.blocks.image.settle(&|_| ())), death).await;
-        }
+        (8, _) => killed(worker, member.blocks.image.settle(&|_| ())).await,
         (9.., _) => drop(member.blocks.image.settle(&|_| ()).await),
         _ => {}
     }
     Ok(())
+}
+
+/// Lets a task run for up to a quarter of a second, and drops it wherever it is then. What it has
+/// sent may still arrive.
+async fn killed(worker: &mut Worker, task: impl Future) {
+    let life = 1 << worker.rng.range(7, 18);
+    let death = worker.clock.sleep(Duration::from_micros(worker.rng.range(life, 2 * life)));
+    select(pin!(task), death).await;
 }
 
 /// A full cluster says so; whoever writes tries again.

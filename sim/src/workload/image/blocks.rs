@@ -4,7 +4,7 @@
 use super::{ORDER, RETRY_PAUSE, Shared, full};
 use bytes::Bytes;
 use nacre_client::image::OpenOptions;
-use nacre_client::{Image, OpError, Pool};
+use nacre_client::{ErrorCode, Image, OpError, Pool};
 use nacre_types::{RangeSet, Rng};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -148,8 +148,11 @@ impl Blocks {
     }
 
     pub(super) async fn snapshot(&self, name: &str) -> Result<Taken, OpError> {
-        self.image.create_snapshot(name).await?;
-        Ok(Taken { name: name.into(), writes: self.writes.clone() })
+        match self.image.create_snapshot(name).await {
+            // It is there if an attempt that was killed has got that far.
+            Err(error) if error.code != ErrorCode::AlreadyExists => Err(error),
+            _ => Ok(Taken { name: name.into(), writes: self.writes.clone() }),
+        }
     }
 
     pub(super) async fn check_snapshot(

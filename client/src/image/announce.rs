@@ -1,0 +1,89 @@
+//! Telling the openings of an image that its header has changed.
+//!
+//! A notification reaches those who watch the header just now. After a failover of the header's PG
+//! that may be nobody. So where it matters that writers know, they are counted by their locks, which
+//! are durable.
+
+use super::layout::header_name;
+use super::{Image, owner};
+use crate::{ErrorCode, OpError, Result};
+use futures_util::future::{Either, select};
+use nacre_types::ClientId;
+use nacre_wire::op::NotifyReply;
+use std::pin::pin;
+use std::time::Duration;
+
+/// How long a change of the header waits for others to have seen it.
+const NOTIFY_TIMEOUT: Duration = Duration::from_secs(5);
+/// Between notifications that did not reach an owner, who is about to watch again.
+const RETRY_PERIOD: Duration = Duration::from_millis(100);
+/// What openings are told where owners have to answer, and what an owner answers.
+pub(super) const TO_OWNERS: &str = "hold";
+pub(super) const OWNER: &str = "owner";
+
+impl Image {
+    /// Tells all who have the image open, and waits a moment for them to follow.
+    pub(super) async fn tell_others(&self) -> Result<()> {
+        self.tell_within(NOTIFY_TIMEOUT).await
+    }
+
+    pub(super) async fn tell_within(&self, patience: Duration) -> Result<()> {
+        match self.notify("header", patience).await {
+            // Nobody was told, but the change stands: they see it when they next look.
+            Err(error) if error.code == ErrorCode::TimedOut => Ok(()),
+            result => result.map(drop),
+        }
+    }
+
+    /// Resolves when no owner writes by an older header than the present one: each has answered, or
+    /// is shut out. Whoever becomes an owner later reads the header after that. Says whether all
+    /// other openings have answered, too.
+    ///
+    /// `TryAgain` names an owner that is silent. Its lease is no proof, as it may renew that.
+    pub(super) async fn tell_owners(&self) -> Result<bool> {
+        let (header, cluster) = (self.pool().object(header_name(self.id())), self.pool().cluster());
+        // This opening needs no notification.
+        self.inner.writes.drain().await;
+        let until = cluster.now() + NOTIFY_TIMEOUT;
+        loop {
+            let mut silent = owner::owners(&header).await?;
+            let told = self.notify(TO_OWNERS, NOTIFY_TIMEOUT).await?;
+            let answers = told.acks.iter().filter(|ack| ack.reply == OWNER);
+            let mut heard: Vec<_> = answers.map(|ack| Some(ack.client)).collect();
+            heard.extend(self.inner.lease.borrow().is_some().then(|| cluster.run_name().run));
+            silent.retain(|owner| !heard.contains(&owner.who.run));
+            let (map, id) = (cluster.osdmap().await?, header.id()?);
+            let living = silent.iter().find(|owner| {
+                let run = ClientId::claimed(owner.who.run.unwrap_or_default());
+                !map.is_fenced(&owner.who.entity, run, &id) && !owner.is_over(self.inner.is_over)
+            });
+            let Some(living) = living else {
+                // Their locks stay: a successor tells by them that nobody else had the image.
+                for dead in &silent {
+                    owner::shut_out(&header, &dead.who).await?;
+                }
+                return Ok(told.missed.is_empty());
+            };
+            if cluster.now() >= until {
+                let text = format!(
+                    "image '{}' is open for writing by {}, who does not answer: try again; if that \
+                     client is dead, take the image over first",
+                    self.name(),
+                    living.sentence(cluster.wall_ms())
+                );
+                return Err(OpError::new(ErrorCode::TryAgain, text));
+            }
+            cluster.sleep(RETRY_PERIOD).await;
+        }
+    }
+
+    /// Has all openings read the header again, and says who did.
+    async fn notify(&self, word: &'static str, patience: Duration) -> Result<NotifyReply> {
+        let header = self.pool().object(header_name(self.id()));
+        // This opening watches too and must answer itself.
+        match select(pin!(header.notify(word, patience)), pin!(self.follow())).await {
+            Either::Left((told, _)) => told,
+            Either::Right(_) => unreachable!("following never ends"),
+        }
+    }
+}
