@@ -11,7 +11,7 @@ use std::time::Duration;
 pub const LEASE: Duration = Duration::from_secs(3);
 /// The lease, and what two clocks may differ over it.
 pub const LEASE_OVER: Duration = Duration::from_millis(3_100);
-/// A client that is silent for so long is shut out: at once if somebody waits for what it holds.
+/// A client that is silent for so long is shut out, though nobody waits for what it holds.
 pub const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// The silence after which a client is shut out while somebody waits for what it holds.
 pub const SILENCE_MAX_WANTED: Duration = Duration::from_secs(10);

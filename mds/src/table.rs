@@ -128,9 +128,9 @@ impl Table {
         let size = row_bytes(&key, value.as_ref().unwrap_or(&Bytes::new()));
         match self.growing.entry(place).or_insert_with(|| Changed::Rows(BTreeMap::new())) {
             Changed::Rows(rows) => {
-                if rows.insert(key, value).is_none() {
-                    self.growing_bytes += size;
-                }
+                let old = rows.insert(key.clone(), value);
+                let old = old.map_or(0, |old| row_bytes(&key, &old.unwrap_or_default()));
+                self.growing_bytes = self.growing_bytes + size - old;
             }
             Changed::Gone => {}
         }

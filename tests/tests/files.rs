@@ -7,6 +7,7 @@ use nacre_tests::mounts::can_mount;
 use nacre_tests::page::type_page;
 use nacre_tests::sample::tree;
 use nacre_tests::tool::run;
+use rustix::fs::{FallocateFlags, fallocate};
 use std::ffi::OsStr;
 use std::fs;
 use std::io::{ErrorKind, Write as _};
@@ -286,5 +287,29 @@ fn two_mounts_that_read_and_write_the_same_pages_do_not_wait_for_each_other() ->
         });
         wait_for("both writers", 60 * SECOND, || Ok(writers.iter().all(|one| one.is_finished())))?;
         writers.into_iter().try_for_each(|writer| writer.join().expect("it read what it wrote"))
+    })
+}
+
+#[test]
+fn fallocate_never_cuts_what_another_mount_has_appended() -> anyhow::Result<()> {
+    const APPENDS: usize = 3000;
+    with_files(|cluster| {
+        let mounts = [Mounted::new(cluster, "one")?, Mounted::new(cluster, "two")?];
+        let mut log = fs::File::options().create(true).append(true).open(mounts[0].path("log"))?;
+        let other = fs::File::options().write(true).open(mounts[1].path("log"))?;
+        let appender = std::thread::spawn(move || {
+            (0..APPENDS).try_for_each(|_| {
+                // Leaves the other mount time to get the file.
+                std::thread::sleep(Duration::from_micros(300));
+                log.write_all(b"record")
+            })
+        });
+        while !appender.is_finished() {
+            fallocate(&other, FallocateFlags::empty(), 0, other.metadata()?.len() + 1)?;
+        }
+        appender.join().expect("no panic")?;
+        let kept = fs::read(mounts[1].path("log"))?.into_iter().filter(|&byte| byte != 0).count();
+        assert_eq!(kept, APPENDS * b"record".len());
+        Ok(())
     })
 }

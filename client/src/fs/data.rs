@@ -140,12 +140,22 @@ impl FileSystem {
 
     /// Cuts a file, or lets it grow by a hole.
     pub async fn truncate(&self, ino: u64, size: u64) -> Answer<FsInode> {
+        self.resize(ino, size, true).await
+    }
+
+    /// Makes a file at least `size` bytes long. One that is longer stays as it is, also if somebody
+    /// else has made it so just now.
+    pub async fn grow(&self, ino: u64, size: u64) -> Answer<FsInode> {
+        self.resize(ino, size, false).await
+    }
+
+    async fn resize(&self, ino: u64, size: u64, may_cut: bool) -> Answer<FsInode> {
         if size > FILE_BYTES_MAX {
             return Err(Errno(EFBIG));
         }
         let mount = self.mount.clone();
         // Whoever waits may be killed: half of it would leave old data past the end.
-        self.mount.in_background(async move { mount.resize(ino, size).await }).await
+        self.mount.in_background(async move { mount.resize(ino, size, may_cut).await }).await
     }
 
     /// Makes a range read as zeroes; the file keeps its size.
@@ -296,13 +306,16 @@ impl Mount {
         self.wake_all();
     }
 
-    async fn resize(self: &Rc<Mount>, ino: u64, size: u64) -> Answer<FsInode> {
+    async fn resize(self: &Rc<Mount>, ino: u64, size: u64, may_cut: bool) -> Answer<FsInode> {
         let used = self.using(ino, FsHold::Exclusive, size).await?;
         let old = {
             let mut nodes = self.nodes.borrow_mut();
             let node = nodes.get_mut(ino).ok_or(GONE)?;
             if is_directory(&node.inode) {
                 return Err(Errno(EISDIR));
+            }
+            if !may_cut && size <= node.inode.size {
+                return Ok(node.inode.clone());
             }
             let before = node.dirty.bytes();
             node.dirty.remove(size, u64::MAX);

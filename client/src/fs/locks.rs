@@ -58,8 +58,15 @@ impl Locks {
             self.waiting.push((request, lock.clone()));
             return Err(Refused::Waits);
         }
-        let ranges = self.held.get(&lock.ino).map_or(0, Vec::len);
-        if ranges >= RANGES_MAX && lock.kind != FsLockKind::Unlocked as i32 {
+        let held = self.held.get(&lock.ino).map_or(&[][..], Vec::as_slice);
+        // Giving up the middle of a range makes two of it.
+        let splits = |old: &Held| {
+            owner(old.session, &old.lock) == owner(session, lock)
+                && old.lock.start < lock.start
+                && lock.end < old.lock.end
+        };
+        let unlocks = lock.kind == FsLockKind::Unlocked as i32;
+        if held.len() >= RANGES_MAX && (!unlocks || held.iter().any(splits)) {
             return Err(Refused::Invalid);
         }
         self.put(session, lock);
@@ -214,6 +221,17 @@ mod tests {
         assert_eq!(set(1, lock(7, Read, 0, 39)), Ok(()));
         assert_eq!(set(2, lock(7, Read, 0, 39)), Ok(()));
         assert!(set(1, lock(7, Write, 0, 39)).is_err());
+    }
+
+    #[test]
+    fn giving_up_holes_does_not_get_round_the_bound() {
+        use FsLockKind::{Unlocked, Write};
+        let mut locks = Locks::default();
+        let mut set = |wanted: FsLock| locks.set((1, 1), &wanted, false);
+        assert_eq!(set(lock(7, Write, 0, u64::MAX)), Ok(()));
+        let holes = (1..=RANGES_MAX as u64).map(|at| set(lock(7, Unlocked, 2 * at, 2 * at)));
+        assert_eq!(holes.filter(Result::is_ok).count(), RANGES_MAX - 1);
+        assert_eq!(set(lock(7, Unlocked, 0, u64::MAX)), Ok(()));
     }
 
     #[test]

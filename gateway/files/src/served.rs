@@ -271,7 +271,8 @@ impl FileSystem for Served {
             return Err(errno(FsErrno(ESTALE)));
         }
         if flags & O_TRUNC != 0 && inode.size > 0 {
-            inode = self.files().truncate(inode.ino, 0).await.map_err(errno)?;
+            let emptied = self.files().truncate(inode.ino, 0).await;
+            inode = emptied.inspect_err(|_| self.files().release(inode.ino)).map_err(errno)?;
         }
         Ok((entry(&inode), self.opened()))
     }
@@ -470,8 +471,8 @@ impl FileSystem for Served {
             }
             _ => return Err(Errno::OPNOTSUPP),
         }
-        if !keeps_size && self.files().attributes(node).await.map_err(errno)?.size < end {
-            self.files().truncate(node, end).await.map_err(errno)?;
+        if !keeps_size {
+            self.files().grow(node, end).await.map_err(errno)?;
         }
         Ok(())
     }

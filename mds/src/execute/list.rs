@@ -3,7 +3,7 @@
 use super::{Done, Want};
 use crate::place::Place;
 use crate::view::{Step, Stop, View};
-use nacre_wire::errno::EIO;
+use nacre_wire::errno::{EIO, ESTALE};
 use nacre_wire::messages::FsList;
 
 const ENTRIES_MAX: u32 = 1024;
@@ -19,8 +19,8 @@ pub fn list(view: &mut View<'_>, list: &FsList) -> Step<Done> {
     for (position, name, record) in names {
         match view.inode(record.ino) {
             Ok(inode) => entries.push((name, position, inode)),
-            // One that is damaged does not hide the others.
-            Err(Stop::Errno(EIO)) => {}
+            // One that is damaged or missing does not hide the others.
+            Err(Stop::Errno(EIO | ESTALE)) => {}
             Err(stop) => return Err(stop),
         }
     }

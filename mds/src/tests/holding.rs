@@ -204,11 +204,15 @@ fn damage_is_its_own_affair() {
     let mut world = World::new(6, 1);
     let good = make(&mut world, 0, "good").seen[1].inode.ino;
     let bad = make(&mut world, 0, "bad").seen[1].inode.ino;
+    let gone = make(&mut world, 0, "gone").seen[1].inode.ino;
     world.settle();
     let place = crate::Place::of_inode(bad);
     let rows = world.objects.rows.get_mut(&place).unwrap();
     rows.insert(crate::place::key::inode(bad), Bytes::from_static(b"\xff\xff\xff"));
+    rows.remove(&crate::place::key::inode(gone)).unwrap();
     world.crash();
+    let list = nacre_wire::messages::FsList { ino: ROOT, entries_max: 9, ..Default::default() };
+    assert_eq!(world.ask(0, FsOp::List(list)).entries.len(), 1);
     assert_eq!(world.ask(0, FsOp::Look(FsLook { ino: bad })).errno, EIO);
     assert_eq!(world.ask(0, FsOp::Look(FsLook { ino: good })).errno, 0);
 }
