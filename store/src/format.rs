@@ -5,7 +5,7 @@ use crate::index::state::{Applied, Checkpointed, Identity};
 use crate::superblock::{
     COPIES, FORMAT_VERSION, JOURNAL_BYTES_MIN, JOURNAL_OFFSET, Superblock, read_any,
 };
-use crate::{DiskError, DiskSync, Kv, KvError, KvOp};
+use crate::{DiskError, DiskSync, Kv, KvError, KvOp, OpenError};
 use nacre_types::OsdId;
 use nacre_types::checksum::{BLOCK, BLOCK_U64};
 use prost::Message as _;
@@ -61,10 +61,13 @@ pub fn format<K: Kv>(
     }
     let (journal_bytes, data_offset, data_blocks) = Superblock::divide(capacity, journal_bytes)
         .ok_or(FormatError::TooSmall { capacity, journal_bytes })?;
-    if let Ok(old) = read_any(disk)
-        && old.ready
-    {
-        return Err(FormatError::AlreadyFormatted { osd: old.osd_id(), fsid: old.fsid });
+    match read_any(disk) {
+        Ok(old) if old.ready => {
+            return Err(FormatError::AlreadyFormatted { osd: old.osd_id(), fsid: old.fsid });
+        }
+        // What cannot be read may be a store.
+        Err(OpenError::Disk(error)) => return Err(error.into()),
+        _ => {}
     }
     let mut used = false;
     kv.scan(&[], &[0xff], &mut |_, _| {

@@ -409,6 +409,23 @@ fn deep_scrub_finds_and_repair_mends() {
     }
 }
 
+#[test]
+fn a_shallow_scrub_does_not_hide_what_a_deep_one_found() {
+    let mut c = Cluster::new(3, 3, 1);
+    c.write(&object("o"), 0, bytes(1, 10_000));
+    c.settle();
+    let primary = c.primary(PG);
+    c.disk(primary).bad.insert(object("o"));
+    let errors = |c: &Cluster| c.osds[&primary].pg(PG).unwrap().recovery_summary().scrub_errors;
+    let scrubs = |c: &Cluster| c.osds[&primary].pg(PG).unwrap().scrub.is_busy();
+    for command in ["pg deep-scrub", "pg scrub"] {
+        c.admin(PG, command);
+        c.run_until("it begins", scrubs);
+        c.run_until("it ends", |c| !scrubs(c));
+        assert_eq!(errors(&c), 1, "after {command}");
+    }
+}
+
 /// Small messages overtake large ones. A write that first has to read is under way as much as one
 /// that was sent.
 #[test]

@@ -220,6 +220,15 @@ fn rotten_data_in_the_journal_costs_one_block_not_the_store() {
 }
 
 #[test]
+fn a_disk_whose_superblocks_cannot_be_read_is_not_formatted() {
+    let mut disk = SimDisk::new(capacity(), 1);
+    format(&mut disk, &mut SimKv::new(1), options(1 << 20)).unwrap();
+    crate::superblock::COPIES.into_iter().for_each(|offset| disk.break_block(offset));
+    let refused = format(&mut disk, &mut SimKv::new(2), options(1 << 20));
+    assert!(matches!(refused, Err(FormatError::Disk(_))), "{refused:?}");
+}
+
+#[test]
 fn what_is_not_this_store_is_refused_by_name() {
     let mut disk = SimDisk::new(capacity(), 1);
     let mut kv = SimKv::new(1);

@@ -12,6 +12,8 @@ pub struct Scrub {
     run: Option<Run>,
     /// Found by the last scrub and not repaired since.
     errors: u64,
+    /// What the last deep scrub found. A shallow one reads no data, and so cannot take it back.
+    deep_errors: u64,
     /// Objects that others than scrub found to contradict themselves, since the last scrub.
     inconsistent: BTreeSet<ObjectId>,
     /// On demand: deep, repair.
@@ -88,7 +90,11 @@ impl Scrub {
     /// more.
     pub fn finish(&mut self) -> Option<Run> {
         let run = self.run.take()?;
-        (self.errors, self.verify, self.due_ms) = (run.errors, run.repaired > 0, None);
+        if run.deep {
+            self.deep_errors = run.errors;
+        }
+        self.errors = run.errors.max(self.deep_errors);
+        (self.verify, self.due_ms) = (run.repaired > 0, None);
         Some(run)
     }
 
