@@ -46,10 +46,20 @@ impl Store {
         if let Some(bucket) = self.buckets(Some(name), "", "", 1).await?.0.pop() {
             return Err(Error::UserHasBucket { user: name.into(), bucket: bucket.name });
         }
-        for key in self.access_keys(Some(name)).await? {
-            self.remove_key(&key.id).await?;
+        self.remove_keys_of(name).await?;
+        self.shared.users.remove(name, seen).await?;
+        // A key that was made meanwhile is found here, or by its maker.
+        self.remove_keys_of(name).await
+    }
+
+    async fn remove_keys_of(&self, user: &str) -> Result<()> {
+        for key in self.access_keys(Some(user)).await? {
+            match self.remove_key(&key.id).await {
+                Err(Error::NoKey(_)) => {}
+                removed => removed?,
+            }
         }
-        self.shared.users.remove(name, seen).await.map(drop)
+        Ok(())
     }
 
     /// Gives an account another key. `secret` is kept as it is: whoever calls seals it.
@@ -60,7 +70,12 @@ impl Store {
         let created_ms = self.pool().cluster().wall_ms();
         let record = KeyRecord { created_ms, user: user.into(), secret };
         let made = self.shared.keys.put(id, &record, None).await?;
-        made.map(drop).ok_or_else(|| Error::KeyExists(id.into()))
+        let made = made.ok_or_else(|| Error::KeyExists(id.into()))?;
+        if !self.has_user(user).await? {
+            self.shared.keys.remove(id, made).await?;
+            return Err(Error::NoUser(user.into()));
+        }
+        Ok(())
     }
 
     /// Whose key that is, and its secret.

@@ -56,6 +56,9 @@ class Requests(Bucket):
             assert etag.strip('"') == hashlib.md5(body).hexdigest()
             assert self.get(key) == body and self.get(key, Range="bytes=-2") == b"nd"
             assert self.ask("head_object", Key=key)["Metadata"] == {"a": "b"}
+        self.put("tagged", Tagging="a=1&b=2")
+        headers = self.ask("head_object", Key="tagged")["ResponseMetadata"]["HTTPHeaders"]
+        assert headers["x-amz-tagging-count"] == "2"
         assert self.refusal("put_object", Key="k" * 1025) == "KeyTooLongError"
         assert self.refusal("get_object", Key="k", Range="bytes=9-") == "InvalidRange"
         assert self.refusal("delete_bucket") == "BucketNotEmpty"
@@ -81,6 +84,13 @@ class Requests(Bucket):
                 "complete_multipart_upload", MultipartUpload={"Parts": chosen}, **upload)
             assert said == code, said
         assert self.get("k") == bodies[0] + b"last"
+        whole = {"x-amz-checksum-algorithm": "SHA256", "x-amz-checksum-type": "FULL_OBJECT"}
+        assert self.refusal("create_multipart_upload", headers=whole, Key="k") == "InvalidRequest"
+
+    def test_no_acl_beside_enforced_ownership(self):
+        self.bucket, enforced = uuid.uuid4().hex, {"x-amz-object-ownership": "BucketOwnerEnforced"}
+        said = self.refusal("create_bucket", headers=enforced, ACL="public-read")
+        assert said == "InvalidBucketAclWithObjectOwnership", said
 
     def test_uploads_go_with_their_bucket(self):
         self.ask("create_multipart_upload", Key="k")

@@ -14,7 +14,7 @@ use s3s::dto::ETagCondition;
 use s3s::{S3Result, StdError, TrailingHeaders, s3_error};
 
 /// Largest body of one request, as in S3.
-const BODY_BYTES_MAX: u64 = 5 << 30;
+pub const BODY_BYTES_MAX: u64 = 5 << 30;
 
 /// What is known of a body before it comes.
 #[derive(Default)]
@@ -44,7 +44,8 @@ impl Incoming {
             return Err(s3_error!(EntityTooLarge, "one request brings at most 5 GiB"));
         }
         let attempt = headers.get("amz-sdk-request").and_then(|value| value.to_str().ok());
-        let is_repeated = attempt.is_some_and(|text| !text.contains("attempt=1"));
+        let is_repeated =
+            attempt.is_some_and(|text| !text.split(';').any(|part| part.trim() == "attempt=1"));
         let expected = Expected::of(headers)?;
         Ok(Incoming { length, expected, trailers, is_repeated, ..Incoming::default() })
     }

@@ -181,6 +181,7 @@ impl Condition {
         };
         match self.of {
             Of::All => values.iter().all(matches),
+            Of::Any if values.is_empty() => self.if_exists,
             Of::Any => values.iter().any(matches),
             // Nothing is not what is not wanted.
             Of::One if values.is_empty() => self.if_exists || self.negated,

@@ -100,6 +100,11 @@ fn conditions_narrow_a_statement() {
             "aws:currenttime=2029-12-31T23:59:59Z",
             "aws:currenttime=2030-01-01T00:00:00Z",
         ),
+        (
+            r#""ForAnyValue:StringLikeIfExists": {"aws:Referer": "x"}"#,
+            "s3:prefix=a",
+            "aws:referer=y",
+        ),
         (r#""Null": {"s3:x-amz-acl": "true"}"#, "s3:prefix=a", "s3:x-amz-acl=private"),
         (
             r#""ForAllValues:StringLike": {"s3:RequestObjectTagKeys": ["a", "b"]}"#,

@@ -1,6 +1,6 @@
 //! Buckets and their settings.
 
-use super::settings::check_ownership;
+use super::settings::{acl_contradicts_ownership, check_ownership};
 use crate::access::Action;
 use crate::acl::{or_private, owner};
 use crate::error::to_s3;
@@ -30,6 +30,10 @@ pub async fn create_bucket(
         let controls =
             OwnershipControls { rules: vec![OwnershipControlsRule { object_ownership }] };
         first.set(OWNERSHIP, Some(settings::write(&controls)?));
+    }
+    if acl_contradicts_ownership(&first) {
+        let text = "with BucketOwnerEnforced, no ACL lets others in";
+        return Err(s3_error!(InvalidBucketAclWithObjectOwnership, "{text}"));
     }
     if input.object_lock_enabled_for_bucket == Some(true) {
         let enabled = Some(ObjectLockEnabled::from_static(ObjectLockEnabled::ENABLED));

@@ -7,7 +7,7 @@ use crate::describe::{description, key, text, wanted};
 use crate::digest::{Expected, kind, show_checksum};
 use crate::error::to_s3;
 use crate::gateway::Inner;
-use crate::incoming::{Incoming, condition, etag, invocation, receive};
+use crate::incoming::{BODY_BYTES_MAX, Incoming, condition, etag, invocation, receive};
 use crate::lock::asked_lock;
 use crate::version::{id, made, time, to_ms, told};
 use bytes::Bytes;
@@ -179,14 +179,15 @@ pub async fn upload_part_copy(
         },
     };
     let length = range.end - range.start;
+    if length > BODY_BYTES_MAX {
+        return Err(s3_error!(InvalidRequest, "a part has at most 5 GiB: copy a range"));
+    }
     let incoming = Incoming {
         length,
         expected: Expected::default(),
         kept: upload.algorithm(),
         ..Incoming::default()
     };
-    // Read and written at once: one share of the memory for both.
-    let room = gateway.room(1).await?;
     let content = source.bucket.content(&got, range).await.map_err(to_s3)?;
     let make = |sums: &crate::digest::Sums| Put {
         object: Object {
@@ -198,7 +199,9 @@ pub async fn upload_part_copy(
         ..Put::default()
     };
     let place = Place::Part(upload.upload, number);
-    let content = Outgoing::new(content, length, room);
+    // `receive` takes the share of memory. Copies that held one while they wait for another would
+    // block each other.
+    let content = Outgoing::new(content, length, None);
     let (stored, sums) = receive(gateway, place, incoming, content, make).await?;
     let mut result = CopyPartResult {
         e_tag: Some(ETag::Strong(sums.etag)),

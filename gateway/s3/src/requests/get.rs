@@ -18,6 +18,7 @@ use s3s::{Body, S3Error, S3ErrorCode, S3Request, S3Response, S3Result, StdError,
 use send_wrapper::SendWrapper;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use tokio::sync::OwnedSemaphorePermit;
 
 /// Parts that one answer tells of.
 const PARTS_MAX: i32 = 1000;
@@ -205,7 +206,7 @@ pub async fn get_object(
         Some(_) => {
             let room = gateway.room(length.min(4 << 20)).await?;
             let content = bucket.content(&got, wanted).await.map_err(to_s3)?;
-            StreamingBlob::new(Outgoing::new(content, length, room))
+            StreamingBlob::new(Outgoing::new(content, length, Some(room)))
         }
     };
     let mut output = GetObjectOutput {
@@ -247,7 +248,12 @@ pub async fn head_object(
         show_checksum!(output, checksum);
         output.checksum_type = checksum.as_ref().map(kind);
     }
-    Ok(S3Response::with_status(output, status))
+    let mut response = S3Response::with_status(output, status);
+    // s3s has no field for it here.
+    if let tags @ 1.. = got.version.object.tags.len() {
+        response.headers.insert("x-amz-tagging-count", tags.into());
+    }
+    Ok(response)
 }
 
 /// Some parts of an object, after the one that a request names.
@@ -314,7 +320,7 @@ type Reading = Pin<Box<dyn Future<Output = (Content, Result<Option<Bytes>, Error
 pub struct Outgoing {
     reading: SendWrapper<Option<Reading>>,
     left: u64,
-    _room: tokio::sync::OwnedSemaphorePermit,
+    _room: Option<OwnedSemaphorePermit>,
 }
 
 fn next(mut content: Content) -> Reading {
@@ -327,7 +333,7 @@ fn next(mut content: Content) -> Reading {
 impl Outgoing {
     /// A body of the `left` bytes that `content` will give. `room` is its share of the memory for
     /// bodies, held until it is dropped.
-    pub fn new(content: Content, left: u64, room: tokio::sync::OwnedSemaphorePermit) -> Outgoing {
+    pub fn new(content: Content, left: u64, room: Option<OwnedSemaphorePermit>) -> Outgoing {
         Outgoing { reading: SendWrapper::new(Some(next(content))), left, _room: room }
     }
 }

@@ -252,6 +252,12 @@ pub fn check_ownership(ownership: &ObjectOwnership) -> S3Result<()> {
     }
 }
 
+/// Whether a bucket has ACLs switched off, and one that lets others in.
+pub fn acl_contradicts_ownership(record: &BucketRecord) -> bool {
+    let others = |acl: &Acl| acl.grants.iter().any(|grant| grant.user != record.owner);
+    settings::is_owner_enforced(record) && record.acl.as_ref().is_some_and(others)
+}
+
 /// Answers `PutBucketOwnershipControls`, with exactly one rule. `BucketOwnerEnforced` is refused
 /// while the bucket's ACL lets others in.
 pub async fn put_bucket_ownership_controls(
@@ -268,8 +274,7 @@ pub async fn put_bucket_ownership_controls(
     let document = settings::write(&input.ownership_controls)?;
     let edit = |record: &mut BucketRecord| {
         record.set(OWNERSHIP, Some(document.clone()));
-        let others = |acl: &Acl| acl.grants.iter().any(|grant| grant.user != record.owner);
-        !(settings::is_owner_enforced(record) && record.acl.as_ref().is_some_and(others))
+        !acl_contradicts_ownership(record)
     };
     match bucket.change(edit).await.map_err(to_s3)? {
         true => Ok(S3Response::new(PutBucketOwnershipControlsOutput::default())),

@@ -63,6 +63,10 @@ pub async fn create_multipart_upload(
         Some(_) => false,
         None => algorithm != Algorithm::Crc64Nvme,
     };
+    if !composite && matches!(algorithm, Algorithm::Sha1 | Algorithm::Sha256) {
+        let name = algorithm.name();
+        return Err(s3_error!(InvalidRequest, "{name} of parts cannot be joined: use COMPOSITE"));
+    }
     let checksum = Kept { algorithm: algorithm.name().into(), composite, ..Kept::default() };
     let lock = asked_lock!(input).allowed(&asker, &bucket, &input.key)?;
     let canned = input.acl.take();
