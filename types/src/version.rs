@@ -21,7 +21,7 @@ impl Epoch {
 
     /// The epoch after this one.
     pub fn next(self) -> Epoch {
-        Epoch(self.0 + 1)
+        Epoch(self.0.saturating_add(1))
     }
 
     /// The epoch before this one; zero stays zero.

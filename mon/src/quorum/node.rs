@@ -251,6 +251,9 @@ impl Quorum {
         state: bytes::Bytes,
     ) -> Result<(), String> {
         guard::accept(&self.node, sender, &message)?;
+        if self.forgot {
+            return Ok(());
+        }
         let metadata =
             message.snapshot.as_ref().and_then(|s| s.metadata.clone()).unwrap_or_default();
         self.arrived = Some(Checkpoint {
