@@ -223,8 +223,8 @@ pub(crate) fn undecodable(error: prost::DecodeError) -> OpError {
     OpError::new(ErrorCode::Internal, format!("the OSD's answer does not decode: {error}"))
 }
 
-/// What the operations of a request answered. Asking for the wrong kind of answer is an error, not
-/// a panic.
+/// What the operations of a request answered. Asking for the wrong kind of answer gives an empty
+/// one or an error, never a panic.
 #[derive(Clone, Debug, Default)]
 pub struct Response {
     results: Vec<OpResult>,

@@ -103,9 +103,4 @@ impl Tokens {
         let issued = self.marks.iter().find(|&&(_, token)| token >= oldest)?;
         Some(now.since(issued.0))
     }
-
-    /// How many store requests have not come back yet.
-    pub fn in_flight(&self) -> usize {
-        self.purposes.len()
-    }
 }

@@ -483,7 +483,7 @@ impl SimCluster {
         }
     }
 
-    /// Runs until `done` holds; false if it does not within `limit`.
+    /// Runs while `going` holds; false if it still does after `limit`.
     pub fn run_while(
         &mut self,
         limit: Duration,

@@ -444,7 +444,7 @@ impl Network {
         ends.iter().map(|end| end.node).find(|&end| end != node)
     }
 
-    /// The end a session's packets come from, for the receiver's [`nacre_wire::Peer`].
+    /// The present run of a node: each start of its process is another.
     pub fn run_of(&self, node: NodeId) -> Option<u64> {
         self.runs.get(&node).copied()
     }

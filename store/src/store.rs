@@ -142,7 +142,7 @@ pub(crate) struct Journal {
     /// Where the next record goes.
     pub head: u64,
     pub in_flight: Option<InFlight>,
-    /// The last durable record, which the index holds, and the position after it.
+    /// The last durable record, and the position after it.
     pub committed: (u64, u64),
 }
 

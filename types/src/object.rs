@@ -127,8 +127,7 @@ impl ObjectId {
     }
 
     /// The half-open range of keys `[first, end)` that holds exactly the objects of `pg` in a pool
-    /// of `pg_num`. `end` is `None` for "to the end of all keys", which cannot happen while pools
-    /// are numbered below 2^32 - 1.
+    /// of `pg_num`.
     pub fn pg_key_range(pg: PgId, pg_num: u32) -> (Vec<u8>, Vec<u8>) {
         let mask = pg_num.next_power_of_two() - 1;
         let bits = mask.count_ones();

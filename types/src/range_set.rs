@@ -21,11 +21,6 @@ impl RangeSet {
         self.ranges.is_empty()
     }
 
-    /// How many separate ranges there are.
-    pub fn range_count(&self) -> usize {
-        self.ranges.len()
-    }
-
     /// How many numbers are in the set.
     pub fn total(&self) -> u64 {
         self.total

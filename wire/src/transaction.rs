@@ -10,7 +10,6 @@ use crate::{Data, ObjectName};
 use bytes::Bytes;
 use nacre_types::{ObjectId, PgId, checksum};
 use prost::Message as _;
-use std::collections::BTreeMap;
 
 /// Most operations in one transaction. Recovery and log trimming cut their work to fit.
 pub const OPS_MAX: usize = 4096;
@@ -258,11 +257,6 @@ impl Transaction {
         &self.data
     }
 
-    /// Bytes of data in all writes together; xattrs, omap and metadata do not count.
-    pub fn data_len(&self) -> usize {
-        self.data.iter().map(|d| d.bytes.len()).sum()
-    }
-
     /// Appends everything `other` does. Both must be of the same PG.
     pub fn append(&mut self, other: Transaction) {
         assert_eq!(self.pg, other.pg, "transactions of two PGs are not atomic together");
@@ -473,20 +467,6 @@ impl Transaction {
         }
         transaction.objects = objects;
         Ok(transaction)
-    }
-
-    /// The attributes the transaction's `SetAttrs` leave on `object`, later ones winning. For tests
-    /// and diagnosis.
-    pub fn attrs_set(&self, object: &ObjectId) -> BTreeMap<Bytes, Bytes> {
-        let mut attrs = BTreeMap::new();
-        for op in &self.ops {
-            if let Op::SetAttrs(on) = op
-                && self.object(on.object) == object
-            {
-                attrs.extend(on.pairs.iter().map(|p| (p.key.clone(), p.value.clone())));
-            }
-        }
-        attrs
     }
 }
 

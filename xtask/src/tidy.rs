@@ -8,8 +8,8 @@ use std::process::{Command, ExitCode};
 
 /// Crates behind the purity line: no threads, sockets, files, clocks, unseeded randomness.
 pub const PURE: &[&str] = &[
-    "types", "crush", "maps", "index", "wire", "store", "admin", "mon", "osd", "client", "bucket",
-    "explain",
+    "types", "crush", "maps", "index", "wire", "store", "admin", "mon", "osd", "client", "mds",
+    "bucket", "explain",
 ];
 /// What none of them may depend on, directly or through another crate of ours.
 const FORBIDDEN_CRATES: &[&str] = &[
@@ -49,6 +49,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("mon", &["types", "crush", "maps", "wire", "admin"]),
     ("osd", &["types", "crush", "maps", "index", "wire", "store"]),
     ("client", &["types", "crush", "maps", "index", "wire", "admin"]),
+    ("mds", &["types", "maps", "wire", "client"]),
     ("bucket", &["types", "index", "client"]),
     ("explain", &["types", "maps", "admin", "client"]),
 ];

@@ -104,24 +104,6 @@ impl State {
         }
     }
 
-    /// Whether the state lies between the start of an interval and its activation, `Down` and
-    /// `Incomplete` included.
-    pub fn is_peering(&self) -> bool {
-        use State::*;
-        matches!(
-            self,
-            Reset
-                | GetInfo { .. }
-                | Down { .. }
-                | GetLog { .. }
-                | WaitActingChange { .. }
-                | Incomplete { .. }
-                | GetMissing { .. }
-                | WaitUpThru
-                | Activating { .. }
-        )
-    }
-
     /// Whether the diagram has an arrow to `next`.
     pub fn may_become(&self, next: &State) -> bool {
         use State::*;
@@ -168,11 +150,6 @@ impl Membership {
     /// The first of the acting set; `None` if that is empty.
     pub fn primary(&self) -> Option<OsdId> {
         self.acting.first().copied()
-    }
-
-    /// The first of the up set; `None` if that is empty.
-    pub fn up_primary(&self) -> Option<OsdId> {
-        self.up.first().copied()
     }
 
     /// Whether the OSD is in the acting set.

@@ -292,11 +292,6 @@ impl SimDisk {
         self.spoils_from = offset;
     }
 
-    /// Writes still to be lost or misdirected.
-    pub fn to_spoil(&self) -> u32 {
-        self.lose_writes + self.misdirect_writes
-    }
-
     /// The next `count` writes are reported as done and go nowhere.
     pub fn lose_writes(&mut self, count: u32) {
         self.lose_writes = count;
