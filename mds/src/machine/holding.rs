@@ -4,6 +4,7 @@ use super::{Effect, Mds, Request, Wait};
 use crate::execute;
 use nacre_client::fs::locks::Refused;
 use nacre_types::Outbox;
+use nacre_wire::Message;
 use nacre_wire::errno::{EAGAIN, EDEADLK, EINVAL};
 use nacre_wire::messages::{FsGive, FsHold, FsLock, FsLocking, FsRecall, FsReply};
 
@@ -16,7 +17,7 @@ impl Mds {
             if !session.has_lease(self.now) {
                 match self.holds.level(ino, id) {
                     // It has not been heard for so long that it keeps nothing any more.
-                    FsHold::Shared => self.holds.lower(ino, id, FsHold::Open),
+                    FsHold::Shared => self.take_back(ino, id),
                     // It may write still: it has to be shut out first.
                     _ => session.wanted = true,
                 }
@@ -37,6 +38,20 @@ impl Mds {
             }
         } else if self.holds.others_at_most(ino, requester, to) {
             self.wake(Wait::Inode(ino));
+        }
+    }
+
+    /// Ends a `Shared` hold of a client whose lease is over, without a word to it. The client drops
+    /// what it keeps when its lease is renewed. An answer that still waits here may come after
+    /// that, so it must not grant the hold.
+    fn take_back(&mut self, ino: u64, session: u64) {
+        self.holds.lower(ino, session, FsHold::Open);
+        for unsent in self.outgoing.values_mut().flatten().filter(|one| one.session == session) {
+            let Message::FsReply(reply) = &mut unsent.message else { continue };
+            let listed = reply.entries.iter_mut().map(|entry| &mut entry.seen);
+            for seen in reply.seen.iter_mut().chain(listed).filter(|seen| seen.inode.ino == ino) {
+                seen.hold = seen.hold.min(FsHold::Open as i32);
+            }
         }
     }
 

@@ -230,3 +230,26 @@ fn a_file_that_is_being_cut_does_not_go_to_its_former_writer() {
         assert!(world.answer(1, other).is_some() && world.answer(0, former).is_none());
     }
 }
+
+/// The client's lease is renewed before that answer comes, and it would keep the names for ever.
+#[test]
+fn an_answer_that_waited_for_the_journal_grants_nothing_that_was_taken_back() {
+    let mut world = World::new(8, 2);
+    // Each has its chunk of numbers, and nobody holds the directory.
+    for (at, name) in [(0, "first"), (1, "second")] {
+        let grant = make(&mut world, at, name).seen[0].grant;
+        world.ask(at, FsOp::Give(FsGive { ino: ROOT, grant, ..FsGive::default() }));
+    }
+    world.settle();
+    // Ticks end no task: the journal stands still from here on.
+    let own = FsMake { at: named("own"), mode: REGULAR | 0o644, ..FsMake::default() };
+    let made = world.begin(0, FsOp::Make(own));
+    world.clients[0].silent = true;
+    world.tick(Duration::from_secs(4));
+    let other = FsMake { at: named("other"), mode: REGULAR | 0o644, ..FsMake::default() };
+    let other = world.begin(1, FsOp::Make(other));
+    world.clients[0].silent = false;
+    assert_eq!(world.wait_for(1, other).errno, 0);
+    assert!(world.clients[0].recalls.is_empty(), "its lease was over");
+    assert_eq!(World::level(&world.wait_for(0, made), 0), FsHold::Open);
+}
