@@ -451,13 +451,7 @@ fn liveness(cluster: &mut SimCluster) -> Result<(), String> {
         })
     };
     let mut answered = cluster.run_while(limit, is_busy);
-    // Old versions and open uploads can fill the disks, and writers of images wait for room.
-    if !answered
-        && cluster.world.options.work.buckets
-        && cluster.world.failure.is_none()
-        && ask(cluster, Status {})?.health.checks.contains_key("OSD_FULL")
-    {
-        buckets::make_room(cluster)?;
+    if !answered && made_room(cluster, "OSD_FULL")? {
         answered = cluster.run_while(limit, is_busy);
     }
     if !answered && cluster.world.failure.is_none() {
@@ -468,11 +462,29 @@ fn liveness(cluster: &mut SimCluster) -> Result<(), String> {
         ));
     }
     let osds = cluster.osds.len();
-    let healthy = wait_healthy(cluster, limit, "active+clean after healing", move |status, pgs| {
-        status.osdmap.num_up_osds == osds && status.osdmap.num_in_osds == osds && all_clean(pgs)
-    });
+    let heal = |cluster: &mut SimCluster| {
+        wait_healthy(cluster, limit, "active+clean after healing", move |status, pgs| {
+            status.osdmap.num_up_osds == osds && status.osdmap.num_in_osds == osds && all_clean(pgs)
+        })
+    };
+    let mut healthy = heal(cluster);
+    if healthy.is_err() && made_room(cluster, "OSD_BACKFILLFULL")? {
+        healthy = heal(cluster);
+    }
     operator.end(cluster);
     healthy
+}
+
+/// Empties the bucket if the cluster's health has that warning: old versions and open uploads can
+/// fill the disks, and then writers of images and backfills wait for room.
+fn made_room(cluster: &mut SimCluster, warning: &str) -> Result<bool, String> {
+    let is_short = cluster.world.options.work.buckets
+        && cluster.world.failure.is_none()
+        && ask(cluster, Status {})?.health.checks.contains_key(warning);
+    if is_short {
+        buckets::make_room(cluster)?;
+    }
+    Ok(is_short)
 }
 
 fn judge(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
