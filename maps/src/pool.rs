@@ -213,7 +213,7 @@ impl Pool {
 
     /// False if they do not fit: a snapshot to remove is not there, or no id is left.
     pub(crate) fn change_snaps(&mut self, changes: &SnapChanges) -> bool {
-        if self.snap_seq.saturating_add(changes.created.len() as u64) >= SnapId::HEAD.0 {
+        if self.snap_seq.saturating_add(changes.created.len() as u64) == SnapId::HEAD.0 {
             return false;
         }
         for namespace in &changes.created {
