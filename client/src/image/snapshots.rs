@@ -35,7 +35,7 @@ impl Image {
         loop {
             let number = self.enter_snapshot(name, !mutant!(SnapshotUntold), |_| Ok(())).await?;
             let completed = self.complete_snapshot(name, number).await;
-            // Where these fail, a later snapshot or the image's removal does it.
+            // What cannot be cleared away here goes with a later snapshot, or with the image.
             if completed.is_err() {
                 let given_up = Header::update(self.pool(), self.id(), |header| {
                     header.drop_pending(|id, _| id == number);
@@ -167,7 +167,8 @@ impl Image {
             Ok(())
         });
         let number = rolled_back.await?;
-        // The number only orders writes: no clone is kept for it. Where this fails, settling does it.
+        // The number only orders writes, and no clone is kept for it. Where giving it back fails,
+        // settling or removing the image does that.
         let _ = clones::forget_snap(self.pool(), number).await;
         self.tell_others().await
     }
