@@ -43,7 +43,6 @@ async fn serve(
     let fsid = credentials.fsid.clone();
     let mut store = StoreConfig::default();
     store.discard = settings.discard.unwrap_or(store.discard);
-    store.validate().map_err(anyhow::Error::msg)?;
     let more_time = MoreTime::to("reads its journal again");
     let opened = open_osd(&dir, Some((&fsid, id)), &kv, store)?;
     let replayed = opened.store.replay_report();
