@@ -1,6 +1,6 @@
 //! A client that uses block images. Each read is judged on the spot: an image holds what was last
 //! written to it, a snapshot never changes, and what is rolled back or cloned goes on from what the
-//! snapshot was. Whatever takes several steps is now and then killed at one of them, and done again.
+//! snapshot was. Tasks of several steps are killed at some step, and done again.
 
 mod blocks;
 
