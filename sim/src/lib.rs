@@ -1,8 +1,8 @@
 //! The cluster simulator: monitors, OSDs and clients in one thread, from one seed.
 //!
 //! The machines are those of production; time, network and disks are not. A run is fixed by its
-//! seed: whatever it finds is found again. See `docs/TESTING.md` for what is broken and what is
-//! checked.
+//! seed: whatever it finds is found again. See `docs/internals/testing.md` for what is broken and
+//! what is checked.
 
 pub mod checkers;
 pub mod cluster;

@@ -176,7 +176,10 @@ fn every_line_of_the_page_works() -> anyhow::Result<()> {
     with_files(|cluster| {
         // Unmounted also if a line fails.
         let _mounts = ["one", "two"].map(|name| Mounted { cluster, dir: cluster.path(name) });
-        says(&type_page(cluster, include_str!("../../docs/FILES.md"))?, &["hello\nagain"])
+        says(
+            &type_page(cluster, include_str!("../../docs/guide/filesystem.md"))?,
+            &["hello\nagain"],
+        )
     })
 }
 

@@ -79,7 +79,7 @@ fn the_operations_page_makes_a_cluster_of_three_machines() -> anyhow::Result<()>
     std::fs::File::options().write(true).open(machines.path("full"))?.set_len(2 << 30)?;
     let refused = fails(&mut machines.shell("1", "nacre init --disk full"))?;
     says(&refused, &["full holds data of no known kind", "--disk full=data"])?;
-    let page = include_str!("../../docs/OPERATIONS.md");
+    let page = include_str!("../../docs/operations/install.md");
     let lines = page.lines().filter_map(|line| line.strip_prefix('h')?.split_once("# "));
     let lines = lines.filter(|(host, _)| matches!(*host, "1" | "2" | "3"));
     let mut count = 0;

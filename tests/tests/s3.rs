@@ -217,7 +217,9 @@ fn every_line_of_the_page_works() -> anyhow::Result<()> {
     tree(&cluster.path("docs"), 5)?;
     file(&cluster.path("README.md"), 100)?;
     let free = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
-    let said =
-        type_page(&cluster, &include_str!("../../docs/S3.md").replace("127.0.0.1:7481", &free))?;
+    let said = type_page(
+        &cluster,
+        &include_str!("../../docs/guide/s3.md").replace("127.0.0.1:7481", &free),
+    )?;
     says(&said, &["100 README.md", "X-Amz-Signature", "remove_bucket: photos"])
 }

@@ -1,5 +1,5 @@
 //! `cargo xtask plot`: pictures and a table of what the side-by-side kit measured, for
-//! `docs/PERFORMANCE.md`.
+//! `docs/reference/performance.md`.
 //!
 //! A picture shows latency against throughput as more requests are in flight: one line a side and
 //! quantile, a point for each depth. Points are medians over the rounds.
