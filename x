@@ -212,7 +212,7 @@ check() {
 # Crates that link no C++ are tested unoptimised, in seconds; the others in the one profile that links RocksDB.
 PURE=(-p nacre-types -p nacre-crush -p nacre-maps -p nacre-index -p nacre-wire -p nacre-store -p nacre-admin -p nacre-mon -p nacre-osd -p nacre-client -p nacre-mds -p nacre-bucket
     -p nacre-explain -p nacre-sim -p nacre-gateway -p nacre-fuse -p nacre-files -p nacre-s3 -p nacre-nbd -p nacre-node -p nacre-csi -p nacre-docker -p nacre-xtask -p nacre-models -p nacre-fuzz)
-LINKED=(-p nacre-runtime -p nacre -p nacre-benches -p nacre-tests)
+LINKED=(-p nacre-runtime -p nacre-volumes -p nacre -p nacre-benches -p nacre-tests)
 
 run_tests() {
     need "${BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}"

@@ -18,7 +18,6 @@ pub mod mds;
 pub mod mon;
 pub mod nbd;
 pub mod object;
-pub mod opening;
 pub mod osd;
 pub mod osd_local;
 pub mod pg;

@@ -2,21 +2,19 @@
 //! removes volumes, and watches the machines that have some; what volumes are on a machine is
 //! `nacre node serve`'s.
 
-mod watch;
-
 use crate::admin::Context;
-use crate::node::doors;
-use crate::node::roster::ClusterNodes;
-use crate::node::volumes::{CHANGEABLE, Catalogue, ClusterVolumes, PARAMETERS};
 use clap::Args;
 use nacre_csi::ControllerConfig;
 use nacre_csi::kubernetes::{Account, Kubernetes};
 use nacre_node::Local;
 use nacre_runtime::driver::{block_on, connect};
+use nacre_volumes::doors;
+use nacre_volumes::roster::ClusterNodes;
+use nacre_volumes::volumes::{CHANGEABLE, Catalogue, ClusterVolumes, PARAMETERS};
+use nacre_volumes::watch::Watcher;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
-use watch::Watcher;
 
 #[derive(Args)]
 pub struct CsiArgs {

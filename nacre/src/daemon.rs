@@ -12,7 +12,7 @@ use clap::{Args, Subcommand};
 use rustix::fs::Mode;
 use std::path::PathBuf;
 
-pub use osd::host_name;
+pub use nacre_runtime::host::host_name;
 pub use ready::UP;
 pub use settings::Settings;
 

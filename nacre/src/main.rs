@@ -11,7 +11,6 @@ mod files;
 mod host;
 mod node;
 mod output;
-mod served_image;
 mod units;
 
 use admin::fs::helper;

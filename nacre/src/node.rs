@@ -1,29 +1,23 @@
 //! `nacre node`: the daemon that makes volumes devices of this machine, and the keeper that holds
 //! them while it is replaced.
 
-mod disks;
-pub mod doors;
-pub mod membership;
-pub mod roster;
-pub mod volumes;
-
 use crate::admin::Context;
-use crate::served_image::Writers;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use disks::ImageDisks;
-use doors::{Doors, Kubelet};
-use membership::Membership;
 use nacre_node::keeper::{Keeper, keep};
 use nacre_node::{Condition, Config, Driver, Local, Node};
 use nacre_runtime::driver::{block_on, connect};
+use nacre_volumes::disks::ImageDisks;
+use nacre_volumes::doors::{self, Doors, Kubelet};
+use nacre_volumes::membership::Membership;
+use nacre_volumes::served_image::Writers;
+use nacre_volumes::volumes::{Catalogue, ClusterVolumes};
 use rustix::fs::Mode;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
-use volumes::{Catalogue, ClusterVolumes};
 
 /// Cleared by a reboot, as devices are.
 const FOLDER: &str = "/run/nacre/node";

@@ -4,6 +4,7 @@
 pub mod clock;
 pub mod disk;
 pub mod driver;
+pub mod host;
 pub mod join;
 pub mod kv;
 pub mod messenger;

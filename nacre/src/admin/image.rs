@@ -3,7 +3,6 @@
 use super::Context;
 use super::bench::{self, BenchArgs, Workload};
 use super::image_space::{self, Counted};
-use super::opening::{beside_others, to_read, to_write};
 use crate::files::{Input, Output, Pieces};
 use crate::output::{self, confirm, progress};
 use crate::units::parse_size;
@@ -12,50 +11,36 @@ use clap::{Args, Subcommand};
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
 use nacre_admin::text::human_bytes;
-use nacre_client::image::{CreateOptions, ImageOwner, Parent, Segment, snapshot_together};
+use nacre_client::image::{CreateOptions, ImageOwner, Parent, Segment};
 use nacre_client::{Cluster, ErrorCode, Image, OpenOptions, Pool};
+use nacre_volumes::image_spec::{ImageSpec, snapshot_group};
+use nacre_volumes::opening::{beside_others, to_read, to_write};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
-use std::str::FromStr;
 
 /// Data moved per request of an import or export, and how many at once.
 const PIECE_BYTES: u64 = 4 << 20;
 const PIECES_AT_ONCE: usize = 8;
 
-#[derive(Clone, Debug)]
-pub struct ImageSpec {
-    /// `POOL`, or `POOL/NAMESPACE`.
-    pub pool: String,
-    pub image: String,
-    pub snapshot: Option<String>,
-}
-
-impl FromStr for ImageSpec {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<ImageSpec, String> {
-        let bad = || format!("'{text}' names no image: write POOL/IMAGE or POOL/IMAGE@SNAP");
-        let (pool, rest) = text.rsplit_once('/').ok_or_else(bad)?;
-        let (image, snapshot) = match rest.split_once('@') {
-            Some((image, snapshot)) => (image, Some(snapshot.to_string())),
-            None => (rest, None),
-        };
-        if pool.is_empty() || image.is_empty() || snapshot.as_deref() == Some("") {
-            return Err(bad());
-        }
-        Ok(ImageSpec { pool: pool.into(), image: image.into(), snapshot })
-    }
-}
-
-impl std::fmt::Display for ImageSpec {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}/{}", self.pool, self.image)?;
-        self.snapshot.iter().try_for_each(|snapshot| write!(f, "@{snapshot}"))
-    }
-}
-
-impl ImageSpec {
+/// What commands do with the image that the user named.
+pub(super) trait NamedImage {
     /// The pool, and that no snapshot is meant.
+    async fn pool(&self, cluster: &Cluster) -> anyhow::Result<Pool>;
+
+    async fn open(&self, cluster: &Cluster, options: OpenOptions) -> anyhow::Result<Image>;
+
+    /// Opens it, works with it, and gives it back whatever came of that.
+    async fn with<T>(
+        &self,
+        cluster: &Cluster,
+        options: OpenOptions,
+        work: impl AsyncFnOnce(&Image) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T>;
+
+    fn snapshot(&self) -> anyhow::Result<&str>;
+}
+
+impl NamedImage for ImageSpec {
     async fn pool(&self, cluster: &Cluster) -> anyhow::Result<Pool> {
         anyhow::ensure!(
             self.snapshot.is_none(),
@@ -81,8 +66,7 @@ impl ImageSpec {
         }
     }
 
-    /// Opens it, works with it, and gives it back whatever came of that.
-    pub(super) async fn with<T>(
+    async fn with<T>(
         &self,
         cluster: &Cluster,
         options: OpenOptions,
@@ -339,29 +323,6 @@ impl SnapCommand {
             }
         }
     }
-}
-
-/// Takes these snapshots, all of one moment. `command` is what others see as having the images
-/// open.
-pub async fn snapshot_group(
-    cluster: &Cluster,
-    snapshots: &[ImageSpec],
-    command: &str,
-) -> nacre_client::Result<()> {
-    let mut members = Vec::new();
-    let taken = async {
-        for spec in snapshots {
-            let pool = cluster.image_pool(&spec.pool).await?;
-            let image = pool.open_image(&spec.image, beside_others(command)).await?;
-            members.push((image, spec.snapshot.clone().unwrap_or_default()));
-        }
-        snapshot_together(&members).await.map(drop)
-    };
-    let mut result = taken.await;
-    for (image, _) in &members {
-        result = result.and(image.close().await);
-    }
-    result
 }
 
 fn list(context: &Context, pool: &str) -> anyhow::Result<()> {
@@ -624,24 +585,4 @@ async fn bench_image(cluster: &Cluster, args: &ImageBenchArgs) -> anyhow::Result
         bench::run(workload, request).await
     };
     args.image.with(cluster, options, measure).await
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn specs_name_pool_image_and_snapshot() {
-        let spec: ImageSpec = "rbd/vm@monday".parse().unwrap();
-        assert_eq!(
-            (spec.pool.as_str(), spec.image.as_str(), spec.snapshot.as_deref()),
-            ("rbd", "vm", Some("monday"))
-        );
-        assert_eq!("rbd/vm".parse::<ImageSpec>().unwrap().to_string(), "rbd/vm");
-        let spec: ImageSpec = "rbd/team/vm".parse().unwrap();
-        assert_eq!((spec.pool.as_str(), spec.image.as_str()), ("rbd/team", "vm"));
-        for bad in ["", "vm", "/vm", "rbd/", "rbd/vm@", "rbd/team/"] {
-            assert!(bad.parse::<ImageSpec>().is_err(), "{bad}");
-        }
-    }
 }

@@ -1,12 +1,13 @@
 //! `nacre image du` and `nacre image diff`: what images occupy, and what of them has changed.
 
 use super::Context;
-use super::image::ImageSpec;
-use super::opening::to_read;
+use super::image::NamedImage as _;
 use crate::output::{self, Format, progress, say};
 use nacre_admin::text::human_bytes;
 use nacre_client::image::ImageUsage;
 use nacre_client::{Cluster, Image};
+use nacre_volumes::image_spec::ImageSpec;
+use nacre_volumes::opening::to_read;
 use serde_json::{Value, json};
 use std::ops::Range;
 use std::str::FromStr;

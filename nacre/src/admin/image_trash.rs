@@ -1,13 +1,13 @@
 //! `nacre image trash`: images that are out of the way, and can be had back for a while.
 
 use super::Context;
-use super::image::ImageSpec;
-use super::opening::to_write;
 use crate::output::{self, confirm, progress};
 use clap::Subcommand;
 use nacre_admin::text::human_bytes;
 use nacre_client::image::TrashedImage;
 use nacre_client::{Cluster, Pool};
+use nacre_volumes::image_spec::ImageSpec;
+use nacre_volumes::opening::to_write;
 use serde_json::{Value, json};
 use std::time::Duration;
 

@@ -9,6 +9,7 @@ use clap::Args;
 use nacre_admin::text::{Table, human_bytes};
 use nacre_node::control::{Answer, Ask, ask};
 use nacre_node::{Attach, Condition, Device};
+use nacre_volumes::image_spec::ImageSpec;
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
@@ -19,7 +20,7 @@ const LOOK_PERIOD: Duration = Duration::from_millis(50);
 #[derive(Args)]
 pub struct MapArgs {
     /// POOL/IMAGE, or POOL/IMAGE@SNAP, which is mapped read-only.
-    image: super::image::ImageSpec,
+    image: ImageSpec,
     #[arg(long)]
     read_only: bool,
     /// Let other machines write, too, if all say so: for cluster file systems such as GFS2 and

@@ -8,9 +8,6 @@
 //! other.
 
 use super::Context;
-use super::image::ImageSpec;
-use super::opening::to_read;
-use crate::served_image::{ServedImage, Writers};
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use nacre_client::image::Ownership;
@@ -18,6 +15,9 @@ use nacre_client::{Cluster, ErrorCode, Image, OpError, OpenOptions};
 use nacre_gateway::{Export, ExportFuture};
 use nacre_nbd::{ExportError, ExportInfo, Exports, Server};
 use nacre_runtime::driver::{block_on, connect};
+use nacre_volumes::image_spec::ImageSpec;
+use nacre_volumes::opening::to_read;
+use nacre_volumes::served_image::{ServedImage, Writers};
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::net::SocketAddr;

@@ -7,6 +7,7 @@ use nacre_osd::{Osd, OsdConfig, Tunables};
 use nacre_runtime::clock::Clock;
 use nacre_runtime::disk::DiskRing;
 use nacre_runtime::driver::{OsdParts, block_on, open_osd, osd_identity, run_osd};
+use nacre_runtime::host::host_name;
 use nacre_runtime::kv::KvConfig;
 use nacre_runtime::messenger::{Messenger, MessengerConfig};
 use nacre_runtime::private::check_private;
@@ -84,10 +85,4 @@ async fn serve(
     anyhow::ensure!(!ended.failed, "{id} stopped: {}", ended.reason);
     tracing::info!("{id} stopped: {}", ended.reason);
     Ok(())
-}
-
-/// The machine's name up to the first dot, as CRUSH knows it.
-pub fn host_name() -> String {
-    let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    name.split('.').next().unwrap_or("localhost").to_string()
 }

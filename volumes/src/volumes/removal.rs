@@ -4,7 +4,7 @@ use super::catalogue::{Catalogue, DELETION, NOW, Result};
 use super::making::PASSING;
 use super::notes::Found;
 use super::refusal;
-use crate::admin::opening::to_write;
+use crate::opening::to_write;
 use nacre_client::{ErrorCode, OpenOptions};
 use nacre_node::Kind;
 use std::time::Duration;

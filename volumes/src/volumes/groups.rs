@@ -10,7 +10,7 @@ use super::notes::{
 };
 use super::refusal;
 use super::snapshots::SNAPSHOT_SUFFIX;
-use crate::admin::image::{ImageSpec, snapshot_group};
+use crate::image_spec::{ImageSpec, snapshot_group};
 use nacre_node::{Kind, Refusal, Snapshot, Source};
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
 //! The data of volumes, for the devices of this machine.
 
 use super::volumes::{Catalogue, refusal};
-use crate::admin::opening::to_read;
+use crate::opening::to_read;
 use crate::served_image::{ServedImage, Writers};
 use nacre_client::image::Ownership;
 use nacre_client::{ErrorCode, OpenOptions};

@@ -3,8 +3,8 @@
 //! Every `nacre csi` looks, one of them acts: it shuts the machine out of the storage, then has
 //! Kubernetes move its pods. What was cut short is found at the next look, by whoever acts then.
 
-use crate::node::roster::Machine;
-use crate::node::volumes::{Catalogue, refusal};
+use crate::roster::Machine;
+use crate::volumes::{Catalogue, refusal};
 use nacre_client::Lease;
 use nacre_csi::kubernetes::Kubernetes;
 use nacre_csi::loss::{Losses, Sight};

@@ -4,15 +4,15 @@
 //! owner, and for that a client of its own for each image: owners that are pushed out are shut out
 //! as clients, so what happens to one image happens to no other.
 
-use crate::admin::image::ImageSpec;
-use crate::admin::opening::to_write_on;
-use crate::daemon::host_name;
-use crate::node::membership::Membership;
+use crate::image_spec::ImageSpec;
+use crate::membership::Membership;
+use crate::opening::to_write_on;
 use bytes::Bytes;
 use nacre_client::image::{OWNER_LEASE, Ownership, Segment as ImageSegment};
 use nacre_client::{ErrorCode, Image, OpError, OpenOptions};
 use nacre_gateway::{Errno, Export, ExportFuture, Extent, ExtentState, Failure, Segment};
 use nacre_runtime::driver::{Connection, connect};
+use nacre_runtime::host::host_name;
 use nacre_runtime::tls::Credentials;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

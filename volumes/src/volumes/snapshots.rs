@@ -5,7 +5,7 @@ use super::catalogue::{Catalogue, Result, invalid, parts};
 use super::making::CONTENT;
 use super::notes::{Found, GROUP, KIND, SNAPSHOT, SOURCE, source_text};
 use super::refusal;
-use crate::admin::opening::beside_others;
+use crate::opening::beside_others;
 use nacre_client::ErrorCode;
 use nacre_node::{Kind, Page, Refusal, Snapshot, Source};
 

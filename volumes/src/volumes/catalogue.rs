@@ -4,9 +4,9 @@
 use super::making::SIZE_STEP;
 use super::notes::{FORMATTING, Found, KIND, STATE, VOLUME, note_changeable};
 use super::{VolumeId, refusal};
-use crate::admin::image::ImageSpec;
-use crate::admin::opening::{beside_others, machine};
-use crate::node::roster::Roster;
+use crate::image_spec::ImageSpec;
+use crate::opening::{beside_others, machine};
+use crate::roster::Roster;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use nacre_client::{Cluster, ErrorCode, Pool};
 use nacre_node::{Content, Kind, Page, Refusal, Volume};

@@ -5,7 +5,7 @@ use super::notes::{
     BYTES, Found, KIND, SOURCE, VOLUME, note_changeable, note_parameters, source_text,
 };
 use super::refusal;
-use crate::admin::opening::beside_others;
+use crate::opening::beside_others;
 use nacre_client::ErrorCode;
 use nacre_client::image::{CreateOptions, Metadata};
 use nacre_node::{Kind, NewVolume, Refusal, Source, Volume};

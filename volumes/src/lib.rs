@@ -1,0 +1,20 @@
+//! The volume backend: images of the cluster behind the traits of `nacre-node`.
+//!
+//! | module | job |
+//! |---|---|
+//! | [`volumes`] | create, find, snapshot and remove volumes |
+//! | [`disks`], [`served_image`] | an open image as the data behind a device or an NBD export |
+//! | [`doors`] | the front ends of a node daemon: command line, kubelet, Docker |
+//! | [`roster`], [`membership`], [`watch`] | which nodes exist, and failover when one is lost |
+//!
+//! Architecture invariant: this crate does not depend on the command line.
+
+pub mod disks;
+pub mod doors;
+pub mod image_spec;
+pub mod membership;
+pub mod opening;
+pub mod roster;
+pub mod served_image;
+pub mod volumes;
+pub mod watch;
