@@ -1,0 +1,5 @@
+"""The differential test of the file system. docs/internals/filesystem-tests.md describes it."""
+
+
+class Failure(Exception):
+    """The file system broke its contract."""

@@ -1,0 +1,150 @@
+"""What the test runs on: a dev cluster, its two mounts, and an ext4 on a loop file."""
+
+import contextlib
+import json
+import os
+import shutil
+import signal
+import subprocess
+import time
+from pathlib import Path
+from typing import Any
+
+from . import Failure, linux
+
+POOL = "files.data"
+MANUAL_CAPS = ["mon=allow r", f"osd=allow rw pool={POOL}"]
+# The least that an OSD accepts, because the fault `full` fills the OSDs.
+OSD_BYTES = 1 << 30
+COMMAND_SECONDS_MAX = 180
+
+
+def command(*words: str | Path) -> str:
+    line = " ".join(map(str, words))
+    try:
+        done = subprocess.run(words, capture_output=True, text=True, stdin=subprocess.DEVNULL,
+                              timeout=COMMAND_SECONDS_MAX, start_new_session=True)
+    except subprocess.TimeoutExpired:
+        raise Failure(f"hang: `{line}` did not end in {COMMAND_SECONDS_MAX} s") from None
+    if done.returncode != 0:
+        raise Failure(f"`{line}` failed: {done.stderr.strip()}")
+    return done.stdout
+
+
+def _is_running(pid_file: Path) -> bool:
+    try:
+        status = Path(f"/proc/{int(pid_file.read_text())}/stat").read_text()
+    except (OSError, ValueError):
+        return False
+    return status.rpartition(") ")[2][0] not in "ZX"
+
+
+class Mount:
+    """A mount with the client's credential. Its process is a child of the test."""
+
+    def __init__(self, name: str, program: str, folder: Path) -> None:
+        self.name, self.program = name, program
+        self.path, self.log = folder / name, folder / f"{name}.log"
+        self.credential = folder / "client.nacre"
+        self.process: subprocess.Popen[bytes] | None = None
+        self.path.mkdir()
+
+    def start(self) -> None:
+        with self.log.open("ab") as log:
+            begin = log.tell()
+            self.process = subprocess.Popen(
+                [self.program, "--cluster", self.credential, "fs", "mount", "files", self.path,
+                 "--foreground"],
+                stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
+        deadline = time.monotonic() + COMMAND_SECONDS_MAX
+        while b"mounted" not in (said := self.log.read_bytes()[begin:]).splitlines():
+            if self.process.poll() is not None or time.monotonic() > deadline:
+                raise Failure(f"cannot mount {self.name}: {said.decode().strip()}")
+            time.sleep(0.05)
+
+    def signal(self, number: signal.Signals) -> None:
+        if self.process:
+            self.process.send_signal(number)
+
+    def kill(self) -> None:
+        if process := self.process:
+            self.process = None
+            process.kill()
+            process.wait(COMMAND_SECONDS_MAX)
+
+    def abort(self) -> None:
+        self.signal(signal.SIGKILL)
+        # A dead mount may lie under the live one.
+        with contextlib.suppress(OSError):
+            while True:
+                linux.abort_mount(str(self.path))
+        self.kill()
+
+
+class Cluster:
+    def __init__(self, program: str, folder: Path) -> None:
+        self.program, self.folder = program, folder
+        self.dir, self.ext4 = folder / "cluster", folder / "ext4"
+        self.mounts = [Mount(name, program, folder) for name in "AB"]
+        self.daemons: list[str] = []
+        # The daemons that the test itself has killed.
+        self.away: set[str] = set()
+
+    def start(self, more_caps: list[str]) -> None:
+        image = self.folder / "ext4.img"
+        self.ext4.mkdir()
+        command("mkfs.ext4", "-q", "-b4096", "-I256", "-Elazy_journal_init", image, "2G")
+        command("mount", "-o", "loop,noatime,nobarrier,noinit_itable", image, self.ext4)
+        (self.ext4 / "lost+found").rmdir()
+        self.dev("up", "--fs", "--size", str(OSD_BYTES))
+        self.daemons = sorted(os.listdir(self.dir / "pids"))
+        caps = [word for cap in MANUAL_CAPS + more_caps for word in ("--cap", cap)]
+        self.admin("auth", "get", "client.test", *caps, "-o", self.mounts[0].credential)
+        for mount in self.mounts:
+            mount.start()
+
+    def dev(self, *words: str) -> None:
+        command(self.program, "dev", *words, "--dir", self.dir)
+
+    def admin(self, *words: str | Path) -> str:
+        return command(self.program, "--cluster", self.dir / "admin.nacre", *words)
+
+    def query(self, *words: str) -> Any:
+        return json.loads(self.admin(*words, "--json"))
+
+    def named(self, kind: str) -> list[str]:
+        return [daemon for daemon in self.daemons if daemon.startswith(kind)]
+
+    def kill(self, daemons: list[str]) -> None:
+        self.away.update(daemons)
+        for daemon in daemons:
+            self.dev("kill", daemon)
+
+    def restart(self) -> None:
+        for daemon in sorted(self.away):
+            self.dev("start", daemon)
+        self.away.clear()
+
+    def check_processes(self) -> None:
+        for daemon in self.daemons:
+            if daemon not in self.away and not _is_running(self.dir / "pids" / daemon):
+                last = (self.dir / "log" / f"{daemon}.log").read_text().splitlines()[-1:]
+                raise Failure(f"{daemon} has ended: {''.join(last)}")
+        for mount in self.mounts:
+            if mount.process and mount.process.poll() is not None:
+                raise Failure(f"the process of mount {mount.name} has ended")
+
+    def destroy(self) -> None:
+        """Ends everything, in whatever state it is, and leaves only the logs."""
+        for mount in self.mounts:
+            mount.abort()
+        for pid_file in self.dir.glob("pids/*"):
+            if _is_running(pid_file):
+                with contextlib.suppress(Failure):
+                    self.dev("kill", pid_file.name)
+        with contextlib.suppress(OSError):
+            linux.abort_mount(str(self.ext4))
+        (self.folder / "ext4.img").unlink(missing_ok=True)
+        for log in self.dir.glob("log/*"):
+            log.rename(self.folder / log.name)
+        shutil.rmtree(self.dir, ignore_errors=True)
