@@ -15,8 +15,8 @@ DEV_DIR="${NACRE_DEV_DIR:-${XDG_STATE_HOME:-$HOME/.local/state}/nacre/dev}"
 
 BUILD_PACKAGES=(build-essential pkg-config protobuf-compiler libclang-dev)
 UP_PACKAGES=(libnbd-bin qemu-utils)
-TEST_PACKAGES=(acl ceph-base fio git libnbd-bin openssl qemu-utils fuse3 e2fsprogs xfsprogs btrfs-progs mount
-    awscli python3-boto3 rclone restic s3cmd)
+TEST_PACKAGES=(acl attr ceph-base fio git libnbd-bin openssl qemu-utils fuse3 e2fsprogs xfsprogs btrfs-progs mount
+    awscli python3 python3-boto3 rclone restic rsync s3cmd sqlite3)
 
 say() { printf '\033[1m==> %s\033[0m\n' "$*" >&2; }
 die() { printf 'x: %s\n' "$*" >&2; exit 1; }
