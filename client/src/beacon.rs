@@ -4,6 +4,7 @@
 use crate::{Cluster, ErrorCode, Result};
 use nacre_admin::fs::Beacon;
 use nacre_types::{EntityName, Epoch, Instant};
+use nacre_wire::messages::{ClusterLog, LogLine};
 use std::cell::Cell;
 use std::time::Duration;
 
@@ -79,6 +80,12 @@ impl Beacons {
     /// Says that this run stops and has given everything back. Others take over at once.
     pub async fn farewell(&self) -> Result<()> {
         self.say(true).await
+    }
+
+    /// Sends lines to the cluster log. The monitors do not acknowledge them, and lose them while
+    /// they have no leader.
+    pub fn send_log(&self, lines: Vec<LogLine>) {
+        self.cluster.send_to_monitor(ClusterLog { lines }.into());
     }
 
     async fn say(&self, stopping: bool) -> Result<()> {

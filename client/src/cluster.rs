@@ -440,6 +440,14 @@ impl Cluster {
         self.wake_driver();
     }
 
+    /// Sends a message that gets no reply to any monitor. It may be lost.
+    pub(crate) fn send_to_monitor(&self, message: nacre_wire::Message) {
+        let epoch = self.current_osdmap().map_or(Epoch::ZERO, |map| map.epoch());
+        let (to, packet) = (nacre_wire::Address::AnyMon, nacre_wire::Packet::new(epoch, message));
+        self.shared.effects.borrow_mut().push(ClientEffect::Send { to, packet });
+        self.wake_driver();
+    }
+
     pub(crate) fn add_link(&self, name: &str, address: &str) -> Rc<LinkShared> {
         let shared = Rc::new(LinkShared::default());
         let link = Link { address: address.into(), shared: shared.clone(), session: None };

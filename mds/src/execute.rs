@@ -26,6 +26,8 @@ pub enum Want {
     Level(FsHold),
     /// It is not in its hands any more.
     Drop,
+    /// Nothing is granted: it keeps the capability that it has.
+    Unchanged,
 }
 
 /// What a request answers.
@@ -73,6 +75,7 @@ pub fn execute(view: &mut View<'_>, op: &FsOp) -> Step<Done> {
         FsOp::Rename(rename) => rename::rename(view, rename),
         FsOp::Change(change) => change::change(view, change),
         FsOp::Hold(want) => data::hold(view, want),
+        FsOp::Extend(extend) => data::extend(view, extend),
         FsOp::Written(written) => data::written(view, written),
         FsOp::GetXattrs(look) => xattr::all(view, look.ino),
         FsOp::SetXattr(set) => xattr::set(view, set),
@@ -81,6 +84,7 @@ pub fn execute(view: &mut View<'_>, op: &FsOp) -> Step<Done> {
         | FsOp::TestLock(_)
         | FsOp::Cancel(_)
         | FsOp::Leave(_)
+        | FsOp::Lost(_)
         | FsOp::Sync(_) => Err(Stop::Errno(EINVAL)),
     }
 }

@@ -4,5 +4,6 @@
 mod claims;
 mod crashes;
 mod holding;
+mod limits;
 mod tree;
 mod world;

@@ -3,8 +3,11 @@
 pub const EPERM: u32 = 1;
 pub const ENOENT: u32 = 2;
 pub const EIO: u32 = 5;
+pub const ENXIO: u32 = 6;
 pub const EBADF: u32 = 9;
 pub const EAGAIN: u32 = 11;
+pub const EACCES: u32 = 13;
+pub const EBUSY: u32 = 16;
 pub const EEXIST: u32 = 17;
 pub const ENOTDIR: u32 = 20;
 pub const EISDIR: u32 = 21;
@@ -21,3 +24,4 @@ pub const ENOTEMPTY: u32 = 39;
 pub const ENODATA: u32 = 61;
 pub const EOPNOTSUPP: u32 = 95;
 pub const ESTALE: u32 = 116;
+pub const EDQUOT: u32 = 122;

@@ -423,6 +423,8 @@ messages! {
     115 FsReply Client            mon []                   osd []                  mds []         client [Mds]
     116 FsRecall Client           mon []                   osd []                  mds []         client [Mds]
     117 FsAlive Client            mon []                   osd []                  mds [Client]   client [Mds]
+    118 FsAdmin Client            mon []                   osd []                  mds [Client]   client []
+    119 FsAdminReply Client       mon []                   osd []                  mds []         client [Mds]
 }
 
 #[cfg(test)]

@@ -171,6 +171,16 @@ impl Locks {
         self.waiting.retain(|((of, _), _)| *of != session);
     }
 
+    /// Every lock that is held, with its session, in the order of inodes.
+    pub fn held(&self) -> impl Iterator<Item = (u64, &FsLock)> {
+        self.held.values().flatten().map(|held| (held.session, &held.lock))
+    }
+
+    /// Every lock that is waited for, with its session, oldest request first.
+    pub fn waiting(&self) -> impl Iterator<Item = (u64, &FsLock)> {
+        self.waiting.iter().map(|((session, _), lock)| (*session, lock))
+    }
+
     /// All that a session has.
     pub fn of_session(&self, session: u64) -> Vec<FsLock> {
         let held = self.held.values().flatten().filter(|held| held.session == session);

@@ -25,7 +25,8 @@ impl Objecter {
             return self.client_said(from, packet, out);
         }
         let from_server = matches!(from.entity, EntityName::Mds(_));
-        if from_server != is_from_servers(&packet.message)
+        let server_refuses = from_server && matches!(packet.message, Message::Refused(_));
+        if from_server != is_from_servers(&packet.message) && !server_refuses
             || !from_server && !is_for_clients(&packet.message)
         {
             return;
@@ -235,7 +236,7 @@ fn verify(reply: &OsdOpReply, data: &Data) -> Result<(), String> {
 /// What metadata servers say, and nobody else.
 fn is_from_servers(message: &Message) -> bool {
     use Message::*;
-    matches!(message, FsAttached(_) | FsReply(_) | FsRecall(_) | FsAlive(_))
+    matches!(message, FsAttached(_) | FsReply(_) | FsRecall(_) | FsAlive(_) | FsAdminReply(_))
 }
 
 /// The message kinds a client gets; anything else is ignored.

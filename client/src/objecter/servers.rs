@@ -5,8 +5,8 @@ use super::Objecter;
 use crate::ClientEffect;
 use nacre_types::{Outbox, RequestId};
 use nacre_wire::errno::EAGAIN;
-use nacre_wire::messages::FsAttached;
-use nacre_wire::{Address, Message, Packet, Peer, SessionId};
+use nacre_wire::messages::{FsAdminReply, FsAttached};
+use nacre_wire::{Address, ErrorCode, Message, Packet, Peer, SessionId};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -115,7 +115,10 @@ impl Objecter {
         if let Message::FsAttach(attach) = &packet.message {
             self.served.insert(from.session, attach.fs);
         }
-        let fs = self.served.get(&from.session);
+        let fs = match &packet.message {
+            Message::FsAdmin(admin) => Some(&admin.fs),
+            _ => self.served.get(&from.session),
+        };
         if let Some(service) = fs.and_then(|fs| self.services.get(fs)) {
             service.inbox.borrow_mut().push_back(Heard::Packet { from, packet });
             self.to_wake.extend(service.waker.take());
@@ -124,6 +127,14 @@ impl Objecter {
                 errno: EAGAIN,
                 message: format!("file system {} is not served here now", attach.fs),
                 ..FsAttached::default()
+            };
+            let packet = Packet::new(self.following.epoch(), refused).request(packet.request);
+            out.push(ClientEffect::Send { to: Address::Session(from.session), packet });
+        } else if let Message::FsAdmin(admin) = &packet.message {
+            let refused = FsAdminReply {
+                code: ErrorCode::TryAgain as i32,
+                message: format!("file system {} is not served here now", admin.fs),
+                json: String::new(),
             };
             let packet = Packet::new(self.following.epoch(), refused).request(packet.request);
             out.push(ClientEffect::Send { to: Address::Session(from.session), packet });

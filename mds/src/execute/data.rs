@@ -12,7 +12,7 @@ use crate::view::{Step, Stop, View};
 use bytes::Bytes;
 use nacre_types::mutant;
 use nacre_wire::errno::{EBADF, EFBIG, EINVAL, EISDIR, ESTALE};
-use nacre_wire::messages::{FsHold, FsInode, FsWant, FsWritten};
+use nacre_wire::messages::{FsExtend, FsHold, FsInode, FsWant, FsWritten};
 
 /// A client asks to hold an inode at some level. With `Exclusive`, which only regular files have,
 /// it becomes the writer, and the file's limit rises to what it asks for.
@@ -46,6 +46,25 @@ pub fn hold(view: &mut View<'_>, want: &FsWant) -> Step<Done> {
         view.set_inode(&inode);
     }
     Ok(Done { seen: vec![(inode, Want::Level(level))], ..Done::default() })
+}
+
+/// Raises the limit for a file's writer. It recalls nothing and grants nothing, so a writer can
+/// use it to finish the write-back that a recall waits for.
+pub fn extend(view: &mut View<'_>, extend: &FsExtend) -> Step<Done> {
+    if view.holds.level(extend.ino, view.session) != FsHold::Exclusive {
+        return Err(Stop::Errno(EBADF));
+    }
+    let mut inode = view.inode(extend.ino)?;
+    if inode.writer != view.session {
+        return Err(Stop::Errno(EBADF));
+    }
+    if extend.limit > FILE_BYTES_MAX {
+        return Err(Stop::Errno(EFBIG));
+    }
+    inode.limit = inode.limit.max(extend.limit);
+    // Also if it is unchanged: the reply to a repeated request must wait for the journal too.
+    view.set_inode(&inode);
+    Ok(Done { seen: vec![(inode, Want::Unchanged)], ..Done::default() })
 }
 
 /// Takes the size and times that a file's writer tells. `EBADF` from anybody else, `EINVAL` for a

@@ -79,6 +79,9 @@ impl Mds {
         if session.evicted {
             return;
         }
+        if let FsOp::Lost(_) = &op {
+            return self.reply(request, FsReply::default(), 0);
+        }
         if self.is_reclaiming() {
             return self.wait(Wait::Reclaim, request);
         }
@@ -248,6 +251,7 @@ impl Mds {
                 self.release(ino, session, FsHold::Nothing);
                 return FsSeen { inode, hold: FsHold::Nothing as i32, grant: 0 };
             }
+            Want::Unchanged => return FsSeen { inode, hold: FsHold::Nothing as i32, grant: 0 },
             Want::Level(level) => level,
             Want::Keep => {
                 let free = self.holds.possible(ino, session) >= FsHold::Shared
@@ -345,6 +349,7 @@ fn takes_space(op: &FsOp) -> bool {
         FsOp::Make(_) | FsOp::MakeUnnamed(_) | FsOp::Link(_) => true,
         FsOp::SetXattr(set) => set.value.is_some(),
         FsOp::Hold(want) => want.limit > 0,
+        FsOp::Extend(extend) => extend.limit > 0,
         _ => false,
     }
 }

@@ -225,7 +225,7 @@ pub struct FsRequest {
     pub answered_below: u64,
     #[prost(
         oneof = "FsOp",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22"
     )]
     pub op: Option<FsOp>,
     /// The client takes an answer that is not durable yet.
@@ -292,6 +292,14 @@ pub enum FsOp {
     /// Answers when all earlier changes of this client are durable.
     #[prost(message, tag = "20")]
     Sync(FsSync),
+    /// Raises the limit of a file that the session is writing, even while its capability is being
+    /// recalled. Returns the inode once the limit is durable, and grants nothing. Fails with
+    /// `EBADF`, `EFBIG`, `ENOSPC` or `EROFS`; `EINVAL` means that the server lacks this operation.
+    #[prost(message, tag = "21")]
+    Extend(FsExtend),
+    /// Reports buffered data that the client dropped. The reply is empty.
+    #[prost(message, tag = "22")]
+    Lost(FsLost),
 }
 
 /// Names the inode whose attributes, or whose xattrs, are asked for.
@@ -373,7 +381,7 @@ pub struct FsRename {
     pub from: FsName,
     #[prost(message, required, tag = "2")]
     pub to: FsName,
-    /// `RENAME_NOREPLACE` (1), `RENAME_EXCHANGE` (2).
+    /// `RENAME_NOREPLACE` (1), `RENAME_EXCHANGE` (2), `RENAME_WHITEOUT` (4).
     #[prost(uint32, tag = "3")]
     pub flags: u32,
     /// As in [`FsRemove`], of what it replaces.
@@ -413,6 +421,27 @@ pub struct FsWant {
     /// With `Exclusive`: it is going to write up to here.
     #[prost(uint64, tag = "3")]
     pub limit: u64,
+}
+
+/// The writer of a file is going to write up to `limit`. A lower limit changes nothing.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct FsExtend {
+    #[prost(uint64, tag = "1")]
+    pub ino: u64,
+    #[prost(uint64, tag = "2")]
+    pub limit: u64,
+}
+
+/// A client dropped data that a program had written to a file.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct FsLost {
+    #[prost(uint64, tag = "1")]
+    pub ino: u64,
+    /// Why write-back failed.
+    #[prost(uint32, tag = "2")]
+    pub errno: u32,
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
 }
 
 /// `EAGAIN`: a newer grant is on its way to the client, which holds it still.
@@ -557,4 +586,25 @@ pub struct FsAlive {
     /// From the server: its newest durable batch.
     #[prost(uint64, tag = "3")]
     pub durable: u64,
+}
+
+/// An administrator's command for the server of one file system. It needs no attachment.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct FsAdmin {
+    #[prost(uint32, tag = "1")]
+    pub fs: u32,
+    /// The command with its arguments.
+    #[prost(string, tag = "2")]
+    pub json: String,
+}
+
+/// The reply to `FsAdmin`: an `ErrorCode`, a sentence for people, and JSON for programs.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct FsAdminReply {
+    #[prost(enumeration = "crate::ErrorCode", tag = "1")]
+    pub code: i32,
+    #[prost(string, tag = "2")]
+    pub message: String,
+    #[prost(string, tag = "3")]
+    pub json: String,
 }

@@ -84,6 +84,22 @@ fn golden_bytes_of_a_listing() {
 }
 
 #[test]
+fn golden_bytes_of_file_messages() {
+    let hex = |message: Message| -> (u16, String) {
+        (message.kind(), message.encode().iter().map(|b| format!("{b:02x}")).collect())
+    };
+    let request = |op: FsOp| FsRequest { answered_below: 1, op: Some(op), early: false }.into();
+    let extend = FsOp::Extend(FsExtend { ino: 2, limit: 3 });
+    assert_eq!(hex(request(extend)), (114, "0801aa010408021003".into()));
+    let lost = FsOp::Lost(FsLost { ino: 2, errno: 28, bytes: 4 });
+    assert_eq!(hex(request(lost)), (114, "0801b201060802101c1804".into()));
+    let admin = FsAdmin { fs: 1, json: "{}".into() };
+    assert_eq!(hex(admin.into()), (118, "080112027b7d".into()));
+    let reply = FsAdminReply { code: 1, message: "m".into(), json: "[]".into() };
+    assert_eq!(hex(reply.into()), (119, "080112016d1a025b5d".into()));
+}
+
+#[test]
 fn an_unknown_kind_is_refused_by_number() {
     let mut frame = packet().to_frame();
     frame.header.kind = 9999;
