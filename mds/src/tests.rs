@@ -7,3 +7,4 @@ mod holding;
 mod limits;
 mod tree;
 mod world;
+mod xattrs;

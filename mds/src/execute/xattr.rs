@@ -3,7 +3,7 @@
 use super::{Done, changed};
 use crate::place::{Place, key};
 use crate::view::{Step, Stop, View};
-use nacre_wire::errno::{EEXIST, EINVAL, ENODATA, ENOSPC, ERANGE};
+use nacre_wire::errno::{EEXIST, EINVAL, ENODATA, ENOSPC, EOPNOTSUPP, ERANGE};
 use nacre_wire::messages::FsXattr;
 
 const NAME_BYTES_MAX: usize = 255;
@@ -12,12 +12,19 @@ const BYTES_MAX: usize = 64 << 10;
 const CREATE: u32 = 1;
 const REPLACE: u32 = 2;
 
-/// Answers all extended attributes of an inode, with their values.
+/// Whether a name is in the `system` namespace, whose attributes (such as POSIX ACLs) the file
+/// system would have to enforce. It enforces none, and tools use `chmod` only if they are refused.
+pub fn is_system(name: &[u8]) -> bool {
+    name.starts_with(b"system.")
+}
+
+/// Answers all extended attributes of an inode, with their values. `system.*` attributes that an
+/// older server stored are left out.
 pub fn all(view: &mut View<'_>, ino: u64) -> Step<Done> {
     let inode = view.inode(ino)?;
     let mut xattrs = Vec::new();
     if inode.xattrs > 0 {
-        for (name, value) in rows(view, ino)? {
+        for (name, value) in rows(view, ino)?.into_iter().filter(|(name, _)| !is_system(name)) {
             xattrs.push(FsXattr { ino, name, value: Some(value), flags: 0 });
         }
     }
@@ -36,6 +43,9 @@ fn rows(view: &mut View<'_>, ino: u64) -> Step<Vec<(bytes::Bytes, bytes::Bytes)>
 pub fn set(view: &mut View<'_>, set: &FsXattr) -> Step<Done> {
     if set.name.is_empty() || set.name.len() > NAME_BYTES_MAX {
         return Err(Stop::Errno(if set.name.is_empty() { EINVAL } else { ERANGE }));
+    }
+    if set.value.is_some() && is_system(&set.name) {
+        return Err(Stop::Errno(EOPNOTSUPP));
     }
     let mut inode = view.alone(set.ino)?;
     let old = rows(view, set.ino)?;

@@ -2,7 +2,7 @@
 
 use super::{Effect, Loading, Mds, Purpose, Request, Wait};
 use crate::event::{Rights, Task};
-use crate::execute::{Done, Want, execute};
+use crate::execute::{Done, Want, execute, is_system};
 use crate::place::{Place, key};
 use crate::record::AnswerRecord;
 use crate::sessions::{Asked, HOLDS_MAX, REQUESTS_MAX};
@@ -347,7 +347,7 @@ fn writes(op: &FsOp) -> bool {
 fn takes_space(op: &FsOp) -> bool {
     match op {
         FsOp::Make(_) | FsOp::MakeUnnamed(_) | FsOp::Link(_) => true,
-        FsOp::SetXattr(set) => set.value.is_some(),
+        FsOp::SetXattr(set) => set.value.is_some() && !is_system(&set.name),
         FsOp::Hold(want) => want.limit > 0,
         FsOp::Extend(extend) => extend.limit > 0,
         _ => false,
