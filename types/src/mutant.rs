@@ -136,6 +136,8 @@ mutants! {
     LeaseOverrun "lease-overrun" "a client relies on what it holds of files when its lease is over",
     GivenUnflushed "given-unflushed" "a file is given back before its data is at the OSDs",
     ClosedInUse "closed-in-use" "a file is removed as closed while somebody begins to use it",
+    OutageCounted "outage-counted" "a metadata server counts its own outage as its clients' silence",
+    ReclaimExpired "reclaim-expired" "a lock is granted before its holder could reclaim it after a failover",
     // Clients.
     SnapshotUntold "snapshot-untold" "a snapshot is shown before the image's owner knows of it",
     HoldIgnored "hold-ignored" "a writer goes on while snapshots of several images are taken",
