@@ -28,8 +28,8 @@ class Watchdog:
             if time.monotonic() > max(begin, self.outage_end) + self.hang_seconds:
                 raise Failure(f"hang: after {time.monotonic() - begin:.0f} s, {what()}")
 
-    def until(self, holds: Callable[[], bool], what: str) -> None:
-        self.wait(lambda: holds() or bool(time.sleep(0.2)), lambda: what)
+    def until(self, holds: Callable[[], bool], what: str, pause: float = 0.2) -> None:
+        self.wait(lambda: holds() or bool(time.sleep(pause)), lambda: what)
 
     def result(self, worker: Worker) -> Result:
         self.wait(lambda: worker.ready(1),
@@ -58,7 +58,7 @@ class Actor:
             worker.kill()
         for worker in self.workers:
             self.watchdog.until(lambda: worker.process.poll() is not None,
-                                f"{worker.name} has not ended")
+                                f"{worker.name} has not ended", pause=0.001)
 
     def begin(self, call: str, *arguments: Any) -> None:
         """Starts a call on both sides. `finish` or `results` must follow."""

@@ -26,11 +26,11 @@ class Durability:
         if change.mount or inode in self.changes:
             self.changes.setdefault(inode, []).append(change)
 
-    def truncated(self, inode: bytes, size: int) -> None:
-        self.record(inode, Change(None, size, 1 << 62, b"", size))
-        # A truncation sets the size durably, so no earlier size may come back.
-        for change in self.changes.get(inode, []):
-            change.old_size = size
+    def truncated(self, mount: str, inode: bytes, old_size: int, size: int) -> None:
+        """What was cut off never comes back. Growth and the new times may be lost, as a write."""
+        if size < old_size:
+            self.record(inode, Change(None, size, old_size - size, b"", old_size))
+        self.record(inode, Change(mount, 0, 0, b"", min(old_size, size)))
 
     def synced(self, mount: str, inode: bytes) -> None:
         changes = self.changes.pop(inode, [])

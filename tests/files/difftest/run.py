@@ -139,8 +139,12 @@ class Run:
     def inode(self, path: str, follow: bool = False) -> bytes:
         return linux.file_handle(str(self.cluster.ext4 / path), follow)
 
+    def size(self, path: str) -> int:
+        on_ext4 = self.cluster.ext4 / path
+        return os.path.getsize(on_ext4) if os.path.isfile(on_ext4) else 0
+
     def open(self, actor: Actor, path: str, flags: int, mode: int = 0o666) -> Handle | None:
-        slot = next(self.slots)
+        slot, old_size = next(self.slots), self.size(path)
         if actor.call("open", slot, path, Flags(flags), mode).error:
             return None
         link = actor.on_ext4("descriptor", slot).value
@@ -150,7 +154,7 @@ class Run:
         file = File(linux.file_handle(link, True), open(link, "rb", buffering=0))
         self.trace.extend(f" (file {file.inode.hex()})")
         if flags & os.O_TRUNC:
-            self.durability.truncated(file.inode, 0)
+            self.durability.truncated(actor.mount.name, file.inode, old_size, 0)
         self.handles.append(Handle(actor, slot, flags, file))
         return self.handles[-1]
 
@@ -188,8 +192,9 @@ class Run:
             handle.actor.call("pwrite", handle.slot, pieces)
 
     def truncate(self, handle: Handle, size: int) -> None:
+        old_size = handle.file.size()
         if not handle.actor.call("ftruncate", handle.slot, size).error:
-            self.durability.truncated(handle.file.inode, size)
+            self.durability.truncated(handle.actor.mount.name, handle.file.inode, old_size, size)
 
     def map(self, handle: Handle, offset: int, length: int) -> Mapping:
         slot = next(self.slots)

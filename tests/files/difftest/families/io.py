@@ -107,8 +107,9 @@ def shrink(run: Run) -> None:
 
 def truncate(run: Run) -> None:
     path, size = choose.path(run, stat.S_ISREG), choose.offset(run, 16 * PAGE)
-    if not choose.actor(run).call("truncate", path, size).error:
-        run.durability.truncated(run.inode(path, follow=True), size)
+    actor, old_size = choose.actor(run), run.size(path)
+    if not actor.call("truncate", path, size).error:
+        run.durability.truncated(actor.mount.name, run.inode(path, follow=True), old_size, size)
 
 
 def open_truncating(run: Run) -> None:

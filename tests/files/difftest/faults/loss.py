@@ -49,7 +49,8 @@ class Loss:
         for way in ways:
             flags = {"dsync": os.O_DSYNC, "aio": os.O_DSYNC | os.O_DIRECT}.get(way, 0)
             handle = run.must_open(self.victim, f"_{way}", os.O_RDWR | os.O_CREAT | flags)
-            pieces = [(0, run.random.randbytes(4 * PAGE))]
+            # So much that a write-back which close has only started is not over yet.
+            pieces = [(0, run.random.randbytes((2048 if way == "close" else 4) * PAGE))]
             if way == "aio":
                 # The kernel makes a write that extends the file synchronous.
                 run.truncate(handle, 4 * PAGE)
