@@ -7,6 +7,7 @@ pub mod daemon;
 pub mod fio;
 pub mod mounts;
 pub mod nbd;
+pub mod node;
 pub mod page;
 pub mod sample;
 pub mod thrash;

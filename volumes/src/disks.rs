@@ -1,12 +1,12 @@
 //! The data of volumes, for the devices of this machine.
 
-use super::volumes::{Catalogue, refusal};
+use super::volumes::{Catalogue, VolumeId, refusal};
 use crate::opening::to_read;
 use crate::served_image::{ServedImage, Writers};
 use nacre_client::image::Ownership;
 use nacre_client::{ErrorCode, OpenOptions};
 use nacre_gateway::{Export, ExportFuture};
-use nacre_node::{Attach, Condition, Disk, Disks, Refusal};
+use nacre_node::{Attach, Condition, Disk, Disks, Kind, Refusal};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -33,6 +33,13 @@ impl ImageDisks {
         // would.
         let pool = pool.with_timeout(None);
         let image = pool.open_image(&spec.image, reading).await.map_err(refusal)?;
+        // The id was resolved to a name, and a rename may have come in between.
+        let id = volume.split('@').next().and_then(|id| id.parse::<VolumeId>().ok());
+        if id.is_some_and(|id| id.image != image.id()) {
+            let _ = image.close().await;
+            let text = format!("{spec} was renamed while it was being opened: try again");
+            return Err(Refusal::new(Kind::Unavailable, text));
+        }
         let ownership = match (read_only, options.shared) {
             (true, _) => None,
             (false, true) => Some(Ownership::Shared),

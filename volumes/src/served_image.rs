@@ -126,7 +126,9 @@ impl Open {
     async fn close(self, writers: Rc<Writers>) {
         self.follow.abort();
         let _ = self.follow.await;
-        match tokio::time::timeout(CLOSE_TIMEOUT, self.image.close()).await {
+        let closed = tokio::time::timeout(CLOSE_TIMEOUT, self.image.close()).await;
+        let timed_out = closed.is_err();
+        match closed {
             Ok(Ok(())) => {}
             // Somebody else has it already.
             Ok(Err(error)) if error.code == ErrorCode::Fenced => {}
@@ -136,7 +138,10 @@ impl Open {
             ),
         }
         if let Some(connection) = self.connection {
-            let _ = tokio::time::timeout(CLOSE_TIMEOUT, writers.forget(&connection)).await;
+            // After a timeout a write may still be in flight: failover must fence this client.
+            if !timed_out {
+                let _ = tokio::time::timeout(CLOSE_TIMEOUT, writers.forget(&connection)).await;
+            }
             connection.shutdown().await;
         }
     }

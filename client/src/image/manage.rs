@@ -151,6 +151,16 @@ impl Pool {
         .map(drop)
     }
 
+    /// Like [`Pool::rename_image`], but `Busy` if a client still has the image open after `wait`.
+    /// Devices and exports are known by the name that their image had when it was opened.
+    pub async fn rename_closed_image(&self, from: &str, to: &str, wait: Duration) -> Result<()> {
+        check_name("image", from)?;
+        check_name("image", to)?;
+        let (id, _) = directory::find(self, from).await?;
+        nobody_has_it_open(&self.object(header_name(&id)), from, wait).await?;
+        self.rename_image(from, to).await
+    }
+
     /// Who has an image open for writing.
     pub async fn image_owners(&self, name: &str) -> Result<Vec<ImageOwner>> {
         check_name("image", name)?;

@@ -1,5 +1,6 @@
 //! One device: what stands behind it, and how it is.
 
+use crate::abortable::{ABORTED, Abortable};
 use crate::disk::Disk;
 use crate::kernel::{BlockDevice, SECTOR_BYTES};
 use crate::record::{Place, Record};
@@ -33,7 +34,7 @@ pub(crate) enum Stage {
 
 /// Ends with the device, and never before: dropped, it would give the volume back.
 pub(crate) struct Served {
-    pub(crate) disk: Rc<dyn Disk>,
+    pub(crate) disk: Rc<Abortable>,
     pub(crate) requests: JoinHandle<()>,
     /// Has the device follow the volume's size.
     pub(crate) resizes: JoinHandle<()>,
@@ -60,6 +61,15 @@ impl Attached {
             read_only: self.record.options.read_only,
             purpose: self.record.options.purpose.clone(),
             condition,
+        }
+    }
+
+    /// Fails pending and future requests, and stops a takeover.
+    pub(crate) fn abort(&mut self) {
+        match &self.stage {
+            Stage::Served(served) => served.disk.abort(),
+            Stage::Waiting { .. } => self.stage = Stage::Over(ABORTED.into()),
+            Stage::Over(_) | Stage::Left => {}
         }
     }
 

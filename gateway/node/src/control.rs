@@ -28,6 +28,7 @@ const REQUESTS_MAX: usize = 64;
 pub enum Ask {
     Attach { volume: String, options: Attach },
     Detach { volume: String },
+    ForceDetach { volume: String },
     Grow { volume: String },
     List,
 }
@@ -101,6 +102,12 @@ async fn obey(ask: Ask, volumes: &dyn Volumes, devices: &dyn Devices) -> Answer 
             let device = attached(devices, &volume).await?;
             let device = device.ok_or_else(|| not_attached(&volume))?;
             devices.detach(&device.volume).await?;
+            Ok(vec![device])
+        }
+        Ask::ForceDetach { volume } => {
+            let device = attached(devices, &volume).await?;
+            let device = device.ok_or_else(|| not_attached(&volume))?;
+            devices.force_detach(&device.volume).await?;
             Ok(vec![device])
         }
         Ask::Grow { volume } => {

@@ -3,7 +3,7 @@
 //! One process of each machine owns all its devices. What was attached through one door is seen,
 //! counted and refused through the others.
 
-use crate::Call;
+use crate::{Call, Kind, Refusal};
 use std::path::PathBuf;
 
 /// Makes devices of volumes. Every call may be repeated.
@@ -15,6 +15,13 @@ pub trait Devices: Send + Sync {
     /// Takes a volume's device away and gives the volume back. One that is absent counts as done.
     /// `InUse` while anything on this machine has it open, with the names of the processes.
     fn detach(&self, volume: &str) -> Call<'_, ()>;
+
+    /// Detaches a volume also while it is in use or its cluster is unreachable. Pending and later
+    /// I/O fails with `EIO`; data that was not yet written back is lost.
+    fn force_detach(&self, volume: &str) -> Call<'_, ()> {
+        let text = format!("{volume} cannot be detached by force here");
+        Box::pin(std::future::ready(Err(Refusal::new(Kind::Unsupported, text))))
+    }
 
     /// Makes the device as large as the volume is now.
     fn grow(&self, volume: &str) -> Call<'_, Device>;

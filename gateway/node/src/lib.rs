@@ -5,6 +5,7 @@
 //! machine's devices through [`Devices`], and know neither the client library nor the kernel's ways
 //! to a block device.
 
+mod abortable;
 mod aside;
 mod attached;
 pub mod control;

@@ -71,6 +71,11 @@ impl Devices for Local<Node> {
         self.call(async move |node: Rc<Node>| node.detach(&volume).await)
     }
 
+    fn force_detach(&self, volume: &str) -> Call<'_, ()> {
+        let volume = volume.to_owned();
+        self.call(async move |node: Rc<Node>| node.force_detach(&volume).await)
+    }
+
     fn grow(&self, volume: &str) -> Call<'_, Device> {
         let volume = volume.to_owned();
         self.call(async move |node: Rc<Node>| node.grow(&volume).await)

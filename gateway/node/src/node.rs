@@ -9,6 +9,7 @@
 //! A daemon may die between any two steps. The next one finds the record and looks what is there: a
 //! device means that somebody may use it, so it goes on; without one the rest is taken away.
 
+use crate::abortable::Abortable;
 use crate::attached::{Attached, Served, Stage, follow_size, now_ms};
 use crate::disk::{Disk, Disks};
 use crate::keeper::Keeper;
@@ -142,6 +143,7 @@ impl Node {
                 .and_then(|device| device.waits_as(&kernel).then(|| device.record.clone()));
             let Some(record) = waiting else { return };
             let opened = self.disks.open(&record.volume, &record.options, true).await;
+            let opened = opened.map(Abortable::new);
             // Whoever lists the devices meanwhile must find them free.
             {
                 let mut device = slot.device.borrow_mut();
@@ -149,6 +151,11 @@ impl Node {
                 match (opened, device) {
                     (Ok(disk), Some(device)) => {
                         let requests = self.serve_again(device, &disk, connection);
+                        // The image may have been renamed while no daemon had it open.
+                        if disk.name() != device.record.name {
+                            self.release_name(&disk.name(), &record.volume);
+                            self.rename(device, Some(disk.name()));
+                        }
                         device.stage = Stage::Served(following(disk, requests, device));
                         tracing::info!(volume = record.name, "taken over from a former daemon");
                         return;
@@ -186,7 +193,7 @@ impl Node {
     fn serve_again(
         &self,
         attached: &Attached,
-        disk: &Rc<dyn Disk>,
+        disk: &Rc<Abortable>,
         connection: Option<Connection>,
     ) -> JoinHandle<()> {
         let (device, stop) = (attached.device.clone(), self.stop.subscribe());
@@ -207,7 +214,7 @@ impl Node {
         }
     }
 
-    fn serve(&self, disk: Rc<dyn Disk>, connection: Rc<Connection>, name: &str) -> JoinHandle<()> {
+    fn serve(&self, disk: Rc<Abortable>, connection: Rc<Connection>, name: &str) -> JoinHandle<()> {
         let requests = file::serve(connection, disk.export(), self.stop.subscribe());
         let name = name.to_owned();
         spawn_local(async move {
@@ -245,7 +252,7 @@ impl Node {
             );
             return Err(Refusal::new(Kind::InUse, text));
         }
-        let disk = self.disks.open(volume, &options, false).await?;
+        let disk = Abortable::new(self.disks.open(volume, &options, false).await?);
         let record = Record { volume: volume.into(), name: disk.name(), options, device: None };
         let place = Place::of(&self.config.folder, volume);
         match self.make(&place, record, disk.clone()).await {
@@ -268,7 +275,7 @@ impl Node {
         &self,
         place: &Place,
         mut record: Record,
-        disk: Rc<dyn Disk>,
+        disk: Rc<Abortable>,
     ) -> Result<Attached, Refusal> {
         // Of an attempt that was cut short: nobody serves it.
         unmount_file(&place.file()).map_err(failed("the volume's file is mounted and in use"))?;
@@ -294,6 +301,7 @@ impl Node {
                 return Err(failed("cannot note the device")(error));
             }
         };
+        self.release_name(&record.name, &record.volume);
         if let Err(error) = names::link(&self.config.names, &record.name, &device.path()) {
             tracing::warn!(volume = record.name, %error, "its name is not in /dev");
         }
@@ -307,7 +315,7 @@ impl Node {
         &self,
         place: &Place,
         record: &Record,
-        disk: &Rc<dyn Disk>,
+        disk: &Rc<Abortable>,
     ) -> Result<(BlockDevice, JoinHandle<()>), Refusal> {
         let fuse = open_device().map_err(failed("cannot open /dev/fuse"))?;
         let kept = self.keeper.keep(&place.key(), fuse.as_fd());
@@ -327,6 +335,48 @@ impl Node {
         let Some(device) = device else { return Ok(()) };
         device.detach().await?;
         self.clear(&slot).await
+    }
+
+    /// See [`Devices::force_detach`](crate::Devices::force_detach).
+    pub async fn force_detach(&self, volume: &str) -> Result<(), Refusal> {
+        let slot = self.slot(volume);
+        // Before the lock: the call that holds it may be waiting for these requests.
+        let (device, file) = {
+            let mut attached = slot.device.borrow_mut();
+            let Some(attached) = attached.as_mut() else { return Ok(()) };
+            tracing::warn!(volume = attached.record.name, "forced detach: pending I/O fails");
+            attached.abort();
+            (attached.device.clone(), attached.place.file())
+        };
+        device.force_detach(file).await?;
+        let _turn = slot.turn.lock().await;
+        // Meanwhile another call may have detached the volume, and a third one attached it again.
+        let is_same = slot.device.borrow().as_ref().is_some_and(|now| now.device == device);
+        if is_same { self.clear(&slot).await } else { Ok(()) }
+    }
+
+    /// `name` now belongs to the volume `owner`. Another device that still has it, because its
+    /// image was renamed or removed, is listed under its volume id from now on.
+    fn release_name(&self, name: &str, owner: &str) {
+        for (_, slot) in self.slots.borrow().iter().filter(|(volume, _)| *volume != owner) {
+            let mut device = slot.device.borrow_mut();
+            if let Some(device) = device.as_mut().filter(|device| device.record.name == name) {
+                self.rename(device, None);
+            }
+        }
+    }
+
+    /// Moves a device's link to a new name. With `None` the device has no link any more.
+    fn rename(&self, attached: &mut Attached, name: Option<String>) {
+        let (folder, path) = (&self.config.names, attached.device.path());
+        names::unlink(folder, &attached.record.name, &path);
+        let linked = name.as_ref().map_or(Ok(()), |name| names::link(folder, name, &path));
+        let name = name.unwrap_or_else(|| attached.record.volume.clone());
+        tracing::warn!(volume = attached.record.name, "{} is now listed as {name}", path.display());
+        attached.record.name = name;
+        if let Err(error) = attached.place.save(&attached.record).and(linked) {
+            tracing::warn!(volume = attached.record.name, %error, "cannot record the new name");
+        }
     }
 
     /// Takes away what stands behind a device that is gone: the kernel has written everything,
@@ -424,7 +474,7 @@ fn failed(what: &'static str) -> impl Fn(io::Error) -> Refusal {
     move |error| Refusal::internal(what, error)
 }
 
-fn following(disk: Rc<dyn Disk>, requests: JoinHandle<()>, device: &Attached) -> Served {
+fn following(disk: Rc<Abortable>, requests: JoinHandle<()>, device: &Attached) -> Served {
     let follow = follow_size(disk.clone(), device.device.clone(), device.place.file());
     Served { disk, requests, resizes: spawn_local(follow) }
 }

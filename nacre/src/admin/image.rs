@@ -136,7 +136,7 @@ pub enum ImageCommand {
         #[arg(long)]
         allow_shrink: bool,
     },
-    /// Gives an image another name.
+    /// Renames an image. Refused while the image is mapped, exported or otherwise open.
     Rename { image: ImageSpec, to: ImageSpec },
     /// Snapshots.
     #[command(subcommand)]
@@ -156,7 +156,7 @@ pub enum ImageCommand {
     /// Makes an image a block device of this machine, and prints its path; it is also
     /// /dev/nacre/POOL/IMAGE.
     Map(super::map::MapArgs),
-    /// Takes an image's device away. Refused while anything uses it.
+    /// Removes an image's device. Refused while the device is in use, unless --force is given.
     Unmap(super::map::UnmapArgs),
     /// Lists the images that are devices of this machine.
     Showmapped(crate::node::Place),
@@ -238,10 +238,11 @@ impl ImageCommand {
                     image.pool == to.pool,
                     "an image cannot be renamed into another pool: export and import it"
                 );
-                Ok(image.pool(&cluster).await?.rename_image(&image.image, &to.image).await?)
+                let (pool, wait) = (image.pool(&cluster).await?, to_write("image rename").wait);
+                Ok(pool.rename_closed_image(&image.image, &to.image, wait).await?)
             }),
             ImageCommand::Map(args) => super::map::map(context, args),
-            ImageCommand::Unmap(args) => super::map::unmap(&args),
+            ImageCommand::Unmap(args) => super::map::unmap(context, &args),
             ImageCommand::Showmapped(place) => super::map::show(context, &place),
             ImageCommand::Snap(command) => command.run(context),
             ImageCommand::Namespace(command) => command.run(context),

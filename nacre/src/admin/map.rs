@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use clap::Args;
 use nacre_admin::text::{Table, human_bytes};
 use nacre_node::control::{Answer, Ask, ask};
-use nacre_node::{Attach, Condition, Device};
+use nacre_node::{Attach, Condition, Device, Kind};
 use nacre_volumes::image_spec::ImageSpec;
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
@@ -35,6 +35,10 @@ pub struct MapArgs {
 pub struct UnmapArgs {
     /// POOL/IMAGE, or the device.
     image: String,
+    /// Unmap even if the device is in use or the cluster is unreachable. Pending and later I/O
+    /// fails with EIO, and data that was not yet written back is lost.
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     node: Place,
 }
@@ -98,12 +102,30 @@ fn is_absent(error: &std::io::Error) -> bool {
     matches!(error.kind(), ErrorKind::NotFound | ErrorKind::ConnectionRefused)
 }
 
-pub fn unmap(args: &UnmapArgs) -> anyhow::Result<()> {
-    let answer = ask(&args.node.socket(), &Ask::Detach { volume: args.image.clone() });
-    if answer.as_ref().is_err_and(is_absent) && !args.node.has_devices() {
-        anyhow::bail!("{} is not mapped: no image is, on this machine", args.image);
+pub fn unmap(context: &Context, args: &UnmapArgs) -> anyhow::Result<()> {
+    let (volume, socket) = (args.image.clone(), args.node.socket());
+    let request = if args.force { Ask::ForceDetach { volume } } else { Ask::Detach { volume } };
+    let mut answer = ask(&socket, &request);
+    if answer.as_ref().is_err_and(is_absent) {
+        let image = &args.image;
+        anyhow::ensure!(
+            args.node.has_devices(),
+            "{image} is not mapped: no image is, on this machine"
+        );
+        if args.force {
+            start(context, &args.node)?;
+            answer = ask(&socket, &request);
+        }
     }
-    told(answer).map(drop)
+    match answer {
+        Ok(Err(refusal)) if refusal.kind == Kind::InUse => {
+            anyhow::bail!("{refusal}. To fail its I/O and unmap it anyway, add --force")
+        }
+        Ok(Err(refusal)) if refusal.kind == Kind::Invalid && args.force => {
+            anyhow::bail!("the node daemon is too old for --force: restart it first ({refusal})")
+        }
+        answer => told(answer).map(drop),
+    }
 }
 
 pub fn show(context: &Context, place: &Place) -> anyhow::Result<()> {

@@ -128,13 +128,16 @@ impl Images {
             }
             (name, _) => name.parse::<ImageSpec>().map_err(ExportError::NotFound)?,
         };
-        let key = spec.to_string();
-        if let Some(open) = self.open.borrow().get(&key).and_then(Weak::upgrade)
+        // By id: the name of an image that is open here may lead to another image by now.
+        let pool = self.cluster.image_pool(&spec.pool).await.map_err(export_error)?;
+        let id = pool.image_info(&spec.image).await.map_err(export_error)?.id;
+        if let Some(open) = self.open.borrow().get(&format!("{spec} {id}")).and_then(Weak::upgrade)
             && open.is_over().is_none()
         {
             return Ok(open);
         }
         let image = self.open_image(&spec).await.map_err(export_error)?;
+        let key = format!("{spec} {}", image.id());
         let mut table = self.open.borrow_mut();
         table.retain(|_, export| export.strong_count() > 0);
         // Another connection may have opened it meanwhile.

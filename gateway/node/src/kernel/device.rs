@@ -7,6 +7,8 @@ use crate::aside;
 use crate::mounts::{holders, listed};
 use crate::program::run;
 use crate::{Kind, Refusal};
+use rustix::io::Errno;
+use rustix::mount::UnmountFlags;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io;
@@ -164,6 +166,16 @@ impl BlockDevice {
             }
             tokio::time::sleep(LOOK_PERIOD).await;
         }
+        // A process that is closing the device, and writing its cache back, is no holder any more.
+        let idle = async {
+            while self.requests_in_flight() > 0 {
+                tokio::time::sleep(LOOK_PERIOD).await;
+            }
+        };
+        tokio::time::timeout(GONE_TIMEOUT, idle).await.map_err(|_| {
+            let text = format!("{} has I/O that waits for the cluster", self.path().display());
+            Refusal::new(Kind::InUse, text)
+        })?;
         self.end().await?;
         let gone = async {
             // The kernel tells nobody when the last user of a device is gone.
@@ -177,6 +189,30 @@ impl BlockDevice {
                 format!("{} goes as soon as it is closed: somebody has it open", path.display());
             Refusal::new(Kind::InUse, text)
         })
+    }
+
+    /// Disconnects the device from its volume's `file`, also while it is in use. Requests that no
+    /// daemon has received fail. The kernel frees the device when its last user closes it.
+    pub async fn force_detach(&self, file: PathBuf) -> Result<(), Refusal> {
+        if self.driver() == Driver::Loop {
+            // `FORCE` aborts the FUSE connection, whichever process holds its descriptor.
+            let flags = UnmountFlags::FORCE | UnmountFlags::DETACH | UnmountFlags::NOFOLLOW;
+            let abort = move || match rustix::mount::unmount(&file, flags) {
+                Err(Errno::INVAL | Errno::NOENT) => Ok(()),
+                result => Ok(result?),
+            };
+            blocking("cannot unmount the volume's file", abort).await?;
+        }
+        if !self.is_there() {
+            return Ok(());
+        }
+        // A concurrent detach may have been faster.
+        self.end().await.or_else(|refusal| if self.is_there() { Err(refusal) } else { Ok(()) })
+    }
+
+    fn requests_in_flight(&self) -> u64 {
+        let text = fs::read_to_string(self.system("inflight")).unwrap_or_default();
+        text.split_whitespace().filter_map(|count| count.parse::<u64>().ok()).sum()
     }
 }
 

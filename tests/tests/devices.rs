@@ -1,0 +1,181 @@
+//! Images as block devices: forced unmap, names, mapping at boot, and the guide's commands.
+
+use anyhow::Result;
+use nacre_client::Cluster as Client;
+use nacre_runtime::driver::{block_on, connect};
+use nacre_runtime::tls::Credentials;
+use nacre_tests::cluster::{Cluster, alone, fails, says, wait_for};
+use nacre_tests::mounts::Mount;
+use nacre_tests::nbd::NbdClient;
+use nacre_tests::node::{NodeDaemon, Process, is_root};
+use nacre_tests::tool::run;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A cluster with these images of 32 MiB, and the manual's credential in `node.nacre`.
+fn cluster_with(images: &[&str]) -> Result<Cluster> {
+    let cluster = Cluster::up(&["--size", "1G"])?;
+    cluster.nacre(&["pool", "create", "rbd"])?;
+    let caps = ["--cap", "mon=allow r", "--cap", "osd=allow rwx pool=rbd"];
+    cluster.nacre(&[&["auth", "get", "client.node", "-o", "node.nacre"][..], &caps].concat())?;
+    for image in images {
+        cluster.nacre(&["image", "create", image, "--size", "32M"])?;
+    }
+    Ok(cluster)
+}
+
+fn node(cluster: &Cluster, name: &str, options: &[&str]) -> Result<NodeDaemon> {
+    NodeDaemon::start(&cluster.path(name), &cluster.path("node.nacre"), options)
+}
+
+fn write_block(device: &Path) -> Command {
+    let mut dd = Command::new("dd");
+    dd.args(["if=/dev/urandom", "bs=64k", "count=1", "oflag=direct", "conv=nocreat"]);
+    dd.arg(format!("of={}", device.display()));
+    dd
+}
+
+/// Starts a write and returns when the kernel has sent it to the device.
+fn stuck_write(device: &Path, log: &Path) -> Result<Process> {
+    let writer = Process::start(&mut write_block(device), log)?;
+    let inflight = Path::new("/sys/block").join(device.strip_prefix("/dev")?).join("inflight");
+    wait_for("the write to reach the device", TIMEOUT, || {
+        Ok(fs::read_to_string(&inflight)?.split_whitespace().nth(1) != Some("0"))
+    })?;
+    Ok(writer)
+}
+
+fn assert_fails_with_eio(mut writer: Process, log: &Path) -> Result<()> {
+    wait_for("the writer to end", TIMEOUT, || Ok(writer.0.try_wait()?.is_some()))?;
+    assert!(!writer.0.wait()?.success());
+    says(&fs::read_to_string(log)?, &["Input/output error"])
+}
+
+#[test]
+fn devices_can_be_unmapped_without_a_cluster() -> Result<()> {
+    if !is_root() {
+        return Ok(());
+    }
+    let _alone = alone();
+    let images = ["rbd/idle", "rbd/busy", "rbd/idle-later", "rbd/busy-later"];
+    let mut cluster = cluster_with(&images)?;
+    let mut node = node(&cluster, "host", &[])?;
+    let mut devices = Vec::new();
+    for image in images {
+        devices.push(node.map(image)?);
+        run(&mut write_block(&node.link(image)))?;
+    }
+    let before = cluster.path("before");
+    cluster.nacre(&["image", "export", "rbd/idle", before.to_str().unwrap()])?;
+    cluster.kill_everything()?;
+
+    let logs = [cluster.path("busy.log"), cluster.path("busy-later.log")];
+    let writer = stuck_write(&devices[1], &logs[0])?;
+    let later_writer = stuck_write(&devices[3], &logs[1])?;
+    node.unmap("rbd/idle")?;
+    says(&fails(&mut node.command(&["image", "unmap", "rbd/busy"]))?, &["dd (pid", "--force"])?;
+    run(&mut node.command(&["image", "unmap", "rbd/busy", "--force"]))?;
+    assert_fails_with_eio(writer, &logs[0])?;
+
+    // The next daemon cannot open the remaining images, so nothing serves their devices.
+    node.restart()?;
+    assert!(node.mapped()?.iter().all(|device| device["condition"]["Waiting"].is_object()));
+    node.unmap("rbd/idle-later")?;
+    run(&mut node.command(&["image", "unmap", "rbd/busy-later", "--force"]))?;
+    assert_fails_with_eio(later_writer, &logs[1])?;
+    assert!(node.mapped()?.is_empty());
+    assert!(images.iter().all(|image| !node.link(image).is_symlink()));
+    assert_eq!(fs::read_dir(node.dir().join("devices"))?.count(), 0);
+
+    cluster.dev_up(&[])?;
+    assert!(fs::read(node.map("rbd/idle")?)? == fs::read(before)?);
+    run(&mut write_block(&node.map("rbd/busy")?)).map(drop)
+}
+
+#[test]
+fn a_forced_unmap_cuts_a_mounted_file_system_off_its_image() -> Result<()> {
+    if !is_root() {
+        return Ok(());
+    }
+    let _alone = alone();
+    let cluster = cluster_with(&["rbd/db"])?;
+    let node = node(&cluster, "host", &[])?;
+    let device = node.map("rbd/db")?;
+    run(Command::new("mkfs.ext4").arg("-q").arg(&device))?;
+    let write_synced = |path: &Path| {
+        fs::write(path, "synced")?;
+        fs::File::open(path)?.sync_all()
+    };
+    let old = Mount::new(&device, &cluster.path("old"))?;
+    write_synced(&cluster.path("old/kept"))?;
+    run(&mut node.command(&["image", "unmap", "rbd/db", "--force"]))?;
+
+    // The lease is free at once, and the old mount cannot reach the image any more.
+    let again = node.map("rbd/db")?;
+    assert_ne!(again, device);
+    let new = Mount::new(&again, &cluster.path("new"))?;
+    assert!(write_synced(&cluster.path("old/late")).is_err());
+    old.unmount()?;
+    assert_eq!(fs::read_to_string(cluster.path("new/kept"))?, "synced");
+    assert!(!cluster.path("new/late").exists());
+    new.unmount()?;
+    run(Command::new("e2fsck").arg("-fn").arg(&again))?;
+    node.unmap("rbd/db")
+}
+
+/// Renames without looking for users, as the library and older commands do.
+fn rename_unchecked(cluster: &Cluster, from: &str, to: &str) -> Result<()> {
+    let credentials = Credentials::load(&cluster.path("node.nacre"))?;
+    block_on(async {
+        let connection = connect(credentials, TIMEOUT).await?;
+        let client: Client = connection.cluster();
+        client.image_pool("rbd").await?.rename_image(from, to).await?;
+        connection.shutdown().await;
+        Ok(())
+    })?
+}
+
+#[test]
+fn a_name_never_leads_to_another_images_device() -> Result<()> {
+    if !is_root() {
+        return Ok(());
+    }
+    let _alone = alone();
+    let cluster = cluster_with(&["rbd/a"])?;
+    let mut node = node(&cluster, "host", &[])?;
+    let old = node.map("rbd/a")?;
+    cluster.fails_saying(&["image", "rename", "rbd/a", "rbd/b"], &["is open", "node serve"])?;
+    cluster.fails_saying(&["image", "trash", "mv", "rbd/a"], &["node serve"])?;
+
+    rename_unchecked(&cluster, "a", "b")?;
+    cluster.nacre(&["image", "create", "rbd/a", "--size", "16M"])?;
+    let new = node.map("rbd/a")?;
+    let named_a: Vec<_> = node.mapped()?.into_iter().filter(|one| one["name"] == "rbd/a").collect();
+    assert_eq!(named_a.len(), 1);
+    assert_eq!(named_a[0]["path"], new.to_str().unwrap());
+
+    node.restart()?;
+    wait_for("the new name", TIMEOUT, || Ok(fs::read_link(node.link("rbd/b"))? == old))?;
+    assert_eq!(fs::read_link(node.link("rbd/a"))?, new);
+    node.unmap("rbd/a")?;
+    assert_eq!(node.mapped()?[0]["path"], old.to_str().unwrap());
+    node.unmap("rbd/b")?;
+    cluster.nacre(&["image", "rename", "rbd/b", "rbd/c"]).map(drop)
+}
+
+#[test]
+fn an_nbd_export_name_never_leads_to_another_image() -> Result<()> {
+    let _alone = alone();
+    let mut cluster = cluster_with(&["rbd/a"])?;
+    let socket = cluster.serve_nbd()?;
+    let _old = NbdClient::connect(&socket, "rbd/a", TIMEOUT)?;
+    cluster.fails_saying(&["image", "rename", "rbd/a", "rbd/b"], &["is open", "nbd serve"])?;
+    rename_unchecked(&cluster, "a", "b")?;
+    cluster.nacre(&["image", "create", "rbd/a", "--size", "16M"])?;
+    assert_eq!(NbdClient::connect(&socket, "rbd/a", TIMEOUT)?.size(), 16 << 20);
+    Ok(())
+}
