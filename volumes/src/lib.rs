@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`volumes`] | create, find, snapshot and remove volumes |
 //! | [`disks`], [`served_image`] | an open image as the data behind a device or an NBD export |
+//! | [`trash`] | how long removed images are kept, and the task that purges them |
 //! | [`doors`] | the front ends of a node daemon: command line, kubelet, Docker |
 //! | [`roster`], [`membership`], [`watch`] | which nodes exist, and failover when one is lost |
 //!
@@ -13,8 +14,10 @@ pub mod disks;
 pub mod doors;
 pub mod image_spec;
 pub mod membership;
+pub mod monitors;
 pub mod opening;
 pub mod roster;
 pub mod served_image;
+pub mod trash;
 pub mod volumes;
 pub mod watch;

@@ -8,12 +8,16 @@ use super::header::Header;
 use super::layout::header_name;
 use super::manage::nobody_has_it_open;
 use super::{ImageInfo, Ownership, check_name, directory, owner};
-use crate::{ErrorCode, ObjectRequest, OpError, OpenOptions, Pool, Result};
+use crate::{ErrorCode, Lease, LockRequest, ObjectRequest, OpError, OpenOptions, Pool, Result};
 use bytes::Bytes;
 use prost::Message;
 use std::time::Duration;
 
 const PREFIX: &str = "trash.";
+/// Metadata of an image that may be purged before its time. The value identifies the trash entry,
+/// so a mark that outlives a restore says nothing about the next entry.
+const EARLY_PURGE: &str = "trash.early";
+const PURGE_LOCK: &str = "purge";
 
 #[derive(Clone, PartialEq, Eq, Message)]
 struct Entry {
@@ -42,6 +46,10 @@ pub struct TrashedImage {
     pub until_ms: u64,
     /// Its removal has begun.
     pub removing: bool,
+}
+
+fn times(image: &TrashedImage) -> String {
+    format!("{}-{}", image.since_ms, image.until_ms)
 }
 
 fn key(id: &str) -> String {
@@ -114,6 +122,39 @@ impl Pool {
         moved
     }
 
+    /// Allows purging an image before `until_ms` when space is short. Without this mark the image
+    /// is guaranteed to stay.
+    pub async fn allow_early_purge(&self, image: &TrashedImage) -> Result<()> {
+        let header = Header::update(self, &image.id, |header| {
+            header.fields.metadata.insert(EARLY_PURGE.into(), times(image));
+            Ok(())
+        });
+        header.await.map(drop)
+    }
+
+    /// Whether [`Pool::allow_early_purge`] was called for this entry.
+    pub async fn allows_early_purge(&self, image: &TrashedImage) -> Result<bool> {
+        let header = Header::read(self, &image.id).await?;
+        Ok(header.fields.metadata.get(EARLY_PURGE) == Some(&times(image)))
+    }
+
+    /// An advisory lease for processes that purge this trash; `None` while another one has it.
+    pub async fn lease_trash(&self, duration: Duration) -> Result<Option<Lease>> {
+        let object = self.object(directory::DIRECTORY);
+        for holder in object.lock_holders(PURGE_LOCK).await?.iter().filter(|one| one.expired) {
+            match object.break_lock(PURGE_LOCK, holder).await {
+                Err(error) if error.code != ErrorCode::NotFound => return Err(error),
+                _ => {}
+            }
+        }
+        let cookie = format!("{:016x}", self.cluster().random());
+        let request = LockRequest::exclusive(PURGE_LOCK, &cookie);
+        match object.lease(LockRequest { duration: Some(duration), ..request }).await {
+            Err(error) if error.code == ErrorCode::Busy => Ok(None),
+            lease => lease.map(Some),
+        }
+    }
+
     /// What lies in the trash, the oldest first.
     pub async fn trash(&self) -> Result<Vec<TrashedImage>> {
         let entries = directory::entries(self, PREFIX).await?;
@@ -149,6 +190,7 @@ impl Pool {
         .await?;
         let header = Header::update(self, id, |header| {
             header.fields.name = name.into();
+            header.fields.metadata.remove(EARLY_PURGE);
             Ok(())
         });
         Ok(header.await?.info(id))
@@ -162,10 +204,34 @@ impl Pool {
         options: &OpenOptions,
         progress: &dyn Fn(f64),
     ) -> Result<()> {
+        self.remove_entry(id, None, options, progress).await
+    }
+
+    /// Like [`Pool::remove_trashed`], but `NotFound` if the image was restored and moved to the
+    /// trash again since `image` was listed: it may have to be kept for longer now.
+    pub async fn purge_trashed(
+        &self,
+        image: &TrashedImage,
+        options: &OpenOptions,
+        progress: &dyn Fn(f64),
+    ) -> Result<()> {
+        self.remove_entry(&image.id, Some(image), options, progress).await
+    }
+
+    async fn remove_entry(
+        &self,
+        id: &str,
+        listed: Option<&TrashedImage>,
+        options: &OpenOptions,
+        progress: &dyn Fn(f64),
+    ) -> Result<()> {
         let keys = [key(id)];
         let marked = directory::change(self, &keys, async |found| {
             let entry = found[0].as_deref().ok_or_else(|| absent(self, id))?;
             let entry = decode(id, entry)?;
+            if listed.is_some_and(|listed| times(listed) != times(&entry)) {
+                return Err(absent(self, id));
+            }
             Ok((!entry.removing).then(|| entered(&TrashedImage { removing: true, ..entry })))
         });
         marked.await?;

@@ -105,6 +105,11 @@ impl Pool {
         usage(self, &id, &header, progress).await
     }
 
+    /// The same for an image in the trash, by its id.
+    pub async fn trashed_usage(&self, id: &str) -> Result<ImageUsage> {
+        usage(self, id, &Header::read(self, id).await?, &|_| ()).await
+    }
+
     /// What each image of the pool occupies, by name, and how many objects, of whichever image, are
     /// not counted.
     pub async fn images_usage(&self, progress: &dyn Fn(f64)) -> Result<(Vec<ImageUsage>, u64)> {

@@ -5,9 +5,11 @@ use crate::output::{self, confirm, progress};
 use clap::Subcommand;
 use nacre_admin::text::human_bytes;
 use nacre_client::image::TrashedImage;
-use nacre_client::{Cluster, Pool};
+use nacre_client::{Cluster, ErrorCode, Pool};
 use nacre_volumes::image_spec::ImageSpec;
+use nacre_volumes::monitors::{newest_stamp_ms, report};
 use nacre_volumes::opening::to_write;
+use nacre_volumes::trash::{KEEP_DEFAULT, is_expired, move_to_trash};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -18,9 +20,10 @@ pub enum TrashCommand {
     /// Puts an image into the trash, with its snapshots. Its name is free at once.
     Mv {
         image: ImageSpec,
-        /// How long it can be had back for certain.
-        #[arg(long, value_name = "HOURS", default_value_t = 24)]
-        keep: u32,
+        /// Keep it for at least this long, even if the cluster runs full. Without this option it
+        /// is kept for 24 hours, or until a nearly full cluster needs its space.
+        #[arg(long, value_name = "HOURS")]
+        keep: Option<u32>,
     },
     /// Lists what lies in a pool's trash.
     Ls { pool: String },
@@ -74,12 +77,28 @@ async fn find(pool: &Pool, meant: &ImageSpec) -> anyhow::Result<TrashedImage> {
 async fn remove(pool: &Pool, image: &TrashedImage) -> anyhow::Result<()> {
     let bar = progress(image.size, "rm");
     let show = |share| bar.set_position((image.size as f64 * share) as u64);
-    let removed = pool.remove_trashed(&image.id, &to_write("image trash rm"), &show).await;
+    let removed = pool.purge_trashed(image, &to_write("image trash rm"), &show).await;
     bar.finish_and_clear();
     Ok(removed?)
 }
 
-fn describe(image: &TrashedImage, now_ms: u64) -> Value {
+/// The images whose time is over. If this machine's clock is ahead of the monitors' newest stamp, a
+/// line in the cluster log yields a fresh one; a credential that cannot write it trusts the clock.
+async fn expired(pool: &Pool) -> anyhow::Result<Vec<TrashedImage>> {
+    let (cluster, mut images) = (pool.cluster(), pool.trash().await?);
+    images.retain(|image| is_expired(image, cluster.wall_ms()));
+    let stamp_ms = newest_stamp_ms(cluster).await?;
+    if !images.iter().all(|image| is_expired(image, stamp_ms))
+        && report(cluster, &format!("purging expired images from the trash of {}", pool.path()))
+            .await
+    {
+        let stamp_ms = newest_stamp_ms(cluster).await?;
+        images.retain(|image| is_expired(image, stamp_ms));
+    }
+    Ok(images)
+}
+
+fn describe(image: &TrashedImage, guaranteed: bool, now_ms: u64) -> Value {
     let left = match (image.removing, image.until_ms.saturating_sub(now_ms)) {
         (true, _) => "half removed".into(),
         (false, 0) => "any time".into(),
@@ -88,6 +107,7 @@ fn describe(image: &TrashedImage, now_ms: u64) -> Value {
     json!({
         "id": image.id, "name": image.name, "size": image.size, "since_ms": image.since_ms,
         "until_ms": image.until_ms, "removing": image.removing, "left": left,
+        "guaranteed": guaranteed,
     })
 }
 
@@ -97,34 +117,50 @@ impl TrashCommand {
             TrashCommand::Mv { image, keep } => {
                 let moved = context.with_cluster(async |cluster: Cluster| {
                     anyhow::ensure!(image.snapshot.is_none(), "{image} is a snapshot: remove it");
-                    let keep = Duration::from_secs(3600 * u64::from(keep));
-                    let options = to_write("image trash mv");
-                    Ok(cluster
-                        .image_pool(&image.pool)
-                        .await?
-                        .trash_image(&image.image, keep, &options)
+                    let keep = keep.map(|hours| Duration::from_secs(3600 * u64::from(hours)));
+                    let pool = cluster.image_pool(&image.pool).await?;
+                    Ok(move_to_trash(&pool, &image.image, keep, &to_write("image trash mv"))
                         .await?)
                 })?;
                 let json = json!({"id": moved.id, "name": moved.name, "until_ms": moved.until_ms});
                 output::print(context.format, &json, |_| {
-                    format!("{image} is in the trash for {keep} h, as {}", moved.id)
+                    let hours = keep.map_or(KEEP_DEFAULT.as_secs() / 3600, u64::from);
+                    let unless = if keep.is_some() { "" } else { " unless space runs short" };
+                    format!("{image} is in the trash for {hours} h{unless}, as {}", moved.id)
                 });
             }
             TrashCommand::Ls { pool } => {
                 let images = context.with_cluster(async |cluster: Cluster| {
-                    let images = cluster.image_pool(&pool).await?.trash().await?;
-                    let now_ms = cluster.wall_ms();
-                    Ok(images.iter().map(|image| describe(image, now_ms)).collect::<Vec<_>>())
+                    let pool = cluster.image_pool(&pool).await?;
+                    let mut images = Vec::new();
+                    for image in pool.trash().await? {
+                        let guaranteed = match pool.allows_early_purge(&image).await {
+                            // Its removal is nearly done.
+                            Err(error) if error.code == ErrorCode::NotFound => false,
+                            early => !early? && !image.removing,
+                        };
+                        images.push(describe(&image, guaranteed, cluster.wall_ms()));
+                    }
+                    Ok(images)
                 })?;
                 output::print(context.format, &images.into(), |images| {
                     let line = |image: &Value| {
                         let size = human_bytes(image["size"].as_u64().unwrap_or(0));
-                        json!({"id": image["id"], "name": image["name"], "size": size, "left": image["left"]})
+                        let guaranteed = if image["guaranteed"] == true { "yes" } else { "no" };
+                        json!({
+                            "id": image["id"], "name": image["name"], "size": size,
+                            "left": image["left"], "guaranteed": guaranteed,
+                        })
                     };
                     let lines: Vec<Value> =
                         images.as_array().into_iter().flatten().map(line).collect();
-                    let columns =
-                        [("ID", "id"), ("IMAGE", "name"), ("SIZE", "size"), ("GOES IN", "left")];
+                    let columns = [
+                        ("ID", "id"),
+                        ("IMAGE", "name"),
+                        ("SIZE", "size"),
+                        ("GOES IN", "left"),
+                        ("GUARANTEED", "guaranteed"),
+                    ];
                     output::rows(&lines.into(), &columns)
                 });
             }
@@ -150,11 +186,8 @@ impl TrashCommand {
             }
             TrashCommand::Purge { pool, all, yes } => {
                 let images = context.with_cluster(async |cluster: Cluster| {
-                    let images = cluster.image_pool(&pool).await?.trash().await?;
-                    let now_ms = cluster.wall_ms();
-                    let goes =
-                        |image: &TrashedImage| all || image.removing || image.until_ms <= now_ms;
-                    Ok(images.into_iter().filter(goes).collect::<Vec<_>>())
+                    let pool = cluster.image_pool(&pool).await?;
+                    if all { Ok(pool.trash().await?) } else { expired(&pool).await }
                 })?;
                 if all && !images.is_empty() {
                     let count = images.len();

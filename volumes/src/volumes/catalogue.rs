@@ -82,7 +82,7 @@ impl Catalogue {
     }
 
     /// Where volumes may lie. A credential for one namespace cannot list that.
-    pub(super) async fn pools(&self) -> Result<Vec<Pool>> {
+    pub(crate) async fn pools(&self) -> Result<Vec<Pool>> {
         let mut pools = self.cluster.image_pools().await.map_err(refusal)?;
         if self.pool.contains('/') && !pools.iter().any(|pool| pool.path() == self.pool) {
             pools.push(self.cluster.image_pool(&self.pool).await.map_err(refusal)?);

@@ -102,3 +102,28 @@ fn a_removal_cut_short_anywhere_is_finished_and_never_taken_back() {
     }
     assert!(refused > 5, "only {refused} removals were cut short half-way");
 }
+
+#[test]
+fn a_decision_about_one_entry_does_not_apply_to_the_next() {
+    let mut fake = Fake::new(1);
+    let cluster = fake.cluster();
+    fake.run(async {
+        let (pool, open) = (pool(&cluster).await, OpenOptions::default());
+        pool.create_image("a", options(8 * KB)).await.unwrap();
+        let first = pool.trash_image("a", DAY, &open).await.unwrap();
+        assert!(!pool.allows_early_purge(&first).await.unwrap());
+        pool.allow_early_purge(&first).await.unwrap();
+        assert!(pool.allows_early_purge(&first).await.unwrap());
+
+        assert!(pool.restore_image(&first.id, None).await.unwrap().metadata.is_empty());
+        let second = pool.trash_image("a", 30 * DAY, &open).await.unwrap();
+        // A mark that arrives late, or that an older release's restore left.
+        pool.allow_early_purge(&first).await.unwrap();
+        assert!(!pool.allows_early_purge(&second).await.unwrap());
+        let stale = pool.purge_trashed(&first, &open, &|_| ()).await.unwrap_err();
+        assert_eq!(stale.code, ErrorCode::NotFound);
+        assert_eq!(pool.trash().await.unwrap(), std::slice::from_ref(&second));
+        pool.purge_trashed(&second, &open, &|_| ()).await.unwrap();
+        assert!(pool.trash().await.unwrap().is_empty());
+    });
+}
