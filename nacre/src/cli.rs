@@ -117,7 +117,8 @@ impl Cli {
     /// Whether others depend on this process after its first answer.
     pub fn is_long_running(&self) -> bool {
         match &self.command {
-            Command::Daemon(_) | Command::Nbd(_) | Command::Node(_) | Command::Csi(_) => true,
+            Command::Daemon(_) | Command::Nbd(_) | Command::Csi(_) => true,
+            Command::Node(command) => command.is_daemon(),
             Command::S3(args) => args.is_long_running(),
             _ => false,
         }

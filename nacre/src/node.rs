@@ -1,6 +1,8 @@
 //! `nacre node`: the daemon that makes volumes devices of this machine, and the keeper that holds
 //! them while it is replaced.
 
+mod roster;
+
 use crate::admin::Context;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
@@ -13,6 +15,7 @@ use nacre_volumes::membership::Membership;
 use nacre_volumes::served_image::Writers;
 use nacre_volumes::volumes::{Catalogue, ClusterVolumes};
 use rustix::fs::Mode;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -34,6 +37,10 @@ pub enum NodeCommand {
     /// Runs the process that keeps devices alive while the daemon is replaced. The daemon starts it
     /// where it does not run.
     Keep(Place),
+    /// Lists the nodes that 'nacre csi' watches, with their state and the images they own.
+    Ls(roster::LsArgs),
+    /// Removes a node that is gone for good from that list.
+    Forget(roster::ForgetArgs),
 }
 
 #[derive(Args, Clone)]
@@ -101,11 +108,17 @@ pub struct ServeArgs {
 }
 
 impl NodeCommand {
+    pub fn is_daemon(&self) -> bool {
+        matches!(self, NodeCommand::Serve(_) | NodeCommand::Keep(_))
+    }
+
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
-        crate::daemon::log::start();
-        // Its sockets and records are root's alone.
-        rustix::process::umask(Mode::RWXG | Mode::RWXO);
+        if self.is_daemon() {
+            prepare_daemon();
+        }
         match self {
+            NodeCommand::Ls(args) => roster::list(context, &args),
+            NodeCommand::Forget(args) => roster::forget(context, &args),
             NodeCommand::Keep(place) => {
                 std::fs::create_dir_all(&place.dir)?;
                 let ready = || {
@@ -115,6 +128,17 @@ impl NodeCommand {
             }
             NodeCommand::Serve(args) => serve(context, args),
         }
+    }
+}
+
+fn prepare_daemon() {
+    crate::daemon::log::start();
+    // Its sockets and records are root's alone.
+    rustix::process::umask(Mode::RWXG | Mode::RWXO);
+    // Each device takes several descriptors, and service managers allow 1,024.
+    let most = getrlimit(Resource::Nofile).maximum;
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: most, maximum: most }) {
+        tracing::warn!("cannot raise the limit of open files: {error}");
     }
 }
 
@@ -143,14 +167,14 @@ fn serve(context: &Context, args: ServeArgs) -> anyhow::Result<()> {
         let config =
             Config { folder: args.place.devices(), names: args.names, driver: args.driver };
         let node = Node::start(config, disks, keeper, found)?;
-        if let Some(membership) = membership {
+        let member = membership.clone().map(|membership| {
             let node = node.clone();
             tokio::task::spawn_local(async move {
                 let lost =
                     |one: &nacre_node::Device| matches!(one.condition, Condition::Lost { .. });
                 membership.keep(|| node.list().iter().any(lost)).await
-            });
-        }
+            })
+        });
         let purged = images.clone();
         tokio::task::spawn_local(async move { purged.purge().await });
         let doors = Doors {
@@ -178,6 +202,12 @@ fn serve(context: &Context, args: ServeArgs) -> anyhow::Result<()> {
         }
         open.close().await;
         node.stop().await;
+        if let Some((membership, member)) = membership.zip(member)
+            && !args.place.has_devices()
+        {
+            member.abort();
+            membership.sign_off().await;
+        }
         // Images stay this machine's, for the next daemon.
         std::process::exit(0)
     })?

@@ -179,3 +179,25 @@ fn an_nbd_export_name_never_leads_to_another_image() -> Result<()> {
     assert_eq!(NbdClient::connect(&socket, "rbd/a", TIMEOUT)?.size(), 16 << 20);
     Ok(())
 }
+
+#[test]
+fn the_daemon_and_its_keeper_raise_their_descriptor_limit() -> Result<()> {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    if !is_root() {
+        return Ok(());
+    }
+    let _alone = alone();
+    let cluster = cluster_with(&[])?;
+    let own = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: Some(512), ..own })?;
+    let node = node(&cluster, "host", &[]);
+    setrlimit(Resource::Nofile, own)?;
+    let node = node?;
+    assert_eq!(node.pids().len(), 2);
+    for pid in node.pids() {
+        let limits = fs::read_to_string(format!("/proc/{pid}/limits"))?;
+        let line = limits.lines().find(|line| line.starts_with("Max open files")).unwrap();
+        assert_eq!(line.split_whitespace().nth(3), line.split_whitespace().nth(4), "{line}");
+    }
+    Ok(())
+}

@@ -6,12 +6,14 @@ use nacre_client::{Cluster, Lease, Result};
 use nacre_maps::Fence;
 use std::convert::Infallible;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 const LOOK_PERIOD: Duration = Duration::from_secs(3);
 /// A device that was shut out while this machine was away shows that when its lease is to be
 /// renewed: nothing is said to be in order before.
 const SETTLE_TIME: Duration = Duration::from_secs(15);
+/// Well within the time that service managers allow for a stop.
+const SIGN_OFF_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct Membership {
     pub cluster: Cluster,
@@ -52,6 +54,17 @@ impl Membership {
         }
     }
 
+    /// Leaves the roster, so that the end of this daemon does not count as the loss of a machine.
+    /// Call it after [`Membership::keep`] was dropped, and only if the machine has no devices.
+    pub async fn sign_off(&self) {
+        let signed_off = async { self.roster().await?.sign_off(&self.name).await };
+        match timeout(SIGN_OFF_TIMEOUT, signed_off).await {
+            Ok(Ok(())) => tracing::info!(node = self.name, "signed off: there are no devices"),
+            Ok(Err(error)) => tracing::warn!(node = self.name, "cannot sign off: {error}"),
+            Err(_) => tracing::warn!(node = self.name, "cannot sign off: the cluster is silent"),
+        }
+    }
+
     async fn enter(&self) -> Result<(Roster, Lease)> {
         let roster = self.roster().await?;
         let lease = roster.enter(&self.name, self.volumes_max).await?;
@@ -64,7 +77,14 @@ impl Membership {
         while lease.check().is_ok() {
             sleep(LOOK_PERIOD).await;
             settled += LOOK_PERIOD;
-            if settled < SETTLE_TIME || is_shut_out() {
+            if settled < SETTLE_TIME {
+                continue;
+            }
+            // It was forgotten just as this daemon came back.
+            if roster.is_listed(&self.name).await.is_ok_and(|listed| !listed) {
+                return;
+            }
+            if is_shut_out() {
                 continue;
             }
             let back = async {

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!  node_directory  omap  node.NAME -> how many volumes it can have; lost.NAME -> since when, in ms
+//!                        spared.NAME -> empty: silent with so many others that it is not fenced
 //!                  lock  watcher: who decides which machines are lost
 //!  node.NAME       lock  alive: a lease of its node daemon
 //!                  omap  run.CLIENT:RUN -> the image that this run of a client may write to
@@ -12,6 +13,7 @@
 //! images' own leases do.
 
 use super::volumes::{Catalogue, refusal};
+use crate::image_spec::ImageSpec;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use nacre_client::image::OWNER_LEASE;
 use nacre_client::{ErrorCode, Lease, LockRequest, Object, ObjectRequest, OpError, Pool, Result};
@@ -25,6 +27,7 @@ use std::time::Duration;
 const DIRECTORY: &str = "node_directory";
 const NODE: &str = "node.";
 const LOST: &str = "lost.";
+const SPARED: &str = "spared.";
 const RUN: &str = "run.";
 const PUBLISHED: &str = "published.";
 const ALIVE: &str = "alive";
@@ -45,7 +48,41 @@ pub struct Roster(pub Pool);
 pub struct Machine {
     pub name: String,
     pub lease_left: Duration,
-    pub lost: bool,
+    /// When it was fenced, in ms since 1970, unless it has come back since.
+    pub lost_ms: Option<u64>,
+    /// The watcher has suspended its failover.
+    pub spared: bool,
+}
+
+/// What the roster says of a machine.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum State {
+    Alive,
+    /// Its daemon's lease has expired.
+    Silent,
+    /// Silent together with too many others, so it is not fenced.
+    Suspended,
+    /// Fenced.
+    Lost,
+}
+
+impl Machine {
+    pub fn state(&self) -> State {
+        match (self.lost_ms, self.lease_left.is_zero(), self.spared) {
+            (Some(_), ..) => State::Lost,
+            (None, false, _) => State::Alive,
+            (None, true, false) => State::Silent,
+            (None, true, true) => State::Suspended,
+        }
+    }
+}
+
+/// Treats an absent object as an empty one.
+fn or_empty<T: Default>(result: Result<T>) -> Result<T> {
+    match result {
+        Err(error) if error.code == ErrorCode::NotFound => Ok(T::default()),
+        result => result,
+    }
 }
 
 /// Pairs of an object that may be absent.
@@ -107,12 +144,12 @@ impl Roster {
 
     /// All machines there are, by name.
     pub async fn machines(&self) -> Result<Vec<Machine>> {
-        let entries = pairs(&self.directory(), "").await?;
-        let lost: Vec<&str> =
-            entries.iter().filter_map(|(key, _)| key.strip_prefix(LOST)).collect();
-        let names = entries.iter().filter_map(|(key, _)| key.strip_prefix(NODE));
+        let entries: BTreeMap<String, String> =
+            pairs(&self.directory(), "").await?.into_iter().collect();
+        let names = entries.keys().filter_map(|key| key.strip_prefix(NODE));
         let machines = names.map(|name| {
-            let lost = lost.contains(&name);
+            let lost_ms = entries.get(&format!("{LOST}{name}")).map(|ms| ms.parse().unwrap_or(0));
+            let spared = entries.contains_key(&format!("{SPARED}{name}"));
             async move {
                 let holders = match self.node(name).lock_holders(ALIVE).await {
                     Err(error) if error.code == ErrorCode::NotFound => Vec::new(),
@@ -122,7 +159,7 @@ impl Roster {
                     .iter()
                     .map(|holder| if holder.expired { 0 } else { holder.remaining_ms });
                 let lease_left = Duration::from_millis(left.max().unwrap_or(0));
-                Ok(Machine { name: name.to_owned(), lease_left, lost })
+                Ok(Machine { name: name.to_owned(), lease_left, lost_ms, spared })
             }
         });
         stream::iter(machines).buffered(REQUESTS_AT_ONCE).try_collect().await
@@ -141,6 +178,73 @@ impl Roster {
         let since = self.0.cluster().wall_ms().to_string();
         self.directory().omap_set([(format!("{LOST}{name}"), since)]).await?;
         Ok(done.len())
+    }
+
+    /// The images of which a client of this machine is still the owner, alive or not.
+    pub async fn held_images(&self, name: &str) -> Result<Vec<String>> {
+        let mut held = Vec::new();
+        for (run, image) in pairs(&self.node(name), RUN).await? {
+            let Ok(spec) = image.parse::<ImageSpec>() else { continue };
+            let owners = async {
+                self.0.cluster().image_pool(&spec.pool).await?.image_owners(&spec.image).await
+            };
+            // The notes of daemons that were killed stay behind.
+            if or_empty(owners.await)?.iter().any(|owner| owner.who.to_string() == run) {
+                held.push(image);
+            }
+        }
+        Ok(held)
+    }
+
+    /// Removes a machine from the roster; `Busy` while its daemon's lease holds. A daemon that
+    /// comes back enters it again.
+    pub async fn forget(&self, name: &str) -> Result<()> {
+        let node = self.node(name);
+        let removed = async {
+            let version = node.run(ObjectRequest::new().stat()).await?.version();
+            self.check_silent(name).await?;
+            node.run(ObjectRequest::new().assert_version(version).remove()).await.map(drop)
+        };
+        or_empty(removed.await)?;
+        self.unlist(name).await
+    }
+
+    /// Takes the machine of this client off the roster, as its daemon ends without devices.
+    pub async fn sign_off(&self, name: &str) -> Result<()> {
+        let (node, cookie) = (self.node(name), self.0.cluster().run_name().to_string());
+        or_empty(node.unlock(ALIVE, &cookie).await)?;
+        if pairs(&node, PUBLISHED).await?.is_empty() {
+            return self.forget(name).await;
+        }
+        // The next daemon of this machine needs to know what was published to it.
+        self.check_silent(name).await?;
+        self.unlist(name).await
+    }
+
+    async fn check_silent(&self, name: &str) -> Result<()> {
+        let holders = or_empty(self.node(name).lock_holders(ALIVE).await)?;
+        if holders.iter().all(|holder| holder.expired) {
+            return Ok(());
+        }
+        Err(OpError::new(ErrorCode::Busy, format!("the daemon of node {name} is running")))
+    }
+
+    async fn unlist(&self, name: &str) -> Result<()> {
+        let keys = [NODE, LOST, SPARED].map(|prefix| format!("{prefix}{name}"));
+        or_empty(self.directory().omap_remove(keys).await)
+    }
+
+    pub async fn is_listed(&self, name: &str) -> Result<bool> {
+        Ok(!or_empty(self.directory().omap_get([format!("{NODE}{name}")]).await)?.is_empty())
+    }
+
+    /// Records whether the failover of a machine is suspended, for operators and the next watcher.
+    pub async fn set_spared(&self, name: &str, spared: bool) -> Result<()> {
+        let key = format!("{SPARED}{name}");
+        match spared {
+            true => self.directory().omap_set([(key, "")]).await,
+            false => self.directory().omap_remove([key]).await,
+        }
     }
 
     pub async fn is_lost(&self, name: &str) -> Result<bool> {

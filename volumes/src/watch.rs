@@ -2,14 +2,20 @@
 //!
 //! Every `nacre csi` looks, one of them acts: it shuts the machine out of the storage, then has
 //! Kubernetes move its pods. What was cut short is found at the next look, by whoever acts then.
+//! A silent machine that Kubernetes has deleted and that owns no image is forgotten.
 
-use crate::roster::Machine;
+use crate::monitors::report;
+use crate::roster::{Machine, Roster, State};
 use crate::volumes::{Catalogue, refusal};
+use futures_util::future::join_all;
+use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use nacre_client::Lease;
 use nacre_csi::kubernetes::Kubernetes;
 use nacre_csi::loss::{Losses, Sight};
-use nacre_node::Refusal;
-use std::collections::BTreeSet;
+use nacre_node::mounts::listed;
+use nacre_node::{Kind, Refusal};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -20,6 +26,8 @@ const LOOK_PERIOD: Duration = Duration::from_secs(2);
 const LOOK_MAX: Duration = Duration::from_secs(20);
 /// Between looks for pods that came to a lost machine all the same, and for machines that are back.
 const REVIEW_PERIOD: Duration = Duration::from_secs(10);
+/// Machines that Kubernetes is asked about at once, and that are reviewed after one look.
+const MACHINES_AT_ONCE: usize = 16;
 
 type Result<T> = std::result::Result<T, Refusal>;
 
@@ -30,12 +38,15 @@ pub struct Watcher {
     losses: Losses,
     /// The right to act.
     lease: Option<Lease>,
-    /// Machines that nobody shuts out, as they are too many.
-    spared: Vec<String>,
-    /// When Kubernetes was last told.
-    reviewed: Option<Instant>,
-    /// Machines that are known to have no taint of ours.
-    untainted: BTreeSet<String>,
+    reviews: BTreeMap<String, Review>,
+}
+
+/// The last attempt to bring Kubernetes in line with the state of a machine.
+struct Review {
+    state: State,
+    at: Instant,
+    /// Whether any attempt has succeeded in this state.
+    succeeded: bool,
 }
 
 impl Watcher {
@@ -46,9 +57,7 @@ impl Watcher {
             began: Instant::now(),
             losses: Losses::default(),
             lease: None,
-            spared: Vec::new(),
-            reviewed: None,
-            untainted: BTreeSet::new(),
+            reviews: BTreeMap::new(),
         }
     }
 
@@ -57,7 +66,11 @@ impl Watcher {
         loop {
             let looked = timeout(LOOK_MAX, self.look()).await;
             let trouble = match looked {
-                Ok(Ok(())) => String::new(),
+                Ok(Ok(None)) => String::new(),
+                Ok(Ok(Some((roster, machines)))) => {
+                    self.review(&roster, &machines).await;
+                    String::new()
+                }
                 Ok(Err(refusal)) => refusal.message,
                 Err(_) => format!("no answer for {} s", LOOK_MAX.as_secs()),
             };
@@ -69,74 +82,175 @@ impl Watcher {
         }
     }
 
-    async fn look(&mut self) -> Result<()> {
+    /// Judges all machines and fences the lost ones. Returns them if this watcher is the active one.
+    async fn look(&mut self) -> Result<Option<(Roster, Vec<Machine>)>> {
         let roster = self.images.roster().await.map_err(refusal)?;
         if self.lease.as_ref().is_some_and(|lease| lease.check().is_err()) {
             self.lease = None;
         }
-        let machines = roster.machines().await.map_err(refusal)?;
-        let mut seen = Vec::new();
-        for Machine { name, lease_left, lost } in &machines {
-            let mut sight =
-                Sight { name: name.clone(), lease_left: *lease_left, kubelet: None, lost: *lost };
-            if let (Some(kubernetes), true) = (&self.kubernetes, sight.is_late()) {
-                sight.kubelet = Some(kubernetes.renewed(name).await?);
-            }
-            seen.push(sight);
+        let mut machines = roster.machines().await.map_err(refusal)?;
+        let sights = stream::iter(&machines).map(|machine| self.sight(machine));
+        let seen: Vec<Sight> = sights.buffered(MACHINES_AT_ONCE).try_collect().await?;
+        for machine in machines.iter().filter(|machine| machine.state() == State::Suspended) {
+            self.losses.remember_spared(&machine.name);
         }
         let verdict = self.losses.look(self.began.elapsed(), &seen);
         if self.lease.is_none() {
             self.lease = roster.watch().await.map_err(refusal)?;
-            self.reviewed = None;
+            self.reviews.clear();
         }
         if self.lease.is_none() {
-            return Ok(());
+            return Ok(None);
         }
-        if verdict.spared != self.spared && !verdict.spared.is_empty() {
-            tracing::error!(
-                "NODES_LOST: {} fell silent at once, more than a third of all: nobody is shut out, as it \
-                 may be this watcher that is cut off. If they are dead, delete their pods",
-                verdict.spared.join(", ")
-            );
+        let cluster = &self.images.cluster;
+        for machine in machines.iter_mut().filter(|one| verdict.lost.contains(&one.name)) {
+            let name = &machine.name;
+            match roster.fence(name).await {
+                Ok(runs) => {
+                    machine.lost_ms = Some(cluster.wall_ms());
+                    let text = format!("node {name} is lost: it is shut out of {runs} images");
+                    report(cluster, &text).await;
+                }
+                Err(error) => tracing::error!("cannot fence the silent node {name}: {error}"),
+            }
         }
-        self.spared = verdict.spared;
-        for name in &verdict.lost {
-            let runs = roster.fence(name).await.map_err(refusal)?;
-            tracing::error!("node {name} is lost: it is shut out of {runs} images");
-            self.reviewed = None;
+        if let Err(error) = record_spared(&roster, &machines, &verdict.spared).await {
+            tracing::warn!("cannot record whose failover is suspended: {error}");
         }
-        if self.reviewed.is_some_and(|last| last.elapsed() < REVIEW_PERIOD) {
-            return Ok(());
-        }
-        let lost = |machine: &&Machine| machine.lost || verdict.lost.contains(&machine.name);
-        let (lost, there): (Vec<_>, Vec<_>) = machines.iter().partition(lost);
-        self.review(&lost, &there).await?;
-        self.reviewed = Some(Instant::now());
-        Ok(())
+        Ok(Some((roster, machines)))
     }
 
-    /// Tells Kubernetes what follows.
-    async fn review(&mut self, lost: &[&Machine], there: &[&Machine]) -> Result<()> {
-        let Some(kubernetes) = &self.kubernetes else { return Ok(()) };
-        for Machine { name, .. } in lost {
-            self.untainted.remove(name);
-            kubernetes.taint(name, true).await?;
-            let pods = kubernetes.move_pods(name).await?;
-            if !pods.is_empty() {
-                tracing::warn!(
-                    "pods of lost node {name} begin anew elsewhere: {}",
-                    pods.join(", ")
-                );
+    async fn sight(&self, machine: &Machine) -> Result<Sight> {
+        let (name, lost) = (machine.name.clone(), machine.lost_ms.is_some());
+        let mut sight = Sight { name, lease_left: machine.lease_left, kubelet: None, lost };
+        if let (Some(kubernetes), true) = (&self.kubernetes, sight.is_late()) {
+            sight.kubelet = Some(kubernetes.renewed(&sight.name).await?);
+        }
+        Ok(sight)
+    }
+
+    /// Reviews the most urgent machines concurrently. One that fails does not hold up the others.
+    async fn review(&mut self, roster: &Roster, machines: &[Machine]) {
+        let Some(kubernetes) = &self.kubernetes else { return };
+        let states: BTreeMap<&str, State> =
+            machines.iter().map(|machine| (machine.name.as_str(), machine.state())).collect();
+        self.reviews.retain(|name, review| states.get(name.as_str()) == Some(&review.state));
+        let due = due_for_review(machines, &self.reviews, Instant::now());
+        let attempts = due.iter().map(|machine| async {
+            let late = |_| Refusal::new(Kind::Unavailable, "timed out");
+            timeout(LOOK_MAX, reconcile(kubernetes, roster, machine)).await.map_err(late)?
+        });
+        for (machine, result) in due.iter().zip(join_all(attempts).await) {
+            let before = self.reviews.get(&machine.name).map(|review| review.succeeded);
+            if let (Err(refusal), None | Some(true)) = (&result, before) {
+                tracing::warn!("cannot update node {} in Kubernetes: {refusal}", machine.name);
+            }
+            let succeeded = result.is_ok() || before == Some(true);
+            let review = Review { state: machine.state(), at: Instant::now(), succeeded };
+            self.reviews.insert(machine.name.clone(), review);
+        }
+    }
+}
+
+/// The machines to review now. Those whose state has changed come first, the most recently lost at
+/// the head; the others take turns.
+fn due_for_review<'a>(
+    machines: &'a [Machine],
+    reviews: &BTreeMap<String, Review>,
+    now: Instant,
+) -> Vec<&'a Machine> {
+    let is_due = |machine: &&Machine| match reviews.get(&machine.name) {
+        Some(Review { state, at, succeeded: true }) => {
+            *state != State::Alive && now - *at >= REVIEW_PERIOD
+        }
+        _ => true,
+    };
+    let mut due: Vec<&Machine> = machines.iter().filter(is_due).collect();
+    due.sort_by_key(|machine| {
+        let review = reviews.get(&machine.name);
+        (review.map(|review| (review.succeeded, review.at)), Reverse(machine.lost_ms))
+    });
+    due.truncate(MACHINES_AT_ONCE);
+    due
+}
+
+/// Brings Kubernetes in line with the state of a machine, and the roster with Kubernetes.
+async fn reconcile(kubernetes: &Kubernetes, roster: &Roster, machine: &Machine) -> Result<()> {
+    let (name, is_lost) = (&machine.name, machine.state() == State::Lost);
+    if kubernetes.taint(name, is_lost).await? && !is_lost {
+        tracing::info!("node {name} is back");
+    }
+    if is_lost {
+        let pods = kubernetes.move_pods(name).await?;
+        if !pods.is_empty() {
+            tracing::warn!("pods of lost node {name} begin anew elsewhere: {}", pods.join(", "));
+        }
+    }
+    if machine.lease_left.is_zero()
+        && !kubernetes.has_node(name).await?
+        && (is_lost || roster.held_images(name).await.map_err(refusal)?.is_empty())
+    {
+        roster.forget(name).await.map_err(refusal)?;
+        tracing::info!("node {name} is forgotten: Kubernetes has deleted it");
+    }
+    Ok(())
+}
+
+/// Updates the roster to the machines that are `spared` now, and reports new ones.
+async fn record_spared(
+    roster: &Roster,
+    machines: &[Machine],
+    spared: &[String],
+) -> nacre_client::Result<()> {
+    let mut any_new = false;
+    for machine in machines {
+        let is_new = !machine.spared && spared.contains(&machine.name);
+        // Not by the verdict: a new watcher needs a while to come to the same one.
+        let is_over = machine.spared && machine.state() != State::Suspended;
+        if is_new || is_over {
+            roster.set_spared(&machine.name, is_new).await?;
+        }
+        any_new |= is_new;
+    }
+    if any_new {
+        let text = format!(
+            "NODES_LOST: failover is suspended for {}: more than a third of all nodes fell silent \
+             at once, which may be a network partition. If they are dead, delete their pods and \
+             run 'nacre node forget'",
+            listed(spared)
+        );
+        report(roster.0.cluster(), &text).await;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_newly_lost_machine_is_reviewed_first_however_many_were_lost_before() {
+        let lost = |name: String, lost_ms: u64| Machine {
+            name,
+            lease_left: Duration::ZERO,
+            lost_ms: Some(lost_ms),
+            spared: false,
+        };
+        let mut machines: Vec<Machine> = (0..500).map(|at| lost(format!("a{at}"), at)).collect();
+        machines.push(lost("z".into(), 1000));
+        let (mut reviews, start) = (BTreeMap::new(), Instant::now());
+        assert_eq!(due_for_review(&machines, &reviews, start)[0].name, "z", "by a new watcher");
+
+        // Even if every attempt fails, each machine gets its turn.
+        for round in 0..machines.len().div_ceil(MACHINES_AT_ONCE) {
+            let at = start + LOOK_PERIOD * round as u32;
+            for machine in due_for_review(&machines, &reviews, at) {
+                let review = Review { state: State::Lost, at, succeeded: false };
+                reviews.insert(machine.name.clone(), review);
             }
         }
-        for Machine { name, .. } in there {
-            if !self.untainted.contains(name) {
-                if kubernetes.taint(name, false).await? {
-                    tracing::info!("node {name} is back");
-                }
-                self.untainted.insert(name.clone());
-            }
-        }
-        Ok(())
+        assert_eq!(reviews.len(), machines.len());
+        machines.push(lost("zz".into(), 0));
+        assert_eq!(due_for_review(&machines, &reviews, start + LOOK_MAX * 9)[0].name, "zz");
     }
 }

@@ -64,6 +64,14 @@ impl Kubernetes {
         }
     }
 
+    /// Whether Kubernetes has a `Node` of this name.
+    pub async fn has_node(&self, node: &str) -> Result<bool> {
+        match self.api.get(&["api", "v1", "nodes", node]).await {
+            Err(refusal) if refusal.kind == Kind::NotFound => Ok(false),
+            found => found.map(|_| true),
+        }
+    }
+
     /// Has nothing new placed on a machine, or allows it again. Says whether that is a change.
     pub async fn taint(&self, node: &str, lost: bool) -> Result<bool> {
         let path = ["api", "v1", "nodes", node];

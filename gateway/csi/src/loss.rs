@@ -9,6 +9,9 @@
 //!                                             nobody: it is the watcher who is cut off, or all are
 //! ```
 //!
+//! A machine that fell silent more than a minute before another one does not count when that one is
+//! judged: machines that left long ago do not suspend failover for the rest.
+//!
 //! No clock and no cluster here: what was seen comes in, what follows comes out.
 
 use std::collections::BTreeMap;
@@ -67,9 +70,35 @@ struct Memory {
     /// The kubelet's last renewal, and when it was first seen.
     kubelet: Option<(String, Duration)>,
     lost_since: Option<Duration>,
+    /// When it became late, while it is.
+    onset: Option<Onset>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Onset {
+    /// Before this watcher started, see [`Losses::remember_spared`].
+    Earlier,
+    At(Duration),
+}
+
+impl Onset {
+    fn is_long_before(self, other: Onset) -> bool {
+        match (self, other) {
+            (_, Onset::Earlier) => false,
+            (Onset::Earlier, Onset::At(_)) => true,
+            (Onset::At(own), Onset::At(other)) => other.saturating_sub(own) > TOGETHER,
+        }
+    }
 }
 
 impl Losses {
+    /// Notes that a previous watcher has spared a machine, so its silence is not a recent one. Has
+    /// no effect on a machine that this watcher has already seen.
+    pub fn remember_spared(&mut self, name: &str) {
+        let earlier = || Memory { onset: Some(Onset::Earlier), ..Memory::default() };
+        self.machines.entry(name.into()).or_insert_with(earlier);
+    }
+
     /// Judges all machines that there are. `now` is any clock that never goes back.
     pub fn look(&mut self, now: Duration, seen: &[Sight]) -> Verdict {
         self.machines.retain(|name, _| seen.iter().any(|one| one.name == *name));
@@ -85,10 +114,13 @@ impl Losses {
                 gone.push(one.name.clone());
             }
         }
-        if together > 1 && together * 3 > all {
-            return Verdict { lost: Vec::new(), spared: gone };
-        }
-        Verdict { lost: gone, spared: Vec::new() }
+        let onsets: Vec<Onset> = self.machines.values().filter_map(|one| one.onset).collect();
+        let (spared, lost) = gone.into_iter().partition(|name: &String| {
+            let own = self.machines[name].onset.unwrap_or(Onset::At(now));
+            let old = onsets.iter().filter(|other| other.is_long_before(own)).count();
+            together - old > 1 && (together - old) * 3 > all - old
+        });
+        Verdict { lost, spared }
     }
 }
 
@@ -104,6 +136,10 @@ impl Memory {
             }
             Some(_) => {}
             None => self.kubelet = None,
+        }
+        match one.is_late() {
+            true => _ = self.onset.get_or_insert(Onset::At(now)),
+            false => self.onset = None,
         }
         match one.lost {
             true => _ = self.lost_since.get_or_insert(now),
@@ -196,6 +232,34 @@ mod tests {
         // Two of six are a third, and no more.
         let ends = [&[("a", 100, 100), ("b", 101, 101), ("f", NEVER, NEVER)][..], &others].concat();
         assert_eq!(Machines::run(&ends, true, 1000).lost, [("a", 130), ("b", 130)]);
+    }
+
+    #[test]
+    fn machines_that_left_long_ago_do_not_suspend_failover() {
+        let left = [("a", 100, 100), ("b", 100, 100), ("d", NEVER, NEVER), ("e", NEVER, NEVER)];
+        let all = Machines::run(&[&left[..], &[("c", 250, 250)]].concat(), true, 1000);
+        assert_eq!((all.lost, all.spared), (vec![("c", 280)], true));
+        // Nor do they dilute the next group: two of the four that remain are too many.
+        let group = [("c", 250, 250), ("f", 250, 250), ("g", 100, 100)];
+        assert_eq!(Machines::run(&[&left[..], &group].concat(), true, 1000).lost, []);
+    }
+
+    #[test]
+    fn a_new_watcher_tells_old_silences_from_recent_ones() {
+        let sight = |name: &str, seconds: u64| Sight {
+            name: name.into(),
+            lease_left: Duration::from_secs(seconds),
+            kubelet: None,
+            lost: false,
+        };
+        let seen = [sight("a", 0), sight("b", 0), sight("c", 0), sight("d", 30), sight("e", 30)];
+        let mut losses = Losses::default();
+        losses.remember_spared("a");
+        losses.remember_spared("b");
+        losses.look(Duration::ZERO, &seen);
+        let verdict = losses.look(DAEMON_SILENCE, &seen);
+        assert_eq!(verdict.lost, ["c"]);
+        assert_eq!(verdict.spared, ["a", "b"]);
     }
 
     #[test]
