@@ -16,16 +16,40 @@ DEV_DIR="${NACRE_DEV_DIR:-${XDG_STATE_HOME:-$HOME/.local/state}/nacre/dev}"
 BUILD_PACKAGES=(build-essential pkg-config protobuf-compiler libclang-dev)
 UP_PACKAGES=(libnbd-bin qemu-utils)
 TEST_PACKAGES=(acl attr ceph-base fio git libnbd-bin openssl qemu-utils fuse3 e2fsprogs xfsprogs btrfs-progs mount
-    awscli python3 python3-boto3 rclone restic rsync s3cmd sqlite3)
+    python3 python3-boto3 rclone restic rsync s3cmd sqlite3)
 
 say() { printf '\033[1m==> %s\033[0m\n' "$*" >&2; }
 die() { printf 'x: %s\n' "$*" >&2; exit 1; }
+
+has() { PATH=$PATH:/usr/sbin:/sbin command -v "$1" >/dev/null; }
+
+# Whether what a Debian package provides is on this machine, however it got there.
+provided() {
+    case $1 in
+        build-essential) has cc && has c++ && has make ;;
+        protobuf-compiler) has protoc ;;
+        libclang-dev) compgen -G "${LIBCLANG_PATH:-/usr/lib*}/libclang.so*" >/dev/null ;;
+        libnbd-bin) has nbdinfo && has nbdcopy ;;
+        qemu-utils) has qemu-img ;;
+        acl) has setfacl ;;
+        attr) has setfattr ;;
+        ceph-base) has crushtool ;;
+        fuse3) has fusermount3 ;;
+        e2fsprogs) has mkfs.ext4 ;;
+        xfsprogs) has mkfs.xfs ;;
+        btrfs-progs) has mkfs.btrfs ;;
+        mount) has mount && has losetup ;;
+        awscli) has aws ;;
+        python3-*) /usr/bin/python3 -c "import ${1#python3-}" 2>/dev/null ;;
+        *) has "$1" ;;
+    esac || dpkg-query -W -f '${Status}' "$1" 2>/dev/null | grep -q 'install ok installed'
+}
 
 # Installs the Debian packages that are missing, and says which.
 need() {
     local missing=() package
     for package in "$@"; do
-        dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'install ok installed' || missing+=("$package")
+        provided "$package" || missing+=("$package")
     done
     [ ${#missing[@]} -gt 0 ] || return 0
     command -v apt-get >/dev/null || die "please install: ${missing[*]} (this script knows only Debian's and Ubuntu's apt-get)"
@@ -38,6 +62,16 @@ need() {
     "${root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "${missing[@]}" >&2 && return 0
     "${root[@]}" apt-get update -q >&2
     "${root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "${missing[@]}" >&2
+}
+
+# Like `need`, for a package that some distributions do not have. Its tests say that they are skipped.
+want() {
+    provided "$1" && return
+    if has apt-cache && [[ $(LC_ALL=C apt-cache policy "$1") == *"Candidate: "[0-9]* ]]; then
+        need "$1"
+    else
+        say "there is no package $1: the tests that use it are skipped"
+    fi
 }
 
 need_rust() {
@@ -216,6 +250,7 @@ LINKED=(-p nacre-runtime -p nacre-volumes -p nacre -p nacre-benches -p nacre-tes
 
 run_tests() {
     need "${BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}"
+    want awscli
     need_rust
     own_target
     rocksdb

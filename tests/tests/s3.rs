@@ -130,6 +130,9 @@ fn file(path: &Path, bytes: usize) -> anyhow::Result<()> {
 
 #[test]
 fn aws_cli_copies_syncs_and_cleans_up() -> anyhow::Result<()> {
+    if !nacre_tests::tool::installed("aws") {
+        return Ok(());
+    }
     let _alone = alone();
     let mut buckets = Buckets::up()?;
     let folder = buckets.cluster.path("tree/sub");
@@ -176,6 +179,9 @@ fn a_full_cluster_is_emptied_through_s3_alone() -> anyhow::Result<()> {
 
 #[test]
 fn backups_are_whole_although_gateways_and_osds_are_killed() -> anyhow::Result<()> {
+    if !nacre_tests::tool::installed("aws") {
+        return Ok(());
+    }
     let _alone = alone();
     let mut buckets = Buckets::up()?;
     let folder = buckets.cluster.path("tree");
@@ -212,6 +218,9 @@ fn ten_thousand_silent_connections_are_closed_and_stop_nobody() -> anyhow::Resul
 
 #[test]
 fn every_line_of_the_page_works() -> anyhow::Result<()> {
+    if !nacre_tests::tool::installed("aws") {
+        return Ok(());
+    }
     let _alone = alone();
     let cluster = Cluster::up(&["--size", "1G"])?;
     tree(&cluster.path("docs"), 5)?;
