@@ -10,6 +10,7 @@ pub mod device;
 pub mod explain;
 pub mod fs;
 pub mod image;
+mod image_boot;
 mod image_namespace;
 mod image_space;
 mod image_trash;

@@ -201,3 +201,77 @@ fn the_daemon_and_its_keeper_raise_their_descriptor_limit() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn listed_images_are_mapped_again_after_a_power_cut() -> Result<()> {
+    if !is_root() {
+        return Ok(());
+    }
+    let _alone = alone();
+    let cluster = cluster_with(&["rbd/held", "rbd/db", "rbd/golden"])?;
+    let (list, fstab, mnt) =
+        (cluster.path("images"), cluster.path("fstab"), cluster.path("host/db"));
+    fs::write(&list, "# at boot\nrbd/held\nrbd/db  # data\n\nrbd/golden read-only\n")?;
+    let mut host = node(&cluster, "host", &["--driver", "loop"])?;
+    let all = |host: &NodeDaemon, verb: &str| {
+        host.command(&["image", verb, "--file", list.to_str().unwrap()])
+    };
+    let entry = format!("{} {} ext4 _netdev 0 0\n", host.link("rbd/db").display(), mnt.display());
+    fs::write(&fstab, entry)?;
+    fs::create_dir(&mnt)?;
+    let mount = || run(Command::new("mount").arg("--all").arg("--fstab").arg(&fstab));
+    let umount = || run(Command::new("umount").arg(&mnt));
+    run(&mut all(&host, "map-all"))?;
+    run(Command::new("mkfs.ext4").arg("-q").arg(host.link("rbd/db")))?;
+    mount()?;
+    fs::write(mnt.join("file"), "kept")?;
+    umount()?;
+    host.power_off()?;
+
+    // The first image of the list is not available yet. That holds up neither the others nor it.
+    let other = node(&cluster, "other", &[])?;
+    other.map("rbd/held")?;
+    host.restart()?;
+    assert!(host.mapped()?.is_empty());
+    let log = cluster.path("map-all.log");
+    let mut mapping = Process::start(&mut all(&host, "map-all"), &log)?;
+    wait_for("the other images", TIMEOUT, || Ok(host.mapped()?.len() == 2))?;
+    other.unmap("rbd/held")?;
+    assert!(mapping.0.wait()?.success(), "{}", fs::read_to_string(&log)?);
+    let read_only: Vec<bool> = host.mapped()?.iter().map(|one| one["read_only"] == true).collect();
+    assert_eq!(read_only, [false, true, false]);
+    mount()?;
+    assert_eq!(fs::read_to_string(mnt.join("file"))?, "kept");
+    says(&fails(&mut all(&host, "unmap-all"))?, &["rbd/db", "in use"])?;
+    umount()?;
+    run(&mut all(&host, "unmap-all"))?;
+    assert!(host.mapped()?.is_empty());
+
+    fs::write(&list, "rbd/absent\nrbd/golden readonly\nrbd/db\n")?;
+    says(&fails(&mut all(&host, "map-all"))?, &["rbd/absent", "line 2", "'readonly'"])?;
+    assert_eq!(host.mapped()?.len(), 1);
+    Ok(())
+}
+
+#[test]
+fn every_line_of_the_guide_works() -> Result<()> {
+    if !is_root() || !nacre_tests::tool::installed("nbdinfo") {
+        return Ok(());
+    }
+    let _alone = alone();
+    let cluster = Cluster::up(&["--size", "1G"])?;
+    cluster.nacre(&["pool", "create", "rbd"])?;
+    // The guide's commands use the default directory: give them a daemon of this test instead.
+    let node = NodeDaemon::start(&cluster.path(""), &cluster.dir().join("admin.nacre"), &[])?;
+    let wrapper = format!(
+        "```\nnacre() {{ case \"$1 $2\" in 'image '*map*) command nacre \"$@\" --dir {} ;; \
+         'nbd serve') exec nacre \"$@\" ;; *) command nacre \"$@\" ;; esac; }}\n```\n",
+        node.dir().display()
+    );
+    let page = include_str!("../../docs/guide/block.md");
+    let page = wrapper + &page.replace("/dev/nacre/", node.link("").to_str().unwrap());
+    let printed = nacre_tests::page::type_page(&cluster, &page)?;
+    says(&printed, &["hello from monday", "rbd/disk", "536870912", "rbd/copy is back"])?;
+    assert!(node.mapped()?.is_empty());
+    Ok(())
+}

@@ -158,6 +158,11 @@ pub enum ImageCommand {
     Map(super::map::MapArgs),
     /// Removes an image's device. Refused while the device is in use, unless --force is given.
     Unmap(super::map::UnmapArgs),
+    /// Maps every image listed in /etc/nacre/images, waiting for the cluster if necessary. For use
+    /// at boot.
+    MapAll(super::image_boot::MapAllArgs),
+    /// Unmaps every image listed in /etc/nacre/images.
+    UnmapAll(super::image_boot::ListArgs),
     /// Lists the images that are devices of this machine.
     Showmapped(crate::node::Place),
     /// Makes an image from a file, a device or a pipe; - is stdin. Nobody can open it before it is
@@ -243,6 +248,8 @@ impl ImageCommand {
             }),
             ImageCommand::Map(args) => super::map::map(context, args),
             ImageCommand::Unmap(args) => super::map::unmap(context, &args),
+            ImageCommand::MapAll(args) => super::image_boot::map_all(context, &args),
+            ImageCommand::UnmapAll(args) => super::image_boot::unmap_all(&args),
             ImageCommand::Showmapped(place) => super::map::show(context, &place),
             ImageCommand::Snap(command) => command.run(context),
             ImageCommand::Namespace(command) => command.run(context),

@@ -44,24 +44,35 @@ pub struct UnmapArgs {
 }
 
 pub fn map(context: &Context, args: MapArgs) -> anyhow::Result<()> {
+    let device = attach(context, &args.node, &args.image, args.read_only, args.shared)?;
+    let json = serde_json::to_value(&device)?;
+    output::print(context.format, &json, |_| format!("{}\n", device.path.display()));
+    Ok(())
+}
+
+/// Asks the node daemon for the image's device, and starts the daemon if it does not run.
+pub(super) fn attach(
+    context: &Context,
+    node: &Place,
+    image: &ImageSpec,
+    read_only: bool,
+    shared: bool,
+) -> anyhow::Result<Device> {
     let options = Attach {
-        read_only: args.read_only || args.image.snapshot.is_some(),
-        shared: args.shared,
+        read_only: read_only || image.snapshot.is_some(),
+        shared,
         purpose: "nacre image map".into(),
     };
-    let question = Ask::Attach { volume: args.image.to_string(), options };
-    let socket = args.node.socket();
+    let question = Ask::Attach { volume: image.to_string(), options };
+    let socket = node.socket();
     let answer = match ask(&socket, &question) {
         Err(error) if is_absent(&error) => {
-            start(context, &args.node)?;
+            start(context, node)?;
             ask(&socket, &question)
         }
         answer => answer,
     };
-    let device = told(answer)?.into_iter().next().context("the node daemon made no device")?;
-    let json = serde_json::to_value(&device)?;
-    output::print(context.format, &json, |_| format!("{}\n", device.path.display()));
-    Ok(())
+    told(answer)?.into_iter().next().context("the node daemon made no device")
 }
 
 fn start(context: &Context, place: &Place) -> anyhow::Result<()> {
@@ -86,7 +97,7 @@ fn start(context: &Context, place: &Place) -> anyhow::Result<()> {
 }
 
 /// What the daemon answered, or why there is no answer.
-fn told(answer: std::io::Result<Answer>) -> anyhow::Result<Vec<Device>> {
+pub(super) fn told(answer: std::io::Result<Answer>) -> anyhow::Result<Vec<Device>> {
     match answer {
         Ok(answer) => Ok(answer?),
         Err(error) if error.kind() == ErrorKind::PermissionDenied => {
@@ -98,7 +109,7 @@ fn told(answer: std::io::Result<Answer>) -> anyhow::Result<Vec<Device>> {
     }
 }
 
-fn is_absent(error: &std::io::Error) -> bool {
+pub(super) fn is_absent(error: &std::io::Error) -> bool {
     matches!(error.kind(), ErrorKind::NotFound | ErrorKind::ConnectionRefused)
 }
 
