@@ -3,6 +3,7 @@
 import ctypes
 import os
 import platform
+import re
 import struct
 from ctypes import c_char_p, c_int, c_long, c_size_t, c_void_p
 
@@ -14,6 +15,7 @@ CLOCK_REALTIME_COARSE = 5
 
 _AT_FDCWD, _AT_SYMLINK_FOLLOW = -100, 0x400
 _MNT_FORCE, _MNT_DETACH = 1, 2
+_INITIAL_MOUNT_NAMESPACE = 0xEFFF_FFF8
 _MAP_SHARED, _MS_SYNC = 1, 4
 _IOCB_CMD_PREAD, _IOCB_CMD_PWRITE = 0, 1
 _IO_SETUP, _IO_GETEVENTS, _IO_SUBMIT = {
@@ -52,6 +54,12 @@ def syncfs(fd: int) -> None:
 def utimensat(path: str, atime: tuple[int, int], mtime: tuple[int, int]) -> None:
     times = struct.pack("4q", *atime, *mtime)
     _checked(_libc.utimensat(_AT_FDCWD, path.encode(), times, 0))
+
+
+def passes_sync_to_fuse() -> bool:
+    """Whether syncfs and umount can wait for Nacre here. The guide explains the conditions."""
+    version = tuple(map(int, re.findall(r"\d+", platform.release())[:2]))
+    return version >= (6, 18) and os.stat("/proc/self/ns/mnt").st_ino == _INITIAL_MOUNT_NAMESPACE
 
 
 def abort_mount(path: str) -> None:

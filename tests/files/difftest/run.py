@@ -97,6 +97,8 @@ class Run:
         self.mappings: list[Mapping] = []
         self.slots = itertools.count(1)
         self.is_full = False
+        # The mounts and inodes for which the kernel may still have a size that is too small.
+        self.unseen_growth: set[tuple[Mount, bytes]] = set()
 
         def actor(name: str, mount: Mount, uid: int) -> Actor:
             return Actor(name, mount, uid, self.watchdog, trace)
@@ -154,7 +156,7 @@ class Run:
         file = File(linux.file_handle(link, True), open(link, "rb", buffering=0))
         self.trace.extend(f" (file {file.inode.hex()})")
         if flags & os.O_TRUNC:
-            self.durability.truncated(actor.mount.name, file.inode, old_size, 0)
+            self.truncated(actor, file.inode, old_size, 0)
         self.handles.append(Handle(actor, slot, flags, file))
         return self.handles[-1]
 
@@ -171,10 +173,10 @@ class Run:
 
     def sync(self, handle: Handle, call: str = "fsync") -> None:
         handle.actor.call(call, handle.slot)
-        if call == "syncfs":
-            self.durability.synced_all(handle.actor.mount.name)
-        else:
+        if call != "syncfs":
             self.durability.synced(handle.actor.mount.name, handle.file.inode)
+        elif linux.passes_sync_to_fuse():
+            self.durability.synced_all(handle.actor.mount.name)
 
     @contextlib.contextmanager
     def changing(self, actor: Actor, file: File, ranges: list[tuple[int, int]],
@@ -185,6 +187,8 @@ class Run:
         yield
         for change in changes:
             self.durability.record(file.inode, change)
+        if file.size() > size:
+            self.grew(actor, file.inode)
 
     def write(self, handle: Handle, pieces: Pieces) -> None:
         ranges = [(offset, len(data)) for offset, data in pieces]
@@ -194,7 +198,16 @@ class Run:
     def truncate(self, handle: Handle, size: int) -> None:
         old_size = handle.file.size()
         if not handle.actor.call("ftruncate", handle.slot, size).error:
-            self.durability.truncated(handle.actor.mount.name, handle.file.inode, old_size, size)
+            self.truncated(handle.actor, handle.file.inode, old_size, size)
+
+    def truncated(self, actor: Actor, inode: bytes, old_size: int, size: int) -> None:
+        self.durability.truncated(actor.mount.name, inode, old_size, size)
+        if size > old_size:
+            self.grew(actor, inode)
+
+    def grew(self, actor: Actor, inode: bytes) -> None:
+        others = [mount for mount in self.cluster.mounts if mount is not actor.mount]
+        self.unseen_growth.update((mount, inode) for mount in others)
 
     def map(self, handle: Handle, offset: int, length: int) -> Mapping:
         slot = next(self.slots)
@@ -225,6 +238,7 @@ class Run:
         if not ext4.error:
             inode = self.inode(target) if by_path else target.file.inode
             self.attributes.compare(actor.name, inode, nacre.value, ext4.value)
+            self.unseen_growth.discard((actor.mount, inode))
             # POSIX leaves open when a store changes the times, up to the next msync or munmap.
             if any(each.stored and each.file.inode == inode for each in self.mappings):
                 self.attributes.uncertain.add(inode)

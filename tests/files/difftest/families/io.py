@@ -109,7 +109,7 @@ def truncate(run: Run) -> None:
     path, size = choose.path(run, stat.S_ISREG), choose.offset(run, 16 * PAGE)
     actor, old_size = choose.actor(run), run.size(path)
     if not actor.call("truncate", path, size).error:
-        run.durability.truncated(actor.mount.name, run.inode(path, follow=True), old_size, size)
+        run.truncated(actor, run.inode(path, follow=True), old_size, size)
 
 
 def open_truncating(run: Run) -> None:

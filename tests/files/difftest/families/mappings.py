@@ -21,13 +21,25 @@ def _new(run: Run, flags: int) -> Mapping | None:
     return run.map(handle, offset, run.random.choice([1, 4, 16, 64]) * PAGE)
 
 
+def _knows_size(run: Run, mapping: Mapping) -> bool:
+    """A page fault goes by the size that the kernel saw last, so fstat must follow growth."""
+    key = mapping.actor.mount, mapping.file.inode
+    if key in run.unseen_growth:
+        handles = [each for each in run.handles if (each.actor.mount, each.file.inode) == key]
+        if not handles:
+            run.unmap(mapping)
+            return False
+        run.stat(handles[0].actor, handles[0])
+    return True
+
+
 def _choose(run: Run, flags: int) -> tuple[Mapping, int, int] | None:
     """Returns a mapping, and a range of it that lies within the file."""
     fitting = [each for each in run.mappings
                if each.accessible() and (each.writable or flags == os.O_RDONLY)]
     reuse = fitting and run.random.random() < 0.9
     mapping = run.random.choice(fitting) if reuse else _new(run, flags)
-    if not mapping or not (room := mapping.accessible()):
+    if not mapping or not (room := mapping.accessible()) or not _knows_size(run, mapping):
         return None
     offset = choose.offset(run, room) % room
     return mapping, offset, min(choose.length(run), room - offset)
@@ -61,6 +73,7 @@ def share_pages(run: Run) -> None:
     path, size, random = "_shared", 2 * PAGE, run.random
     handles = [run.must_open(actor, path) for actor in run.roots]
     run.truncate(handles[0], size)
+    run.stat(handles[1].actor, handles[1])
     mappings = [run.map(handle, 0, size) for handle in handles]
     for _ in range(3):
         for index, (handle, mapping) in enumerate(zip(handles, mappings)):

@@ -7,7 +7,7 @@ import stat
 
 from .. import Failure
 from ..cluster import Mount, command
-from ..linux import PAGE
+from ..linux import PAGE, passes_sync_to_fuse
 from ..run import Handle, Run
 from ..steps import Steps
 
@@ -40,7 +40,8 @@ class Loss:
         """Takes each way to durability at the last moment, before background write-back can."""
         run, ways = self.run, []
         if "sync" in steps.families:
-            ways += ["syncfs", "fsync", "fdatasync", "dsync"]
+            ways += ["syncfs"] if passes_sync_to_fuse() else []
+            ways += ["fsync", "fdatasync", "dsync"]
         if "writes" in steps.families:
             ways += ["close"]
         if "aio" in steps.families:
@@ -92,6 +93,7 @@ class Loss:
             if ext4.value:
                 run.write(handle, [(0, ext4.value)])
             run.close(handle)
+            run.grew(self.survivor, inode)
             run.durability.synced(name, inode)
             run.attributes.uncertain.add(inode)
         run.durability.synced_all(name)
@@ -122,7 +124,8 @@ def unmount(steps: Steps) -> None:
     loss.run.stop_actors(loss.mount)
     command("umount", loss.mount.path)
     loss.mount.kill()
-    loss.run.durability.synced_all(loss.mount.name)
+    if passes_sync_to_fuse():
+        loss.run.durability.synced_all(loss.mount.name)
     _mount_again(loss)
 
 
