@@ -12,6 +12,7 @@
 
 mod attach;
 mod early;
+mod evict;
 mod holding;
 mod purge;
 mod requests;
@@ -144,6 +145,7 @@ pub struct Mds {
     farewells: Vec<Farewell>,
     sessions: BTreeMap<u64, Session>,
     attaching: BTreeMap<u64, Attaching>,
+    evictions: BTreeMap<u64, evict::Eviction>,
     /// Rows of answers that have arrived: they go with the next batch.
     obsolete: Vec<Bytes>,
     connections: BTreeMap<SessionId, u64>,
@@ -192,6 +194,7 @@ impl Mds {
             farewells: Vec::new(),
             sessions: BTreeMap::new(),
             attaching: BTreeMap::new(),
+            evictions: BTreeMap::new(),
             obsolete: Vec::new(),
             connections: BTreeMap::new(),
             holds: Holds::of_run(config.run),
@@ -251,6 +254,7 @@ impl Mds {
                     _ => {}
                 };
             }
+            (Err(why), &Purpose::Evict(session)) => return self.fence_refused(session, why, out),
             (Err(why), _) => return out.push(Effect::Stop(why)),
         };
         match (purpose, answer) {
@@ -262,7 +266,7 @@ impl Mds {
             (Purpose::Forgotten, _) => {}
             (Purpose::Purge(purging), _) => self.purged(purging),
             (Purpose::Cut(ino), _) => self.was_cut(ino, out),
-            (Purpose::Evict(session), Answer::Epoch(epoch)) => self.was_evicted(session, epoch),
+            (Purpose::Evict(session), Answer::Epoch(epoch)) => self.fenced(session, epoch),
             (purpose, answer) => unreachable!("{purpose:?} is answered by {answer:?}"),
         }
     }

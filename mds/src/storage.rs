@@ -106,8 +106,17 @@ impl Storage {
     }
 
     async fn evict(&self, entity: &EntityName, client: u64) -> Result<Epoch, OpError> {
-        self.cluster.blocklist_add(&Fence::run(entity.clone(), client), EVICTION).await?;
-        Ok(self.cluster.osdmap().await?.epoch())
+        let fence = Fence::run(entity.clone(), client);
+        let added = self.cluster.blocklist_add(&fence, EVICTION).await;
+        let map = self.cluster.osdmap().await?;
+        // An administrator's fence serves as well, if it lasts long enough.
+        let needed_ms = self.cluster.wall_ms() + EVICTION.as_millis() as u64 / 2;
+        let suffices =
+            |(set, &until_ms): (&Fence, &u64)| set.covers(&fence) && until_ms >= needed_ms;
+        match added {
+            Err(error) if !map.blocklist().iter().any(suffices) => Err(error),
+            _ => Ok(map.epoch()),
+        }
     }
 }
 

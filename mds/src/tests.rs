@@ -3,6 +3,7 @@
 
 mod claims;
 mod crashes;
+mod evictions;
 mod holding;
 mod limits;
 mod tree;

@@ -1,15 +1,15 @@
 //! Clients that come, come back, fall silent and go.
 
 use super::requests::ATTACH;
-use super::{Effect, Mds, Purpose, Wait};
-use crate::event::{Rights, Task};
+use super::{Effect, Mds, Wait};
+use crate::event::Rights;
 use crate::place::{Place, key};
 use crate::sessions::{LEASE, Session};
 use crate::view::{Outcome, Stop};
 use nacre_types::mutant;
-use nacre_types::{EntityName, Epoch, Outbox};
+use nacre_types::{EntityName, Outbox};
 use nacre_wire::errno::{EAGAIN, EINVAL, EPERM, ESTALE};
-use nacre_wire::messages::{FS_REDOS_MAX, FsAlive, FsAttach, FsAttached, FsHeld, FsHold, LogLevel};
+use nacre_wire::messages::{FS_REDOS_MAX, FsAlive, FsAttach, FsAttached, FsHeld, FsHold};
 use nacre_wire::{Peer, SessionId};
 use std::collections::BTreeSet;
 
@@ -232,6 +232,7 @@ impl Mds {
             return;
         }
         self.end_early_answers();
+        self.continue_evictions(out);
         if !self.is_reclaiming() {
             self.wake(Wait::Reclaim);
         }
@@ -249,22 +250,6 @@ impl Mds {
             waits.into_iter().for_each(|wait| self.wake(wait));
         }
         late.into_iter().for_each(|id| self.evict(id, "does not answer", out));
-    }
-
-    /// Shuts a client out. What it holds is free once the osdmap says so.
-    fn evict(&mut self, id: u64, why: &str, out: &mut Outbox<Effect>) {
-        let Some(session) = self.sessions.get_mut(&id).filter(|one| !one.evicted) else { return };
-        session.evicted = true;
-        self.attaching.remove(&id);
-        let (entity, client) = (session.entity.clone(), session.client);
-        let text = format!("{entity} at {} {why}: it is shut out", session.place);
-        out.push(Effect::Log { level: LogLevel::Warning, text });
-        self.start_task(Purpose::Evict(id), Task::Evict { entity, client }, out);
-    }
-
-    pub(super) fn was_evicted(&mut self, id: u64, epoch: Epoch) {
-        self.epoch = self.epoch.max(epoch);
-        self.end_session(id);
     }
 
     /// Forgets a client and all it had. Answers the batch that says so.

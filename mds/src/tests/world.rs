@@ -25,6 +25,8 @@ pub struct Objects {
     pub evicted: Vec<u64>,
     /// Files whose data cannot be removed.
     pub stuck: BTreeSet<u64>,
+    /// The monitors refuse every fence.
+    pub refuses_fences: bool,
 }
 
 impl Objects {
@@ -248,6 +250,7 @@ impl World {
             Task::RemoveData { ino, .. } if self.objects.stuck.contains(ino) => {
                 Err("an object is unfound".to_string())
             }
+            Task::Evict { .. } if self.objects.refuses_fences => Err("not permitted".to_string()),
             what => Ok(self.objects.carry_out(what)),
         };
         self.step(Event::Done { task, result });

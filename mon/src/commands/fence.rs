@@ -5,8 +5,8 @@
 //! with exactly the same osd caps: there is nothing that such a run could do and the sender could
 //! not undo. It may not fence a whole entity, nor anybody with other caps, nor lift a fence.
 //!
-//! A metadata server may fence one run of any client that may use metadata servers: what a client
-//! holds that does not answer must not keep the others waiting.
+//! A metadata server that serves a file system may fence one instance of any client. The client's
+//! present caps do not matter: they may have been lowered since it mounted.
 
 use super::{Done, Failure};
 use crate::draft::Draft;
@@ -81,8 +81,12 @@ pub(super) fn permits(
     let uses_files = |client: &EntityName| {
         !service.auth.contains(client) || service.auth.caps(client, "mds").is_some()
     };
+    let serves = |name: &str| {
+        let mut servers = service.fsmap.file_systems.values().filter_map(|fs| fs.server.as_ref());
+        servers.any(|server| server.name == name)
+    };
     let beneath = match entity {
-        EntityName::Mds(_) => uses_files(&who.entity),
+        EntityName::Mds(name) => serves(name) || uses_files(&who.entity),
         _ => caps(entity) == caps(&who.entity),
     };
     let may = matches!(who.entity, EntityName::Client(_)) && beneath;

@@ -410,6 +410,26 @@ fn a_server_may_shut_out_clients_of_file_systems_alone() {
     }
 }
 
+#[test]
+fn an_active_server_may_fence_any_client_that_could_have_mounted() {
+    let mut world = world(1, 9);
+    world.ok(json!({"prefix": "fs create", "name": "x"}));
+    let mut a = Server::start(&mut world, "a", 1, 0);
+    run(&mut world, &mut [&mut a], Duration::from_millis(200));
+    let caps = json!({"mon": "allow r", "osd": "allow rw pool=x.data"});
+    world.ok(json!({"prefix": "auth get-or-create", "entity": "client.web", "caps": caps}));
+    let fence = |world: &mut World, by: &str, client: &str| {
+        world.command_as(by, 0, json!({"prefix": "osd blocklist add", "client": client}), b"").code
+    };
+    let refused = ErrorCode::NotPermitted as i32;
+    assert_eq!(fence(&mut world, "mds.a", "client.web:1"), 0);
+    assert_eq!(fence(&mut world, "mds.b", "client.web:2"), refused, "it serves nothing");
+    assert_eq!(fence(&mut world, "mds.a", "client.web"), refused);
+    assert_eq!(fence(&mut world, "mds.a", "osd.1:1"), refused);
+    world.ok(json!({"prefix": "auth caps", "entity": "client.web", "caps": {"mon": "allow r"}}));
+    assert_eq!(fence(&mut world, "mds.a", "client.web:3"), 0, "its access was revoked");
+}
+
 /// What every change of the fsmap must keep, whatever was lost and whoever led.
 struct Witness {
     known: FsMap,

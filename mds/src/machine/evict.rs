@@ -1,0 +1,104 @@
+//! Evicting a client: its capabilities and locks are released only after the monitors fenced it.
+//!
+//! ```text
+//!  Requested --the osdmap has the fence--> Fenced --its lease is over--> the session ends
+//!    |   ^                                 (its locks are released)
+//!    v   | after FENCE_RETRY
+//!  Refused: only requests for what this client holds wait
+//! ```
+
+use super::{Effect, Mds, Purpose};
+use crate::event::Task;
+use nacre_types::{Epoch, Instant, Outbox};
+use nacre_wire::messages::LogLevel;
+use std::time::Duration;
+
+/// Pause before the server repeats a fence request that the monitors refused.
+const FENCE_RETRY: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum State {
+    Requested,
+    Refused { retry_at: Instant },
+    Fenced,
+}
+
+/// The eviction of one session, until that session ends.
+#[derive(Debug)]
+pub(super) struct Eviction {
+    state: State,
+    /// Why the monitors last refused the fence.
+    pub(super) refusal: Option<String>,
+}
+
+impl Mds {
+    /// Starts to evict a client, unless that has begun. `why` follows its name in the log.
+    pub(super) fn evict(&mut self, id: u64, why: &str, out: &mut Outbox<Effect>) {
+        let Some(session) = self.sessions.get_mut(&id).filter(|one| !one.evicted) else { return };
+        session.evicted = true;
+        if let Some(connection) = session.connection.take() {
+            out.push(Effect::Close(connection));
+        }
+        let text = format!("{} at {} {why}: it is shut out", session.entity, session.place);
+        out.push(Effect::Log { level: LogLevel::Warning, text });
+        self.attaching.remove(&id);
+        self.locks.cancel_all(id);
+        self.evictions.insert(id, Eviction { state: State::Requested, refusal: None });
+        self.request_fence(id, out);
+    }
+
+    fn request_fence(&mut self, id: u64, out: &mut Outbox<Effect>) {
+        let Some(session) = self.sessions.get(&id) else { return };
+        let task = Task::Evict { entity: session.entity.clone(), client: session.client };
+        self.evictions.entry(id).and_modify(|eviction| eviction.state = State::Requested);
+        self.start_task(Purpose::Evict(id), task, out);
+    }
+
+    pub(super) fn fence_refused(&mut self, id: u64, why: String, out: &mut Outbox<Effect>) {
+        let (Some(eviction), Some(session)) =
+            (self.evictions.get_mut(&id), self.sessions.get_mut(&id))
+        else {
+            return;
+        };
+        eviction.state = State::Refused { retry_at: self.now + FENCE_RETRY };
+        if eviction.refusal.is_none() {
+            let text = format!("cannot fence {} at {}: {why}", session.entity, session.place);
+            out.push(Effect::Log { level: LogLevel::Error, text });
+        }
+        eviction.refusal = Some(why);
+        // Other clients stop waiting for its unsafe requests. The journal says so before their
+        // changes, so that no successor replays those requests on top of them.
+        if session.early.take().is_some() {
+            self.record_session(id);
+        }
+    }
+
+    pub(super) fn fenced(&mut self, id: u64, epoch: Epoch) {
+        self.epoch = self.epoch.max(epoch);
+        self.evictions.insert(id, Eviction { state: State::Fenced, refusal: None });
+        for ino in self.locks.end_session(id) {
+            self.grant_locks(ino);
+        }
+        self.finish_eviction(id);
+    }
+
+    /// A fence does not stop reads from the client's cache. Only the end of its lease does.
+    fn finish_eviction(&mut self, id: u64) {
+        if self.sessions.get(&id).is_none_or(|session| !session.has_lease(self.now)) {
+            self.evictions.remove(&id);
+            self.end_session(id);
+        }
+    }
+
+    pub(super) fn continue_evictions(&mut self, out: &mut Outbox<Effect>) {
+        let states: Vec<(u64, State)> =
+            self.evictions.iter().map(|(&id, eviction)| (id, eviction.state)).collect();
+        for (id, state) in states {
+            match state {
+                State::Refused { retry_at } if retry_at <= self.now => self.request_fence(id, out),
+                State::Fenced => self.finish_eviction(id),
+                State::Requested | State::Refused { .. } => {}
+            }
+        }
+    }
+}
