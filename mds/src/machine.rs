@@ -80,6 +80,8 @@ enum Wait {
     Room,
     /// All clients of the server before this one are back, or have lost what they kept.
     Reclaim,
+    /// All clients of the server before this one have reclaimed their locks, or are evicted.
+    Locks,
 }
 
 /// What a task was for.
@@ -126,6 +128,8 @@ pub struct Mds {
     wall_base: i64,
     wall_ns: i64,
     speaks_until: Instant,
+    /// When the server's last outage ended: it had no reply from the monitors, or did not run.
+    available_since: Instant,
     is_full: bool,
     starting: Option<Starting>,
     /// Until when what clients kept from the server before may count.
@@ -178,6 +182,7 @@ impl Mds {
             wall_base: 0,
             wall_ns: 0,
             speaks_until: now,
+            available_since: now,
             is_full: false,
             starting: Some(Starting::default()),
             reclaim_until: now,
@@ -416,6 +421,10 @@ impl Machine for Mds {
     type Effect = Effect;
 
     fn step(&mut self, now: Instant, event: Event, out: &mut Outbox<Effect>) {
+        // Before the event renews it: a process that was stopped sees its outage only here.
+        if now >= self.speaks_until && !mutant!(OutageCounted) {
+            self.restart_timeouts(now);
+        }
         self.now = now;
         self.wall_ns = self.wall_base + now.0 as i64;
         self.step_began = self.table.clock();

@@ -81,8 +81,9 @@ impl Session {
         now < self.heard + LEASE_OVER
     }
 
-    /// When it is to be shut out unless it is heard before.
-    pub fn patience(&self) -> Instant {
-        self.heard + if self.wanted { SILENCE_MAX_WANTED } else { SILENCE_MAX }
+    /// When it is evicted unless it is heard before. Silence counts only from `available_since`,
+    /// when the server's last outage ended.
+    pub fn patience(&self, available_since: Instant) -> Instant {
+        self.heard.max(available_since) + if self.wanted { SILENCE_MAX_WANTED } else { SILENCE_MAX }
     }
 }

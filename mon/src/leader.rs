@@ -428,7 +428,11 @@ impl Leader {
                 let cert_pem = command.cert_pem.as_deref();
                 let context = frame.context(&self.memory, &command.entity, cert_pem);
                 let mark = draft.mark();
-                let result = commands::change(draft, &context, &command.order, &command.input);
+                let sender = command.request.client;
+                let result = commands::fence::refuse_deposed(draft.state, &command.entity, sender)
+                    .and_then(|()| {
+                        commands::change(draft, &context, &command.order, &command.input)
+                    });
                 if result.is_err() {
                     draft.back_to(mark);
                 } else if command.order.rules().audited {

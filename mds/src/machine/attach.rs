@@ -4,10 +4,10 @@ use super::requests::ATTACH;
 use super::{Effect, Mds, Wait};
 use crate::event::Rights;
 use crate::place::{Place, key};
-use crate::sessions::{LEASE, Session};
+use crate::sessions::{LEASE, LEASE_OVER, Session};
 use crate::view::{Outcome, Stop};
 use nacre_types::mutant;
-use nacre_types::{EntityName, Outbox};
+use nacre_types::{EntityName, Instant, Outbox};
 use nacre_wire::errno::{EAGAIN, EINVAL, EPERM, ESTALE};
 use nacre_wire::messages::{FS_REDOS_MAX, FsAlive, FsAttach, FsAttached, FsHeld, FsHold};
 use nacre_wire::{Peer, SessionId};
@@ -186,6 +186,7 @@ impl Mds {
 
     fn came_back(&mut self, id: u64) {
         self.holds.set_absent(id, false);
+        self.wake(Wait::Locks);
         if !self.holds.any_absent() {
             self.wake(Wait::Reclaim);
             self.purges.look_at_all();
@@ -196,6 +197,32 @@ impl Mds {
     pub(super) fn is_reclaiming(&self) -> bool {
         let leases_run = self.now < self.reclaim_until && !mutant!(ReclaimSkipped);
         self.holds.any_absent() && (leases_run || self.awaits_redo())
+    }
+
+    /// Whether a lock may belong to a client that has not reconnected since the failover. Such a
+    /// client then has the shorter timeout, since somebody waits for it.
+    pub(super) fn awaits_locks(&mut self) -> bool {
+        if !self.holds.any_absent() || mutant!(ReclaimExpired) {
+            return false;
+        }
+        let mut awaits = false;
+        for (id, session) in &mut self.sessions {
+            // One that cannot be fenced must not block the locks of all files.
+            let is_stuck = self.evictions.get(id).is_some_and(|one| one.refusal.is_some());
+            if self.holds.is_absent(*id) && !is_stuck {
+                (session.wanted, awaits) = (true, true);
+            }
+        }
+        awaits
+    }
+
+    /// The server could not reply until `now`. Clients get their whole timeout again, and so does
+    /// a reclaim window that was open.
+    pub(super) fn restart_timeouts(&mut self, now: Instant) {
+        self.available_since = now;
+        if self.reclaim_until > self.now {
+            self.reclaim_until = now + LEASE_OVER;
+        }
     }
 
     pub(super) fn alive(
@@ -240,7 +267,7 @@ impl Mds {
         let mut late = Vec::new();
         for (&id, session) in &self.sessions {
             silent |= !session.has_lease(self.now);
-            if session.patience() <= self.now {
+            if session.patience(self.available_since) <= self.now {
                 late.push(id);
             }
         }

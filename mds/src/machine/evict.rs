@@ -7,7 +7,7 @@
 //!  Refused: only requests for what this client holds wait
 //! ```
 
-use super::{Effect, Mds, Purpose};
+use super::{Effect, Mds, Purpose, Wait};
 use crate::event::Task;
 use nacre_types::{Epoch, Instant, Outbox};
 use nacre_wire::messages::LogLevel;
@@ -71,6 +71,7 @@ impl Mds {
         if session.early.take().is_some() {
             self.record_session(id);
         }
+        self.wake(Wait::Locks);
     }
 
     pub(super) fn fenced(&mut self, id: u64, epoch: Epoch) {

@@ -124,7 +124,9 @@ impl Mds {
     /// A client does not want to wait for a lock any longer. `EAGAIN`: it has been granted before.
     pub(super) fn cancel(&mut self, request: Request, seq: u64) {
         let id = request.0;
-        let waited = self.locks.cancel((id, seq));
+        let deferred = self.waits.get_mut(&Wait::Locks);
+        let deferred = deferred.and_then(|all| all.extract_if(.., |one| *one == (id, seq)).next());
+        let waited = self.locks.cancel((id, seq)) || deferred.is_some();
         if waited && let Some(session) = self.sessions.get_mut(&id) {
             session.waiting.remove(&seq);
         }

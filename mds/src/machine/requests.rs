@@ -11,7 +11,9 @@ use bytes::Bytes;
 use nacre_types::Outbox;
 use nacre_types::mutant;
 use nacre_wire::errno::{EINVAL, EIO, ENOSPC, EROFS};
-use nacre_wire::messages::{FsEarly, FsEntry, FsHold, FsInode, FsOp, FsReply, FsRequest, FsSeen};
+use nacre_wire::messages::{
+    FsEarly, FsEntry, FsHold, FsInode, FsLockKind, FsOp, FsReply, FsRequest, FsSeen,
+};
 use nacre_wire::{Message, Peer};
 use prost::Message as _;
 
@@ -88,13 +90,17 @@ impl Mds {
         if session.answered.contains(&seq) && !mutant!(RepeatedAnew) {
             return self.repeat(request, out);
         }
+        let (read_only, changed) = (session.read_only, session.changed);
+        if needs_all_locks(&op) && self.awaits_locks() {
+            return self.wait(Wait::Locks, request);
+        }
         match &op {
             FsOp::Give(give) => return self.give(request, give, out),
             FsOp::Lock(locking) => return self.lock(request, locking),
             FsOp::TestLock(lock) => return self.test_lock(request, lock),
             FsOp::Cancel(cancel) => return self.cancel(request, cancel.seq),
             FsOp::Leave(_) => return self.leave(request),
-            FsOp::Sync(_) => return self.reply(request, FsReply::default(), session.changed),
+            FsOp::Sync(_) => return self.reply(request, FsReply::default(), changed),
             // Also its former writer: the cut would take what that writes now.
             FsOp::Hold(want) if writes(&op) && self.cutting.contains(&want.ino) => {
                 return self.wait(Wait::Cut(want.ino), request);
@@ -105,7 +111,7 @@ impl Mds {
             }
             _ => {}
         }
-        if session.read_only && writes(&op) {
+        if read_only && writes(&op) {
             return self.refuse(request, EROFS, 0);
         }
         if self.is_full && takes_space(&op) {
@@ -340,6 +346,15 @@ fn writes(op: &FsOp) -> bool {
             false
         }
         op => changes(op),
+    }
+}
+
+/// Whether the result depends on the locks of other clients.
+fn needs_all_locks(op: &FsOp) -> bool {
+    match op {
+        FsOp::Lock(locking) => locking.lock.kind != FsLockKind::Unlocked as i32,
+        FsOp::TestLock(_) => true,
+        _ => false,
     }
 }
 

@@ -2,8 +2,19 @@
 
 use super::holding::{make, named};
 use super::world::World;
-use nacre_wire::errno::ENOENT;
-use nacre_wire::messages::{FsGive, FsLook, FsOp};
+use nacre_types::Instant;
+use nacre_wire::errno::{EAGAIN, ENOENT};
+use nacre_wire::messages::{FsCancel, FsGive, FsLock, FsLockKind, FsLocking, FsLook, FsOp};
+use std::time::Duration;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn run_for(world: &mut World, seconds: u64) {
+    let until = world.now + Duration::from_secs(seconds);
+    while world.now < until {
+        world.turn();
+    }
+}
 
 #[test]
 fn a_refused_fence_is_retried_and_blocks_only_that_clients_files() {
@@ -39,4 +50,63 @@ fn unsafe_requests_of_a_client_that_cannot_be_fenced_block_nobody_and_are_never_
     world.crash();
     assert_eq!(world.objects.evicted, [100]);
     assert_eq!(world.ask(1, FsOp::Lookup(named("unsafe"))).errno, ENOENT);
+}
+
+#[test]
+fn an_outage_of_the_server_does_not_count_against_clients() {
+    for is_stopped in [false, true] {
+        let mut world = World::new(3, 1);
+        world.speaks_until = world.now + 2 * SECOND;
+        world.tick(SECOND);
+        // It has dropped the connection, and needs a while to come back.
+        world.clients[0].silent = true;
+        if is_stopped {
+            world.now = world.now + 60 * SECOND;
+        } else {
+            run_for(&mut world, 60);
+        }
+        world.speaks_until = Instant::MAX;
+        run_for(&mut world, 25);
+        assert_eq!(world.objects.evicted, [0_u64; 0]);
+        run_for(&mut world, 10);
+        assert_eq!(world.objects.evicted, [100], "a dead client is still evicted");
+    }
+}
+
+#[test]
+fn the_reclaim_window_starts_again_after_an_outage() {
+    let mut world = World::new(4, 2);
+    world.clients[0].silent = true;
+    world.crash();
+    let lookup = world.begin(1, FsOp::Lookup(named("a")));
+    world.speaks_until = world.now;
+    run_for(&mut world, 60);
+    world.speaks_until = Instant::MAX;
+    run_for(&mut world, 2);
+    assert_eq!(world.answer(1, lookup), None);
+    assert_eq!(world.wait_for(1, lookup).errno, ENOENT);
+}
+
+#[test]
+fn a_lock_outlasts_a_failover_until_its_holder_is_evicted() {
+    for comes_back in [true, false] {
+        let mut world = World::new(5, 2);
+        let ino = make(&mut world, 0, "a").seen[1].inode.ino;
+        let lock = FsLock { ino, end: 9, kind: FsLockKind::Write as i32, ..FsLock::default() };
+        let take = FsOp::Lock(FsLocking { lock: lock.clone(), wait: false });
+        assert_eq!(world.ask(0, take.clone()).errno, 0);
+        world.clients[0].silent = true;
+        world.crash();
+        let (cancelled, second) = (world.begin(1, take.clone()), world.begin(1, take));
+        run_for(&mut world, 7);
+        assert_eq!(world.ask(1, FsOp::Cancel(FsCancel { seq: cancelled })).errno, 0);
+        assert_eq!(world.answer(1, second), None);
+        if comes_back {
+            (world.clients[0].silent, world.clients[0].locks) = (false, vec![lock]);
+            world.attach(0);
+        }
+        assert_eq!(world.wait_for(1, second).errno, if comes_back { EAGAIN } else { 0 });
+        assert_eq!(world.objects.evicted.is_empty(), comes_back);
+        assert_eq!(world.answer(1, cancelled), None);
+    }
 }

@@ -7,7 +7,7 @@ use crate::place::Place;
 use bytes::Bytes;
 use nacre_types::{EntityName, Epoch, Instant, Machine as _, Outbox, Rng};
 use nacre_wire::messages::{
-    FsAlive, FsAttach, FsHold, FsOp, FsRecall, FsRedo, FsReply, FsRequest, FsSeen,
+    FsAlive, FsAttach, FsHold, FsLock, FsOp, FsRecall, FsRedo, FsReply, FsRequest, FsSeen,
 };
 use nacre_wire::{Message, Peer, SessionId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -82,6 +82,7 @@ pub struct Client {
     pub recalls: VecDeque<FsRecall>,
     /// What it says it holds when it comes back.
     pub held: Vec<FsSeen>,
+    pub locks: Vec<FsLock>,
     attached: bool,
     was_attached: bool,
     /// Why it was not attached.
@@ -105,6 +106,8 @@ pub struct World {
     pub rng: Rng,
     pub objects: Objects,
     pub clients: Vec<Client>,
+    /// Until when the monitors let the server reply.
+    pub speaks_until: Instant,
     mds: Mds,
     run: u64,
     last_connection: u64,
@@ -121,6 +124,7 @@ impl World {
             rng: Rng::new(seed),
             objects: Objects::default(),
             clients: (0..clients).map(client).collect(),
+            speaks_until: Instant::MAX,
             mds: Mds::new(config(1), now),
             run: 1,
             last_connection: 0,
@@ -170,7 +174,9 @@ impl World {
         let again = client.was_attached;
         client.attached = false;
         let redo = client.kept.iter().map(|(_, redo)| redo.clone()).collect();
-        let attach = FsAttach { fs: FS, run: self.run, held, again, redo, ..FsAttach::default() };
+        let locks = client.locks.clone();
+        let attach =
+            FsAttach { fs: FS, run: self.run, held, locks, again, redo, ..FsAttach::default() };
         self.send(at, 0, attach.into());
         while !self.clients[at].attached && self.clients[at].refused == 0 {
             if self.objects.evicted.contains(&self.clients[at].number) {
@@ -265,7 +271,7 @@ impl World {
         }
         self.step(Event::Tick {
             wall_ns: self.now.0 as i64,
-            speaks_until: Instant::MAX,
+            speaks_until: self.speaks_until,
             is_full: false,
         });
     }

@@ -13,7 +13,7 @@ use crate::draft::Draft;
 use crate::service::Service;
 use nacre_admin::fence::{Add, Blocked, Blocklist, Fenced, Rm};
 use nacre_maps::{Access, Fence, OsdMap};
-use nacre_types::EntityName;
+use nacre_types::{ClientId, EntityName};
 use nacre_wire::ErrorCode;
 
 const BLOCKLIST_MAX: usize = 10_000;
@@ -37,6 +37,20 @@ pub(crate) fn shut_out(draft: &mut Draft<'_>, who: &Fence, seconds: u64) -> u64 
 /// How many runs of an entity are shut out.
 pub(crate) fn runs(map: &OsdMap, entity: &EntityName) -> usize {
     map.blocklist().keys().filter(|fence| fence.entity == *entity).count()
+}
+
+/// Refuses a change from a metadata server instance that was replaced. Its fence request may have
+/// waited through an outage, and its successor may have accepted that client since.
+pub(crate) fn refuse_deposed(
+    service: &Service,
+    entity: &EntityName,
+    instance: ClientId,
+) -> Result<(), Failure> {
+    if matches!(entity, EntityName::Mds(_)) && service.osdmap.is_blocklisted(entity, instance) {
+        let text = format!("{entity}:{instance} was replaced and may change nothing");
+        return Err(Failure::new(ErrorCode::Fenced, text));
+    }
+    Ok(())
 }
 
 pub(super) fn add(draft: &mut Draft<'_>, order: &Add) -> Result<Done<Fenced>, Failure> {

@@ -430,6 +430,25 @@ fn an_active_server_may_fence_any_client_that_could_have_mounted() {
     assert_eq!(fence(&mut world, "mds.a", "client.web:3"), 0, "its access was revoked");
 }
 
+#[test]
+fn a_fence_request_of_a_replaced_server_is_refused() {
+    let mut world = world(1, 9);
+    world.ok(json!({"prefix": "fs create", "name": "x"}));
+    let mut old = Server::start(&mut world, "a", 1, 0);
+    run(&mut world, &mut [&mut old], Duration::from_millis(200));
+    let mut new = Server::start(&mut world, "a", 2, 0);
+    run(&mut world, &mut [&mut new], Duration::from_secs(1));
+    assert_eq!(served_by(&world, 1), on("a", 2));
+    for (instance, code) in [(1, ErrorCode::Fenced), (2, ErrorCode::Ok)] {
+        let session = world.connect("mds.a", 0);
+        let request = RequestId { client: ClientId::claimed(instance), seq: 1 << 30 };
+        let order = json!({"prefix": "osd blocklist add", "client": "client.web:1"});
+        world.ask(session, request, &order, b"");
+        run(&mut world, &mut [&mut new], Duration::from_millis(200));
+        assert_eq!(world.replies(session)[0].1.code, code as i32);
+    }
+}
+
 /// What every change of the fsmap must keep, whatever was lost and whoever led.
 struct Witness {
     known: FsMap,
