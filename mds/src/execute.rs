@@ -91,6 +91,7 @@ pub fn execute(view: &mut View<'_>, op: &FsOp) -> Step<Done> {
 
 pub use data::{give, settle_writer};
 pub use remove::forget;
+pub use rename::leaves_whiteout;
 pub use xattr::is_system;
 
 fn lookup(view: &mut View<'_>, at: &FsName) -> Step<Done> {

@@ -7,5 +7,6 @@ mod evictions;
 mod holding;
 mod limits;
 mod tree;
+mod whiteouts;
 mod world;
 mod xattrs;

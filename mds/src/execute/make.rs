@@ -64,7 +64,8 @@ pub fn set_orphan(view: &mut View<'_>, inode: &FsInode, orphan: bool) {
     view.set(Place::of_purge(inode.ino), key::orphan(inode.ino), value);
 }
 
-fn new_inode(view: &mut View<'_>, make: &FsMake, dir: &FsInode) -> Step<FsInode> {
+/// A new inode for the directory `dir`, which the caller has to store.
+pub fn new_inode(view: &mut View<'_>, make: &FsMake, dir: &FsInode) -> Step<FsInode> {
     let kind = make.mode & TYPE_MASK;
     let is_special = matches!(kind, 0o010_000 | 0o020_000 | 0o060_000 | 0o140_000);
     if !is_special && !matches!(kind, DIRECTORY | REGULAR | SYMLINK) {

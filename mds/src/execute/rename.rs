@@ -1,23 +1,33 @@
 //! Moving names.
 
+use super::make::new_inode;
 use super::remove::unlinked;
 use super::{Done, Want, changed, check_name, names_changed};
-use crate::record::{ROOT, is_directory};
+use crate::record::{NameRecord, ROOT, is_directory};
 use crate::view::{Step, Stop, View};
 use nacre_wire::errno::{EEXIST, EINVAL, EISDIR, ENOENT, ENOTDIR, ENOTEMPTY};
-use nacre_wire::messages::{FsInode, FsRename};
+use nacre_wire::messages::{FsInode, FsMake, FsRename};
 
 const NO_REPLACE: u32 = 1;
 const EXCHANGE: u32 = 2;
+const WHITEOUT: u32 = 4;
+/// `S_IFCHR`. A whiteout is a character device 0:0 without permissions.
+const CHARACTER_DEVICE: u32 = 0o020_000;
 /// More than this many directories in each other cannot be named by any path the kernel takes.
 const DEPTH_MAX: usize = 4096;
 
-/// Moves a name as `renameat2` does, with no flag, `RENAME_NOREPLACE` or `RENAME_EXCHANGE`. A
-/// directory cannot be moved below itself.
+/// Whether the rename leaves a whiteout under the old name, as overlayfs needs.
+pub fn leaves_whiteout(rename: &FsRename) -> bool {
+    rename.flags & !NO_REPLACE == WHITEOUT
+}
+
+/// Moves a name as `renameat2` does, with `RENAME_EXCHANGE` or any of `RENAME_NOREPLACE` and
+/// `RENAME_WHITEOUT`. A directory cannot be moved below itself.
 pub fn rename(view: &mut View<'_>, rename: &FsRename) -> Step<Done> {
     check_name(&rename.from.name)?;
     check_name(&rename.to.name)?;
-    if !matches!(rename.flags, 0 | NO_REPLACE | EXCHANGE) {
+    let whiteout = leaves_whiteout(rename);
+    if !matches!(rename.flags, 0 | NO_REPLACE | EXCHANGE) && !whiteout {
         return Err(Stop::Errno(EINVAL));
     }
     let mut from = view.directory_alone(rename.from.parent)?;
@@ -30,7 +40,7 @@ pub fn rename(view: &mut View<'_>, rename: &FsRename) -> Step<Done> {
     let target = view.find(to.as_ref().unwrap_or(&from), &rename.to.name)?;
     let mut moved = view.alone(source.record.ino)?;
     let mut other = match &target {
-        Some(_) if rename.flags == NO_REPLACE => return Err(Stop::Errno(EEXIST)),
+        Some(_) if rename.flags & NO_REPLACE != 0 => return Err(Stop::Errno(EEXIST)),
         None if rename.flags == EXCHANGE => return Err(Stop::Errno(ENOENT)),
         // Two names of one file: nothing happens.
         Some(target) if target.record.ino == moved.ino => {
@@ -62,6 +72,14 @@ pub fn rename(view: &mut View<'_>, rename: &FsRename) -> Step<Done> {
     }
     match &target {
         Some(target) if exchanges => view.replace_name(&source, target.record),
+        _ if whiteout => {
+            // The request does not name the caller, so it gets the owner of what it stands for.
+            let (uid, gid) = (moved.uid, moved.gid);
+            let make = FsMake { mode: CHARACTER_DEVICE, uid, gid, ..FsMake::default() };
+            let inode = new_inode(view, &make, &from)?;
+            view.set_inode(&inode);
+            view.replace_name(&source, NameRecord { ino: inode.ino, kind: CHARACTER_DEVICE });
+        }
         _ => view.remove_name(&mut from, &source),
     }
     // A directory has a link from each one in it.
@@ -83,7 +101,13 @@ pub fn rename(view: &mut View<'_>, rename: &FsRename) -> Step<Done> {
     let from_ino = from.ino;
     // Whether a directory may move into another depends on all directories above.
     let redoable = from.ino == to.ino || moves + replaces == 0;
-    let mut done = Done::seen([from, to, moved]).redoable_if(redoable);
+    // An older successor could not replay a whiteout.
+    let mut done = Done::seen([from, to, moved]).redoable_if(redoable && !whiteout);
+    if whiteout {
+        // An older client would cache the old name as absent.
+        let own = done.seen.iter_mut().filter(|(inode, _)| inode.ino == from_ino);
+        own.for_each(|(_, want)| *want = Want::Unchanged);
+    }
     if let Some(mut other) = other.take() {
         let want = if exchanges {
             other.parent = from_ino;

@@ -2,7 +2,7 @@
 
 use super::{Effect, Loading, Mds, Purpose, Request, Wait};
 use crate::event::{Rights, Task};
-use crate::execute::{Done, Want, execute, is_system};
+use crate::execute::{Done, Want, execute, is_system, leaves_whiteout};
 use crate::place::{Place, key};
 use crate::record::AnswerRecord;
 use crate::sessions::{Asked, HOLDS_MAX, REQUESTS_MAX};
@@ -120,6 +120,14 @@ impl Mds {
         let lacks_room = self.is_batch_full() || self.table.unsettled_bytes() > UNSETTLED_BYTES_MAX;
         if changes(&op) && lacks_room {
             return self.wait(Wait::Room, request);
+        }
+        // An older client takes the old name for absent while it may cache that directory.
+        if let FsOp::Rename(rename) = &op
+            && leaves_whiteout(rename)
+            && self.holds.level(rename.from.parent, id) == FsHold::Shared
+        {
+            self.wait(Wait::Inode(rename.from.parent), request);
+            return self.recall(rename.from.parent, 0, FsHold::Open);
         }
         let (result, outcome, batch) = self.try_out(id, |view| execute(view, &op));
         match result {
@@ -362,6 +370,7 @@ fn needs_all_locks(op: &FsOp) -> bool {
 fn takes_space(op: &FsOp) -> bool {
     match op {
         FsOp::Make(_) | FsOp::MakeUnnamed(_) | FsOp::Link(_) => true,
+        FsOp::Rename(rename) => leaves_whiteout(rename),
         FsOp::SetXattr(set) => set.value.is_some() && !is_system(&set.name),
         FsOp::Hold(want) => want.limit > 0,
         FsOp::Extend(extend) => extend.limit > 0,
