@@ -123,6 +123,8 @@ struct Outgoing {
 #[derive(Debug)]
 pub struct Mds {
     config: Config,
+    /// The name of the pool whose caps decide who may mount.
+    data_pool: String,
     now: Instant,
     /// Wall time when the machine's clock began, in nanoseconds.
     wall_base: i64,
@@ -178,6 +180,7 @@ impl Mds {
     /// A server that begins by reading what the one before has left.
     pub fn new(config: Config, now: Instant) -> Mds {
         Mds {
+            data_pool: "DATA_POOL".into(),
             now,
             wall_base: 0,
             wall_ns: 0,
@@ -218,6 +221,11 @@ impl Mds {
             epoch: config.fenced_in,
             config,
         }
+    }
+
+    /// Names the data pool, for messages about missing caps.
+    pub fn with_data_pool(self, name: &str) -> Mds {
+        Mds { data_pool: name.into(), ..self }
     }
 
     /// Whether it answers requests.

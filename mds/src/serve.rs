@@ -42,7 +42,7 @@ pub(crate) async fn serve(
         return error.to_string();
     }
     let service = Service::open(cluster, term.config.fs);
-    let mut mds = Mds::new(term.config, cluster.now());
+    let mut mds = Mds::new(term.config, cluster.now()).with_data_pool(storage.data_pool());
     let mut tasks: FuturesUnordered<Running> = FuturesUnordered::new();
     let mut out = Outbox::new();
     let until = |at: Instant| Box::pin(cluster.sleep(at.since(cluster.now())));

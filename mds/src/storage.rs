@@ -42,6 +42,11 @@ impl Storage {
         Ok(Storage { cluster: cluster.clone(), metadata, data })
     }
 
+    /// The name of the pool that holds file data.
+    pub fn data_pool(&self) -> &str {
+        self.data.name()
+    }
+
     /// What somebody may do with the file system: what their caps say of its data.
     pub fn rights(&self, entity: &EntityName) -> Rights {
         let Some(map) = self.cluster.authmap() else { return Rights::default() };

@@ -73,6 +73,8 @@ pub struct View<'a> {
     pub batch: u64,
     /// A former server has answered this request: it has asked the other holders already.
     pub is_redo: bool,
+    /// The cluster refuses what needs space.
+    pub is_full: bool,
 }
 
 impl<'a> View<'a> {
@@ -86,7 +88,17 @@ impl<'a> View<'a> {
         hash_key: [u8; 16],
     ) -> View<'a> {
         let outcome = Outcome { session, ..Outcome::default() };
-        View { table, holds, session, now, hash_key, outcome, batch: 0, is_redo: false }
+        View {
+            table,
+            holds,
+            session,
+            now,
+            hash_key,
+            outcome,
+            batch: 0,
+            is_redo: false,
+            is_full: false,
+        }
     }
 
     /// The rows of an object as they were before this request.

@@ -11,7 +11,7 @@ use crate::record::{FILE_BYTES_MAX, FIRST_LIMIT, is_directory, is_file};
 use crate::view::{Step, Stop, View};
 use bytes::Bytes;
 use nacre_types::mutant;
-use nacre_wire::errno::{EBADF, EFBIG, EINVAL, EISDIR, ESTALE};
+use nacre_wire::errno::{EBADF, EFBIG, EINVAL, EISDIR, ENOSPC, ESTALE};
 use nacre_wire::messages::{FsExtend, FsHold, FsInode, FsWant, FsWritten};
 
 /// A client asks to hold an inode at some level. With `Exclusive`, which only regular files have,
@@ -35,6 +35,9 @@ pub fn hold(view: &mut View<'_>, want: &FsWant) -> Step<Done> {
         if want.limit > FILE_BYTES_MAX {
             return Err(Stop::Errno(EFBIG));
         }
+        if view.is_full && want.limit > truncation_limit(inode.size) {
+            return Err(Stop::Errno(ENOSPC));
+        }
         if inode.writer != view.session {
             if inode.limit > inode.size && !mutant!(GrownUncut) {
                 return Err(Stop::Cut(inode.ino));
@@ -46,6 +49,12 @@ pub fn hold(view: &mut View<'_>, want: &FsWant) -> Step<Done> {
         view.set_inode(&inode);
     }
     Ok(Done { seen: vec![(inode, Want::Level(level))], ..Done::default() })
+}
+
+/// The highest limit that a client requests in order to truncate a file of this size: it adds
+/// room to grow to every request. A full cluster grants that much, as a limit takes no space.
+fn truncation_limit(size: u64) -> u64 {
+    if size == 0 { 0 } else { size + size.clamp(FIRST_LIMIT, 1 << 30) }
 }
 
 /// Raises the limit for a file's writer. It recalls nothing and grants nothing, so a writer can
@@ -99,7 +108,9 @@ fn note(view: &mut View<'_>, inode: &mut FsInode, written: &FsWritten) -> Step<(
     }
     inode.change += 1;
     // The times are those of the write. Programs have seen them, and take a later one for a change.
-    inode.ctime = inode.ctime.max(written.ctime);
+    // A ctime in the future came from a wrong clock, and must not hide the writes after it.
+    let replaces = inode.ctime > view.now && written.mtime.is_some();
+    inode.ctime = if replaces { written.ctime } else { inode.ctime.max(written.ctime) };
     inode.mtime = written.mtime.unwrap_or(inode.mtime);
     Ok(())
 }

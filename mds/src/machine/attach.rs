@@ -9,7 +9,9 @@ use crate::view::{Outcome, Stop};
 use nacre_types::mutant;
 use nacre_types::{EntityName, Instant, Outbox};
 use nacre_wire::errno::{EAGAIN, EINVAL, EPERM, ESTALE};
-use nacre_wire::messages::{FS_REDOS_MAX, FsAlive, FsAttach, FsAttached, FsHeld, FsHold};
+use nacre_wire::messages::{
+    FS_REDOS_MAX, FsAlive, FsAttach, FsAttached, FsHeld, FsHold, FsLock, FsLockKind,
+};
 use nacre_wire::{Peer, SessionId};
 use std::collections::BTreeSet;
 
@@ -48,7 +50,12 @@ impl Mds {
             return refuse(out, EPERM, "only clients mount file systems");
         }
         if !rights.read {
-            return refuse(out, EPERM, "its caps do not let it read the file system's data pool");
+            let (entity, pool) = (&from.entity, &self.data_pool);
+            let text = format!(
+                "{entity} lacks the cap 'osd=allow rw pool={pool}' ('allow r' for a read-only mount): \
+                 an administrator grants it with `nacre auth caps {entity}`"
+            );
+            return refuse(out, EPERM, &text);
         }
         if attach.redo.len() > FS_REDOS_MAX {
             return refuse(out, EINVAL, "it claims more early answers than a client may have");
@@ -153,7 +160,9 @@ impl Mds {
         for ino in before.into_iter().filter(|ino| !named.contains(ino)) {
             self.release(ino, id, FsHold::Nothing);
         }
-        for lock in &attach.locks {
+        let read_only = self.sessions.get(&id).is_some_and(|session| session.read_only);
+        let may_hold = |lock: &&FsLock| !read_only || lock.kind != FsLockKind::Write as i32;
+        for lock in attach.locks.iter().filter(may_hold) {
             // One that somebody else has by now is lost, as after any server that was away too
             // long.
             let _ = self.locks.set((id, ATTACH), lock, false);
@@ -163,7 +172,7 @@ impl Mds {
         let message = FsAttached {
             run: self.config.run,
             lease_ms: LEASE.as_millis() as u64,
-            read_only: self.sessions.get(&id).is_some_and(|session| session.read_only),
+            read_only,
             held: answer,
             epoch: self.epoch.0,
             ..FsAttached::default()

@@ -91,6 +91,9 @@ impl Mds {
             return self.repeat(request, out);
         }
         let (read_only, changed) = (session.read_only, session.changed);
+        if read_only && writes(&op) {
+            return self.refuse(request, EROFS, 0);
+        }
         if needs_all_locks(&op) && self.awaits_locks() {
             return self.wait(Wait::Locks, request);
         }
@@ -110,9 +113,6 @@ impl Mds {
                 return self.wait(Wait::Inode(want.ino), request);
             }
             _ => {}
-        }
-        if read_only && writes(&op) {
-            return self.refuse(request, EROFS, 0);
         }
         if self.is_full && takes_space(&op) {
             return self.refuse(request, ENOSPC, 0);
@@ -154,6 +154,7 @@ impl Mds {
         what: impl FnOnce(&mut View<'_>) -> Step<T>,
     ) -> (Step<T>, Outcome, u64) {
         let mut view = View::new(&self.table, &self.holds, session, self.wall_ns, self.hash_key);
+        view.is_full = self.is_full;
         let result = what(&mut view);
         (result, view.outcome, view.batch)
     }
@@ -350,7 +351,8 @@ pub(super) const CUT: u64 = u64::MAX;
 fn writes(op: &FsOp) -> bool {
     match op {
         FsOp::Hold(want) => want.hold == FsHold::Exclusive as i32,
-        FsOp::Give(_) | FsOp::Lock(_) | FsOp::TestLock(_) | FsOp::Cancel(_) | FsOp::Leave(_) => {
+        FsOp::Lock(locking) => locking.lock.kind == FsLockKind::Write as i32,
+        FsOp::Give(_) | FsOp::TestLock(_) | FsOp::Cancel(_) | FsOp::Leave(_) | FsOp::Sync(_) => {
             false
         }
         op => changes(op),
@@ -372,7 +374,6 @@ fn takes_space(op: &FsOp) -> bool {
         FsOp::Make(_) | FsOp::MakeUnnamed(_) | FsOp::Link(_) => true,
         FsOp::Rename(rename) => leaves_whiteout(rename),
         FsOp::SetXattr(set) => set.value.is_some() && !is_system(&set.name),
-        FsOp::Hold(want) => want.limit > 0,
         FsOp::Extend(extend) => extend.limit > 0,
         _ => false,
     }

@@ -88,6 +88,7 @@ pub struct Client {
     /// Why it was not attached.
     pub refused: u32,
     pub silent: bool,
+    pub read_only: bool,
     /// It takes early answers.
     pub early: bool,
     /// Those that are not durable, with their batches.
@@ -108,6 +109,7 @@ pub struct World {
     pub clients: Vec<Client>,
     /// Until when the monitors let the server reply.
     pub speaks_until: Instant,
+    pub is_full: bool,
     mds: Mds,
     run: u64,
     last_connection: u64,
@@ -125,6 +127,7 @@ impl World {
             objects: Objects::default(),
             clients: (0..clients).map(client).collect(),
             speaks_until: Instant::MAX,
+            is_full: false,
             mds: Mds::new(config(1), now),
             run: 1,
             last_connection: 0,
@@ -192,7 +195,7 @@ impl World {
         let client = &self.clients[at];
         let entity = EntityName::Client(format!("c{at}"));
         let from = Peer { session: SessionId(client.connection), entity };
-        let rights = Rights { read: true, write: true };
+        let rights = Rights { read: true, write: !client.read_only };
         self.step(Event::Received { from, seq, client: client.number, rights, message });
     }
 
@@ -272,7 +275,7 @@ impl World {
         self.step(Event::Tick {
             wall_ns: self.now.0 as i64,
             speaks_until: self.speaks_until,
-            is_full: false,
+            is_full: self.is_full,
         });
     }
 
