@@ -1,6 +1,7 @@
 //! What is wrong with the cluster, under the codes that people and dashboards know from Ceph, each
 //! with what to do.
 
+mod fences;
 mod files;
 
 use crate::commands::Context;
@@ -63,6 +64,7 @@ pub(crate) fn checks(state: &Service, context: &Context<'_>) -> Vec<Check> {
     pools(state, context, &mut found);
     pgs(state, context, &mut found);
     files::file_systems(state, context, &mut found);
+    fences::blocklist(state, &mut found);
     found.0
 }
 

@@ -4,6 +4,7 @@ mod answers;
 mod chaos;
 mod crush;
 mod doors;
+mod fences;
 mod garbage;
 mod harness;
 mod osds;

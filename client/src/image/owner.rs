@@ -6,10 +6,13 @@
 //! of that one by one, so each primary of the pool is spoken to before the image counts as taken.
 //! And an owner whose lease has run out by its own clock sends nothing until it has renewed it (see
 //! `Pool::under_lease`).
+//!
+//! The monitors limit the fences of one credential. When they pile up, a silent owner that has lost
+//! several images already is fenced as a whole, which replaces its fences of single images.
 
 use super::{OpenOptions, printable};
 use crate::{ErrorCode, Lease, LockRequest, Object, OpError, Result, concurrent};
-use nacre_maps::Fence;
+use nacre_maps::{Fence, OsdMap};
 use nacre_types::PgId;
 use nacre_wire::op::LockHolder;
 use std::collections::BTreeMap;
@@ -35,6 +38,11 @@ const PLACE_BYTES_MAX: usize = 150;
 const PROCESS_BYTES_MAX: usize = 80;
 /// Primaries that are told of a fence at once.
 const PRIMARIES_AT_ONCE: usize = 64;
+/// Image fences of one credential from which on silent instances are fenced as a whole: a quarter
+/// of the monitors' limit.
+const IMAGE_FENCES_MANY: usize = 250;
+/// Images that a silent instance must have lost before that. One expired lease may be a stall.
+const IMAGES_LOST_MIN: usize = 4;
 
 /// Who else may write to an image while it is open for writing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -139,7 +147,8 @@ pub(super) async fn acquire(
         for holder in holders {
             let owner = ImageOwner::of(&holder)?;
             let here = owner.who == cluster.run_name();
-            match holder.expired || owner.is_over(options.is_over) {
+            let is_silent = holder.expired || owner.is_over(options.is_over);
+            match is_silent {
                 false if shared && holder.shared => {}
                 false if here => {
                     let text = format!("image '{image}' is open in this client already");
@@ -149,7 +158,7 @@ pub(super) async fn acquire(
                 // A former opening here: whoever shuts out itself is of no more use.
                 true if here => take(object, &holder).await?,
                 _ => {
-                    shut_out(object, &owner.who).await.map_err(|error| {
+                    fence(object, &owner.who, is_silent).await.map_err(|error| {
                         let text = format!(
                             "image '{image}' is to be taken over from {owner}, who must be shut out first: {}",
                             error.message
@@ -221,10 +230,32 @@ fn shortened(text: &str, bytes_max: usize) -> &str {
 
 /// After this nothing of the image that the client still has under way takes effect.
 pub(super) async fn shut_out(header: &Object, who: &Fence) -> Result<()> {
+    fence(header, who, false).await
+}
+
+/// Whether to fence a silent instance as a whole, and not only off one more image.
+fn prefers_whole_fence(map: &OsdMap, who: &Fence) -> bool {
+    let all = map.blocklist().keys();
+    let images = all.filter(|set| set.entity == who.entity && set.series.is_some());
+    let lost = images.clone().filter(|set| set.run == who.run).count();
+    map.blocklist().contains_key(who)
+        || lost >= IMAGES_LOST_MIN && images.count() >= IMAGE_FENCES_MANY
+}
+
+/// Fences an owner off the image. One that still renews its lease is never fenced as a whole.
+async fn fence(header: &Object, who: &Fence, is_silent: bool) -> Result<()> {
     let (pool, cluster) = (header.pool(), header.pool().cluster());
     let header = header.id()?;
-    let fence = header.series().map_or_else(|| who.clone(), |image| who.clone().of_series(image));
-    cluster.blocklist_add(&fence, BLOCKLIST_DURATION).await?;
+    let image = header.series().map_or_else(|| who.clone(), |image| who.clone().of_series(image));
+    let is_whole = is_silent && prefers_whole_fence(&*cluster.osdmap().await?, who);
+    let (first, second) = if is_whole { (who, &image) } else { (&image, who) };
+    match cluster.blocklist_add(first, BLOCKLIST_DURATION).await {
+        // Each of the two kinds has a limit of its own.
+        Err(error) if is_silent && error.code == ErrorCode::NotPermitted => {
+            cluster.blocklist_add(second, BLOCKLIST_DURATION).await?;
+        }
+        added => added?,
+    }
     let map = cluster.osdmap().await?;
     let pg_num = map.pool(pool.id()).map_or(0, |pool| pool.pg_num);
     // Of each primary the PG with the most members: one that lacks some may have to wait for them.

@@ -460,6 +460,35 @@ fn an_owner_known_to_be_dead_is_not_waited_for() {
 }
 
 #[test]
+fn a_dead_owner_of_many_images_costs_one_fence_once_fences_pile_up() {
+    for is_dead in [true, false] {
+        let mut fake = Fake::new(1);
+        let (one, two) = (fake.cluster(), fake.add_client(|_| {}));
+        fake.run(async {
+            let (pool_one, pool_two) = (pool(&one).await, pool(&two).await);
+            for earlier in 0..250 {
+                let fence = nacre_maps::Fence::run(one.entity(), 1 << 40 | earlier).of_series("x");
+                two.blocklist_add(&fence, Duration::from_secs(60)).await.unwrap();
+            }
+            let names: Vec<String> = (0..10).map(|at| format!("i{at}")).collect();
+            let mut owned = Vec::new();
+            for name in &names {
+                pool_one.create_image(name, options(8192)).await.unwrap();
+                owned.push(pool_one.open_image(name, OpenOptions::exclusive()).await.unwrap());
+            }
+            for name in &names[1..] {
+                let is_over = is_dead.then_some((|_| true) as fn(&str) -> bool);
+                let taking = OpenOptions { is_over, take_over: true, ..OpenOptions::exclusive() };
+                pool_two.open_image(name, taking).await.unwrap();
+            }
+            assert_eq!(two.blocklist().await.unwrap().len(), 250 + if is_dead { 5 } else { 9 });
+            assert_eq!(owned[9].write(0, "late").await.unwrap_err().code, ErrorCode::Fenced);
+            assert_eq!(owned[0].write(0, "own").await.is_ok(), !is_dead, "a live owner goes on");
+        });
+    }
+}
+
+#[test]
 fn what_somebody_reads_is_not_removed() {
     let mut fake = Fake::new(1);
     let (one, two) = (fake.cluster(), fake.add_client(|_| {}));

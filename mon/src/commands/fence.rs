@@ -16,12 +16,12 @@ use nacre_maps::{Access, Fence, OsdMap};
 use nacre_types::{ClientId, EntityName};
 use nacre_wire::ErrorCode;
 
-const BLOCKLIST_MAX: usize = 10_000;
+pub(crate) const BLOCKLIST_MAX: usize = 10_000;
 const SECONDS_DEFAULT: u64 = 3_600;
 /// Longest fence of a client without a right on the monitors: a day outlives every packet.
 pub(crate) const SECONDS_MAX: u64 = 24 * 3600;
-/// Most fences on the runs of one entity that are set this way: one client cannot use up the
-/// blocklist of all.
+/// Most fences of whole instances of one entity that are set this way, and most fences of single
+/// images: one client cannot use up the blocklist of all.
 pub(crate) const RUNS_MAX: usize = 1000;
 
 /// Shuts somebody out; until when, as wall milliseconds. A fence is never shortened, least of all
@@ -56,11 +56,23 @@ pub(crate) fn refuse_deposed(
 pub(super) fn add(draft: &mut Draft<'_>, order: &Add) -> Result<Done<Fenced>, Failure> {
     let who = &order.client.0;
     let seconds = order.expire.unwrap_or(SECONDS_DEFAULT);
-    if draft.state.osdmap.blocklist().len() + draft.step.blocklist.len() >= BLOCKLIST_MAX {
+    let map = &draft.state.osdmap;
+    // A fence of a whole instance makes its fences of single images redundant.
+    let until_ms = draft.at_ms.saturating_add(seconds.saturating_mul(1000));
+    let is_redundant = |&(set, &ends): &(&Fence, &u64)| {
+        let is_extended = draft.step.blocklist.contains_key(set);
+        who.run.is_some() && set != who && who.covers(set) && ends <= until_ms && !is_extended
+    };
+    let redundant: Vec<Fence> =
+        map.blocklist().iter().filter(is_redundant).map(|(set, _)| set.clone()).collect();
+    let grows = redundant.is_empty() && !map.blocklist().contains_key(who);
+    let added = draft.step.blocklist.values().flatten().count();
+    if grows && map.blocklist().len() + added >= BLOCKLIST_MAX {
         return Err(Failure::invalid(format!(
             "{BLOCKLIST_MAX} clients are blocked already: remove some"
         )));
     }
+    redundant.into_iter().for_each(|fence| draft.blocklist(fence, None));
     let until_ms = shut_out(draft, who, seconds);
     Ok(Done::new(format!("{who} is blocked for {seconds} s")).with(Fenced { until_ms }))
 }
@@ -111,8 +123,12 @@ pub(super) fn permits(
     if order.expire.is_some_and(|seconds| seconds > SECONDS_MAX) {
         return refuse(format!("{entity} may block {who} for {SECONDS_MAX} s at most"));
     }
-    let runs = runs(&service.osdmap, &who.entity);
-    if runs >= RUNS_MAX {
+    // The two kinds are counted apart, so that either is left when the other is used up.
+    let fences = service.osdmap.blocklist();
+    let is_alike =
+        |set: &&Fence| set.entity == who.entity && set.series.is_some() == who.series.is_some();
+    let runs = fences.keys().filter(is_alike).count();
+    if runs >= RUNS_MAX && !fences.contains_key(who) {
         return refuse(format!(
             "{runs} runs of {} are blocked already: an administrator removes some with `nacre osd blocklist rm`",
             who.entity
