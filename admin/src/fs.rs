@@ -140,3 +140,17 @@ pub struct Beacon {
     #[serde(default)]
     pub stopping: bool,
 }
+
+/// The present problems of a metadata server, one sentence each. The server repeats it while it
+/// has any. It is no part of the beacon, which older monitors would then refuse.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Report {
+    /// As in the beacon.
+    pub instance: u64,
+    /// File systems that it cannot load or write.
+    pub failed: Vec<String>,
+    /// Clients that it cannot evict because the monitors refuse the fence.
+    pub unfenced: Vec<String>,
+    /// Clients that do not release a recalled capability.
+    pub unreleased: Vec<String>,
+}

@@ -12,6 +12,7 @@ pub mod crush;
 pub mod explain;
 pub mod fence;
 pub mod fs;
+pub mod fs_clients;
 pub mod host;
 pub mod mon;
 pub mod osd;

@@ -132,6 +132,7 @@ commands! {
         "fs ls"                            READ  MUM FsLs(fs::Ls) -> fs::FileSystems;
         "fs status"                        READ  MUM FsStatus(fs::Status) -> fs::Standing;
         "mds beacon"                       READ  MUM MdsBeacon(fs::Beacon) -> ();
+        "mds report"                       READ  MUM MdsReport(fs::Report) -> ();
     }
     /// Commands that change the cluster's state.
     Change {

@@ -67,6 +67,19 @@ impl Table {
     }
 }
 
+/// Untrusted text for one line: control characters are escaped, and what follows the first
+/// `bytes_max` bytes becomes `...`.
+pub fn printable(text: &str, bytes_max: usize) -> String {
+    let mut shown = String::new();
+    for c in text.chars() {
+        if shown.len() >= bytes_max {
+            return shown + "...";
+        }
+        if c.is_control() { shown.extend(c.escape_default()) } else { shown.push(c) }
+    }
+    shown
+}
+
 /// Text in lines of at most 80 columns, each behind that many spaces.
 pub fn wrapped(text: &str, indent: usize) -> String {
     let mut lines = vec![" ".repeat(indent)];

@@ -1,6 +1,7 @@
 //! A server's whole work: it shows the monitors that it is there, and serves what they give to it.
 
 use crate::machine::Config;
+use crate::report::Reporter;
 use crate::serve::{Term, serve};
 use crate::storage::Storage;
 use nacre_client::{Beacons, Cluster, Duty, ErrorCode, OpError};
@@ -8,10 +9,17 @@ use nacre_types::{Epoch, Instant};
 use nacre_wire::messages::LogLevel;
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::{Context, Poll};
+use std::task::Poll;
+use std::time::Duration;
+
+/// Pause before a file system that could not be loaded is tried again.
+const LOAD_RETRY: Duration = Duration::from_secs(2);
+/// After all its file systems have failed for this long, a server leaves them to a standby.
+const STEP_DOWN_AFTER: Duration = Duration::from_secs(10);
 
 /// Where a server writes what happens.
 pub type Log = Rc<dyn Fn(LogLevel, &str)>;
@@ -21,7 +29,7 @@ pub type Log = Rc<dyn Fn(LogLevel, &str)>;
 pub enum Ended {
     /// The monitors have shut it out: another has its file systems.
     ShutOut(OpError),
-    /// A file system cannot be served, and why.
+    /// It can serve none of its file systems, and why. A standby may be able to.
     Failed(String),
 }
 
@@ -29,7 +37,7 @@ pub enum Ended {
 struct Served {
     run: u64,
     speaks_until: Rc<Cell<Instant>>,
-    work: Pin<Box<dyn Future<Output = String>>>,
+    work: Pin<Box<dyn Future<Output = Infallible>>>,
 }
 
 /// Works until the run is over. `told` hears of each beacon whether it was answered. Dropping it is
@@ -42,6 +50,8 @@ pub async fn attend(
     mut told: impl FnMut(&Result<(), OpError>),
 ) -> Ended {
     let mut served: BTreeMap<u32, Served> = BTreeMap::new();
+    let reporter = Rc::new(Reporter::new(log));
+    let mut reporting = Box::pin(reporter.run(cluster, beacons));
     let mut beat = Box::pin(beacons.beat());
     let epoch = || cluster.current_fsmap().map_or(Epoch::ZERO, |map| map.epoch);
     let mut changed = Box::pin(cluster.fsmap_after(epoch(), None));
@@ -65,20 +75,35 @@ pub async fn attend(
             if !looks {
                 break;
             }
-            look(cluster, beacons, cache_bytes_max, &log, &mut served);
+            look(cluster, beacons, cache_bytes_max, &reporter, &mut served);
+            if let Some(why) = reason_to_step_down(cluster, &reporter, &served) {
+                return Poll::Ready(Ended::Failed(why));
+            }
         }
-        poll_served(&mut served, cx).map(Ended::Failed)
+        for served in served.values_mut() {
+            let Poll::Pending = served.work.as_mut().poll(cx);
+        }
+        let Poll::Pending = reporting.as_mut().poll(cx);
+        Poll::Pending
     })
     .await
 }
 
-fn poll_served(served: &mut BTreeMap<u32, Served>, cx: &mut Context<'_>) -> Poll<String> {
-    for (fs, served) in served {
-        if let Poll::Ready(why) = served.work.as_mut().poll(cx) {
-            return Poll::Ready(format!("file system {fs} cannot be served: {why}"));
-        }
+/// The cause may lie with this server: its version, or its caps. It steps down only if that
+/// interrupts no file system that works.
+fn reason_to_step_down(
+    cluster: &Cluster,
+    reporter: &Reporter,
+    served: &BTreeMap<u32, Served>,
+) -> Option<String> {
+    let mut reason = None;
+    for &fs in served.keys() {
+        let failure = reporter.failure(fs);
+        reason = Some(failure.filter(|(since, _)| cluster.now() >= *since + STEP_DOWN_AFTER)?.1);
     }
-    Poll::Pending
+    let map = cluster.current_fsmap()?;
+    let mut servers = map.servers.iter();
+    reason.filter(|_| servers.any(|(name, info)| map.served_by(name, info.instance).count() == 0))
 }
 
 /// Begins what is new, ends what is over, and lets all others speak on.
@@ -86,11 +111,14 @@ fn look(
     cluster: &Cluster,
     beacons: &Beacons,
     cache_bytes_max: usize,
-    log: &Log,
+    reporter: &Rc<Reporter>,
     served: &mut BTreeMap<u32, Served>,
 ) {
     let duties = beacons.duties();
-    served.retain(|&fs, served| duties.iter().any(|d| (d.fs, d.run) == (fs, served.run)));
+    let is_over = |&fs: &u32, served: &mut Served| {
+        !duties.iter().any(|duty| (duty.fs, duty.run) == (fs, served.run))
+    };
+    served.extract_if(.., is_over).for_each(|(fs, _)| reporter.forget(fs));
     for duty in duties {
         let until = duty.last_answered_beacon_sent_at + Duty::HOLDS;
         let served = served.entry(duty.fs).or_insert_with(|| {
@@ -106,20 +134,31 @@ fn look(
                 hash_key,
                 cache_bytes_max,
             };
-            let term = Term { config, speaks_until: until };
-            let work = Box::pin(open_and_serve(cluster, term, log.clone()));
+            let map = cluster.current_fsmap();
+            let name = map.and_then(|map| Some(map.file_systems.get(&duty.fs)?.name.clone()));
+            let term = Term { name: name.unwrap_or_default(), config, speaks_until: until };
+            let work = Box::pin(keep_serving(cluster, term, reporter.clone()));
             Served { run: duty.run, speaks_until, work }
         });
         served.speaks_until.set(until);
     }
 }
 
-async fn open_and_serve(cluster: Cluster, term: Term, log: Log) -> String {
+/// Serves one file system. If that cannot be loaded, it reports why and tries again.
+async fn keep_serving(cluster: Cluster, term: Term, reporter: Rc<Reporter>) -> Infallible {
+    loop {
+        let why = open_and_serve(&cluster, &term, &reporter).await;
+        reporter.fail(term.config.fs, &term.name, cluster.now(), &why);
+        cluster.sleep(LOAD_RETRY).await;
+    }
+}
+
+async fn open_and_serve(cluster: &Cluster, term: &Term, reporter: &Reporter) -> String {
     let fs = term.config.fs;
     let Some(map) = cluster.current_fsmap() else { return "there is no fsmap".into() };
     let Some(info) = map.file_systems.get(&fs) else { return "it does not exist".into() };
-    match Storage::open(&cluster, info, fs).await {
-        Ok(storage) => serve(&cluster, &storage, term, |level, text| log(level, text)).await,
+    match Storage::open(cluster, info, fs).await {
+        Ok(storage) => serve(cluster, &storage, term, reporter).await,
         Err(error) => error.to_string(),
     }
 }

@@ -35,6 +35,15 @@ pub enum Event {
         rights: Rights,
         message: Message,
     },
+    /// An administrator's command.
+    Admin {
+        from: Peer,
+        seq: u64,
+        rights: Rights,
+        /// The sender has the cap `mon=allow rw`.
+        is_admin: bool,
+        json: String,
+    },
     Closed(SessionId),
     /// A task has ended.
     Done {
@@ -62,7 +71,12 @@ pub enum Effect {
         level: LogLevel,
         text: String,
     },
-    /// It cannot go on, and why.
+    /// A line for the server's own log and for the cluster log.
+    ClusterLog {
+        level: LogLevel,
+        text: String,
+    },
+    /// It cannot start, and why. It has written nothing.
     Stop(String),
 }
 
@@ -99,6 +113,14 @@ pub enum Task {
         entity: EntityName,
         client: u64,
     },
+}
+
+impl Task {
+    /// Whether the file system stands still until this is done.
+    pub(crate) fn is_metadata_write(&self) -> bool {
+        use Task::{RemoveObject, Save, WriteHead, WriteJournal};
+        matches!(self, WriteHead(_) | WriteJournal { .. } | Save { .. } | RemoveObject(_))
+    }
 }
 
 /// What a `Task` brought; it comes back in `Event::Done`.

@@ -30,6 +30,8 @@ pub struct Holds {
     by_inode: BTreeMap<u64, BTreeMap<u64, Held>>,
     counts: BTreeMap<u64, usize>,
     contended: BTreeMap<u64, Instant>,
+    /// When each open recall was sent, by inode and session.
+    recalls: BTreeMap<(u64, u64), Instant>,
     last_grant: u64,
     /// Sessions that have not come back since this server took over: what they hold is unknown.
     absent: BTreeSet<u64>,
@@ -134,6 +136,9 @@ impl Holds {
         let Some(held) = holders.get_mut(&session) else { return };
         held.level = held.level.min(level);
         held.recalled = held.recalled.filter(|&asked| held.level > asked);
+        if held.recalled.is_none() {
+            self.recalls.remove(&(ino, session));
+        }
         if held.level == FsHold::Nothing {
             holders.remove(&session);
             if holders.is_empty() {
@@ -157,6 +162,7 @@ impl Holds {
     pub fn renew(&mut self, ino: u64, session: u64, level: FsHold) -> u64 {
         if let Some(held) = self.by_inode.get_mut(&ino).and_then(|all| all.get_mut(&session)) {
             held.recalled = None;
+            self.recalls.remove(&(ino, session));
         }
         self.grant(ino, session, level).1
     }
@@ -171,6 +177,7 @@ impl Holds {
         let held = self.by_inode.get_mut(&ino).and_then(|holders| holders.get_mut(&session));
         let held = held.filter(|held| held.recalled.is_none_or(|asked| asked > level))?;
         held.recalled = Some(level);
+        self.recalls.entry((ino, session)).or_insert(now);
         Some(held.grant)
     }
 
@@ -180,6 +187,22 @@ impl Holds {
             holders.get(&session).is_some_and(|held| held.level > above)
         };
         self.by_inode.iter().filter(|(_, holders)| held(holders)).map(|(&ino, _)| ino).collect()
+    }
+
+    /// Every open recall: the inode, the session, and when it was sent.
+    pub fn recalls(&self) -> impl Iterator<Item = (u64, u64, Instant)> {
+        self.recalls.iter().map(|(&(ino, session), &since)| (ino, session, since))
+    }
+
+    /// The inodes that are held `Exclusive`, by session.
+    pub fn writers(&self) -> BTreeMap<u64, Vec<u64>> {
+        let mut writers: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
+        for (&ino, holders) in &self.by_inode {
+            for (&session, _) in holders.iter().filter(|one| one.1.level == FsHold::Exclusive) {
+                writers.entry(session).or_default().push(ino);
+            }
+        }
+        writers
     }
 
     /// Panics if an inode is held `Exclusive` by one session and at least `Shared` by another (F3).

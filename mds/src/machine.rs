@@ -10,14 +10,20 @@
 //! An answer waits for the changes of others that it has read, for earlier answers to the same
 //! client, and for its own changes unless it is an early one ([`early`]).
 
+mod admin;
 mod attach;
 mod early;
 mod evict;
 mod holding;
+mod losses;
+mod naming;
+mod problems;
 mod purge;
 mod requests;
 mod settle;
 mod start;
+
+pub use problems::Problems;
 
 use crate::event::{Answer, Effect, Event, Task};
 use crate::holds::Holds;
@@ -123,6 +129,8 @@ struct Outgoing {
 #[derive(Debug)]
 pub struct Mds {
     config: Config,
+    /// The name of the file system.
+    name: String,
     /// The name of the pool whose caps decide who may mount.
     data_pool: String,
     now: Instant,
@@ -152,6 +160,11 @@ pub struct Mds {
     sessions: BTreeMap<u64, Session>,
     attaching: BTreeMap<u64, Attaching>,
     evictions: BTreeMap<u64, evict::Eviction>,
+    /// The writer of each file that the replayed journal names, until all clients have reconnected.
+    former_writers: BTreeMap<u64, u64>,
+    losses: losses::Losses,
+    /// Replies and log lines that wait for the paths of their files.
+    naming: Vec<naming::Job>,
     /// Rows of answers that have arrived: they go with the next batch.
     obsolete: Vec<Bytes>,
     connections: BTreeMap<SessionId, u64>,
@@ -180,6 +193,7 @@ impl Mds {
     /// A server that begins by reading what the one before has left.
     pub fn new(config: Config, now: Instant) -> Mds {
         Mds {
+            name: config.fs.to_string(),
             data_pool: "DATA_POOL".into(),
             now,
             wall_base: 0,
@@ -203,6 +217,9 @@ impl Mds {
             sessions: BTreeMap::new(),
             attaching: BTreeMap::new(),
             evictions: BTreeMap::new(),
+            former_writers: BTreeMap::new(),
+            losses: losses::Losses::default(),
+            naming: Vec::new(),
             obsolete: Vec::new(),
             connections: BTreeMap::new(),
             holds: Holds::of_run(config.run),
@@ -223,9 +240,9 @@ impl Mds {
         }
     }
 
-    /// Names the data pool, for messages about missing caps.
-    pub fn with_data_pool(self, name: &str) -> Mds {
-        Mds { data_pool: name.into(), ..self }
+    /// Names the file system and its data pool, for messages.
+    pub fn with_names(self, name: &str, data_pool: &str) -> Mds {
+        Mds { name: name.into(), data_pool: data_pool.into(), ..self }
     }
 
     /// Whether it answers requests.
@@ -279,7 +296,7 @@ impl Mds {
             (Purpose::Forgotten, _) => {}
             (Purpose::Purge(purging), _) => self.purged(purging),
             (Purpose::Cut(ino), _) => self.was_cut(ino, out),
-            (Purpose::Evict(session), Answer::Epoch(epoch)) => self.fenced(session, epoch),
+            (Purpose::Evict(session), Answer::Epoch(epoch)) => self.fenced(session, epoch, out),
             (purpose, answer) => unreachable!("{purpose:?} is answered by {answer:?}"),
         }
     }
@@ -445,9 +462,14 @@ impl Machine for Mds {
                     self.start_task(Purpose::Start, Task::ReadHead, out);
                 }
                 self.look_at_sessions(out);
+                self.log_losses(out);
+                self.continue_naming(out);
             }
             Event::Received { from, seq, client, rights, message } => {
                 self.received(&from, seq, client, rights, message, out);
+            }
+            Event::Admin { from, seq, rights, is_admin, json } => {
+                self.admin(&from, seq, rights, is_admin, &json, out);
             }
             Event::Closed(connection) => self.closed(connection),
             Event::Done { task, result } => self.done(task, result, out),

@@ -1,7 +1,8 @@
 //! Drives the machine as a client of the cluster: packets, time and the ends of tasks go in.
 
-use crate::event::{Answer, Effect, Event};
+use crate::event::{Answer, Effect, Event, Task};
 use crate::machine::{Config, Mds};
+use crate::report::Reporter;
 use crate::storage::Storage;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
@@ -9,41 +10,50 @@ use nacre_client::fs::Service;
 use nacre_client::{Cluster, Heard};
 use nacre_maps::Flag;
 use nacre_types::{Instant, Machine as _, Outbox};
-use nacre_wire::messages::LogLevel;
+use nacre_wire::{Message, Packet};
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 /// Packets taken before other tasks get their turn.
 const PACKETS_PER_TURN: usize = 64;
+/// How often the machine's problems are collected.
+const PROBLEMS_PERIOD: Duration = Duration::from_secs(1);
+/// Pause before a metadata write that failed is repeated.
+const WRITE_RETRY: Duration = Duration::from_secs(1);
 
 /// What a server has to know besides its file system.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Term {
+    /// The file system's name.
+    pub name: String,
     pub config: Config,
     /// Until when it may speak: moved on whenever the monitors say that it still serves.
     pub speaks_until: Rc<Cell<Instant>>,
 }
 
-type Running = Pin<Box<dyn Future<Output = (u64, Result<Answer, String>)>>>;
+type Running<'a> = Pin<Box<dyn Future<Output = (u64, Result<Answer, String>)> + 'a>>;
 
-/// Serves a file system until it cannot any more, and says why. Dropping it is a crash, which loses
-/// nothing that was answered.
+/// Serves a file system. It returns only if that cannot be loaded, and says why. Dropping it is a
+/// crash, which loses nothing that was answered.
 pub(crate) async fn serve(
     cluster: &Cluster,
     storage: &Storage,
-    term: Term,
-    log: impl Fn(LogLevel, &str),
+    term: &Term,
+    reporter: &Reporter,
 ) -> String {
     // What this server reads tells the OSDs of that epoch.
     if let Err(error) = cluster.wait_for_map(term.config.fenced_in).await {
         return error.to_string();
     }
     let service = Service::open(cluster, term.config.fs);
-    let mut mds = Mds::new(term.config, cluster.now()).with_data_pool(storage.data_pool());
-    let mut tasks: FuturesUnordered<Running> = FuturesUnordered::new();
+    let mut mds =
+        Mds::new(term.config.clone(), cluster.now()).with_names(&term.name, storage.data_pool());
+    let (mut was_active, mut problems_at) = (false, cluster.now());
+    let mut tasks: FuturesUnordered<Running<'_>> = FuturesUnordered::new();
     let mut out = Outbox::new();
     let until = |at: Instant| Box::pin(cluster.sleep(at.since(cluster.now())));
     let mut tick_at = cluster.now();
@@ -63,12 +73,20 @@ pub(crate) async fn serve(
                 Effect::Send { to, seq, message } => service.send(to, seq, message),
                 Effect::Close(session) => service.close(session),
                 Effect::Start { task, what } => {
-                    let storage = storage.clone();
-                    tasks.push(Box::pin(async move { (task, storage.carry_out(what).await) }));
+                    let work = carry_out(cluster, storage, term, reporter, what);
+                    tasks.push(Box::pin(async move { (task, work.await) }));
                 }
-                Effect::Log { level, text } => log(level, &text),
+                Effect::Log { level, text } => reporter.log(level, &text),
+                Effect::ClusterLog { level, text } => reporter.cluster_log(level, &text),
                 Effect::Stop(why) => return why,
             }
+        }
+        if mds.is_active() && !std::mem::replace(&mut was_active, true) {
+            reporter.recover(term.config.fs);
+        }
+        if cluster.now() >= problems_at {
+            problems_at = cluster.now() + PROBLEMS_PERIOD;
+            reporter.set_problems(term.config.fs, mds.problems());
         }
         if let Some(at) = mds.next_deadline().filter(|&at| at < tick_at) {
             (tick_at, pause) = (at, until(at));
@@ -92,8 +110,42 @@ pub(crate) async fn serve(
     }
 }
 
+/// Runs a task. A metadata write that fails is reported and repeated: the file system waits for
+/// it, and the server's other file systems go on.
+async fn carry_out(
+    cluster: &Cluster,
+    storage: &Storage,
+    term: &Term,
+    reporter: &Reporter,
+    task: Task,
+) -> Result<Answer, String> {
+    let mut has_failed = false;
+    loop {
+        match storage.carry_out(&task).await {
+            Err(why) if task.is_metadata_write() => {
+                reporter.fail(term.config.fs, &term.name, cluster.now(), &why);
+                has_failed = true;
+                cluster.sleep(WRITE_RETRY).await;
+            }
+            result => {
+                if has_failed {
+                    reporter.recover(term.config.fs);
+                }
+                return result;
+            }
+        }
+    }
+}
+
 fn event_of(storage: &Storage, heard: Heard) -> Event {
     match heard {
+        Heard::Packet {
+            from,
+            packet: Packet { message: Message::FsAdmin(admin), request, .. },
+        } => {
+            let (rights, is_admin) = (storage.rights(&from.entity), storage.is_admin(&from.entity));
+            Event::Admin { from, seq: request.seq, rights, is_admin, json: admin.json }
+        }
         Heard::Packet { from, packet } => Event::Received {
             rights: storage.rights(&from.entity),
             from,

@@ -54,6 +54,8 @@ pub struct Session {
     pub evicted: bool,
     /// It may look, and change nothing.
     pub read_only: bool,
+    /// It has had the right to write at some time, so it may have data to lose.
+    pub was_writable: bool,
 }
 
 impl Session {
@@ -73,7 +75,14 @@ impl Session {
             wanted: false,
             evicted: false,
             read_only: false,
+            was_writable: false,
         }
+    }
+
+    /// Applies what its caps allow now.
+    pub fn set_writable(&mut self, is_writable: bool) {
+        self.read_only = !is_writable;
+        self.was_writable |= is_writable;
     }
 
     /// Whether what it keeps without having the right to change it may count at the client.

@@ -55,10 +55,17 @@ impl Storage {
         Rights { read: may(Access::READ), write: may(Access::WRITE) }
     }
 
+    /// Whether somebody may change the cluster through the monitors, as an administrator may.
+    pub fn is_admin(&self, entity: &EntityName) -> bool {
+        let access = Access { read: true, write: true, execute: false };
+        let map = self.cluster.authmap();
+        map.is_some_and(|map| map.caps(entity, "mon").is_some_and(|c| c.allow_anywhere(access)))
+    }
+
     /// Does it, however long that takes. An error is for good.
-    pub async fn carry_out(&self, task: Task) -> Result<Answer, String> {
+    pub async fn carry_out(&self, task: &Task) -> Result<Answer, String> {
         loop {
-            match self.once(&task).await {
+            match self.once(task).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) if is_passing(error.code) => self.cluster.sleep(PAUSE).await,
                 Err(error) => return Err(error.message),
@@ -161,5 +168,6 @@ fn done(result: Result<(), OpError>) -> Result<Answer, OpError> {
 /// Whether it may go away by itself, or once somebody has done something about it.
 fn is_passing(code: ErrorCode) -> bool {
     use ErrorCode::*;
-    matches!(code, NoSpace | QuotaExceeded | TryAgain | TimedOut | NoQuorum)
+    // A fenced server is no reason to fail a request: its next beacon ends this instance.
+    matches!(code, NoSpace | QuotaExceeded | TryAgain | TimedOut | NoQuorum | Fenced)
 }

@@ -1,11 +1,13 @@
 //! The machine over a simulated object store: whatever it is asked, and whenever it dies, what was
 //! answered is what a plain tree in memory says.
 
+mod admin;
 mod claims;
 mod crashes;
 mod evictions;
 mod holding;
 mod limits;
+mod losses;
 mod tree;
 mod whiteouts;
 mod world;

@@ -40,6 +40,7 @@ pub(crate) const COMMAND_BYTES_MAX: usize = 5 << 20;
 /// What a handler may look at besides the state.
 pub(crate) struct Context<'a> {
     pub now: Instant,
+    pub wall_ms: u64,
     /// What this leader knows from reports.
     pub memory: &'a Memory,
     pub quorum: QuorumView,
@@ -135,6 +136,7 @@ pub(crate) fn look(
         Question::FsStatus(asked) => told(asked, &fs::status(state, context, asked)?),
         // The leader has taken it in by now: see `Leader::hear`.
         Question::MdsBeacon(asked) => told(asked, &()),
+        Question::MdsReport(asked) => told(asked, &()),
     }
 }
 

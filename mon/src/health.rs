@@ -64,6 +64,9 @@ pub(crate) fn checks(state: &Service, context: &Context<'_>) -> Vec<Check> {
     pools(state, context, &mut found);
     pgs(state, context, &mut found);
     files::file_systems(state, context, &mut found);
+    files::standbys(state, context, &mut found);
+    files::reported(state, context, &mut found);
+    files::losses(state, context, &mut found);
     fences::blocklist(state, &mut found);
     found.0
 }

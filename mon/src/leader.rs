@@ -11,6 +11,7 @@
 //! again.
 
 mod failure;
+mod mds_reports;
 pub(crate) mod mds_work;
 mod memory;
 mod osd_work;
@@ -489,6 +490,7 @@ impl<'a> Frame<'a> {
     ) -> Context<'a> {
         Context {
             now: self.now,
+            wall_ms: self.wall_ms,
             memory,
             quorum: self.quorum.clone(),
             version: self.version,

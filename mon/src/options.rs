@@ -71,6 +71,8 @@ pub const OPTIONS: &[ConfigOption] = options! {
         "Whether pools without a second copy may be made.";
     mon_max_pg_per_osd ["mon"] number(1, 10_000), "1000",
         "PG copies per OSD that a new pool may bring the OSDs to.";
+    mon_mds_standby_wanted ["mon"] number(0, 100), "1",
+        "Idle metadata servers below which health warns while there is a file system; 0 for never.";
     osd_pool_default_size ["mon"] number(1, 10), "3",
         "Copies of a new pool.";
     osd_pool_default_min_size ["mon"] number(0, 10), "0",

@@ -5,6 +5,7 @@ mod chaos;
 mod crush;
 mod doors;
 mod fences;
+mod file_health;
 mod garbage;
 mod harness;
 mod osds;

@@ -90,7 +90,7 @@ impl Mds {
         let session = self.sessions.get_mut(&id).expect("it was found or begun");
         session.connection = Some(from.session);
         session.heard = self.now;
-        session.read_only = !rights.write;
+        session.set_writable(rights.write);
         session.place.clone_from(&attach.place);
         // All that was not answered is asked again, and what was on its way is void.
         session.waiting.clear();
@@ -199,6 +199,7 @@ impl Mds {
         if !self.holds.any_absent() {
             self.wake(Wait::Reclaim);
             self.purges.look_at_all();
+            self.former_writers.clear();
         }
     }
 
@@ -247,7 +248,7 @@ impl Mds {
         };
         if self.now < self.speaks_until {
             session.heard = self.now;
-            session.read_only = !rights.write;
+            session.set_writable(rights.write);
             session.wanted = false;
             let alive = FsAlive { durable: self.durable, ..alive };
             out.push(Effect::Send { to: from.session, seq: 0, message: alive.into() });

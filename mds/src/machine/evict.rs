@@ -7,14 +7,18 @@
 //!  Refused: only requests for what this client holds wait
 //! ```
 
+use super::admin::Caller;
 use super::{Effect, Mds, Purpose, Wait};
 use crate::event::Task;
 use nacre_types::{Epoch, Instant, Outbox};
+use nacre_wire::ErrorCode;
 use nacre_wire::messages::LogLevel;
 use std::time::Duration;
 
 /// Pause before the server repeats a fence request that the monitors refused.
 const FENCE_RETRY: Duration = Duration::from_secs(5);
+/// Commands that may wait for one eviction.
+const CALLERS_MAX: usize = 16;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum State {
@@ -29,6 +33,8 @@ pub(super) struct Eviction {
     state: State,
     /// Why the monitors last refused the fence.
     pub(super) refusal: Option<String>,
+    /// Administrators' commands that wait for the result.
+    callers: Vec<Caller>,
 }
 
 impl Mds {
@@ -39,12 +45,26 @@ impl Mds {
         if let Some(connection) = session.connection.take() {
             out.push(Effect::Close(connection));
         }
-        let text = format!("{} at {} {why}: it is shut out", session.entity, session.place);
-        out.push(Effect::Log { level: LogLevel::Warning, text });
+        let text = format!("evicting {}, which {why}", self.describe(id));
+        out.push(Effect::ClusterLog { level: LogLevel::Warning, text });
+        self.log_eviction_loss(id, out);
         self.attaching.remove(&id);
         self.locks.cancel_all(id);
-        self.evictions.insert(id, Eviction { state: State::Requested, refusal: None });
+        let eviction = Eviction { state: State::Requested, refusal: None, callers: Vec::new() };
+        self.evictions.insert(id, eviction);
         self.request_fence(id, out);
+    }
+
+    /// Replies to `caller` when the session has ended, or when the next fence request is refused.
+    pub(super) fn await_eviction(&mut self, id: u64, caller: Caller, out: &mut Outbox<Effect>) {
+        let Some(eviction) = self.evictions.get_mut(&id) else { return };
+        if eviction.callers.len() >= CALLERS_MAX {
+            return caller.refuse(ErrorCode::TryAgain, "that client is being evicted already", out);
+        }
+        eviction.callers.push(caller);
+        if matches!(eviction.state, State::Refused { .. }) {
+            self.request_fence(id, out);
+        }
     }
 
     fn request_fence(&mut self, id: u64, out: &mut Outbox<Effect>) {
@@ -55,15 +75,17 @@ impl Mds {
     }
 
     pub(super) fn fence_refused(&mut self, id: u64, why: String, out: &mut Outbox<Effect>) {
+        let client = self.describe(id);
         let (Some(eviction), Some(session)) =
             (self.evictions.get_mut(&id), self.sessions.get_mut(&id))
         else {
             return;
         };
         eviction.state = State::Refused { retry_at: self.now + FENCE_RETRY };
+        let text = format!("cannot fence {client}: {why}");
+        eviction.callers.drain(..).for_each(|caller| caller.refuse(ErrorCode::Busy, &text, out));
         if eviction.refusal.is_none() {
-            let text = format!("cannot fence {} at {}: {why}", session.entity, session.place);
-            out.push(Effect::Log { level: LogLevel::Error, text });
+            out.push(Effect::ClusterLog { level: LogLevel::Error, text });
         }
         eviction.refusal = Some(why);
         // Other clients stop waiting for its unsafe requests. The journal says so before their
@@ -74,21 +96,26 @@ impl Mds {
         self.wake(Wait::Locks);
     }
 
-    pub(super) fn fenced(&mut self, id: u64, epoch: Epoch) {
+    pub(super) fn fenced(&mut self, id: u64, epoch: Epoch, out: &mut Outbox<Effect>) {
         self.epoch = self.epoch.max(epoch);
-        self.evictions.insert(id, Eviction { state: State::Fenced, refusal: None });
+        let Some(eviction) = self.evictions.get_mut(&id) else { return };
+        (eviction.state, eviction.refusal) = (State::Fenced, None);
         for ino in self.locks.end_session(id) {
             self.grant_locks(ino);
         }
-        self.finish_eviction(id);
+        self.finish_eviction(id, out);
     }
 
     /// A fence does not stop reads from the client's cache. Only the end of its lease does.
-    fn finish_eviction(&mut self, id: u64) {
-        if self.sessions.get(&id).is_none_or(|session| !session.has_lease(self.now)) {
-            self.evictions.remove(&id);
-            self.end_session(id);
+    fn finish_eviction(&mut self, id: u64, out: &mut Outbox<Effect>) {
+        if self.sessions.get(&id).is_some_and(|session| session.has_lease(self.now)) {
+            return;
         }
+        let text = format!("evicted {}", self.describe(id));
+        for caller in self.evictions.remove(&id).into_iter().flat_map(|one| one.callers) {
+            caller.reply(ErrorCode::Ok, &text, String::new(), out);
+        }
+        self.end_session(id);
     }
 
     pub(super) fn continue_evictions(&mut self, out: &mut Outbox<Effect>) {
@@ -97,7 +124,7 @@ impl Mds {
         for (id, state) in states {
             match state {
                 State::Refused { retry_at } if retry_at <= self.now => self.request_fence(id, out),
-                State::Fenced => self.finish_eviction(id),
+                State::Fenced => self.finish_eviction(id, out),
                 State::Requested | State::Refused { .. } => {}
             }
         }

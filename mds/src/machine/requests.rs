@@ -81,8 +81,8 @@ impl Mds {
         if session.evicted {
             return;
         }
-        if let FsOp::Lost(_) = &op {
-            return self.reply(request, FsReply::default(), 0);
+        if let FsOp::Lost(lost) = &op {
+            return self.receive_loss(request, lost);
         }
         if self.is_reclaiming() {
             return self.wait(Wait::Reclaim, request);

@@ -80,7 +80,7 @@ impl Mds {
                 self.table.loaded(place, rows);
                 self.next_object(&mut starting, out);
             }
-            (Step::NewHead, _) => return self.started(&starting, out),
+            (Step::NewHead, _) => return self.started(out),
             (step, answer) => unreachable!("{step:?} is answered by {answer:?}"),
         }
         self.starting = Some(starting);
@@ -129,6 +129,7 @@ impl Mds {
                 Changed::Gone => self.table.end(place),
                 Changed::Rows(rows) => {
                     for (key, value) in rows {
+                        self.note_writer(place, &key, value.as_ref());
                         self.table.change(place, key, value);
                     }
                 }
@@ -137,9 +138,29 @@ impl Mds {
         goes_on
     }
 
+    /// Remembers who was writing a file, in case that client never reconnects.
+    fn note_writer(&mut self, place: Place, key: &[u8], value: Option<&Bytes>) {
+        let (Place::Inodes(_), Ok(ino)) = (place, key.try_into().map(u64::from_be_bytes)) else {
+            return;
+        };
+        match value.and_then(|bytes| FsInode::decode(bytes.clone()).ok()) {
+            Some(inode) if inode.writer != 0 => self.former_writers.insert(ino, inode.writer),
+            _ => self.former_writers.remove(&ino),
+        };
+    }
+
     fn next_object(&mut self, starting: &mut Starting, out: &mut Outbox<Effect>) {
         if let Some(place) = starting.left.pop() {
             return self.read(starting, Step::Objects(place), Task::Load(place), out);
+        }
+        // Before the head is written: the next attempt must find the same state.
+        let main = self.table.rows(Place::Main).expect("it was read");
+        if !main.is_empty() && starting.is_new {
+            return out
+                .push(Effect::Stop("the head is lost, though there is a file system".into()));
+        }
+        if !main.is_empty() && main.get(key::HASH_KEY).is_none_or(|key| key.len() != 16) {
+            return out.push(Effect::Stop("the main object is damaged".into()));
         }
         self.journals.push(JournalRecord { run: self.config.run, first: 0 });
         starting.step = Step::NewHead;
@@ -147,19 +168,14 @@ impl Mds {
         self.start_task(Purpose::Start, Task::WriteHead(head), out);
     }
 
-    fn started(&mut self, starting: &Starting, out: &mut Outbox<Effect>) {
+    fn started(&mut self, out: &mut Outbox<Effect>) {
         let main = self.table.rows(Place::Main).expect("it was read");
         let rows: Vec<(Bytes, Bytes)> =
             main.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
         match main.get(key::HASH_KEY).and_then(|key| <[u8; 16]>::try_from(&key[..]).ok()) {
             Some(hash_key) => self.hash_key = hash_key,
             // A server that was the first may have written its head and nothing else.
-            None if rows.is_empty() => self.make_root(),
-            None => return out.push(Effect::Stop("the main object is damaged".into())),
-        }
-        if starting.is_new && !rows.is_empty() {
-            let text = "the head is lost, though there is a file system".to_string();
-            return out.push(Effect::Stop(text));
+            None => self.make_root(),
         }
         let of = |kind: u8| {
             let rows = rows.iter().filter(move |(key, _)| key.first() == Some(&kind));

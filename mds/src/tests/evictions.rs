@@ -9,7 +9,7 @@ use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn run_for(world: &mut World, seconds: u64) {
+pub fn run_for(world: &mut World, seconds: u64) {
     let until = world.now + Duration::from_secs(seconds);
     while world.now < until {
         world.turn();
@@ -27,9 +27,11 @@ fn a_refused_fence_is_retried_and_blocks_only_that_clients_files() {
     assert!(world.is_running());
     assert_eq!(world.answer(1, look), None, "its writer may still write");
     make(&mut world, 1, "b");
+    assert!(world.problems().unfenced[0].contains("client.c0"), "{:?}", world.problems());
     world.objects.refuses_fences = false;
     assert_eq!(world.wait_for(1, look).errno, 0);
     assert_eq!(world.objects.evicted, [100]);
+    assert_eq!(world.problems(), crate::Problems::default());
 }
 
 #[test]

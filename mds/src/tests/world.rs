@@ -7,7 +7,8 @@ use crate::place::Place;
 use bytes::Bytes;
 use nacre_types::{EntityName, Epoch, Instant, Machine as _, Outbox, Rng};
 use nacre_wire::messages::{
-    FsAlive, FsAttach, FsHold, FsLock, FsOp, FsRecall, FsRedo, FsReply, FsRequest, FsSeen,
+    FsAdminReply, FsAlive, FsAttach, FsHold, FsLock, FsOp, FsRecall, FsRedo, FsReply, FsRequest,
+    FsSeen,
 };
 use nacre_wire::{Message, Peer, SessionId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -110,6 +111,8 @@ pub struct World {
     /// Until when the monitors let the server reply.
     pub speaks_until: Instant,
     pub is_full: bool,
+    pub cluster_log: Vec<String>,
+    admin_reply: Option<FsAdminReply>,
     mds: Mds,
     run: u64,
     last_connection: u64,
@@ -128,6 +131,8 @@ impl World {
             clients: (0..clients).map(client).collect(),
             speaks_until: Instant::MAX,
             is_full: false,
+            cluster_log: Vec::new(),
+            admin_reply: None,
             mds: Mds::new(config(1), now),
             run: 1,
             last_connection: 0,
@@ -296,6 +301,10 @@ impl World {
         for effect in out.take() {
             match effect {
                 Effect::Start { task, what } => self.tasks.push((task, what)),
+                Effect::Send { message: Message::FsAdminReply(reply), .. } => {
+                    self.admin_reply = Some(reply);
+                }
+                Effect::ClusterLog { text, .. } => self.cluster_log.push(text),
                 Effect::Send { to, seq, message } => self.deliver(to, seq, message),
                 Effect::Close(_) | Effect::Log { .. } => {}
                 Effect::Stop(why) => self.stopped = Some(why),
@@ -332,6 +341,23 @@ impl World {
     /// How a client holds an inode, as it was last told.
     pub fn level(reply: &FsReply, at: usize) -> FsHold {
         FsHold::try_from(reply.seen[at].hold).unwrap()
+    }
+
+    /// Gives the server a command, and waits for the reply.
+    pub fn admin(&mut self, json: &str, rights: Rights, is_admin: bool) -> FsAdminReply {
+        let from = Peer { session: SessionId(0), entity: EntityName::Client("root".into()) };
+        self.step(Event::Admin { from, seq: 1, rights, is_admin, json: json.into() });
+        for _ in 0..1000 {
+            if let Some(reply) = self.admin_reply.take() {
+                return reply;
+            }
+            self.turn();
+        }
+        panic!("no reply to {json}");
+    }
+
+    pub fn problems(&self) -> crate::Problems {
+        self.mds.problems()
     }
 
     pub fn is_running(&self) -> bool {

@@ -1,10 +1,17 @@
-//! File systems that nobody serves, or that may soon have nobody.
+//! File systems that nobody serves or that may soon have nobody, and what their servers report.
 
 use super::{Found, plural};
 use crate::commands::Context;
 use crate::leader::mds_work::LIVELY;
+use crate::options::mon_number;
 use crate::service::Service;
+use nacre_admin::fs_clients::{LOSS_PREFIX, LOSSES_CLEARED};
 use nacre_admin::status::Severity;
+use nacre_admin::text::utc;
+use nacre_types::EntityName;
+
+/// How long a report of lost data stays in health unless an administrator clears it: a weekend.
+const LOSS_SHOWN_MS: u64 = 3 * 24 * 3_600_000;
 
 pub(super) fn file_systems(state: &Service, context: &Context<'_>, found: &mut Found) {
     let (map, memory) = (&state.fsmap, context.memory);
@@ -39,6 +46,79 @@ pub(super) fn file_systems(state: &Service, context: &Context<'_>, found: &mut F
             format!("{} degraded", count(&degraded)),
             degraded,
             "none needed if there is another metadata server: it takes over within seconds",
+        );
+    }
+}
+
+pub(super) fn standbys(state: &Service, context: &Context<'_>, found: &mut Found) {
+    let map = &state.fsmap;
+    let me = EntityName::Mon(context.quorum.me.clone());
+    let wanted = mon_number(&state.config, &me, "mon_mds_standby_wanted");
+    let servers = map.servers.iter();
+    let idle = servers.filter(|(name, info)| map.served_by(name, info.instance).next().is_none());
+    let idle = idle.count();
+    if idle < map.servers.len() && (idle as u64) < wanted {
+        found.add(
+            "MDS_INSUFFICIENT_STANDBY",
+            Severity::Warning,
+            format!("too few standby metadata servers: {idle} of {wanted}"),
+            Vec::new(),
+            "start another metadata server, or create one with `nacre mds create NAME`; to run without a standby: `nacre config set mon mon_mds_standby_wanted 0`",
+        );
+    }
+}
+
+pub(super) fn reported(state: &Service, context: &Context<'_>, found: &mut Found) {
+    let (reports, map) = (&context.memory.mds_reports, &state.fsmap);
+    let failed = reports.items(context.now, map, |report| &report.failed);
+    if !failed.is_empty() {
+        found.add(
+            "FS_FAILED",
+            Severity::Error,
+            format!("{} cannot be served", plural(failed.len(), "file system", "file systems")),
+            failed,
+            "fix the cause that `nacre health detail` names; the server keeps retrying, and mounts wait",
+        );
+    }
+    let unfenced = reports.items(context.now, map, |report| &report.unfenced);
+    if !unfenced.is_empty() {
+        found.add(
+            "MDS_EVICTION_BLOCKED",
+            Severity::Warning,
+            format!("{} cannot be fenced", plural(unfenced.len(), "client", "clients")),
+            unfenced,
+            "fence the client with an administrator's rights: `nacre fs client evict FS ID`; until then its files and locks are blocked",
+        );
+    }
+    let unreleased = reports.items(context.now, map, |report| &report.unreleased);
+    if !unreleased.is_empty() {
+        found.add(
+            "MDS_CLIENT_LATE_RELEASE",
+            Severity::Warning,
+            format!("{} failing to release capabilities", plural(unreleased.len(), "client", "clients")),
+            unreleased,
+            "check that the client can write to the OSDs and that the pool has space; `nacre fs client evict FS ID` frees its files and drops its buffered data",
+        );
+    }
+}
+
+/// Reads the cluster log, so that the warning outlasts the server and the leader that saw the loss.
+pub(super) fn losses(state: &Service, context: &Context<'_>, found: &mut Found) {
+    let items: Vec<String> = state
+        .newest_lines()
+        .take_while(|line| line.text != LOSSES_CLEARED || !line.who.starts_with("client."))
+        .filter(|line| line.who.starts_with("mds."))
+        .filter(|line| context.wall_ms.saturating_sub(line.at_ms) < LOSS_SHOWN_MS)
+        .filter_map(|line| Some((line.at_ms, line.text.strip_prefix(LOSS_PREFIX)?)))
+        .map(|(at_ms, text)| format!("{} {text}", utc(at_ms)))
+        .collect();
+    if !items.is_empty() {
+        found.add(
+            "FS_DATA_LOST",
+            Severity::Warning,
+            format!("{} of lost file data", plural(items.len(), "report", "reports")),
+            items,
+            "check the files that `nacre health detail` names, then run `nacre fs client clear-losses`; a report also expires after 3 days",
         );
     }
 }

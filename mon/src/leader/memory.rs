@@ -2,6 +2,7 @@
 //! not know is dropped.
 
 use super::failure::Reports;
+use super::mds_reports::MdsReports;
 use super::mds_work::Servers;
 use crate::service::Service;
 use nacre_maps::OsdMap;
@@ -93,6 +94,7 @@ pub(crate) struct Memory {
     /// When it saw each up OSD up first.
     pub up_since: BTreeMap<OsdId, Instant>,
     pub servers: Servers,
+    pub mds_reports: MdsReports,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Debug)]
@@ -116,6 +118,7 @@ impl Memory {
             down_since: BTreeMap::new(),
             up_since: BTreeMap::new(),
             servers: Servers::new(now),
+            mds_reports: MdsReports::default(),
         }
     }
 

@@ -72,6 +72,7 @@ impl Mon {
         let empty = Memory::new(now);
         let context = Context {
             now,
+            wall_ms: self.wall_ms(now),
             memory: self.leader.as_ref().map_or(&empty, |leader| &leader.memory),
             quorum: self.quorum_view(now),
             version: &self.config.version,
@@ -251,6 +252,7 @@ impl Mon {
         let memory = Memory::new(now);
         let context = Context {
             now,
+            wall_ms: self.wall_ms(now),
             memory: &memory,
             quorum: self.quorum_view(now),
             version: &self.config.version,

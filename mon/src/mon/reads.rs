@@ -84,6 +84,10 @@ impl Mon {
             let wait = Duration::from_millis(self.config.batch.wait_ms);
             permitted = leader.hear(now, &self.service, &read.entity, beacon, wait);
         }
+        if let (Ok(()), Question::MdsReport(report)) = (&permitted, &read.question) {
+            let reports = &mut leader.memory.mds_reports;
+            permitted = reports.receive(now, &self.service.fsmap, &read.entity, report);
+        }
         let Some(leader) = &self.leader else { return };
         let frame = Frame {
             now,

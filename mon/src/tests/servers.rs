@@ -14,7 +14,7 @@ const EVERY: Duration = Duration::from_millis(500);
 const SILENT: Duration = crate::leader::mds_work::SILENT;
 
 /// One run of a server, whose beacons go to whatever monitor it is connected to.
-struct Server {
+pub(super) struct Server {
     name: &'static str,
     instance: u64,
     session: SessionId,
@@ -26,7 +26,12 @@ struct Server {
 }
 
 impl Server {
-    fn start(world: &mut World, name: &'static str, instance: u64, mon: usize) -> Server {
+    pub(super) fn start(
+        world: &mut World,
+        name: &'static str,
+        instance: u64,
+        mon: usize,
+    ) -> Server {
         let session = world.connect(&format!("mds.{name}"), mon);
         let (sent, next_beacon) = (BTreeMap::new(), world.now);
         Server { name, instance, session, next_beacon, sent, answered: None, shut_out: false }
@@ -59,7 +64,7 @@ impl Server {
 }
 
 /// Lets time pass for monitors and servers.
-fn run(world: &mut World, servers: &mut [&mut Server], for_: Duration) {
+pub(super) fn run(world: &mut World, servers: &mut [&mut Server], for_: Duration) {
     let until = world.now + for_;
     while world.now < until {
         servers.iter_mut().for_each(|server| server.turn(world));
@@ -67,7 +72,7 @@ fn run(world: &mut World, servers: &mut [&mut Server], for_: Duration) {
     }
 }
 
-fn world(mons: usize, seed: u64) -> World {
+pub(super) fn world(mons: usize, seed: u64) -> World {
     let mut world = World::new(mons, seed);
     world.elect();
     for host in ["h1", "h2", "h3"] {

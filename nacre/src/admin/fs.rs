@@ -1,5 +1,6 @@
 //! `nacre fs`: file systems.
 
+mod clients;
 pub mod helper;
 mod mount;
 
@@ -28,6 +29,9 @@ pub enum FsCommand {
     Mount(MountArgs),
     /// Takes a mount down, after everything was written.
     Umount(UmountArgs),
+    /// List and evict the clients that have mounted a file system.
+    #[command(subcommand)]
+    Client(clients::ClientCommand),
     /// Removes a file system with everything in it; its pools stay.
     Rm {
         name: String,
@@ -44,6 +48,7 @@ impl FsCommand {
             }
             FsCommand::Mount(args) => args.run(context),
             FsCommand::Umount(args) => args.run(),
+            FsCommand::Client(command) => command.run(context),
             FsCommand::Ls => context.run(&Ls {}),
             FsCommand::Status { name } => context.run(&Status { name }),
             FsCommand::Rm { name, yes_i_really_mean_it: yes } => context.run(&Rm { name, yes }),

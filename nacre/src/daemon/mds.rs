@@ -22,9 +22,14 @@ use nacre_wire::messages::LogLevel;
 use std::path::Path;
 use std::pin::pin;
 use std::rc::Rc;
+use std::time::Duration;
 
 /// Metadata that a server keeps in memory for each file system.
 const CACHE_BYTES_MAX: usize = 512 << 20;
+/// Pause after a server has stepped down, doubled each time up to the maximum. Each step down
+/// costs a fence, and two servers would otherwise pass a damaged file system back and forth.
+const STEP_DOWN_PAUSE_MIN: Duration = Duration::from_secs(5);
+const STEP_DOWN_PAUSE_MAX: Duration = Duration::from_secs(300);
 const WAITING: &str = "serves its port and waits for an answer of the monitors";
 
 pub fn run(dir: &Path) -> anyhow::Result<()> {
@@ -53,6 +58,7 @@ async fn serve(settings: Settings, credentials: Credentials) -> anyhow::Result<(
     let mut stop = pin!(shutdown());
     let mut told = Told::default();
     let mut listen = settings.listen;
+    let mut pause = STEP_DOWN_PAUSE_MIN;
     loop {
         let connection = connect_mds(credentials.clone(), listen).await?;
         listen = connection.messenger().local_addr();
@@ -89,7 +95,18 @@ async fn serve(settings: Settings, credentials: Credentials) -> anyhow::Result<(
         };
         let error = match ended {
             Ended::ShutOut(error) => error,
-            Ended::Failed(why) => anyhow::bail!("{me} ends: {why}"),
+            Ended::Failed(why) => {
+                tracing::error!("{why}; {me} steps down for {} s", pause.as_secs());
+                // Without it, the monitors notice the missing beacons.
+                let _ = beacons.farewell().await;
+                connection.shutdown().await;
+                tokio::select! {
+                    () = tokio::time::sleep(pause) => {}
+                    () = &mut stop => break,
+                }
+                pause = (pause * 2).min(STEP_DOWN_PAUSE_MAX);
+                continue;
+            }
         };
         let successor = beacons.successor();
         connection.shutdown().await;
