@@ -9,6 +9,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt as _, stream};
 use nacre_wire::errno::{EFBIG, EISDIR, ENOSPC};
 use nacre_wire::messages::{FsHold, FsInode, FsOp, FsWritten};
+use nacre_wire::op::OBJECT_OPS_MAX;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -170,6 +171,18 @@ impl FileSystem {
     }
 }
 
+/// Groups buffered pieces into requests that an OSD accepts, each with its object's index.
+fn write_requests(pieces: &BTreeMap<u64, Bytes>) -> Vec<(u64, ObjectRequest)> {
+    let mut requests: Vec<(u64, ObjectRequest)> = Vec::new();
+    for (&offset, piece) in pieces {
+        let index = offset / DATA_OBJECT_BYTES;
+        let open = requests.pop_if(|(of, request)| *of == index && request.len() < OBJECT_OPS_MAX);
+        let request = open.map_or_else(ObjectRequest::new, |(_, request)| request);
+        requests.push((index, request.write(offset % DATA_OBJECT_BYTES, piece.clone())));
+    }
+    requests
+}
+
 fn inode_key(inode: &FsInode) -> (u64, u64) {
     (inode.ino, inode.generation)
 }
@@ -271,13 +284,10 @@ impl Mount {
             (inode_key(&node.inode), node.wrote, bytes, node.dirty.take())
         });
         let Some((key, wrote, bytes, pieces)) = taken else { return };
+        let pieces: BTreeMap<u64, Bytes> =
+            pieces.into_iter().map(|(offset, piece)| (offset, piece.freeze())).collect();
         let end = pieces.last_key_value().map_or(0, |(&at, piece)| at + piece.len() as u64);
-        let mut objects: BTreeMap<u64, ObjectRequest> = BTreeMap::new();
-        for (offset, piece) in pieces {
-            let request = objects.entry(offset / DATA_OBJECT_BYTES).or_default();
-            *request = std::mem::take(request).write(offset % DATA_OBJECT_BYTES, piece.freeze());
-        }
-        let writes = stream::iter(objects)
+        let writes = stream::iter(write_requests(&pieces))
             .map(|(index, request)| {
                 let object = self.object(&key, index);
                 async move { object.run(request).await }
