@@ -13,6 +13,7 @@ mod attributes;
 mod directories;
 mod pages;
 mod served;
+mod xattrs;
 
 pub use pages::Pages;
 pub use served::Served;

@@ -2,6 +2,7 @@
 
 use crate::attributes::{attributes, entry, errno, stat, when};
 use crate::directories::Directories;
+use crate::xattrs;
 use bytes::Bytes;
 use nacre_admin::status::Df;
 use nacre_client::fs::{Changes, Errno as FsErrno, FileSystem as Files, NewNode, layout};
@@ -405,15 +406,17 @@ impl FileSystem for Served {
     }
 
     async fn xattr(&self, node: u64, name: Bytes) -> Answer<Bytes> {
+        xattrs::check_visible(&name)?;
         self.files().xattr(node, &name).await.map_err(errno)
     }
 
     async fn list_xattrs(&self, node: u64) -> Answer<Vec<Bytes>> {
         let all = self.files().xattrs(node).await.map_err(errno)?;
-        Ok(all.into_iter().map(|(name, _)| name).collect())
+        Ok(all.into_iter().map(|(name, _)| name).filter(|name| xattrs::is_visible(name)).collect())
     }
 
     async fn set_xattr(&self, _: Caller, node: u64, set: SetXattr) -> Answer<()> {
+        xattrs::check_settable(&set.name)?;
         let flags = match set.mode {
             XattrMode::Either => 0,
             XattrMode::Create => 1,
@@ -423,6 +426,7 @@ impl FileSystem for Served {
     }
 
     async fn remove_xattr(&self, _: Caller, node: u64, name: Bytes) -> Answer<()> {
+        xattrs::check_visible(&name)?;
         self.files().set_xattr(node, &name, None, 0).await.map_err(errno)
     }
 
