@@ -26,6 +26,9 @@ const GROUP_MAY_EXECUTE: u32 = 0o010;
 const O_EXCL: u32 = 0o200;
 const O_TRUNC: u32 = 0o1000;
 const O_APPEND: u32 = 0o2000;
+const O_DSYNC: u32 = 0o10_000;
+/// Set beside `O_DSYNC` by `O_SYNC`.
+const O_SYNC_METADATA: u32 = 0o4_000_000;
 /// Rights of files that have more than mode bits: a write takes them away.
 const CAPABILITY: &[u8] = b"security.capability";
 const STATFS_PERIOD: Duration = Duration::from_secs(2);
@@ -309,6 +312,10 @@ impl FileSystem for Served {
             .await
             .map_err(errno)?;
         self.drop_rights(&inode, write.kill_suid_sgid).await?;
+        // The kernel sends no FSYNC after an asynchronous write.
+        if write.flags & O_DSYNC != 0 && !write.from_cache {
+            self.sync(node, write.handle, write.flags & O_SYNC_METADATA == 0).await?;
+        }
         Ok(write.data.len() as u32)
     }
 
