@@ -40,6 +40,7 @@ struct Shared {
     dropped_calls: RefCell<Vec<u64>>,
     dropped_lingers: RefCell<Vec<u64>>,
     timeout: Cell<Option<Duration>>,
+    clock: RefCell<Option<Box<dyn Fn() -> Instant>>>,
 }
 
 impl std::fmt::Debug for Cluster {
@@ -59,6 +60,7 @@ impl Cluster {
             dropped_calls: RefCell::default(),
             dropped_lingers: RefCell::default(),
             timeout,
+            clock: RefCell::default(),
         };
         Cluster { shared: Rc::new(shared) }
     }
@@ -90,6 +92,12 @@ impl Cluster {
     /// When the driver has to tick at the latest; `None` if nothing waits for a time.
     pub fn next_deadline(&self) -> Option<Instant> {
         self.shared.objecter.borrow().next_deadline()
+    }
+
+    /// Lets [`now`](Cluster::now) read the driver's clock between steps. A process that was
+    /// stopped may serve a request before its next step, and must see that its leases have expired.
+    pub fn set_clock(&self, clock: impl Fn() -> Instant + 'static) {
+        *self.shared.clock.borrow_mut() = Some(Box::new(clock));
     }
 
     /// Woken when the driver has to step `Wake`.
@@ -331,9 +339,10 @@ impl Cluster {
         self.shared.objecter.borrow().inflight()
     }
 
-    /// The driver's clock at its last step.
+    /// The driver's clock; as of its last step, unless it has [set one](Cluster::set_clock).
     pub fn now(&self) -> Instant {
-        self.shared.objecter.borrow().now()
+        let clock = self.shared.clock.borrow();
+        clock.as_ref().map_or_else(|| self.shared.objecter.borrow().now(), |clock| clock())
     }
 
     /// Wall time as last told, in milliseconds: for stamps only.
@@ -345,7 +354,7 @@ impl Cluster {
     pub fn wall_ns(&self) -> i64 {
         let objecter = self.shared.objecter.borrow();
         let (ms, now) = (objecter.wall_ms(), objecter.now());
-        ((ms - now.as_millis()) * 1_000_000 + now.0) as i64
+        ((ms - now.as_millis()) * 1_000_000 + self.now().0) as i64
     }
 
     /// A name that nobody else gives to anything, ever.

@@ -79,6 +79,7 @@ impl Connection {
         let cluster = Cluster::new(config);
         let messenger = Rc::new(messenger);
         let clock = Clock::start();
+        cluster.set_clock(move || clock.now());
         let work = drive(cluster.clone(), messenger.clone(), clock);
         let task = tokio::task::spawn_local(work).abort_handle();
         Connection { cluster, messenger, clock, task }
