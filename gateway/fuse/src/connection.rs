@@ -41,14 +41,16 @@ impl Connection {
 
     /// The next request; `None` when the mount is gone.
     pub async fn next(&self) -> io::Result<Option<Result<Request, Malformed>>> {
+        Ok(self.next_message().await?.map(Request::decode))
+    }
+
+    /// The bytes of the next request; `None` when the mount is gone.
+    pub(crate) async fn next_message(&self) -> io::Result<Option<Bytes>> {
         loop {
             let mut ready = self.device.ready(INTEREST).await?;
             let mut buffer = self.buffer.borrow_mut();
             match rustix::io::read(self.device.as_fd(), &mut buffer[..]) {
-                Ok(length) => {
-                    let message = Bytes::copy_from_slice(&buffer[..length]);
-                    return Ok(Some(Request::decode(message)));
-                }
+                Ok(length) => return Ok(Some(Bytes::copy_from_slice(&buffer[..length]))),
                 Err(Errno::NODEV) => return Ok(None),
                 Err(Errno::AGAIN) => ready.clear_ready(),
                 // NOENT: the request was interrupted before it was read.

@@ -2,7 +2,7 @@
 
 use crate::open_locks::OpenLocks;
 use crate::protocol::{
-    DATA_BYTES_MAX, DirectoryEntry, Errno, Lock, NAME_BYTES_MAX, Operation, Request, length,
+    DATA_BYTES_MAX, DirectoryEntry, Errno, Lock, NAME_BYTES_MAX, Operation, Request, SYNCFS, length,
 };
 use crate::{Answer, FileSystem};
 use bytes::Bytes;
@@ -12,6 +12,7 @@ pub(crate) async fn execute<F: FileSystem>(
     files: &F,
     locks: &OpenLocks,
     request: Request,
+    is_direct_read: bool,
 ) -> Answer<Bytes> {
     let Request { node, caller, mut operation, .. } = request;
     let marked = OpenLocks::unmark(&mut operation);
@@ -57,7 +58,10 @@ pub(crate) async fn execute<F: FileSystem>(
         Operation::Open { flags } => copy(&locks.mark(files.open(node, flags).await?)?.encode()),
         Operation::Read { handle, offset, length } => {
             let length = length.min(DATA_BYTES_MAX);
-            let mut data = files.read(node, handle, offset, length).await?;
+            let mut data = match is_direct_read {
+                true => files.read_direct(node, handle, offset, length).await?,
+                false => files.read(node, handle, offset, length).await?,
+            };
             // The kernel takes no answer that is longer than it asked for.
             data.truncate(length as usize);
             data
@@ -71,10 +75,11 @@ pub(crate) async fn execute<F: FileSystem>(
             done(files.flush(node, handle, lock_owner).await?)
         }
         Operation::Release { handle, flock_owner } => {
+            let mut unlocked = Ok(());
             for lock in locks.released(node, marked) {
-                files.set_lock(node, handle, lock, false).await?;
+                unlocked = unlocked.and(files.set_lock(node, handle, lock, false).await);
             }
-            done(files.release(node, handle, flock_owner).await?)
+            done(unlocked.and(files.release(node, handle, flock_owner).await)?)
         }
         Operation::Sync { handle, data_only } => done(files.sync(node, handle, data_only).await?),
         Operation::OpenDirectory { flags } => {
@@ -124,7 +129,7 @@ pub(crate) async fn execute<F: FileSystem>(
             let copied = files.copy_range(caller, from, to, wanted.min(most)).await?.min(wanted);
             if long { copy(&copied.to_ne_bytes()) } else { copy(&length(copied as u32)) }
         }
-        Operation::Destroy => Bytes::new(),
+        Operation::Other(SYNCFS) | Operation::Destroy => done(files.sync_all().await?),
         // What ioctl(2) says of a request that a file does not know.
         Operation::Ioctl => return Err(Errno::NOTTY),
         // The first three are the server's affair, and never come here.

@@ -158,6 +158,11 @@ pub trait FileSystem: 'static {
     /// Fewer bytes than `length` only at the end of the file.
     async fn read(&self, node: u64, handle: u64, offset: u64, length: u32) -> Answer<Bytes>;
 
+    /// A [`read`](Self::read) whose data does not go into the page cache.
+    async fn read_direct(&self, node: u64, handle: u64, offset: u64, length: u32) -> Answer<Bytes> {
+        self.read(node, handle, offset, length).await
+    }
+
     /// How much was written. Less than all is an error to the kernel's writers of pages.
     async fn write(&self, caller: Caller, node: u64, write: Write) -> Answer<u32>;
 
@@ -171,6 +176,12 @@ pub trait FileSystem: 'static {
 
     /// Answered when all that was written, and unless `data_only` also all attributes, is durable.
     async fn sync(&self, node: u64, handle: u64, data_only: bool) -> Answer<()>;
+
+    /// Makes everything durable, for syncfs(2), sync(2) and umount(2). Only a mount made by
+    /// [`mount_with_syncfs`](crate::mount_with_syncfs) receives it.
+    async fn sync_all(&self) -> Answer<()> {
+        Ok(())
+    }
 
     async fn open_directory(&self, node: u64, flags: u32) -> Answer<Opened>;
 

@@ -21,6 +21,8 @@ mod server;
 
 pub use connection::Connection;
 pub use files::{Answer, Features, FileSystem};
-pub use mount::{MountOptions, Unmount, mount, mount_file, open_device, unmount, unmount_file};
+pub use mount::{
+    MountOptions, Unmount, mount, mount_file, mount_with_syncfs, open_device, unmount, unmount_file,
+};
 pub use notifier::Notifier;
 pub use server::{Ended, Options, serve};

@@ -1,5 +1,6 @@
 //! Mounting, and taking mounts down. All of it blocks.
 
+mod block;
 mod helper;
 mod table;
 
@@ -62,8 +63,22 @@ pub fn open_device() -> io::Result<OwnedFd> {
 /// If there is a mount whose server has died, it is taken down first. If that server lives, it
 /// stays, and this fails with [`AlreadyExists`](io::ErrorKind::AlreadyExists).
 pub fn mount(path: &Path, options: &MountOptions) -> io::Result<OwnedFd> {
+    mount_as(path, options, false)
+}
+
+/// Like [`mount`], but syncfs(2) and umount(2) wait for [`sync_all`](crate::FileSystem::sync_all)
+/// where that is possible: as root, in the initial mount namespace of Linux 6.18 or later.
+///
+/// It changes the working directory for a moment. [`unmount`] must not be called by the thread
+/// that serves such a mount.
+pub fn mount_with_syncfs(path: &Path, options: &MountOptions) -> io::Result<OwnedFd> {
+    mount_as(path, options, block::is_available())
+}
+
+fn mount_as(path: &Path, options: &MountOptions, on_device: bool) -> io::Result<OwnedFd> {
     let path = absolute(path)?;
-    while let Some(former) = table::find(&path)?.filter(|mounted| mounted.kind == KIND) {
+    let is_ours = |mounted: &Mounted| [KIND, block::KIND].contains(&&*mounted.kind);
+    while let Some(former) = table::find(&path)?.filter(is_ours) {
         if is_served(&path) {
             let reason = format!(
                 "{} is mounted on {} already, and served: unmount it first",
@@ -97,7 +112,19 @@ pub fn mount(path: &Path, options: &MountOptions) -> io::Result<OwnedFd> {
     flags.set(MountFlags::NOSUID, options.no_suid);
     flags.set(MountFlags::NODEV, options.no_devices);
     flags.set(MountFlags::NOEXEC, options.no_programs);
-    rustix::mount::mount(&*options.source, &path, KIND, flags, &*CString::new(data)?)?;
+    let data = CString::new(data)?;
+    let mount =
+        |kind: &str| Ok(rustix::mount::mount(&*options.source, &path, kind, flags, &*data)?);
+    if on_device {
+        match block::with_device(&options.source, || mount(block::KIND)) {
+            Ok(()) => return Ok(device),
+            Err(error) => tracing::warn!(
+                "'sync -f' will not wait for files that are still open: cannot mount on a loop \
+                 device: {error}"
+            ),
+        }
+    }
+    mount(KIND)?;
     Ok(device)
 }
 

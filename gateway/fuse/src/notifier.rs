@@ -73,6 +73,12 @@ impl Notifier {
         self.send(notification::inval_entry(parent, name)).await
     }
 
+    /// Copies `data` into the kernel's pages of `node`, and raises its size to their end. Waits for
+    /// pages that a `read` is about to fill.
+    pub async fn store(&self, node: u64, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.send(notification::store(node, offset, data)).await
+    }
+
     async fn send(&self, message: Vec<u8>) -> io::Result<()> {
         let shared = &self.last.0;
         let (sender, receiver) = oneshot::channel();

@@ -34,6 +34,9 @@ pub const MINOR: u32 = 45;
 /// The oldest kernel whose structures have these sizes: Linux 5.4.
 pub const MINOR_LEAST: u32 = 31;
 
+/// The number of the request that syncfs(2) sends; it decodes as [`Operation::Other`].
+pub const SYNCFS: u32 = 50;
+
 /// The node that is mounted.
 pub const ROOT: u64 = 1;
 

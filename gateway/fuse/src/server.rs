@@ -16,10 +16,10 @@ use crate::callers::{Fate, fate};
 use crate::execute::execute;
 use crate::open_locks::OpenLocks;
 use crate::protocol::{
-    ALLOW_IDMAP, ASYNC_DIO, ASYNC_READ, AUTO_INVAL_DATA, BIG_WRITES, DONT_MASK,
-    EXPLICIT_INVAL_DATA, EXPORT_SUPPORT, Errno, FLOCK_LOCKS, HANDLE_KILLPRIV_V2, INIT_EXT, Init,
-    InitReply, MAJOR, MAX_PAGES, MINOR_LEAST, Operation, PARALLEL_DIROPS, POSIX_ACL, POSIX_LOCKS,
-    READDIRPLUS, READDIRPLUS_AUTO, Request, SETXATTR_EXT,
+    ALLOW_IDMAP, ASYNC_DIO, ASYNC_READ, AUTO_INVAL_DATA, BIG_WRITES, DIRECT_IO_ALLOW_MMAP,
+    DONT_MASK, EXPLICIT_INVAL_DATA, EXPORT_SUPPORT, Errno, FLOCK_LOCKS, HANDLE_KILLPRIV_V2,
+    INIT_EXT, Init, InitReply, MAJOR, MAX_PAGES, MINOR_LEAST, Operation, PARALLEL_DIROPS,
+    POSIX_ACL, POSIX_LOCKS, READDIRPLUS, READDIRPLUS_AUTO, Request, SETXATTR_EXT,
 };
 use crate::{Answer, Connection, Features, FileSystem};
 use bytes::Bytes;
@@ -103,6 +103,8 @@ pub async fn serve<F: FileSystem>(
     let bytes = |request: &Request| memory_bytes(request).min(options.memory_bytes);
     let mut tasks = JoinSet::new();
     let mut held: Option<Request> = None;
+    // Of the newest request, which is the one that is held.
+    let mut is_direct = false;
     let mut look = tokio::time::interval(LOOK_PERIOD);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
     tokio::pin!(shutdown);
@@ -116,15 +118,18 @@ pub async fn serve<F: FileSystem>(
             charge = memory.clone().acquire_many_owned(held.as_ref().map_or(0, bytes)), if full => {
                 // It is never closed.
                 if let (Ok(charge), Some(request)) = (charge, held.take()) {
-                    server.start(&mut tasks, request, charge);
+                    server.start(&mut tasks, request, is_direct, charge);
                 }
             }
-            next = server.connection.next(), if !full => match next? {
+            next = server.connection.next_message(), if !full => match next?
+                .inspect(|message| is_direct = Request::is_direct_read(message))
+                .map(Request::decode)
+            {
                 None => return Ok(Ended::Unmounted),
                 Some(Ok(request)) => {
                     if let Some(request) = server.answer_at_once(request) {
                         match memory.clone().try_acquire_many_owned(bytes(&request)) {
-                            Ok(charge) => server.start(&mut tasks, request, charge),
+                            Ok(charge) => server.start(&mut tasks, request, is_direct, charge),
                             Err(_) => held = Some(request),
                         }
                     }
@@ -220,6 +225,7 @@ impl<F: FileSystem> Server<F> {
         self: &Rc<Self>,
         tasks: &mut JoinSet<()>,
         request: Request,
+        is_direct: bool,
         charge: OwnedSemaphorePermit,
     ) {
         let (unique, caller) = (request.unique, request.caller.pid);
@@ -233,7 +239,7 @@ impl<F: FileSystem> Server<F> {
         let task = tasks.spawn_local(async move {
             let _charge = charge;
             let _panic = AnswerPanic { server: &server, unique };
-            let answer = execute(&*server.files, &server.locks, request).await;
+            let answer = execute(&*server.files, &server.locks, request, is_direct).await;
             if server.under_way.borrow_mut().remove(&unique).is_some() {
                 server.answer(unique, answer);
             }
@@ -355,6 +361,7 @@ fn agree(init: Init, features: Features) -> Answer<InitReply> {
         | MAX_PAGES
         | HANDLE_KILLPRIV_V2
         | SETXATTR_EXT
+        | DIRECT_IO_ALLOW_MMAP
         | INIT_EXT;
     flags |= if features.invalidates { EXPLICIT_INVAL_DATA } else { AUTO_INVAL_DATA };
     for (is_there, flag) in [

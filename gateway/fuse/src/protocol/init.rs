@@ -38,6 +38,8 @@ pub const HANDLE_KILLPRIV_V2: u64 = 1 << 28;
 pub const SETXATTR_EXT: u64 = 1 << 29;
 /// There are more than 32 flags.
 pub const INIT_EXT: u64 = 1 << 30;
+/// Files that bypass the page cache may still be mapped shared (Linux 6.6).
+pub const DIRECT_IO_ALLOW_MMAP: u64 = 1 << 36;
 /// The mount may be mounted again with other owners (an idmapped mount).
 pub const ALLOW_IDMAP: u64 = 1 << 40;
 

@@ -26,6 +26,17 @@ pub fn inval_inode(node: u64, offset: i64, length: i64) -> Vec<u8> {
     message
 }
 
+/// Data for the kernel's pages of a node. Its size grows to the end of the data.
+pub fn store(node: u64, offset: u64, data: &[u8]) -> Vec<u8> {
+    let mut message = notification(4, 24 + data.len());
+    message.put_u64_ne(node);
+    message.put_u64_ne(offset);
+    message.put_u32_ne(data.len() as u32);
+    message.put_u32_ne(0);
+    message.put_slice(data);
+    message
+}
+
 /// What a name leads to has to be asked again.
 pub fn inval_entry(parent: u64, name: &[u8]) -> Vec<u8> {
     /// Linux 6.2: what is mounted below the name stays. Older kernels know no such flag.

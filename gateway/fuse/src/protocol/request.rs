@@ -43,6 +43,15 @@ pub struct Malformed {
 }
 
 impl Request {
+    /// Whether a message is a READ for a program's own buffer, and not for the page cache. Only
+    /// those name a lock owner.
+    pub fn is_direct_read(message: &[u8]) -> bool {
+        const READ: u32 = 15;
+        const LOCK_OWNER: u32 = 1 << 1;
+        let word = |at: usize| Some(u32::from_ne_bytes(*message.get(at..)?.first_chunk()?));
+        word(4) == Some(READ) && word(HEADER_BYTES + 20).is_some_and(|how| how & LOCK_OWNER != 0)
+    }
+
     /// Takes a request apart. Data of a write stays where it is.
     pub fn decode(mut message: Bytes) -> Result<Request, Malformed> {
         if message.len() < HEADER_BYTES {
