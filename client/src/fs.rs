@@ -15,17 +15,23 @@ mod data;
 mod dirty;
 mod early;
 mod give;
+mod holes;
+mod kernel_size;
 pub mod layout;
 mod link;
 pub mod locks;
+mod losses;
 mod names;
 mod nodes;
 mod open;
+mod pages;
 mod session;
 mod work;
+mod write_back;
 mod xattr;
 
 pub use content::Content;
+pub use data::{WriteMode, WriteSource};
 pub use link::{Link, Service};
 pub use names::{Changes, Entry, NewNode, When};
 
@@ -37,11 +43,12 @@ use nacre_maps::FileSystem as FileSystemInfo;
 use nacre_types::mutant;
 use nacre_types::{Epoch, Instant};
 use nacre_wire::messages::FsInode;
-use nodes::Nodes;
+use nodes::{Node, Nodes};
 use session::Pending;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
+use std::ops::Range;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::Waker;
@@ -59,6 +66,21 @@ pub type Answer<T> = std::result::Result<T, Errno>;
 pub trait PageCache {
     /// Resolves when no page of the inode is left.
     fn invalidate(&self, ino: u64) -> Pin<Box<dyn Future<Output = ()>>>;
+
+    /// Resolves when no page in a range of bytes is left. Changed pages are written first.
+    fn invalidate_range(&self, ino: u64, _range: Range<u64>) -> Pin<Box<dyn Future<Output = ()>>> {
+        self.invalidate(ino)
+    }
+
+    /// Tells the cache that the file has at least `size` bytes, of which the last is `last_byte`.
+    fn raise_size(
+        &self,
+        _ino: u64,
+        _size: u64,
+        _last_byte: u8,
+    ) -> Pin<Box<dyn Future<Output = ()>>> {
+        Box::pin(std::future::ready(()))
+    }
 }
 
 /// A mounted file system. Cheap to clone; belongs to one thread.
@@ -82,6 +104,11 @@ struct Mount {
     link: RefCell<Option<Rc<Link>>>,
     /// It has been attached to a server of the file system.
     was_attached: Cell<bool>,
+    read_only: Cell<bool>,
+    /// The server knows `FsOp::Extend`, as far as this client has seen.
+    can_extend: Cell<bool>,
+    /// Why a server refused the session.
+    refusal: RefCell<Option<String>>,
     /// Until when what is held counts without a question.
     lease_until: Cell<Instant>,
     /// Osdmap epoch that data may depend on.
@@ -126,6 +153,9 @@ impl FileSystem {
             takes_early: Cell::new(true),
             link: RefCell::default(),
             was_attached: Cell::new(false),
+            read_only: Cell::new(false),
+            can_extend: Cell::new(true),
+            refusal: RefCell::default(),
             lease_until: Cell::new(Instant::ZERO),
             epoch: Cell::new(Epoch::ZERO),
             dead: Cell::new(None),
@@ -149,6 +179,16 @@ impl FileSystem {
     /// Whether the mount was shut out, or its file system removed. Every call fails then.
     pub fn is_lost(&self) -> bool {
         self.mount.dead.get().is_some()
+    }
+
+    /// The reason that the metadata server gave for refusing this client, if it did.
+    pub fn refusal(&self) -> Option<String> {
+        self.mount.refusal.borrow().clone()
+    }
+
+    /// Whether the credential allows no changes. Known once the server has replied to anything.
+    pub fn is_read_only(&self) -> bool {
+        self.mount.read_only.get()
     }
 
     /// Inodes with changes that are not known to be durable, or with a loss that nobody was told.
@@ -198,9 +238,19 @@ impl Mount {
         self.waiters.take().into_iter().for_each(Waker::wake);
     }
 
+    /// Runs `action` on the node of an inode, if there is one.
+    fn with_node<T>(&self, ino: u64, action: impl FnOnce(&mut Node) -> T) -> Option<T> {
+        self.nodes.borrow_mut().get_mut(ino).map(action)
+    }
+
+    /// Wakes all tasks that wait for a change of a node.
+    fn wake(&self, ino: u64) {
+        self.with_node(ino, Node::changed).into_iter().flatten().for_each(Waker::wake);
+    }
+
     fn start(&self, work: Work) {
         match work {
-            Work::Flush(_) | Work::Run(_) | Work::GiveBack { .. } => {
+            Work::Flush(_) | Work::Run(_) | Work::GiveBack { .. } | Work::ReportLoss(_) => {
                 self.urgent.borrow_mut().push(work)
             }
             _ => self.work.borrow_mut().push_back(work),

@@ -138,6 +138,9 @@ mutants! {
     ClosedInUse "closed-in-use" "a file is removed as closed while somebody begins to use it",
     OutageCounted "outage-counted" "a metadata server counts its own outage as its clients' silence",
     ReclaimExpired "reclaim-expired" "a lock is granted before its holder could reclaim it after a failover",
+    RefusedDropped "refused-dropped" "buffered data that a full cluster refuses is dropped",
+    MappedShared "mapped-shared" "pages of a file that is open for writing are filled under a shared capability",
+    RefillIgnored "refill-ignored" "a capability is released although pages were filled while others were dropped",
     // Clients.
     SnapshotUntold "snapshot-untold" "a snapshot is shown before the image's owner knows of it",
     HoldIgnored "hold-ignored" "a writer goes on while snapshots of several images are taken",

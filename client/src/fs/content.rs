@@ -52,6 +52,16 @@ impl Content<'_> {
         self.remove(first / DATA_OBJECT_BYTES..last / DATA_OBJECT_BYTES).await
     }
 
+    /// The ranges that one object stores, in order, as offsets in the file.
+    pub(super) async fn extents(&self, index: u64) -> Result<Vec<Range<u64>>> {
+        let base = index * DATA_OBJECT_BYTES;
+        let in_file = |(offset, length): (u64, u64)| base + offset..base + offset + length;
+        match self.object(index).extents(0, DATA_OBJECT_BYTES).await {
+            Err(error) if error.code == ErrorCode::NotFound => Ok(Vec::new()),
+            extents => Ok(extents?.into_iter().map(in_file).collect()),
+        }
+    }
+
     async fn remove(&self, objects: Range<u64>) -> Result<()> {
         let (listed, blind) = match self.existing(&objects).await? {
             Some(listed) => (listed, 0..0),
@@ -64,7 +74,7 @@ impl Content<'_> {
     }
 
     /// Which of these objects exist; `None` where finding out costs more than removing them all.
-    async fn existing(&self, objects: &Range<u64>) -> Result<Option<Vec<u64>>> {
+    pub(super) async fn existing(&self, objects: &Range<u64>) -> Result<Option<Vec<u64>>> {
         let count = objects.end.saturating_sub(objects.start);
         if count <= BLIND_REMOVALS_MAX {
             return Ok(None);

@@ -1,25 +1,23 @@
 //! File data: buffered here, striped over objects at the OSDs.
 
+use super::holes::Allocation;
 use super::layout::{DATA_OBJECT_BYTES, FILE_BYTES_MAX, data_object, is_directory};
 use super::names::GONE;
-use super::work::Work;
+use super::nodes::Node;
+use super::write_back::Refusal;
 use super::{Answer, Content, Errno, FileSystem, Mount};
-use crate::{ErrorCode, Object, ObjectRequest, OpError};
+use crate::{ErrorCode, OpError};
 use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt as _, stream};
 use nacre_wire::errno::{EFBIG, EISDIR, ENOSPC};
 use nacre_wire::messages::{FsHold, FsInode, FsOp, FsWritten};
-use nacre_wire::op::OBJECT_OPS_MAX;
-use std::collections::BTreeMap;
-use std::future::poll_fn;
+use std::ops::Range;
 use std::rc::Rc;
-use std::task::{Poll, Waker};
+use std::task::Waker;
 
-/// Written data that is not at the OSDs yet, over all files: beyond, writers wait.
-const DIRTY_BYTES_MAX: usize = 64 << 20;
 /// A file with so much of it is written back at once.
 const DIRTY_BYTES_DUE: usize = DATA_OBJECT_BYTES as usize;
-/// Objects that are read or written at once for one file.
+/// Objects that are read at once for one file.
 const OBJECTS_AT_ONCE: usize = 16;
 
 /// One object's part of a range: its number, where in it, and how much.
@@ -34,109 +32,88 @@ fn parts(offset: u64, length: u64) -> impl Iterator<Item = Part> {
     })
 }
 
+/// How the data of a write relates to the [page cache](super::PageCache).
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub enum WriteSource {
+    /// The cache has a copy of it.
+    #[default]
+    Cached,
+    /// It bypasses the cache. Pages that it outdates are dropped.
+    Direct,
+    /// The cache writes back pages that were changed through a mapping.
+    Mapping,
+}
+
+/// How [`FileSystem::write_with`] treats a write.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct WriteMode {
+    pub source: WriteSource,
+    /// Writes at the end of the file, whatever the offset.
+    pub append: bool,
+    /// More of the same append may follow at once. Other clients wait briefly for it.
+    pub may_continue: bool,
+}
+
 impl FileSystem {
     /// Up to `length` bytes; fewer at the end of the file.
     pub async fn read(&self, ino: u64, offset: u64, length: u64) -> Answer<Bytes> {
-        let mount = &self.mount;
-        let _used = mount.using(ino, FsHold::Shared, 0).await?;
-        let end = offset.saturating_add(length);
-        let inode = loop {
-            // The file as it is now: what grows while this waits is not at the OSDs yet.
-            let (inode, needs_flush, losses) = {
-                let mut nodes = mount.nodes.borrow_mut();
-                let node = nodes.get_mut(ino).ok_or(GONE)?;
-                node.reads += 1;
-                let needs_flush = node.flushing || node.dirty.overlaps(offset, end);
-                (node.inode.clone(), needs_flush, node.losses)
-            };
-            if needs_flush {
-                mount.until_flushed(ino).await?;
-            }
-            // What was lost is no part of it.
-            if mount.losses(ino) == losses {
-                break inode;
-            }
-        };
-        let length = length.min(inode.size.saturating_sub(offset));
-        if length == 0 {
-            return Ok(Bytes::new());
-        }
-        let pieces = stream::iter(parts(offset, length))
-            .map(|(index, at, length)| {
-                let object = mount.object(&inode_key(&inode), index);
-                async move {
-                    let bytes = match object.read(at, length).await {
-                        Ok(bytes) => bytes,
-                        // Never written: a hole.
-                        Err(error) if error.code == ErrorCode::NotFound => Bytes::new(),
-                        Err(error) => return Err(errno_of(&error)),
-                    };
-                    Ok(padded(bytes, length as usize))
-                }
-            })
-            .buffered(OBJECTS_AT_ONCE)
-            .collect::<Vec<Answer<Bytes>>>()
-            .await;
-        let mut pieces = pieces.into_iter().collect::<Answer<Vec<Bytes>>>()?;
-        match pieces.len() {
-            1 => Ok(pieces.remove(0)),
-            _ => Ok(pieces.concat().into()),
-        }
+        let range = offset..offset.saturating_add(length);
+        let _used = self.mount.begin_fill(ino, range.clone()).await?;
+        self.mount.read(ino, range).await
+    }
+
+    /// Like [`read`](Self::read), for data that does not go into the page cache.
+    pub async fn read_direct(&self, ino: u64, offset: u64, length: u64) -> Answer<Bytes> {
+        self.mount.pass_fence(ino, 0..0).await?;
+        let _used = self.mount.using(ino, FsHold::Shared, 0).await?;
+        self.mount.read(ino, offset..offset.saturating_add(length)).await
     }
 
     /// Writes at an offset, or with `append` at the end of the file. It is durable after
     /// [`sync`](Self::sync). Answers the inode as it is then.
     pub async fn write(&self, ino: u64, offset: u64, data: &[u8], append: bool) -> Answer<FsInode> {
+        self.write_with(ino, offset, data, WriteMode { append, ..WriteMode::default() }).await
+    }
+
+    /// Like [`write`](Self::write), for a caller with a page cache.
+    pub async fn write_with(
+        &self,
+        ino: u64,
+        offset: u64,
+        data: &[u8],
+        mode: WriteMode,
+    ) -> Answer<FsInode> {
         let mount = &self.mount;
-        if mount.data.is_full() {
-            return Err(Errno(ENOSPC));
+        match mode.source {
+            // A recall waits for it, and it cannot be repeated once there is space.
+            WriteSource::Mapping => {}
+            WriteSource::Direct => mount.admit_write(ino, 0..0).await?,
+            WriteSource::Cached => {
+                mount.admit_write(ino, offset..offset.saturating_add(data.len() as u64)).await?;
+            }
         }
-        let mut offset = offset;
-        loop {
-            let end = offset.checked_add(data.len() as u64).filter(|&end| end <= FILE_BYTES_MAX);
-            let end = end.ok_or(Errno(EFBIG))?;
-            let _used = mount.using(ino, FsHold::Exclusive, end).await?;
-            mount.until_room(ino).await?;
-            let now = mount.cluster.now();
-            let mut nodes = mount.nodes.borrow_mut();
-            let node = nodes.get_mut(ino).ok_or(GONE)?;
-            if append && node.inode.size != offset {
-                offset = node.inode.size;
-                continue;
-            }
-            if node.error != 0 {
-                return Err(Errno(std::mem::take(&mut node.error)));
-            }
-            let before = node.dirty.bytes();
-            node.dirty.write(offset, data);
-            node.wrote += 1;
-            node.inode.size = node.inode.size.max(end);
-            (node.inode.mtime, node.inode.ctime) = (mount.wall_ns(), mount.wall_ns());
-            node.untold.get_or_insert(now);
-            mount.dirty_bytes.set(mount.dirty_bytes.get() + node.dirty.bytes() - before);
-            if node.dirty.bytes() >= DIRTY_BYTES_DUE && !node.flushing {
-                node.flushing = true;
-                mount.start(Work::Flush(ino));
-            }
-            return Ok(node.inode.clone());
+        let (inode, range) = mount.buffer(ino, offset, data, mode).await?;
+        if mode.source == WriteSource::Direct
+            && mount.with_node(ino, |node| node.pages.covers_any_of(&range)) == Some(true)
+        {
+            mount.invalidate(ino, range).await;
         }
+        Ok(inode)
     }
 
     /// Resolves when all that was written is durable, with the file's name; unless `data_only`, its
-    /// times as well.
+    /// times as well. After `ENOSPC` the data is still buffered, and a later call can succeed.
     pub async fn sync(&self, ino: u64, data_only: bool) -> Answer<()> {
-        let mount = &self.mount;
-        let (losses, early) = (mount.losses(ino), self.early_answers());
-        mount.until_flushed(ino).await?;
-        let needs_word = mount.nodes.borrow().get(ino).is_some_and(|node| {
-            let is_open = node.untold.is_some() || node.telling > 0;
-            is_open && (!data_only || node.inode.size != node.told_size)
-        });
-        if needs_word {
-            mount.tell(ino).await?;
+        self.mount.sync(ino, data_only, 0).await
+    }
+
+    /// What close(2) does before [`release`](Self::release): like [`sync`](Self::sync) if the file
+    /// has changes that are not durable, else nothing.
+    pub async fn sync_for_close(&self, ino: u64) -> Answer<()> {
+        match self.mount.with_node(ino, |node| node.is_synced() && node.error == 0) {
+            Some(false) => self.mount.sync(ino, false, 1).await,
+            _ => self.mount.dead.get().map_or(Ok(()), Err),
         }
-        mount.until_durable(early).await?;
-        mount.lost_since(ino, losses)
     }
 
     /// Cuts a file, or lets it grow by a hole.
@@ -163,28 +140,20 @@ impl FileSystem {
     pub async fn zero(&self, ino: u64, offset: u64, length: u64) -> Answer<()> {
         let mount = &self.mount;
         let _used = mount.using(ino, FsHold::Exclusive, 0).await?;
-        mount.flush(ino).await?;
-        let inode = mount.nodes.borrow().get(ino).map(|node| node.inode.clone()).ok_or(GONE)?;
-        let (from, to) = (offset.min(inode.size), offset.saturating_add(length).min(inode.size));
+        let end = offset.saturating_add(length);
+        mount.unbuffer(ino, offset..end).await?;
+        let inode = mount.with_node(ino, |node| mount.modified(node)).ok_or(GONE)?;
         let content = Content::of(&mount.data, ino, inode.generation);
-        content.zero(from, to).await.map_err(|error| errno_of(&error))
+        let zeroed = content.zero(offset.min(inode.size), end.min(inode.size)).await;
+        mount.with_node(ino, |node| node.allocation = Allocation::Unknown);
+        zeroed.map_err(|error| errno_of(&error))
     }
-}
 
-/// Groups buffered pieces into requests that an OSD accepts, each with its object's index.
-fn write_requests(pieces: &BTreeMap<u64, Bytes>) -> Vec<(u64, ObjectRequest)> {
-    let mut requests: Vec<(u64, ObjectRequest)> = Vec::new();
-    for (&offset, piece) in pieces {
-        let index = offset / DATA_OBJECT_BYTES;
-        let open = requests.pop_if(|(of, request)| *of == index && request.len() < OBJECT_OPS_MAX);
-        let request = open.map_or_else(ObjectRequest::new, |(_, request)| request);
-        requests.push((index, request.write(offset % DATA_OBJECT_BYTES, piece.clone())));
+    /// Sets a file's modification and change times to now, as a write would.
+    pub async fn touch(&self, ino: u64) -> Answer<()> {
+        let _used = self.mount.using(ino, FsHold::Exclusive, 0).await?;
+        self.mount.with_node(ino, |node| self.mount.modified(node)).map(drop).ok_or(GONE)
     }
-    requests
-}
-
-fn inode_key(inode: &FsInode) -> (u64, u64) {
-    (inode.ino, inode.generation)
 }
 
 fn padded(bytes: Bytes, length: usize) -> Bytes {
@@ -196,124 +165,174 @@ fn padded(bytes: Bytes, length: usize) -> Bytes {
     padded.freeze()
 }
 
-fn errno_of(error: &OpError) -> Errno {
+pub(super) fn errno_of(error: &OpError) -> Errno {
     Errno(error.code.errno() as u32)
 }
 
 impl Mount {
-    fn object(&self, &(ino, generation): &(u64, u64), index: u64) -> Object {
-        self.data.object(data_object(ino, generation, index))
-    }
-
-    /// Waits until the buffers have room.
-    async fn until_room(&self, ino: u64) -> Answer<()> {
-        poll_fn(|cx| {
-            if let Some(errno) = self.dead.get() {
-                return Poll::Ready(Err(errno));
-            }
-            if self.dirty_bytes.get() < DIRTY_BYTES_MAX {
-                return Poll::Ready(Ok(()));
-            }
-            if let Some(node) = self.nodes.borrow_mut().get_mut(ino)
-                && !node.flushing
-                && !node.dirty.is_empty()
-            {
-                node.flushing = true;
-                self.start(Work::Flush(ino));
-            }
-            self.waiters.borrow_mut().push(cx.waker().clone());
-            Poll::Pending
-        })
-        .await
-    }
-
-    /// Resolves when all that was written so far is at the OSDs. Everybody who waited hears of a
-    /// loss.
-    pub(super) async fn flush(&self, ino: u64) -> Answer<()> {
-        let losses = self.losses(ino);
-        self.until_flushed(ino).await?;
-        self.lost_since(ino, losses)
-    }
-
-    /// An error if something was lost since then, or earlier and nobody has been told.
-    fn lost_since(&self, ino: u64, losses: u64) -> Answer<()> {
-        let mut nodes = self.nodes.borrow_mut();
-        let Some(node) = nodes.get_mut(ino) else { return Ok(()) };
-        let is_untold = std::mem::take(&mut node.error) != 0;
-        match is_untold || node.losses != losses {
-            true => Err(Errno(node.lost)),
-            false => Ok(()),
+    /// Reads a range of a file that is in use.
+    pub(super) async fn read(&self, ino: u64, range: Range<u64>) -> Answer<Bytes> {
+        let (inode, buffered) = self.prepare_read(ino, &range).await?;
+        let length = range.end.min(inode.size).saturating_sub(range.start);
+        if length == 0 {
+            return Ok(Bytes::new());
         }
-    }
-
-    fn losses(&self, ino: u64) -> u64 {
-        self.nodes.borrow().get(ino).map_or(0, |node| node.losses)
-    }
-
-    /// Resolves when nothing that was written so far is buffered any more.
-    pub(super) async fn until_flushed(&self, ino: u64) -> Answer<()> {
-        let target = self.nodes.borrow().get(ino).map_or(0, |node| node.wrote);
-        poll_fn(|cx| {
-            if let Some(errno) = self.dead.get() {
-                return Poll::Ready(Err(errno));
-            }
-            let mut nodes = self.nodes.borrow_mut();
-            let Some(node) = nodes.get_mut(ino) else { return Poll::Ready(Ok(())) };
-            if node.flushed >= target {
-                return Poll::Ready(Ok(()));
-            }
-            if !node.flushing {
-                node.flushing = true;
-                self.start(Work::Flush(ino));
-            }
-            node.wakers.push(cx.waker().clone());
-            Poll::Pending
-        })
-        .await
-    }
-
-    /// Writes a file's buffer to its objects.
-    pub(super) async fn write_back(self: &Rc<Mount>, ino: u64) {
-        // Nobody would find, or ever remove, the data of a file whose creation was lost.
-        let made = self.nodes.borrow().get(ino).map_or(0, |node| node.made);
-        if self.until_durable(made).await.is_err() {
-            return;
-        }
-        let taken = self.nodes.borrow_mut().get_mut(ino).map(|node| {
-            let bytes = node.dirty.bytes();
-            (inode_key(&node.inode), node.wrote, bytes, node.dirty.take())
-        });
-        let Some((key, wrote, bytes, pieces)) = taken else { return };
-        let pieces: BTreeMap<u64, Bytes> =
-            pieces.into_iter().map(|(offset, piece)| (offset, piece.freeze())).collect();
-        let end = pieces.last_key_value().map_or(0, |(&at, piece)| at + piece.len() as u64);
-        let writes = stream::iter(write_requests(&pieces))
-            .map(|(index, request)| {
-                let object = self.object(&key, index);
-                async move { object.run(request).await }
+        let pieces = stream::iter(parts(range.start, length))
+            .map(|(index, at, length)| {
+                let object = self.data.object(data_object(ino, inode.generation, index));
+                async move {
+                    let bytes = match object.read(at, length).await {
+                        Ok(bytes) => bytes,
+                        // Never written: a hole.
+                        Err(error) if error.code == ErrorCode::NotFound => Bytes::new(),
+                        Err(error) => return Err(errno_of(&error)),
+                    };
+                    Ok(padded(bytes, length as usize))
+                }
             })
-            .buffer_unordered(OBJECTS_AT_ONCE);
-        let error = writes.fold(0, |error, result| async move {
-            result.map_or_else(|failed| errno_of(&failed).0, |_| error)
-        });
-        let error = error.await;
-        let mut nodes = self.nodes.borrow_mut();
-        self.dirty_bytes.set(self.dirty_bytes.get() - bytes);
-        let Some(node) = nodes.get_mut(ino) else { return };
-        (node.flushing, node.flushed) = (false, wrote);
-        if error == 0 {
-            node.safe_size = node.safe_size.max(end);
-        } else {
-            // As if it had not been written: nobody is to find zeroes at the end.
-            (node.error, node.lost) = (error, error);
-            node.losses += 1;
-            node.inode.size = node.safe_size.max(node.dirty.end());
-            node.untold.get_or_insert(self.cluster.now());
+            .buffered(OBJECTS_AT_ONCE)
+            .collect::<Vec<Answer<Bytes>>>()
+            .await;
+        let mut pieces = pieces.into_iter().collect::<Answer<Vec<Bytes>>>()?;
+        if pieces.len() == 1 && buffered.is_empty() {
+            return Ok(pieces.remove(0));
         }
-        let woken: Vec<Waker> = node.changed().collect();
-        drop(nodes);
-        woken.into_iter().for_each(Waker::wake);
+        let mut bytes = pieces.concat();
+        for (offset, piece) in buffered {
+            bytes[(offset - range.start) as usize..][..piece.len()].copy_from_slice(&piece);
+        }
+        Ok(bytes.into())
+    }
+
+    /// Writes back what a read needs. Returns the inode to read by, and the buffered pieces in the
+    /// range that the OSDs have refused.
+    async fn prepare_read(
+        &self,
+        ino: u64,
+        range: &Range<u64>,
+    ) -> Answer<(FsInode, Vec<(u64, Bytes)>)> {
+        loop {
+            // The file as it is now: what grows while this waits is not at the OSDs yet.
+            let (inode, needs_flush, losses) = {
+                let nodes = self.nodes.borrow();
+                let node = nodes.get(ino).ok_or(GONE)?;
+                if node.is_refused() && !node.flushing {
+                    let end = range.end.min(node.inode.size).max(range.start);
+                    return Ok((node.inode.clone(), node.dirty.copy(range.start, end)));
+                }
+                let needs_flush = node.flushing || node.dirty.overlaps(range.start, range.end);
+                (node.inode.clone(), needs_flush, node.losses)
+            };
+            match if needs_flush { self.until_flushed(ino).await } else { Ok(()) } {
+                // What was lost is no part of it.
+                Ok(()) if self.losses(ino) == losses => return Ok((inode, Vec::new())),
+                Ok(()) | Err(Errno(ENOSPC)) => {}
+                Err(errno) => return Err(errno),
+            }
+        }
+    }
+
+    /// Refuses a write that could not be written back, and makes it wait for a recall. The kernel
+    /// may have pages in `locked` locked.
+    async fn admit_write(&self, ino: u64, locked: Range<u64>) -> Answer<()> {
+        if self.data.is_full() {
+            return Err(Errno(ENOSPC));
+        }
+        if self.with_node(ino, |node| node.is_refused()) == Some(true) {
+            self.until_flushed(ino).await?;
+        }
+        self.pass_fence(ino, locked).await
+    }
+
+    /// Puts a write into the file's buffer. Returns the inode, and where the data went.
+    async fn buffer(
+        self: &Rc<Mount>,
+        ino: u64,
+        asked_offset: u64,
+        data: &[u8],
+        mode: WriteMode,
+    ) -> Answer<(FsInode, Range<u64>)> {
+        let is_mapped = mode.source == WriteSource::Mapping;
+        let mut offset = asked_offset;
+        loop {
+            let end = offset.checked_add(data.len() as u64).filter(|&end| end <= FILE_BYTES_MAX);
+            let end = end.ok_or(Errno(EFBIG))?;
+            let _used = self.using(ino, FsHold::Exclusive, if is_mapped { 0 } else { end }).await?;
+            self.until_room(ino).await?;
+            let now = self.cluster.now();
+            let mut nodes = self.nodes.borrow_mut();
+            let node = nodes.get_mut(ino).ok_or(GONE)?;
+            if mode.append && node.inode.size != offset {
+                offset = node.inode.size;
+                continue;
+            }
+            if node.error != 0 && !is_mapped {
+                return Err(Errno(std::mem::take(&mut node.error)));
+            }
+            // A mapping never makes a file longer, whatever size the kernel remembers.
+            let range = offset..if is_mapped { end.min(node.inode.size) } else { end };
+            if range.is_empty() {
+                return Ok((node.inode.clone(), range));
+            }
+            let data = &data[..(range.end - offset) as usize];
+            self.change_buffer(node, |node| node.dirty.write(offset, data));
+            node.wrote += 1;
+            if node.refusal == Refusal::Reported {
+                node.refusal = Refusal::Unreported;
+            }
+            node.allocation.written(node.inode.size, &range, now);
+            node.inode.size = node.inode.size.max(range.end);
+            node.pages.expect_append(mode.may_continue.then_some(now));
+            match mode.source {
+                WriteSource::Cached if offset == asked_offset => node.pages.written(&range, now),
+                // The kernel has put an append where it believed the end to be.
+                WriteSource::Cached => node.pages.mark_stale(now),
+                WriteSource::Direct | WriteSource::Mapping => {}
+            }
+            if node.dirty.bytes() >= DIRTY_BYTES_DUE && !node.is_refused() {
+                self.start_flush(node);
+            }
+            return Ok((self.modified(node), range));
+        }
+    }
+
+    /// Records a change of content in the file's times, and returns the inode.
+    fn modified(&self, node: &mut Node) -> FsInode {
+        (node.inode.mtime, node.inode.ctime) = (self.wall_ns(), self.wall_ns());
+        node.untold.get_or_insert(self.cluster.now());
+        node.inode.clone()
+    }
+
+    /// Removes a range from the buffer, and waits until no write to it is in flight.
+    async fn unbuffer(&self, ino: u64, range: Range<u64>) -> Answer<()> {
+        let remove = |node: &mut Node| {
+            self.change_buffer(node, |node| node.dirty.remove(range.start, range.end));
+        };
+        self.with_node(ino, remove);
+        self.until(ino, |node| !node.flushing).await?;
+        // A write-back that was refused has returned its pieces.
+        self.with_node(ino, remove);
+        self.wake(ino);
         self.wake_all();
+        Ok(())
+    }
+
+    /// `closing` of the file's opens are about to end.
+    async fn sync(self: &Rc<Mount>, ino: u64, data_only: bool, closing: u32) -> Answer<()> {
+        let (losses, early) = (self.losses(ino), self.early.borrow().count());
+        if let Err(errno) = self.until_flushed(ino).await {
+            self.with_node(ino, |node| node.refusal = Refusal::Reported);
+            return Err(errno);
+        }
+        let needs_word = self.nodes.borrow().get(ino).is_some_and(|node| {
+            let is_open = node.untold.is_some() || node.telling > 0;
+            is_open && (!data_only || node.inode.size != node.told_size)
+        });
+        if needs_word {
+            self.tell_closing(ino, closing).await?;
+        }
+        self.until_durable(early).await?;
+        self.lost_since(ino, losses)
     }
 
     async fn resize(self: &Rc<Mount>, ino: u64, size: u64, may_cut: bool) -> Answer<FsInode> {
@@ -327,13 +346,10 @@ impl Mount {
             if !may_cut && size <= node.inode.size {
                 return Ok(node.inode.clone());
             }
-            let before = node.dirty.bytes();
-            node.dirty.remove(size, u64::MAX);
-            self.dirty_bytes.set(self.dirty_bytes.get() + node.dirty.bytes() - before);
             node.inode.size
         };
         if size < old {
-            self.until(ino, |node| !node.flushing).await?;
+            self.unbuffer(ino, size..u64::MAX).await?;
             self.set_cutting(ino, true);
             let cut = self.cut(ino, size, old).await;
             self.set_cutting(ino, false);
@@ -343,9 +359,11 @@ impl Mount {
             let mut nodes = self.nodes.borrow_mut();
             let node = nodes.get_mut(ino).ok_or(GONE)?;
             (node.inode.size, node.safe_size) = (size, size);
-            (node.inode.mtime, node.inode.ctime) = (self.wall_ns(), self.wall_ns());
-            node.untold.get_or_insert(self.cluster.now());
-            node.inode.clone()
+            node.stored_end = node.stored_end.min(size);
+            if size > old || node.allocation != Allocation::Dense {
+                node.allocation = Allocation::Unknown;
+            }
+            self.modified(node)
         };
         drop(used);
         Ok(inode)

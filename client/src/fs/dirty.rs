@@ -1,6 +1,6 @@
 //! What was written to a file and is not at the OSDs yet.
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use std::collections::BTreeMap;
 
 /// Pieces that do not overlap, by their offsets. No piece lies in two objects.
@@ -93,6 +93,17 @@ impl Dirty {
             || self.pieces.range(from..to).next().is_some()
     }
 
+    /// Copies of what lies in a range, with their offsets.
+    pub(super) fn copy(&self, from: u64, to: u64) -> Vec<(u64, Bytes)> {
+        let before = self.pieces.range(..from).next_back();
+        let part = |(&start, piece): (&u64, &BytesMut)| {
+            let (first, end) = (start.max(from), (start + piece.len() as u64).min(to));
+            let part = piece.get((first - start) as usize..(end - start) as usize)?;
+            (!part.is_empty()).then(|| (first, Bytes::copy_from_slice(part)))
+        };
+        before.into_iter().chain(self.pieces.range(from..to)).filter_map(part).collect()
+    }
+
     /// Takes everything out.
     pub(super) fn take(&mut self) -> BTreeMap<u64, BytesMut> {
         self.bytes = 0;
@@ -128,6 +139,13 @@ mod tests {
                 let (a, b) = (a.min(b), a.max(b));
                 let any = model[a as usize..b as usize].iter().any(Option::is_some);
                 assert_eq!(dirty.overlaps(a, b), any);
+                let mut copied = vec![None; (b - a) as usize];
+                for (start, piece) in dirty.copy(a, b) {
+                    for (at, byte) in piece.iter().enumerate() {
+                        copied[(start - a) as usize + at] = Some(*byte);
+                    }
+                }
+                assert_eq!(copied, model[a as usize..b as usize]);
             }
             let mut seen = vec![None; 300];
             for (start, piece) in dirty.take() {

@@ -1,12 +1,11 @@
 //! Giving back: what others want, and what nobody uses here.
 
 use super::layout::is_file;
+use super::nodes::Node;
 use super::work::Work;
 use super::{Errno, Mount};
-use futures_util::future::{Either, select};
 use nacre_types::mutant;
 use nacre_wire::messages::{FsGive, FsHold, FsOp, FsWritten};
-use std::pin::pin;
 use std::rc::Rc;
 use std::task::Waker;
 use std::time::Duration;
@@ -15,85 +14,62 @@ use std::time::Duration;
 const NODES_MAX: usize = 50_000;
 /// A file that was written stays for so long without the server knowing its size.
 const UNTOLD_MAX: Duration = Duration::from_secs(1);
-/// So often the kernel may fill pages while they are being dropped, before it is left at that.
-const PAGE_ROUNDS: usize = 10;
 
 impl Mount {
     /// Somebody else needs an inode: it goes back, after all that is under way with it.
     pub(super) async fn give_back(self: &Rc<Mount>, ino: u64, to: FsHold, grant: u64) {
         // A second recall of the same inode waits for the first.
-        if self.until(ino, |node| !node.giving && !node.recalled).await.is_err() {
-            return;
-        }
-        let is_known = match self.nodes.borrow_mut().get_mut(ino) {
-            Some(node) => {
-                node.recalled = true;
-                true
+        let is_ready = |node: &Node| !node.giving && !node.recalled && !node.must_wait_for_space();
+        while self.until(ino, is_ready).await.is_ok() {
+            if self.with_node(ino, |node| node.recalled = true).is_none() {
+                let give = FsGive { ino, hold: FsHold::Nothing as i32, written: None, grant };
+                return drop(self.ask(FsOp::Give(give)).await);
             }
-            None => false,
-        };
-        if !is_known {
-            let give = FsGive { ino, hold: FsHold::Nothing as i32, written: None, grant };
-            return drop(self.ask(FsOp::Give(give)).await);
+            if self.give(ino, to, grant).await {
+                return;
+            }
         }
-        if to < FsHold::Shared {
-            // A write may have a page locked while it asks for more than is held, which it gets
-            // only after this. The kernel then drops that page later, and before anybody reads
-            // again.
-            let is_needed = pin!(self.until(ino, |_| self.is_asked_for(ino)));
-            if let Either::Right(_) = select(pin!(self.drop_pages(ino)), is_needed).await
-                && let Some(node) = self.nodes.borrow_mut().get_mut(ino)
+    }
+
+    /// Writes a file back before it is released. False if it must be kept until there is space.
+    async fn flush_for_release(&self, ino: u64) -> bool {
+        // Of what is lost hears whoever asks for it: `fsync`, or the next to write.
+        if mutant!(GivenUnflushed) || self.until_flushed(ino).await.is_ok() {
+            return true;
+        }
+        if self.until(ino, |node| !node.flushing).await.is_err() {
+            return false;
+        }
+        let may_go = self.with_node(ino, |node| {
+            if node.must_wait_for_space() {
+                (node.giving, node.recalled) = (false, false);
+                return false;
+            }
+            if node.is_refused()
+                && let Some(lost) = self.drop_refused(node)
             {
-                node.stale_pages = true;
+                self.start(Work::ReportLoss(lost));
             }
-        }
-        self.give(ino, to, grant).await;
+            true
+        });
+        self.wake(ino);
+        may_go.unwrap_or(true)
     }
 
-    /// Has the kernel drop what it keeps of a file. It may fill pages meanwhile, since reads never
-    /// wait for this: then once more.
-    async fn drop_pages(&self, ino: u64) {
-        let Some(pages) = self.pages.borrow().clone() else { return };
-        let reads = || self.nodes.borrow().get(ino).map_or(0, |node| node.reads);
-        let mut before = reads();
-        if self.nodes.borrow().get(ino).is_none_or(|node| node.reads == 0 && !node.stale_pages) {
-            return;
-        }
-        for _ in 0..PAGE_ROUNDS {
-            pages.invalidate(ino).await;
-            let now = reads();
-            if now == before {
-                break;
-            }
-            before = now;
-        }
-        if let Some(node) = self.nodes.borrow_mut().get_mut(ino) {
-            node.reads = 0;
-            node.stale_pages = false;
-        }
-    }
-
-    /// Pages from a time when the file was not held may be of an older content.
-    pub(super) async fn drop_stale_pages(&self, ino: u64) {
-        if self.nodes.borrow().get(ino).is_some_and(|node| node.stale_pages) {
-            self.drop_pages(ino).await;
-        }
-    }
-
-    async fn give(self: &Rc<Mount>, ino: u64, to: FsHold, grant: u64) {
+    /// False if the inode is kept after all.
+    async fn give(self: &Rc<Mount>, ino: u64, to: FsHold, grant: u64) -> bool {
+        self.release_pages(ino, to).await;
         if let Some(node) = self.nodes.borrow_mut().get_mut(ino) {
             node.giving = true;
         }
-        if self.until(ino, |node| node.uses == 0).await.is_err() {
-            return;
-        }
-        // Of what is lost hears whoever asks for it: `fsync`, or the next to write.
-        if !mutant!(GivenUnflushed) && self.until_flushed(ino).await.is_err() {
-            return;
+        if self.until(ino, |node| node.uses == 0).await.is_err()
+            || !self.flush_for_release(ino).await
+        {
+            return false;
         }
         let give = {
             let mut nodes = self.nodes.borrow_mut();
-            let Some(node) = nodes.get_mut(ino) else { return };
+            let Some(node) = nodes.get_mut(ino) else { return true };
             let least = if node.opens > 0 { FsHold::Open } else { FsHold::Nothing };
             let hold = match to {
                 FsHold::Shared => node.hold.min(FsHold::Shared),
@@ -109,7 +85,7 @@ impl Mount {
         // What comes of it is learned with the answer.
         let _ = self.ask(FsOp::Give(give)).await;
         let mut nodes = self.nodes.borrow_mut();
-        let Some(node) = nodes.get_mut(ino) else { return };
+        let Some(node) = nodes.get_mut(ino) else { return true };
         (node.giving, node.recalled) = (false, false);
         node.names.clear();
         let woken: Vec<Waker> = node.changed().collect();
@@ -118,6 +94,7 @@ impl Mount {
         }
         drop(nodes);
         woken.into_iter().for_each(Waker::wake);
+        true
     }
 
     /// Gives back what nobody uses here any more.
@@ -146,6 +123,15 @@ impl Mount {
     /// Tells the server what it does not know of a file that is written here. What is being told,
     /// with the file that goes back or by somebody else, is durable then, too.
     pub(super) async fn tell(self: &Rc<Mount>, ino: u64) -> Result<(), Errno> {
+        self.tell_closing(ino, 0).await
+    }
+
+    /// Like [`tell`](Self::tell), where `closing` of the file's opens are about to end.
+    pub(super) async fn tell_closing(
+        self: &Rc<Mount>,
+        ino: u64,
+        closing: u32,
+    ) -> Result<(), Errno> {
         self.until(ino, |node| node.telling == 0 && !node.cutting).await?;
         let written = {
             let mut nodes = self.nodes.borrow_mut();
@@ -154,7 +140,8 @@ impl Mount {
                     let is_flushed = node.dirty.is_empty() && !node.flushing;
                     node.untold = (!is_flushed).then(|| self.cluster.now());
                     // Who has it open may write on before the next word.
-                    let is_idle = node.opens == 0 && node.uses == 0 && !self.is_asked_for(ino);
+                    let is_idle =
+                        node.opens <= closing && node.uses == 0 && !self.is_asked_for(ino);
                     let clean = is_idle && is_flushed;
                     if clean {
                         node.inode.limit = node.inode.size;

@@ -1,6 +1,6 @@
 //! Names and attributes: from what is held here, else from the server.
 
-use super::nodes::Nodes;
+use super::nodes::{Node, Nodes};
 use super::session::{Use, tells_size};
 use super::work::Work;
 use super::{Answer, Errno, FileSystem, Mount};
@@ -13,6 +13,9 @@ use nacre_wire::messages::{
 };
 use std::rc::Rc;
 use std::task::Waker;
+
+/// The flag of renameat2(2) that leaves a whiteout under the old name.
+const RENAME_WHITEOUT: u32 = 4;
 
 /// One name of a directory.
 #[derive(Clone, PartialEq, Debug)]
@@ -241,7 +244,7 @@ impl Mount {
         let node = nodes
             .get(ino)
             .filter(|node| usable(node.hold, !node.is_leaving() && !node.recalled))?;
-        (!node.stale_pages).then(|| Some(node.inode.clone()))
+        Some(Some(node.inode.clone()))
     }
 
     /// The inode that an answer is about.
@@ -265,12 +268,16 @@ impl Mount {
                     node.inode.mtime = seen.inode.mtime;
                 }
             }
+            // Others wait for this reply instead of asking too, also if it is an error.
+            FsOp::Hold(want) => {
+                woken.extend(nodes.get_mut(want.ino).into_iter().flat_map(Node::changed))
+            }
             FsOp::Give(give) if reply.errno != EAGAIN => {
                 // Unless it was granted anew since, or now.
                 if let Some(node) = nodes.get_mut(give.ino).filter(|node| node.grant <= give.grant)
                 {
                     if reply.errno != 0 && give.written.is_some() {
-                        self.dirty_bytes.set(self.dirty_bytes.get() - node.lose());
+                        self.lose(node);
                     }
                     // A server that had it from the one before may have left it less.
                     let hold = FsHold::try_from(give.hold).unwrap_or(FsHold::Nothing);
@@ -302,7 +309,7 @@ impl Mount {
         }
         // How far it may write is said in answer to nothing else.
         let limited = match op {
-            FsOp::Hold(_) | FsOp::MakeUnnamed(_) => reply.seen.first(),
+            FsOp::Hold(_) | FsOp::Extend(_) | FsOp::MakeUnnamed(_) => reply.seen.first(),
             FsOp::Make(_) if reply.errno == 0 => reply.seen.get(1),
             FsOp::Written(written) if written.emptied => reply.seen.first(),
             _ => None,
@@ -344,12 +351,11 @@ impl Mount {
         let Some(node) = nodes.get_mut(ino) else { return Vec::new() };
         node.closing = false;
         let is_lost = node.hold < FsHold::Exclusive && !node.dirty.is_empty();
-        let bytes = match is_gone {
-            true => node.discard(),
-            false if is_lost => node.lose(),
-            false => 0,
-        };
-        self.dirty_bytes.set(self.dirty_bytes.get() - bytes);
+        if is_gone {
+            self.change_buffer(node, Node::discard);
+        } else if is_lost {
+            self.lose(node);
+        }
         let woken = node.changed().collect();
         if is_gone && node.is_idle() {
             nodes.remove(ino);
@@ -436,6 +442,12 @@ fn renamed(nodes: &mut Nodes, rename: &FsRename, reply: &FsReply) {
     let other = ino(3).filter(|&other| rename.flags == 2 || Some(other) == ino(2));
     nodes.name(rename.to.parent, &rename.to.name, ino(2));
     nodes.name(rename.from.parent, &rename.from.name, other);
+    if rename.flags & RENAME_WHITEOUT != 0
+        && let Some(dir) = nodes.get_mut(rename.from.parent)
+    {
+        // The old name now stands for an inode that is not known here.
+        dir.names.clear();
+    }
 }
 
 /// A file that is gone for whoever still names it.

@@ -1,10 +1,12 @@
 //! What a client knows of inodes, and how much of it counts.
 
 use super::dirty::Dirty;
+use super::holes::Allocation;
 use super::layout::{DATA_OBJECT_BYTES, NAME_BYTES_MAX, is_directory};
+use super::pages::Pages;
+use super::write_back::Refusal;
 use bytes::Bytes;
 use nacre_types::Instant;
-use nacre_wire::errno::EIO;
 use nacre_wire::messages::{FsHold, FsInode, FsSeen};
 use std::collections::{BTreeMap, HashMap};
 use std::task::Waker;
@@ -59,10 +61,10 @@ pub(super) struct Node {
     /// Its last name is about to go, and nobody has it open here: until that is answered nobody
     /// begins to use it, and what is buffered of it stays here unless somebody else needs it.
     pub(super) closing: bool,
-    /// Reads answered so far: the kernel may have kept what they brought.
-    pub(super) reads: u64,
-    /// The kernel may have pages of an older content.
-    pub(super) stale_pages: bool,
+    pub(super) pages: Pages,
+    pub(super) allocation: Allocation,
+    /// The directory and name under which it was last seen, for messages.
+    pub(super) last_name: Option<(u64, Box<[u8]>)>,
     /// When it was last used, on the nodes' clock.
     pub(super) used: u64,
     pub(super) dirty: Dirty,
@@ -73,6 +75,11 @@ pub(super) struct Node {
     pub(super) flushed: u64,
     /// All up to here is at the OSDs: what is lost of later writes takes the size back with it.
     pub(super) safe_size: u64,
+    /// The end of the last piece that reached the OSDs. Earlier pieces may have been refused.
+    pub(super) stored_end: u64,
+    pub(super) refusal: Refusal,
+    /// Write-backs that were refused so far.
+    pub(super) refusals: u64,
     /// The size that the server knows.
     pub(super) told_size: u64,
     /// Since when there is something that the server or the OSDs do not know.
@@ -100,14 +107,18 @@ impl Node {
             recalled: false,
             giving: false,
             closing: false,
-            reads: 0,
-            stale_pages: false,
+            pages: Pages::default(),
+            allocation: Allocation::Unknown,
+            last_name: None,
             used: 0,
             dirty: Dirty::new(DATA_OBJECT_BYTES),
             flushing: false,
             wrote: 0,
             flushed: 0,
             safe_size: inode.size,
+            stored_end: 0,
+            refusal: Refusal::None,
+            refusals: 0,
             told_size: inode.size,
             untold: None,
             telling: 0,
@@ -132,19 +143,10 @@ impl Node {
         self.giving || self.closing
     }
 
-    /// Drops what is buffered of it, and answers how many bytes that was.
-    pub(super) fn discard(&mut self) -> usize {
-        let bytes = self.dirty.bytes();
+    /// Drops what is buffered of it.
+    pub(super) fn discard(&mut self) {
         self.dirty.take();
-        self.untold = None;
-        bytes
-    }
-
-    /// What was written here cannot be had any more: somebody else had the file since.
-    pub(super) fn lose(&mut self) -> usize {
-        (self.error, self.lost) = (EIO, EIO);
-        self.losses += 1;
-        self.discard()
+        (self.untold, self.refusal, self.flushed) = (None, Refusal::None, self.wrote);
     }
 
     /// Nothing would be lost with it but memory.
@@ -200,7 +202,7 @@ impl Nodes {
         let is_writer = node.hold == FsHold::Exclusive;
         node.told_size = seen.inode.size;
         if !is_writer {
-            node.safe_size = seen.inode.size;
+            (node.safe_size, node.stored_end) = (seen.inode.size, 0);
         }
         if is_writer {
             // Its writer knows size and mtime better, and may have given up some of its limit
@@ -216,6 +218,7 @@ impl Nodes {
             let hold = FsHold::try_from(seen.hold).unwrap_or(FsHold::Nothing);
             if node.hold < FsHold::Shared {
                 node.names.clear();
+                node.allocation = Allocation::Unknown;
             }
             if !is_writer {
                 node.inode = seen.inode.clone();
@@ -227,6 +230,9 @@ impl Nodes {
 
     /// A name stands for that inode from now on, or for none; kept while the directory is held.
     pub(super) fn name(&mut self, parent: u64, name: &Bytes, ino: Option<u64>) {
+        if let Some(node) = ino.and_then(|ino| self.all.get_mut(&ino)) {
+            node.last_name = Some((parent, name[..].into()));
+        }
         if let Some(dir) = self.all.get_mut(&parent)
             && dir.hold >= FsHold::Shared
         {

@@ -2,6 +2,7 @@
 
 use super::layout::{DATA_OBJECT_BYTES, FILE_BYTES_MAX};
 use super::names::GONE;
+use super::nodes::Node;
 use super::session::Use;
 use super::work::{WORK_AT_ONCE, Work};
 use super::{Answer, Errno, FileSystem, Mount};
@@ -9,11 +10,13 @@ use crate::ErrorCode;
 use futures_util::future::select;
 use futures_util::{StreamExt as _, stream};
 use nacre_types::mutant;
-use nacre_wire::errno::{EIO, ENOENT};
-use nacre_wire::messages::{FsHold, FsLeave, FsLock, FsLockKind, FsLocking, FsOp, FsWant};
+use nacre_wire::errno::{EBADF, EINVAL, EIO, ENOENT};
+use nacre_wire::messages::{
+    FsExtend, FsHold, FsLeave, FsLock, FsLockKind, FsLocking, FsOp, FsWant,
+};
 use std::future::poll_fn;
 use std::rc::Rc;
-use std::task::Poll;
+use std::task::{Poll, Waker};
 use std::time::Duration;
 
 /// How long a server may take to say goodbye.
@@ -38,7 +41,7 @@ impl FileSystem {
                 return Err(Errno(ENOENT));
             }
             // Pages that did not come through this node are from a time when it was not held.
-            !node.stale_pages && (node.reads > 0 || node.wrote > 0)
+            node.pages.are_current()
         };
         self.mount.opened(ino);
         drop(used);
@@ -58,6 +61,8 @@ impl FileSystem {
                 // So that it costs nothing to remove it.
                 node.untold.get_or_insert(self.mount.cluster.now());
             }
+            // A recall may be waiting with data that was refused.
+            node.changed().for_each(Waker::wake);
         }
     }
 
@@ -69,6 +74,7 @@ impl FileSystem {
         let locking = FsLocking { lock: lock.clone(), wait };
         self.mount.ask(FsOp::Lock(locking)).await?;
         let _ = self.mount.locks.borrow_mut().set((0, 0), lock, false);
+        self.mount.drop_stale_pages(lock.ino).await;
         Ok(())
     }
 
@@ -96,10 +102,18 @@ impl FileSystem {
     /// whoever asks for the file itself still hears.
     pub async fn sync_all(&self) -> Answer<()> {
         let mount = &self.mount;
-        let all: Vec<u64> = mount.nodes.borrow_mut().iter_mut().map(|(ino, _)| ino).collect();
+        let unsynced =
+            |(ino, node): (u64, &mut Node)| (!node.is_synced() || node.error != 0).then_some(ino);
+        let all: Vec<u64> = mount.nodes.borrow_mut().iter_mut().filter_map(unsynced).collect();
         let one = async |ino| {
             // What is all told needs no server, which may be gone.
             let flushed = mount.until_flushed(ino).await;
+            // A file whose `close` has failed is known to be incomplete.
+            let is_known = |node: &mut Node| node.is_refused() && !node.must_wait_for_space();
+            let flushed = flushed.or_else(|errno| match mount.with_node(ino, is_known) {
+                Some(true) if !self.is_lost() => Ok(()),
+                _ => Err(errno),
+            });
             let told = mount.tell(ino).await;
             let lost = mount.nodes.borrow().get(ino).map_or(0, |node| node.error);
             let kept = if lost == 0 { Ok(()) } else { Err(Errno(lost)) };
@@ -107,13 +121,24 @@ impl FileSystem {
         };
         let each = stream::iter(all).map(&one).buffer_unordered(WORK_AT_ONCE);
         let result = each.fold(Ok(()), |all, one| async move { all.and(one) }).await;
-        result.and(self.sync_names().await)
+        result.and(self.sync_names().await).and(mount.dead.get().map_or(Ok(()), Err))
     }
 
     /// Writes everything back, lets the server forget this client, and ends [`run`](Self::run).
     pub async fn unmount(&self) -> Answer<()> {
         let mount = &self.mount;
         let result = self.sync_all().await;
+        let refused = |(ino, node): (u64, &mut Node)| node.is_refused().then_some(ino);
+        let refused: Vec<u64> = mount.nodes.borrow_mut().iter_mut().filter_map(refused).collect();
+        for ino in refused {
+            // Another attempt may be under way.
+            let _ = mount.until(ino, |node| !node.flushing).await;
+            let lose = |node: &mut Node| node.is_refused().then(|| mount.drop_refused(node))?;
+            if let Some(lost) = mount.with_node(ino, lose).flatten() {
+                mount.report_loss(lost).await;
+                let _ = mount.tell(ino).await;
+            }
+        }
         // Nothing is lost without it: the server forgets a client that is silent. One that heard
         // it, and whose answer was lost, does not know this client any more.
         let leave = std::pin::pin!(mount.ask(FsOp::Leave(FsLeave {})));
@@ -136,9 +161,15 @@ fn wish(limit: u64) -> u64 {
 impl Mount {
     /// Whether an answer is on its way with which somebody here begins to use an inode.
     pub(super) fn is_asked_for(&self, ino: u64) -> bool {
+        let extends = |op: &FsOp| matches!(op, FsOp::Extend(extend) if extend.ino == ino);
+        (self.awaits_grant(ino) || self.pending.borrow().values().any(|open| extends(&open.op)))
+            && !mutant!(ClosedInUse)
+    }
+
+    /// Whether a request for a capability on the inode has no reply yet.
+    pub(super) fn awaits_grant(&self, ino: u64) -> bool {
         let pending = self.pending.borrow();
         pending.values().any(|open| matches!(&open.op, FsOp::Hold(want) if want.ino == ino))
-            && !mutant!(ClosedInUse)
     }
 
     pub(super) fn opened(&self, ino: u64) {
@@ -177,36 +208,47 @@ impl Mount {
     }
 
     async fn hold(self: &Rc<Mount>, ino: u64, level: FsHold, limit: u64) -> Answer<Use> {
+        let suffices = |node: &Node| {
+            node.hold >= level && (level < FsHold::Exclusive || node.inode.limit >= limit)
+        };
         loop {
-            self.until(ino, |node| !node.is_leaving()).await?;
-            let suffices = |used_hold: FsHold, used_limit: u64| {
-                used_hold >= level && (level < FsHold::Exclusive || used_limit >= limit)
-            };
-            let wanted = {
-                let mut nodes = self.nodes.borrow_mut();
-                match nodes.get_mut(ino) {
-                    Some(node) if suffices(node.hold, node.inode.limit) => {
-                        if self.has_lease() {
-                            return Ok(Use::begin(self, node));
-                        }
-                        None
-                    }
-                    _ => Some(FsWant { ino, hold: level as i32, limit: wish(limit) }),
+            // One request at a time. A second one could be queued behind a recall of the first
+            // one's grant, with pages locked that this recall has to drop.
+            let may_go_on = |node: &Node| suffices(node) || !self.awaits_grant(ino);
+            self.until(ino, |node| !node.is_leaving() && may_go_on(node)).await?;
+            let known = self.with_node(ino, |node| (suffices(node), node.hold, node.inode.size));
+            let (is_enough, held, size) = known.unwrap_or((false, FsHold::Nothing, 0));
+            let extends = held == FsHold::Exclusive && self.can_extend.get();
+            let used = if !is_enough && !extends {
+                // A limit never is below the size, and a full cluster refuses to raise one.
+                let limit = if limit <= size && held < FsHold::Exclusive { 0 } else { wish(limit) };
+                let want = FsWant { ino, hold: level as i32, limit };
+                self.ask_for(FsOp::Hold(want)).await?.1.ok_or(GONE)?
+            } else if self.has_lease() {
+                let used = self.with_node(ino, |node| Use::begin(self, node)).ok_or(GONE)?;
+                if !is_enough {
+                    self.extend(ino, wish(limit)).await?;
                 }
+                used
+            } else {
+                self.until_lease().await?;
+                continue;
             };
-            match wanted {
-                Some(want) => {
-                    let (_, used) = self.ask_for(FsOp::Hold(want)).await?;
-                    let used = used.ok_or(GONE)?;
-                    let nodes = self.nodes.borrow();
-                    if nodes.get(ino).is_some_and(|n| suffices(n.hold, n.inode.limit)) {
-                        drop(nodes);
-                        return Ok(used);
-                    }
-                }
-                None => self.until_lease().await?,
+            if self.nodes.borrow().get(ino).is_some_and(suffices) {
+                return Ok(used);
             }
         }
+    }
+
+    /// Raises the limit of a file that is in use here. The server does that during a recall, too.
+    async fn extend(self: &Rc<Mount>, ino: u64, limit: u64) -> Answer<()> {
+        match self.ask(FsOp::Extend(FsExtend { ino, limit })).await {
+            // A server of an earlier release, or one that knows of no such capability: asking for
+            // the capability raises the limit as well.
+            Err(Errno(EINVAL | EBADF)) => self.can_extend.set(false),
+            extended => drop(extended?),
+        }
+        Ok(())
     }
 
     async fn until_lease(&self) -> Answer<()> {

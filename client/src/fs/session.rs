@@ -124,12 +124,6 @@ impl Mount {
         }
         self.send(seq, &op);
         self.pending.borrow_mut().insert(seq, Pending { op, slot: slot.clone() });
-        if let FsOp::Hold(want) = &self.pending.borrow()[&seq].op
-            && let Some(node) = self.nodes.borrow_mut().get_mut(want.ino)
-        {
-            // A recall may be waiting for the very page that this is for.
-            node.changed().for_each(Waker::wake);
-        }
         let mut asked = Asked { mount: self, seq, slot, done: false };
         let (answer, used) = poll_fn(|cx| match asked.slot.answer.take() {
             Some(answer) => Poll::Ready(answer),
@@ -187,6 +181,7 @@ impl Mount {
     /// Nothing can be done any more: whoever waits is told so.
     fn die(&self, errno: Errno) {
         self.dead.set(Some(errno));
+        self.log_unsynced();
         self.lease_until.set(Instant::ZERO);
         for (_, pending) in self.pending.take() {
             *pending.slot.answer.borrow_mut() = Some((Err(errno), None));
@@ -261,6 +256,7 @@ impl Mount {
                             let text =
                                 format!("mds.{name} refuses this client: {}", answer.message);
                             self.cluster.log(LogLevel::Error, text);
+                            *self.refusal.borrow_mut() = Some(answer.message);
                             return self.die(Errno(EIO));
                         }
                         Message::FsAlive(alive) if alive.seq == sent_at.0 => {
@@ -324,7 +320,7 @@ impl Mount {
     fn let_go(&self) {
         for (_, node) in self.nodes.borrow_mut().iter_mut() {
             if node.hold != FsHold::Exclusive {
-                node.stale_pages |= node.reads > 0;
+                node.expire_pages(self.cluster.now());
                 node.names.clear();
                 node.hold = if node.opens > 0 { FsHold::Open } else { FsHold::Nothing };
             }
@@ -333,6 +329,8 @@ impl Mount {
 
     fn attached(&self, link: &Rc<Link>, answer: &FsAttached) {
         self.was_attached.set(true);
+        self.read_only.set(answer.read_only);
+        self.can_extend.set(true);
         // A server answers an attachment when all before it is durable.
         self.early.borrow_mut().durable_through(u64::MAX);
         self.epoch.set(self.epoch.get().max(Epoch(answer.epoch)));
@@ -348,13 +346,13 @@ impl Mount {
                 // It was given back, and only the answer to that was lost; or somebody else had it
                 // since.
                 node.hold = FsHold::Nothing;
-                node.stale_pages = true;
+                node.expire_pages(self.cluster.now());
                 if node.closing {
                     // Decided with the answer that it waits for.
                 } else if node.giving && node.dirty.is_empty() {
                     node.untold = None;
                 } else if !node.dirty.is_empty() || node.untold.is_some() || node.telling > 0 {
-                    self.dirty_bytes.set(self.dirty_bytes.get() - node.lose());
+                    self.lose(node);
                 }
             }
         }

@@ -3,7 +3,7 @@
 use super::{Answer, Mount};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use nacre_wire::messages::{FsCancel, FsHold, FsOp};
+use nacre_wire::messages::{FsCancel, FsHold, FsLost, FsOp};
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -28,6 +28,8 @@ pub(super) enum Work {
     Settle(u64),
     /// Gives back what nobody uses here.
     Forget(u64),
+    /// Logs a loss and reports it to the server.
+    ReportLoss(FsLost),
     /// Whoever asked is gone: nothing of it may stay.
     Cancel { seq: u64, op: FsOp },
 }
@@ -57,6 +59,7 @@ impl Mount {
                 let is_time = pause.as_mut().poll(cx).is_ready();
                 if is_time {
                     pause = Box::pin(self.cluster.sleep(LOOK_PERIOD));
+                    self.expire_unleased_pages();
                     // What is queued would be found due once more.
                     if self.work.borrow().is_empty() {
                         self.look_around();
@@ -110,6 +113,7 @@ impl Mount {
             Work::Run(future) => future.await,
             Work::Settle(ino) => self.settle(ino).await,
             Work::Forget(ino) => self.forget(ino).await,
+            Work::ReportLoss(lost) => self.report_loss(lost).await,
             Work::Cancel { seq, op } => self.cancel_lock(seq, op).await,
         }
     }
