@@ -29,12 +29,12 @@ pub fn when(set: SetTime) -> When {
     }
 }
 
-/// What stat(2) shows of an inode. Blocks follow from the size: holes count as if they took space.
-pub fn attributes(inode: &FsInode) -> Attributes {
+/// What stat(2) shows of an inode that takes `allocated` bytes.
+fn attributes(inode: &FsInode, allocated: u64) -> Attributes {
     Attributes {
         inode: inode.ino,
         size: inode.size,
-        blocks: inode.size.div_ceil(512),
+        blocks: allocated.div_ceil(512),
         accessed: time(inode.atime),
         modified: time(inode.mtime),
         changed: time(inode.ctime),
@@ -48,15 +48,15 @@ pub fn attributes(inode: &FsInode) -> Attributes {
 }
 
 /// For no time: somebody else may change it in the next moment.
-pub fn stat(inode: &FsInode) -> Stat {
-    Stat { attributes: attributes(inode), valid: Duration::ZERO }
+pub fn stat(inode: &FsInode, allocated: u64) -> Stat {
+    Stat { attributes: attributes(inode, allocated), valid: Duration::ZERO }
 }
 
 /// The answer for a name that leads to this inode. The kernel may keep neither name nor attributes.
-pub fn entry(inode: &FsInode) -> Entry {
+pub fn entry(inode: &FsInode, allocated: u64) -> Entry {
     Entry {
         node: inode.ino,
-        attributes: attributes(inode),
+        attributes: attributes(inode, allocated),
         entry_valid: Duration::ZERO,
         attributes_valid: Duration::ZERO,
     }

@@ -11,8 +11,10 @@
 
 mod attributes;
 mod directories;
+mod open_files;
 mod pages;
 mod served;
+mod space;
 mod xattrs;
 
 pub use pages::Pages;

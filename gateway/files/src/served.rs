@@ -1,21 +1,24 @@
 //! Each request of the kernel.
 
-use crate::attributes::{attributes, entry, errno, stat, when};
+use crate::attributes::{entry, errno, stat, when};
 use crate::directories::Directories;
+use crate::open_files::{O_APPEND, OpenFile, OpenFiles};
+use crate::space::Space;
 use crate::xattrs;
 use bytes::Bytes;
-use nacre_admin::status::Df;
-use nacre_client::fs::{Changes, Errno as FsErrno, FileSystem as Files, NewNode, layout};
+use nacre_client::fs::{
+    Changes, Errno as FsErrno, FileSystem as Files, NewNode, WriteMode, WriteSource, layout,
+};
 use nacre_fuse::protocol::{
-    Caller, DirectoryEntry, Entry, Errno, Found, KEEP_SIZE, Lock, LockKind, Opened, PUNCH_HOLE,
-    Place, SeekTo, SetAttributes, SetTime, SetXattr, Stat, Statfs, Write, XattrMode, ZERO_RANGE,
+    Caller, DATA_BYTES_MAX, DirectoryEntry, Entry, Errno, Found, KEEP_SIZE, Lock, LockKind, Opened,
+    PUNCH_HOLE, Place, SeekTo, SetAttributes, SetTime, SetXattr, Stat, Statfs, Write, XattrMode,
+    ZERO_RANGE,
 };
 use nacre_fuse::{Answer, Features, FileSystem};
 use nacre_wire::errno::{ENODATA, ESTALE};
 use nacre_wire::messages::{FsInode, FsLock, FsLockKind};
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
 
 /// `.` and `..` stand before all names.
 const DOT: u64 = 1;
@@ -25,33 +28,28 @@ const SET_GROUP_ID: u32 = 0o2000;
 const GROUP_MAY_EXECUTE: u32 = 0o010;
 const O_EXCL: u32 = 0o200;
 const O_TRUNC: u32 = 0o1000;
-const O_APPEND: u32 = 0o2000;
 const O_DSYNC: u32 = 0o10_000;
 /// Set beside `O_DSYNC` by `O_SYNC`.
 const O_SYNC_METADATA: u32 = 0o4_000_000;
 /// Rights of files that have more than mode bits: a write takes them away.
 const CAPABILITY: &[u8] = b"security.capability";
-const STATFS_PERIOD: Duration = Duration::from_secs(2);
-const BLOCK_BYTES: u64 = 4096;
+const PAGE_BYTES: u64 = 4096;
 
 /// A file system, served to one mount.
 pub struct Served {
     files: RefCell<Files>,
-    /// Counts the sessions of this mount. It is the handle of files that were opened in this one.
-    session: Cell<u64>,
+    open_files: OpenFiles,
     /// Inodes whose changes a lost session may have taken along. The next `fsync` of each fails.
     losses: RefCell<BTreeSet<u64>>,
     directories: Directories,
-    /// How much space there is, and when that was asked.
-    space: RefCell<Option<(Instant, Statfs)>>,
+    space: Space,
 }
 
 impl Served {
     /// Serves a mount from its first session with the metadata server; `resume` brings later ones.
     pub fn new(files: Files) -> Served {
-        let (files, session) = (RefCell::new(files), Cell::new(0));
-        let (losses, directories, space) = Default::default();
-        Served { files, session, losses, directories, space }
+        let (open_files, losses, directories, space) = Default::default();
+        Served { files: RefCell::new(files), open_files, losses, directories, space }
     }
 
     /// Goes on with a new session after the last was lost. Files that are open answer `EIO` until
@@ -60,7 +58,6 @@ impl Served {
         let lost = self.files.replace(files).unsynced();
         // The root stands for all there is.
         self.losses.borrow_mut().extend(lost.into_iter().flat_map(|ino| [ino, layout::ROOT]));
-        self.session.set(self.session.get() + 1);
         self.directories.forget_all();
     }
 
@@ -76,11 +73,17 @@ impl Served {
 
     /// The session that a file was opened in, unless that was lost.
     fn files_of(&self, handle: u64) -> Answer<Files> {
-        if handle == self.session.get() { Ok(self.files()) } else { Err(Errno::IO) }
+        Ok(self.open_files.get(handle)?.files.clone())
     }
 
-    fn opened(&self) -> Opened {
-        Opened { handle: self.session.get(), ..Opened::default() }
+    fn entry(&self, inode: &FsInode) -> Entry {
+        self.open_files.note_attributes(inode);
+        entry(inode, self.files().known_allocation(inode))
+    }
+
+    fn stat(&self, inode: &FsInode) -> Stat {
+        self.open_files.note_attributes(inode);
+        stat(inode, self.files().known_allocation(inode))
     }
 
     /// A file that somebody without the right to it changes loses the rights it gave. It must not
@@ -105,6 +108,20 @@ impl Served {
 fn without_set_id(mode: u32) -> u32 {
     let group = if mode & GROUP_MAY_EXECUTE != 0 { SET_GROUP_ID } else { 0 };
     mode & !(SET_USER_ID | group)
+}
+
+fn write_mode(file: &OpenFile, write: &Write) -> WriteMode {
+    let length = write.data.len() as u64;
+    // The kernel splits a write at its request size and, in the cache, after a partial page.
+    let is_full = length + PAGE_BYTES > DATA_BYTES_MAX.into();
+    let ends_page = (write.offset + length).is_multiple_of(PAGE_BYTES);
+    let (source, may_be_split) = match (write.from_cache, file.bypasses_cache()) {
+        (true, _) => return WriteMode { source: WriteSource::Mapping, ..WriteMode::default() },
+        (false, true) => (WriteSource::Direct, is_full),
+        (false, false) => (WriteSource::Cached, is_full || ends_page),
+    };
+    let append = write.flags & O_APPEND != 0;
+    WriteMode { source, append, may_continue: append && may_be_split }
 }
 
 fn new_node(caller: Caller, mode: u32, umask: u32) -> NewNode {
@@ -142,12 +159,14 @@ fn of_lock(lock: &FsLock) -> Lock {
 
 impl FileSystem for Served {
     fn features(&self) -> Features {
-        Features { invalidates: true, idmapped: true, ..Features::default() }
+        // Without `invalidates` the kernel requests attributes before each read, so that no read is
+        // served from its cache once the lease has expired, even if this process is frozen.
+        Features { idmapped: true, ..Features::default() }
     }
 
     async fn lookup(&self, _: Caller, parent: u64, name: Bytes) -> Answer<Found> {
         match self.files().lookup(parent, &name).await.map_err(errno)? {
-            Some(inode) => Ok(entry(&inode).into()),
+            Some(inode) => Ok(self.entry(&inode).into()),
             None => Err(Errno::NOENT),
         }
     }
@@ -155,16 +174,29 @@ impl FileSystem for Served {
     /// Nodes are inode numbers: there is nothing to keep for the kernel.
     fn forget(&self, _: u64, _: u64) {}
 
-    async fn attributes(&self, node: u64, _: Option<u64>) -> Answer<Stat> {
-        Ok(stat(&self.files().attributes(node).await.map_err(errno)?))
+    async fn attributes(&self, node: u64, handle: Option<u64>) -> Answer<Stat> {
+        // The kernel names a handle before a read or a seek, never for stat(2).
+        if let Some(handle) = handle {
+            let inode = self.files_of(handle)?.attributes_for_cache(node).await.map_err(errno)?;
+            let mtime = self.open_files.mtime_for_read(&inode);
+            return Ok(self.stat(&FsInode { mtime, ..inode }));
+        }
+        let files = self.files();
+        let inode = files.attributes_for_cache(node).await.map_err(errno)?;
+        let allocated = files.allocation(&inode).await;
+        self.open_files.note_attributes(&inode);
+        Ok(stat(&inode, allocated))
     }
 
     async fn set_attributes(&self, _: Caller, node: u64, set: SetAttributes) -> Answer<Stat> {
         let mut inode: Option<FsInode> = None;
         if let Some(size) = set.size {
-            let files = self.files_of(set.handle.unwrap_or(self.session.get()))?;
+            let files = set.handle.map_or_else(|| Ok(self.files()), |open| self.files_of(open))?;
             let cut = inode.insert(files.truncate(node, size).await.map_err(errno)?);
             self.drop_rights(cut, set.kill_suid_sgid).await?;
+            if set.kill_suid_sgid {
+                cut.mode = without_set_id(cut.mode);
+            }
         }
         let mut changes = Changes {
             mode: set.mode,
@@ -173,7 +205,15 @@ impl FileSystem for Served {
             atime: set.accessed.map(when),
             mtime: set.modified.map(when),
         };
-        if set.uid.is_some() || set.gid.is_some() {
+        // The kernel sends an empty request when it wants setuid and setgid cleared, as it does
+        // before fallocate(2) by an unprivileged user.
+        let is_empty = set
+            == SetAttributes {
+                handle: set.handle,
+                changed: set.changed,
+                ..SetAttributes::default()
+            };
+        if set.uid.is_some() || set.gid.is_some() || is_empty {
             let before = self.files().attributes(node).await.map_err(errno)?;
             if layout::is_file(&before) {
                 changes.mode = Some(without_set_id(changes.mode.unwrap_or(before.mode)));
@@ -187,7 +227,7 @@ impl FileSystem for Served {
         if !only_size || inode.is_none() {
             inode = Some(self.files().change(node, changes).await.map_err(errno)?);
         }
-        inode.map(|inode| stat(&inode)).ok_or(Errno::IO)
+        inode.map(|inode| self.stat(&inode)).ok_or(Errno::IO)
     }
 
     async fn read_link(&self, node: u64) -> Answer<Bytes> {
@@ -202,7 +242,7 @@ impl FileSystem for Served {
         target: Bytes,
     ) -> Answer<Entry> {
         let node = NewNode { target, ..new_node(caller, layout::SYMLINK | 0o777, 0) };
-        Ok(entry(&self.files().make(parent, &name, node).await.map_err(errno)?))
+        Ok(self.entry(&self.files().make(parent, &name, node).await.map_err(errno)?))
     }
 
     async fn make_node(
@@ -215,7 +255,7 @@ impl FileSystem for Served {
         umask: u32,
     ) -> Answer<Entry> {
         let node = NewNode { rdev: device, ..new_node(caller, mode, umask) };
-        Ok(entry(&self.files().make(parent, &name, node).await.map_err(errno)?))
+        Ok(self.entry(&self.files().make(parent, &name, node).await.map_err(errno)?))
     }
 
     async fn make_directory(
@@ -228,7 +268,7 @@ impl FileSystem for Served {
     ) -> Answer<Entry> {
         let mode = layout::DIRECTORY | mode & !layout::TYPE_MASK;
         let node = new_node(caller, mode, umask);
-        Ok(entry(&self.files().make(parent, &name, node).await.map_err(errno)?))
+        Ok(self.entry(&self.files().make(parent, &name, node).await.map_err(errno)?))
     }
 
     async fn unlink(&self, _: Caller, parent: u64, name: Bytes) -> Answer<()> {
@@ -252,7 +292,7 @@ impl FileSystem for Served {
     }
 
     async fn link(&self, _: Caller, node: u64, new_parent: u64, new_name: Bytes) -> Answer<Entry> {
-        Ok(entry(&self.files().link(node, new_parent, &new_name).await.map_err(errno)?))
+        Ok(self.entry(&self.files().link(node, new_parent, &new_name).await.map_err(errno)?))
     }
 
     async fn create(
@@ -267,18 +307,19 @@ impl FileSystem for Served {
         let mode = layout::REGULAR | mode & !layout::TYPE_MASK;
         let node = new_node(caller, mode, umask);
         let exclusive = flags & O_EXCL != 0;
-        let mut inode = self.files().create(parent, &name, node, exclusive).await.map_err(errno)?;
+        let files = self.files();
+        let mut inode = files.create(parent, &name, node, exclusive).await.map_err(errno)?;
+        let file = OpenFile::new(files.clone(), inode.ino, flags);
         // Another machine may have made it just now, and the kernel has not judged who may open it.
         // `ESTALE` has the kernel look the name up again.
         if !layout::is_file(&inode) || caller.uid != 0 && caller.uid != inode.uid {
-            self.files().release(inode.ino);
             return Err(errno(FsErrno(ESTALE)));
         }
         if flags & O_TRUNC != 0 && inode.size > 0 {
-            let emptied = self.files().truncate(inode.ino, 0).await;
-            inode = emptied.inspect_err(|_| self.files().release(inode.ino)).map_err(errno)?;
+            inode = files.truncate(inode.ino, 0).await.map_err(errno)?;
         }
-        Ok((entry(&inode), self.opened()))
+        let opened = self.open_files.add(file).await?;
+        Ok((self.entry(&inode), opened))
     }
 
     async fn temporary_file(
@@ -286,56 +327,72 @@ impl FileSystem for Served {
         caller: Caller,
         parent: u64,
         mode: u32,
-        _: u32,
+        flags: u32,
         umask: u32,
     ) -> Answer<(Entry, Opened)> {
         let mode = layout::REGULAR | mode & !layout::TYPE_MASK;
         let node = new_node(caller, mode, umask);
-        let inode = self.files().create_unnamed(parent, node).await.map_err(errno)?;
-        Ok((entry(&inode), self.opened()))
+        let files = self.files();
+        let inode = files.create_unnamed(parent, node).await.map_err(errno)?;
+        let opened = self.open_files.add(OpenFile::new(files, inode.ino, flags)).await?;
+        Ok((self.entry(&inode), opened))
     }
 
-    async fn open(&self, node: u64, _: u32) -> Answer<Opened> {
-        let keep_cache = self.files().open_node(node).await.map_err(errno)?;
-        Ok(Opened { keep_cache, ..self.opened() })
+    async fn open(&self, node: u64, flags: u32) -> Answer<Opened> {
+        let files = self.files();
+        let keep_cache = files.open_node(node).await.map_err(errno)?;
+        Ok(Opened { keep_cache, ..self.open_files.add(OpenFile::new(files, node, flags)).await? })
     }
 
     async fn read(&self, node: u64, handle: u64, offset: u64, length: u32) -> Answer<Bytes> {
         self.files_of(handle)?.read(node, offset, length.into()).await.map_err(errno)
     }
 
+    async fn read_direct(&self, node: u64, handle: u64, offset: u64, length: u32) -> Answer<Bytes> {
+        self.files_of(handle)?.read_direct(node, offset, length.into()).await.map_err(errno)
+    }
+
     async fn write(&self, _: Caller, node: u64, write: Write) -> Answer<u32> {
-        let append = write.flags & O_APPEND != 0 && !write.from_cache;
-        let inode = self
-            .files_of(write.handle)?
-            .write(node, write.offset, &write.data, append)
-            .await
-            .map_err(errno)?;
-        self.drop_rights(&inode, write.kill_suid_sgid).await?;
-        // The kernel sends no FSYNC after an asynchronous write.
-        if write.flags & O_DSYNC != 0 && !write.from_cache {
-            self.sync(node, write.handle, write.flags & O_SYNC_METADATA == 0).await?;
+        let written = async {
+            let file = self.open_files.get(write.handle)?;
+            let mode = write_mode(&file, &write);
+            file.files.write_with(node, write.offset, &write.data, mode).await.map_err(errno)
+        };
+        let inode = written.await.inspect_err(|error| {
+            if write.from_cache {
+                self.files().mapped_write_failed(node, FsErrno(error.code()), write.data.len());
+            }
+        })?;
+        if !write.from_cache {
+            self.drop_rights(&inode, write.kill_suid_sgid).await?;
+            // The kernel sends no FSYNC after an asynchronous write.
+            if write.flags & O_DSYNC != 0 {
+                self.sync(node, write.handle, write.flags & O_SYNC_METADATA == 0).await?;
+            }
         }
         Ok(write.data.len() as u32)
     }
 
     async fn flush(&self, node: u64, handle: u64, lock_owner: u64) -> Answer<()> {
-        self.files_of(handle)?.unlock_all(node, lock_owner, false).await.map_err(errno)
+        let file = self.open_files.get(handle)?;
+        let flushed = file.flush().await;
+        flushed.and(file.files.unlock_all(node, lock_owner, false).await.map_err(errno))
     }
 
     async fn release(&self, node: u64, handle: u64, flock_owner: Option<u64>) -> Answer<()> {
-        let files = self.files_of(handle)?;
-        let unlocked = match flock_owner {
-            Some(owner) => files.unlock_all(node, owner, true).await.map_err(errno),
-            None => Ok(()),
-        };
-        files.release(node);
-        unlocked
+        let file = self.open_files.remove(handle)?;
+        let Some(owner) = flock_owner else { return Ok(()) };
+        file.files.unlock_all(node, owner, true).await.map_err(errno)
     }
 
     async fn sync(&self, node: u64, handle: u64, data_only: bool) -> Answer<()> {
-        self.files_of(handle)?.sync(node, data_only).await.map_err(errno)?;
+        self.open_files.get(handle)?.sync(data_only).await?;
         self.report_loss(node)
+    }
+
+    async fn sync_all(&self) -> Answer<()> {
+        self.files().sync_all().await.map_err(errno)?;
+        self.report_loss(layout::ROOT)
     }
 
     async fn open_directory(&self, node: u64, _: u32) -> Answer<Opened> {
@@ -383,7 +440,9 @@ impl FileSystem for Served {
                     mode: listing.inode.mode,
                     name: listing.name.clone(),
                     next: listing.position,
-                    entry: with_entries.then(|| entry(&listing.inode)),
+                    // The attributes in the page are older than this request. The kernel would
+                    // truncate its cache to their size, changed pages included.
+                    entry: None,
                 });
             }
             match page.entries.last() {
@@ -438,28 +497,7 @@ impl FileSystem for Served {
     }
 
     async fn statfs(&self, _: u64) -> Answer<Statfs> {
-        if let Some((at, space)) = *self.space.borrow()
-            && at.elapsed() < STATFS_PERIOD
-        {
-            return Ok(space);
-        }
-        let answer = self.files().cluster().ask(&Df::default()).await;
-        let space = answer.map_err(|error| Errno::new(error.code.errno() as u32))?;
-        let pool = self.files().data_pool().id();
-        let pool = space.pools.iter().find(|of| of.id == pool.0).ok_or(Errno::IO)?;
-        let blocks = |bytes: u64| bytes / BLOCK_BYTES;
-        let free = blocks(pool.stats.max_avail);
-        let space = Statfs {
-            block_bytes: BLOCK_BYTES as u32,
-            blocks: blocks(pool.stats.stored) + free,
-            blocks_free: free,
-            blocks_available: free,
-            // There is no limit but space.
-            files: u32::MAX.into(),
-            files_free: u32::MAX.into(),
-        };
-        *self.space.borrow_mut() = Some((Instant::now(), space));
-        Ok(space)
+        self.space.statfs(&self.files()).await
     }
 
     async fn allocate(
@@ -471,31 +509,38 @@ impl FileSystem for Served {
         length: u64,
         mode: u32,
     ) -> Answer<()> {
-        self.files_of(handle)?;
+        let files = self.files_of(handle)?;
         let end = offset.checked_add(length).ok_or(Errno::FBIG)?;
         let keeps_size = mode & KEEP_SIZE != 0;
         match mode & !KEEP_SIZE {
-            // Nothing is set aside: writes may still find the cluster full.
-            0 => {}
-            PUNCH_HOLE | ZERO_RANGE => {
-                self.files().zero(node, offset, length).await.map_err(errno)?;
+            // Nothing is set aside, but what cannot fit now is refused.
+            0 => {
+                let inode = files.attributes(node).await.map_err(errno)?;
+                let needed = length.saturating_sub(inode.size.saturating_sub(offset));
+                if end > layout::FILE_BYTES_MAX {
+                    return Err(Errno::FBIG);
+                }
+                if needed > 0 && !self.space.has_room(&files, needed).await {
+                    return Err(Errno::NOSPC);
+                }
+                files.touch(node).await.map_err(errno)?;
             }
+            PUNCH_HOLE | ZERO_RANGE => files.zero(node, offset, length).await.map_err(errno)?,
             _ => return Err(Errno::OPNOTSUPP),
         }
         if !keeps_size {
-            self.files().grow(node, end).await.map_err(errno)?;
+            files.grow(node, end).await.map_err(errno)?;
         }
         Ok(())
     }
 
-    /// All of a file counts as data.
-    async fn seek(&self, node: u64, _: u64, offset: u64, to: SeekTo) -> Answer<u64> {
-        let size = attributes(&self.files().attributes(node).await.map_err(errno)?).size;
-        match to {
-            _ if offset >= size => Err(Errno::NXIO),
-            SeekTo::Data => Ok(offset),
-            SeekTo::Hole => Ok(size),
-        }
+    async fn seek(&self, node: u64, handle: u64, offset: u64, to: SeekTo) -> Answer<u64> {
+        let files = self.files_of(handle)?;
+        let found = match to {
+            SeekTo::Data => files.seek_data(node, offset).await,
+            SeekTo::Hole => files.seek_hole(node, offset).await,
+        };
+        found.map_err(errno)?.ok_or(Errno::NXIO)
     }
 
     async fn copy_range(&self, _: Caller, _: Place, _: Place, _: u64) -> Answer<u64> {

@@ -15,8 +15,22 @@ pub const NAME: &str = "mount.nacre";
 const USAGE: &str = "mount.nacre FILESYSTEM DIR [-o OPTIONS]";
 /// Of no meaning here, or how it is anyway.
 const IGNORED: &[&str] = &[
-    "rw", "defaults", "auto", "noauto", "user", "nouser", "users", "owner", "group", "_netdev",
-    "nofail", "async", "exec", "nosuid", "nodev", "relatime", "noatime",
+    "rw",
+    "defaults",
+    "auto",
+    "noauto",
+    "user",
+    "nouser",
+    "users",
+    "owner",
+    "group",
+    "_netdev",
+    "nofail",
+    "async",
+    "exec",
+    "relatime",
+    "noatime",
+    "nodiratime",
 ];
 
 /// Becomes `nacre fs mount`; returns only if that fails.
@@ -63,12 +77,16 @@ fn translate(arguments: &[String]) -> anyhow::Result<Option<Vec<String>>> {
             Some(("log", file)) => after.extend(["--log", file]),
             None if option == "ro" => after.push("--read-only"),
             None if option == "dirsync" => after.push("--dirsync"),
-            None if matches!(option, "suid" | "dev") => after.push("--suid-dev"),
+            None if option == "noexec" => after.push("--noexec"),
+            None if option == "nosuid" => after.push("--nosuid"),
+            None if option == "nodev" => after.push("--nodev"),
+            // mount(8) does not pass `suid` and `dev` on.
+            None if matches!(option, "suid_dev" | "suid" | "dev") => after.push("--suid-dev"),
             None if IGNORED.contains(&option) => {}
             _ if sloppy || option.starts_with("x-") || option.starts_with("comment=") => {}
             _ => bail!(
                 "'{option}' is no option of a Nacre file system: there are credential=FILE, \
-                 log=FILE, timeout=SECONDS, ro, dirsync, suid and dev"
+                 log=FILE, timeout=SECONDS, ro, noexec, dirsync and suid_dev"
             ),
         }
     }
@@ -100,6 +118,11 @@ mod tests {
         let expected = "--cluster /etc/web.nacre --timeout 5 fs mount files /mnt \
                         --read-only --suid-dev --log /l";
         assert_eq!(all.unwrap(), expected);
+        let user = said("files /mnt -o rw,noexec,nosuid,nodev,user").unwrap();
+        assert_eq!(user, "fs mount files /mnt --noexec --nosuid --nodev");
+        let devices = said("files /mnt -o dev,nosuid").unwrap();
+        assert_eq!(devices, "fs mount files /mnt --suid-dev --nosuid");
+        assert_eq!(said("files /mnt -o suid_dev").unwrap(), "fs mount files /mnt --suid-dev");
         assert_eq!(said("files /mnt -f"), None);
         assert_eq!(said("files /mnt -s -o what").unwrap(), "fs mount files /mnt");
     }

@@ -11,7 +11,9 @@ use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use nacre_client::fs::{Errno, FileSystem, layout::ROOT};
 use nacre_files::{Pages, Served};
-use nacre_fuse::{Ended, MountOptions, Notifier, Options, Unmount, mount, serve, unmount};
+use nacre_fuse::{
+    Ended, MountOptions, Notifier, Options, Unmount, mount_with_syncfs, serve, unmount,
+};
 use nacre_runtime::driver::{Connection, block_on, connect};
 use nacre_runtime::tls::Credentials;
 use rustix::process::geteuid;
@@ -23,7 +25,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::task::{JoinSet, spawn_local};
+use tokio::task::{JoinSet, spawn_blocking, spawn_local};
 
 /// What the process in the background says once the file system is there.
 const MOUNTED: &str = "mounted";
@@ -39,6 +41,7 @@ struct Session {
 }
 
 #[derive(Args, Clone)]
+#[command(args_override_self = true)]
 pub struct MountArgs {
     name: String,
     dir: PathBuf,
@@ -51,6 +54,15 @@ pub struct MountArgs {
     /// Programs with setuid and device files work as on a local disk.
     #[arg(long)]
     suid_dev: bool,
+    /// Ignore setuid and setgid bits, even with --suid-dev.
+    #[arg(long)]
+    nosuid: bool,
+    /// Refuse to open device files, even with --suid-dev.
+    #[arg(long)]
+    nodev: bool,
+    /// Refuse to execute programs from this mount.
+    #[arg(long)]
+    noexec: bool,
     /// Serves until it is unmounted, instead of doing that in the background.
     #[arg(long)]
     foreground: bool,
@@ -73,7 +85,9 @@ pub struct UmountArgs {
 
 impl MountArgs {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
-        ensure!(self.dir.is_dir(), "{} is no directory to mount on", self.dir.display());
+        // A mount whose process has died is replaced.
+        let is_usable = self.dir.metadata().map_or_else(|error| is_dead(&error), |of| of.is_dir());
+        ensure!(is_usable, "{} is no directory to mount on", self.dir.display());
         if self.foreground { self.serve(context) } else { self.start() }
     }
 
@@ -105,7 +119,7 @@ impl MountArgs {
         let (credentials, timeout) = (context.credentials()?, context.timeout);
         block_on(async move {
             let mut session = self.attach(&credentials, timeout).await?;
-            let device = mount(&self.dir, &self.options())
+            let device = mount_with_syncfs(&self.dir, &self.options(&session.files))
                 .with_context(|| format!("cannot mount on {}", self.dir.display()))?;
             let pages = Rc::new(Pages(Notifier::new(device.as_fd())?));
             session.files.set_page_cache(pages.clone());
@@ -114,15 +128,19 @@ impl MountArgs {
             spawn_local(async move {
                 shutdown().await;
                 // Whoever has files open may go on until they are closed.
-                if let Err(error) = unmount(&dir, Unmount::Detach) {
-                    tracing::warn!("cannot unmount {}: {error}", dir.display());
-                }
+                // The kernel may wait for this thread to serve the end of the mount.
+                spawn_blocking(move || {
+                    if let Err(error) = unmount(&dir, Unmount::Detach) {
+                        tracing::warn!("cannot unmount {}: {error}", dir.display());
+                    }
+                });
             });
             let served = Rc::new(Served::new(session.files.clone()));
             let never = std::future::pending();
             let resuming = async {
                 loop {
                     session.running.join_next().await;
+                    session.files.drop_all_pages().await;
                     session = self.attach_anew(&credentials, timeout, session.files.id()).await;
                     session.files.set_page_cache(pages.clone());
                     served.resume(session.files.clone());
@@ -160,7 +178,10 @@ impl MountArgs {
         // Nobody is served by a mount that waits for its server.
         let root = tokio::time::timeout(timeout, files.attributes(ROOT)).await;
         root.context("no metadata server answers: see 'nacre fs status'")?
-            .map_err(|Errno(errno)| std::io::Error::from_raw_os_error(errno as i32))
+            .map_err(|Errno(errno)| match files.refusal() {
+                Some(reason) => anyhow::anyhow!(reason),
+                None => std::io::Error::from_raw_os_error(errno as i32).into(),
+            })
             .context("its metadata server refuses this client")?;
         Ok(Session { connection, files, running })
     }
@@ -183,16 +204,22 @@ impl MountArgs {
         }
     }
 
-    fn options(&self) -> MountOptions {
+    fn options(&self, files: &FileSystem) -> MountOptions {
         MountOptions {
             source: self.name.clone(),
-            read_only: self.read_only,
+            read_only: self.read_only || files.is_read_only(),
             allow_other: geteuid().is_root(),
-            no_suid: !self.suid_dev,
-            no_devices: !self.suid_dev,
+            no_suid: !self.suid_dev || self.nosuid,
+            no_devices: !self.suid_dev || self.nodev,
+            no_programs: self.noexec,
             ..MountOptions::default()
         }
     }
+}
+
+/// Whether this is the error of a mount whose process has ended.
+fn is_dead(error: &std::io::Error) -> bool {
+    matches!(error.kind(), std::io::ErrorKind::NotConnected | std::io::ErrorKind::ConnectionAborted)
 }
 
 fn log_path(path: &Option<PathBuf>) -> &Path {
@@ -231,6 +258,9 @@ impl UmountArgs {
             ),
             _ => error.into(),
         })?;
-        written.context("it is unmounted, but something that was written may be lost")
+        written.context(
+            "it is unmounted, but something that was written may be lost: 'nacre health detail' \
+             and the mount's log name the files",
+        )
     }
 }

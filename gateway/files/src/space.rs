@@ -1,0 +1,75 @@
+//! What `df` shows: the bytes that can still be written before a write is refused.
+
+use nacre_admin::osd::Df as OsdDf;
+use nacre_admin::status::Df;
+use nacre_client::fs::FileSystem as Files;
+use nacre_fuse::Answer;
+use nacre_fuse::protocol::{Errno, Statfs};
+use std::cell::Cell;
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+/// How long figures from the monitors are reused.
+const LIFETIME: Duration = Duration::from_secs(2);
+const BLOCK_BYTES: u64 = 4096;
+
+#[derive(Clone, Copy)]
+struct Usage {
+    stored_bytes: u64,
+    free_bytes: u64,
+}
+
+/// The usage of a mount's data pool, and when the monitors reported it.
+#[derive(Default)]
+pub struct Space(Cell<Option<(Instant, Usage)>>);
+
+impl Space {
+    /// Whether `bytes` more would fit. True if that is not known.
+    pub async fn has_room(&self, files: &Files, bytes: u64) -> bool {
+        let fits = |space: Statfs| bytes.div_ceil(BLOCK_BYTES) <= space.blocks_available;
+        self.statfs(files).await.map_or(true, fits)
+    }
+
+    /// While the monitors are unreachable, the last figures stand.
+    pub async fn statfs(&self, files: &Files) -> Answer<Statfs> {
+        let usage = match self.0.get() {
+            Some((at, usage)) if at.elapsed() < LIFETIME => usage,
+            last => {
+                let usage = usage(files).await.or_else(|errno| Ok(last.ok_or(errno)?.1))?;
+                self.0.set(Some((Instant::now(), usage)));
+                usage
+            }
+        };
+        let free = if files.data_pool().is_full() { 0 } else { usage.free_bytes / BLOCK_BYTES };
+        Ok(Statfs {
+            block_bytes: BLOCK_BYTES as u32,
+            blocks: usage.stored_bytes.div_ceil(BLOCK_BYTES) + free,
+            blocks_free: free,
+            blocks_available: free,
+            // There is no limit but space.
+            files: u32::MAX.into(),
+            files_free: u32::MAX.into(),
+        })
+    }
+}
+
+async fn usage(files: &Files) -> Answer<Usage> {
+    let (cluster, pool) = (files.cluster(), files.data_pool().id());
+    let pools = cluster.ask(&Df::default()).await.map_err(|_| Errno::IO)?.pools;
+    let osds = cluster.ask(&OsdDf {}).await.map_err(|_| Errno::IO)?.nodes;
+    let map = cluster.current_osdmap().ok_or(Errno::IO)?;
+    let stats = &pools.iter().find(|of| of.id == pool.0).ok_or(Errno::IO)?.stats;
+    let (mut pgs, mut pgs_by_osd) = (0, HashMap::<u32, u64>::new());
+    for placement in map.pgs().filter(|pg| pg.pool == pool).filter_map(|pg| map.pg(pg)) {
+        pgs += 1;
+        placement.up.iter().for_each(|osd| *pgs_by_osd.entry(osd.0).or_default() += 1);
+    }
+    let full_permille = u64::from(map.ratios().full_permille);
+    // Each OSD receives the pool's data in proportion to its PGs. The first to fill stops writes.
+    let limits = osds.iter().filter_map(|osd| {
+        let room_kib = (osd.kb * full_permille / 1000).saturating_sub(osd.kb_used);
+        Some((room_kib * pgs / pgs_by_osd.get(&osd.id)?).saturating_mul(1024))
+    });
+    let quota = (stats.quota_bytes > 0).then(|| stats.quota_bytes.saturating_sub(stats.stored));
+    Ok(Usage { stored_bytes: stats.stored, free_bytes: limits.chain(quota).min().unwrap_or(0) })
+}
