@@ -190,6 +190,8 @@ fn way(bug: Mutant) -> Way {
         Mutant::GrownUncut => Way::Probe(files::writer_lost),
         Mutant::WriterUnnoted => Way::Probe(files::server_and_writer_lost),
         Mutant::HoldWithoutEpoch => Way::Probe(files::evicted_writer_goes_on),
+        Mutant::RefusedDropped => Way::Probe(files::refused_write_is_kept),
+        Mutant::MappedShared | Mutant::RefillIgnored => Way::Probe(files::mappings_on_two_mounts),
         Mutant::ReaderOverlooked => Way::Probe(buckets::long_download),
         Mutant::ConditionJudgedEarly => Way::Probe(buckets::overtaken_put),
         Mutant::PartsDroppedEarly | Mutant::UploadsOverlooked => {

@@ -1,5 +1,11 @@
 //! Two mounts under sequences of faults that chance seldom finds.
 
+mod pages;
+mod space;
+
+pub use pages::mappings_on_two_mounts;
+pub use space::refused_write_is_kept;
+
 use super::probes::cluster_with;
 use crate::cluster::{SERVERS, SimCluster};
 use crate::network::NodeId;
