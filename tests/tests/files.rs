@@ -2,7 +2,8 @@
 
 use anyhow::Context as _;
 use nacre_admin::status::Df;
-use nacre_tests::cluster::{Cluster, alone, says, send_signal, wait_for};
+use nacre_tests::cluster::{Cluster, alone, says, wait_for};
+use nacre_tests::files::{Mounted, with_files};
 use nacre_tests::mounts::can_mount;
 use nacre_tests::page::type_page;
 use nacre_tests::sample::tree;
@@ -12,57 +13,13 @@ use std::ffi::OsStr;
 use std::fs;
 use std::io::{ErrorKind, Write as _};
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::{FileExt as _, symlink};
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 const SECOND: Duration = Duration::from_secs(1);
-
-/// A file system of a cluster, mounted here.
-struct Mounted<'a> {
-    cluster: &'a Cluster,
-    dir: PathBuf,
-}
-
-impl Mounted<'_> {
-    fn new<'a>(cluster: &'a Cluster, name: &str) -> anyhow::Result<Mounted<'a>> {
-        let dir = cluster.path(name);
-        fs::create_dir_all(&dir)?;
-        let log = cluster.path(&format!("{name}.log"));
-        let (at, log) = (dir.to_string_lossy(), log.to_string_lossy());
-        cluster.nacre(&["fs", "mount", "files", &at, "--log", &log])?;
-        Ok(Mounted { cluster, dir })
-    }
-
-    /// As `mount(8)` does it for a line of `/etc/fstab`.
-    fn by_helper<'a>(cluster: &'a Cluster, name: &str) -> anyhow::Result<Mounted<'a>> {
-        let (dir, helper) = (cluster.path(name), cluster.path("mount.nacre"));
-        fs::create_dir_all(&dir)?;
-        symlink(cluster.command(&[]).get_program(), &helper)?;
-        let options =
-            format!("rw,_netdev,credential={}", cluster.dir().join("admin.nacre").display());
-        run(Command::new(helper).arg("files").arg(&dir).args(["-o", &options]))?;
-        Ok(Mounted { cluster, dir })
-    }
-
-    fn path(&self, name: &str) -> PathBuf {
-        self.dir.join(name)
-    }
-
-    fn unmount(self) -> anyhow::Result<()> {
-        self.cluster.nacre(&["fs", "umount", &self.dir.to_string_lossy()])?;
-        std::mem::forget(self);
-        Ok(())
-    }
-}
-
-impl Drop for Mounted<'_> {
-    fn drop(&mut self) {
-        let _ = self.cluster.nacre(&["fs", "umount", "--force", &self.dir.to_string_lossy()]);
-    }
-}
 
 fn same(one: &Path, two: &Path) -> anyhow::Result<()> {
     run(Command::new("diff").arg("-r").args([one, two])).map(drop)
@@ -160,17 +117,6 @@ fn what_cannot_be_mounted_says_why() -> anyhow::Result<()> {
     says(&said, &["nowhere is no directory"])
 }
 
-/// Runs a test on a cluster with a file system, where this machine lets us mount.
-fn with_files(test: impl FnOnce(&Cluster) -> anyhow::Result<()>) -> anyhow::Result<()> {
-    let _alone = alone();
-    if !can_mount() {
-        return Ok(());
-    }
-    let cluster = Cluster::up(&["--size", "1G", "--fs"])?;
-    test(&cluster)?;
-    cluster.assert_no_panic()
-}
-
 #[test]
 fn every_line_of_the_page_works() -> anyhow::Result<()> {
     with_files(|cluster| {
@@ -244,23 +190,24 @@ fn rm_makes_room_on_a_full_cluster() -> anyhow::Result<()> {
 fn a_silent_mount_is_shut_out_and_comes_back_by_itself() -> anyhow::Result<()> {
     with_files(|cluster| {
         let (one, two) = (Mounted::new(cluster, "one")?, Mounted::new(cluster, "two")?);
-        let pattern = format!("fs mount files {}", one.dir.display());
-        let process = run(Command::new("pgrep").args(["-nf", &pattern]))?.trim().parse()?;
         let mut open = fs::File::create(one.path("file"))?;
         open.write_all(b"one")?;
         open.sync_all()?;
-        fs::write(one.path("closed"), "buffered")?;
-        send_signal(process, libc::SIGSTOP)?;
+        fs::write(one.path("closed"), "durable")?;
+        let mut unclosed = fs::File::create(one.path("unclosed"))?;
+        unclosed.write_all(b"buffered")?;
+        one.signal(libc::SIGSTOP)?;
         let taken = fs::write(two.path("file"), "two");
-        send_signal(process, libc::SIGCONT)?;
+        one.signal(libc::SIGCONT)?;
         taken?;
         wait_for("a new session", 60 * SECOND, || Ok(fs::read(one.path("file")).is_ok()))?;
         assert_eq!(open.write(b"late").unwrap_err().raw_os_error(), Some(libc::EIO));
         assert_eq!(fs::read(one.path("file"))?, b"two");
-        // As a database does it: one process writes and closes, another opens and syncs.
-        let sync = || fs::File::open(one.path("closed"))?.sync_all();
+        assert_eq!(fs::read(two.path("closed"))?, b"durable");
+        // As a database does it: one process writes, another opens and syncs.
+        let sync = || fs::File::open(one.path("unclosed"))?.sync_all();
         if sync().is_ok() {
-            assert_eq!(fs::read(two.path("closed"))?, b"buffered", "fsync hid a loss");
+            assert_eq!(fs::read(two.path("unclosed"))?, b"buffered", "fsync hid a loss");
         }
         sync().context("a loss is told once")?;
         Ok(())

@@ -1,0 +1,123 @@
+//! Mounts of a cluster's file system, with the credential that the manual prescribes.
+
+use crate::cluster::{Cluster, alone, send_signal, wait_for};
+use crate::mounts::can_mount;
+use crate::tool::run;
+use anyhow::Context as _;
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+const MANUAL_CAPS: &str = "allow rw pool=files.data";
+
+/// Runs a test on a cluster with a file system, where this machine lets us mount.
+pub fn with_files(test: impl FnOnce(&Cluster) -> anyhow::Result<()>) -> anyhow::Result<()> {
+    let _alone = alone();
+    if !can_mount() {
+        return Ok(());
+    }
+    let cluster = Cluster::up(&["--size", "1G", "--fs"])?;
+    test(&cluster)?;
+    cluster.assert_no_panic()
+}
+
+/// A file system of a cluster, mounted here. It is unmounted by force when this is dropped.
+pub struct Mounted<'a> {
+    pub cluster: &'a Cluster,
+    pub dir: PathBuf,
+}
+
+/// Creates the directory `name`, and a credential to mount on it.
+fn prepare(cluster: &Cluster, name: &str, osd_caps: &str) -> anyhow::Result<(PathBuf, String)> {
+    let dir = cluster.path(name);
+    // It may exist, with a dead mount on it.
+    let _ = fs::create_dir(&dir);
+    let credential = cluster.path(&format!("{name}.nacre"));
+    let file = credential.to_string_lossy().into_owned();
+    if !credential.exists() {
+        let (entity, caps) = (format!("client.{name}"), format!("osd={osd_caps}"));
+        cluster.nacre(&[
+            "auth",
+            "get",
+            &entity,
+            "--cap",
+            "mon=allow r",
+            "--cap",
+            &caps,
+            "-o",
+            &file,
+        ])?;
+    }
+    Ok((dir, file))
+}
+
+impl<'a> Mounted<'a> {
+    /// Mounts on the directory `name` of the cluster, with the log `name.log`.
+    pub fn new(cluster: &'a Cluster, name: &str) -> anyhow::Result<Mounted<'a>> {
+        Mounted::with_caps(cluster, name, MANUAL_CAPS)
+    }
+
+    pub fn with_caps(cluster: &'a Cluster, name: &str, osd: &str) -> anyhow::Result<Mounted<'a>> {
+        let (dir, credential) = prepare(cluster, name, osd)?;
+        let log = cluster.path(&format!("{name}.log"));
+        let (at, log) = (dir.to_string_lossy(), log.to_string_lossy());
+        let mut mount = Command::new(cluster.command(&[]).get_program());
+        run(mount.args(["--cluster", &credential, "fs", "mount", "files", &at, "--log", &log]))?;
+        Ok(Mounted { cluster, dir })
+    }
+
+    /// As `mount(8)` does it for a line of `/etc/fstab`.
+    pub fn by_helper(cluster: &'a Cluster, name: &str) -> anyhow::Result<Mounted<'a>> {
+        let (dir, credential) = prepare(cluster, name, MANUAL_CAPS)?;
+        let helper = cluster.path("mount.nacre");
+        symlink(cluster.command(&[]).get_program(), &helper)?;
+        let options = format!("rw,_netdev,credential={credential}");
+        run(Command::new(helper).arg("files").arg(&dir).args(["-o", &options]))?;
+        Ok(Mounted { cluster, dir })
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.dir.join(name)
+    }
+
+    /// The process that serves this mount: its command line has this test's own directory.
+    fn process(&self) -> Option<i32> {
+        let wanted = format!("\0fs\0mount\0files\0{}\0", self.dir.display());
+        let serves = |pid: &i32| {
+            fs::read_to_string(format!("/proc/{pid}/cmdline"))
+                .is_ok_and(|line| line.contains(&wanted))
+        };
+        let entries = fs::read_dir("/proc").ok()?.flatten();
+        entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).find(serves)
+    }
+
+    pub fn is_running(&self) -> bool {
+        self.process().is_some()
+    }
+
+    pub fn signal(&self, signal: i32) -> anyhow::Result<()> {
+        send_signal(self.process().context("no process serves the mount")?, signal)
+    }
+
+    /// Kills the process that serves the mount, which stays in the mount table.
+    pub fn kill(&self) -> anyhow::Result<()> {
+        self.signal(libc::SIGKILL)?;
+        wait_for("the mount to die", Duration::from_secs(30), || {
+            Ok(fs::metadata(&self.dir).is_err())
+        })
+    }
+
+    pub fn unmount(self) -> anyhow::Result<()> {
+        self.cluster.nacre(&["fs", "umount", &self.dir.to_string_lossy()])?;
+        std::mem::forget(self);
+        Ok(())
+    }
+}
+
+impl Drop for Mounted<'_> {
+    fn drop(&mut self) {
+        let _ = self.cluster.nacre(&["fs", "umount", "--force", &self.dir.to_string_lossy()]);
+    }
+}

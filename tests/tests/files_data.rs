@@ -1,0 +1,278 @@
+//! File data through the kernel: write-back, the page cache, holes, and what a mount refuses.
+
+use anyhow::Context as _;
+use nacre_tests::cluster::{Cluster, says, wait_for};
+use nacre_tests::files::{Mounted, with_files};
+use nacre_tests::tool::run;
+use rustix::fs::{FallocateFlags, SeekFrom, XattrFlags, fallocate, seek, setxattr, statvfs};
+use rustix::io::Errno;
+use std::fs::{self, File, Permissions};
+use std::io::{ErrorKind, Write as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _};
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+const MIB: u64 = 1 << 20;
+const MINUTE: Duration = Duration::from_secs(60);
+
+fn open(path: &Path) -> std::io::Result<File> {
+    File::options().read(true).write(true).create(true).truncate(false).open(path)
+}
+
+fn two(cluster: &Cluster) -> anyhow::Result<(Mounted<'_>, Mounted<'_>)> {
+    Ok((Mounted::new(cluster, "one")?, Mounted::new(cluster, "two")?))
+}
+
+fn set_quota(cluster: &Cluster, bytes: u64) -> anyhow::Result<()> {
+    cluster.nacre(&["pool", "set", "files.data", "quota_max_bytes", &bytes.to_string()]).map(drop)
+}
+
+fn python(script: &str, paths: &[&Path]) -> anyhow::Result<String> {
+    run(Command::new("timeout").args(["-s", "KILL", "300", "python3", "-c", script]).args(paths))
+}
+
+#[test]
+fn thousands_of_separate_writes_survive_close_and_the_death_of_the_mount() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let mount = Mounted::new(cluster, "one")?;
+        let (file, mut expected) = (open(&mount.path("file"))?, vec![0; 3000 * 100 - 99]);
+        for at in 0..3000 {
+            file.write_all_at(b"x", at * 100)?;
+            expected[at as usize * 100] = b'x';
+        }
+        drop(file);
+        mount.kill()?;
+        // The same directory: the dead mount is replaced.
+        let again = Mounted::new(cluster, "one")?;
+        assert!(fs::read(again.path("file"))? == expected);
+        Ok(())
+    })
+}
+
+#[test]
+fn syncfs_makes_a_file_durable_that_is_still_open() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        if fs::metadata("/proc/self/ns/mnt")?.ino() != 0xEFFF_FFF8 {
+            eprintln!("skipped: only the initial mount namespace of Linux 6.18 gets SYNCFS");
+            return Ok(());
+        }
+        let mut file = open(&one.path("file"))?;
+        file.write_all(b"synced")?;
+        rustix::fs::syncfs(&file)?;
+        one.kill()?;
+        assert_eq!(fs::read(other.path("file"))?, b"synced");
+        Ok(())
+    })
+}
+
+#[test]
+fn a_full_pool_refuses_writes_and_keeps_what_it_accepted() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        set_quota(cluster, 8 * MIB)?;
+        let (mut file, mut accepted) = (open(&one.path("log"))?, Vec::new());
+        let error = loop {
+            let line = format!("{:1000}\n", accepted.len());
+            match file.write_all(line.as_bytes()) {
+                Ok(()) => accepted.extend(line.bytes()),
+                Err(error) => break error,
+            }
+        };
+        assert_eq!(error.kind(), ErrorKind::StorageFull);
+        assert_eq!(file.sync_all().unwrap_err().kind(), ErrorKind::StorageFull);
+        assert_eq!(statvfs(&one.dir)?.f_bavail, 0);
+        assert!(fs::read(one.path("log"))? == accepted, "its writer reads what was refused");
+        set_quota(cluster, 0)?;
+        wait_for("fsync to succeed", MINUTE, || Ok(file.sync_all().is_ok()))?;
+        assert!(fs::read(other.path("log"))? == accepted);
+        Ok(())
+    })
+}
+
+#[test]
+fn data_that_is_dropped_after_a_failed_close_is_logged_with_its_file() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        fs::create_dir(one.path("dir"))?;
+        set_quota(cluster, 4 * MIB)?;
+        let script = "
+import errno, os, sys
+fd = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT)
+for call in lambda: any(os.write(fd, b'x' * 1000) < 0 for _ in iter(int, 1)), lambda: os.close(fd):
+    try: call()
+    except OSError as error: print(errno.errorcode[error.errno])";
+        assert_eq!(python(script, &[&one.path("dir/late")])?.trim(), "ENOSPC\nENOSPC");
+        // Neither looking at the file nor making it shorter waits for space.
+        let size = fs::metadata(other.path("dir/late"))?.len();
+        open(&other.path("dir/late"))?.set_len(size / 2 + 1)?;
+        says(&fs::read_to_string(cluster.path("one.log"))?, &["data lost", "/dir/late"])?;
+        wait_for("the loss in health", MINUTE, || {
+            Ok(cluster.nacre(&["health", "detail"])?.contains("late"))
+        })
+    })
+}
+
+#[test]
+fn df_shows_the_quota_and_fallocate_refuses_more() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        set_quota(cluster, 20 * MIB)?;
+        let mount = Mounted::new(cluster, "one")?;
+        let free = || statvfs(&mount.dir).map(|space| space.f_bavail * space.f_frsize);
+        wait_for("the quota in df", MINUTE, || Ok(free()? == 20 * MIB))?;
+        let file = open(&mount.path("file"))?;
+        assert_eq!(fallocate(&file, FallocateFlags::empty(), 0, 21 * MIB), Err(Errno::NOSPC));
+        Ok(fallocate(&file, FallocateFlags::empty(), 0, 19 * MIB)?)
+    })
+}
+
+#[test]
+fn a_mount_that_was_frozen_past_its_lease_reads_nothing_old() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        for (old, new) in [(&b"old"[..], &b"new"[..]), (b"old", b"longer")] {
+            fs::write(other.path("file"), old)?;
+            let (file, mut found) = (File::open(one.path("file"))?, [0; 8]);
+            assert_eq!(file.read_at(&mut found, 0)?, old.len());
+            one.signal(libc::SIGSTOP)?;
+            let written = open(&other.path("file")).and_then(|file| file.write_all_at(new, 0));
+            let reader =
+                std::thread::spawn(move || Ok(found[..file.read_at(&mut found, 0)?].to_vec()));
+            // Leaves the reader time to be served from the kernel's cache.
+            std::thread::sleep(Duration::from_millis(100));
+            one.signal(libc::SIGCONT)?;
+            written?;
+            let found: std::io::Result<Vec<u8>> = reader.join().expect("no panic");
+            assert_eq!(found?, new);
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn stores_into_mappings_on_two_mounts_are_not_lost() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        // Each side spins on one page, and takes its turn when it sees the other's store.
+        let script = "
+import mmap, os, sys
+with open(sys.argv[1], 'wb') as file: file.write(bytes(4096))
+side = int(os.fork() == 0)
+page = mmap.mmap(os.open(sys.argv[1 + side], os.O_RDWR), 4096)
+for turn in range(side, 200, 2):
+    while page[0] != turn: pass
+    page[1 + turn] = 1
+    page[0] = turn + 1
+if not side:
+    os.wait()
+    print(sum(page[1:]))";
+        assert_eq!(python(script, &[&one.path("file"), &other.path("file")])?.trim(), "200");
+        Ok(())
+    })
+}
+
+#[test]
+fn an_append_is_one_piece_even_if_the_kernel_splits_it() -> anyhow::Result<()> {
+    const RECORD: usize = (5 << 19) + 7;
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        let append = |mount: &Mounted<'_>, byte: u8| {
+            let path = mount.path("log");
+            std::thread::spawn(move || {
+                let mut log = File::options().create(true).append(true).open(path)?;
+                (0..8).try_for_each(|_| log.write_all(&vec![byte; RECORD]))
+            })
+        };
+        for writer in [append(&one, b'a'), append(&other, b'b')] {
+            writer.join().expect("no panic")?;
+        }
+        let log = fs::read(one.path("log"))?;
+        assert_eq!(log.len(), 16 * RECORD);
+        assert!(log.chunks(RECORD).all(|record| record.iter().all(|&byte| byte == record[0])));
+        Ok(())
+    })
+}
+
+#[test]
+fn holes_are_found_and_take_no_blocks() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        // The larger file has too many objects to examine them one by one.
+        for (size, at) in [(256 * MIB, 103 * MIB), (1 << 40, (1 << 39) + 3 * MIB)] {
+            let file = File::create(one.path("file"))?;
+            file.set_len(size)?;
+            file.write_all_at(&vec![1; 2 * MIB as usize], at)?;
+            let reader = File::open(other.path("file"))?;
+            assert_eq!(reader.metadata()?.blocks() * 512, 2 * MIB);
+            assert_eq!(seek(&reader, SeekFrom::Hole(0)), Ok(0));
+            assert_eq!(seek(&reader, SeekFrom::Data(0)), Ok(at));
+            assert_eq!(seek(&reader, SeekFrom::Hole(at)), Ok(at + 2 * MIB));
+            assert_eq!(seek(&reader, SeekFrom::Data(at + 2 * MIB)), Err(Errno::NXIO));
+            fallocate(&file, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, at, MIB / 2)?;
+            assert_eq!(reader.metadata()?.blocks() * 512, 3 * MIB / 2);
+            assert_eq!(seek(&reader, SeekFrom::Data(0)), Ok(at + MIB / 2));
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn punching_a_hole_changes_times_and_clears_setuid() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        fs::write(one.path("file"), [1; 8192])?;
+        fs::set_permissions(one.path("file"), Permissions::from_mode(0o6777))?;
+        let before = fs::metadata(other.path("file"))?;
+        let mut punch = Command::new("fallocate");
+        // Another user cannot enter the cluster's directory, but can use an open descriptor.
+        punch.args(["-p", "-l", "4096", "/proc/self/fd/0"]).stdin(open(&one.path("file"))?);
+        assert!(punch.uid(1234).gid(1234).status()?.success());
+        let after = fs::metadata(other.path("file"))?;
+        assert_eq!(after.mode() & 0o7777, 0o777);
+        assert!(after.modified()? > before.modified()?);
+        Ok(())
+    })
+}
+
+#[test]
+fn attributes_that_would_have_no_effect_are_refused() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let mount = Mounted::new(cluster, "one")?;
+        run(Command::new("cp").args(["-a", "/bin/true"]).arg(mount.path("true")))?;
+        assert_eq!(fs::metadata(mount.path("true"))?.mode() & 0o777, 0o755);
+        let set = |name: &str| setxattr(mount.path("true"), name, b"1", XattrFlags::empty());
+        assert_eq!(set("system.nfs4_acl"), Err(Errno::OPNOTSUPP));
+        assert_eq!(set("ceph.quota.max_bytes"), Err(Errno::OPNOTSUPP));
+        assert_eq!(set("user.note"), Ok(()));
+        assert!(
+            run(Command::new("setfacl").args(["-m", "u:1234:-"]).arg(mount.path("true"))).is_err()
+        );
+        Ok(())
+    })
+}
+
+#[test]
+fn a_credential_that_may_only_read_mounts_read_only() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let writer = Mounted::new(cluster, "one")?;
+        fs::write(writer.path("file"), "text")?;
+        let reader = Mounted::with_caps(cluster, "two", "allow r pool=files.data")?;
+        assert_eq!(fs::read(reader.path("file"))?, b"text");
+        assert_eq!(open(&reader.path("file")).unwrap_err().kind(), ErrorKind::ReadOnlyFilesystem);
+        let refused = Mounted::with_caps(cluster, "three", "allow rw pool=files.meta").err();
+        says(&format!("{:#}", refused.context("it has mounted")?), &["files.data"])
+    })
+}
+
+#[test]
+fn sigterm_unmounts() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let mount = Mounted::new(cluster, "one")?;
+        mount.signal(libc::SIGTERM)?;
+        wait_for("the mount's process to end", MINUTE, || Ok(!mount.is_running()))?;
+        assert_eq!(fs::metadata(&mount.dir)?.dev(), fs::metadata(cluster.path(""))?.dev());
+        Ok(())
+    })
+}
