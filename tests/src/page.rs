@@ -20,6 +20,7 @@ pub fn type_page(cluster: &Cluster, page: &str) -> anyhow::Result<String> {
         .args(["-exo", "pipefail", "-c", &script])
         .current_dir(cluster.path(""))
         .env_clear()
+        .env("AWS_EC2_METADATA_DISABLED", "true")
         .env("HOME", cluster.path(""))
         .env("PATH", format!("{}:/usr/bin:/usr/sbin", programs.display()))
         .env("NACRE_CLUSTER", cluster.dir().join("admin.nacre")))
