@@ -3,6 +3,7 @@
 
 mod fuzz;
 mod image;
+mod links;
 mod mutants;
 mod perf;
 mod plot;

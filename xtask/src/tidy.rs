@@ -79,6 +79,7 @@ pub fn check() -> anyhow::Result<Vec<String>> {
         }
     }
     rooms(&mut problems)?;
+    problems.extend(crate::links::check(&root())?);
     for file in tracked_sources()? {
         shape(&file, &mut problems)?;
     }
