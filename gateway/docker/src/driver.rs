@@ -3,13 +3,13 @@
 //! | call | repeated, or wrong |
 //! |---|---|
 //! | Create | the same options again: fine. Others: refused with the difference |
-//! | Mount | the same use again: the same path. The first use attaches and mounts |
+//! | Mount | the same use again: the same path. The first use attaches and mounts, within 110 s |
 //! | Unmount | a use that nobody knows: fine, and nothing happens. The last one unmounts |
-//! | Path, Get | of a volume in use, from memory if the cluster does not answer |
+//! | Path, Get | from the catalog if the cluster does not answer; other names wait for it |
 //! | List | the last list if the cluster does not answer |
 //! | Remove | a volume that is absent: fine. One in use: refused with the users |
 
-use crate::catalog::Catalog;
+use crate::catalog::{Catalog, Lookup, Summary};
 use crate::ledger::{Entries, Entry, Ledger};
 use crate::options::{self, Origin};
 use crate::{Config, server::ServeError};
@@ -24,16 +24,15 @@ use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep};
 
 /// How long any call waits. More than `Mounts` does, whose refusals say more.
 const PATIENCE: Duration = Duration::from_millis(9_500);
-/// How long an engine waits that only looks.
-const LOOK_PATIENCE: Duration = Duration::from_secs(1);
-/// And while the cluster has not answered the last one who did.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+/// How long `Mount` retries. Docker calls it once, also at boot, and waits 2 min: time enough for
+/// the lease of a dead owner to expire. The last attempt may take `PATIENCE` more.
+const MOUNT_RETRY_MAX: Duration = Duration::from_secs(105);
+const MOUNT_RETRY_PERIOD: Duration = Duration::from_millis(500);
 /// A volume's name is a folder's, and an image's.
 const NAME_BYTES_MAX: usize = 200;
 const USE_BYTES_MAX: usize = 256;
@@ -57,9 +56,7 @@ pub struct Driver {
     volumes: Arc<dyn Volumes>,
     pub(crate) mounts: Arc<Mounts>,
     pub(crate) ledger: Ledger,
-    catalog: Catalog,
-    /// The cluster did not answer when somebody last looked at a volume.
-    silent: AtomicBool,
+    pub(crate) catalog: Arc<Catalog>,
     /// By name: what is done to a volume.
     pub(crate) works: Joined,
 }
@@ -84,9 +81,8 @@ impl Driver {
         let config = Config { mounts: folder(config.mounts.clone(), 0o700)?, ..config };
         let ledger = Ledger::open(&config.ledger)
             .map_err(|source| ServeError::File { path: config.ledger.clone(), source })?;
-        let (catalog, works) = (Catalog::new(volumes.clone()), Joined::new(PATIENCE));
-        let silent = AtomicBool::new(false);
-        Ok(Driver { config, volumes, mounts, ledger, catalog, silent, works })
+        let catalog: Arc<Catalog> = Catalog::open(volumes.clone(), config.catalog());
+        Ok(Driver { config, volumes, mounts, ledger, catalog, works: Joined::new(PATIENCE) })
     }
 
     /// Answers a call; `None` if there is none of that name.
@@ -127,15 +123,31 @@ impl Driver {
     ) -> Result<Value, Refusal> {
         check_name(name)?;
         let mut wishes = options::parse(name, options.clone())?;
-        let driver = self.clone();
+        let (driver, any_options) = (self.clone(), options.is_empty());
         let work = async move |step: Step| {
+            // Docker also calls this when `Get` failed. The volume may exist in any pool, and a
+            // second one of that name would hide it.
+            step.is("asking the cluster");
+            if let Some(found) = driver.volumes.find_by_name(&wishes.volume.name).await? {
+                driver.catalog.put(&found).await;
+                if any_options {
+                    return Ok(());
+                }
+                if found.parameters != wishes.volume.parameters {
+                    let Volume { name, parameters, .. } = found;
+                    let message: String = format!(
+                        "there is a volume '{name}' already, and its parameters are {parameters:?}"
+                    );
+                    return Err(Refusal::new(Kind::Exists, message));
+                }
+            }
             if let Some(origin) = wishes.from {
                 step.is("looking for what it is made from");
                 wishes.volume.source = Some(driver.source(&origin).await?);
             }
             step.is("asking the cluster");
             let volume = driver.volumes.create(wishes.volume).await?;
-            driver.catalog.put(&volume);
+            driver.catalog.put(&volume).await;
             Ok(())
         };
         let what = format!("creating volume '{name}' with {options:?}");
@@ -184,15 +196,33 @@ impl Driver {
         }
         // Noted first: whoever unmounts the volume meanwhile sees that it is wanted.
         let new = self.ledger.add(name, id).await?;
-        let what = format!("mounting volume '{name}'");
-        let (driver, volume) = (self.clone(), name.to_owned());
-        let stage = async move |step| driver.stage(&volume, &step).await;
-        let staged: Result<(), Refusal> = self.works.run(name, &what, stage).await;
+        let staged: Result<(), Refusal> = self.stage_with_retries(name, id).await;
         if staged.is_err() && new {
             self.ledger.remove(name, id).await?;
         }
         staged?;
         Ok(json!({ "Mountpoint": self.place(name) }))
+    }
+
+    /// Retries while the cluster is slow or another machine holds the volume.
+    async fn stage_with_retries(self: &Arc<Driver>, name: &str, id: &str) -> Result<(), Refusal> {
+        let what: String = format!("mounting volume '{name}'");
+        let deadline: Instant = Instant::now() + MOUNT_RETRY_MAX;
+        loop {
+            let (driver, volume) = (self.clone(), name.to_owned());
+            let stage = async move |step| driver.stage(&volume, &step).await;
+            let staged: Result<(), Refusal> = self.works.run(name, &what, stage).await;
+            // Renew the use: one that is old and that no container shows is dropped.
+            self.ledger.add(name, id).await?;
+            match staged {
+                Err(Refusal { kind: Kind::Unavailable | Kind::InUse, .. })
+                    if Instant::now() < deadline =>
+                {
+                    sleep(MOUNT_RETRY_PERIOD).await;
+                }
+                staged => return staged,
+            }
+        }
     }
 
     async fn stage(&self, name: &str, step: &Step) -> Result<(), Refusal> {
@@ -234,7 +264,7 @@ impl Driver {
             if let Some(found) = driver.volumes.find_by_name(&volume).await? {
                 driver.volumes.remove(&found.id).await?;
             }
-            driver.catalog.remove(&volume);
+            driver.catalog.remove(&volume).await;
             Ok(())
         };
         self.works.run(name, &format!("removing volume '{name}'"), work).await?;
@@ -256,33 +286,24 @@ impl Driver {
         self.get(name).await.map(|_| json!({ "Mountpoint": "" }))
     }
 
-    /// What the cluster says of a volume, if it says so at once. Whoever looks at many volumes of a
-    /// cluster that is away waits for one of them.
-    async fn look(&self, name: &str) -> Option<Option<Volume>> {
-        let patience = if self.silent.load(Relaxed) { LOOK_AGAIN } else { LOOK_PATIENCE };
-        let looked = timeout(patience, self.volumes.find_by_name(name)).await;
-        self.silent.store(looked.is_err(), Relaxed);
-        looked.ok()?.ok()
-    }
-
+    /// Fails only if the volume does not exist, or cannot.
     async fn get(&self, name: &str) -> Result<Value, Refusal> {
         check_name(name)?;
         let entry = self.ledger.entry(name).await;
         let place = self.place(name);
-        let space = self.mounts.statistics(&place);
-        let (looked, mounted, space) = tokio::join!(self.look(name), self.mounted(name), space);
-        let mounted = mounted?;
+        let mounted: Option<Device> = self.mounted(name).await.unwrap_or_default();
+        // A use alone proves nothing: it is noted before the volume is looked up.
+        let entry = entry.filter(|entry| entry.volume.is_some());
         let entry = entry.filter(|entry| !entry.uses.is_empty() || mounted.is_some());
-        let answered = looked.is_some();
-        let volume = looked.unwrap_or_else(|| self.catalog.get(name));
-        if volume.is_none() && entry.is_none() {
-            return Err(if answered {
-                Refusal::new(Kind::NotFound, format!("there is no volume '{name}'"))
-            } else {
-                let message = "the cluster does not answer, so it cannot be said whether there is";
-                Refusal::new(Kind::Unavailable, format!("{message} a volume '{name}'"))
-            });
-        }
+        let lookup = self.catalog.lookup(name, entry.is_some());
+        let (lookup, space) = tokio::join!(lookup, self.mounts.statistics(&place));
+        let (volume, answered): (Option<Summary>, bool) = match lookup {
+            Lookup::Current(None) if entry.is_none() => {
+                return Err(Refusal::new(Kind::NotFound, format!("there is no volume '{name}'")));
+            }
+            Lookup::Current(volume) => (volume, true),
+            Lookup::Cached(volume) => (volume, false),
+        };
         let mut status = json!({ "uses": entry.map_or(0, |entry| entry.uses.len()) });
         if let Some(volume) = volume {
             status["size_bytes"] = volume.bytes.into();

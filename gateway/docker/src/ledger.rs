@@ -166,7 +166,8 @@ fn is_older(since: u64, age: Duration) -> bool {
     seconds_since_boot().checked_sub(since).is_none_or(|seconds| seconds >= age.as_secs())
 }
 
-fn replace(file: &Path, entries: &Entries) -> io::Result<()> {
+/// Replaces a JSON file atomically and durably.
+pub fn replace(file: &Path, entries: &impl Serialize) -> io::Result<()> {
     let new = file.with_extension("new");
     let mut open = File::create(&new)?;
     open.write_all(&serde_json::to_vec_pretty(entries)?)?;

@@ -1,12 +1,13 @@
 //! Docker's volume plugin: volumes of the cluster for dockerd and podman, over their protocol of
 //! HTTP and JSON on a UNIX socket.
 //!
-//! - **A volume in use is never unknown**, whatever the cluster does: an engine that hears "no such
-//!   volume" forgets it. What is in use here is known here.
+//! - **`Get` fails only for a volume that does not exist.** Docker reads every error as "no such
+//!   volume". If neither the cluster nor the catalog can tell, the plugin closes the connection.
 //! - **Counts heal.** An engine that was killed never says that its containers have ended. The
 //!   kernel does: a use counts as long as any mount namespace but this machine's own shows the
 //!   volume.
-//! - **Nothing takes longer than 10 s.** What does goes on, and the next call joins it.
+//! - **Every call ends before Docker's timeout:** `Mount` within 2 min, `Get` and `Path` within
+//!   1 min, the others within 10 s. Unfinished work goes on, and the next call joins it.
 //!
 //! The crate knows neither the cluster nor how devices are made: it stands on the traits of
 //! `nacre-node`.
@@ -20,7 +21,7 @@ mod upkeep;
 
 pub use server::{ServeError, serve};
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Where the plugin has its things.
@@ -35,6 +36,15 @@ pub struct Config {
     /// How old a use must be to be dropped when no container shows the volume: the time between a
     /// mount and the start of its container. So often all uses are looked at.
     pub use_age: Duration,
+}
+
+impl Config {
+    /// The file of the volume catalog, which must survive a reboot: beside the ledger, or, if the
+    /// ledger is in `/run`, in `/var/cache`.
+    pub fn catalog(&self) -> PathBuf {
+        let file: PathBuf = self.ledger.with_extension("catalog");
+        file.strip_prefix("/run").map_or(file.clone(), |rest| Path::new("/var/cache").join(rest))
+    }
 }
 
 impl Default for Config {

@@ -63,29 +63,13 @@ fn invalid(message: String) -> Refusal {
 }
 
 fn unknown(option: &str) -> String {
-    let near = KNOWN.into_iter().map(|known| (typos(option, known), known)).min();
+    let near = KNOWN.into_iter().map(|known| (strsim::levenshtein(option, known), known)).min();
     match near {
         Some((distance, known)) if distance <= TYPOS_MAX => {
             format!("there is no option '{option}': did you mean '{known}'?")
         }
         _ => format!("there is no option '{option}', but {}", KNOWN.join(", ")),
     }
-}
-
-/// Letters to insert, remove or replace to make one word of another (Levenshtein).
-fn typos(from: &str, to: &str) -> usize {
-    let to: Vec<char> = to.chars().collect();
-    let mut row: Vec<usize> = (0..=to.len()).collect();
-    for (line, letter) in from.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = line + 1;
-        for column in 0..to.len() {
-            let replaced = diagonal + usize::from(letter != to[column]);
-            diagonal = row[column + 1];
-            row[column + 1] = replaced.min(diagonal + 1).min(row[column] + 1);
-        }
-    }
-    row[to.len()]
 }
 
 #[cfg(test)]

@@ -15,7 +15,6 @@ use hyper_util::rt::TokioIo;
 use nacre_gateway::listener::{ACCEPT_RETRY, ListenError, UnixSocket};
 use nacre_node::{Mounts, Volumes};
 use serde_json::{Value, json};
-use std::convert::Infallible;
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt as _;
@@ -33,6 +32,16 @@ const CONNECTIONS_MAX: usize = 256;
 const REQUEST_BYTES_MAX: usize = 64 << 10;
 /// No call takes longer by itself; a request that never ends does.
 const ANSWER_MAX: Duration = Duration::from_millis(9_800);
+/// Docker waits 2 min for `Mount`, and 1 min for `Get` and `Path`.
+const MOUNT_ANSWER_MAX: Duration = Duration::from_secs(118);
+const LOOKUP_ANSWER_MAX: Duration = Duration::from_secs(59);
+const GET: &str = "VolumeDriver.Get";
+
+/// Closes the connection without a reply. Docker reads any error reply to `Get` as "no such
+/// volume", but keeps a volume that it knows after a network error.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot tell whether the volume exists")]
+struct HangUp;
 
 /// Why the plugin cannot start: a file or folder of its own, or its socket.
 #[derive(Debug, thiserror::Error)]
@@ -101,26 +110,43 @@ async fn connection(driver: Arc<Driver>, stream: UnixStream, mut stopped: watch:
 async fn answer(
     driver: &Arc<Driver>,
     request: Request<Incoming>,
-) -> Result<Response<Full<Bytes>>, Infallible> {
+) -> Result<Response<Full<Bytes>>, HangUp> {
     let call = request.uri().path().trim_start_matches('/').to_owned();
     let answering = async {
-        let body = Limited::new(request.into_body(), REQUEST_BYTES_MAX).collect().await;
-        let Ok(body) = body else {
+        let body = Limited::new(request.into_body(), REQUEST_BYTES_MAX).collect();
+        let Ok(Ok(body)) = timeout(ANSWER_MAX, body).await else {
             let said = format!("a request has at most {REQUEST_BYTES_MAX} bytes");
-            return (StatusCode::PAYLOAD_TOO_LARGE, refused(&said));
+            return Ok((StatusCode::PAYLOAD_TOO_LARGE, refused(&said)));
         };
-        match driver.call(&call, &body.to_bytes()).await {
+        let body: Bytes = body.to_bytes();
+        if call == GET && body.is_empty() {
+            // Docker repeats a call whose connection broke, but without its body.
+            return Err(HangUp);
+        }
+        Ok(match driver.call(&call, &body).await {
             Some(Ok(answer)) => (StatusCode::OK, answer),
             // podman looks at the status alone.
             Some(Err(refusal)) => (StatusCode::INTERNAL_SERVER_ERROR, refused(&refusal.message)),
             None => (StatusCode::NOT_FOUND, refused(&format!("there is no call '{call}'"))),
-        }
+        })
+    };
+    let limit: Duration = match call.as_str() {
+        "VolumeDriver.Mount" => MOUNT_ANSWER_MAX,
+        GET | "VolumeDriver.Path" => LOOKUP_ANSWER_MAX,
+        _ => ANSWER_MAX,
     };
     let begun = Instant::now();
-    let (status, answer) = timeout(ANSWER_MAX, answering).await.unwrap_or_else(|_| {
+    let (status, answer) = timeout(limit, answering).await.unwrap_or_else(|_| {
+        if call == GET {
+            tracing::warn!(
+                "the cluster did not say whether a volume exists: Docker may create a local one, \
+                 unless the container names the volume's driver"
+            );
+            return Err(HangUp);
+        }
         let said = format!("'{call}' takes long: ask again");
-        (StatusCode::INTERNAL_SERVER_ERROR, refused(&said))
-    });
+        Ok((StatusCode::INTERNAL_SERVER_ERROR, refused(&said)))
+    })?;
     tracing::debug!("{call}: {status} after {} ms: {answer}", begun.elapsed().as_millis());
     let mut response = Response::new(Full::new(answer.to_string().into()));
     *response.status_mut() = status;

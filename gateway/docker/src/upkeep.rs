@@ -30,6 +30,8 @@ impl Driver {
         period.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             period.tick().await;
+            // Learn of volumes that other machines created, before the cluster is needed for them.
+            self.catalog.names().await;
             let names: Vec<String> = self.ledger.entries().await.into_keys().collect();
             if let Err(refusal) = self.drop_stale(&names).await {
                 tracing::warn!("cannot say which volumes are in use: {refusal}");

@@ -311,10 +311,7 @@ async fn an_absent_cluster_makes_nobody_wait_and_no_volume_unknown() {
     plugin.restart().await;
     assert_eq!(plugin.status("used").await["uses"], 2, "known without the cluster");
     assert_eq!(plugin.mount("used", "three").await.unwrap(), place);
-    let refusal = plugin.ask("Get", json!({ "Name": "idle" })).await.unwrap_err();
-    assert!(refusal.contains("the cluster does not answer"), "{refusal}");
-    let refusal = plugin.mount("idle", "one").await.unwrap_err();
-    assert!(refusal.contains("still mounting volume 'idle'"), "{refusal}");
+    assert_eq!(plugin.status("idle").await["health"], "the cluster does not answer");
 
     fs::remove_file(&silent).unwrap();
     assert!(is_mounted(&plugin.mount("idle", "one").await.unwrap()));
