@@ -39,6 +39,7 @@ const PROGRAMS: &[&str] = &[
     "umount",
     "wipefs",
     "xfs_growfs",
+    "xfs_logprint",
 ];
 const PACKAGES: &[&str] = &[
     "base-files",

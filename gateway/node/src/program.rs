@@ -92,7 +92,7 @@ fn missing(program: &str, error: &io::Error) -> Refusal {
     }
     let package = match program {
         "mkfs.ext4" | "e2fsck" | "resize2fs" => "e2fsprogs",
-        "mkfs.xfs" | "xfs_growfs" => "xfsprogs",
+        "mkfs.xfs" | "xfs_growfs" | "xfs_logprint" => "xfsprogs",
         "mkfs.btrfs" | "btrfs" => "btrfs-progs",
         "mount" | "umount" | "losetup" => "mount",
         "blkid" => "util-linux",

@@ -141,12 +141,10 @@ pub(super) async fn check(kind: FileSystem, device: &Path) -> Result<(), Refusal
 pub(super) fn options(kind: FileSystem, read_only: bool) -> &'static [&'static str] {
     match (kind, read_only) {
         (FileSystem::Ext4 | FileSystem::Btrfs, false) => &[],
-        // The journal of a device that takes no writes cannot be replayed.
-        (FileSystem::Ext4, true) => &["ro", "noload"],
-        (FileSystem::Btrfs, true) => &["ro", "rescue=nologreplay"],
+        (FileSystem::Ext4 | FileSystem::Btrfs, true) => &["ro"],
         // A clone beside its source has the same UUID.
         (FileSystem::Xfs, false) => &["nouuid"],
-        (FileSystem::Xfs, true) => &["nouuid", "ro", "norecovery"],
+        (FileSystem::Xfs, true) => &["nouuid", "ro"],
     }
 }
 

@@ -10,8 +10,10 @@
 
 mod bind;
 mod file_system;
+mod replay;
 mod stage;
 mod statistics;
+mod superblock;
 mod table;
 mod users;
 mod views;

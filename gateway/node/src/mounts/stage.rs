@@ -3,7 +3,7 @@
 use super::file_system::{self, FileSystem, Found};
 use super::table::Table;
 use super::users::{find_mount, listed, users};
-use super::{Place, Stage, place, resolve};
+use super::{Place, Stage, place, replay, resolve};
 use crate::joined::Step;
 use crate::program::run;
 use crate::{Condition, Content, Device, Devices, Kind, Refusal, Volumes};
@@ -15,7 +15,8 @@ use tokio::time::{Instant, sleep};
 const BRIEF_MAX: Duration = Duration::from_secs(1);
 const BRIEF_LOOK: Duration = Duration::from_millis(20);
 
-/// Attaches a volume and mounts it. A failure takes back the device that this call made.
+/// Attaches a volume and mounts it. A final failure leaves nothing held: the kubelet does not
+/// unstage after one.
 pub(super) async fn stage(
     (volumes, devices): (&dyn Volumes, &dyn Devices),
     volume: &str,
@@ -24,26 +25,64 @@ pub(super) async fn stage(
     step: &Step,
 ) -> Result<Device, Refusal> {
     let target = place(target, Place::Folder).await?;
-    let there = devices.list().await?.into_iter().find(|device| device.volume == volume);
-    let there = match there.map(|device| device.condition) {
-        Some(Condition::Lost { .. }) => {
-            step.is("giving back a device that another machine took over");
-            unmount(&target, step).await?;
-            devices.detach(volume).await?;
-            false
-        }
-        there => there.is_some(),
+    let mut there: Option<Device> = attached(devices, volume).await?;
+    let is_stale = |device: &mut Device| {
+        matches!(device.condition, Condition::Lost { .. }) || replay::is_left_over(device)
     };
-    step.is("attaching it");
-    let device = devices.attach(volume, wanted.attach.clone()).await?;
-    let mounted = mount((volumes, &device), &target, wanted, step).await;
-    if mounted.is_err() && !there {
-        step.is("giving its device back");
-        if let Err(refusal) = devices.detach(volume).await {
-            tracing::warn!("volume '{}' stays attached: {refusal}", device.name);
-        }
+    if there.take_if(is_stale).is_some() {
+        step.is("releasing a stale device");
+        unmount(&target, step).await?;
+        devices.detach(volume).await?;
     }
-    mounted.map(|()| device)
+    // A device that an interrupted call attached belongs to this one.
+    let ours: bool = match there {
+        Some(Device { number, purpose, .. }) => {
+            !purpose.is_empty()
+                && purpose == wanted.attach.purpose
+                && find_mount(move |mount| mount.uses(number)).await?.is_none()
+        }
+        None => true,
+    };
+    let staged = async {
+        step.is("attaching it");
+        let device: Device = match wanted.attach.read_only {
+            true => replay::attach_clean((volumes, devices), volume, &target, wanted, step).await?,
+            false => devices.attach(volume, wanted.attach.clone()).await?,
+        };
+        mount((volumes, &device), &target, wanted, step).await.map(|()| device)
+    };
+    let staged: Result<Device, Refusal> = staged.await;
+    if let Err(refusal) = &staged
+        && ours
+        && let Err(held) = release(devices, volume, &target, wanted, step).await
+    {
+        // Not final, so that the caller stages again or unstages.
+        let message: String = format!("{refusal}; the volume is still attached: {held}");
+        return Err(Refusal::new(Kind::Unavailable, message));
+    }
+    staged
+}
+
+async fn attached(devices: &dyn Devices, volume: &str) -> Result<Option<Device>, Refusal> {
+    Ok(devices.list().await?.into_iter().find(|device| device.volume == volume))
+}
+
+/// Undoes a failed stage.
+async fn release(
+    devices: &dyn Devices,
+    volume: &str,
+    target: &Path,
+    wanted: &Stage,
+    step: &Step,
+) -> Result<(), Refusal> {
+    let is_ours =
+        |device: &Device| device.purpose == wanted.attach.purpose || replay::is_left_over(device);
+    let Some(device) = attached(devices, volume).await?.filter(is_ours) else { return Ok(()) };
+    if Table::read()?.layers(target).any(|mount| mount.shows(device.number)) {
+        unmount(target, step).await?;
+    }
+    step.is("giving its device back");
+    devices.detach(volume).await
 }
 
 async fn mount(
@@ -61,6 +100,9 @@ async fn mount(
     } else {
         unmount(target, step).await?;
         let (kind, fresh) = prepare(volumes, device, wanted, step).await?;
+        if !device.read_only && replay::is_skipped_by(&wanted.options) {
+            replay::replay(device, kind, target, step).await?;
+        }
         step.is(format!("mounting {kind}"));
         mount_device(device, kind, target, &wanted.options).await?;
         if fresh && kind == FileSystem::Ext4 {
@@ -177,7 +219,7 @@ fn expect(device: &Device, wanted: Option<FileSystem>, found: FileSystem) -> Res
     }
 }
 
-async fn mount_device(
+pub(super) async fn mount_device(
     device: &Device,
     kind: FileSystem,
     target: &Path,
