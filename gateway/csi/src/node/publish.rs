@@ -94,10 +94,13 @@ impl Node {
     /// Refuses if a volume for one pod alone is shown to another one.
     async fn nowhere_else(&self, wanted: &Wanted) -> Result<(), Refusal> {
         let Wanted { volume, staged, target, .. } = wanted;
-        let ours =
-            [self.mounts.view(volume, staged).await?, self.mounts.view(volume, target).await?];
+        if self.mounts.view(volume, target).await?.is_some() {
+            // A repeated call. Other mounts are the kubelet's own, for `subPath` or a raw device.
+            return Ok(());
+        }
+        let staged: Option<View> = self.mounts.view(volume, staged).await?;
         let views = self.mounts.views(volume).await?;
-        let Some(other) = views.into_iter().find(|view| !ours.contains(&Some(view.clone()))) else {
+        let Some(other) = views.into_iter().find(|view| Some(view) != staged.as_ref()) else {
             return Ok(());
         };
         let other = other.path.display();
