@@ -2,7 +2,6 @@
 //!
 //! What is attached and mounted is asked of the kernel each time. Nothing is remembered here.
 
-mod group;
 mod publish;
 mod stage;
 mod statistics;
@@ -44,7 +43,6 @@ impl Node {
             ExpandVolume,
             VolumeCondition,
             SingleNodeMultiWriter,
-            VolumeMountGroup,
         ];
         let capability =
             |r#type| NodeServiceCapability { rpc: Some(NodeRpc { r#type: r#type as i32 }) };

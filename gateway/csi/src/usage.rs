@@ -36,8 +36,6 @@ pub(crate) struct Mounted {
     /// `None`: what is there, or the usual one if nothing is.
     pub file_system: Option<FileSystem>,
     pub flags: Vec<String>,
-    /// Whose files they are to be, by number.
-    pub group: Option<u32>,
 }
 
 impl Usage {
@@ -103,12 +101,11 @@ fn mounted(mount: &MountVolume) -> Result<Mounted, Refused> {
         let text = format!("mount_flags have more than {FLAGS_BYTES_MAX} bytes");
         return Err(Refused::invalid(text));
     }
-    let group = match mount.volume_mount_group.as_str() {
-        "" => None,
-        group => Some(group.parse().map_err(|_| {
-            let group: String = group.chars().take(40).collect();
-            Refused::invalid(format!("volume_mount_group {group:?} is no group's number"))
-        })?),
-    };
-    Ok(Mounted { file_system, flags: mount.mount_flags.clone(), group })
+    if !mount.volume_mount_group.is_empty() {
+        return Err(Refused::invalid(
+            "volume_mount_group is not supported: this driver does not have the capability \
+             VOLUME_MOUNT_GROUP, and leaves fsGroup to the kubelet",
+        ));
+    }
+    Ok(Mounted { file_system, flags: mount.mount_flags.clone() })
 }

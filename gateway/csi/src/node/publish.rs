@@ -82,12 +82,7 @@ impl Node {
         let Wanted { volume, staged, target, usage, read_only } = wanted;
         match &usage.access {
             Access::Block => self.mounts.bind_device(volume, target).await,
-            Access::Mount(mounted) => {
-                if let (Some(group), false) = (mounted.group, usage.read_only) {
-                    self.give(volume, staged, group).await?;
-                }
-                self.mounts.bind(volume, staged, target, *read_only).await
-            }
+            Access::Mount(_) => self.mounts.bind(volume, staged, target, *read_only).await,
         }
     }
 

@@ -38,9 +38,6 @@ impl Node {
                 let wanted =
                     Stage { attach, file_system: mounted.file_system, options: mounted.flags };
                 self.mounts.stage(&request.volume_id, &path, wanted).await?;
-                if let (Some(group), false) = (mounted.group, read_only) {
-                    self.give(&request.volume_id, &path, group).await?;
-                }
             }
         }
         Ok(NodeStageVolumeResponse {})

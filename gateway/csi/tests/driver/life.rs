@@ -3,7 +3,7 @@
 use crate::client::{BYTES, Driver, files, named, raw, refused};
 use nacre_csi::proto::*;
 use std::fs;
-use std::os::unix::fs::{FileExt as _, FileTypeExt as _, MetadataExt as _};
+use std::os::unix::fs::{FileExt as _, FileTypeExt as _};
 use tonic::Code;
 
 const RWO: Mode = Mode::SingleNodeWriter;
@@ -106,19 +106,15 @@ async fn a_raw_device_is_a_file_that_grows_with_its_volume() {
 }
 
 #[tokio::test]
-async fn files_belong_to_the_pods_group() {
+async fn the_pods_group_is_left_to_the_kubelet() {
     let Some(driver) = Driver::mounting().await else { return };
     let volume = driver.create("pvc-1").await;
     let mut usage = files(RWO);
     if let Some(AccessType::Mount(mount)) = &mut usage.access_type {
         mount.volume_mount_group = "4711".into();
     }
-    driver.stage(&volume, usage.clone()).await.unwrap();
-    driver.publish(&volume, usage, "pod", false).await.unwrap();
-    fs::write(driver.path("pod/data"), "x").unwrap();
-    assert_eq!(fs::metadata(driver.path("pod/data")).unwrap().gid(), 4711);
-    driver.unpublish(&volume, "pod").await.unwrap();
-    driver.unstage(&volume).await.unwrap();
+    let message = refused(driver.stage(&volume, usage).await, Code::InvalidArgument);
+    assert!(message.contains("VOLUME_MOUNT_GROUP"), "{message}");
     driver.stop().await;
 }
 
