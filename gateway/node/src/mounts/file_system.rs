@@ -1,10 +1,36 @@
 //! The file systems that volumes can have, and the programs that make, check and grow them.
 
-use crate::program::run;
+use crate::program::{Output, run};
 use crate::{Device, Kind, Refusal};
 use std::fmt;
 use std::path::Path;
 use std::str::FromStr;
+
+// Every feature of a new file system is named, because the defaults of mkfs follow the newest
+// kernels, and a volume must mount on Linux 5.10.
+const EXT4_FEATURES: &str = "none,has_journal,ext_attr,resize_inode,dir_index,filetype,extent,\
+    64bit,flex_bg,sparse_super,large_file,huge_file,dir_nlink,extra_isize,metadata_csum";
+const XFS_FEATURES: &[(&str, &str)] = &[
+    ("-m", "crc=1"),
+    ("-m", "finobt=1"),
+    ("-m", "reflink=1"),
+    ("-m", "rmapbt=0"),
+    ("-m", "bigtime=1"),
+    ("-m", "inobtcount=1"),
+    ("-m", "metadir=0"),
+    ("-i", "sparse=1"),
+    ("-i", "nrext64=0"),
+    ("-i", "exchange=0"),
+    ("-n", "parent=0"),
+];
+const BTRFS_FEATURES: &[(&str, &str)] = &[
+    ("-O", "extref"),
+    ("-O", "skinny-metadata"),
+    ("-O", "no-holes"),
+    ("-O", "^block-group-tree"),
+    ("-O", "^raid-stripe-tree"),
+    ("-O", "^squota"),
+];
 
 /// A kind of file system that a volume can be formatted with and mounted as.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -93,7 +119,8 @@ pub(super) async fn make(kind: FileSystem, device: &Path, blank: bool) -> Result
         FileSystem::Ext4 => {
             let ext4 = |how: &'static str| {
                 // No blocks for root alone; a damaged file system takes no more writes.
-                run("mkfs.ext4", ["-q", "-F", "-m", "0", "-e", "remount-ro", "-E", how, node])
+                let fixed = ["-q", "-F", "-m", "0", "-e", "remount-ro", "-O", EXT4_FEATURES];
+                run("mkfs.ext4", fixed.into_iter().chain(["-E", how, node]))
             };
             let lazy = "nodiscard,lazy_itable_init=1,lazy_journal_init=1";
             if blank {
@@ -104,11 +131,28 @@ pub(super) async fn make(kind: FileSystem, device: &Path, blank: bool) -> Result
                 ext4(lazy).await?
             }
         }
-        FileSystem::Xfs => run("mkfs.xfs", ["-q", "-f", "-K", node]).await?,
-        FileSystem::Btrfs => run("mkfs.btrfs", ["-q", "-f", "-K", node]).await?,
+        FileSystem::Xfs => mkfs("mkfs.xfs", XFS_FEATURES, node).await?,
+        FileSystem::Btrfs => mkfs("mkfs.btrfs", BTRFS_FEATURES, node).await?,
     };
     output.success()?;
     run("sync", [node]).await?.success().map(drop)
+}
+
+/// Runs `mkfs.xfs` or `mkfs.btrfs` with those features that it knows. An older version rejects a
+/// newer feature by name before it writes anything, and could not have enabled it.
+async fn mkfs(program: &str, features: &[(&str, &str)], node: &str) -> Result<Output, Refusal> {
+    let mut features: Vec<(&str, &str)> = features.to_vec();
+    loop {
+        let named = features.iter().flat_map(|(flag, feature)| [*flag, *feature]);
+        let arguments: Vec<&str> = named.chain(["-q", "-f", "-K", node]).collect();
+        let output: Output = run(program, arguments).await?;
+        let said: &str = output.err.lines().next().unwrap_or_default();
+        let unknown: bool = said.contains("unknown option") || said.contains("nrecognized");
+        match features.iter().position(|(_, feature)| said.contains(feature)) {
+            Some(rejected) if output.code != 0 && unknown => drop(features.remove(rejected)),
+            _ => return Ok(output),
+        }
+    }
 }
 
 /// Mends what can be mended without a person. xfs and btrfs do that when they are mounted.
