@@ -55,6 +55,11 @@ pub fn parse(name: &str, options: BTreeMap<String, String>) -> Result<Wishes, Re
             _ => return Err(invalid(unknown(&option))),
         }
     }
+    if let (Some(kind), Some(bytes), None) =
+        (volume.parameters.get("fstype"), volume.bytes_max, &from)
+    {
+        kind.parse::<FileSystem>()?.check_size(bytes)?;
+    }
     Ok(Wishes { volume, from })
 }
 
@@ -90,6 +95,13 @@ mod tests {
         let from = Origin { volume: "old".into(), snapshot: Some("monday".into()) };
         assert_eq!(wishes.from, Some(from));
         assert_eq!(of(&[]).unwrap().volume.bytes_min, 0);
+    }
+
+    #[test]
+    fn a_size_that_cannot_be_formatted_is_refused() {
+        let refusal: Option<String> = of(&[("size", "100M"), ("fstype", "xfs")]).err();
+        assert!(refusal.unwrap().contains("at least 300 MiB"));
+        assert!(of(&[("size", "300M"), ("fstype", "xfs")]).is_ok());
     }
 
     #[test]

@@ -8,6 +8,7 @@ use crate::proto::*;
 use crate::refused::Refused;
 use crate::usage::{Access, Usage};
 use crate::words;
+use nacre_node::mounts::FileSystem;
 use nacre_node::{NewVolume, Source, Volumes};
 use std::sync::Arc;
 use tonic::Code;
@@ -21,17 +22,26 @@ impl Controller {
     ) -> Result<CreateVolumeResponse, Refused> {
         let name = mapped("name", &request.name)?;
         let usages = Usage::all(&request.volume_capabilities)?;
-        let (bytes_min, bytes_max) = check::sizes(request.capacity_range.as_ref())?;
+        let (mut bytes_min, bytes_max) = check::sizes(request.capacity_range.as_ref())?;
         let (parameters, changeable) =
             self.words(&request.parameters, &request.mutable_parameters)?;
         let source = request.volume_content_source.map(source).transpose()?;
-        let read_by_all =
-            |usage: &Usage| matches!(usage.access, Access::Mount(_)) && usage.read_only;
-        if source.is_none() && usages.iter().all(read_by_all) {
-            return Err(Refused::invalid(
-                "a volume that is only ever read needs content: name a snapshot or a volume as its \
-                 source, or add an access mode that writes",
-            ));
+        // The kubelet mounts a volume with its first access mode, whatever the others are.
+        if let (None, Some(Usage { access: Access::Mount(mounted), read_only, .. })) =
+            (&source, usages.first())
+        {
+            if *read_only {
+                return Err(Refused::invalid(
+                    "a volume that is only ever read needs content: name a snapshot or a volume as \
+                     its source, or put an access mode that writes first",
+                ));
+            }
+            let kind: FileSystem = mounted.file_system.unwrap_or_default();
+            bytes_max.map(|bytes| kind.check_size(bytes)).transpose()?;
+            // Zero asks for the default size, which fits every file system.
+            if bytes_min != 0 {
+                bytes_min = bytes_min.max(kind.bytes_min());
+            }
         }
         let wanted = NewVolume { name, bytes_min, bytes_max, source, parameters, changeable };
         let create = |volumes: Arc<dyn Volumes>| {

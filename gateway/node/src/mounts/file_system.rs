@@ -53,6 +53,28 @@ impl FileSystem {
             FileSystem::Btrfs => "btrfs",
         }
     }
+
+    /// The size of the smallest volume that can be formatted with it.
+    pub fn bytes_min(self) -> u64 {
+        match self {
+            FileSystem::Ext4 => 1 << 20,
+            FileSystem::Xfs => 300 << 20,
+            FileSystem::Btrfs => 109 << 20,
+        }
+    }
+
+    /// `OutOfRange` if a volume of this size is too small to be formatted with it.
+    pub fn check_size(self, bytes: u64) -> Result<(), Refusal> {
+        if bytes >= self.bytes_min() {
+            return Ok(());
+        }
+        let message: String = format!(
+            "{self} needs a volume of at least {} MiB, not {bytes} bytes: use a larger size, or \
+             another file system",
+            self.bytes_min() >> 20
+        );
+        Err(Refusal::new(Kind::OutOfRange, message))
+    }
 }
 
 impl fmt::Display for FileSystem {

@@ -177,6 +177,7 @@ async fn prepare(
         ),
         (Content::Blank | Content::Formatting, _) => {
             let kind = wanted.file_system.unwrap_or_default();
+            kind.check_size(device.bytes)?;
             step.is(format!("making {kind} on it"));
             expect_unused(device).await?;
             volumes.note_formatting(&device.volume, false).await?;
