@@ -15,8 +15,9 @@ use tokio::time::{Instant, timeout_at};
 
 /// How long any caller waits, so that the answer is there within 10 s.
 const PATIENCE: Duration = Duration::from_secs(9);
-/// How long the failure of a work that nobody waited for is kept for whoever asks again.
-const UNHEARD_MAX: Duration = Duration::from_secs(60);
+/// How long the failure of a work that nobody waited for is kept for whoever asks again. The
+/// kubelet pauses up to 122 s between attempts.
+const UNHEARD_MAX: Duration = Duration::from_secs(5 * 60);
 
 type Answer = Result<Arc<dyn Any + Send + Sync>, Refusal>;
 type End = watch::Receiver<Option<Answer>>;
@@ -230,11 +231,11 @@ mod tests {
             })
         };
         assert_eq!(ask("mounting db", 20).await.unwrap_err().kind, Kind::Unavailable);
-        sleep(Duration::from_secs(30)).await;
+        sleep(Duration::from_secs(11 + 122)).await;
         assert_eq!(ask("mounting db", 1).await.unwrap_err().message, "after 20 s");
         assert_eq!(ask("mounting db", 1).await.unwrap_err().message, "after 1 s");
         assert_eq!(ask("mounting db", 20).await.unwrap_err().kind, Kind::Unavailable);
-        sleep(Duration::from_secs(100)).await;
+        sleep(Duration::from_secs(400)).await;
         assert_eq!(ask("mounting db", 2).await.unwrap_err().message, "after 2 s", "too old");
     }
 
