@@ -81,6 +81,7 @@ impl Node {
     async fn show(&self, wanted: &Wanted) -> Result<(), Refusal> {
         let Wanted { volume, staged, target, usage, read_only } = wanted;
         match &usage.access {
+            Access::Block if *read_only => self.mounts.bind_device_read_only(volume, target).await,
             Access::Block => self.mounts.bind_device(volume, target).await,
             Access::Mount(_) => self.mounts.bind(volume, staged, target, *read_only).await,
         }

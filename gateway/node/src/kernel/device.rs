@@ -48,7 +48,7 @@ impl BlockDevice {
         Ok(BlockDevice::now(name.ok_or_else(odd)?))
     }
 
-    pub(super) fn now(name: &str) -> BlockDevice {
+    pub(crate) fn now(name: &str) -> BlockDevice {
         BlockDevice { name: name.into(), use_number: use_number(name) }
     }
 

@@ -22,9 +22,9 @@ pub(super) async fn files(
     show(&staged, &place(target, Place::Folder).await?, read_only, step).await
 }
 
-/// Shows the device's node.
-pub(super) async fn device(device: &Device, target: &Path, step: &Step) -> Result<(), Refusal> {
-    show(&device.path, &place(target, Place::File).await?, false, step).await
+/// Shows a device's node.
+pub(super) async fn device(node: &Path, target: &Path, step: &Step) -> Result<(), Refusal> {
+    show(node, &place(target, Place::File).await?, false, step).await
 }
 
 async fn show(source: &Path, target: &Path, read_only: bool, step: &Step) -> Result<(), Refusal> {

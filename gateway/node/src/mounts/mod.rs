@@ -10,6 +10,7 @@
 
 mod bind;
 mod file_system;
+mod read_only;
 mod replay;
 mod stage;
 mod statistics;
@@ -130,6 +131,9 @@ impl Mounts {
                 stage::unmount(&target, &step).await?;
             }
             step.is("giving its device back");
+            if let Some(device) = stage::attached(&*devices, &id).await? {
+                read_only::remove(&device).await?;
+            }
             devices.detach(&id).await
         })
         .await
@@ -155,15 +159,26 @@ impl Mounts {
         .await
     }
 
-    /// Shows an attached volume's device at a file, which is made if only it is missing. Whoever
-    /// must not write to it needs it attached for reading, or a container's rules for devices: a
-    /// mount for reading does not keep anybody from writing to a device.
+    /// Shows an attached volume's device at a file, which is made if only it is missing.
     pub async fn bind_device(&self, volume: &str, target: &Path) -> Result<(), Refusal> {
         let device = self.device(volume).await?;
         let what = format!("binding the device of volume {volume} to {}", target.display());
         let target = target.to_owned();
-        self.work(volume, &what, async move |step| bind::device(&device, &target, &step).await)
+        self.work(volume, &what, async move |step| bind::device(&device.path, &target, &step).await)
             .await
+    }
+
+    /// Like `bind_device`, but the file takes no writes, even if the volume is attached for
+    /// writing.
+    pub async fn bind_device_read_only(&self, volume: &str, target: &Path) -> Result<(), Refusal> {
+        let device: Device = self.device(volume).await?;
+        let what: String =
+            format!("binding the device of volume {volume} to {} for reading", target.display());
+        let target: PathBuf = target.to_owned();
+        self.work(volume, &what, async move |step| {
+            bind::device(&read_only::node(&device).await?, &target, &step).await
+        })
+        .await
     }
 
     /// Undoes `bind` and `bind_device`, and removes the folder or file.
@@ -190,6 +205,7 @@ impl Mounts {
         self.work(volume, &what, async move |step| {
             step.is("growing its device");
             let device = devices.grow(&id).await?;
+            read_only::grow(&device).await?;
             if let Some(target) = target {
                 step.is("growing its file system");
                 stage::grow(&device, &target).await?;

@@ -63,7 +63,10 @@ pub(super) async fn stage(
     staged
 }
 
-async fn attached(devices: &dyn Devices, volume: &str) -> Result<Option<Device>, Refusal> {
+pub(super) async fn attached(
+    devices: &dyn Devices,
+    volume: &str,
+) -> Result<Option<Device>, Refusal> {
     Ok(devices.list().await?.into_iter().find(|device| device.volume == volume))
 }
 

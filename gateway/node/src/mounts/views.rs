@@ -1,7 +1,7 @@
 //! Where on this machine a volume is seen: its files or its device, as the kernel has it now.
 
 use super::table::{Mount, Table};
-use super::{Mounts, resolve};
+use super::{Mounts, read_only, resolve};
 use crate::{Device, Refusal};
 use std::path::{Path, PathBuf};
 
@@ -24,7 +24,8 @@ impl Mounts {
         let table = Table::read()?;
         let uppermost = |mount: &&Mount| table.top(&mount.target).is_some_and(|top| top == *mount);
         let mounts = table.mounts().iter().filter(uppermost);
-        Ok(mounts.filter_map(|mount| view(&table, mount, device)).collect())
+        let read_only: Option<PathBuf> = read_only::find(device)?.map(|view| view.path());
+        Ok(mounts.filter_map(|mount| view(&table, mount, device, read_only.as_deref())).collect())
     }
 
     /// What a path shows of a volume, whatever links lead there.
@@ -34,11 +35,16 @@ impl Mounts {
     }
 }
 
-fn view(table: &Table, mount: &Mount, device: &Device) -> Option<View> {
-    let raw = table.containing(&device.path).is_some_and(|on| {
-        let node = device.path.strip_prefix(&on.target).map(|below| on.root.join(below));
-        mount.number == on.number && node.is_ok_and(|node| mount.root == node)
-    });
-    let view = || View { path: mount.target.clone(), read_only: mount.read_only(), raw };
+fn view(table: &Table, mount: &Mount, device: &Device, read_only: Option<&Path>) -> Option<View> {
+    let shows = |node: &Path| {
+        table.containing(node).is_some_and(|on| {
+            let node = node.strip_prefix(&on.target).map(|below| on.root.join(below));
+            mount.number == on.number && node.is_ok_and(|node| mount.root == node)
+        })
+    };
+    let protected: bool = read_only.is_some_and(shows);
+    let raw: bool = protected || shows(&device.path);
+    let read_only: bool = protected || mount.read_only();
+    let view = || View { path: mount.target.clone(), read_only, raw };
     (raw || mount.shows(device.number)).then(view)
 }
