@@ -10,6 +10,7 @@
 
 mod bind;
 mod file_system;
+mod fsid;
 mod read_only;
 mod replay;
 mod stage;

@@ -10,11 +10,11 @@
 //!   repeated, here or on another machine.
 //! - Read-only mounts never skip the journal, so the kernel refuses what is still dirty.
 
-use super::Stage;
 use super::file_system::{self, FileSystem, Found};
 use super::stage::{mount_device, unmount};
 use super::superblock::is_dirty;
 use super::users::find_mount;
+use super::{Stage, fsid};
 use crate::joined::Step;
 use crate::{Attach, Device, Devices, Kind, Refusal, Volume, Volumes};
 use std::path::Path;
@@ -71,7 +71,10 @@ pub(super) async fn attach_clean(
         }
         // Only now: a journal looks clean shortly before another reader has finished its replay.
         let volume: Volume = volumes.find(id).await?;
-        if !dirty && volume.holder.is_none() {
+        let readable: bool = !dirty && volume.holder.is_none();
+        let inherited: bool =
+            kind == FileSystem::Btrfs && fsid::is_inherited(&volume, &device.path).await?;
+        if readable && (!inherited || device.purpose != wanted.attach.purpose) {
             return Ok(device);
         }
         let refuse = |kind: Kind, why: &str| -> Result<Device, Refusal> {
@@ -96,12 +99,19 @@ pub(super) async fn attach_clean(
         let purpose: String = format!("{PURPOSE}{}", wanted.attach.purpose);
         match devices.attach(id, Attach { purpose, ..Attach::default() }).await {
             Ok(writable) => {
+                if kind == FileSystem::Btrfs {
+                    fsid::make_unique(&volume, &writable.path).await?;
+                }
                 replay(&writable, kind, target, step).await?;
                 devices.detach(id).await?;
                 replayed = true;
             }
             Err(refusal) if refusal.kind == Kind::InUse && Instant::now() < deadline => {
                 sleep(RETRY_PERIOD).await;
+            }
+            Err(refusal) if readable => {
+                tracing::warn!(volume = device.name, "keeps its source's btrfs UUID: {refusal}");
+                replayed = true;
             }
             Err(refusal) => return refuse(refusal.kind, &refusal.message),
         }

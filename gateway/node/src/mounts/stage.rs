@@ -3,7 +3,7 @@
 use super::file_system::{self, FileSystem, Found};
 use super::table::Table;
 use super::users::{find_mount, listed, users};
-use super::{Place, Stage, place, replay, resolve};
+use super::{Place, Stage, fsid, place, replay, resolve};
 use crate::joined::Step;
 use crate::program::run;
 use crate::{Condition, Content, Device, Devices, Kind, Refusal, Volumes};
@@ -152,6 +152,9 @@ async fn prepare(
             if !device.read_only {
                 step.is("checking its file system");
                 file_system::check(kind, &device.path).await?;
+                if kind == FileSystem::Btrfs {
+                    fsid::make_unique(&volumes.find(&device.volume).await?, &device.path).await?;
+                }
             }
             Ok((kind, false))
         }
