@@ -4,7 +4,7 @@
 #   node        on each machine: makes volumes devices, and mounts them
 #   keeper      on each machine: holds the devices while "node" is replaced. Never restart it lightly
 #
-# REGISTRY stands for where the images of Kubernetes' own sidecars are.
+# Needs Kubernetes 1.32 or newer, and 1.34 for VolumeAttributesClasses: the resizer requires that.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -53,7 +53,7 @@ spec:
               matchLabels: {app: nacre-controller}
       containers:
       - name: nacre
-        image: nacre:latest
+        image: nacre:0.1.0
         imagePullPolicy: IfNotPresent
         command: [nacre, csi, --socket, /csi/csi.sock]
         env:
@@ -62,18 +62,18 @@ spec:
         - {name: socket, mountPath: /csi}
         - {name: credential, mountPath: /etc/nacre, readOnly: true}
       - name: provisioner
-        image: REGISTRY/sig-storage/csi-provisioner:v6.3.0
+        image: registry.k8s.io/sig-storage/csi-provisioner:v6.3.0
         # The driver answers each call within 10 s.
         args: [--csi-address=/csi/csi.sock, --leader-election, --extra-create-metadata, --timeout=15s]
         volumeMounts:
         - {name: socket, mountPath: /csi}
       - name: resizer
-        image: REGISTRY/sig-storage/csi-resizer:v2.2.0
+        image: registry.k8s.io/sig-storage/csi-resizer:v2.2.0
         args: [--csi-address=/csi/csi.sock, --leader-election, --timeout=15s]
         volumeMounts:
         - {name: socket, mountPath: /csi}
       - name: snapshotter
-        image: REGISTRY/sig-storage/csi-snapshotter:v8.6.0
+        image: registry.k8s.io/sig-storage/csi-snapshotter:v8.6.0
         args: [--csi-address=/csi/csi.sock, --leader-election, --extra-create-metadata, --timeout=15s]
         volumeMounts:
         - {name: socket, mountPath: /csi}
@@ -103,7 +103,7 @@ spec:
       - operator: Exists
       containers:
       - name: nacre
-        image: nacre:latest
+        image: nacre:0.1.0
         imagePullPolicy: IfNotPresent
         command:
         - nacre
@@ -158,7 +158,7 @@ spec:
       - operator: Exists
       containers:
       - name: nacre
-        image: nacre:latest
+        image: nacre:0.1.0
         imagePullPolicy: IfNotPresent
         command: [nacre, node, keep]
         securityContext:

@@ -16,7 +16,10 @@ use std::process::{Command, ExitCode};
 
 const USAGE: &str = "usage: cargo xtask image OUT.tar [--name NAME:TAG]";
 /// As `driver.yaml` calls it, in the long form that containerd wants.
-const NAME: &str = "docker.io/library/nacre:latest";
+const NAME: &str = concat!("docker.io/library/nacre:", env!("CARGO_PKG_VERSION"));
+/// The release whose packages the image is meant to have, as `/etc/os-release` names it. The binary
+/// needs the C library that it was built with, so the packages come from this machine's release.
+const RELEASE: &str = "Debian GNU/Linux 12 (bookworm)";
 /// What the daemons run to make, check, grow and mount file systems and to look at disks; `cat`,
 /// `ls` and `sh` are for who looks inside.
 const PROGRAMS: &[&str] = &[
@@ -75,6 +78,10 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     for path in OTHERS {
         packages.take(path, &mut system)?;
     }
+    let release: String = release_of(&system).context("the packages name no release")?;
+    if release != RELEASE {
+        eprintln!("warning: the image has packages of {release}; it is tested with {RELEASE}");
+    }
     packages.take_libraries(&nacre, &mut system).with_context(|| {
         format!("{} needs what no package has: build it with './x build'", binary.display())
     })?;
@@ -94,10 +101,29 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+fn release_of(system: &Files) -> Option<String> {
+    let Some(File::Content(bytes, _)) = system.get("usr/lib/os-release") else { return None };
+    let text: &str = std::str::from_utf8(bytes).ok()?;
+    let name: &str = text.lines().find_map(|line| line.strip_prefix("PRETTY_NAME="))?;
+    Some(name.trim_matches('"').to_owned())
+}
+
 /// A binary without what only debuggers read; panics still name their functions.
 fn stripped(binary: &Path, work: &Path) -> anyhow::Result<Vec<u8>> {
     let out = work.join("nacre");
     let status = Command::new("strip").arg("--strip-debug").arg("-o").args([&out, binary]).status();
     ensure!(status.context("cannot run strip")?.success(), "cannot strip {}", binary.display());
     Ok(std::fs::read(out)?)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_manifest_names_this_version_and_real_sidecar_images() {
+        let manifest: &str = include_str!("../../deploy/kubernetes/driver.yaml");
+        let images = manifest.lines().filter_map(|line| line.trim().strip_prefix("image: "));
+        let ours: Vec<&str> =
+            images.filter(|image| !image.starts_with("registry.k8s.io/sig-storage/")).collect();
+        assert_eq!(ours, [super::NAME.trim_start_matches("docker.io/library/"); 3]);
+    }
 }
