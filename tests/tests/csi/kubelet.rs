@@ -1,0 +1,350 @@
+//! A cluster with the driver's processes, and the calls that Kubernetes makes to them.
+
+use anyhow::{Context as _, Result, bail};
+use nacre_csi::proto::*;
+use nacre_tests::cluster::{Cluster, alone, wait_for};
+use nacre_tests::tool::{installed, run};
+use prost::Message;
+use serde_json::Value;
+use std::fs::{self, File};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::MutexGuard;
+use std::time::{Duration, Instant};
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Request, Status};
+use tonic_prost::ProstCodec;
+
+pub const MIB: i64 = 1 << 20;
+pub const FILE_SYSTEMS: [&str; 3] = ["ext4", "xfs", "btrfs"];
+pub const RWO: Mode = Mode::SingleNodeMultiWriter;
+pub const ROX: Mode = Mode::MultiNodeReaderOnly;
+/// For anything that must happen, on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(180);
+const CREDENTIAL: &str = "kubernetes.nacre";
+
+/// A process that is killed when it is dropped.
+struct Process(Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// A cluster with the pool `rbd`, and `nacre csi`.
+pub struct Site {
+    _controller: Process,
+    pub cluster: Cluster,
+    _alone: MutexGuard<'static, ()>,
+}
+
+/// One node's daemon and keeper. All nodes share this machine's kernel.
+pub struct Node<'a> {
+    cluster: &'a Cluster,
+    name: &'static str,
+    daemon: Option<Process>,
+    keeper: Option<Process>,
+}
+
+impl Site {
+    /// `None` where this machine cannot mount.
+    pub fn up() -> Result<Option<Site>> {
+        let usable = |device: &str| File::options().read(true).write(true).open(device).is_ok();
+        if !usable("/dev/fuse") || !usable("/dev/loop-control") {
+            eprintln!("skipped: only root can mount");
+            return Ok(None);
+        }
+        if !["mkfs.ext4", "mkfs.xfs", "mkfs.btrfs"].into_iter().all(installed) {
+            return Ok(None);
+        }
+        let alone: MutexGuard<'static, ()> = alone();
+        let cluster: Cluster = Cluster::up(&["--size", "1G"])?;
+        cluster.nacre(&["pool", "create", "rbd"])?;
+        let page: &str = include_str!("../../../docs/guide/kubernetes.md");
+        let command: &str = &page[page.find("nacre auth get").context("no credential")?..];
+        let command: &str = &command[..command.find("kubectl").context("no secret")?];
+        let script: String = format!("nacre() {{ \"$0\" \"$@\"; }}; {command}");
+        run(Command::new("sh")
+            .args(["-c", &script])
+            .arg(nacre_tests::tool::nacre())
+            .env("NACRE_CLUSTER", cluster.dir().join("admin.nacre"))
+            .current_dir(cluster.path("")))?;
+        let socket: PathBuf = cluster.path("controller.sock");
+        let controller: Process = spawn(&cluster, &["csi", "--socket", &text(&socket)])?;
+        listens(&socket)?;
+        Ok(Some(Site { _controller: controller, cluster, _alone: alone }))
+    }
+
+    pub fn node(&self, name: &'static str) -> Result<Node<'_>> {
+        let mut node: Node<'_> = Node { cluster: &self.cluster, name, daemon: None, keeper: None };
+        fs::create_dir_all(node.path("plugins_registry"))?;
+        let folder: String = text(&node.path("state"));
+        node.keeper = Some(spawn(&self.cluster, &["node", "keep", "--dir", &folder])?);
+        node.restart()?;
+        Ok(node)
+    }
+
+    pub fn call<A: Reply>(&self, method: &str, request: impl Reply) -> Result<A> {
+        call(&self.cluster.path("controller.sock"), method, request)
+    }
+
+    pub fn create(
+        &self,
+        name: &str,
+        bytes: i64,
+        usage: &VolumeCapability,
+        source: Option<ContentSource>,
+    ) -> Result<Volume> {
+        self.create_with(CreateVolumeRequest {
+            name: name.into(),
+            capacity_range: Some(CapacityRange { required_bytes: bytes, limit_bytes: 0 }),
+            volume_capabilities: vec![usage.clone()],
+            volume_content_source: source.map(|one| VolumeContentSource { r#type: Some(one) }),
+            ..CreateVolumeRequest::default()
+        })
+    }
+
+    pub fn create_with(&self, request: CreateVolumeRequest) -> Result<Volume> {
+        let reply: CreateVolumeResponse = self.call("Controller/CreateVolume", request)?;
+        reply.volume.context("no volume")
+    }
+
+    pub fn snapshot(&self, volume: &Volume, name: &str) -> Result<ContentSource> {
+        let request: CreateSnapshotRequest = CreateSnapshotRequest {
+            source_volume_id: volume.volume_id.clone(),
+            name: name.into(),
+            parameters: Map::new(),
+        };
+        let reply: SnapshotEntry = self.call("Controller/CreateSnapshot", request)?;
+        Ok(from_snapshot(reply.snapshot.context("no snapshot")?))
+    }
+
+    pub fn expand(&self, volume: &Volume, bytes: i64) -> Result<()> {
+        let request: ControllerExpandVolumeRequest = ControllerExpandVolumeRequest {
+            volume_id: volume.volume_id.clone(),
+            capacity_range: Some(CapacityRange { required_bytes: bytes, limit_bytes: 0 }),
+            volume_capability: None,
+        };
+        self.call("Controller/ControllerExpandVolume", request)
+    }
+
+    /// Fails while any node holds the volume.
+    pub fn delete(&self, volume: &Volume) -> Result<()> {
+        let volume_id: String = volume.volume_id.clone();
+        self.call("Controller/DeleteVolume", DeleteVolumeRequest { volume_id })
+    }
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("{}", fs::read_to_string(self.cluster.path("log")).unwrap_or_default());
+        }
+    }
+}
+
+impl Node<'_> {
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.cluster.path(self.name).join(name)
+    }
+
+    fn socket(&self) -> PathBuf {
+        self.path("plugins/csi.nacre.io/csi.sock")
+    }
+
+    /// Kills the daemon, if it runs, and starts another one. Devices stay.
+    pub fn restart(&mut self) -> Result<()> {
+        self.daemon = None;
+        let [state, names, kubelet] = ["state", "names", ""].map(|name| text(&self.path(name)));
+        let places: [&str; 6] = ["--dir", &state, "--names", &names, "--kubelet", &kubelet];
+        let serve: [&str; 5] = ["node", "serve", "--wait-for-keeper", "--node-name", self.name];
+        self.daemon = Some(spawn(self.cluster, &[&serve[..], &places].concat())?);
+        listens(&self.socket())
+    }
+
+    /// As a power failure: nothing more reaches the cluster.
+    pub fn crash(mut self) {
+        (self.daemon, self.keeper) = (None, None);
+    }
+
+    /// Runs `nacre image ...` against this node's daemon.
+    pub fn image(&self, command: &[&str]) -> Result<String> {
+        self.cluster.nacre(&[&["image"], command, &["--dir", &text(&self.path("state"))]].concat())
+    }
+
+    pub fn devices(&self) -> Result<Vec<Value>> {
+        Ok(serde_json::from_str(&self.image(&["showmapped", "--json"])?)?)
+    }
+
+    pub fn staging_path(&self, volume: &Volume) -> PathBuf {
+        self.path(&format!("staged-{}", volume.volume_id.replace([':', '/', '@'], "-")))
+    }
+
+    pub fn stage(&self, volume: &Volume, usage: &VolumeCapability) -> Result<PathBuf> {
+        let request: NodeStageVolumeRequest = NodeStageVolumeRequest {
+            volume_id: volume.volume_id.clone(),
+            staging_target_path: text(&self.staging_path(volume)),
+            volume_capability: Some(usage.clone()),
+            volume_context: volume.volume_context.clone(),
+            publish_context: Map::new(),
+        };
+        call::<()>(&self.socket(), "Node/NodeStageVolume", request)?;
+        Ok(self.staging_path(volume))
+    }
+
+    pub fn publish(
+        &self,
+        volume: &Volume,
+        usage: &VolumeCapability,
+        pod: &str,
+        readonly: bool,
+    ) -> Result<PathBuf> {
+        let request: NodePublishVolumeRequest = NodePublishVolumeRequest {
+            volume_id: volume.volume_id.clone(),
+            staging_target_path: text(&self.staging_path(volume)),
+            target_path: text(&self.path(pod)),
+            volume_capability: Some(usage.clone()),
+            readonly,
+        };
+        call::<()>(&self.socket(), "Node/NodePublishVolume", request)?;
+        Ok(self.path(pod))
+    }
+
+    pub fn unpublish(&self, volume: &Volume, pod: &str) -> Result<()> {
+        let (volume_id, target_path) = (volume.volume_id.clone(), text(&self.path(pod)));
+        self.call("Node/NodeUnpublishVolume", NodeUnpublishVolumeRequest { volume_id, target_path })
+    }
+
+    pub fn unstage(&self, volume: &Volume) -> Result<()> {
+        let request: NodeUnstageVolumeRequest = NodeUnstageVolumeRequest {
+            volume_id: volume.volume_id.clone(),
+            staging_target_path: text(&self.staging_path(volume)),
+        };
+        self.call("Node/NodeUnstageVolume", request)
+    }
+
+    pub fn expand(&self, volume: &Volume, path: &Path) -> Result<()> {
+        let request: NodeExpandVolumeRequest = NodeExpandVolumeRequest {
+            volume_id: volume.volume_id.clone(),
+            volume_path: text(path),
+            ..NodeExpandVolumeRequest::default()
+        };
+        self.call("Node/NodeExpandVolume", request)
+    }
+
+    /// Starts a pod with the volume, lets it work on its path, and ends it.
+    pub fn pod(
+        &self,
+        volume: &Volume,
+        usage: &VolumeCapability,
+        work: impl FnOnce(&Path) -> Result<()>,
+    ) -> Result<()> {
+        self.stage(volume, usage)?;
+        work(&self.publish(volume, usage, "pod", false)?)?;
+        self.unpublish(volume, "pod")?;
+        self.unstage(volume)
+    }
+
+    pub fn call<A: Reply>(&self, method: &str, request: impl Reply) -> Result<A> {
+        call(&self.socket(), method, request)
+    }
+}
+
+impl Drop for Node<'_> {
+    /// Removes the mounts and devices that a crash or a failed test left.
+    fn drop(&mut self) {
+        let folder: String = text(&self.path(""));
+        let loops: String = run(Command::new("losetup").args(["-nO", "NAME,BACK-FILE"]))
+            .unwrap_or_default();
+        let on_top_of = |file: &str| -> Vec<&str> {
+            let loops = loops.lines().filter_map(|line| line.split_once(' '));
+            let matches = |backing: &str| {
+                backing == file || (file.ends_with('/') && backing.starts_with(file))
+            };
+            loops.filter(|(_, backing)| matches(backing.trim())).map(|(name, _)| name).collect()
+        };
+        (self.daemon, self.keeper) = (None, None);
+        let table: String = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
+        let targets = table.lines().rev().filter_map(|line| line.split(' ').nth(4));
+        for target in targets.filter(|target| target.starts_with(&folder)) {
+            let _ = run(Command::new("umount").args(["-lc", target]));
+        }
+        for device in on_top_of(&folder) {
+            for device in on_top_of(device).into_iter().chain([device]) {
+                let _ = run(Command::new("losetup").args(["-d", device]));
+            }
+        }
+    }
+}
+
+/// A message of the protocol.
+pub trait Reply: Message + Default + Clone + 'static {}
+
+impl<T: Message + Default + Clone + 'static> Reply for T {}
+
+/// Calls `Service/Method`, and again while the work goes on, as Kubernetes does.
+fn call<A: Reply>(socket: &Path, method: &str, request: impl Reply) -> Result<A> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let deadline: Instant = Instant::now() + TIMEOUT;
+    runtime.block_on(async {
+        let endpoint: Endpoint = Endpoint::from_shared(format!("unix://{}", socket.display()))?;
+        let channel: Channel = endpoint.connect().await?;
+        let mut client = tonic::client::Grpc::new(channel);
+        loop {
+            client.ready().await?;
+            let path = format!("/csi.v1.{method}").parse()?;
+            match client.unary(Request::new(request.clone()), path, ProstCodec::default()).await {
+                Ok(reply) => return Ok(reply.into_inner()),
+                Err(status) if status.code() == Code::Unavailable && Instant::now() < deadline => {}
+                Err(status) => return Err(anyhow::Error::new(status).context(method.to_owned())),
+            }
+        }
+    })
+}
+
+/// The message of a call that must have failed with this code.
+pub fn refused<T>(reply: Result<T>, code: Code) -> Result<String> {
+    let Err(error) = reply else { bail!("the call succeeded, but should be {code:?}") };
+    match error.downcast_ref::<Status>() {
+        Some(status) if status.code() == code => Ok(status.message().to_owned()),
+        _ => Err(error.context(format!("expected {code:?}"))),
+    }
+}
+
+fn spawn(cluster: &Cluster, arguments: &[&str]) -> Result<Process> {
+    let log: File = File::options().create(true).append(true).open(cluster.path("log"))?;
+    let mut command: Command = cluster.command(arguments);
+    command.env("NACRE_CLUSTER", cluster.path(CREDENTIAL)).env("NACRE_DRIVER", "loop");
+    Ok(Process(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?))
+}
+
+fn listens(socket: &Path) -> Result<()> {
+    wait_for("the driver's socket", TIMEOUT, || Ok(UnixStream::connect(socket).is_ok()))
+}
+
+pub fn text(path: &Path) -> String {
+    path.display().to_string()
+}
+
+pub fn from_snapshot(snapshot: Snapshot) -> ContentSource {
+    ContentSource::Snapshot(SnapshotSource { snapshot_id: snapshot.snapshot_id })
+}
+
+pub fn from_volume(volume: &Volume) -> ContentSource {
+    ContentSource::Volume(VolumeSource { volume_id: volume.volume_id.clone() })
+}
+
+/// A file system of this type, or with `"raw"` a raw device.
+pub fn usage(kind: &str, mode: Mode) -> VolumeCapability {
+    let access: AccessType = match kind {
+        "raw" => AccessType::Block(BlockVolume {}),
+        _ => AccessType::Mount(MountVolume { fs_type: kind.into(), ..MountVolume::default() }),
+    };
+    VolumeCapability {
+        access_type: Some(access),
+        access_mode: Some(AccessMode { mode: mode as i32 }),
+    }
+}
