@@ -257,7 +257,11 @@ impl ServedImage {
         self.check_lost()?;
         if !self.is_owned() {
             let wait = if self.refused.get() { Duration::ZERO } else { OWNER_WAIT };
-            if let Err(error) = self.own(wait, false).await {
+            let owned = async {
+                crate::volumes::clear_formatting(&self.image()).await?;
+                self.own(wait, false).await
+            };
+            if let Err(error) = owned.await {
                 if !self.refused.replace(true) {
                     tracing::warn!("{} cannot be written to: {error}", self.spec);
                 }

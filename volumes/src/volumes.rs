@@ -15,6 +15,7 @@ mod snapshots;
 
 pub use catalogue::{CHANGEABLE, Catalogue, PARAMETERS};
 pub use id::VolumeId;
+pub(crate) use notes::clear_formatting;
 
 use nacre_client::{ErrorCode, OpError};
 use nacre_node::{

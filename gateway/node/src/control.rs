@@ -96,6 +96,10 @@ async fn obey(ask: Ask, volumes: &dyn Volumes, devices: &dyn Devices) -> Answer 
                 true => volumes.find_snapshot(&volume).await?.id,
                 false => volumes.find(&volume).await?.id,
             };
+            if !options.read_only && !volume.contains('@') {
+                // What is written to a raw device is data, not an unfinished file system.
+                volumes.note_formatting(&id, true).await?;
+            }
             Ok(vec![devices.attach(&id, options).await?])
         }
         Ask::Detach { volume } => {

@@ -250,6 +250,6 @@ impl Volumes for Files {
     }
 
     fn note_formatting(&self, _: &str, _: bool) -> Call<'_, ()> {
-        not_here()
+        Box::pin(async { Ok(()) })
     }
 }

@@ -233,12 +233,18 @@ fn an_interrupted_replay_is_finished_or_cleaned_up() -> Result<()> {
         let purpose: &str = "journal replay for a claim of Kubernetes";
         let options: Value = json!({ "read_only": false, "shared": false, "purpose": purpose });
         let mut control: UnixStream = UnixStream::connect(node.path("state/node.sock"))?;
-        writeln!(control, "{}", json!({ "attach": { "volume": copy.volume_id, "options": options }}))?;
+        writeln!(
+            control,
+            "{}",
+            json!({ "attach": { "volume": copy.volume_id, "options": options }})
+        )?;
         let reply: String = BufReader::new(control).lines().next().context("no reply")??;
         let device: Value = serde_json::from_str::<Value>(&reply)?["Ok"][0]["path"].take();
         if mounted {
             fs::create_dir(node.staging_path(&copy))?;
-            run(Command::new("mount").arg(device.as_str().context(reply)?).arg(node.staging_path(&copy)))?;
+            run(Command::new("mount")
+                .arg(device.as_str().context(reply)?)
+                .arg(node.staging_path(&copy)))?;
         }
         node.restart()?;
         if retried {

@@ -68,12 +68,17 @@ fn data_survives_the_state_of_an_unfinished_format() -> Result<()> {
         let offset: u64 = if name == "first-sector" { 0 } else { far };
         interrupt(&site, name, if name == "old" { OLD_STATE } else { STATE }, Some(offset))?;
         match name {
-            "snapshot" => drop(site.cluster.nacre(&["image", "snap", "create", "rbd/snapshot@a"])?),
-            "mapped" => drop((node.image(&["map", "rbd/mapped"])?, node.image(&["unmap", "rbd/mapped"])?)),
+            "snapshot" => {
+                drop(site.cluster.nacre(&["image", "snap", "create", "rbd/snapshot@a"])?)
+            }
+            "mapped" => {
+                drop((node.image(&["map", "rbd/mapped"])?, node.image(&["unmap", "rbd/mapped"])?))
+            }
             "raw" => node.pod(&volume, &raw, |_| Ok(()))?,
             _ => {}
         }
-        let message: String = refused(node.stage(&volume, &files), Code::InvalidArgument).expect(name);
+        let message: String =
+            refused(node.stage(&volume, &files), Code::InvalidArgument).expect(name);
         says(&message, &["holds data", "mkfs"])?;
         node.pod(&volume, &raw, |device| has_data(device, offset))?;
     }

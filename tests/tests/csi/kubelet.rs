@@ -257,8 +257,8 @@ impl Drop for Node<'_> {
     /// Removes the mounts and devices that a crash or a failed test left.
     fn drop(&mut self) {
         let folder: String = text(&self.path(""));
-        let loops: String = run(Command::new("losetup").args(["-nO", "NAME,BACK-FILE"]))
-            .unwrap_or_default();
+        let loops: String =
+            run(Command::new("losetup").args(["-nO", "NAME,BACK-FILE"])).unwrap_or_default();
         let on_top_of = |file: &str| -> Vec<&str> {
             let loops = loops.lines().filter_map(|line| line.split_once(' '));
             let matches = |backing: &str| {

@@ -22,7 +22,11 @@ fn a_single_pod_volume_is_published_again_beside_the_kubelets_own_mounts() -> Re
         let volume: Volume = site.create(kind, 16 * MIB, &alone, None)?;
         node.pod(&volume, &alone, |pod| {
             let own: PathBuf = node.path(kind);
-            if kind == "raw" { fs::write(&own, "")? } else { fs::create_dir(&own)? }
+            if kind == "raw" {
+                fs::write(&own, "")?
+            } else {
+                fs::create_dir(&own)?
+            }
             run(Command::new("mount").arg("--bind").args([pod, &own]))?;
             node.publish(&volume, &alone, "pod", false)?;
             run(Command::new("umount").arg(&own))?;

@@ -137,7 +137,12 @@ impl Catalogue {
     }
 
     pub(super) async fn volume(&self, found: Found) -> Result<Volume> {
-        let owners = found.pool.image_owners(&found.image.name).await.unwrap_or_default();
+        let owners = match found.pool.image_owners(&found.image.name).await {
+            // Removed meanwhile.
+            Err(error) if error.code == ErrorCode::NotFound => Vec::new(),
+            // Readers rely on "no holder".
+            owners => owners.map_err(refusal)?,
+        };
         let now_ms = self.cluster.wall_ms();
         let holders: Vec<String> = owners.iter().map(|owner| owner.sentence(now_ms)).collect();
         Ok(Volume {
@@ -262,21 +267,22 @@ impl Catalogue {
 
     pub async fn content(&self, id: &str) -> Result<Content> {
         let found = self.locate(id).await?;
-        if found.note(STATE) == Some(FORMATTING) {
-            return Ok(Content::Formatting);
-        }
         if found.image.parent.is_some() || !found.image.snapshots.is_empty() {
             return Ok(Content::Data);
         }
         let usage = found.pool.image_usage(&found.image.name, &|_| ()).await.map_err(refusal)?;
         Ok(match usage.total() == 0 && usage.unknown_objects == 0 {
             true => Content::Blank,
+            false if found.note(STATE) == Some(FORMATTING) => Content::Formatting,
             false => Content::Data,
         })
     }
 
     pub async fn note_formatting(&self, id: &str, done: bool) -> Result<()> {
         let found = self.locate(id).await?;
+        if done && found.note(STATE).is_none() {
+            return Ok(());
+        }
         if !done && self.content(id).await? == Content::Data {
             let text = format!("{} holds data: it is not formatted", found.image.name);
             return Err(Refusal::new(Kind::Exists, text));

@@ -1,7 +1,7 @@
 //! What an image's metadata says of it as a volume.
 
-use nacre_client::Pool;
 use nacre_client::image::{ImageInfo, Metadata};
+use nacre_client::{Image, Pool};
 use nacre_node::Source;
 use std::collections::BTreeMap;
 
@@ -13,7 +13,9 @@ pub const GROUP: &str = "volume.group";
 pub const GROUP_ATTEMPT: &str = "volume.group.attempt";
 pub const GROUP_MEMBERS: &str = "volume.group.members";
 pub const STATE: &str = "volume.state";
-pub const FORMATTING: &str = "formatting";
+/// The driver has started mkfs, and nobody else has opened the image for writing since. Earlier
+/// releases wrote `formatting`, which proves nothing: they left it on whatever was written later.
+pub const FORMATTING: &str = "mkfs-started";
 /// Begins the names of what was asked for when it was made.
 const PARAMETER: &str = "volume.parameter.";
 /// Begins the names of what may be changed later.
@@ -50,6 +52,18 @@ impl Found {
     pub fn changeable(&self, name: &str) -> Option<&str> {
         self.note(&format!("{CHANGEABLE}{name}"))
     }
+}
+
+/// Notes that an image holds somebody's data from now on, whatever was begun on it.
+pub async fn clear_formatting(image: &Image) -> nacre_client::Result<()> {
+    if !image.info().metadata.contains_key(STATE) {
+        return Ok(());
+    }
+    let clear = |metadata: &mut Metadata| {
+        metadata.remove(STATE);
+        Ok(())
+    };
+    image.pool().change_image_metadata(&image.name(), clear).await.map(drop)
 }
 
 pub fn source_text(source: &Source) -> String {

@@ -237,7 +237,8 @@ impl Folder {
                 let message = format!("volume '{}' holds data: it is not formatted", volume.name);
                 return Err(Refusal::new(Kind::Exists, message));
             }
-            (_, true) => Holds::Data,
+            (Holds::Unfinished, true) => Holds::Data,
+            (holds, true) => holds,
             (_, false) => Holds::Unfinished,
         };
         state.volumes.put(id, volume).map(drop)

@@ -1,8 +1,8 @@
 //! Volumes as mounted file systems of this machine.
 //!
-//! - A volume is formatted once: only if the cluster says that nothing was ever written to it, or
-//!   that a file system was being made and nobody noted the end. What a device shows decides
-//!   nothing.
+//! - A volume is formatted only if the cluster says that nothing was ever written to it, or if it
+//!   holds nothing but an interrupted mkfs: the cluster and the device must both say so.
+//! - No file system is mounted without its journal being replayed.
 //! - A path is trusted only if the kernel's table of mounts and the volume's device agree, each
 //!   asked at that moment. What else lies on the path goes first, every layer of it.
 //! - Every call may be repeated, by several callers at once, and be cut short anywhere.
@@ -86,8 +86,16 @@ impl Mounts {
         if options.shared {
             what += " with others";
         }
-        let (devices, id) = (self.devices.clone(), volume.to_owned());
-        self.work(volume, &what, async move |_| devices.attach(&id, options).await).await
+        let (volumes, devices) = (self.volumes.clone(), self.devices.clone());
+        let id: String = volume.to_owned();
+        self.work(volume, &what, async move |_| {
+            if !options.read_only && stage::attached(&*devices, &id).await?.is_none() {
+                // What is written to a raw device is data, not an unfinished file system.
+                volumes.note_formatting(&id, true).await?;
+            }
+            devices.attach(&id, options).await
+        })
+        .await
     }
 
     /// Attaches a volume and mounts it on a folder, which is made if only it is missing. A new

@@ -3,7 +3,7 @@
 use super::file_system::{self, FileSystem, Found};
 use super::table::Table;
 use super::users::{find_mount, listed, users};
-use super::{Place, Stage, fsid, place, replay, resolve};
+use super::{Place, Stage, fsid, place, replay, resolve, superblock};
 use crate::joined::Step;
 use crate::program::run;
 use crate::{Condition, Content, Device, Devices, Kind, Refusal, Volumes};
@@ -145,6 +145,15 @@ async fn prepare(
         run("sync", [&device.path]).await?.success()?;
         content = volumes.content(&device.volume).await?;
     }
+    let interrupted: bool = content == Content::Formatting;
+    if interrupted && !superblock::is_unfinished(&found, &device.path).await? {
+        // mkfs ran to its end, or somebody else has written since.
+        content = Content::Data;
+    }
+    if content == Content::Data && !device.read_only {
+        // An older daemon would format a volume that is still marked.
+        volumes.note_formatting(&device.volume, true).await?;
+    }
     let refuse = |kind, message| Err(Refusal::new(kind, message));
     match (content, found) {
         (Content::Data, Found::FileSystem(kind)) => {
@@ -156,7 +165,7 @@ async fn prepare(
                     fsid::make_unique(&volumes.find(&device.volume).await?, &device.path).await?;
                 }
             }
-            Ok((kind, false))
+            Ok((kind, interrupted && !device.read_only))
         }
         (Content::Data, Found::Other(other)) => refuse(
             Kind::Invalid,
@@ -166,7 +175,8 @@ async fn prepare(
             Kind::Invalid,
             format!(
                 "volume '{name}' holds data, and no file system that is known; it is not \
-                 formatted, as that would destroy the data"
+                 formatted, as that would destroy the data. To discard the data, map the volume \
+                 with 'nacre image map' and run mkfs on its device"
             ),
         ),
         (Content::Blank, Found::FileSystem(_) | Found::Other(_)) => refuse(
@@ -187,9 +197,12 @@ async fn prepare(
             step.is(format!("making {kind} on it"));
             expect_unused(device).await?;
             volumes.note_formatting(&device.volume, false).await?;
-            file_system::make(kind, &device.path, content == Content::Blank).await?;
-            volumes.note_formatting(&device.volume, true).await?;
-            Ok((kind, true))
+            let made = file_system::make(kind, &device.path, content == Content::Blank).await;
+            // The mark stays only on what a failed mkfs wrote.
+            if made.is_ok() || volumes.content(&device.volume).await == Ok(Content::Blank) {
+                volumes.note_formatting(&device.volume, true).await?;
+            }
+            made.map(|()| (kind, true))
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Layouts: `struct ext4_super_block`, `struct xfs_dsb` and `struct btrfs_super_block` in Linux.
 
-use super::file_system::{FileSystem, path};
+use super::file_system::{FileSystem, Found, path};
 use crate::program::{Output, run};
 use crate::{Refusal, aside};
 use std::fs::File;
@@ -14,6 +14,8 @@ const EXT4_STATE: usize = 0x3a;
 const EXT4_STATE_CLEAN: u8 = 0x1;
 const EXT4_INCOMPAT: usize = 0x60;
 const EXT4_INCOMPAT_RECOVER: u8 = 0x4;
+const XFS_MAGIC: &[u8] = b"XFSB";
+const XFS_IN_PROGRESS: usize = 0x7e;
 pub(super) const BTRFS_OFFSET: u64 = 64 << 10;
 const BTRFS_LOG_ROOT: usize = 0x60;
 
@@ -27,6 +29,19 @@ pub(super) async fn read<const N: usize>(device: &Path, offset: u64) -> Result<[
         read.map(|()| bytes).map_err(|error| Refusal::internal(&what, error))
     })
     .await
+}
+
+/// Whether a device looks as an interrupted mkfs leaves it. `mkfs.ext4` and `mkfs.btrfs` write
+/// their signature last and leave the first sector zero; `mkfs.xfs` clears a flag last.
+pub(super) async fn is_unfinished(found: &Found, device: &Path) -> Result<bool, Refusal> {
+    let sector: [u8; 512] = read(device, 0).await?;
+    Ok(match found {
+        Found::Nothing | Found::FileSystem(FileSystem::Xfs) if sector.starts_with(XFS_MAGIC) => {
+            sector[XFS_IN_PROGRESS] != 0
+        }
+        Found::Nothing => sector == [0; 512],
+        Found::FileSystem(_) | Found::Other(_) => false,
+    })
 }
 
 /// Whether an unmounted file system has changes in its journal that must be replayed.

@@ -135,7 +135,9 @@ async fn a_file_system_whose_making_was_cut_short_is_made_again() {
     let volume = machine.volume("db", None).await;
     let device = machine.devices().attach(&volume.id, Attach::default()).await.unwrap();
     machine.volumes().note_formatting(&volume.id, false).await.unwrap();
+    // All but the superblock, which is written last.
     run("mkfs.ext4", &["-q", device.path.to_str().unwrap()]);
+    run("wipefs", &["-qa", device.path.to_str().unwrap()]);
     let left = fs::File::open(&device.path).unwrap();
     let wanted = of(FileSystem::Xfs);
     let refusal = machine.stage(&volume.id, &machine.path("db"), wanted).await.unwrap_err();
