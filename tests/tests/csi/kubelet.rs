@@ -157,11 +157,15 @@ impl Node<'_> {
 
     /// Kills the daemon, if it runs, and starts another one. Devices stay.
     pub fn restart(&mut self) -> Result<()> {
+        self.restart_with(&[])
+    }
+
+    pub fn restart_with(&mut self, options: &[&str]) -> Result<()> {
         self.daemon = None;
         let [state, names, kubelet] = ["state", "names", ""].map(|name| text(&self.path(name)));
         let places: [&str; 6] = ["--dir", &state, "--names", &names, "--kubelet", &kubelet];
         let serve: [&str; 5] = ["node", "serve", "--wait-for-keeper", "--node-name", self.name];
-        self.daemon = Some(spawn(self.cluster, &[&serve[..], &places].concat())?);
+        self.daemon = Some(spawn(self.cluster, &[&serve[..], &places, options].concat())?);
         listens(&self.socket())
     }
 

@@ -1,7 +1,8 @@
-//! The CSI driver as the kubelet and the sidecars drive it: real processes, a real cluster, real
-//! mounts, and the credential that `docs/guide/kubernetes.md` prescribes. Root only.
+//! The CSI driver and the Docker plugin as Kubernetes and Docker drive them: real processes, a real
+//! cluster, real mounts, and the credential that `docs/guide/kubernetes.md` prescribes. Root only.
 
 mod clones;
+mod docker;
 mod formatting;
 mod kubelet;
 mod publishing;
