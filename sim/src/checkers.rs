@@ -4,6 +4,7 @@ pub mod audit;
 pub mod buckets;
 pub mod chatter;
 pub mod compound;
+pub mod evictions;
 pub mod history;
 pub mod index;
 pub mod linearizability;

@@ -192,6 +192,8 @@ fn way(bug: Mutant) -> Way {
         Mutant::HoldWithoutEpoch => Way::Probe(files::evicted_writer_goes_on),
         Mutant::RefusedDropped => Way::Probe(files::refused_write_is_kept),
         Mutant::MappedShared | Mutant::RefillIgnored => Way::Probe(files::mappings_on_two_mounts),
+        Mutant::OutageCounted => Way::Probe(files::cluster_outages),
+        Mutant::ReclaimExpired => Way::Probe(files::lock_holder_comes_late),
         Mutant::ReaderOverlooked => Way::Probe(buckets::long_download),
         Mutant::ConditionJudgedEarly => Way::Probe(buckets::overtaken_put),
         Mutant::PartsDroppedEarly | Mutant::UploadsOverlooked => {

@@ -121,6 +121,8 @@ pub struct Network {
     /// Directed links over which nothing passes.
     cut: BTreeSet<(NodeId, NodeId)>,
     slow: BTreeMap<(NodeId, NodeId), Duration>,
+    /// Nodes that ever had a link cut or slowed.
+    pub disturbed: BTreeSet<NodeId>,
     /// Current run of each node that is up.
     runs: BTreeMap<NodeId, u64>,
     /// Whose host is down too.
@@ -155,6 +157,7 @@ impl Network {
             dialed: BTreeMap::new(),
             cut: BTreeSet::new(),
             slow: BTreeMap::new(),
+            disturbed: BTreeSet::new(),
             runs: BTreeMap::new(),
             silent: BTreeSet::new(),
             queue: Vec::new(),
@@ -233,6 +236,7 @@ impl Network {
     /// `IDLE_TIMEOUT` unless the cut does before.
     pub fn cut(&mut self, now: Instant, from: NodeId, to: NodeId) {
         self.cut.insert((from, to));
+        self.disturbed.extend([from, to]);
         for (&id, session) in &mut self.sessions {
             let (a, b) = (session.ends[0].node, session.ends[1].node);
             if ((a, b) == (from, to) || (b, a) == (from, to)) && session.cut_since.is_none() {
@@ -245,6 +249,7 @@ impl Network {
     /// Packets sent over one directed link take `extra` longer, in place of any earlier delay.
     pub fn slow(&mut self, from: NodeId, to: NodeId, extra: Duration) {
         self.slow.insert((from, to), extra);
+        self.disturbed.extend([from, to]);
     }
 
     /// Ends all cuts and delays of links; what was held passes, in order.

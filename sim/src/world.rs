@@ -7,6 +7,7 @@
 //! ```
 
 use crate::checkers::chatter::Chatter;
+use crate::checkers::evictions::Evictions;
 use crate::checkers::map_hash::MapHash;
 use crate::checkers::one_writer::OneWriter;
 use crate::network::{Arrival, Network, NetworkEvent, NodeId, mon_name};
@@ -163,6 +164,7 @@ pub struct World<N> {
     pub map_hash: MapHash,
     pub one_writer: OneWriter,
     pub chatter: Chatter,
+    evictions: Evictions,
     /// Requests that change something.
     writes: BTreeSet<RequestId>,
     /// What a checker found: the run is over.
@@ -199,6 +201,7 @@ impl<N: Node> World<N> {
             map_hash: MapHash::default(),
             one_writer: OneWriter::default(),
             chatter: Chatter::default(),
+            evictions: Evictions::default(),
             writes: BTreeSet::new(),
             failure: None,
             runs: 0,
@@ -287,6 +290,7 @@ impl<N: Node> World<N> {
     /// Takes a node out of the world: its process is dead.
     pub fn kill(&mut self, id: NodeId, host_answers: bool) -> Option<N> {
         let slot = self.nodes.remove(&id)?;
+        self.evictions.killed(id);
         if let Some(at) = slot.timer {
             self.timers.remove(&(at, id));
         }
@@ -310,6 +314,7 @@ impl<N: Node> World<N> {
     /// stays.
     pub fn pause(&mut self, id: NodeId, duration: Duration) {
         let until = self.now + duration;
+        self.evictions.paused(id);
         if let Some(slot) = self.nodes.get_mut(&id) {
             slot.paused_until = slot.paused_until.max(until);
             self.trace.note(self.now, format_args!("{id} pauses for {duration:?}"));
@@ -527,6 +532,11 @@ impl<N: Node> World<N> {
         self.watch_writes(from, &to, &packet);
         let now = self.now;
         if let Err(why) = self.chatter.sends(now, from, packet.message.name()) {
+            return self.fail(why);
+        }
+        if !self.is_hostile(from)
+            && let Err(why) = self.evictions.sends(from, &packet, &self.network.disturbed)
+        {
             return self.fail(why);
         }
         match to {

@@ -54,6 +54,8 @@ const QUICK: &[&str] = &[
     "refused-dropped",
     "mapped-shared",
     "refill-ignored",
+    "outage-counted",
+    "reclaim-expired",
     "commit-before-flush",
     "checkpoint-early",
     "replay-stops-early",

@@ -13,6 +13,8 @@ use crate::workload::files::{NAME, regular};
 use bytes::Bytes;
 use nacre_client::fs::layout::ROOT;
 use nacre_client::fs::{Answer, Errno, FileSystem};
+use nacre_wire::errno::EAGAIN;
+use nacre_wire::messages::{FsLock, FsLockKind};
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -276,4 +278,51 @@ pub fn opened_beside_removal(print: bool) -> Verdict {
     lab.cluster.run_for(SECOND);
     let read = lab.read();
     same("an open file", &lab.wait(&read)?[..], b"old")
+}
+
+/// No mount is evicted while the monitor, the servers or the OSDs are away for a minute.
+pub fn cluster_outages(print: bool) -> Verdict {
+    const OUTAGE: Duration = Duration::from_secs(60);
+    let outages: [fn(&mut Lab); 6] = [
+        |lab| lab.cluster.crash_mon(0),
+        |lab| lab.cluster.world.pause(MON, OUTAGE),
+        |lab| MDSS.into_iter().for_each(|mds| lab.cluster.world.pause(mds, OUTAGE)),
+        |lab| [MON, MDSS[0], MDSS[1]].into_iter().for_each(|n| lab.cluster.world.pause(n, OUTAGE)),
+        |lab| lab.cut(&MDSS, &OSDS),
+        |lab| {
+            lab.restart_servers();
+            lab.cluster.run_for(SECOND / 2);
+            lab.cluster.world.pause(MON, OUTAGE);
+        },
+    ];
+    for outage in outages {
+        let mut lab = Lab::new(print)?;
+        let written = lab.write(b"old");
+        lab.wait(&written)?;
+        outage(&mut lab);
+        let read = lab.read();
+        lab.cluster.run_for(OUTAGE);
+        lab.cluster.start_everything();
+        lab.cluster.world.heal_network();
+        lab.cluster.run_for(40 * SECOND);
+        lab.cluster.world.failure.take().map_or(Ok(()), Err)?;
+        same("a file written before an outage", &lab.wait(&read)?[..], b"old")?;
+        lab.make("after")?;
+    }
+    Ok(())
+}
+
+/// A keeps its lock although it is slow to reach the new server.
+pub fn lock_holder_comes_late(print: bool) -> Verdict {
+    let mut lab = Lab::new(print)?;
+    let lock =
+        FsLock { ino: lab.file, end: 9, kind: FsLockKind::Write as i32, ..FsLock::default() };
+    let second = lock.clone();
+    lab.call(A, async move |files| files.lock(&lock, false).await)?;
+    // Until no successor waits for unsafe requests of A.
+    lab.cluster.run_for(5 * SECOND);
+    lab.cluster.world.pause(A, 8 * SECOND);
+    lab.restart_servers();
+    let taken = lab.call(B, async move |files| Ok(files.lock(&second, false).await))?;
+    same("the result of taking a held lock", taken, Err(Errno(EAGAIN)))
 }
