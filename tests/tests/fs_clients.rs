@@ -131,7 +131,7 @@ fn an_administrator_finds_the_holder_of_a_lock_and_evicts_it() -> Result<()> {
     cluster.nacre(&["fs", "client", "evict", "files", &id])?;
     wait_for("the lock to pass on", TIMEOUT, || Ok(waiter.0.try_wait()?.is_some()))?;
     assert!(waiter.0.wait()?.success());
-    assert!(one.listed(&list(&cluster)?).is_err());
+    assert!(list(&cluster)?.clients.iter().all(|client| client.id != holder.id));
     says(&cluster.nacre(&["osd", "blocklist", "ls"])?, &[&holder.instance])?;
     assert!(data.write_all(b"late").and_then(|()| data.sync_all()).is_err());
 

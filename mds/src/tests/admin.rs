@@ -51,3 +51,15 @@ fn an_eviction_frees_locks_and_returns_when_the_lease_is_over() {
     assert_eq!(world.answer(1, waits).map(|reply| reply.errno), Some(0));
     assert_eq!(world.objects.evicted, [100]);
 }
+
+#[test]
+fn a_refused_mount_learns_which_cap_it_lacks() {
+    let mut world = World::new(3, 1);
+    world.clients[0].lacks_caps = true;
+    world.attach(0);
+    let refusal = &world.clients[0].refusal;
+    assert!(
+        refusal.contains("client.c0 lacks the cap 'osd=allow rw pool=files.data'"),
+        "{refusal}"
+    );
+}

@@ -90,6 +90,8 @@ pub struct Client {
     pub refused: u32,
     pub silent: bool,
     pub read_only: bool,
+    pub lacks_caps: bool,
+    pub refusal: String,
     /// It takes early answers.
     pub early: bool,
     /// Those that are not durable, with their batches.
@@ -133,7 +135,7 @@ impl World {
             is_full: false,
             cluster_log: Vec::new(),
             admin_reply: None,
-            mds: Mds::new(config(1), now),
+            mds: Mds::new(config(1), now).with_names("files", "files.data"),
             run: 1,
             last_connection: 0,
             tasks: Vec::new(),
@@ -200,7 +202,7 @@ impl World {
         let client = &self.clients[at];
         let entity = EntityName::Client(format!("c{at}"));
         let from = Peer { session: SessionId(client.connection), entity };
-        let rights = Rights { read: true, write: !client.read_only };
+        let rights = Rights { read: !client.lacks_caps, write: !client.read_only };
         self.step(Event::Received { from, seq, client: client.number, rights, message });
     }
 
@@ -319,7 +321,7 @@ impl World {
             Message::FsAttached(answer) => {
                 client.attached = answer.errno == 0;
                 client.was_attached |= client.attached;
-                client.refused = answer.errno;
+                (client.refused, client.refusal) = (answer.errno, answer.message);
                 client.kept.clear();
             }
             Message::FsReply(reply) => {
