@@ -168,6 +168,30 @@ fn a_name_never_leads_to_another_images_device() -> Result<()> {
 }
 
 #[test]
+fn a_mapped_snapshot_is_not_replaced_by_a_later_one_of_its_name() -> Result<()> {
+    if !is_root() {
+        return Ok(());
+    }
+    let _alone = alone();
+    let cluster = cluster_with(&["rbd/a"])?;
+    let mut node = node(&cluster, "host", &[])?;
+    cluster.nacre(&["image", "snap", "create", "rbd/a@nightly"])?;
+    let device = node.map("rbd/a@nightly")?;
+    cluster.nacre(&["image", "snap", "rm", "rbd/a@nightly"])?;
+    cluster.nacre(&["image", "snap", "create", "rbd/a@nightly"])?;
+    for _ in 0..2 {
+        wait_for("the device to be lost", TIMEOUT, || {
+            Ok(node.mapped()?[0]["condition"]["Lost"].is_object())
+        })?;
+        assert!(fs::read(&device).is_err());
+        node.restart()?;
+    }
+    node.unmap("rbd/a@nightly")?;
+    assert_eq!(fs::read(node.map("rbd/a@nightly")?)?.len(), 32 << 20);
+    Ok(())
+}
+
+#[test]
 fn an_nbd_export_name_never_leads_to_another_image() -> Result<()> {
     let _alone = alone();
     let mut cluster = cluster_with(&["rbd/a"])?;

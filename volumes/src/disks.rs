@@ -77,6 +77,10 @@ impl Disk for ImageDisk {
         self.0.spec().to_string()
     }
 
+    fn snapshot_id(&self) -> Option<u64> {
+        self.0.snapshot_id()
+    }
+
     fn export(&self) -> Rc<dyn Export> {
         self.0.clone()
     }

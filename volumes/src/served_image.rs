@@ -150,6 +150,8 @@ impl Open {
 /// An image that is being served.
 pub struct ServedImage {
     spec: ImageSpec,
+    /// Of the snapshot that `spec` named when it was opened.
+    snapshot_id: Option<u64>,
     /// Who else may write to it; `None` if it is only read here.
     ownership: Option<Ownership>,
     /// For reading, until the first write opens it anew. Absent once it has been given back.
@@ -176,8 +178,11 @@ impl ServedImage {
         writers: Rc<Writers>,
     ) -> Rc<ServedImage> {
         let size = Rc::new(watch::Sender::new(image.size()));
+        let mut snapshots = image.info().snapshots.into_iter();
+        let snapshot = snapshots.find(|snapshot| Some(&snapshot.name) == spec.snapshot.as_ref());
         Rc::new(ServedImage {
             spec,
+            snapshot_id: snapshot.map(|snapshot| snapshot.id),
             ownership,
             open: RefCell::new(Some(Open::new(image.clone(), None, &size))),
             image: RefCell::new(image),
@@ -193,9 +198,18 @@ impl ServedImage {
         &self.spec
     }
 
+    pub fn snapshot_id(&self) -> Option<u64> {
+        self.snapshot_id
+    }
+
+    fn is_removed(&self) -> bool {
+        let exists = |id: u64| self.image().info().snapshots.iter().any(|one| one.id == id);
+        self.image().is_gone() || self.snapshot_id.is_some_and(|id| !exists(id))
+    }
+
     /// Why no request can succeed any more, if that is so: the image was removed, or taken away.
     pub fn is_over(&self) -> Option<String> {
-        let removed = || self.image().is_gone().then(|| format!("{} was removed", self.spec));
+        let removed = || self.is_removed().then(|| format!("{} was removed", self.spec));
         // Also while nobody writes.
         let taken = || self.image().owner_lost().map(|error| error.message);
         self.lost.borrow().clone().or_else(removed).or_else(taken)

@@ -50,6 +50,10 @@ impl Disk for Abortable {
         self.disk.name()
     }
 
+    fn snapshot_id(&self) -> Option<u64> {
+        self.disk.snapshot_id()
+    }
+
     fn export(&self) -> Rc<dyn Export> {
         self.export.clone()
     }

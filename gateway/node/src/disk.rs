@@ -25,6 +25,11 @@ pub trait Disk {
     /// What people call it, `POOL/IMAGE`: also its path below `/dev/nacre`.
     fn name(&self) -> String;
 
+    /// Tells a snapshot from a later one of the same name.
+    fn snapshot_id(&self) -> Option<u64> {
+        None
+    }
+
     fn export(&self) -> Rc<dyn Export>;
 
     fn condition(&self) -> Condition;

@@ -143,7 +143,14 @@ impl Node {
                 .and_then(|device| device.waits_as(&kernel).then(|| device.record.clone()));
             let Some(record) = waiting else { return };
             let opened = self.disks.open(&record.volume, &record.options, true).await;
-            let opened = opened.map(Abortable::new);
+            let opened = match opened {
+                Ok(disk) if record.snapshot_id.is_some_and(|id| disk.snapshot_id() != Some(id)) => {
+                    disk.close().await;
+                    let text = format!("{} was removed and created again", record.name);
+                    Err(Refusal::new(Kind::NotFound, text))
+                }
+                opened => opened.map(Abortable::new),
+            };
             // Whoever lists the devices meanwhile must find them free.
             {
                 let mut device = slot.device.borrow_mut();
@@ -253,7 +260,8 @@ impl Node {
             return Err(Refusal::new(Kind::InUse, text));
         }
         let disk = Abortable::new(self.disks.open(volume, &options, false).await?);
-        let record = Record { volume: volume.into(), name: disk.name(), options, device: None };
+        let (name, snapshot_id) = (disk.name(), disk.snapshot_id());
+        let record = Record { volume: volume.into(), name, options, snapshot_id, device: None };
         let place = Place::of(&self.config.folder, volume);
         match self.make(&place, record, disk.clone()).await {
             Ok(attached) => {

@@ -21,6 +21,9 @@ pub(crate) struct Record {
     /// What people call it.
     pub(crate) name: String,
     pub(crate) options: Attach,
+    /// See `Disk::snapshot_id`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) snapshot_id: Option<u64>,
     /// Once it has been made.
     #[serde(default)]
     pub(crate) device: Option<BlockDevice>,
