@@ -171,7 +171,7 @@ impl Drop for NodeDaemon {
 }
 
 /// Lazily unmounts everything below `root`, the newest mount first.
-fn unmount_below(root: &Path) {
+pub fn unmount_below(root: &Path) {
     let table = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     let targets = table.lines().rev().filter_map(|line| line.split(' ').nth(4));
     for target in targets.map(|target| target.replace("\\040", " ").replace("\\134", "\\")) {

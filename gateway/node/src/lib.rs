@@ -11,8 +11,6 @@ mod attached;
 pub mod control;
 mod devices;
 mod disk;
-#[cfg(any(test, feature = "folder"))]
-pub mod folder;
 mod joined;
 pub mod keeper;
 mod kernel;

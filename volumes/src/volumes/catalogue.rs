@@ -217,6 +217,9 @@ impl Catalogue {
         entries_max: usize,
         wanted: impl Fn(&Found) -> bool,
     ) -> Result<Page<Found>> {
+        if let Some(after) = after.filter(|after| !after.contains('/')) {
+            return Err(Refusal::new(Kind::NotFound, format!("'{after}' is no place in a list")));
+        }
         let mut names = Vec::new();
         for pool in self.pools().await? {
             let images = pool.images().await.map_err(refusal)?;

@@ -67,6 +67,12 @@ impl Mounts {
         Mounts { volumes, devices, works: Joined::default(), statistics }
     }
 
+    /// Sets how long a caller waits for a work before it gets `Unavailable`; 9 s by default.
+    pub fn with_timeout(mut self, timeout: Duration) -> Mounts {
+        self.works.patience = timeout;
+        self
+    }
+
     /// The cluster's volumes that these mounts are made of.
     pub fn volumes(&self) -> &Arc<dyn Volumes> {
         &self.volumes
@@ -353,6 +359,3 @@ fn remove_empty(path: &Path) -> Result<(), Refusal> {
         _ => Ok(()),
     }
 }
-
-#[cfg(test)]
-mod tests;

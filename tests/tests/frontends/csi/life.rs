@@ -1,6 +1,6 @@
 //! A volume's life, as a pod sees it.
 
-use crate::client::{BYTES, Driver, files, named, raw, refused};
+use super::client::{BYTES, Driver, files, named, raw, refused};
 use nacre_csi::proto::*;
 use std::fs;
 use std::os::unix::fs::{FileExt as _, FileTypeExt as _};
@@ -28,7 +28,7 @@ async fn what_a_pod_writes_is_there_for_the_next_one() {
     assert_eq!(fs::read_to_string(driver.path("pod2/data")).unwrap(), "kept");
     assert!(fs::write(driver.path("pod2/data"), "x").is_err(), "published for reading only");
     let message = refused(driver.delete(&volume).await, Code::FailedPrecondition);
-    assert!(message.contains("attached"), "{message}");
+    assert!(message.contains("open for writing by"), "{message}");
     driver.unpublish(&volume, "pod2").await.unwrap();
     driver.unstage(&volume).await.unwrap();
     driver.delete(&volume).await.unwrap();

@@ -1,20 +1,25 @@
-//! Real file systems on real devices, over volumes in a folder. Root only.
+//! Real file systems on real devices. Root only.
 
-use super::*;
-use crate::folder::Folder;
-use crate::{Call, Content, NewVolume, Source, Volume};
+use crate::backend::{Backend, TIMEOUT};
+use nacre_node::mounts::{FileSystem, Stage, Table};
+use nacre_node::{
+    Attach, Call, Condition, Content, Device, Devices, Kind, Mounts, NewVolume, Source, Volume,
+};
+use std::fs;
 use std::ops::Deref;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 const MB: u64 = 1 << 20;
 /// mkfs.xfs makes nothing smaller.
 const BYTES: u64 = 320 * MB;
 
-/// A folder of volumes, and one to mount them in.
+/// Volumes, and a directory to mount them in.
 struct Machine {
     mounts: Mounts,
-    files: tempfile::TempDir,
+    backend: Backend,
 }
 
 impl Machine {
@@ -24,13 +29,12 @@ impl Machine {
             eprintln!("skipped: only root can mount");
             return None;
         }
-        let files = tempfile::tempdir().unwrap();
-        let folder = Arc::new(Folder::open(files.path()).unwrap());
-        Some(Machine { mounts: Mounts::new(folder.clone(), folder), files })
+        let backend = Backend::start();
+        Some(Machine { mounts: backend.mounts(), backend })
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.files.path().canonicalize().unwrap().join(name)
+        self.backend.path(name)
     }
 
     async fn volume(&self, name: &str, source: Option<Source>) -> Volume {
@@ -50,12 +54,6 @@ impl Deref for Machine {
 
     fn deref(&self) -> &Mounts {
         &self.mounts
-    }
-}
-
-impl Drop for Machine {
-    fn drop(&mut self) {
-        Folder::clear(&self.path(""));
     }
 }
 
@@ -267,41 +265,40 @@ async fn volumes_are_shown_at_further_paths() {
 #[tokio::test]
 async fn a_cluster_that_does_not_answer_keeps_nobody_and_the_work_is_done_when_it_does() {
     let Some(mut machine) = Machine::new() else { return };
-    machine.mounts.works = Joined::new(Duration::from_millis(50));
+    machine.mounts = machine.backend.mounts().with_timeout(Duration::from_millis(50));
     let (volume, target) = (machine.volume("db", None).await, machine.path("db"));
-    let silent = machine.path("silent");
-    fs::write(&silent, "").unwrap();
+    machine.backend.silence(true);
     let refusal = machine.stage(&volume.id, &target, Stage::default()).await.unwrap_err();
     assert_eq!(refusal.kind, Kind::Unavailable);
-    fs::remove_file(&silent).unwrap();
-    machine.mounts.works.patience = Duration::from_secs(60);
+    machine.backend.silence(false);
+    machine.mounts = machine.mounts.with_timeout(TIMEOUT);
     machine.stage(&volume.id, &target, Stage::default()).await.unwrap();
     assert_eq!(machine.shows(&target), ["ext4"]);
 }
 
 /// Devices of which each was taken over by another machine, until it is given back.
 struct Fenced {
-    folder: Arc<Folder>,
+    inner: Arc<dyn Devices>,
     fenced: Mutex<Vec<String>>,
 }
 
 impl Devices for Fenced {
     fn attach(&self, volume: &str, options: Attach) -> Call<'_, Device> {
-        Devices::attach(&*self.folder, volume, options)
+        Devices::attach(&*self.inner, volume, options)
     }
 
     fn detach(&self, volume: &str) -> Call<'_, ()> {
         self.fenced.lock().unwrap().retain(|fenced| fenced != volume);
-        Devices::detach(&*self.folder, volume)
+        Devices::detach(&*self.inner, volume)
     }
 
     fn grow(&self, volume: &str) -> Call<'_, Device> {
-        Devices::grow(&*self.folder, volume)
+        Devices::grow(&*self.inner, volume)
     }
 
     fn list(&self) -> Call<'_, Vec<Device>> {
         Box::pin(async {
-            let mut devices = Devices::list(&*self.folder).await?;
+            let mut devices = Devices::list(&*self.inner).await?;
             let fenced = self.fenced.lock().unwrap();
             for device in devices.iter_mut().filter(|device| fenced.contains(&device.volume)) {
                 device.condition = Condition::Lost { reason: "taken over by h2".into() };
@@ -316,10 +313,9 @@ async fn a_volume_that_another_machine_took_over_is_attached_anew() {
     let Some(machine) = Machine::new() else { return };
     let (volume, target) = (machine.volume("db", None).await, machine.path("db"));
     machine.stage(&volume.id, &target, Stage::default()).await.unwrap();
-    let folder = Arc::new(Folder::open(machine.files.path()).unwrap());
     let fenced = Mutex::new(vec![volume.id.clone()]);
-    let devices = Arc::new(Fenced { folder: folder.clone(), fenced });
-    let mounts = Mounts::new(folder, devices.clone());
+    let devices = Arc::new(Fenced { inner: machine.devices().clone(), fenced });
+    let mounts = Mounts::new(machine.volumes().clone(), devices.clone()).with_timeout(TIMEOUT);
     let open = fs::File::create(target.join("file")).unwrap();
     let refusal = mounts.stage(&volume.id, &target, Stage::default()).await.unwrap_err();
     assert_eq!(refusal.kind, Kind::InUse, "whoever still has the dead one has to go first");

@@ -1,11 +1,13 @@
 //! A driver of one's own, and what a caller needs to speak to it.
 
+use crate::backend::Backend;
 use nacre_csi::proto::*;
-use nacre_csi::{Config, ControllerConfig, FixedNodes, NodeConfig, ServeError};
-use nacre_node::Mounts;
-use nacre_node::folder::Folder;
+use nacre_csi::{Config, ControllerConfig, NodeConfig, ServeError};
+use nacre_volumes::roster::ClusterNodes;
+use nacre_volumes::volumes::{CHANGEABLE, Catalogue, PARAMETERS, refusal};
 use prost::Message;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -21,45 +23,50 @@ pub const BYTES: i64 = 16 << 20;
 
 pub struct Driver {
     channel: Channel,
-    files: tempfile::TempDir,
+    pub backend: Backend,
     stop: oneshot::Sender<()>,
     ended: JoinHandle<Result<(), ServeError>>,
 }
 
-/// Serves a folder: volumes, sockets and mounts all lie in it.
-pub async fn serve(path: PathBuf, stop: impl Future<Output = ()>) -> Result<(), ServeError> {
-    let folder = Arc::new(Folder::open(&path.join("volumes")).unwrap());
-    let config = Config {
+/// Both halves of the driver in one, on a cluster that knows the node `NODE`.
+async fn configure(backend: &Backend) -> Config {
+    let catalogue = backend.volumes.0.clone();
+    let enter = catalogue.call(async |catalogue: Rc<Catalogue>| {
+        let roster = catalogue.roster().await.map_err(refusal)?;
+        roster.enter(NODE, VOLUMES_MAX).await.map(drop).map_err(refusal)
+    });
+    enter.await.unwrap();
+    let words = |words: &[&str]| words.iter().map(|&word| word.to_owned()).collect();
+    Config {
         driver: DRIVER.into(),
         version: "1".into(),
-        socket: path.join("csi.sock"),
+        socket: backend.path("csi.sock"),
         controller: Some(ControllerConfig {
-            parameters: vec!["pool".into()],
-            changeable: vec!["deletion".into()],
-            nodes: Some(Arc::new(FixedNodes::new([NODE], VOLUMES_MAX as usize))),
+            parameters: words(PARAMETERS),
+            changeable: words(CHANGEABLE),
+            nodes: Some(Arc::new(ClusterNodes(catalogue))),
         }),
         node: Some(NodeConfig {
-            mounts: Arc::new(Mounts::new(folder.clone(), folder.clone())),
+            mounts: Arc::new(backend.mounts()),
             name: NODE.into(),
             volumes_max: VOLUMES_MAX,
-            registry: Some(path),
+            registry: Some(backend.path("")),
         }),
-    };
-    nacre_csi::serve(config, folder, stop).await
+    }
 }
 
 impl Driver {
     pub async fn start() -> Driver {
-        let files = tempfile::tempdir().unwrap();
-        let path = files.path().canonicalize().unwrap();
-        let socket = path.join("csi.sock");
+        let backend = Backend::start();
+        let (config, socket) = (configure(&backend).await, backend.path("csi.sock"));
         let (stop, stopped) = oneshot::channel();
-        let ended = tokio::spawn(serve(path, async { drop(stopped.await) }));
+        let stopped = async { drop(stopped.await) };
+        let ended = tokio::spawn(nacre_csi::serve(config, backend.volumes.clone(), stopped));
         while !socket.exists() {
             assert!(!ended.is_finished(), "the driver ended");
             tokio::task::yield_now().await;
         }
-        Driver { channel: connect(&socket).connect_lazy(), files, stop, ended }
+        Driver { channel: connect(&socket).connect_lazy(), backend, stop, ended }
     }
 
     /// `None` where nobody may mount anything.
@@ -72,13 +79,12 @@ impl Driver {
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
-        self.files.path().canonicalize().unwrap().join(name)
+        self.backend.path(name)
     }
 
     /// Makes the volumes fall silent, as if their cluster were gone, or speak again.
     pub fn silence(&self, silent: bool) {
-        let file = self.path("volumes/silent");
-        if silent { std::fs::write(file, "").unwrap() } else { std::fs::remove_file(file).unwrap() }
+        self.backend.silence(silent);
     }
 
     /// Calls `Service/Method`.
@@ -171,8 +177,7 @@ impl Driver {
         self.stop.send(()).unwrap();
         drop(self.channel);
         self.ended.await.unwrap().unwrap();
-        assert!(!self.files.path().join("csi.sock").exists());
-        Folder::clear(self.files.path());
+        assert!(!self.backend.path("csi.sock").exists());
     }
 }
 

@@ -1,6 +1,6 @@
 //! Calls that come more than once, at the same time, or end early.
 
-use crate::client::{Driver, files, named, refused};
+use super::client::{Driver, files, named, refused};
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use nacre_csi::proto::*;

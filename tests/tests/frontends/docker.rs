@@ -1,7 +1,7 @@
-//! What an engine asks, call by call, over volumes in a folder. Root only: the mounts are real.
+//! What an engine asks, call by call. Root only: the mounts are real.
 
+use crate::backend::Backend;
 use nacre_docker::{Config, serve};
-use nacre_node::folder::Folder;
 use nacre_node::{Attach, Call, Device, Devices, Mounts};
 use serde_json::{Value, json};
 use std::fs;
@@ -21,7 +21,7 @@ const KEPT: Duration = Duration::from_secs(1000);
 const DROPPED: Duration = Duration::ZERO;
 
 /// Devices as they are right after the machine's daemon was started: none is known yet.
-struct Starting(Arc<Folder>);
+struct Starting(Arc<dyn Devices>);
 
 impl Devices for Starting {
     fn attach(&self, volume: &str, options: Attach) -> Call<'_, Device> {
@@ -43,7 +43,7 @@ impl Devices for Starting {
 
 /// A plugin that can be killed and started again.
 struct Plugin {
-    files: tempfile::TempDir,
+    backend: Backend,
     use_age: Duration,
     /// Whether the daemon behind it has not found its devices yet.
     starting: bool,
@@ -57,14 +57,14 @@ impl Plugin {
             eprintln!("skipped: only root can mount");
             return None;
         }
-        let files = tempfile::tempdir().unwrap();
-        let mut plugin = Plugin { files, use_age, starting: false, running: None };
+        let mut plugin =
+            Plugin { backend: Backend::start(), use_age, starting: false, running: None };
         plugin.restart().await;
         Some(plugin)
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.files.path().canonicalize().unwrap().join(name)
+        self.backend.path(name)
     }
 
     /// Ends the plugin as a crash does, and starts another one.
@@ -79,10 +79,10 @@ impl Plugin {
             ledger: self.path("uses.json"),
             use_age: self.use_age,
         };
-        let volumes = Arc::new(Folder::open(&self.path("volumes")).unwrap());
+        let volumes = self.backend.volumes.clone();
         let devices: Arc<dyn Devices> = match self.starting {
-            true => Arc::new(Starting(volumes.clone())),
-            false => volumes.clone(),
+            true => Arc::new(Starting(self.backend.devices.clone())),
+            false => self.backend.devices.clone(),
         };
         let mounts = Arc::new(Mounts::new(volumes.clone(), devices));
         let (stop, stopped) = oneshot::channel();
@@ -137,12 +137,6 @@ impl Plugin {
 
     async fn status(&self, name: &str) -> Value {
         self.ask("Get", json!({ "Name": name })).await.unwrap()["Volume"]["Status"].clone()
-    }
-}
-
-impl Drop for Plugin {
-    fn drop(&mut self) {
-        Folder::clear(&self.path("volumes"));
     }
 }
 
@@ -298,8 +292,7 @@ async fn an_absent_cluster_makes_nobody_wait_and_no_volume_unknown() {
     }
     let place = plugin.mount("used", "one").await.unwrap();
     let container = Container::start(&place, &plugin.path("data"));
-    let silent = plugin.path("volumes/silent");
-    fs::write(&silent, "").unwrap();
+    plugin.backend.silence(true);
 
     let begun = Instant::now();
     let volumes = plugin.ask("List", json!({})).await.unwrap();
@@ -313,7 +306,7 @@ async fn an_absent_cluster_makes_nobody_wait_and_no_volume_unknown() {
     assert_eq!(plugin.mount("used", "three").await.unwrap(), place);
     assert_eq!(plugin.status("idle").await["health"], "the cluster does not answer");
 
-    fs::remove_file(&silent).unwrap();
+    plugin.backend.silence(false);
     assert!(is_mounted(&plugin.mount("idle", "one").await.unwrap()));
     drop(container);
 }

@@ -1,6 +1,6 @@
 //! What is refused, and whether the refusal helps. None of this needs root.
 
-use crate::client::{BYTES, Driver, NODE, VOLUMES_MAX, files, named, raw, refused};
+use super::client::{BYTES, Driver, NODE, VOLUMES_MAX, files, named, raw, refused};
 use nacre_csi::proto::*;
 use tonic::{Code, Status};
 

@@ -1,6 +1,6 @@
 //! The kubelet finds the driver.
 
-use crate::client::{DRIVER, Driver, call, connect};
+use super::client::{DRIVER, Driver, call, connect};
 use nacre_csi::proto::*;
 
 const SERVICE: &str = "/pluginregistration.Registration";
