@@ -121,6 +121,11 @@ impl Driver {
         name: &str,
         step: &Step,
     ) -> Result<Option<Entry>, Refusal> {
+        // Right after a start, the background task may not have adopted the mount yet.
+        let is_mounted: bool = Table::read()?.top(&self.place(name)).is_some();
+        if is_mounted && self.ledger.entry(name).await.is_none() {
+            self.adopt().await?;
+        }
         self.drop_stale(&[name.to_owned()]).await?;
         let Some(entry) = self.ledger.entry(name).await else { return Ok(None) };
         if !entry.uses.is_empty() {
