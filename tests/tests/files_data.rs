@@ -138,14 +138,14 @@ fn a_mount_that_was_frozen_past_its_lease_reads_nothing_old() -> anyhow::Result<
             assert_eq!(file.read_at(&mut found, 0)?, old.len());
             one.signal(libc::SIGSTOP)?;
             let written = open(&other.path("file")).and_then(|file| file.write_all_at(new, 0));
-            let reader =
-                std::thread::spawn(move || Ok(found[..file.read_at(&mut found, 0)?].to_vec()));
+            let reader = std::thread::spawn(move || {
+                file.read_at(&mut found, 0).map(|length| found[..length].to_vec())
+            });
             // Leaves the reader time to be served from the kernel's cache.
             std::thread::sleep(Duration::from_millis(100));
             one.signal(libc::SIGCONT)?;
             written?;
-            let found: std::io::Result<Vec<u8>> = reader.join().expect("no panic");
-            assert_eq!(found?, new);
+            assert_eq!(reader.join().expect("no panic")?, new);
         }
         Ok(())
     })
