@@ -24,6 +24,7 @@ mod losses;
 mod names;
 mod nodes;
 mod open;
+mod overtaken;
 mod pages;
 mod session;
 mod work;

@@ -174,6 +174,33 @@ if not side:
 }
 
 #[test]
+fn a_page_fault_during_a_recall_does_not_undo_a_write() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        let script = "
+import mmap, os, signal, sys, time
+fd = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
+os.write(fd, bytes(16384))
+page, remote = mmap.mmap(fd, 4096), os.open(sys.argv[2], os.O_RDONLY)
+helpers = []
+for look, pause in (lambda: page[0], 0.00005), (lambda: os.pread(remote, 8, 8192), 0.002):
+    helpers.append(os.fork())
+    while not helpers[-1]:
+        look()
+        time.sleep(pause)
+stale = 0
+for turn in range(4000):
+    data = turn.to_bytes(8, 'little') * 512
+    os.pwrite(fd, data, 0)
+    stale += os.pread(fd, 4096, 0) != data
+for helper in helpers: os.kill(helper, signal.SIGKILL)
+print(stale)";
+        assert_eq!(python(script, &[&one.path("file"), &other.path("file")])?.trim(), "0");
+        Ok(())
+    })
+}
+
+#[test]
 fn an_append_is_one_piece_even_if_the_kernel_splits_it() -> anyhow::Result<()> {
     const RECORD: usize = (5 << 19) + 7;
     with_files(|cluster| {

@@ -1,6 +1,7 @@
 //! File data: buffered here, striped over objects at the OSDs.
 
 use super::holes::Allocation;
+use super::kernel_size::QUEUE_TIME_MAX;
 use super::layout::{DATA_OBJECT_BYTES, FILE_BYTES_MAX, data_object, is_directory};
 use super::names::GONE;
 use super::nodes::Node;
@@ -9,6 +10,7 @@ use super::{Answer, Content, Errno, FileSystem, Mount};
 use crate::{ErrorCode, OpError};
 use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt as _, stream};
+use nacre_types::Instant;
 use nacre_wire::errno::{EFBIG, EISDIR, ENOSPC};
 use nacre_wire::messages::{FsHold, FsInode, FsOp, FsWritten};
 use std::ops::Range;
@@ -83,7 +85,7 @@ impl FileSystem {
         data: &[u8],
         mode: WriteMode,
     ) -> Answer<FsInode> {
-        let mount = &self.mount;
+        let (mount, arrived) = (&self.mount, self.mount.cluster.now());
         match mode.source {
             // A recall waits for it, and it cannot be repeated once there is space.
             WriteSource::Mapping => {}
@@ -93,7 +95,19 @@ impl FileSystem {
             }
         }
         let (inode, range) = mount.buffer(ino, offset, data, mode).await?;
-        if mode.source == WriteSource::Direct
+        let is_overtaken = |node: &mut Node| {
+            let crossed = node.pages.size.may_have_crossed(arrived);
+            let queued = if crossed { QUEUE_TIME_MAX.as_nanos() as u64 } else { 0 };
+            let since = Instant(arrived.0.saturating_sub(queued));
+            node.pages.overtaken.write(offset, data, since)
+        };
+        if mode.source == WriteSource::Cached
+            && mount.has_page_cache()
+            && range.start == offset
+            && mount.with_node(ino, is_overtaken) == Some(true)
+        {
+            mount.drop_overtaken(ino, range).await;
+        } else if mode.source == WriteSource::Direct
             && mount.with_node(ino, |node| node.pages.covers_any_of(&range)) == Some(true)
         {
             mount.invalidate(ino, range).await;
@@ -275,7 +289,12 @@ impl Mount {
                 return Ok((node.inode.clone(), range));
             }
             let data = &data[..(range.end - offset) as usize];
-            self.change_buffer(node, |node| node.dirty.write(offset, data));
+            self.change_buffer(node, |node| {
+                node.dirty.write(offset, data);
+                if is_mapped {
+                    node.restore_overtaken(&range);
+                }
+            });
             node.wrote += 1;
             if node.refusal == Refusal::Reported {
                 node.refusal = Refusal::Unreported;

@@ -14,7 +14,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// How long a request may have waited in the kernel's queue before it arrived here.
-const QUEUE_TIME_MAX: Duration = Duration::from_millis(250);
+pub(super) const QUEUE_TIME_MAX: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Default)]
 pub(super) struct KernelSize {
@@ -38,9 +38,13 @@ impl KernelSize {
         self.setters > 0
     }
 
+    /// Whether a request that arrived at that time may have been sent before an invalidation.
+    pub(super) fn may_have_crossed(&self, arrived: Instant) -> bool {
+        self.is_invalidating || self.ignores_before.is_some_and(|before| arrived < before)
+    }
+
     fn may_miss(&self, size: u64, requested: Instant) -> bool {
-        let crosses = self.ignores_before.is_some_and(|before| requested < before);
-        size > self.bytes && (crosses || self.is_invalidating)
+        size > self.bytes && self.may_have_crossed(requested)
     }
 }
 

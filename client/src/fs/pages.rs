@@ -18,6 +18,7 @@
 use super::kernel_size::KernelSize;
 use super::names::GONE;
 use super::nodes::Node;
+use super::overtaken::Overtaken;
 use super::session::Use;
 use super::work::Work;
 use super::{Answer, FileSystem, Mount};
@@ -56,6 +57,7 @@ pub(super) struct Pages {
     /// The rest of an append is expected until then.
     append_until: Option<Instant>,
     pub(super) size: KernelSize,
+    pub(super) overtaken: Overtaken,
 }
 
 /// A recall in progress.
@@ -74,7 +76,7 @@ struct Stale {
     is_dropping: bool,
 }
 
-fn overlap(a: &Range<u64>, b: &Range<u64>) -> bool {
+pub(super) fn overlap(a: &Range<u64>, b: &Range<u64>) -> bool {
     a.start < b.end && b.start < a.end
 }
 
@@ -214,7 +216,10 @@ impl Mount {
         });
         self.pass_fence(ino, range.clone()).await?;
         let used = self.use_for_pages(ino).await?;
-        self.with_node(ino, |node| node.pages.fill(range, self.cluster.now()));
+        self.with_node(ino, |node| {
+            node.pages.overtaken.read(range.clone(), self.cluster.now());
+            node.pages.fill(range, self.cluster.now());
+        });
         Ok(used)
     }
 
@@ -291,7 +296,10 @@ impl Mount {
 
     /// Invalidates what is cached. False if that cannot finish before the capability is released.
     async fn run_round(&self, ino: u64, stuck_after: Duration) -> bool {
-        let round = self.with_node(ino, |node| std::mem::take(&mut node.pages.cached));
+        let round = self.with_node(ino, |node| {
+            node.pages.overtaken.forget_reads();
+            std::mem::take(&mut node.pages.cached)
+        });
         let round = round.unwrap_or_default();
         let mut done = pin!(async {
             for range in &round {
