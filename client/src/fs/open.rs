@@ -102,6 +102,11 @@ impl FileSystem {
     /// whoever asks for the file itself still hears.
     pub async fn sync_all(&self) -> Answer<()> {
         let mount = &self.mount;
+        let mapped = |(ino, node): (u64, &mut Node)| node.pages.may_be_dirty().then_some(ino);
+        let mapped: Vec<u64> = mount.nodes.borrow_mut().iter_mut().filter_map(mapped).collect();
+        for ino in mapped {
+            mount.collect_mapped_writes(ino).await;
+        }
         let unsynced =
             |(ino, node): (u64, &mut Node)| (!node.is_synced() || node.error != 0).then_some(ino);
         let all: Vec<u64> = mount.nodes.borrow_mut().iter_mut().filter_map(unsynced).collect();
@@ -211,6 +216,7 @@ impl Mount {
         let suffices = |node: &Node| {
             node.hold >= level && (level < FsHold::Exclusive || node.inode.limit >= limit)
         };
+        let mut may_extend = true;
         loop {
             // One request at a time. A second one could be queued behind a recall of the first
             // one's grant, with pages locked that this recall has to drop.
@@ -218,7 +224,7 @@ impl Mount {
             self.until(ino, |node| !node.is_leaving() && may_go_on(node)).await?;
             let known = self.with_node(ino, |node| (suffices(node), node.hold, node.inode.size));
             let (is_enough, held, size) = known.unwrap_or((false, FsHold::Nothing, 0));
-            let extends = held == FsHold::Exclusive && self.can_extend.get();
+            let extends = held == FsHold::Exclusive && self.can_extend.get() && may_extend;
             let used = if !is_enough && !extends {
                 // A limit never is below the size, and a full cluster refuses to raise one.
                 let limit = if limit <= size && held < FsHold::Exclusive { 0 } else { wish(limit) };
@@ -227,7 +233,7 @@ impl Mount {
             } else if self.has_lease() {
                 let used = self.with_node(ino, |node| Use::begin(self, node)).ok_or(GONE)?;
                 if !is_enough {
-                    self.extend(ino, wish(limit)).await?;
+                    may_extend = self.extend(ino, wish(limit)).await?;
                 }
                 used
             } else {
@@ -241,14 +247,17 @@ impl Mount {
     }
 
     /// Raises the limit of a file that is in use here. The server does that during a recall, too.
-    async fn extend(self: &Rc<Mount>, ino: u64, limit: u64) -> Answer<()> {
+    /// False if the capability has to be requested instead, which raises the limit as well.
+    async fn extend(self: &Rc<Mount>, ino: u64, limit: u64) -> Answer<bool> {
         match self.ask(FsOp::Extend(FsExtend { ino, limit })).await {
-            // A server of an earlier release, or one that knows of no such capability: asking for
-            // the capability raises the limit as well.
-            Err(Errno(EINVAL | EBADF)) => self.can_extend.set(false),
-            extended => drop(extended?),
+            Ok(_) => return Ok(true),
+            // A server of an earlier release.
+            Err(Errno(EINVAL)) => self.can_extend.set(false),
+            // The server knows of no such capability.
+            Err(Errno(EBADF)) => {}
+            Err(errno) => return Err(errno),
         }
-        Ok(())
+        Ok(false)
     }
 
     async fn until_lease(&self) -> Answer<()> {

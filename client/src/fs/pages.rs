@@ -39,6 +39,8 @@ const FAULT_GRACE: Duration = Duration::from_millis(2);
 /// An invalidation that takes this long is assumed to be stuck. Doubles with each round.
 const STUCK_AFTER_MIN: Duration = Duration::from_millis(2);
 const STUCK_AFTER_MAX: Duration = Duration::from_millis(256);
+/// An invalidation that writes nothing back for this long may be waiting for the server.
+const DEADLOCKED_AFTER: Duration = Duration::from_millis(500);
 /// How long a recall waits for the next part of an append that the kernel has split.
 const APPEND_GAP_MAX: Duration = Duration::from_millis(200);
 /// How long it waits for all parts together.
@@ -306,16 +308,22 @@ impl Mount {
                 self.invalidate(ino, range.clone()).await;
             }
         });
+        let mut progress = (self.with_node(ino, |node| node.wrote), self.cluster.now());
         while let Either::Right(_) = select(&mut done, pin!(self.cluster.sleep(stuck_after))).await
         {
             // The server queues a request for a capability behind this recall. It has pages locked
             // only after an expired lease, or with a server that cannot extend a limit.
-            let is_queued = self.awaits_grant(ino);
+            let (wrote, now) = (self.with_node(ino, |node| node.wrote), self.cluster.now());
+            if wrote != progress.0 {
+                progress = (wrote, now);
+            }
+            let is_queued = self.awaits_grant(ino) && now.since(progress.1) >= DEADLOCKED_AFTER;
             let is_deadlocked = self.with_node(ino, |node| {
                 if let Some(fence) = &mut node.pages.fence {
                     (fence.round, fence.admissions) = (round.clone(), fence.admissions + 1);
                 }
-                let is_deadlocked = is_queued && node.pages.writers > 0;
+                let is_deadlocked =
+                    is_queued && (node.pages.writers > 0 || node.hold < FsHold::Shared);
                 if is_deadlocked {
                     node.pages.mark_stale(self.cluster.now());
                 }

@@ -43,19 +43,22 @@ impl Mount {
     /// Works on what nobody waits for, until the file system is unmounted.
     pub(super) async fn work(self: Rc<Mount>) {
         let mut running: FuturesUnordered<Running> = FuturesUnordered::new();
+        // Counted apart: recalls may wait for space, which only a later write-back finds.
+        let mut urgent_running: FuturesUnordered<Running> = FuturesUnordered::new();
         let mut pause = Box::pin(self.cluster.sleep(LOOK_PERIOD));
         poll_fn(|cx| {
             loop {
                 // What others of these wait for is never held up by them.
                 let urgent = std::mem::take(&mut *self.urgent.borrow_mut());
                 for work in urgent {
-                    running.push(Box::pin(self.clone().carry_out(work)));
+                    urgent_running.push(Box::pin(self.clone().carry_out(work)));
                 }
                 while running.len() < WORK_AT_ONCE {
                     let Some(work) = self.work.borrow_mut().pop_front() else { break };
                     running.push(Box::pin(self.clone().carry_out(work)));
                 }
-                let ended = matches!(running.poll_next_unpin(cx), Poll::Ready(Some(())));
+                let ended = matches!(urgent_running.poll_next_unpin(cx), Poll::Ready(Some(())))
+                    | matches!(running.poll_next_unpin(cx), Poll::Ready(Some(())));
                 let is_time = pause.as_mut().poll(cx).is_ready();
                 if is_time {
                     pause = Box::pin(self.cluster.sleep(LOOK_PERIOD));
