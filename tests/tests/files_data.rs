@@ -252,6 +252,10 @@ fn punching_a_hole_changes_times_and_clears_setuid() -> anyhow::Result<()> {
         fs::write(one.path("file"), [1; 8192])?;
         fs::set_permissions(one.path("file"), Permissions::from_mode(0o6777))?;
         let before = fs::metadata(other.path("file"))?;
+        let mut chown = Command::new("chown");
+        chown.args([":", "/proc/self/fd/0"]).stdin(File::open(one.path("file"))?);
+        chown.uid(1234).gid(1234).status()?;
+        assert_eq!(fs::metadata(other.path("file"))?.mode() & 0o7777, 0o6777);
         let mut punch = Command::new("fallocate");
         // Another user cannot enter the cluster's directory, but can use an open descriptor.
         punch.args(["-p", "-l", "4096", "/proc/self/fd/0"]).stdin(open(&one.path("file"))?);

@@ -18,7 +18,7 @@ use nacre_fuse::{Answer, Features, FileSystem};
 use nacre_wire::errno::{ENODATA, ESTALE};
 use nacre_wire::messages::{FsInode, FsLock, FsLockKind};
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 /// `.` and `..` stand before all names.
 const DOT: u64 = 1;
@@ -33,6 +33,8 @@ const O_DSYNC: u32 = 0o10_000;
 const O_SYNC_METADATA: u32 = 0o4_000_000;
 /// Rights of files that have more than mode bits: a write takes them away.
 const CAPABILITY: &[u8] = b"security.capability";
+/// Requests to clear setuid that are remembered until their fallocate(2) arrives.
+const UNPRIVILEGED_MAX: usize = 1024;
 const PAGE_BYTES: u64 = 4096;
 
 /// A file system, served to one mount.
@@ -43,13 +45,15 @@ pub struct Served {
     losses: RefCell<BTreeSet<u64>>,
     directories: Directories,
     space: Space,
+    /// Inodes and threads of the latest requests to clear setuid, newest first.
+    unprivileged: RefCell<VecDeque<(u64, u32)>>,
 }
 
 impl Served {
     /// Serves a mount from its first session with the metadata server; `resume` brings later ones.
     pub fn new(files: Files) -> Served {
-        let (open_files, losses, directories, space) = Default::default();
-        Served { files: RefCell::new(files), open_files, losses, directories, space }
+        let (open_files, losses, directories, space, unprivileged) = Default::default();
+        Served { files: RefCell::new(files), open_files, losses, directories, space, unprivileged }
     }
 
     /// Goes on with a new session after the last was lost. Files that are open answer `EIO` until
@@ -188,7 +192,7 @@ impl FileSystem for Served {
         Ok(stat(&inode, allocated))
     }
 
-    async fn set_attributes(&self, _: Caller, node: u64, set: SetAttributes) -> Answer<Stat> {
+    async fn set_attributes(&self, caller: Caller, node: u64, set: SetAttributes) -> Answer<Stat> {
         let mut inode: Option<FsInode> = None;
         if let Some(size) = set.size {
             let files = set.handle.map_or_else(|| Ok(self.files()), |open| self.files_of(open))?;
@@ -205,18 +209,26 @@ impl FileSystem for Served {
             atime: set.accessed.map(when),
             mtime: set.modified.map(when),
         };
-        // The kernel sends an empty request when it wants setuid and setgid cleared, as it does
-        // before fallocate(2) by an unprivileged user.
+        // The kernel sends an empty request before fallocate(2) by an unprivileged user, to have
+        // setuid cleared. Any user can also send one with chown(path, -1, -1), so it only counts
+        // once the fallocate follows.
         let is_empty = set
             == SetAttributes {
                 handle: set.handle,
                 changed: set.changed,
                 ..SetAttributes::default()
             };
-        if set.uid.is_some() || set.gid.is_some() || is_empty {
+        if is_empty {
+            let mut callers = self.unprivileged.borrow_mut();
+            callers.truncate(UNPRIVILEGED_MAX - 1);
+            callers.push_front((node, caller.pid));
+        }
+        if set.uid.is_some() || set.gid.is_some() {
             let before = self.files().attributes(node).await.map_err(errno)?;
             if layout::is_file(&before) {
-                changes.mode = Some(without_set_id(changes.mode.unwrap_or(before.mode)));
+                // An unchanged mode would undo another machine's chmod.
+                let mode = without_set_id(changes.mode.unwrap_or(before.mode));
+                changes.mode = (changes.mode.is_some() || mode != before.mode).then_some(mode);
             }
             self.drop_rights(&before, false).await?;
         }
@@ -502,7 +514,7 @@ impl FileSystem for Served {
 
     async fn allocate(
         &self,
-        _: Caller,
+        caller: Caller,
         node: u64,
         handle: u64,
         offset: u64,
@@ -511,6 +523,10 @@ impl FileSystem for Served {
     ) -> Answer<()> {
         let files = self.files_of(handle)?;
         let end = offset.checked_add(length).ok_or(Errno::FBIG)?;
+        let asked = self.unprivileged.borrow().iter().position(|&one| one == (node, caller.pid));
+        if asked.and_then(|at| self.unprivileged.borrow_mut().remove(at)).is_some() {
+            self.drop_rights(&files.attributes(node).await.map_err(errno)?, true).await?;
+        }
         let keeps_size = mode & KEEP_SIZE != 0;
         match mode & !KEEP_SIZE {
             // Nothing is set aside, but what cannot fit now is refused.
