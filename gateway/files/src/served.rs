@@ -165,11 +165,21 @@ impl FileSystem for Served {
     fn features(&self) -> Features {
         // Without `invalidates` the kernel requests attributes before each read, so that no read is
         // served from its cache once the lease has expired, even if this process is frozen.
-        Features { idmapped: true, ..Features::default() }
+        Features { idmapped: true, by_handle: true, ..Features::default() }
     }
 
     async fn lookup(&self, _: Caller, parent: u64, name: Bytes) -> Answer<Found> {
-        match self.files().lookup(parent, &name).await.map_err(errno)? {
+        let files = self.files();
+        // The kernel looks these two up to resolve a file handle (open_by_handle_at(2)).
+        let found = match &name[..] {
+            b"." => Some(files.attributes(parent).await.map_err(errno)?).filter(|i| i.nlink > 0),
+            b".." => {
+                let above = files.attributes(parent).await.map_err(errno)?.parent;
+                Some(files.attributes(above).await.map_err(errno)?)
+            }
+            _ => files.lookup(parent, &name).await.map_err(errno)?,
+        };
+        match found {
             Some(inode) => Ok(self.entry(&inode).into()),
             None => Err(Errno::NOENT),
         }
