@@ -49,7 +49,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("mon", &["types", "crush", "maps", "wire", "admin"]),
     ("osd", &["types", "crush", "maps", "index", "wire", "store"]),
     ("client", &["types", "crush", "maps", "index", "wire", "admin"]),
-    ("mds", &["types", "maps", "wire", "client"]),
+    ("mds", &["types", "maps", "wire", "admin", "client"]),
     ("bucket", &["types", "index", "client"]),
     ("explain", &["types", "maps", "admin", "client"]),
 ];
