@@ -2,7 +2,7 @@
 # The project's front door.
 #   ./x up      a running cluster on this machine, an image on it, served over NBD
 #   ./x down    stops it (the data stays; `./x up` resumes it)
-#   ./x test    every test there is
+#   ./x test    what CI runs: lints, and all tests but the long suites
 #   ./x build   the release binary
 #   ./x check   formatting and lints
 set -euo pipefail
@@ -15,6 +15,7 @@ DEV_DIR="${NACRE_DEV_DIR:-${XDG_STATE_HOME:-$HOME/.local/state}/nacre/dev}"
 
 BUILD_PACKAGES=(build-essential pkg-config protobuf-compiler libclang-dev)
 UP_PACKAGES=(libnbd-bin qemu-utils)
+LINT_PACKAGES=(git pycodestyle pyflakes3 shellcheck)
 TEST_PACKAGES=(acl attr ceph-base fio git libnbd-bin openssl qemu-utils fuse3 e2fsprogs xfsprogs btrfs-progs mount
     python3 python3-boto3 rclone restic rsync s3cmd sqlite3)
 
@@ -232,15 +233,31 @@ down() {
     "$NACRE" dev down --dir "$DEV_DIR"
 }
 
+# Fails if any formatter or linter objects. Scripts that release c0c32f6 had are not linted.
+lint() {
+    local status=0 older scripts python
+    older='^(\.ci/run|x|runtime/rocksdb/build|tests/(docker/(page|run)|failover|guest|tests/s3_boto3\.py'
+    older+='|files/(million|posix|programs|stress)|s3/(conditions|conditions\.py|suite)'
+    older+='|kubernetes/(control-plane|image|life|loss|node|programs|sanity)))$'
+    mapfile -t scripts < <(git grep -lE '^#!.*(bash|/sh)$' -- ':!*.rs' ':!*.md' | grep -vE "$older")
+    mapfile -t python < <( (git ls-files '*.py' && git grep -lE '^#!.*python3$' -- ':!*.rs' ':!*.md') |
+        sort -u | grep -vE "$older")
+    cargo fmt --all --check || status=1
+    cargo clippy -q --all-targets "${PURE[@]}" -- -D warnings || status=1
+    cargo clippy -q --release --all-targets "${LINKED[@]}" -- -D warnings || status=1
+    shellcheck "${scripts[@]}" || status=1
+    pyflakes3 "${python[@]}" || status=1
+    pycodestyle --max-line-length=100 "${python[@]}" || status=1
+    return "$status"
+}
+
 check() {
-    need "${BUILD_PACKAGES[@]}"
+    need "${BUILD_PACKAGES[@]}" "${LINT_PACKAGES[@]}"
     need_rust
     own_target
     rocksdb
     say "formatting and lints"
-    cargo fmt --all --check
-    cargo clippy -q --all-targets "${PURE[@]}" -- -D warnings
-    cargo clippy -q --release --all-targets "${LINKED[@]}" -- -D warnings
+    lint
 }
 
 # Crates that link no C++ are tested unoptimised, in seconds; the others in the one profile that links RocksDB.
@@ -249,7 +266,7 @@ PURE=(-p nacre-types -p nacre-crush -p nacre-maps -p nacre-index -p nacre-wire -
 LINKED=(-p nacre-runtime -p nacre-volumes -p nacre -p nacre-benches -p nacre-tests)
 
 run_tests() {
-    need "${BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}"
+    need "${BUILD_PACKAGES[@]}" "${LINT_PACKAGES[@]}" "${TEST_PACKAGES[@]}"
     want awscli
     need_rust
     own_target
@@ -260,8 +277,8 @@ run_tests() {
     log=$(mktemp)
     # Expanded now: the variable is gone when the trap runs.
     trap "rm -f '$log'" EXIT
-    say "1/5 formatting"
-    cargo fmt --all --check || status=1
+    say "1/5 formatting and lints"
+    lint || status=1
     say "2/5 crates without C++"
     cargo test --no-fail-fast "${PURE[@]}" 2>&1 | tee -a "$log" || status=1
     say "3/5 simulator sweep"
