@@ -11,8 +11,8 @@ use nacre_client::fs::{
 };
 use nacre_fuse::protocol::{
     Caller, DATA_BYTES_MAX, DirectoryEntry, Entry, Errno, Found, KEEP_SIZE, Lock, LockKind, Opened,
-    PUNCH_HOLE, Place, SeekTo, SetAttributes, SetTime, SetXattr, Stat, Statfs, Write, XattrMode,
-    ZERO_RANGE,
+    PUNCH_HOLE, Place, RENAME_WHITEOUT, SeekTo, SetAttributes, SetTime, SetXattr, Stat, Statfs,
+    Write, XattrMode, ZERO_RANGE,
 };
 use nacre_fuse::{Answer, Features, FileSystem};
 use nacre_wire::errno::{ENODATA, ESTALE};
@@ -23,6 +23,7 @@ use std::collections::{BTreeSet, VecDeque};
 /// `.` and `..` stand before all names.
 const DOT: u64 = 1;
 const DOT_DOT: u64 = 2;
+const CHARACTER_DEVICE: u32 = 0o020_000;
 const SET_USER_ID: u32 = 0o4000;
 const SET_GROUP_ID: u32 = 0o2000;
 const GROUP_MAY_EXECUTE: u32 = 0o010;
@@ -88,6 +89,22 @@ impl Served {
     fn stat(&self, inode: &FsInode) -> Stat {
         self.open_files.note_attributes(inode);
         stat(inode, self.files().known_allocation(inode))
+    }
+
+    /// Gives a new whiteout to the caller of the rename. The request to the server names no caller.
+    async fn own_whiteout(&self, caller: Caller, parent: u64, name: &Bytes) -> Result<(), FsErrno> {
+        let files = self.files();
+        let is_whiteout = |inode: &FsInode| inode.mode == CHARACTER_DEVICE && inode.rdev == 0;
+        let Some(whiteout) = files.lookup(parent, name).await?.filter(is_whiteout) else {
+            return Ok(());
+        };
+        let dir = files.attributes(parent).await?;
+        let gid = if dir.mode & SET_GROUP_ID != 0 { dir.gid } else { caller.gid };
+        if (whiteout.uid, whiteout.gid) != (caller.uid, gid) {
+            let owner = Changes { uid: Some(caller.uid), gid: Some(gid), ..Changes::default() };
+            files.change(whiteout.ino, owner).await?;
+        }
+        Ok(())
     }
 
     /// A file that somebody without the right to it changes loses the rights it gave. It must not
@@ -303,14 +320,21 @@ impl FileSystem for Served {
 
     async fn rename(
         &self,
-        _: Caller,
+        caller: Caller,
         parent: u64,
         name: Bytes,
         new_parent: u64,
         new_name: Bytes,
         flags: u32,
     ) -> Answer<()> {
-        self.files().rename((parent, &name), (new_parent, &new_name), flags).await.map_err(errno)
+        self.files()
+            .rename((parent, &name), (new_parent, &new_name), flags)
+            .await
+            .map_err(errno)?;
+        if flags & RENAME_WHITEOUT != 0 {
+            self.own_whiteout(caller, parent, &name).await.map_err(errno)?;
+        }
+        Ok(())
     }
 
     async fn link(&self, _: Caller, node: u64, new_parent: u64, new_name: Bytes) -> Answer<Entry> {
