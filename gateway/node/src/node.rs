@@ -14,6 +14,7 @@ use crate::attached::{Attached, Served, Stage, follow_size, now_ms};
 use crate::disk::{Disk, Disks};
 use crate::keeper::Keeper;
 use crate::kernel::{BlockDevice, Driver, file, nbd, ublk};
+use crate::mounts::read_only::view_of;
 use crate::record::{Place, Record};
 use crate::{Attach, Device, Kind, Refusal, names};
 use nacre_fuse::{Connection, mount_file, open_device, unmount_file};
@@ -341,6 +342,9 @@ impl Node {
         let _turn = slot.turn.lock().await;
         let device = slot.device.borrow().as_ref().map(|attached| attached.device.clone());
         let Some(device) = device else { return Ok(()) };
+        if let Some(view) = view_of(&device.path())? {
+            view.detach().await?;
+        }
         device.detach().await?;
         self.clear(&slot).await
     }
@@ -356,7 +360,11 @@ impl Node {
             attached.abort();
             (attached.device.clone(), attached.place.file())
         };
+        let view = view_of(&device.path())?;
         device.force_detach(file).await?;
+        if let Some(view) = view {
+            view.end().await?;
+        }
         let _turn = slot.turn.lock().await;
         // Meanwhile another call may have detached the volume, and a third one attached it again.
         let is_same = slot.device.borrow().as_ref().is_some_and(|now| now.device == device);

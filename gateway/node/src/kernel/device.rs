@@ -7,6 +7,7 @@ use crate::aside;
 use crate::mounts::{holders, listed};
 use crate::program::run;
 use crate::{Kind, Refusal};
+use rustix::fs::{Mode, OFlags, open};
 use rustix::io::Errno;
 use rustix::mount::UnmountFlags;
 use serde::{Deserialize, Serialize};
@@ -157,11 +158,15 @@ impl BlockDevice {
         let deadline = Instant::now() + RELEASE_TIMEOUT;
         loop {
             let holders = holders(number).await?;
-            if holders.is_empty() {
+            if holders.is_empty() && !self.is_claimed().await? {
                 break;
             }
             if Instant::now() > deadline {
-                let text = format!("{} is in use by {}", self.path().display(), listed(&holders));
+                let users = match holders.is_empty() {
+                    true => "the kernel: a mount, a partition, LVM, dm-crypt, RAID or swap".into(),
+                    false => listed(&holders),
+                };
+                let text = format!("{} is in use by {users}", self.path().display());
                 return Err(Refusal::new(Kind::InUse, text));
             }
             tokio::time::sleep(LOOK_PERIOD).await;
@@ -208,6 +213,16 @@ impl BlockDevice {
         }
         // A concurrent detach may have been faster.
         self.end().await.or_else(|refusal| if self.is_there() { Err(refusal) } else { Ok(()) })
+    }
+
+    /// Whether the kernel itself uses the device, which no process table shows.
+    async fn is_claimed(&self) -> Result<bool, Refusal> {
+        let path = self.path();
+        let claim = move || {
+            let flags = OFlags::RDONLY | OFlags::EXCL | OFlags::CLOEXEC;
+            Ok(matches!(open(&path, flags, Mode::empty()), Err(Errno::BUSY)))
+        };
+        blocking("cannot open the device", claim).await
     }
 
     fn requests_in_flight(&self) -> u64 {

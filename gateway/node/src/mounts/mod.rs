@@ -11,7 +11,7 @@
 mod bind;
 mod file_system;
 mod fsid;
-mod read_only;
+pub(crate) mod read_only;
 mod replay;
 mod stage;
 mod statistics;

@@ -13,14 +13,19 @@ use std::path::{Path, PathBuf};
 
 /// The view of a device, if it has one.
 pub(super) fn find(device: &Device) -> Result<Option<BlockDevice>, Refusal> {
+    view_of(&device.path)
+}
+
+/// The same by the device's path.
+pub(crate) fn view_of(device: &Path) -> Result<Option<BlockDevice>, Refusal> {
     let failed = |error| Refusal::internal("cannot list /sys/block", error);
-    let name: &Path = device.path.strip_prefix("/dev").unwrap_or(&device.path);
+    let name: &Path = device.strip_prefix("/dev").unwrap_or(device);
     for entry in fs::read_dir("/sys/block").map_err(failed)? {
         let entry: fs::DirEntry = entry.map_err(failed)?;
         let read = |file: &str| fs::read_to_string(entry.path().join(file)).unwrap_or_default();
         let backing: PathBuf = read("loop/backing_file").trim_end().into();
         // Without "/dev" if the container that created the view has ended.
-        let is_on_top: bool = backing == device.path || backing == Path::new("/").join(name);
+        let is_on_top: bool = backing == device || backing == Path::new("/").join(name);
         if is_on_top && read("ro").trim_end() == "1" {
             return Ok(Some(BlockDevice::now(&entry.file_name().to_string_lossy())));
         }
