@@ -102,7 +102,7 @@ pub(super) async fn attach_clean(
                 if kind == FileSystem::Btrfs {
                     fsid::make_unique(&volume, &writable.path).await?;
                 }
-                replay(&writable, kind, target, step).await?;
+                replay(&writable, kind, target, &wanted.options, step).await?;
                 devices.detach(id).await?;
                 replayed = true;
             }
@@ -124,6 +124,7 @@ pub(super) async fn replay(
     device: &Device,
     kind: FileSystem,
     target: &Path,
+    options: &[String],
     step: &Step,
 ) -> Result<(), Refusal> {
     if !is_dirty(kind, &device.path).await? {
@@ -132,7 +133,11 @@ pub(super) async fn replay(
     unmount(target, step).await?;
     step.is("replaying its journal");
     file_system::check(kind, &device.path).await?;
-    mount_device(device, kind, target, &[]).await?;
+    // XFS turns quotas off on disk without their options, and a read-only mount cannot turn them on.
+    let is_quota = |option: &&str| option.contains("quota") || option.ends_with("noenforce");
+    let all = options.iter().flat_map(|list| list.split(',')).filter(|_| kind == FileSystem::Xfs);
+    let quotas: Vec<String> = all.filter(is_quota).map(String::from).collect();
+    mount_device(device, kind, target, &quotas).await?;
     unmount(target, step).await?;
     tracing::info!(volume = device.name, "replayed the {kind} journal");
     Ok(())

@@ -104,7 +104,7 @@ async fn mount(
         unmount(target, step).await?;
         let (kind, fresh) = prepare(volumes, device, wanted, step).await?;
         if !device.read_only && replay::is_skipped_by(&wanted.options) {
-            replay::replay(device, kind, target, step).await?;
+            replay::replay(device, kind, target, &wanted.options, step).await?;
         }
         step.is(format!("mounting {kind}"));
         mount_device(device, kind, target, &wanted.options).await?;
