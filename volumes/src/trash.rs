@@ -91,6 +91,8 @@ impl Purger<'_> {
     async fn scan(&mut self) -> Result<()> {
         let cluster = &self.catalogue.cluster;
         let now_ms = self.clock.advance(newest_stamp_ms(cluster).await?, Instant::now());
+        // Both clocks must agree. The monitors' stamps stay in the future after a jump.
+        let now_ms = now_ms.min(cluster.wall_ms());
         let is_short = shortage_bytes(cluster).await? > 0;
         let unlisted = |refusal: Refusal| OpError::new(ErrorCode::TryAgain, refusal.message);
         let mut images: Vec<(Pool, TrashedImage)> = Vec::new();
