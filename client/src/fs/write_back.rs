@@ -20,6 +20,10 @@ use std::task::Poll;
 
 /// Buffered data over all files. Beyond it, writers wait.
 const DIRTY_BYTES_MAX: usize = 64 << 20;
+/// A file of up to this size is written back before its creation is durable, which saves `close`
+/// one of three commits. If both this client and the server fail just then, its object is leaked.
+/// Inode numbers are never reused, so nothing can read it.
+const UNAWAITED_BYTES_MAX: u64 = 256 << 10;
 /// Requests in flight for one file.
 const REQUESTS_AT_ONCE: usize = 16;
 
@@ -138,7 +142,8 @@ impl Mount {
     /// Writes a file's buffer to its objects.
     pub(super) async fn write_back(self: &Rc<Mount>, ino: u64) {
         // Nobody would find, or ever remove, the data of a file whose creation was lost.
-        let made = self.nodes.borrow().get(ino).map_or(0, |node| node.made);
+        let waits = |node: &mut Node| (node.dirty.end() > UNAWAITED_BYTES_MAX).then_some(node.made);
+        let made = self.with_node(ino, waits).flatten().unwrap_or(0);
         if self.until_durable(made).await.is_err() {
             return;
         }
