@@ -31,6 +31,15 @@ pub(crate) fn fate(pid: u32) -> Fate {
     }
 }
 
+/// Whether the thread `pid` is known not to have `CAP_SYS_ADMIN`.
+pub(crate) fn lacks_sys_admin(pid: u32) -> bool {
+    const CAP_SYS_ADMIN: u64 = 1 << 21;
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    let effective = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
+    let effective = effective.and_then(|digits| u64::from_str_radix(digits.trim(), 16).ok());
+    effective.is_some_and(|capabilities| capabilities & CAP_SYS_ADMIN == 0)
+}
+
 fn read(status: &str) -> Fate {
     let field = |name: &str| status.lines().find_map(|line| line.strip_prefix(name));
     let signals =

@@ -1,5 +1,6 @@
 //! One request, from the operation to the bytes of its answer.
 
+use crate::callers::lacks_sys_admin;
 use crate::open_locks::OpenLocks;
 use crate::protocol::{
     DATA_BYTES_MAX, DirectoryEntry, Errno, Lock, NAME_BYTES_MAX, Operation, Request, SYNCFS, length,
@@ -99,7 +100,13 @@ pub(crate) async fn execute<F: FileSystem>(
         Operation::GetXattr { name, room } => fitting(files.xattr(node, name).await?, room)?,
         Operation::ListXattrs { room } => {
             let mut list = Vec::new();
-            for name in files.list_xattrs(node).await? {
+            let mut names = files.list_xattrs(node).await?;
+            // The kernel guards the values of these, and leaves their names to the file system.
+            let is_trusted = |name: &Bytes| name.starts_with(b"trusted.");
+            if names.iter().any(is_trusted) && lacks_sys_admin(caller.pid) {
+                names.retain(|name| !is_trusted(name));
+            }
+            for name in names {
                 list.extend_from_slice(&name);
                 list.push(0);
             }
