@@ -271,3 +271,31 @@ fn a_journal_that_cannot_be_replayed_is_refused() -> Result<()> {
     assert_eq!(reader.devices()?, [Value::Null; 0]);
     writer.unstage(&volume)
 }
+
+#[test]
+fn a_snapshot_handle_never_reaches_the_live_image() -> Result<()> {
+    let Some(site) = Site::up()? else { return Ok(()) };
+    let node: Node<'_> = site.node("a")?;
+    let files: VolumeCapability = usage("ext4", RWO);
+    let live: Volume = site.create("db", 16 * MIB, &files, None)?;
+    node.pod(&live, &files, |path| Ok(fs::write(path.join("day"), "monday")?))?;
+    site.cluster.nacre(&["image", "snap", "create", "rbd/db@monday"])?;
+    node.pod(&live, &files, |path| Ok(fs::write(path.join("day"), "today")?))?;
+    let handle: Volume = Volume { volume_id: "rbd/db@monday".into(), ..Volume::default() };
+    for reply in [
+        site.delete(&handle),
+        site.expand(&handle, 32 * MIB),
+        site.snapshot(&handle, "again").map(drop),
+        node.stage(&handle, &files).map(drop),
+    ] {
+        says(&refused(reply, Code::InvalidArgument)?, &["rbd/db@monday", "snapshot"])?;
+    }
+    let clone: Volume = site.create("clone", 16 * MIB, &files, Some(from_volume(&handle)))?;
+    for (volume, day) in [(&clone, "monday"), (&live, "today")] {
+        node.pod(volume, &files, |path| {
+            assert_eq!(fs::read_to_string(path.join("day"))?, day);
+            Ok(())
+        })?;
+    }
+    Ok(())
+}

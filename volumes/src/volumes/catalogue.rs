@@ -46,6 +46,17 @@ pub(super) fn parts(id: &str) -> (&str, Option<&str>) {
     }
 }
 
+/// Refuses a handle with `@SNAP`, for calls that would otherwise act on the snapshot's image.
+pub(super) fn check_no_snapshot(id: &str, action: &str) -> Result<()> {
+    match parts(id) {
+        (image, Some(_)) => invalid(format!(
+            "cannot {action} {id}: it is a read-only snapshot of {image}. Create a volume from it, \
+             or manage it with 'nacre image snap'"
+        )),
+        (_, None) => Ok(()),
+    }
+}
+
 pub(super) fn check_changeable(values: &BTreeMap<String, String>) -> Result<()> {
     match values
         .iter()
@@ -178,6 +189,7 @@ impl Catalogue {
     }
 
     pub async fn grow(&self, id: &str, bytes: u64) -> Result<Volume> {
+        check_no_snapshot(id, "expand")?;
         let found = self.locate(id).await?;
         let bytes = bytes.checked_next_multiple_of(SIZE_STEP).unwrap_or(bytes);
         if found.image.size < bytes {
@@ -193,6 +205,7 @@ impl Catalogue {
 
     /// Changes what may be changed of a volume that is there.
     pub async fn modify(&self, id: &str, values: BTreeMap<String, String>) -> Result<()> {
+        check_no_snapshot(id, "modify")?;
         let found = self.locate(id).await?;
         check_changeable(&values)?;
         let change = found.pool.change_image_metadata(&found.image.name, |metadata| {

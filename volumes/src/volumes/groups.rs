@@ -3,7 +3,7 @@
 //! Each member is a snapshot like any other that notes its group. A group exists while all members
 //! of one attempt do. Whoever finds less removes that and begins again.
 
-use super::catalogue::{Catalogue, Result};
+use super::catalogue::{Catalogue, Result, check_no_snapshot};
 use super::making::{PASSING, passing};
 use super::notes::{
     Found, GROUP, GROUP_ATTEMPT, GROUP_MEMBERS, KIND, SNAPSHOT, SOURCE, source_text,
@@ -18,6 +18,7 @@ impl Catalogue {
     pub async fn create_group(&self, group: &str, volumes: &[String]) -> Result<Vec<Snapshot>> {
         let mut origins = Vec::new();
         for volume in volumes {
+            check_no_snapshot(volume, "take a snapshot of")?;
             origins.push(self.locate(volume).await?);
         }
         let mut taken = self.find_group(group).await;

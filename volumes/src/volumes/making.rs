@@ -95,7 +95,10 @@ impl Catalogue {
     /// The snapshot to clone a volume's source by.
     async fn snapshot_of(&self, origin: &Found, wanted: &NewVolume) -> Result<String> {
         match &wanted.source {
-            Some(Source::Volume(_)) => self.cut(origin, &wanted.name).await,
+            Some(Source::Volume(id)) => match parts(id).1 {
+                Some(snapshot) => Ok(snapshot.into()),
+                None => self.cut(origin, &wanted.name).await,
+            },
             // One that was taken by hand, or an image of its own.
             Some(Source::Snapshot(id)) => Ok(parts(id).1.unwrap_or(CONTENT).into()),
             None => Ok(CONTENT.into()),

@@ -1,6 +1,6 @@
 //! Removing volumes: into the trash, from where they can be had back for a day, or for good.
 
-use super::catalogue::{Catalogue, DELETION, NOW, Result};
+use super::catalogue::{Catalogue, DELETION, NOW, Result, check_no_snapshot};
 use super::making::PASSING;
 use super::notes::Found;
 use super::refusal;
@@ -12,6 +12,7 @@ use nacre_node::Kind;
 
 impl Catalogue {
     pub async fn remove(&self, id: &str) -> Result<()> {
+        check_no_snapshot(id, "delete")?;
         let found = match self.locate_any(id).await {
             Err(refusal) if refusal.kind == Kind::NotFound => return Ok(()),
             found => found?,

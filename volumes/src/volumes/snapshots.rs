@@ -1,7 +1,7 @@
 //! Snapshots of volumes. Each is an image, too: a clone, so that it costs nothing and depends on
 //! nobody. Those that were taken by hand are found as well, as `POOL/IMAGE@SNAP`.
 
-use super::catalogue::{Catalogue, Result, invalid, parts};
+use super::catalogue::{Catalogue, Result, check_no_snapshot, invalid, parts};
 use super::making::CONTENT;
 use super::notes::{Found, GROUP, KIND, SNAPSHOT, SOURCE, source_text};
 use super::refusal;
@@ -14,6 +14,7 @@ pub(super) const SNAPSHOT_SUFFIX: &str = ".snapshot";
 
 impl Catalogue {
     pub async fn create_snapshot(&self, volume: &str, name: &str) -> Result<Snapshot> {
+        check_no_snapshot(volume, "take a snapshot of")?;
         let origin = self.locate(volume).await?;
         let image = format!("{name}{SNAPSHOT_SUFFIX}");
         let source = source_text(&Source::Volume(self.id(&origin)));

@@ -31,6 +31,13 @@ impl Node {
         check::map("publish_context", &request.publish_context)?;
         let published = request.publish_context.get(READ_ONLY).is_some_and(|text| text == "true");
         let read_only = usage.read_only || published;
+        if !read_only && request.volume_id.contains('@') {
+            return Err(Refused::invalid(format!(
+                "{} is a snapshot and cannot be written: use the access mode ReadOnlyMany, or \
+                 create a volume from it",
+                request.volume_id
+            )));
+        }
         let attach = Attach { read_only, shared: usage.shared, purpose };
         match usage.access {
             Access::Block => drop(self.mounts.attach(&request.volume_id, attach).await?),
