@@ -17,7 +17,8 @@ pub trait Devices: Send + Sync {
     fn detach(&self, volume: &str) -> Call<'_, ()>;
 
     /// Detaches a volume also while it is in use or its cluster is unreachable. Pending and later
-    /// I/O fails with `EIO`; data that was not yet written back is lost.
+    /// I/O fails with `EIO`; data that was not yet written back is lost. `InUse` while the
+    /// device's node is bind-mounted, as for a pod.
     fn force_detach(&self, volume: &str) -> Call<'_, ()> {
         let text = format!("{volume} cannot be detached by force here");
         Box::pin(std::future::ready(Err(Refusal::new(Kind::Unsupported, text))))

@@ -14,6 +14,7 @@ use crate::attached::{Attached, Served, Stage, follow_size, now_ms};
 use crate::disk::{Disk, Disks};
 use crate::keeper::Keeper;
 use crate::kernel::{BlockDevice, Driver, file, nbd, ublk};
+use crate::mounts::bound_node;
 use crate::mounts::read_only::view_of;
 use crate::record::{Place, Record};
 use crate::{Attach, Device, Kind, Refusal, names};
@@ -352,6 +353,10 @@ impl Node {
     /// See [`Devices::force_detach`](crate::Devices::force_detach).
     pub async fn force_detach(&self, volume: &str) -> Result<(), Refusal> {
         let slot = self.slot(volume);
+        let device = slot.device.borrow().as_ref().map(|attached| attached.device.clone());
+        if let Some(device) = device.filter(BlockDevice::is_there) {
+            check_unpublished(&device).await?;
+        }
         // Before the lock: the call that holds it may be waiting for these requests.
         let (device, file) = {
             let mut attached = slot.device.borrow_mut();
@@ -484,6 +489,22 @@ impl Node {
             tracing::warn!("requests are still under way: the next daemon does them again");
         }
     }
+}
+
+/// Refuses while the node of a device, or of its read-only view, is bind-mounted. The node would
+/// outlive the device, and lead to the next volume that gets its number.
+async fn check_unpublished(device: &BlockDevice) -> Result<(), Refusal> {
+    let view: Option<BlockDevice> = view_of(&device.path())?;
+    let numbers: Vec<(u32, u32)> =
+        view.iter().chain([device]).filter_map(|one| one.number().ok()).collect();
+    let Some(target) = bound_node(numbers).await? else { return Ok(()) };
+    let text: String = format!(
+        "{} is published as a raw device at {}, which would lead to the next volume that is \
+         mapped: delete the pod first. If it stays Terminating, run 'umount -l' on that path",
+        device.path().display(),
+        target.display()
+    );
+    Err(Refusal::new(Kind::InUse, text))
 }
 
 fn failed(what: &'static str) -> impl Fn(io::Error) -> Refusal {

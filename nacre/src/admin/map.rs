@@ -129,7 +129,7 @@ pub fn unmap(context: &Context, args: &UnmapArgs) -> anyhow::Result<()> {
         }
     }
     match answer {
-        Ok(Err(refusal)) if refusal.kind == Kind::InUse => {
+        Ok(Err(refusal)) if refusal.kind == Kind::InUse && !args.force => {
             anyhow::bail!("{refusal}. To fail its I/O and unmap it anyway, add --force")
         }
         Ok(Err(refusal)) if refusal.kind == Kind::Invalid && args.force => {

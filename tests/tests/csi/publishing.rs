@@ -108,3 +108,22 @@ fn every_volume_that_is_created_can_be_mounted() -> Result<()> {
     says(&refused(site.create_with(request(0, &[ROX, RWO])), Code::InvalidArgument)?, &["first"])?;
     site.create_with(request(0, &[RWO, ROX])).map(drop)
 }
+
+#[test]
+fn a_published_raw_device_is_not_unmapped_by_force() -> Result<()> {
+    let Some(site) = Site::up()? else { return Ok(()) };
+    let node: Node<'_> = site.node("a")?;
+    let raw: VolumeCapability = usage("raw", RWO);
+    let volume: Volume = site.create("raw", 16 * MIB, &raw, None)?;
+    node.stage(&volume, &raw)?;
+    for readonly in [false, true] {
+        let pod: PathBuf = node.publish(&volume, &raw, "pod", readonly)?;
+        let error: anyhow::Error = node.image(&["unmap", "--force", "rbd/raw"]).unwrap_err();
+        says(&format!("{error:#}"), &["delete the pod first"])?;
+        File::open(&pod)?.read_exact_at(&mut [0; 4], 0)?;
+        node.unpublish(&volume, "pod")?;
+    }
+    node.image(&["unmap", "--force", "rbd/raw"])?;
+    assert_eq!(node.devices()?, [Value::Null; 0]);
+    Ok(())
+}

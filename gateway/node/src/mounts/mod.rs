@@ -23,6 +23,7 @@ mod views;
 pub use file_system::FileSystem;
 pub use statistics::Statistics;
 pub use table::{Mount, Table};
+pub(crate) use users::bound_node;
 pub use users::{holders, listed, mounted_elsewhere, users};
 pub use views::View;
 

@@ -53,6 +53,13 @@ pub(super) async fn find_mount(
     .await
 }
 
+/// A path, in any mount namespace, on which the node of one of these devices is bind-mounted.
+pub(crate) async fn bound_node(devices: Vec<(u32, u32)>) -> Result<Option<PathBuf>, Refusal> {
+    let is_node =
+        move |mount: &Mount| mount.file_system == "devtmpfs" && devices.contains(&mount.device());
+    Ok(find_mount(is_node).await?.map(|mount| mount.target))
+}
+
 /// The processes that have a device open, or files of its file system.
 pub async fn users(device: (u32, u32)) -> Result<Vec<String>, Refusal> {
     patiently(move || Ok(named(&processes()?, device))).await
