@@ -127,3 +127,24 @@ fn a_published_raw_device_is_not_unmapped_by_force() -> Result<()> {
     assert_eq!(node.devices()?, [Value::Null; 0]);
     Ok(())
 }
+
+#[test]
+fn a_published_target_keeps_its_volume_and_stays_read_only() -> Result<()> {
+    let Some(site) = Site::up()? else { return Ok(()) };
+    let node: Node<'_> = site.node("a")?;
+    for kind in ["ext4", "raw"] {
+        let wanted: VolumeCapability = usage(kind, RWO);
+        let first: Volume = site.create(kind, 16 * MIB, &wanted, None)?;
+        let second: Volume = site.create(&format!("{kind}-2"), 16 * MIB, &wanted, None)?;
+        node.stage(&first, &wanted)?;
+        node.stage(&second, &wanted)?;
+        node.publish(&first, &wanted, "pod", true)?;
+        refused(node.publish(&first, &wanted, "pod", false), Code::AlreadyExists)?;
+        refused(node.publish(&second, &wanted, "pod", true), Code::AlreadyExists)?;
+        node.publish(&first, &wanted, "pod", true)?;
+        node.unpublish(&first, "pod")?;
+        node.unstage(&first)?;
+        node.unstage(&second)?;
+    }
+    Ok(())
+}

@@ -80,6 +80,20 @@ impl Node {
 
     async fn show(&self, wanted: &Wanted) -> Result<(), Refusal> {
         let Wanted { volume, staged, target, usage, read_only } = wanted;
+        // The reverse is allowed: an interrupted read-only bind mount is writable until a retry.
+        let is_read_only = |view: View| view.read_only;
+        match self.mounts.view(volume, target).await?.map(is_read_only) {
+            None => self.mounts.check_no_other(volume, target).await?,
+            Some(true) if !*read_only => {
+                let staged: Option<View> = self.mounts.view(volume, staged).await?;
+                if !staged.is_some_and(is_read_only) {
+                    let text: String =
+                        format!("{} is published read-only: unpublish it first", target.display());
+                    return Err(Refusal::new(Kind::Exists, text));
+                }
+            }
+            Some(_) => {}
+        }
         match &usage.access {
             Access::Block if *read_only => self.mounts.bind_device_read_only(volume, target).await,
             Access::Block => self.mounts.bind_device(volume, target).await,

@@ -2,7 +2,7 @@
 
 use super::table::{Mount, Table};
 use super::{Mounts, read_only, resolve};
-use crate::{Device, Refusal};
+use crate::{Device, Kind, Refusal};
 use std::path::{Path, PathBuf};
 
 /// A path that shows a volume.
@@ -32,6 +32,22 @@ impl Mounts {
     pub async fn view(&self, volume: &str, path: &Path) -> Result<Option<View>, Refusal> {
         let Some(path) = resolve(path).await? else { return Ok(None) };
         Ok(self.views(volume).await?.into_iter().find(|view| view.path == path))
+    }
+
+    /// `Exists` if a path shows another volume that is attached here.
+    pub async fn check_no_other(&self, volume: &str, path: &Path) -> Result<(), Refusal> {
+        let Some(path) = resolve(path).await? else { return Ok(()) };
+        let table: Table = Table::read()?;
+        let Some(top) = table.top(&path) else { return Ok(()) };
+        for device in self.devices.list().await?.iter().filter(|device| device.volume != volume) {
+            let read_only: Option<PathBuf> = read_only::find(device)?.map(|view| view.path());
+            if view(&table, top, device, read_only.as_deref()).is_some() {
+                let (path, name) = (path.display(), &device.name);
+                let text: String = format!("{path} shows volume {name}: unpublish that first");
+                return Err(Refusal::new(Kind::Exists, text));
+            }
+        }
+        Ok(())
     }
 }
 
