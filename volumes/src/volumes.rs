@@ -84,6 +84,11 @@ impl Volumes for ClusterVolumes {
         self.0.call(async move |images: Rc<Catalogue>| images.modify(&id, values).await)
     }
 
+    fn has_deletion_policy(&self, id: &str) -> Call<'_, bool> {
+        let id: String = id.to_owned();
+        self.0.call(async move |images: Rc<Catalogue>| images.has_deletion_policy(&id).await)
+    }
+
     fn capacity(&self, parameters: &BTreeMap<String, String>) -> Call<'_, u64> {
         let parameters = parameters.clone();
         self.0.call(async move |images: Rc<Catalogue>| images.capacity(&parameters).await)

@@ -262,6 +262,12 @@ impl Driver {
             }
             step.is("asking the cluster");
             if let Some(found) = driver.volumes.find_by_name(&volume).await? {
+                if driver.volumes.has_deletion_policy(&found.id).await? {
+                    let message: String = format!(
+                        "volume '{volume}' belongs to Kubernetes: delete its claim there instead"
+                    );
+                    return Err(Refusal::new(Kind::Invalid, message));
+                }
                 driver.volumes.remove(&found.id).await?;
             }
             driver.catalog.remove(&volume).await;

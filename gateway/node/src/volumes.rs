@@ -36,6 +36,11 @@ pub trait Volumes: Send + Sync {
     /// Changes what may be changed of a volume, see [`NewVolume::changeable`].
     fn modify(&self, id: &str, values: BTreeMap<String, String>) -> Call<'_, ()>;
 
+    /// Whether a volume has a deletion policy of its own, which only the CSI driver sets.
+    fn has_deletion_policy(&self, _id: &str) -> Call<'_, bool> {
+        Box::pin(std::future::ready(Ok(false)))
+    }
+
     /// Bytes that new volumes with these parameters could still take.
     fn capacity(&self, parameters: &BTreeMap<String, String>) -> Call<'_, u64>;
 

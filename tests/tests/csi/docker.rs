@@ -1,7 +1,8 @@
 //! Docker's volume plugin while the cluster is slow, and after a machine has died.
 
-use crate::kubelet::{Node, Site};
+use crate::kubelet::{Node, RWO, Site, usage};
 use anyhow::{Context as _, Result};
+use nacre_csi::proto::{CreateVolumeRequest, Map};
 use nacre_tests::cluster::{says, wait_for};
 use serde_json::{Value, json};
 use std::fs;
@@ -90,4 +91,24 @@ fn a_volume_is_never_reported_missing_and_a_mount_outlasts_an_outage() -> Result
     wait_for("the unmount", Duration::from_secs(180), || Ok(!Path::exists(&mounted)))?;
     written?;
     says(&unknown?.context("no reply")?.to_string(), &["there is no volume 'unknown'"])
+}
+
+#[test]
+fn docker_does_not_remove_a_kubernetes_volume_that_skips_the_trash() -> Result<()> {
+    let Some(site) = Site::up()? else { return Ok(()) };
+    if UnixStream::connect(SOCKET).is_ok() {
+        eprintln!("skipped: this machine runs the plugin already");
+        return Ok(());
+    }
+    let _files: Files = Files;
+    let mut node: Node<'_> = site.node("a")?;
+    serve(&mut node)?;
+    site.create_with(CreateVolumeRequest {
+        name: "pvc-1".into(),
+        volume_capabilities: vec![usage("ext4", RWO)],
+        parameters: Map::from([("deletion".into(), "now".into())]),
+        ..CreateVolumeRequest::default()
+    })?;
+    says(&ask("Remove", "pvc-1")?.context("no reply")?.to_string(), &["belongs to Kubernetes"])?;
+    site.cluster.nacre(&["image", "info", "rbd/pvc-1"]).map(drop)
 }

@@ -33,6 +33,14 @@ impl Catalogue {
         }
     }
 
+    /// Whether `deletion` was set for a volume; false for one that is absent.
+    pub async fn has_deletion_policy(&self, id: &str) -> Result<bool> {
+        match self.locate_any(id).await {
+            Err(refusal) if refusal.kind == Kind::NotFound => Ok(false),
+            found => Ok(found?.changeable(DELETION).is_some()),
+        }
+    }
+
     pub(super) async fn remove_now(&self, found: &Found) -> Result<()> {
         let passing = |name: &str| name.strip_prefix(PASSING).map(str::to_owned);
         let left = found.image.snapshots.iter().filter_map(|one| passing(&one.name));
