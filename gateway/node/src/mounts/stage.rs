@@ -174,8 +174,8 @@ async fn prepare(
         (Content::Data, Found::Nothing) => refuse(
             Kind::Invalid,
             format!(
-                "volume '{name}' holds data, and no file system that is known; it is not \
-                 formatted, as that would destroy the data. To discard the data, map the volume \
+                "volume '{name}' has no known file system, and is not formatted because it holds \
+                 data, has a snapshot or is a clone. To discard what it holds, map the volume \
                  with 'nacre image map' and run mkfs on its device"
             ),
         ),
