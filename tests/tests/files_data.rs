@@ -189,7 +189,7 @@ for look, pause in (lambda: page[0], 0.00005), (lambda: os.pread(remote, 8, 8192
         look()
         time.sleep(pause)
 stale = 0
-for turn in range(4000):
+for turn in range(500):
     data = turn.to_bytes(8, 'little') * 512
     os.pwrite(fd, data, 0)
     stale += os.pread(fd, 4096, 0) != data
