@@ -54,6 +54,9 @@ def _rename(run: Run, source: str, target: str, flags: int) -> bool:
         nacre = actor.on_nacre("rename", source, target, flags, may_fail=(ext4.error or "",))
     if nacre != ext4:
         raise Failure(f"{actor.name}: {difference(nacre, ext4)}")
+    # ext4 enters the whiteout before it looks into the target, and takes it back but for the times.
+    if flags & RENAME_WHITEOUT and ext4.error == "ENOTEMPTY":
+        run.attributes.uncertain.add(run.inode(os.path.dirname(source), follow=True))
     return not ext4.error
 
 
