@@ -24,8 +24,12 @@ def chmod(run: Run) -> None:
 def chmod_by_acl(run: Run) -> None:
     if paths := run.entries(lambda mode: stat.S_ISREG(mode) or stat.S_ISDIR(mode)):
         path = run.random.choice(paths)
-        special = (run.cluster.ext4 / path).stat().st_mode & 0o7000
-        choose.actor(run).call("chmod_by_acl", path, special | run.random.choice(PERMISSIONS))
+        before = (run.cluster.ext4 / path).stat().st_mode
+        mode = before & 0o7000 | run.random.choice(PERMISSIONS)
+        choose.actor(run).call("chmod_by_acl", path, mode)
+        # An ACL that changes nothing keeps the ctime on ext4. The chmod in its place does not.
+        if (run.cluster.ext4 / path).stat().st_mode == before:
+            run.attributes.uncertain.add(run.inode(path))
         run.stat(choose.actor(run), path)
 
 
