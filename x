@@ -243,8 +243,7 @@ lint() {
     mapfile -t python < <( (git ls-files '*.py' && git grep -lE '^#!.*python3$' -- ':!*.rs' ':!*.md') |
         sort -u | grep -vE "$older")
     cargo fmt --all --check || status=1
-    cargo clippy -q --all-targets "${PURE[@]}" -- -D warnings || status=1
-    cargo clippy -q --release --all-targets "${LINKED[@]}" -- -D warnings || status=1
+    cargo clippy -q --release --workspace --all-targets -- -D warnings || status=1
     shellcheck "${scripts[@]}" || status=1
     pyflakes3 "${python[@]}" || status=1
     pycodestyle --max-line-length=100 "${python[@]}" || status=1
