@@ -40,7 +40,8 @@ provided() {
         xfsprogs) has mkfs.xfs ;;
         btrfs-progs) has mkfs.btrfs ;;
         mount) has mount && has losetup ;;
-        awscli) has aws ;;
+        # The tests of the manual run with only /usr/bin in their PATH.
+        awscli) [ -x /usr/bin/aws ] ;;
         python3-*) /usr/bin/python3 -c "import ${1#python3-}" 2>/dev/null ;;
         *) has "$1" ;;
     esac || dpkg-query -W -f '${Status}' "$1" 2>/dev/null | grep -q 'install ok installed'

@@ -218,7 +218,7 @@ fn ten_thousand_silent_connections_are_closed_and_stop_nobody() -> anyhow::Resul
 
 #[test]
 fn every_line_of_the_page_works() -> anyhow::Result<()> {
-    if !nacre_tests::tool::installed("aws") {
+    if !nacre_tests::tool::installed("/usr/bin/aws") {
         return Ok(());
     }
     let _alone = alone();
