@@ -252,7 +252,7 @@ impl FileSystem for Served {
         }
         if set.uid.is_some() || set.gid.is_some() {
             let before = self.files().attributes(node).await.map_err(errno)?;
-            if layout::is_file(&before) {
+            if !layout::is_directory(&before) {
                 // An unchanged mode would undo another machine's chmod.
                 let mode = without_set_id(changes.mode.unwrap_or(before.mode));
                 changes.mode = (changes.mode.is_some() || mode != before.mode).then_some(mode);
