@@ -298,6 +298,23 @@ fn a_credential_that_may_only_read_mounts_read_only() -> anyhow::Result<()> {
 }
 
 #[test]
+fn a_program_with_unwritten_data_can_start_commands_during_an_outage() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let mount = Mounted::new(cluster, "one")?;
+        let mut file = open(&mount.path("file"))?;
+        file.write_all(b"old")?;
+        file.sync_all()?;
+        cluster.dev("kill", "osd.0")?;
+        cluster.dev("kill", "osd.1")?;
+        file.write_all_at(b"new", 0)?;
+        // The child closes its copy of the descriptor at exec.
+        cluster.dev("start", "osd.0")?;
+        cluster.dev("start", "osd.1")?;
+        Ok(file.sync_all()?)
+    })
+}
+
+#[test]
 fn sigterm_unmounts() -> anyhow::Result<()> {
     with_files(|cluster| {
         let mount = Mounted::new(cluster, "one")?;

@@ -15,6 +15,7 @@ mod open_files;
 mod pages;
 mod served;
 mod space;
+mod writers;
 mod xattrs;
 
 pub use pages::Pages;

@@ -1,6 +1,7 @@
 //! The open files of a mount, by their FUSE handles.
 
 use crate::attributes::errno;
+use crate::writers::Writers;
 use nacre_client::fs::FileSystem as Files;
 use nacre_fuse::Answer;
 use nacre_fuse::protocol::{Errno, Opened};
@@ -23,6 +24,7 @@ pub struct OpenFile {
     ino: u64,
     flags: u32,
     is_page_writer: bool,
+    pub writers: Writers,
     /// Each open file reports a loss once, as on a local file system.
     losses_seen: Cell<u64>,
 }
@@ -31,7 +33,14 @@ impl OpenFile {
     /// Takes over an inode that `files` has just opened. `flags` are those of open(2).
     pub fn new(files: Files, ino: u64, flags: u32) -> OpenFile {
         let losses_seen = Cell::new(files.losses(ino));
-        OpenFile { files, ino, flags, is_page_writer: false, losses_seen }
+        OpenFile {
+            files,
+            ino,
+            flags,
+            is_page_writer: false,
+            writers: Writers::default(),
+            losses_seen,
+        }
     }
 
     pub fn is_writable(&self) -> bool {
@@ -67,8 +76,8 @@ impl OpenFile {
 
     /// close(2) of one descriptor. A loss stays to be reported: a child process may close its copy
     /// of the descriptor and ignore the result.
-    pub async fn flush(&self) -> Answer<()> {
-        if !self.is_writable() {
+    pub async fn flush(&self, thread: u32) -> Answer<()> {
+        if !self.is_writable() || self.writers.are_all_elsewhere(thread) {
             return Ok(());
         }
         let synced = self.files.sync_for_close(self.ino).await;

@@ -398,9 +398,10 @@ impl FileSystem for Served {
         self.files_of(handle)?.read_direct(node, offset, length.into()).await.map_err(errno)
     }
 
-    async fn write(&self, _: Caller, node: u64, write: Write) -> Answer<u32> {
+    async fn write(&self, caller: Caller, node: u64, write: Write) -> Answer<u32> {
         let written = async {
             let file = self.open_files.get(write.handle)?;
+            file.writers.add(if write.from_cache { 0 } else { caller.pid });
             let mode = write_mode(&file, &write);
             file.files.write_with(node, write.offset, &write.data, mode).await.map_err(errno)
         };
@@ -420,8 +421,12 @@ impl FileSystem for Served {
     }
 
     async fn flush(&self, node: u64, handle: u64, lock_owner: u64) -> Answer<()> {
+        self.flush_by(0, node, handle, lock_owner).await
+    }
+
+    async fn flush_by(&self, thread: u32, node: u64, handle: u64, lock_owner: u64) -> Answer<()> {
         let file = self.open_files.get(handle)?;
-        let flushed = file.flush().await;
+        let flushed = file.flush(thread).await;
         flushed.and(file.files.unlock_all(node, lock_owner, false).await.map_err(errno))
     }
 

@@ -73,7 +73,7 @@ pub(crate) async fn execute<F: FileSystem>(
         }
         Operation::Flush { handle, lock_owner } => {
             locks.flushed(node, lock_owner);
-            done(files.flush(node, handle, lock_owner).await?)
+            done(files.flush_by(caller.pid, node, handle, lock_owner).await?)
         }
         Operation::Release { handle, flock_owner } => {
             let mut unlocked = Ok(());

@@ -170,6 +170,11 @@ pub trait FileSystem: 'static {
     /// close(2) says. Locks of fcntl(2) of that owner go.
     async fn flush(&self, node: u64, handle: u64, lock_owner: u64) -> Answer<()>;
 
+    /// [`flush`](Self::flush) for a file system that needs the [thread](Caller::pid) that closes.
+    async fn flush_by(&self, _thread: u32, node: u64, handle: u64, lock_owner: u64) -> Answer<()> {
+        self.flush(node, handle, lock_owner).await
+    }
+
     /// The open file is closed. Nobody hears an error. With `flock_owner`, its locks of flock(2)
     /// go.
     async fn release(&self, node: u64, handle: u64, flock_owner: Option<u64>) -> Answer<()>;
