@@ -35,7 +35,11 @@ def chmod_by_acl(run: Run) -> None:
 
 def chown(run: Run) -> None:
     uid, gid = run.random.choice([-1, 0, *USERS]), run.random.choice([-1, SHARED_GROUP, *USERS])
-    choose.actor(run).call("chown", choose.path(run), uid, gid)
+    actor, path = choose.actor(run), choose.path(run)
+    # On a setuid or setgid file this has no effect on Nacre: FUSE does not say who calls.
+    on_ext4 = run.cluster.ext4 / path
+    if (uid, gid) != (-1, -1) or not os.path.exists(on_ext4) or not on_ext4.stat().st_mode & 0o6000:
+        actor.call("chown", path, uid, gid)
 
 
 def access(run: Run) -> None:
