@@ -38,7 +38,11 @@ impl SmallFileSystem {
             .arg(dir.path())
             .stderr(Stdio::null())
             .status();
-        mounted.is_ok_and(|status| status.success()).then_some(SmallFileSystem(dir))
+        if !mounted.is_ok_and(|status| status.success()) {
+            eprintln!("skipped: only root can mount");
+            return None;
+        }
+        Some(SmallFileSystem(dir))
     }
 }
 
@@ -80,6 +84,7 @@ fn a_block_device_gives_back_what_is_discarded_and_nothing_else() {
     let Some(device) = LoopDevice::attach(&path) else { return };
     let mut disk = FileDisk::open(&device.0).unwrap();
     if disk.discard_granularity().is_none() {
+        eprintln!("skipped: this loop device has no discard");
         return;
     }
     let data = pattern(9, 4 << 20);

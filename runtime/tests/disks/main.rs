@@ -20,10 +20,12 @@ impl LoopDevice {
             .args(["--partscan", "--find", "--show"])
             .arg(file)
             .stderr(Stdio::null())
-            .output()
-            .ok()?;
-        let name = String::from_utf8(made.stdout).ok()?;
-        made.status.success().then(|| LoopDevice(name.trim().into()))
+            .output();
+        let Some(made) = made.ok().filter(|made| made.status.success()) else {
+            eprintln!("skipped: only root can create loop devices");
+            return None;
+        };
+        Some(LoopDevice(String::from_utf8_lossy(&made.stdout).trim().into()))
     }
 }
 
