@@ -3,6 +3,7 @@
 #   ./x up      a running cluster on this machine, an image on it, served over NBD
 #   ./x down    stops it (the data stays; `./x up` resumes it)
 #   ./x test    what CI runs: lints, and all tests but the long suites
+#   ./x suites  the long suites; `--list` names them
 #   ./x build   the release binary
 #   ./x check   formatting and lints
 set -euo pipefail
@@ -234,36 +235,17 @@ down() {
     "$NACRE" dev down --dir "$DEV_DIR"
 }
 
-# Fails if any formatter or linter objects. Scripts that release c0c32f6 had are not linted.
-lint() {
-    local status=0 older scripts python
-    older='^(\.ci/run|x|runtime/rocksdb/build|tests/(docker/(page|run)|failover|guest|tests/s3_boto3\.py'
-    older+='|files/(million|posix|programs|stress)|s3/(conditions|conditions\.py|suite)'
-    older+='|kubernetes/(control-plane|image|life|loss|node|programs|sanity)))$'
-    mapfile -t scripts < <(git grep -lE '^#!.*(bash|/sh)$' -- ':!*.rs' ':!*.md' | grep -vE "$older")
-    mapfile -t python < <( (git ls-files '*.py' && git grep -lE '^#!.*python3$' -- ':!*.rs' ':!*.md') |
-        sort -u | grep -vE "$older")
-    cargo fmt --all --check || status=1
-    cargo clippy -q --release --workspace --all-targets -- -D warnings || status=1
-    shellcheck "${scripts[@]}" || status=1
-    pyflakes3 "${python[@]}" || status=1
-    pycodestyle --max-line-length=100 "${python[@]}" || status=1
-    return "$status"
-}
-
 check() {
     need "${BUILD_PACKAGES[@]}" "${LINT_PACKAGES[@]}"
     need_rust
     own_target
     rocksdb
     say "formatting and lints"
-    lint
+    .ci/lint
 }
 
-# Crates that link no C++ are tested unoptimised, in seconds; the others in the one profile that links RocksDB.
-PURE=(-p nacre-types -p nacre-crush -p nacre-maps -p nacre-index -p nacre-wire -p nacre-store -p nacre-admin -p nacre-mon -p nacre-osd -p nacre-client -p nacre-mds -p nacre-bucket
-    -p nacre-explain -p nacre-sim -p nacre-gateway -p nacre-fuse -p nacre-files -p nacre-s3 -p nacre-nbd -p nacre-node -p nacre-csi -p nacre-docker -p nacre-xtask -p nacre-models -p nacre-fuzz)
-LINKED=(-p nacre-runtime -p nacre-volumes -p nacre -p nacre-benches -p nacre-tests)
+# One build serves all tests: another selection of crates or features would compile most of them again.
+TEST_BUILD=(--workspace --exclude nacre-benches --features nacre-xtask/mutants)
 
 run_tests() {
     need "${BUILD_PACKAGES[@]}" "${LINT_PACKAGES[@]}" "${TEST_PACKAGES[@]}"
@@ -272,38 +254,34 @@ run_tests() {
     own_target
     rocksdb
     # What a failure says is not to drown in addresses.
-    export RUST_BACKTRACE=0
-    local log status=0
-    log=$(mktemp)
-    # Expanded now: the variable is gone when the trap runs.
-    trap "rm -f '$log'" EXIT
-    say "1/5 formatting and lints"
-    lint || status=1
-    say "2/5 crates without C++"
-    cargo test --no-fail-fast "${PURE[@]}" 2>&1 | tee -a "$log" || status=1
-    say "3/5 simulator sweep"
-    cargo xtask sim --seeds "${NACRE_SIM_SEEDS:-40}" --minutes "${NACRE_SIM_MINUTES:-5}" 2>&1 | tee -a "$log" || status=1
-    cargo test -p nacre-sim --features mutants --test mutants 2>&1 | tee -a "$log" || status=1
-    say "4/5 fuzzing every decoder"
-    cargo xtask fuzz --seconds "${NACRE_FUZZ_SECONDS:-60}" 2>&1 | tee -a "$log" || status=1
-    say "5/5 daemons, clients and whole clusters"
-    cargo build --release -p nacre || status=1
-    cargo test --release --no-fail-fast "${LINKED[@]}" 2>&1 | tee -a "$log" || status=1
-    # One line for all runs: what the runners counted, and what failed outside of them.
-    awk -v status="$status" '
-        /^test result:/ { passed += $4; failed += $6; ignored += $8 }
-        END {
-            if (status && !failed) failed = 1
-            printf "\n%d passed, %d failed, %d skipped\n", passed, failed, ignored
-        }' "$log"
-    return "$status"
+    export RUST_BACKTRACE=0 AWS_EC2_METADATA_DISABLED=true
+    # CI compiles each crate once, and runs no debugger.
+    [ -z "${CI:-}" ] || export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false
+    local artifacts="$CARGO_TARGET_DIR/tests.json" xtask="$CARGO_TARGET_DIR/debug/nacre-xtask" lints=true
+    say "1/3 formatting and lints"
+    .ci/lint || lints=false
+    say "2/3 building the tests (after $SECONDS s)"
+    cargo build "${TEST_BUILD[@]}" --bins --tests --message-format json-render-diagnostics >"$artifacts"
+    say "3/3 running the tests (after $SECONDS s)"
+    "$xtask" test "$artifacts" "lints=$lints" \
+        "simulator sweep=$(printf %q "$xtask") sim --seeds ${NACRE_SIM_SEEDS:-40} --minutes 25" \
+        "examples in docs=cargo test --quiet --doc ${TEST_BUILD[*]}"
+}
+
+suites() {
+    [ "${1:-}" != --list ] || exec tests/suites --list
+    need "${TEST_PACKAGES[@]}"
+    want awscli
+    build
+    PATH=$(dirname "$NACRE"):$PATH tests/suites "$@"
 }
 
 case "${1:-help}" in
     up) shift; up "$@" ;;
     down) down ;;
     test) run_tests ;;
+    suites) shift; suites "$@" ;;
     build) build ;;
     check) check ;;
-    *) sed -n '2,7s/^# \{0,1\}//p' "$0"; [ "${1:-help}" = help ] || exit 2 ;;
+    *) sed -n '2,8s/^# \{0,1\}//p' "$0"; [ "${1:-help}" = help ] || exit 2 ;;
 esac

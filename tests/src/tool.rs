@@ -26,7 +26,7 @@ pub fn nacre() -> PathBuf {
     let path = test.ancestors().nth(2).expect("a target directory").join("nacre");
     assert!(
         path.exists(),
-        "{} is missing: build it with 'cargo build --release -p nacre'",
+        "{} is missing: build it with 'cargo build -p nacre', in the profile of the tests",
         path.display()
     );
     path

@@ -9,6 +9,7 @@ mod perf;
 mod plot;
 mod release;
 mod sim;
+mod test_run;
 mod thrash;
 mod tidy;
 
@@ -29,6 +30,7 @@ usage:
   cargo xtask perf ageing|clones|recovery|monitors       what takes a cluster and minutes to measure
   cargo xtask plot FILE... [--out DIR]                   pictures and a table of what the side-by-side kit measured
   cargo xtask image OUT.tar [--name NAME:TAG]            the container image, made without Docker
+  cargo xtask test ARTIFACTS [NAME=COMMAND]...           run test programs side by side, as ./x test does
   cargo xtask tidy                                       architecture and style rules";
 
 fn main() -> ExitCode {
@@ -39,6 +41,7 @@ fn main() -> ExitCode {
         Some((&"fuzz", rest)) => fuzz::main(rest),
         Some((&"perf", rest)) => perf::main(rest),
         Some((&"plot", rest)) => plot::main(rest),
+        Some((&"test", rest)) => test_run::main(rest),
         Some((&"thrash", rest)) => thrash::main(rest),
         Some((&"image", rest)) => image::main(rest),
         Some((&"tidy", [])) => tidy::main(),
