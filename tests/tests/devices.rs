@@ -140,6 +140,24 @@ fn rename_unchecked(cluster: &Cluster, from: &str, to: &str) -> Result<()> {
 }
 
 #[test]
+fn a_rollback_is_refused_under_a_read_only_device_but_not_under_a_snapshots() -> Result<()> {
+    if !is_root() {
+        return Ok(());
+    }
+    let _alone = alone();
+    let cluster = cluster_with(&["rbd/a"])?;
+    let node = node(&cluster, "host", &[])?;
+    cluster.nacre(&["image", "snap", "create", "rbd/a@old"])?;
+    node.map("rbd/a@old")?;
+    nacre_tests::tool::run(&mut node.command(&["image", "map", "--read-only", "rbd/a"]))?;
+    let rollback = ["image", "snap", "rollback", "rbd/a@old"];
+    cluster.fails_saying(&rollback, &["in use by", "node serve", "unmap"])?;
+    node.unmap("rbd/a")?;
+    cluster.nacre(&rollback)?;
+    node.unmap("rbd/a@old").map(drop)
+}
+
+#[test]
 fn a_name_never_leads_to_another_images_device() -> Result<()> {
     if !is_root() {
         return Ok(());

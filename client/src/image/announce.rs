@@ -5,7 +5,7 @@
 //! which are durable.
 
 use super::layout::header_name;
-use super::{Image, owner};
+use super::{Image, owner, printable};
 use crate::{ErrorCode, OpError, Result};
 use futures_util::future::{Either, select};
 use nacre_types::ClientId;
@@ -20,6 +20,9 @@ const RETRY_PERIOD: Duration = Duration::from_millis(100);
 /// What openings are told where owners have to answer, and what an owner answers.
 pub(super) const TO_OWNERS: &str = "hold";
 pub(super) const OWNER: &str = "owner";
+/// The question of who shows the image's current content, and the reply of a snapshot's opening.
+pub(super) const TO_READERS: &str = "readers";
+pub(super) const SNAPSHOT: &str = "snapshot";
 
 impl Image {
     /// Tells all who have the image open, and waits a moment for them to follow.
@@ -72,6 +75,35 @@ impl Image {
                     living.sentence(cluster.wall_ms())
                 );
                 return Err(OpError::new(ErrorCode::TryAgain, text));
+            }
+            cluster.sleep(RETRY_PERIOD).await;
+        }
+    }
+
+    /// Fails with `Busy` if, after `wait`, another client still has the image open other than at a
+    /// snapshot. Call it before a [`rollback`](Image::rollback): a file system that is mounted from
+    /// the image, even read-only, would mix its cached blocks with the new content.
+    pub async fn check_no_readers(&self, wait: Duration) -> Result<()> {
+        let cluster = self.pool().cluster();
+        let (own, until) = (cluster.run_name().run, cluster.now() + wait);
+        loop {
+            let reply = self.notify(TO_READERS, NOTIFY_TIMEOUT).await?;
+            let readers =
+                reply.acks.iter().filter(|ack| Some(ack.client) != own && ack.reply != SNAPSHOT);
+            let named = readers.map(|ack| printable(&String::from_utf8_lossy(&ack.reply)));
+            let silent = reply.missed.iter().map(|run| format!("client {run:x} (no reply)"));
+            let readers: Vec<String> = named.chain(silent).collect();
+            if readers.is_empty() {
+                return Ok(());
+            }
+            if cluster.now() >= until {
+                let text = format!(
+                    "image '{}' is in use by {}, which would go on with cached old data: unmount \
+                     and unmap it there first",
+                    self.name(),
+                    readers.join(", ")
+                );
+                return Err(OpError::new(ErrorCode::Busy, text));
             }
             cluster.sleep(RETRY_PERIOD).await;
         }

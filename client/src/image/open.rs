@@ -204,6 +204,9 @@ impl Image {
                 let is_owner = self.inner.lease.borrow().is_some();
                 let answer = match payload == announce::TO_OWNERS && is_owner {
                     true => Bytes::from(announce::OWNER),
+                    false if payload == announce::TO_READERS && self.inner.snapshot.is_some() => {
+                        Bytes::from(announce::SNAPSHOT)
+                    }
                     // Whoever wants to remove the image says with this who has it open.
                     false => Bytes::from(format!("{me} ({})", self.inner.place)),
                 };

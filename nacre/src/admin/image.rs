@@ -303,6 +303,8 @@ impl SnapCommand {
             SnapCommand::Rollback { snapshot } => context.with_cluster(async |cluster: Cluster| {
                 let name = snapshot.snapshot()?;
                 let work = async |image: &Image| {
+                    // A reader that has just disconnected may still be closing the image.
+                    image.check_no_readers(std::time::Duration::from_secs(2)).await?;
                     image.rollback(name).await?;
                     // It is rolled back. This makes later writes faster and needs nobody to wait
                     // for it.
