@@ -26,7 +26,9 @@ mod nodes;
 mod open;
 mod overtaken;
 mod pages;
+mod pins;
 mod session;
+mod times;
 mod work;
 mod write_back;
 mod xattr;
@@ -45,9 +47,10 @@ use nacre_types::mutant;
 use nacre_types::{Epoch, Instant};
 use nacre_wire::messages::FsInode;
 use nodes::{Node, Nodes};
+use pins::Pins;
 use session::Pending;
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::Future;
 use std::ops::Range;
 use std::pin::Pin;
@@ -126,6 +129,9 @@ struct Mount {
     waiters: RefCell<Vec<Waker>>,
     dirty_bytes: Cell<usize>,
     pages: RefCell<Option<Rc<dyn PageCache>>>,
+    pins: RefCell<Pins>,
+    /// Files whose times were changed without the server.
+    local_times: RefCell<BTreeSet<u64>>,
 }
 
 impl FileSystem {
@@ -168,6 +174,8 @@ impl FileSystem {
             waiters: RefCell::default(),
             dirty_bytes: Cell::new(0),
             pages: RefCell::default(),
+            pins: RefCell::default(),
+            local_times: RefCell::default(),
         };
         Ok(FileSystem { mount: Rc::new(mount) })
     }

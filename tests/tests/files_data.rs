@@ -174,6 +174,76 @@ if not side:
 }
 
 #[test]
+fn sendfile_and_mappings_follow_a_file_that_another_mount_makes_longer() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        // Nothing here calls `stat` or `read` on the second mount.
+        let script = "
+import ctypes, fcntl, os, sys, time
+writer = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT)
+os.write(writer, b'first')
+reader, (output, sink) = os.open(sys.argv[2], os.O_RDONLY), os.pipe()
+libc = ctypes.CDLL(None)
+libc.mmap.restype = ctypes.c_void_p
+mapping = libc.mmap(None, ctypes.c_size_t(1 << 20), 1, 1, reader, ctypes.c_long(0))
+os.sendfile(sink, reader, None, 100)
+os.write(writer, b' polled')
+while os.sendfile(sink, reader, None, 100) == 0: time.sleep(0.05)
+os.write(writer, b' locked')
+fcntl.flock(reader, fcntl.LOCK_SH)
+os.sendfile(sink, reader, None, 100)
+os.pwrite(writer, b' mapped', 100_000)
+fcntl.lockf(reader, fcntl.LOCK_SH)
+print((os.read(output, 100) + ctypes.string_at(mapping + 100_000, 7)).decode())";
+        let seen = python(script, &[&one.path("file"), &other.path("file")])?;
+        assert_eq!(seen.trim(), "first polled locked mapped");
+        Ok(())
+    })
+}
+
+#[test]
+fn a_name_that_another_mount_keeps_replacing_can_always_be_opened() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        let script = "
+import os, sys
+def write(path):
+    with open(path, 'w') as file: file.write('whole')
+def link(path): os.symlink('target', path)
+def replace(make):
+    make(sys.argv[1] + '/new')
+    os.rename(sys.argv[1] + '/new', sys.argv[1] + '/current')
+write(sys.argv[1] + '/target')
+for make in write, link:
+    replace(make)
+    writer = os.fork()
+    if not writer:
+        for _ in range(300):
+            with open(sys.argv[1] + '/current'): replace(make)
+        os._exit(0)
+    while (ended := os.waitpid(writer, os.WNOHANG))[0] == 0:
+        with open(sys.argv[2] + '/current') as file: assert file.read() == 'whole'
+    assert ended[1] == 0";
+        python(script, &[&one.path(""), &other.path("")]).map(drop)
+    })
+}
+
+#[test]
+fn fsync_of_a_directory_makes_the_time_of_an_open_file_durable() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        fs::create_dir(one.path("folder"))?;
+        let mut file = open(&one.path("folder/file"))?;
+        file.write_all(b"text")?;
+        file.set_modified(std::time::UNIX_EPOCH + MINUTE)?;
+        File::open(one.path("folder"))?.sync_all()?;
+        one.kill()?;
+        assert_eq!(fs::metadata(other.path("folder/file"))?.mtime(), 60);
+        Ok(())
+    })
+}
+
+#[test]
 fn a_page_fault_during_a_recall_does_not_undo_a_write() -> anyhow::Result<()> {
     with_files(|cluster| {
         let (one, other) = two(cluster)?;

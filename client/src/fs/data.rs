@@ -301,6 +301,9 @@ impl Mount {
             }
             node.allocation.written(node.inode.size, &range, now);
             node.inode.size = node.inode.size.max(range.end);
+            if offset == asked_offset {
+                node.pages.size.written(range.end);
+            }
             node.pages.expect_append(mode.may_continue.then_some(now));
             match mode.source {
                 WriteSource::Cached if offset == asked_offset => node.pages.written(&range, now),

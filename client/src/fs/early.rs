@@ -62,7 +62,9 @@ impl FileSystem {
 
     /// Resolves when all earlier changes of names and attributes by this mount are durable.
     pub async fn sync_names(&self) -> Answer<()> {
-        self.mount.until_durable(self.early_answers()).await
+        let count = self.early_answers();
+        self.mount.sync_local_times().await?;
+        self.mount.until_durable(count).await
     }
 
     /// How many changes of this mount were answered before they were durable.

@@ -4,17 +4,26 @@
 //! client has made the file longer, reads would then stop at the old end, and a mapping of the new
 //! part would get `SIGBUS`, although `fstat` has shown the new size. In that case the size is sent
 //! to the kernel separately.
+//!
+//! `sendfile`, `splice` and page faults do not request attributes at all. For them the size is sent
+//! when a lock is granted, and polled while a file is open for reading without a capability.
 
+use super::layout::is_file;
 use super::names::GONE;
+use super::nodes::Node;
 use super::pages::PAGE_BYTES;
+use super::work::Work;
 use super::{Answer, FileSystem, Mount};
 use nacre_types::Instant;
-use nacre_wire::messages::FsInode;
+use nacre_wire::messages::{FsHold, FsInode};
 use std::rc::Rc;
 use std::time::Duration;
 
 /// How long a request may have waited in the kernel's queue before it arrived here.
 pub(super) const QUEUE_TIME_MAX: Duration = Duration::from_millis(250);
+/// Each poll recalls the file from its writer, so the period doubles while the file does not grow.
+const POLL_PERIOD_MIN: Duration = Duration::from_secs(1);
+const POLL_PERIOD_MAX: Duration = Duration::from_secs(32);
 
 #[derive(Debug, Default)]
 pub(super) struct KernelSize {
@@ -24,6 +33,19 @@ pub(super) struct KernelSize {
     ignores_before: Option<Instant>,
     is_invalidating: bool,
     setters: u32,
+    poll: SizePoll,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+enum SizePoll {
+    /// The kernel's size is current.
+    #[default]
+    Idle,
+    Due {
+        at: Instant,
+        period: Duration,
+    },
+    Running,
 }
 
 impl KernelSize {
@@ -31,6 +53,16 @@ impl KernelSize {
     pub(super) fn invalidated(&mut self, ended: Option<Instant>) {
         self.is_invalidating = ended.is_none();
         self.ignores_before = ended.map(|ended| ended + QUEUE_TIME_MAX).or(self.ignores_before);
+    }
+
+    /// Notes a write by this client, from which the kernel has learned a size.
+    pub(super) fn written(&mut self, end: u64) {
+        self.bytes = self.bytes.max(end);
+    }
+
+    /// Notes a read, from which the kernel may learn that the file has become shorter.
+    pub(super) fn limit_to(&mut self, size: u64) {
+        self.bytes = self.bytes.min(size);
     }
 
     /// While this is true the kernel may wait for a locked page, so requests must be served.
@@ -67,7 +99,66 @@ impl FileSystem {
     }
 }
 
+impl Node {
+    fn may_have_grown(&self) -> bool {
+        let is_behind = self.hold < FsHold::Shared || self.inode.size > self.pages.size.bytes;
+        self.opens > 0 && is_file(&self.inode) && is_behind
+    }
+}
+
 impl Mount {
+    /// Sends the kernel the size of an open file that another client has made longer, and returns
+    /// whether it has. Not while the pool is full: the writer could not release the file then.
+    pub(super) async fn refresh_size(self: &Rc<Mount>, ino: u64) -> bool {
+        let may_have_grown = self.with_node(ino, |node| node.may_have_grown()) == Some(true);
+        if !may_have_grown || !self.has_page_cache() || self.data.is_full() {
+            return false;
+        }
+        let Ok(inode) = FileSystem { mount: self.clone() }.attributes(ino).await else {
+            return false;
+        };
+        let has_grown = self.with_node(ino, |node| {
+            node.pages.size.limit_to(inode.size);
+            inode.size > node.pages.size.bytes
+        });
+        has_grown == Some(true)
+            && self.in_background(self.clone().raise_kernel_size(ino)).await.is_ok()
+    }
+
+    /// Starts the polls that are due.
+    pub(super) fn poll_sizes(self: &Rc<Mount>) {
+        if !self.has_page_cache() || !self.has_lease() {
+            return;
+        }
+        let now = self.cluster.now();
+        for (ino, node) in self.nodes.borrow_mut().iter_mut() {
+            // A poll for a writer would take `Exclusive` from the other writer.
+            let is_needed = node.may_have_grown() && !node.pages.has_writers();
+            node.pages.size.poll = match node.pages.size.poll {
+                SizePoll::Running => continue,
+                _ if node.opens == 0 => SizePoll::Idle,
+                SizePoll::Idle if is_needed => {
+                    SizePoll::Due { at: now + POLL_PERIOD_MIN, period: POLL_PERIOD_MIN }
+                }
+                SizePoll::Due { at, period } if at <= now && is_needed => {
+                    self.start(Work::Run(Box::pin(self.clone().poll_size(ino, period))));
+                    SizePoll::Running
+                }
+                SizePoll::Due { at, .. } if at <= now => SizePoll::Idle,
+                unchanged => unchanged,
+            };
+        }
+    }
+
+    async fn poll_size(self: Rc<Mount>, ino: u64, period: Duration) {
+        let period = match self.refresh_size(ino).await {
+            true => POLL_PERIOD_MIN,
+            false => (period * 2).min(POLL_PERIOD_MAX),
+        };
+        let at = self.cluster.now() + period;
+        self.with_node(ino, |node| node.pages.size.poll = SizePoll::Due { at, period });
+    }
+
     async fn raise_kernel_size(self: Rc<Mount>, ino: u64) -> Answer<FsInode> {
         self.pass_fence(ino, 0..0).await?;
         let _used = self.use_for_pages(ino).await?;
@@ -90,6 +181,10 @@ impl Mount {
             self.with_node(ino, |node| node.pages.size.setters += 1);
             self.wake(ino);
             cache.raise_size(ino, size, byte).await;
+            // The byte may have replaced that of a write that had its page locked.
+            if self.with_node(ino, |node| node.wrote != wrote) == Some(true) {
+                self.invalidate(ino, last..size).await;
+            }
             self.with_node(ino, |node| {
                 node.pages.size.setters -= 1;
                 node.pages.size.bytes = size;

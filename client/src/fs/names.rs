@@ -180,6 +180,9 @@ impl FileSystem {
 
     /// Permissions, owner, times.
     pub async fn change(&self, ino: u64, changes: Changes) -> Answer<FsInode> {
+        if let Some(inode) = self.mount.change_locally(ino, &changes) {
+            return Ok(inode);
+        }
         let at = |when: Option<When>| match when {
             Some(When::At(ns)) => Some(ns),
             _ => None,
@@ -258,6 +261,9 @@ impl Mount {
         let mut woken = Vec::new();
         for seen in reply.seen.iter().chain(reply.entries.iter().map(|entry| &entry.seen)) {
             woken.extend(nodes.see(seen));
+        }
+        if reply.errno == ESTALE {
+            self.pins.borrow_mut().note_stale(self.cluster.now());
         }
         if !reply.repeated {
             learn_names(&mut nodes, op, reply);

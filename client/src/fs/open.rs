@@ -38,6 +38,7 @@ impl FileSystem {
             let nodes = self.mount.nodes.borrow();
             let node = nodes.get(ino).ok_or(GONE)?;
             if node.inode.nlink == 0 && node.opens == 0 {
+                self.mount.pins.borrow_mut().note_stale(self.mount.cluster.now());
                 return Err(Errno(ENOENT));
             }
             // Pages that did not come through this node are from a time when it was not held.
@@ -74,7 +75,10 @@ impl FileSystem {
         let locking = FsLocking { lock: lock.clone(), wait };
         self.mount.ask(FsOp::Lock(locking)).await?;
         let _ = self.mount.locks.borrow_mut().set((0, 0), lock, false);
+        let mut granted = Granted { mount: &self.mount, lock: Some(lock.clone()) };
         self.mount.drop_stale_pages(lock.ino).await;
+        self.mount.refresh_size(lock.ino).await;
+        granted.lock = None;
         Ok(())
     }
 
@@ -152,6 +156,23 @@ impl FileSystem {
         mount.unmounted.set(true);
         mount.start(Work::Forget(0));
         result
+    }
+}
+
+/// Releases a lock whose caller is interrupted before it learns that the lock was granted.
+struct Granted<'a> {
+    mount: &'a Rc<Mount>,
+    lock: Option<FsLock>,
+}
+
+impl Drop for Granted<'_> {
+    fn drop(&mut self) {
+        if let Some(lock) = self.lock.take() {
+            let mount = self.mount.clone();
+            self.mount.start(Work::Run(Box::pin(async move {
+                let _ = mount.unlock(&lock).await;
+            })));
+        }
     }
 }
 

@@ -88,6 +88,10 @@ impl Pages {
         !self.cached.is_empty() && self.stale.is_none()
     }
 
+    pub(super) fn has_writers(&self) -> bool {
+        self.writers > 0
+    }
+
     /// Whether a mapping may contain changes that this client has not seen.
     pub(super) fn may_be_dirty(&self) -> bool {
         self.writers > 0 && !self.cached.is_empty()
@@ -219,6 +223,7 @@ impl Mount {
         self.pass_fence(ino, range.clone()).await?;
         let used = self.use_for_pages(ino).await?;
         self.with_node(ino, |node| {
+            node.pages.size.limit_to(node.inode.size);
             node.pages.overtaken.read(range.clone(), self.cluster.now());
             node.pages.fill(range, self.cluster.now());
         });

@@ -63,6 +63,9 @@ impl Mount {
                 if is_time {
                     pause = Box::pin(self.cluster.sleep(LOOK_PERIOD));
                     self.expire_unleased_pages();
+                    self.poll_sizes();
+                    self.expire_pins();
+                    self.forget_reported_times();
                     // What is queued would be found due once more.
                     if self.work.borrow().is_empty() {
                         self.look_around();

@@ -15,7 +15,7 @@ use nacre_fuse::protocol::{
     Write, XattrMode, ZERO_RANGE,
 };
 use nacre_fuse::{Answer, Features, FileSystem};
-use nacre_wire::errno::{ENODATA, ESTALE};
+use nacre_wire::errno::{ENODATA, ENOENT, ESTALE};
 use nacre_wire::messages::{FsInode, FsLock, FsLockKind};
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
@@ -194,7 +194,7 @@ impl FileSystem for Served {
                 let above = files.attributes(parent).await.map_err(errno)?.parent;
                 Some(files.attributes(above).await.map_err(errno)?)
             }
-            _ => files.lookup(parent, &name).await.map_err(errno)?,
+            _ => files.lookup_for_use(parent, &name).await.map_err(errno)?,
         };
         match found {
             Some(inode) => Ok(self.entry(&inode).into()),
@@ -386,7 +386,9 @@ impl FileSystem for Served {
 
     async fn open(&self, node: u64, flags: u32) -> Answer<Opened> {
         let files = self.files();
-        let keep_cache = files.open_node(node).await.map_err(errno)?;
+        // A file that has lost its name was replaced or removed: a new lookup will tell which.
+        let stale = |error| errno(if error == FsErrno(ENOENT) { FsErrno(ESTALE) } else { error });
+        let keep_cache = files.open_node(node).await.map_err(stale)?;
         Ok(Opened { keep_cache, ..self.open_files.add(OpenFile::new(files, node, flags)).await? })
     }
 
