@@ -190,6 +190,8 @@ os.sendfile(sink, reader, None, 100)
 os.write(writer, b' polled')
 while os.sendfile(sink, reader, None, 100) == 0: time.sleep(0.05)
 os.write(writer, b' locked')
+# A fault caches the last page without raising the size.
+ctypes.string_at(mapping, 1)
 fcntl.flock(reader, fcntl.LOCK_SH)
 os.sendfile(sink, reader, None, 100)
 os.pwrite(writer, b' mapped', 100_000)
@@ -225,6 +227,53 @@ for make in write, link:
         with open(sys.argv[2] + '/current') as file: assert file.read() == 'whole'
     assert ended[1] == 0";
         python(script, &[&one.path(""), &other.path("")]).map(drop)
+    })
+}
+
+#[test]
+fn signals_and_removals_never_give_two_mounts_one_lock() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        let script = "
+import fcntl, os, signal, sys, time
+os.close(os.open(sys.argv[1] + '/lock', os.O_CREAT))
+side = int(os.fork() == 0)
+os.chdir(sys.argv[1 + side])
+lock = os.open('lock', os.O_RDONLY)
+signal.signal(signal.SIGALRM, lambda *_: None)
+signal.siginterrupt(signal.SIGALRM, False)
+for _ in range(150):
+    signal.setitimer(signal.ITIMER_REAL, 0.0003, 0.0003)
+    fcntl.flock(lock, fcntl.LOCK_EX)
+    signal.setitimer(signal.ITIMER_REAL, 0)
+    os.mkdir(sys.argv[3])
+    time.sleep(0.002)
+    os.rmdir(sys.argv[3])
+    fcntl.flock(lock, fcntl.LOCK_UN)
+    os.close(os.open('marker', os.O_CREAT | os.O_WRONLY))
+    try: os.unlink('marker')
+    except FileNotFoundError: pass
+assert side or os.wait()[1] == 0";
+        python(script, &[&one.path(""), &other.path(""), &cluster.path("inside")]).map(drop)
+    })
+}
+
+#[test]
+fn a_time_that_is_set_after_stores_into_a_mapping_stays() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        let script = "
+import mmap, os, sys
+fd = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
+os.ftruncate(fd, 4)
+with mmap.mmap(fd, 4) as mapping:
+    mapping[:] = b'text'
+    os.utime(sys.argv[1], (60, 60))
+os.close(fd)";
+        python(script, &[&one.path("file")])?;
+        assert_eq!(fs::read(other.path("file"))?, b"text");
+        assert_eq!(fs::metadata(other.path("file"))?.mtime(), 60);
+        Ok(())
     })
 }
 

@@ -382,6 +382,7 @@ impl Mount {
             let node = nodes.get_mut(ino).ok_or(GONE)?;
             (node.inode.size, node.safe_size) = (size, size);
             node.stored_end = node.stored_end.min(size);
+            node.pages.size.resized(size);
             if size > old || node.allocation != Allocation::Dense {
                 node.allocation = Allocation::Unknown;
             }

@@ -147,7 +147,10 @@ impl Mount {
                         node.inode.limit = node.inode.size;
                     }
                     // A size comes after its data: a crash leaves no zeroes at the end.
-                    let size = if is_flushed { node.inode.size } else { node.safe_size };
+                    if is_flushed {
+                        node.safe_size = node.inode.size;
+                    }
+                    let size = node.safe_size;
                     let (mtime, ctime) = (Some(node.inode.mtime), node.inode.ctime);
                     Some(FsWritten { ino, size, mtime, ctime, clean, emptied: false })
                 }

@@ -12,7 +12,7 @@ use super::layout::is_file;
 use super::names::GONE;
 use super::nodes::Node;
 use super::pages::PAGE_BYTES;
-use super::work::Work;
+use super::work::{WORK_AT_ONCE, Work};
 use super::{Answer, FileSystem, Mount};
 use nacre_types::Instant;
 use nacre_wire::messages::{FsHold, FsInode};
@@ -24,6 +24,8 @@ pub(super) const QUEUE_TIME_MAX: Duration = Duration::from_millis(250);
 /// Each poll recalls the file from its writer, so the period doubles while the file does not grow.
 const POLL_PERIOD_MIN: Duration = Duration::from_secs(1);
 const POLL_PERIOD_MAX: Duration = Duration::from_secs(32);
+/// A file that is changed here during each attempt keeps its size until the next request for it.
+const STORE_ATTEMPTS_MAX: usize = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct KernelSize {
@@ -33,6 +35,8 @@ pub(super) struct KernelSize {
     ignores_before: Option<Instant>,
     is_invalidating: bool,
     setters: u32,
+    /// Open files that can only read.
+    readers: u32,
     poll: SizePoll,
 }
 
@@ -60,6 +64,11 @@ impl KernelSize {
         self.bytes = self.bytes.max(end);
     }
 
+    /// Notes a change of size by this client.
+    pub(super) fn resized(&mut self, size: u64) {
+        self.bytes = size;
+    }
+
     /// Notes a read, from which the kernel may learn that the file has become shorter.
     pub(super) fn limit_to(&mut self, size: u64) {
         self.bytes = self.bytes.min(size);
@@ -81,6 +90,18 @@ impl KernelSize {
 }
 
 impl FileSystem {
+    /// Declares an open file that can only read, for which the file's size is polled. Undo it with
+    /// [`remove_reader`](Self::remove_reader).
+    pub fn add_reader(&self, ino: u64) {
+        self.mount.with_node(ino, |node| node.pages.size.readers += 1);
+    }
+
+    /// Undoes one [`add_reader`](Self::add_reader).
+    pub fn remove_reader(&self, ino: u64) {
+        let remove = |size: &mut KernelSize| size.readers = size.readers.saturating_sub(1);
+        self.mount.with_node(ino, |node| remove(&mut node.pages.size));
+    }
+
     /// [`attributes`](Self::attributes) for a caller that passes them to its page cache.
     pub async fn attributes_for_cache(&self, ino: u64) -> Answer<FsInode> {
         let (mount, requested) = (self.mount.clone(), self.mount.cluster.now());
@@ -131,16 +152,23 @@ impl Mount {
             return;
         }
         let now = self.cluster.now();
-        for (ino, node) in self.nodes.borrow_mut().iter_mut() {
+        let mut nodes = self.nodes.borrow_mut();
+        let is_running = |node: &Node| matches!(node.pages.size.poll, SizePoll::Running);
+        let mut running = nodes.iter_mut().filter(|(_, node)| is_running(node)).count();
+        for (ino, node) in nodes.iter_mut() {
             // A poll for a writer would take `Exclusive` from the other writer.
             let is_needed = node.may_have_grown() && !node.pages.has_writers();
             node.pages.size.poll = match node.pages.size.poll {
                 SizePoll::Running => continue,
-                _ if node.opens == 0 => SizePoll::Idle,
+                _ if node.pages.size.readers == 0 => SizePoll::Idle,
                 SizePoll::Idle if is_needed => {
                     SizePoll::Due { at: now + POLL_PERIOD_MIN, period: POLL_PERIOD_MIN }
                 }
                 SizePoll::Due { at, period } if at <= now && is_needed => {
+                    if running >= WORK_AT_ONCE {
+                        continue;
+                    }
+                    running += 1;
                     self.start(Work::Run(Box::pin(self.clone().poll_size(ino, period))));
                     SizePoll::Running
                 }
@@ -159,37 +187,58 @@ impl Mount {
         self.with_node(ino, |node| node.pages.size.poll = SizePoll::Due { at, period });
     }
 
+    /// Raises the kernel's size by storing the file's last byte into its cache.
     async fn raise_kernel_size(self: Rc<Mount>, ino: u64) -> Answer<FsInode> {
         self.pass_fence(ino, 0..0).await?;
         let _used = self.use_for_pages(ino).await?;
-        let (size, wrote) =
-            self.with_node(ino, |node| (node.inode.size, node.wrote)).ok_or(GONE)?;
-        let last = size.saturating_sub(1);
-        // A damaged object fails the read that needs it, not `stat`.
-        let byte = self.read(ino, last..size).await.ok().and_then(|bytes| bytes.first().copied());
-        let page = last - last % PAGE_BYTES..last - last % PAGE_BYTES + PAGE_BYTES;
-        let is_needed = self.with_node(ino, |node| {
-            // A kernel that has the last page knows of it, and a mapping may have changed the byte.
-            let is_needed = node.wrote == wrote && !node.pages.covers_any_of(&page);
-            if is_needed && last == page.start {
-                node.pages.fill(page, self.cluster.now());
+        self.with_node(ino, |node| node.pages.size.setters += 1);
+        self.wake(ino);
+        for _ in 0..STORE_ATTEMPTS_MAX {
+            if self.store_last_byte(ino).await != Some(false) {
+                break;
             }
-            is_needed
-        });
-        let cache = self.pages.borrow().clone();
-        if let (Some(true), Some(byte), Some(cache)) = (is_needed, byte, cache) {
-            self.with_node(ino, |node| node.pages.size.setters += 1);
-            self.wake(ino);
-            cache.raise_size(ino, size, byte).await;
-            // The byte may have replaced that of a write that had its page locked.
-            if self.with_node(ino, |node| node.wrote != wrote) == Some(true) {
-                self.invalidate(ino, last..size).await;
-            }
-            self.with_node(ino, |node| {
-                node.pages.size.setters -= 1;
-                node.pages.size.bytes = size;
-            });
         }
-        self.with_node(ino, |node| node.inode.clone()).ok_or(GONE)
+        let finish = |node: &mut Node| {
+            node.pages.size.setters -= 1;
+            node.inode.clone()
+        };
+        self.with_node(ino, finish).ok_or(GONE)
+    }
+
+    /// False if the file was changed here meanwhile, so that the byte may be outdated.
+    async fn store_last_byte(&self, ino: u64) -> Option<bool> {
+        let cache = self.pages.borrow().clone()?;
+        let size = self.with_node(ino, |node| node.inode.size)?;
+        let last = size.checked_sub(1)?;
+        let page = last - last % PAGE_BYTES..last - last % PAGE_BYTES + PAGE_BYTES;
+        let is_mapped =
+            |node: &mut Node| node.pages.has_writers() && node.pages.covers_any_of(&page);
+        let fills = self.with_node(ino, |node| node.pages.fills())?;
+        if self.with_node(ino, is_mapped)? {
+            // A mapping may have changed the byte.
+            self.invalidate(ino, page.clone()).await;
+        }
+        let content = |node: &mut Node| (node.wrote, node.inode.size, node.inode.ctime);
+        let before = self.with_node(ino, content)?;
+        // A damaged object fails the read that needs it, not `stat`.
+        let byte = *self.read(ino, last..size).await.ok()?.first()?;
+        let is_current = self.with_node(ino, |node| {
+            let is_mapped_again = is_mapped(node) && node.pages.fills() != fills;
+            let is_current = content(node) == before && before.1 == size && !is_mapped_again;
+            if is_current && last == page.start {
+                node.pages.fill(page.clone(), self.cluster.now());
+            }
+            is_current
+        })?;
+        if !is_current {
+            return Some(false);
+        }
+        cache.raise_size(ino, size, byte).await;
+        if self.with_node(ino, content)? != before {
+            // The byte may have replaced that of a write that had its page locked.
+            self.invalidate(ino, page).await;
+        }
+        self.with_node(ino, |node| node.pages.size.bytes = size.min(node.inode.size));
+        Some(true)
     }
 }

@@ -16,6 +16,8 @@ use std::task::Waker;
 
 /// The flag of renameat2(2) that leaves a whiteout under the old name.
 const RENAME_WHITEOUT: u32 = 4;
+/// How often a file may vanish between a failed creation and its opening. Then `ESTALE`.
+const CREATE_ATTEMPTS_MAX: usize = 100;
 
 /// One name of a directory.
 #[derive(Clone, PartialEq, Debug)]
@@ -122,20 +124,25 @@ impl FileSystem {
         let hold =
             if node.mode & TYPE_MASK == REGULAR { FsHold::Exclusive } else { FsHold::Nothing };
         let make = make_op(name_at(parent, name), node, hold);
-        match self.mount.ask_for(FsOp::Make(make)).await {
-            Ok((reply, used)) => {
-                let inode = self.mount.last_of(&reply)?;
-                self.mount.opened(inode.ino);
-                drop(used);
-                Ok(inode)
+        for _ in 0..CREATE_ATTEMPTS_MAX {
+            match self.mount.ask_for(FsOp::Make(make.clone())).await {
+                Ok((reply, used)) => {
+                    let inode = self.mount.last_of(&reply)?;
+                    self.mount.opened(inode.ino);
+                    drop(used);
+                    return Ok(inode);
+                }
+                Err(Errno(EEXIST)) if !exclusive => {}
+                Err(errno) => return Err(errno),
             }
-            Err(Errno(EEXIST)) if !exclusive => {
-                let inode = self.lookup(parent, name).await?.ok_or(Errno(ENOENT))?;
-                self.open_node(inode.ino).await?;
-                Ok(inode)
+            // Another client may remove the file again before it is open here.
+            let Some(inode) = self.lookup_for_use(parent, name).await? else { continue };
+            match self.open_node(inode.ino).await {
+                Err(Errno(ENOENT | ESTALE)) => {}
+                opened => return opened.map(|_| inode),
             }
-            Err(errno) => Err(errno),
         }
+        Err(GONE)
     }
 
     /// Makes a file without a name and opens it.
@@ -273,6 +280,10 @@ impl Mount {
                 if let (Some(seen), Some(node)) = (reply.seen.first(), nodes.get_mut(change.ino)) {
                     node.inode.mtime = seen.inode.mtime;
                 }
+            }
+            // Also if its caller has been killed: closing the file then releases it.
+            FsOp::Lock(locking) if reply.errno == 0 => {
+                let _ = self.locks.borrow_mut().set((0, 0), &locking.lock, false);
             }
             // Others wait for this reply instead of asking too, also if it is an error.
             FsOp::Hold(want) => {

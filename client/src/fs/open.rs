@@ -7,20 +7,25 @@ use super::session::Use;
 use super::work::{WORK_AT_ONCE, Work};
 use super::{Answer, Errno, FileSystem, Mount};
 use crate::ErrorCode;
-use futures_util::future::select;
+use futures_util::future::{Either, select};
 use futures_util::{StreamExt as _, stream};
 use nacre_types::mutant;
 use nacre_wire::errno::{EBADF, EINVAL, EIO, ENOENT};
 use nacre_wire::messages::{
-    FsExtend, FsHold, FsLeave, FsLock, FsLockKind, FsLocking, FsOp, FsWant,
+    FsCancel, FsExtend, FsHold, FsLeave, FsLock, FsLockKind, FsLocking, FsOp, FsWant,
 };
 use std::future::poll_fn;
+use std::pin::pin;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+/// No server replies with it.
+const EINTR: u32 = 4;
 /// How long a server may take to say goodbye.
 const GOODBYE_MAX: Duration = Duration::from_secs(5);
+/// Between requests to cancel a lock request that is neither waiting at the server nor answered.
+const CANCEL_RETRY: Duration = Duration::from_millis(100);
 
 impl FileSystem {
     /// Keeps the session and writes buffers back, until [`unmount`](Self::unmount) has ended or
@@ -74,12 +79,37 @@ impl FileSystem {
         }
         let locking = FsLocking { lock: lock.clone(), wait };
         self.mount.ask(FsOp::Lock(locking)).await?;
-        let _ = self.mount.locks.borrow_mut().set((0, 0), lock, false);
-        let mut granted = Granted { mount: &self.mount, lock: Some(lock.clone()) };
-        self.mount.drop_stale_pages(lock.ino).await;
-        self.mount.refresh_size(lock.ino).await;
-        granted.lock = None;
+        self.mount.granted(lock).await;
         Ok(())
+    }
+
+    /// Waits for a lock until `interrupted` resolves. `EINTR` means that no lock has changed: one
+    /// that the server grants before it learns of the interruption is kept, and the call succeeds.
+    pub async fn lock_until(
+        &self,
+        lock: &FsLock,
+        interrupted: impl Future<Output = ()>,
+    ) -> Answer<()> {
+        let mount = &self.mount;
+        if lock.kind == FsLockKind::Unlocked as i32 {
+            return mount.unlock(lock).await;
+        }
+        // The number that the request gets when it is polled first, just below.
+        let seq = mount.next_seq.get();
+        let asked = pin!(mount.ask(FsOp::Lock(FsLocking { lock: lock.clone(), wait: true })));
+        let cancelled = pin!(async {
+            interrupted.await;
+            while mount.ask(FsOp::Cancel(FsCancel { seq })).await.is_err() {
+                mount.cluster.sleep(CANCEL_RETRY).await;
+            }
+        });
+        if let Either::Left((reply, _)) = select(asked, cancelled).await {
+            reply?;
+            mount.granted(lock).await;
+            return Ok(());
+        }
+        mount.pending.borrow_mut().remove(&seq);
+        Err(Errno(EINTR))
     }
 
     /// The lock that would be in the way of another.
@@ -159,23 +189,6 @@ impl FileSystem {
     }
 }
 
-/// Releases a lock whose caller is interrupted before it learns that the lock was granted.
-struct Granted<'a> {
-    mount: &'a Rc<Mount>,
-    lock: Option<FsLock>,
-}
-
-impl Drop for Granted<'_> {
-    fn drop(&mut self) {
-        if let Some(lock) = self.lock.take() {
-            let mount = self.mount.clone();
-            self.mount.start(Work::Run(Box::pin(async move {
-                let _ = mount.unlock(&lock).await;
-            })));
-        }
-    }
-}
-
 /// How far to ask to write, where that much is needed: a growing file asks less and less often.
 fn wish(limit: u64) -> u64 {
     match limit {
@@ -204,11 +217,15 @@ impl Mount {
         }
     }
 
+    /// Brings the kernel's cache of a file up to date for the holder of a new lock.
+    async fn granted(self: &Rc<Mount>, lock: &FsLock) {
+        self.drop_stale_pages(lock.ino).await;
+        self.refresh_size(lock.ino).await;
+    }
+
     pub(super) async fn unlock(self: &Rc<Mount>, lock: &FsLock) -> Answer<()> {
         let lock = FsLock { kind: FsLockKind::Unlocked as i32, ..lock.clone() };
-        self.ask(FsOp::Lock(FsLocking { lock: lock.clone(), wait: false })).await?;
-        let _ = self.locks.borrow_mut().set((0, 0), &lock, false);
-        Ok(())
+        self.ask(FsOp::Lock(FsLocking { lock, wait: false })).await.map(drop)
     }
 
     /// Holds an inode at least at a level, and to be written up to `limit`, as long as the answer

@@ -52,6 +52,7 @@ pub(super) struct Pages {
     /// Byte ranges filled under the present capability. One range, except during a recall.
     cached: Vec<Range<u64>>,
     filled_at: Option<Instant>,
+    fills: u64,
     /// Open files through which pages can be changed.
     writers: u32,
     fence: Option<Fence>,
@@ -92,6 +93,11 @@ impl Pages {
         self.writers > 0
     }
 
+    /// Changes whenever the kernel is given pages.
+    pub(super) fn fills(&self) -> u64 {
+        self.fills
+    }
+
     /// Whether a mapping may contain changes that this client has not seen.
     pub(super) fn may_be_dirty(&self) -> bool {
         self.writers > 0 && !self.cached.is_empty()
@@ -105,7 +111,7 @@ impl Pages {
         if range.is_empty() {
             return;
         }
-        self.filled_at = Some(now);
+        (self.filled_at, self.fills) = (Some(now), self.fills + 1);
         match self.cached.last_mut() {
             Some(hull) if self.fence.is_none() => {
                 *hull = hull.start.min(range.start)..hull.end.max(range.end);
@@ -163,6 +169,12 @@ impl FileSystem {
     /// Undoes one [`add_writer`](Self::add_writer), once that file's mappings are gone.
     pub fn remove_writer(&self, ino: u64) {
         self.mount.with_node(ino, |node| node.pages.writers = node.pages.writers.saturating_sub(1));
+    }
+
+    /// Has the kernel write back what was stored into mappings of a file. Each such write sets the
+    /// modification time, so call this before setting that time.
+    pub async fn collect_mapped_writes(&self, ino: u64) {
+        self.mount.collect_mapped_writes(ino).await;
     }
 
     /// Drops the pages of all open files. For a mount that [is lost](Self::is_lost).

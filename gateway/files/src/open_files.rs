@@ -14,6 +14,7 @@ use std::rc::Rc;
 const O_ACCMODE: u32 = 3;
 const O_RDONLY: u32 = 0;
 const O_WRONLY: u32 = 1;
+const O_RDWR: u32 = 2;
 pub const O_APPEND: u32 = 0o2000;
 
 /// One opening of a file. Dropping it releases the file, also if the request that opens it is
@@ -33,6 +34,9 @@ impl OpenFile {
     /// Takes over an inode that `files` has just opened. `flags` are those of open(2).
     pub fn new(files: Files, ino: u64, flags: u32) -> OpenFile {
         let losses_seen = Cell::new(files.losses(ino));
+        if flags & O_ACCMODE == O_RDONLY {
+            files.add_reader(ino);
+        }
         OpenFile {
             files,
             ino,
@@ -89,6 +93,8 @@ impl Drop for OpenFile {
     fn drop(&mut self) {
         if self.is_page_writer {
             self.files.remove_writer(self.ino);
+        } else if !self.is_writable() {
+            self.files.remove_reader(self.ino);
         }
         self.files.release(self.ino);
     }
@@ -98,6 +104,8 @@ impl Drop for OpenFile {
 #[derive(Default)]
 struct OpenInode {
     opens: u32,
+    /// Those through which it can be mapped for writing.
+    read_write_opens: u32,
     /// The modification time that the kernel was given last.
     kernel_mtime: Option<i64>,
 }
@@ -113,7 +121,12 @@ impl OpenFiles {
     /// Completes the opening of a file, and gives it a handle.
     pub async fn add(&self, mut file: OpenFile) -> Answer<Opened> {
         file.prepare().await?;
-        self.inodes.borrow_mut().entry(file.ino).or_default().opens += 1;
+        {
+            let mut inodes = self.inodes.borrow_mut();
+            let inode = inodes.entry(file.ino).or_default();
+            inode.opens += 1;
+            inode.read_write_opens += u32::from(file.flags & O_ACCMODE == O_RDWR);
+        }
         let direct_io = file.bypasses_cache();
         loop {
             self.last.set(self.last.get().wrapping_add(1));
@@ -135,11 +148,17 @@ impl OpenFiles {
         let file = self.by_handle.borrow_mut().remove(&handle).ok_or(Errno::BADF)?;
         if let Entry::Occupied(mut inode) = self.inodes.borrow_mut().entry(file.ino) {
             inode.get_mut().opens -= 1;
+            inode.get_mut().read_write_opens -= u32::from(file.flags & O_ACCMODE == O_RDWR);
             if inode.get().opens == 0 {
                 inode.remove();
             }
         }
         Ok(file)
+    }
+
+    /// Whether a program can have a writable shared mapping of the file.
+    pub fn may_be_mapped(&self, ino: u64) -> bool {
+        self.inodes.borrow().get(&ino).is_some_and(|inode| inode.read_write_opens > 0)
     }
 
     /// Notes that the kernel is given these attributes.

@@ -17,7 +17,7 @@ use nacre_fuse::protocol::{
 use nacre_fuse::{Answer, Features, FileSystem};
 use nacre_wire::errno::{ENODATA, ENOENT, ESTALE};
 use nacre_wire::messages::{FsInode, FsLock, FsLockKind};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
 
 /// `.` and `..` stand before all names.
@@ -48,13 +48,24 @@ pub struct Served {
     space: Space,
     /// Inodes and threads of the latest requests to clear setuid, newest first.
     unprivileged: RefCell<VecDeque<(u64, u32)>>,
+    /// Some of those requests were forgotten, so every user but root counts as unprivileged.
+    has_overflowed: Cell<bool>,
 }
 
 impl Served {
     /// Serves a mount from its first session with the metadata server; `resume` brings later ones.
     pub fn new(files: Files) -> Served {
-        let (open_files, losses, directories, space, unprivileged) = Default::default();
-        Served { files: RefCell::new(files), open_files, losses, directories, space, unprivileged }
+        let (open_files, losses, directories, space, unprivileged, has_overflowed) =
+            Default::default();
+        Served {
+            files: RefCell::new(files),
+            open_files,
+            losses,
+            directories,
+            space,
+            unprivileged,
+            has_overflowed,
+        }
     }
 
     /// Goes on with a new session after the last was lost. Files that are open answer `EIO` until
@@ -229,6 +240,10 @@ impl FileSystem for Served {
                 cut.mode = without_set_id(cut.mode);
             }
         }
+        // Not with a new size: the kernel holds write-back until that request is answered.
+        if set.modified.is_some() && set.size.is_none() && self.open_files.may_be_mapped(node) {
+            self.files().collect_mapped_writes(node).await;
+        }
         let mut changes = Changes {
             mode: set.mode,
             uid: set.uid,
@@ -247,6 +262,7 @@ impl FileSystem for Served {
             };
         if is_empty {
             let mut callers = self.unprivileged.borrow_mut();
+            self.has_overflowed.set(self.has_overflowed.get() || callers.len() >= UNPRIVILEGED_MAX);
             callers.truncate(UNPRIVILEGED_MAX - 1);
             callers.push_front((node, caller.pid));
         }
@@ -565,7 +581,8 @@ impl FileSystem for Served {
         let files = self.files_of(handle)?;
         let end = offset.checked_add(length).ok_or(Errno::FBIG)?;
         let asked = self.unprivileged.borrow().iter().position(|&one| one == (node, caller.pid));
-        if asked.and_then(|at| self.unprivileged.borrow_mut().remove(at)).is_some() {
+        let asked = asked.and_then(|at| self.unprivileged.borrow_mut().remove(at));
+        if asked.is_some() || self.has_overflowed.get() && caller.uid != 0 {
             self.drop_rights(&files.attributes(node).await.map_err(errno)?, true).await?;
         }
         let keeps_size = mode & KEEP_SIZE != 0;
@@ -611,5 +628,15 @@ impl FileSystem for Served {
 
     async fn set_lock(&self, node: u64, handle: u64, lock: Lock, wait: bool) -> Answer<()> {
         self.files_of(handle)?.lock(&to_lock(node, lock), wait).await.map_err(errno)
+    }
+
+    async fn wait_for_lock(
+        &self,
+        node: u64,
+        handle: u64,
+        lock: Lock,
+        interrupted: impl Future<Output = ()>,
+    ) -> Answer<()> {
+        self.files_of(handle)?.lock_until(&to_lock(node, lock), interrupted).await.map_err(errno)
     }
 }

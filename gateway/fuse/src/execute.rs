@@ -14,6 +14,7 @@ pub(crate) async fn execute<F: FileSystem>(
     locks: &OpenLocks,
     request: Request,
     is_direct_read: bool,
+    interrupted: impl Future<Output = ()>,
 ) -> Answer<Bytes> {
     let Request { node, caller, mut operation, .. } = request;
     let marked = OpenLocks::unmark(&mut operation);
@@ -120,8 +121,12 @@ pub(crate) async fn execute<F: FileSystem>(
             copy(&Lock::encode(files.conflicting_lock(node, handle, lock).await?))
         }
         Operation::SetLock { handle, lock, wait } => {
-            files.set_lock(node, handle, lock, wait).await?;
+            // First, because the caller may be killed just after the lock is granted.
             locks.taken(node, marked, &lock);
+            match wait {
+                true => files.wait_for_lock(node, handle, lock, interrupted).await?,
+                false => files.set_lock(node, handle, lock, false).await?,
+            }
             Bytes::new()
         }
         Operation::Allocate { handle, offset, length, mode } => {

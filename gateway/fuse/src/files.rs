@@ -249,4 +249,21 @@ pub trait FileSystem: 'static {
     /// Takes, changes or gives up a lock. If it is another's: waits if told to, else
     /// [`Errno::AGAIN`]. A wait that can never end is [`Errno::DEADLK`].
     async fn set_lock(&self, node: u64, handle: u64, lock: Lock, wait: bool) -> Answer<()>;
+
+    /// [`set_lock`](Self::set_lock) that waits until the caller is `interrupted` by a signal. A
+    /// file system that grants locks elsewhere must find out whether it has granted this one:
+    /// after [`Errno::INTR`] the caller's locks have to be as they were.
+    async fn wait_for_lock(
+        &self,
+        node: u64,
+        handle: u64,
+        lock: Lock,
+        interrupted: impl Future<Output = ()>,
+    ) -> Answer<()> {
+        tokio::select! {
+            biased;
+            result = self.set_lock(node, handle, lock, true) => result,
+            () = interrupted => Err(Errno::INTR),
+        }
+    }
 }

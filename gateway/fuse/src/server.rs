@@ -30,7 +30,7 @@ use std::os::fd::OwnedFd;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::MissedTickBehavior;
 
@@ -183,7 +183,9 @@ struct UnderWay {
     kind: Kind,
     caller: u32,
     since: Instant,
-    interrupted: bool,
+    interrupted: Option<Instant>,
+    /// Ends a wait for a lock.
+    signal: Rc<Notify>,
     task: AbortHandle,
 }
 
@@ -235,17 +237,19 @@ impl<F: FileSystem> Server<F> {
             Operation::Release { .. } | Operation::ReleaseDirectory { .. } => Kind::Release,
             _ => Kind::Ordinary,
         };
-        let server = Rc::clone(self);
+        let (server, signal) = (Rc::clone(self), Rc::new(Notify::new()));
+        let heard = signal.clone();
         let task = tasks.spawn_local(async move {
             let _charge = charge;
             let _panic = AnswerPanic { server: &server, unique };
-            let answer = execute(&*server.files, &server.locks, request, is_direct).await;
+            let answer =
+                execute(&*server.files, &server.locks, request, is_direct, heard.notified()).await;
             if server.under_way.borrow_mut().remove(&unique).is_some() {
                 server.answer(unique, answer);
             }
         });
         let since = Instant::now();
-        let request = UnderWay { kind, caller, since, interrupted: false, task };
+        let request = UnderWay { kind, caller, since, interrupted: None, signal, task };
         self.under_way.borrow_mut().insert(unique, request);
     }
 
@@ -263,7 +267,8 @@ impl<F: FileSystem> Server<F> {
     fn interrupt(&self, unique: u64) {
         let given_up = match self.under_way.borrow_mut().get_mut(&unique) {
             Some(request) => {
-                request.interrupted = true;
+                request.interrupted.get_or_insert_with(Instant::now);
+                request.signal.notify_one();
                 request.is_to_be_given_up(Instant::now())
             }
             None => false,
@@ -304,21 +309,25 @@ impl<F: FileSystem> Server<F> {
 
 impl UnderWay {
     fn is_suspect(&self) -> bool {
-        self.interrupted || self.kind == Kind::Flush
+        self.interrupted.is_some() || self.kind == Kind::Flush
     }
 
     fn is_to_be_given_up(&self, now: Instant) -> bool {
         let age = now.saturating_duration_since(self.since);
         match self.kind {
-            // Any signal ends the wait, as fcntl(2) and flock(2) say.
-            Kind::LockWait => self.interrupted || fate(self.caller) == Fate::Dies,
+            // Any other signal ends the wait too, but the file system says with which result.
+            Kind::LockWait => match fate(self.caller) {
+                Fate::Dies => true,
+                Fate::Unknown => self.interrupted.is_some_and(|at| now >= at + UNSEEN_PATIENCE),
+                Fate::Lives | Fate::Exits => false,
+            },
             Kind::Release => false,
             Kind::Flush => {
                 age >= LOOK_PERIOD && matches!(fate(self.caller), Fate::Dies | Fate::Exits)
             }
             Kind::Ordinary => match fate(self.caller) {
                 Fate::Dies => true,
-                Fate::Unknown => self.interrupted && age >= UNSEEN_PATIENCE,
+                Fate::Unknown => self.interrupted.is_some() && age >= UNSEEN_PATIENCE,
                 Fate::Lives | Fate::Exits => false,
             },
         }

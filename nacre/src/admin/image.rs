@@ -306,6 +306,8 @@ impl SnapCommand {
                     // A reader that has just disconnected may still be closing the image.
                     image.check_no_readers(std::time::Duration::from_secs(2)).await?;
                     image.rollback(name).await?;
+                    let late = image.check_no_readers(std::time::Duration::ZERO).await;
+                    late.context("the image is rolled back, but a client opened it meanwhile")?;
                     // It is rolled back. This makes later writes faster and needs nobody to wait
                     // for it.
                     flatten(image).await
