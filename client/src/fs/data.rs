@@ -5,6 +5,7 @@ use super::kernel_size::QUEUE_TIME_MAX;
 use super::layout::{DATA_OBJECT_BYTES, FILE_BYTES_MAX, data_object, is_directory};
 use super::names::GONE;
 use super::nodes::Node;
+use super::times::next_ctime;
 use super::write_back::Refusal;
 use super::{Answer, Content, Errno, FileSystem, Mount};
 use crate::{ErrorCode, OpError};
@@ -320,7 +321,8 @@ impl Mount {
 
     /// Records a change of content in the file's times, and returns the inode.
     fn modified(&self, node: &mut Node) -> FsInode {
-        (node.inode.mtime, node.inode.ctime) = (self.wall_ns(), self.wall_ns());
+        let now = self.wall_ns();
+        (node.inode.mtime, node.inode.ctime) = (now, next_ctime(node.inode.ctime, now));
         node.untold.get_or_insert(self.cluster.now());
         node.inode.clone()
     }

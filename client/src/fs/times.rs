@@ -7,6 +7,15 @@ use super::{Answer, Changes, Mount, When};
 use nacre_wire::messages::{FsHold, FsInode};
 use std::rc::Rc;
 
+/// A ctime that is further ahead of this machine's clock came from a wrong clock.
+const CLOCK_SKEW_NS_MAX: i64 = 60_000_000_000;
+
+/// The ctime for a change made here. The server, whose clock may be ahead, keeps the later of its
+/// own and the reported one. An earlier one would therefore change when it is reported.
+pub(super) fn next_ctime(old: i64, now: i64) -> i64 {
+    if (0..CLOCK_SKEW_NS_MAX).contains(&old.saturating_sub(now)) { old + 1 } else { now }
+}
+
 impl Mount {
     /// Applies a change without the server, if the next report of the file's size can carry it.
     pub(super) fn change_locally(&self, ino: u64, changes: &Changes) -> Option<FsInode> {
@@ -26,10 +35,11 @@ impl Mount {
         if !(changes_only_times && will_report && stays && self.takes_early.get()) {
             return None;
         }
-        node.inode.ctime = self.wall_ns();
+        let now = self.wall_ns();
+        node.inode.ctime = next_ctime(node.inode.ctime, now);
         node.inode.mtime = match changes.mtime {
             Some(When::At(ns)) => ns,
-            Some(When::Now) => node.inode.ctime,
+            Some(When::Now) => now,
             None => node.inode.mtime,
         };
         self.local_times.borrow_mut().insert(ino);
@@ -48,5 +58,18 @@ impl Mount {
         let nodes = self.nodes.borrow();
         let is_pending = |ino: &u64| nodes.get(*ino).is_some_and(|node| !node.is_synced());
         self.local_times.borrow_mut().retain(is_pending);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_ctime_advances_unless_it_is_far_in_the_future() {
+        assert_eq!(next_ctime(5, 100), 100);
+        assert_eq!(next_ctime(100, 100), 101);
+        assert_eq!(next_ctime(300, 100), 301);
+        assert_eq!(next_ctime(100 + CLOCK_SKEW_NS_MAX, 100), 100);
     }
 }
