@@ -19,6 +19,7 @@ mod holes;
 mod kernel_size;
 pub mod layout;
 mod link;
+mod locking;
 pub mod locks;
 mod losses;
 mod names;

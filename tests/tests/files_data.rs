@@ -259,6 +259,83 @@ assert side or os.wait()[1] == 0";
 }
 
 #[test]
+fn locks_end_as_on_ext4_when_a_waiter_is_killed_closes_its_file_or_upgrades() -> anyhow::Result<()>
+{
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        let script = "
+import fcntl, os, sys, threading, time
+from fcntl import LOCK_EX, LOCK_NB, LOCK_SH, flock, lockf
+def opened(side): return os.open(sys.argv[side], os.O_RDWR | os.O_CREAT)
+def child(work):
+    pid = os.fork()
+    if not pid:
+        work()
+        os._exit(0)
+    return pid
+def is_free(lock):
+    with open(sys.argv[2], 'r+') as file:
+        try: lock(file, LOCK_EX | LOCK_NB)
+        except BlockingIOError: return False
+    return True
+
+shared = opened(1)
+flock(shared, LOCK_EX)
+def ask_again():
+    while True: flock(shared, LOCK_EX)
+for _ in range(20):
+    pid = child(ask_again)
+    time.sleep(0.02)
+    os.kill(pid, 9)
+    os.waitpid(pid, 0)
+    assert not is_free(flock), 'a killed child took the lock along'
+
+second = opened(2)
+flock(shared, LOCK_SH)
+flock(second, LOCK_SH)
+def upgrade(fd):
+    flock(fd, LOCK_EX)
+    flock(fd, fcntl.LOCK_UN)
+for pid in [child(lambda: upgrade(shared)), child(lambda: upgrade(second))]:
+    assert os.waitpid(pid, 0)[1] == 0, 'an upgrade failed'
+
+lockf(second, LOCK_EX)
+closed, say_closed = os.pipe()
+def close_under_waiter():
+    os.close(shared)
+    fd = opened(1)
+    waiter = threading.Thread(target=lockf, args=(fd, LOCK_EX))
+    waiter.start()
+    time.sleep(0.3)
+    os.close(fd)
+    os.write(say_closed, b'.')
+    waiter.join()
+pid = child(close_under_waiter)
+os.read(closed, 1)
+lockf(second, fcntl.LOCK_UN)
+os.waitpid(pid, 0)
+lockf(second, LOCK_EX)";
+        python(script, &[&one.path("file"), &other.path("file")]).map(drop)
+    })
+}
+
+#[test]
+fn fallocate_clears_a_setuid_bit_that_another_mount_has_set() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        let script = "
+import os, sys
+fd = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
+os.chmod(sys.argv[2], 0o4755)
+os.setuid(61001)
+os.posix_fallocate(fd, 0, 4096)";
+        python(script, &[&one.path("file"), &other.path("file")])?;
+        assert_eq!(fs::metadata(other.path("file"))?.mode() & 0o7777, 0o755);
+        Ok(())
+    })
+}
+
+#[test]
 fn a_time_that_is_set_after_stores_into_a_mapping_stays() -> anyhow::Result<()> {
     with_files(|cluster| {
         let (one, other) = two(cluster)?;

@@ -1,4 +1,4 @@
-//! Open files, locks, and the end of a mount.
+//! Open files, and the end of a mount.
 
 use super::layout::{DATA_OBJECT_BYTES, FILE_BYTES_MAX};
 use super::names::GONE;
@@ -7,25 +7,18 @@ use super::session::Use;
 use super::work::{WORK_AT_ONCE, Work};
 use super::{Answer, Errno, FileSystem, Mount};
 use crate::ErrorCode;
-use futures_util::future::{Either, select};
+use futures_util::future::select;
 use futures_util::{StreamExt as _, stream};
 use nacre_types::mutant;
 use nacre_wire::errno::{EBADF, EINVAL, EIO, ENOENT};
-use nacre_wire::messages::{
-    FsCancel, FsExtend, FsHold, FsLeave, FsLock, FsLockKind, FsLocking, FsOp, FsWant,
-};
+use nacre_wire::messages::{FsExtend, FsHold, FsLeave, FsOp, FsWant};
 use std::future::poll_fn;
-use std::pin::pin;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-/// No server replies with it.
-const EINTR: u32 = 4;
 /// How long a server may take to say goodbye.
 const GOODBYE_MAX: Duration = Duration::from_secs(5);
-/// Between requests to cancel a lock request that is neither waiting at the server nor answered.
-const CANCEL_RETRY: Duration = Duration::from_millis(100);
 
 impl FileSystem {
     /// Keeps the session and writes buffers back, until [`unmount`](Self::unmount) has ended or
@@ -70,66 +63,6 @@ impl FileSystem {
             // A recall may be waiting with data that was refused.
             node.changed().for_each(Waker::wake);
         }
-    }
-
-    /// Takes, changes or gives up a lock. `EAGAIN` where it is another's and `wait` is not set.
-    pub async fn lock(&self, lock: &FsLock, wait: bool) -> Answer<()> {
-        if lock.kind == FsLockKind::Unlocked as i32 {
-            return self.mount.unlock(lock).await;
-        }
-        let locking = FsLocking { lock: lock.clone(), wait };
-        self.mount.ask(FsOp::Lock(locking)).await?;
-        self.mount.granted(lock).await;
-        Ok(())
-    }
-
-    /// Waits for a lock until `interrupted` resolves. `EINTR` means that no lock has changed: one
-    /// that the server grants before it learns of the interruption is kept, and the call succeeds.
-    pub async fn lock_until(
-        &self,
-        lock: &FsLock,
-        interrupted: impl Future<Output = ()>,
-    ) -> Answer<()> {
-        let mount = &self.mount;
-        if lock.kind == FsLockKind::Unlocked as i32 {
-            return mount.unlock(lock).await;
-        }
-        // The number that the request gets when it is polled first, just below.
-        let seq = mount.next_seq.get();
-        let asked = pin!(mount.ask(FsOp::Lock(FsLocking { lock: lock.clone(), wait: true })));
-        let cancelled = pin!(async {
-            interrupted.await;
-            while mount.ask(FsOp::Cancel(FsCancel { seq })).await.is_err() {
-                mount.cluster.sleep(CANCEL_RETRY).await;
-            }
-        });
-        if let Either::Left((reply, _)) = select(asked, cancelled).await {
-            reply?;
-            mount.granted(lock).await;
-            return Ok(());
-        }
-        mount.pending.borrow_mut().remove(&seq);
-        Err(Errno(EINTR))
-    }
-
-    /// The lock that would be in the way of another.
-    pub async fn test_lock(&self, lock: &FsLock) -> Answer<Option<FsLock>> {
-        self.mount.ask(FsOp::TestLock(lock.clone())).await.map(|reply| reply.lock)
-    }
-
-    /// All locks of one owner on a file go.
-    pub async fn unlock_all(&self, ino: u64, owner: u64, flock: bool) -> Answer<()> {
-        let has_any = {
-            let locks = self.mount.locks.borrow();
-            let own = |lock: &FsLock| (lock.ino, lock.owner, lock.flock) == (ino, owner, flock);
-            locks.of_session(0).iter().any(own)
-        };
-        if !has_any {
-            return Ok(());
-        }
-        let kind = FsLockKind::Unlocked as i32;
-        let lock = FsLock { ino, owner, start: 0, end: u64::MAX, kind, flock, pid: 0 };
-        self.mount.unlock(&lock).await
     }
 
     /// Writes everything back: what was written before this is durable then. Of what was lost,
@@ -215,17 +148,6 @@ impl Mount {
         if let Some(node) = self.nodes.borrow_mut().get_mut(ino) {
             node.opens += 1;
         }
-    }
-
-    /// Brings the kernel's cache of a file up to date for the holder of a new lock.
-    async fn granted(self: &Rc<Mount>, lock: &FsLock) {
-        self.drop_stale_pages(lock.ino).await;
-        self.refresh_size(lock.ino).await;
-    }
-
-    pub(super) async fn unlock(self: &Rc<Mount>, lock: &FsLock) -> Answer<()> {
-        let lock = FsLock { kind: FsLockKind::Unlocked as i32, ..lock.clone() };
-        self.ask(FsOp::Lock(FsLocking { lock, wait: false })).await.map(drop)
     }
 
     /// Holds an inode at least at a level, and to be written up to `limit`, as long as the answer

@@ -44,6 +44,13 @@ pub(super) struct Pending {
     slot: Rc<Slot>,
 }
 
+impl Pending {
+    /// Whether its caller has stopped waiting.
+    pub(super) fn is_abandoned(&self) -> bool {
+        self.slot.abandoned.get()
+    }
+}
+
 #[derive(Default)]
 struct Slot {
     answer: RefCell<Option<(Answer<FsReply>, Option<Use>)>>,
@@ -90,8 +97,8 @@ impl Drop for Asked<'_> {
         }
         self.slot.abandoned.set(true);
         let op = self.mount.pending.borrow().get(&self.seq).map(|pending| pending.op.clone());
-        if let Some(op @ FsOp::Lock(_)) = op {
-            self.mount.start(Work::Cancel { seq: self.seq, op });
+        if let Some(FsOp::Lock(_)) = op {
+            self.mount.start(Work::Cancel { seq: self.seq });
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::{Answer, Mount};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use nacre_wire::messages::{FsCancel, FsHold, FsLost, FsOp};
+use nacre_wire::messages::{FsHold, FsLost};
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -31,7 +31,7 @@ pub(super) enum Work {
     /// Logs a loss and reports it to the server.
     ReportLoss(FsLost),
     /// Whoever asked is gone: nothing of it may stay.
-    Cancel { seq: u64, op: FsOp },
+    Cancel { seq: u64 },
 }
 
 type Running = Pin<Box<dyn Future<Output = ()>>>;
@@ -120,16 +120,7 @@ impl Mount {
             Work::Settle(ino) => self.settle(ino).await,
             Work::Forget(ino) => self.forget(ino).await,
             Work::ReportLoss(lost) => self.report_loss(lost).await,
-            Work::Cancel { seq, op } => self.cancel_lock(seq, op).await,
+            Work::Cancel { seq } => self.cancel_lock(seq).await,
         }
-    }
-
-    /// Nobody waits for that lock any more. If it was granted all the same, it goes.
-    async fn cancel_lock(self: Rc<Mount>, seq: u64, op: FsOp) {
-        let FsOp::Lock(locking) = op else { return };
-        if self.ask(FsOp::Cancel(FsCancel { seq })).await.is_err() {
-            let _ = self.unlock(&locking.lock).await;
-        }
-        self.pending.borrow_mut().remove(&seq);
     }
 }

@@ -17,7 +17,7 @@ use nacre_fuse::protocol::{
 use nacre_fuse::{Answer, Features, FileSystem};
 use nacre_wire::errno::{ENODATA, ENOENT, ESTALE};
 use nacre_wire::messages::{FsInode, FsLock, FsLockKind};
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
 
 /// `.` and `..` stand before all names.
@@ -48,24 +48,13 @@ pub struct Served {
     space: Space,
     /// Inodes and threads of the latest requests to clear setuid, newest first.
     unprivileged: RefCell<VecDeque<(u64, u32)>>,
-    /// Some of those requests were forgotten, so every user but root counts as unprivileged.
-    has_overflowed: Cell<bool>,
 }
 
 impl Served {
     /// Serves a mount from its first session with the metadata server; `resume` brings later ones.
     pub fn new(files: Files) -> Served {
-        let (open_files, losses, directories, space, unprivileged, has_overflowed) =
-            Default::default();
-        Served {
-            files: RefCell::new(files),
-            open_files,
-            losses,
-            directories,
-            space,
-            unprivileged,
-            has_overflowed,
-        }
+        let (open_files, losses, directories, space, unprivileged) = Default::default();
+        Served { files: RefCell::new(files), open_files, losses, directories, space, unprivileged }
     }
 
     /// Goes on with a new session after the last was lost. Files that are open answer `EIO` until
@@ -253,16 +242,16 @@ impl FileSystem for Served {
         };
         // The kernel sends an empty request before fallocate(2) by an unprivileged user, to have
         // setuid cleared. Any user can also send one with chown(path, -1, -1), so it only counts
-        // once the fallocate follows.
+        // once the fallocate follows. It matters only for a root without CAP_FSETID: the kernel
+        // goes by the mode that it saw last, so other users' fallocate always clears the bits.
         let is_empty = set
             == SetAttributes {
                 handle: set.handle,
                 changed: set.changed,
                 ..SetAttributes::default()
             };
-        if is_empty {
+        if is_empty && caller.uid == 0 {
             let mut callers = self.unprivileged.borrow_mut();
-            self.has_overflowed.set(self.has_overflowed.get() || callers.len() >= UNPRIVILEGED_MAX);
             callers.truncate(UNPRIVILEGED_MAX - 1);
             callers.push_front((node, caller.pid));
         }
@@ -582,7 +571,7 @@ impl FileSystem for Served {
         let end = offset.checked_add(length).ok_or(Errno::FBIG)?;
         let asked = self.unprivileged.borrow().iter().position(|&one| one == (node, caller.pid));
         let asked = asked.and_then(|at| self.unprivileged.borrow_mut().remove(at));
-        if asked.is_some() || self.has_overflowed.get() && caller.uid != 0 {
+        if asked.is_some() || caller.uid != 0 {
             self.drop_rights(&files.attributes(node).await.map_err(errno)?, true).await?;
         }
         let keeps_size = mode & KEEP_SIZE != 0;

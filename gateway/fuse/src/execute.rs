@@ -127,6 +127,8 @@ pub(crate) async fn execute<F: FileSystem>(
                 true => files.wait_for_lock(node, handle, lock, interrupted).await?,
                 false => files.set_lock(node, handle, lock, false).await?,
             }
+            // Again, because another thread may have closed the descriptor during the wait.
+            locks.taken(node, marked, &lock);
             Bytes::new()
         }
         Operation::Allocate { handle, offset, length, mode } => {

@@ -1,0 +1,128 @@
+//! Requests for file locks.
+//!
+//! A grant can cross the cancellation of its request. It is then kept, never undone: the lock
+//! belongs to an owner that other threads or processes may share and rely on. Closing the file
+//! releases it.
+
+use super::{Answer, Errno, FileSystem, Mount};
+use futures_util::future::{Either, select};
+use nacre_wire::errno::EAGAIN;
+use nacre_wire::messages::{FsCancel, FsLock, FsLockKind, FsLocking, FsOp};
+use std::future::poll_fn;
+use std::pin::pin;
+use std::rc::Rc;
+use std::task::Poll;
+use std::time::Duration;
+
+/// No server replies with it.
+const EINTR: u32 = 4;
+/// Between requests to cancel a lock request that is neither waiting at the server nor answered.
+const CANCEL_RETRY: Duration = Duration::from_millis(100);
+
+fn owner_of(lock: &FsLock) -> (u64, u64, bool) {
+    (lock.ino, lock.owner, lock.flock)
+}
+
+impl FileSystem {
+    /// Takes, changes or gives up a lock. `EAGAIN` where it is another's and `wait` is not set.
+    pub async fn lock(&self, lock: &FsLock, wait: bool) -> Answer<()> {
+        if lock.kind == FsLockKind::Unlocked as i32 {
+            return self.mount.unlock(lock).await;
+        }
+        let locking = FsLocking { lock: lock.clone(), wait };
+        self.mount.ask(FsOp::Lock(locking)).await?;
+        self.mount.granted(lock).await;
+        Ok(())
+    }
+
+    /// Waits for a lock until `interrupted` resolves. `EINTR` means that no lock has changed: one
+    /// that the server grants before it learns of the interruption is kept, and the call succeeds.
+    pub async fn lock_until(
+        &self,
+        lock: &FsLock,
+        interrupted: impl Future<Output = ()>,
+    ) -> Answer<()> {
+        let mount = &self.mount;
+        if lock.kind == FsLockKind::Unlocked as i32 {
+            return mount.unlock(lock).await;
+        }
+        // flock(2) gives up a shared lock before it waits, so two upgrades do not deadlock.
+        if lock.flock && mount.has_locks(lock) {
+            match self.lock(lock, false).await {
+                Err(Errno(EAGAIN)) => mount.unlock(lock).await?,
+                result => return result,
+            }
+        }
+        // The number that the request gets when it is polled first, just below.
+        let seq = mount.next_seq.get();
+        let asked = pin!(mount.ask(FsOp::Lock(FsLocking { lock: lock.clone(), wait: true })));
+        let cancelled = pin!(async {
+            interrupted.await;
+            while mount.ask(FsOp::Cancel(FsCancel { seq })).await.is_err() {
+                mount.cluster.sleep(CANCEL_RETRY).await;
+            }
+        });
+        if let Either::Left((reply, _)) = select(asked, cancelled).await {
+            reply?;
+            mount.granted(lock).await;
+            return Ok(());
+        }
+        mount.pending.borrow_mut().remove(&seq);
+        Err(Errno(EINTR))
+    }
+
+    /// The lock that would be in the way of another.
+    pub async fn test_lock(&self, lock: &FsLock) -> Answer<Option<FsLock>> {
+        self.mount.ask(FsOp::TestLock(lock.clone())).await.map(|reply| reply.lock)
+    }
+
+    /// All locks of one owner on a file go.
+    pub async fn unlock_all(&self, ino: u64, owner: u64, flock: bool) -> Answer<()> {
+        let kind = FsLockKind::Unlocked as i32;
+        let lock = FsLock { ino, owner, start: 0, end: u64::MAX, kind, flock, pid: 0 };
+        self.mount.until_cancelled(&lock).await;
+        if self.mount.has_locks(&lock) { self.mount.unlock(&lock).await } else { Ok(()) }
+    }
+}
+
+impl Mount {
+    /// Brings the kernel's cache of a file up to date for the holder of a new lock.
+    async fn granted(self: &Rc<Mount>, lock: &FsLock) {
+        self.drop_stale_pages(lock.ino).await;
+        self.refresh_size(lock.ino).await;
+    }
+
+    async fn unlock(self: &Rc<Mount>, lock: &FsLock) -> Answer<()> {
+        self.until_cancelled(lock).await;
+        let lock = FsLock { kind: FsLockKind::Unlocked as i32, ..lock.clone() };
+        self.ask(FsOp::Lock(FsLocking { lock, wait: false })).await.map(drop)
+    }
+
+    /// Whether the lock's owner has any lock on its file.
+    fn has_locks(&self, lock: &FsLock) -> bool {
+        self.locks.borrow().of_session(0).iter().any(|held| owner_of(held) == owner_of(lock))
+    }
+
+    /// Waits until no request of the lock's owner is left whose caller has been killed.
+    async fn until_cancelled(&self, lock: &FsLock) {
+        poll_fn(|cx| {
+            let is_own = |op: &FsOp| matches!(op, FsOp::Lock(asked) if owner_of(&asked.lock) == owner_of(lock));
+            if !self.pending.borrow().values().any(|one| one.is_abandoned() && is_own(&one.op)) {
+                return Poll::Ready(());
+            }
+            self.waiters.borrow_mut().push(cx.waker().clone());
+            Poll::Pending
+        })
+        .await;
+    }
+
+    /// Ends the request of a caller that has been killed, unless the server answers it first.
+    pub(super) async fn cancel_lock(self: &Rc<Mount>, seq: u64) {
+        let is_open = || self.pending.borrow().contains_key(&seq);
+        while is_open() && self.ask(FsOp::Cancel(FsCancel { seq })).await.is_err() && is_open() {
+            self.cluster.sleep(CANCEL_RETRY).await;
+        }
+        self.pending.borrow_mut().remove(&seq);
+        self.wake_all();
+    }
+}
