@@ -14,7 +14,7 @@ use nacre_fuse::protocol::{
     PUNCH_HOLE, Place, RENAME_WHITEOUT, SeekTo, SetAttributes, SetTime, SetXattr, Stat, Statfs,
     Write, XattrMode, ZERO_RANGE,
 };
-use nacre_fuse::{Answer, Features, FileSystem};
+use nacre_fuse::{Answer, Features, FileSystem, lacks_fsetid};
 use nacre_wire::errno::{ENODATA, ENOENT, ESTALE};
 use nacre_wire::messages::{FsInode, FsLock, FsLockKind};
 use std::cell::RefCell;
@@ -242,15 +242,14 @@ impl FileSystem for Served {
         };
         // The kernel sends an empty request before fallocate(2) by an unprivileged user, to have
         // setuid cleared. Any user can also send one with chown(path, -1, -1), so it only counts
-        // once the fallocate follows. It matters only for a root without CAP_FSETID: the kernel
-        // goes by the mode that it saw last, so other users' fallocate always clears the bits.
+        // once the fallocate follows.
         let is_empty = set
             == SetAttributes {
                 handle: set.handle,
                 changed: set.changed,
                 ..SetAttributes::default()
             };
-        if is_empty && caller.uid == 0 {
+        if is_empty {
             let mut callers = self.unprivileged.borrow_mut();
             callers.truncate(UNPRIVILEGED_MAX - 1);
             callers.push_front((node, caller.pid));
@@ -571,14 +570,16 @@ impl FileSystem for Served {
         let end = offset.checked_add(length).ok_or(Errno::FBIG)?;
         let asked = self.unprivileged.borrow().iter().position(|&one| one == (node, caller.pid));
         let asked = asked.and_then(|at| self.unprivileged.borrow_mut().remove(at));
-        if asked.is_some() || caller.uid != 0 {
-            self.drop_rights(&files.attributes(node).await.map_err(errno)?, true).await?;
+        let inode = files.attributes(node).await.map_err(errno)?;
+        // The kernel does not ask if another machine has set the bits since it last saw the mode.
+        let has_set_id = without_set_id(inode.mode) != inode.mode;
+        if asked.is_some() || has_set_id && lacks_fsetid(caller.pid) {
+            self.drop_rights(&inode, true).await?;
         }
         let keeps_size = mode & KEEP_SIZE != 0;
         match mode & !KEEP_SIZE {
             // Nothing is set aside, but what cannot fit now is refused.
             0 => {
-                let inode = files.attributes(node).await.map_err(errno)?;
                 let needed = length.saturating_sub(inode.size.saturating_sub(offset));
                 if end > layout::FILE_BYTES_MAX {
                     return Err(Errno::FBIG);
