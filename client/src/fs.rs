@@ -37,6 +37,7 @@ mod xattr;
 pub use content::Content;
 pub use data::{WriteMode, WriteSource};
 pub use link::{Link, Service};
+pub use locking::Releasing;
 pub use names::{Changes, Entry, NewNode, When};
 
 use crate::{Cluster, ErrorCode, OpError, Pool, Result};
@@ -131,6 +132,8 @@ struct Mount {
     dirty_bytes: Cell<usize>,
     pages: RefCell<Option<Rc<dyn PageCache>>>,
     pins: RefCell<Pins>,
+    /// Inodes and lock owners with a [`Releasing`], and how many each has.
+    releasing: RefCell<BTreeMap<(u64, u64), u32>>,
     /// Files whose times were changed without the server.
     local_times: RefCell<BTreeSet<u64>>,
 }
@@ -176,6 +179,7 @@ impl FileSystem {
             dirty_bytes: Cell::new(0),
             pages: RefCell::default(),
             pins: RefCell::default(),
+            releasing: RefCell::default(),
             local_times: RefCell::default(),
         };
         Ok(FileSystem { mount: Rc::new(mount) })

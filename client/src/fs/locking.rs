@@ -4,10 +4,12 @@
 //! belongs to an owner that other threads or processes may share and rely on. Closing the file
 //! releases it.
 
+use super::locks::Locks;
 use super::{Answer, Errno, FileSystem, Mount};
 use futures_util::future::{Either, select};
 use nacre_wire::errno::EAGAIN;
 use nacre_wire::messages::{FsCancel, FsLock, FsLockKind, FsLocking, FsOp};
+use std::collections::btree_map::Entry;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
@@ -23,12 +25,44 @@ fn owner_of(lock: &FsLock) -> (u64, u64, bool) {
     (lock.ino, lock.owner, lock.flock)
 }
 
+/// While it exists, an owner's new lock requests on a file wait. The kernel reuses the numbers of
+/// owners, so a late release would otherwise take the lock of the next one.
+pub struct Releasing {
+    mount: Rc<Mount>,
+    key: (u64, u64),
+}
+
+impl Releasing {
+    fn begin(mount: &Rc<Mount>, ino: u64, owner: u64) -> Releasing {
+        *mount.releasing.borrow_mut().entry((ino, owner)).or_default() += 1;
+        Releasing { mount: mount.clone(), key: (ino, owner) }
+    }
+}
+
+impl Drop for Releasing {
+    fn drop(&mut self) {
+        if let Entry::Occupied(mut count) = self.mount.releasing.borrow_mut().entry(self.key) {
+            *count.get_mut() -= 1;
+            if *count.get() == 0 {
+                count.remove();
+            }
+        }
+        self.mount.wake_all();
+    }
+}
+
 impl FileSystem {
+    /// For a caller that will call [`unlock_all`](Self::unlock_all) after other work.
+    pub fn begin_release(&self, ino: u64, owner: u64) -> Releasing {
+        Releasing::begin(&self.mount, ino, owner)
+    }
+
     /// Takes, changes or gives up a lock. `EAGAIN` where it is another's and `wait` is not set.
     pub async fn lock(&self, lock: &FsLock, wait: bool) -> Answer<()> {
         if lock.kind == FsLockKind::Unlocked as i32 {
             return self.mount.unlock(lock).await;
         }
+        self.mount.until_released(lock).await;
         let locking = FsLocking { lock: lock.clone(), wait };
         self.mount.ask(FsOp::Lock(locking)).await?;
         self.mount.granted(lock).await;
@@ -46,11 +80,17 @@ impl FileSystem {
         if lock.kind == FsLockKind::Unlocked as i32 {
             return mount.unlock(lock).await;
         }
+        mount.until_released(lock).await;
         // flock(2) gives up a shared lock before it waits, so two upgrades do not deadlock.
         if lock.flock && mount.has_locks(lock) {
-            match self.lock(lock, false).await {
+            let _alone = self.begin_release(lock.ino, lock.owner);
+            match mount.ask(FsOp::Lock(FsLocking { lock: lock.clone(), wait: false })).await {
+                Ok(_) => {
+                    mount.granted(lock).await;
+                    return Ok(());
+                }
                 Err(Errno(EAGAIN)) => mount.unlock(lock).await?,
-                result => return result,
+                Err(errno) => return Err(errno),
             }
         }
         // The number that the request gets when it is polled first, just below.
@@ -80,6 +120,7 @@ impl FileSystem {
     pub async fn unlock_all(&self, ino: u64, owner: u64, flock: bool) -> Answer<()> {
         let kind = FsLockKind::Unlocked as i32;
         let lock = FsLock { ino, owner, start: 0, end: u64::MAX, kind, flock, pid: 0 };
+        let _releasing = self.begin_release(ino, owner);
         self.mount.until_cancelled(&lock).await;
         if self.mount.has_locks(&lock) { self.mount.unlock(&lock).await } else { Ok(()) }
     }
@@ -93,6 +134,7 @@ impl Mount {
     }
 
     async fn unlock(self: &Rc<Mount>, lock: &FsLock) -> Answer<()> {
+        let _releasing = Releasing::begin(self, lock.ino, lock.owner);
         self.until_cancelled(lock).await;
         let lock = FsLock { kind: FsLockKind::Unlocked as i32, ..lock.clone() };
         self.ask(FsOp::Lock(FsLocking { lock, wait: false })).await.map(drop)
@@ -105,15 +147,45 @@ impl Mount {
 
     /// Waits until no request of the lock's owner is left whose caller has been killed.
     async fn until_cancelled(&self, lock: &FsLock) {
+        let is_own =
+            |op: &FsOp| matches!(op, FsOp::Lock(asked) if owner_of(&asked.lock) == owner_of(lock));
+        let is_open =
+            || self.pending.borrow().values().any(|one| one.is_abandoned() && is_own(&one.op));
+        self.wait_while(is_open).await;
+    }
+
+    async fn until_released(&self, lock: &FsLock) {
+        self.wait_while(|| self.releasing.borrow().contains_key(&(lock.ino, lock.owner))).await;
+    }
+
+    async fn wait_while(&self, holds: impl Fn() -> bool) {
         poll_fn(|cx| {
-            let is_own = |op: &FsOp| matches!(op, FsOp::Lock(asked) if owner_of(&asked.lock) == owner_of(lock));
-            if !self.pending.borrow().values().any(|one| one.is_abandoned() && is_own(&one.op)) {
+            if !holds() {
                 return Poll::Ready(());
             }
             self.waiters.borrow_mut().push(cx.waker().clone());
             Poll::Pending
         })
         .await;
+    }
+
+    /// The locks to claim from a new server. The last one may have carried out the unlocks and
+    /// downgrades that have no reply yet, and granted those ranges to other clients.
+    pub(super) fn locks_to_claim(&self) -> Vec<FsLock> {
+        let mut claims = Locks::default();
+        self.locks.borrow().held().for_each(|(_, lock)| claims.put(0, lock));
+        for pending in self.pending.borrow().values() {
+            let FsOp::Lock(FsLocking { lock, .. }) = &pending.op else { continue };
+            let covers = |held: &FsLock| {
+                owner_of(held) == owner_of(lock) && held.start <= lock.start && lock.end <= held.end
+            };
+            let is_downgrade =
+                lock.kind == FsLockKind::Read as i32 && claims.held().any(|(_, held)| covers(held));
+            if is_downgrade || lock.kind == FsLockKind::Unlocked as i32 {
+                claims.put(0, lock);
+            }
+        }
+        claims.of_session(0)
     }
 
     /// Ends the request of a caller that has been killed, unless the server answers it first.

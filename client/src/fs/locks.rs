@@ -115,7 +115,7 @@ impl Locks {
     }
 
     /// Replaces what the owner has of the range.
-    fn put(&mut self, session: u64, lock: &FsLock) {
+    pub(super) fn put(&mut self, session: u64, lock: &FsLock) {
         let own = owner(session, lock);
         let held = self.held.remove(&lock.ino).unwrap_or_default();
         let mut kept = Vec::with_capacity(held.len() + 2);
@@ -155,6 +155,8 @@ impl Locks {
             let (request, lock) = self.waiting.remove(at);
             self.put(request.0, &lock);
             granted.push(request);
+            // It may have replaced a write lock for which an earlier request waits.
+            at = 0;
         }
         granted
     }
@@ -258,5 +260,17 @@ mod tests {
         assert_eq!(locks.end_session(1), [9]);
         assert_eq!(locks.grant(9), [(3, 1)]);
         assert!(!locks.cancel((3, 1)));
+    }
+
+    #[test]
+    fn a_granted_downgrade_wakes_an_earlier_waiter() {
+        use FsLockKind::{Read, Unlocked, Write};
+        let mut locks = Locks::default();
+        assert_eq!(locks.set((1, 1), &lock(0, Write, 0, 10), true), Ok(()));
+        assert_eq!(locks.set((2, 1), &lock(0, Write, 11, 20), true), Ok(()));
+        assert_eq!(locks.set((3, 1), &lock(0, Read, 0, 10), true), Err(Refused::Waits));
+        assert_eq!(locks.set((1, 2), &lock(0, Read, 0, 20), true), Err(Refused::Waits));
+        assert_eq!(locks.set((2, 2), &lock(0, Unlocked, 0, 99), true), Ok(()));
+        assert_eq!(locks.grant(9), [(1, 2), (3, 1)]);
     }
 }

@@ -283,7 +283,8 @@ impl Mount {
             }
             // Also if its caller has been killed: closing the file then releases it.
             FsOp::Lock(locking) if reply.errno == 0 => {
-                let _ = self.locks.borrow_mut().set((0, 0), &locking.lock, false);
+                // Unchecked: the reply to another owner's unlock may still be on its way.
+                self.locks.borrow_mut().put(0, &locking.lock);
             }
             // Others wait for this reply instead of asking too, also if it is an error.
             FsOp::Hold(want) => {

@@ -317,7 +317,7 @@ impl Mount {
             Some(FsSeen { inode, hold: node.hold as i32, grant: 0 })
         };
         let held = self.nodes.borrow_mut().iter_mut().filter_map(held).collect();
-        let locks = self.locks.borrow().of_session(0);
+        let locks = self.locks_to_claim();
         let again = self.was_attached.get();
         let redo = self.early.borrow().kept().cloned().collect();
         FsAttach { fs: self.fs, run, held, locks, place: self.place.clone(), again, redo }
@@ -389,6 +389,10 @@ impl Mount {
         self.early.borrow_mut().answered(seq, &op, &reply);
         let used = self.learn(&op, &reply);
         if slot.abandoned.get() {
+            // The cancelled request gets no reply, and a second cancellation would not find it.
+            if let (FsOp::Cancel(cancel), 0) = (&op, reply.errno) {
+                self.pending.borrow_mut().remove(&cancel.seq);
+            }
             return;
         }
         *slot.answer.borrow_mut() = Some((Ok(reply), used));

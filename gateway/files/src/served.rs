@@ -14,11 +14,11 @@ use nacre_fuse::protocol::{
     PUNCH_HOLE, Place, RENAME_WHITEOUT, SeekTo, SetAttributes, SetTime, SetXattr, Stat, Statfs,
     Write, XattrMode, ZERO_RANGE,
 };
-use nacre_fuse::{Answer, Features, FileSystem, lacks_fsetid};
+use nacre_fuse::{Answer, Features, FileSystem, has_fsetid};
 use nacre_wire::errno::{ENODATA, ENOENT, ESTALE};
 use nacre_wire::messages::{FsInode, FsLock, FsLockKind};
 use std::cell::RefCell;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
 /// `.` and `..` stand before all names.
 const DOT: u64 = 1;
@@ -34,8 +34,6 @@ const O_DSYNC: u32 = 0o10_000;
 const O_SYNC_METADATA: u32 = 0o4_000_000;
 /// Rights of files that have more than mode bits: a write takes them away.
 const CAPABILITY: &[u8] = b"security.capability";
-/// Requests to clear setuid that are remembered until their fallocate(2) arrives.
-const UNPRIVILEGED_MAX: usize = 1024;
 const PAGE_BYTES: u64 = 4096;
 
 /// A file system, served to one mount.
@@ -46,15 +44,13 @@ pub struct Served {
     losses: RefCell<BTreeSet<u64>>,
     directories: Directories,
     space: Space,
-    /// Inodes and threads of the latest requests to clear setuid, newest first.
-    unprivileged: RefCell<VecDeque<(u64, u32)>>,
 }
 
 impl Served {
     /// Serves a mount from its first session with the metadata server; `resume` brings later ones.
     pub fn new(files: Files) -> Served {
-        let (open_files, losses, directories, space, unprivileged) = Default::default();
-        Served { files: RefCell::new(files), open_files, losses, directories, space, unprivileged }
+        let (open_files, losses, directories, space) = Default::default();
+        Served { files: RefCell::new(files), open_files, losses, directories, space }
     }
 
     /// Goes on with a new session after the last was lost. Files that are open answer `EIO` until
@@ -219,7 +215,7 @@ impl FileSystem for Served {
         Ok(stat(&inode, allocated))
     }
 
-    async fn set_attributes(&self, caller: Caller, node: u64, set: SetAttributes) -> Answer<Stat> {
+    async fn set_attributes(&self, _: Caller, node: u64, set: SetAttributes) -> Answer<Stat> {
         let mut inode: Option<FsInode> = None;
         if let Some(size) = set.size {
             let files = set.handle.map_or_else(|| Ok(self.files()), |open| self.files_of(open))?;
@@ -240,20 +236,6 @@ impl FileSystem for Served {
             atime: set.accessed.map(when),
             mtime: set.modified.map(when),
         };
-        // The kernel sends an empty request before fallocate(2) by an unprivileged user, to have
-        // setuid cleared. Any user can also send one with chown(path, -1, -1), so it only counts
-        // once the fallocate follows.
-        let is_empty = set
-            == SetAttributes {
-                handle: set.handle,
-                changed: set.changed,
-                ..SetAttributes::default()
-            };
-        if is_empty {
-            let mut callers = self.unprivileged.borrow_mut();
-            callers.truncate(UNPRIVILEGED_MAX - 1);
-            callers.push_front((node, caller.pid));
-        }
         if set.uid.is_some() || set.gid.is_some() {
             let before = self.files().attributes(node).await.map_err(errno)?;
             if !layout::is_directory(&before) {
@@ -362,7 +344,8 @@ impl FileSystem for Served {
         let file = OpenFile::new(files.clone(), inode.ino, flags);
         // Another machine may have made it just now, and the kernel has not judged who may open it.
         // `ESTALE` has the kernel look the name up again.
-        if !layout::is_file(&inode) || caller.uid != 0 && caller.uid != inode.uid {
+        let is_as_asked = caller.uid == inode.uid && (inode.mode ^ (mode & !umask)) & 0o777 == 0;
+        if !layout::is_file(&inode) || !exclusive && !is_as_asked {
             return Err(errno(FsErrno(ESTALE)));
         }
         if flags & O_TRUNC != 0 && inode.size > 0 {
@@ -432,6 +415,7 @@ impl FileSystem for Served {
 
     async fn flush_by(&self, thread: u32, node: u64, handle: u64, lock_owner: u64) -> Answer<()> {
         let file = self.open_files.get(handle)?;
+        let _releasing = file.files.begin_release(node, lock_owner);
         let flushed = file.flush(thread).await;
         flushed.and(file.files.unlock_all(node, lock_owner, false).await.map_err(errno))
     }
@@ -568,14 +552,11 @@ impl FileSystem for Served {
     ) -> Answer<()> {
         let files = self.files_of(handle)?;
         let end = offset.checked_add(length).ok_or(Errno::FBIG)?;
-        let asked = self.unprivileged.borrow().iter().position(|&one| one == (node, caller.pid));
-        let asked = asked.and_then(|at| self.unprivileged.borrow_mut().remove(at));
         let inode = files.attributes(node).await.map_err(errno)?;
-        // The kernel does not ask if another machine has set the bits since it last saw the mode.
+        // The kernel's own request to clear the bits goes by the mode that it saw last, and cannot
+        // be told from chown(path, -1, -1).
         let has_set_id = without_set_id(inode.mode) != inode.mode;
-        if asked.is_some() || has_set_id && lacks_fsetid(caller.pid) {
-            self.drop_rights(&inode, true).await?;
-        }
+        self.drop_rights(&inode, has_set_id && !has_fsetid(caller.pid)).await?;
         let keeps_size = mode & KEEP_SIZE != 0;
         match mode & !KEEP_SIZE {
             // Nothing is set aside, but what cannot fit now is refused.

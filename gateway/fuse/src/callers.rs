@@ -34,26 +34,26 @@ pub(crate) fn fate(pid: u32) -> Fate {
 /// Whether the thread `pid` is known not to have `CAP_SYS_ADMIN`.
 pub(crate) fn lacks_sys_admin(pid: u32) -> bool {
     const CAP_SYS_ADMIN: u64 = 1 << 21;
-    lacks(pid, CAP_SYS_ADMIN)
+    capabilities(pid).is_some_and(|capabilities| capabilities & CAP_SYS_ADMIN == 0)
 }
 
-/// Whether the [thread](crate::protocol::Caller::pid) is known not to have `CAP_FSETID`, so that
-/// its changes to a file clear the setuid and setgid bits.
-pub fn lacks_fsetid(pid: u32) -> bool {
+/// Whether the [thread](crate::protocol::Caller::pid) is known to have `CAP_FSETID`, so that its
+/// changes to a file keep the setuid and setgid bits.
+pub fn has_fsetid(pid: u32) -> bool {
     const CAP_FSETID: u64 = 1 << 4;
-    lacks(pid, CAP_FSETID)
+    capabilities(pid).is_some_and(|capabilities| capabilities & CAP_FSETID != 0)
 }
 
-fn lacks(pid: u32, capability: u64) -> bool {
+/// The effective capabilities of a thread in this process's user namespace.
+fn capabilities(pid: u32) -> Option<u64> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     // Any user has all capabilities in a user namespace that they have created.
     let users = |process: &str| fs::read_link(format!("/proc/{process}/ns/user")).ok();
-    if users(&pid.to_string()).is_some_and(|theirs| Some(theirs) != users("self")) {
-        return true;
+    if users(&pid.to_string()) != users("self") {
+        return Some(0);
     }
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    let effective = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
-    let effective = effective.and_then(|digits| u64::from_str_radix(digits.trim(), 16).ok());
-    effective.is_some_and(|capabilities| capabilities & capability == 0)
+    let digits = status.lines().find_map(|line| line.strip_prefix("CapEff:"))?;
+    u64::from_str_radix(digits.trim(), 16).ok()
 }
 
 fn read(status: &str) -> Fate {
