@@ -290,6 +290,15 @@ for _ in range(20):
     os.waitpid(pid, 0)
     assert not is_free(flock), 'a killed child took the lock along'
 
+for turn in range(60):
+    pid = child(lambda: flock(opened(2), LOCK_EX))
+    time.sleep(0.03)
+    flock(shared, fcntl.LOCK_UN)
+    time.sleep(turn % 20 / 10000)
+    os.kill(pid, 9)
+    os.waitpid(pid, 0)
+    flock(shared, LOCK_EX)
+
 second = opened(2)
 flock(shared, LOCK_SH)
 flock(second, LOCK_SH)

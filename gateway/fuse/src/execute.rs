@@ -77,6 +77,7 @@ pub(crate) async fn execute<F: FileSystem>(
             done(files.flush_by(caller.pid, node, handle, lock_owner).await?)
         }
         Operation::Release { handle, flock_owner } => {
+            let flock_owner = flock_owner.or(locks.take_flock_owner(marked));
             let mut unlocked = Ok(());
             for lock in locks.released(node, marked) {
                 unlocked = unlocked.and(files.set_lock(node, handle, lock, false).await);

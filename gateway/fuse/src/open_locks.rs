@@ -20,6 +20,8 @@ pub(crate) struct OpenLocks {
     last_mark: Cell<u32>,
     /// By node: marked handles, and the owners of locks that were taken through them.
     owners: RefCell<HashMap<u64, Vec<(u64, u64)>>>,
+    /// By marked handle: the owner for which flock(2) was called.
+    flock_owners: RefCell<HashMap<u64, u64>>,
 }
 
 impl OpenLocks {
@@ -29,7 +31,7 @@ impl OpenLocks {
         // Files may be open that a former server has marked.
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let last_mark = Cell::new(now.as_micros() as u32);
-        OpenLocks { last_mark, owners: RefCell::default() }
+        OpenLocks { last_mark, owners: RefCell::default(), flock_owners: RefCell::default() }
     }
 
     /// Puts a new mark into the handle of a file that was just opened. `OVERFLOW` if the file
@@ -77,6 +79,9 @@ impl OpenLocks {
 
     /// `lock` was taken through that open file.
     pub fn taken(&self, node: u64, marked: u64, lock: &Lock) {
+        if lock.is_flock {
+            self.flock_owners.borrow_mut().insert(marked, lock.owner);
+        }
         if lock.is_flock || lock.kind == LockKind::Unlock {
             return;
         }
@@ -90,6 +95,12 @@ impl OpenLocks {
     /// All locks of an owner have gone, through whichever open file it took them.
     pub fn flushed(&self, node: u64, owner: u64) {
         self.retain(node, |(_, of)| of != owner);
+    }
+
+    /// Forgets an open file's owner of flock(2) locks, and returns it. Newer kernels name it in
+    /// `release` only after a call that succeeded, but a killed caller may have been granted one.
+    pub fn take_flock_owner(&self, marked: u64) -> Option<u64> {
+        self.flock_owners.borrow_mut().remove(&marked)
     }
 
     /// What still has to be given up when an open file is released.
