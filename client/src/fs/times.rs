@@ -3,7 +3,9 @@
 //! `tar`, `cp -p` and `rsync` set the modification time and the owner of each file before they
 //! close it. A writer reports its times anyway, so a change of nothing else needs no request.
 
+use super::work::WORK_AT_ONCE;
 use super::{Answer, Changes, Mount, When};
+use futures_util::{StreamExt as _, stream};
 use nacre_wire::messages::{FsHold, FsInode};
 use std::rc::Rc;
 
@@ -50,8 +52,9 @@ impl Mount {
     pub(super) async fn sync_local_times(self: &Rc<Mount>) -> Answer<()> {
         self.forget_reported_times();
         let files: Vec<u64> = self.local_times.borrow().iter().copied().collect();
-        futures_util::future::try_join_all(files.into_iter().map(|ino| self.tell(ino))).await?;
-        Ok(())
+        // The server closes a connection on which too many requests wait.
+        let each = stream::iter(files).map(|ino| self.tell(ino)).buffer_unordered(WORK_AT_ONCE);
+        each.fold(Ok(()), |all, one| async move { all.and(one) }).await
     }
 
     pub(super) fn forget_reported_times(&self) {
