@@ -264,7 +264,7 @@ run_tests() {
     cargo build "${TEST_BUILD[@]}" --bins --tests --message-format json-render-diagnostics >"$artifacts"
     say "3/3 running the tests (after $SECONDS s)"
     "$xtask" test "$artifacts" "lints=$lints" \
-        "simulator sweep=$(printf %q "$xtask") sim --seeds ${NACRE_SIM_SEEDS:-40} --minutes 25" \
+        "simulator sweep=$(printf %q "$xtask") sim --seeds ${NACRE_SIM_SEEDS:-40} --minutes ${NACRE_SIM_MINUTES:-25}" \
         "examples in docs=cargo test --quiet --doc ${TEST_BUILD[*]}"
 }
 

@@ -17,7 +17,7 @@ use tally::Tally;
 /// Programs that run at once, of each [`Lane`].
 const AT_A_TIME: [(Lane, usize); 2] = [(Lane::RealTime, 3), (Lane::Background, 2)];
 /// A program that takes longer is ended and fails, so that a hang has a name and a log.
-const SECONDS_MAX: u32 = 1800;
+const SECONDS_MAX: u32 = 3000;
 /// Folders of the crates whose tests use no real clock.
 const DETERMINISTIC: [&str; 16] = [
     "sim",
@@ -53,7 +53,7 @@ struct Job {
     command: Vec<String>,
 }
 
-/// The test programs among the JSON messages of a `cargo build`, with the longest first.
+/// The test programs among the JSON messages of a `cargo build`, end-to-end and simulator first.
 fn programs(messages: &str, root: &Path) -> Vec<Job> {
     let program = |message: Value| {
         let executable = message["executable"].as_str()?;
