@@ -69,8 +69,9 @@ impl FileSystem {
         Ok(())
     }
 
-    /// Waits for a lock until `interrupted` resolves. `EINTR` means that no lock has changed: one
+    /// Waits for a lock until `interrupted` resolves. `EINTR` means that it was not granted: one
     /// that the server grants before it learns of the interruption is kept, and the call succeeds.
+    /// As on Linux, a `flock` upgrade gives up the shared lock before it waits.
     pub async fn lock_until(
         &self,
         lock: &FsLock,

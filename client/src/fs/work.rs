@@ -30,7 +30,7 @@ pub(super) enum Work {
     Forget(u64),
     /// Logs a loss and reports it to the server.
     ReportLoss(FsLost),
-    /// Whoever asked is gone: nothing of it may stay.
+    /// Cancels the lock request of a caller that has been killed.
     Cancel { seq: u64 },
 }
 

@@ -252,7 +252,7 @@ pub trait FileSystem: 'static {
 
     /// [`set_lock`](Self::set_lock) that waits until the caller is `interrupted` by a signal. A
     /// file system that grants locks elsewhere must find out whether it has granted this one:
-    /// after [`Errno::INTR`] the caller's locks have to be as they were.
+    /// after [`Errno::INTR`] the caller must not hold it.
     async fn wait_for_lock(
         &self,
         node: u64,
