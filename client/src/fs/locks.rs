@@ -73,6 +73,16 @@ impl Locks {
         Ok(())
     }
 
+    /// Records a lock that a session had from the previous server, even if another session has
+    /// claimed the range. That server can have granted it after an unlock whose reply was lost.
+    /// Only the clients know who is right, and the former holder repeats its unlock.
+    pub fn reclaim(&mut self, session: u64, lock: &FsLock) {
+        let has_room = self.held.get(&lock.ino).is_none_or(|held| held.len() < RANGES_MAX);
+        if matches!(self.set((session, 0), lock, false), Err(Refused::Held(_))) && has_room {
+            self.put(session, lock);
+        }
+    }
+
     /// The lock that is in the way of another.
     pub fn conflict(&self, session: u64, lock: &FsLock) -> Option<&FsLock> {
         self.conflicts(session, lock).next().map(|held| &held.lock)

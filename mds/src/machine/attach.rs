@@ -163,9 +163,12 @@ impl Mds {
         let read_only = self.sessions.get(&id).is_some_and(|session| session.read_only);
         let may_hold = |lock: &&FsLock| !read_only || lock.kind != FsLockKind::Write as i32;
         for lock in attach.locks.iter().filter(may_hold) {
-            // One that somebody else has by now is lost, as after any server that was away too
-            // long.
-            let _ = self.locks.set((id, ATTACH), lock, false);
+            if self.holds.is_absent(id) {
+                self.locks.reclaim(id, lock);
+            } else {
+                // This server knows the session's locks: a claim that conflicts is outdated.
+                let _ = self.locks.set((id, ATTACH), lock, false);
+            }
         }
         self.came_back(id);
         self.sessions.entry(id).and_modify(|session| session.wanted = false);

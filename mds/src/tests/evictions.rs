@@ -112,3 +112,27 @@ fn a_lock_outlasts_a_failover_until_its_holder_is_evicted() {
         assert_eq!(world.answer(1, cancelled), None);
     }
 }
+
+#[test]
+fn an_outdated_claim_does_not_cost_the_holder_its_lock() {
+    let mut world = World::new(6, 3);
+    let ino = make(&mut world, 0, "a").seen[1].inode.ino;
+    let lock = |kind: FsLockKind| FsLock { ino, end: 9, kind: kind as i32, ..FsLock::default() };
+    let set = |kind| FsOp::Lock(FsLocking { lock: lock(kind), wait: false });
+    assert_eq!(world.ask(1, set(FsLockKind::Write)).errno, 0);
+    // Client 0 had the lock before, and has missed the reply to its unlock.
+    for client in [0, 1] {
+        world.clients[client].silent = true;
+        world.clients[client].locks = vec![lock(FsLockKind::Write)];
+    }
+    world.crash();
+    for client in [0, 1] {
+        world.clients[client].silent = false;
+        world.attach(client);
+        run_for(&mut world, 1);
+    }
+    assert_eq!(world.ask(0, set(FsLockKind::Unlocked)).errno, 0);
+    assert_eq!(world.ask(2, set(FsLockKind::Write)).errno, EAGAIN);
+    assert_eq!(world.ask(1, set(FsLockKind::Unlocked)).errno, 0);
+    assert_eq!(world.ask(2, set(FsLockKind::Write)).errno, 0);
+}
