@@ -76,8 +76,14 @@ pub(super) fn unmount(path: &Path, lazy: bool) -> io::Result<()> {
     if lazy {
         command.arg("-z");
     }
+    command.env("LC_ALL", "C");
     let output = command.arg("--").arg(path).output().map_err(|error| missing(&error))?;
-    if output.status.success() { Ok(()) } else { Err(failed(&output.stderr)) }
+    if output.status.success() {
+        return Ok(());
+    }
+    let error = failed(&output.stderr);
+    let is_busy = output.stderr.trim_ascii_end().ends_with(b"busy");
+    Err(if is_busy { io::Error::new(io::ErrorKind::ResourceBusy, error) } else { error })
 }
 
 fn missing(error: &io::Error) -> io::Error {

@@ -239,6 +239,22 @@ fn tell_mounted() -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Waits briefly for a busy mount. Programs such as `df` and `mkfs` look at every mount, which is
+/// busy until it has answered them.
+fn unmount_when_idle(dir: &Path, how: Unmount) -> std::io::Result<()> {
+    const ATTEMPTS: u32 = 40;
+    const PAUSE: Duration = Duration::from_millis(50);
+    for _ in 1..ATTEMPTS {
+        match unmount(dir, how) {
+            Err(error) if error.kind() == std::io::ErrorKind::ResourceBusy => {
+                std::thread::sleep(PAUSE);
+            }
+            result => return result,
+        }
+    }
+    unmount(dir, how)
+}
+
 impl UmountArgs {
     pub fn run(self) -> anyhow::Result<()> {
         let how = match (self.lazy, self.force) {
@@ -251,7 +267,7 @@ impl UmountArgs {
             Unmount::Unused => File::open(&self.dir).and_then(|dir| dir.sync_all()),
             _ => Ok(()),
         };
-        unmount(&self.dir, how).map_err(|error| match error.kind() {
+        unmount_when_idle(&self.dir, how).map_err(|error| match error.kind() {
             std::io::ErrorKind::ResourceBusy => anyhow::anyhow!(
                 "{} is in use: close what is open in it ('fuser -m' says who), or say --lazy",
                 self.dir.display()
