@@ -77,7 +77,7 @@ pub(crate) async fn execute<F: FileSystem>(
             done(files.flush_by(caller.pid, node, handle, lock_owner).await?)
         }
         Operation::Release { handle, flock_owner } => {
-            let flock_owner = flock_owner.or(locks.take_flock_owner(marked));
+            let flock_owner = locks.take_flock_owner(node, marked, flock_owner);
             let mut unlocked = Ok(());
             for lock in locks.released(node, marked) {
                 unlocked = unlocked.and(files.set_lock(node, handle, lock, false).await);
@@ -122,8 +122,12 @@ pub(crate) async fn execute<F: FileSystem>(
             copy(&Lock::encode(files.conflicting_lock(node, handle, lock).await?))
         }
         Operation::SetLock { handle, lock, wait } => {
+            let left = locks.left_by_closed_file(node, marked, &lock);
             // First, because the caller may be killed just after the lock is granted.
             locks.taken(node, marked, &lock);
+            if let Some(unlock) = left {
+                files.set_lock(node, handle, unlock, false).await?;
+            }
             match wait {
                 true => files.wait_for_lock(node, handle, lock, interrupted).await?,
                 false => files.set_lock(node, handle, lock, false).await?,

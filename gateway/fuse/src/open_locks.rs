@@ -5,6 +5,9 @@
 //! would ever be free again. So the server remembers through which open file a lock was taken. What
 //! no `flush` has let go by the time of its `release` was the open file's own.
 //!
+//! The kernel derives such an owner from the address of the open file, which it reuses at once,
+//! while read-ahead can delay the `release`. That must not unlock for the next user of the number.
+//!
 //! For that open files need to be told apart, and a file system may call them all the same. The
 //! server marks a handle in its upper half, where the file system has nothing.
 
@@ -20,6 +23,8 @@ pub(crate) struct OpenLocks {
     last_mark: Cell<u32>,
     /// By node: marked handles, and the owners of locks that were taken through them.
     owners: RefCell<HashMap<u64, Vec<(u64, u64)>>>,
+    /// By node and owner: the marked handle through which flock(2) was called last.
+    flock_handles: RefCell<HashMap<(u64, u64), u64>>,
     /// By marked handle: the owner for which flock(2) was called.
     flock_owners: RefCell<HashMap<u64, u64>>,
 }
@@ -31,7 +36,8 @@ impl OpenLocks {
         // Files may be open that a former server has marked.
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let last_mark = Cell::new(now.as_micros() as u32);
-        OpenLocks { last_mark, owners: RefCell::default(), flock_owners: RefCell::default() }
+        let (owners, flock_handles, flock_owners) = Default::default();
+        OpenLocks { last_mark, owners, flock_handles, flock_owners }
     }
 
     /// Puts a new mark into the handle of a file that was just opened. `OVERFLOW` if the file
@@ -77,10 +83,17 @@ impl OpenLocks {
         }
     }
 
+    /// The unlock to do before `lock`, if its owner still has the flock of a file that is closed.
+    pub fn left_by_closed_file(&self, node: u64, marked: u64, lock: &Lock) -> Option<Lock> {
+        let last = *self.flock_handles.borrow().get(&(node, lock.owner))?;
+        (lock.is_flock && last != marked).then_some(Lock { kind: LockKind::Unlock, ..*lock })
+    }
+
     /// `lock` was taken through that open file.
     pub fn taken(&self, node: u64, marked: u64, lock: &Lock) {
         if lock.is_flock {
             self.flock_owners.borrow_mut().insert(marked, lock.owner);
+            self.flock_handles.borrow_mut().insert((node, lock.owner), marked);
         }
         if lock.is_flock || lock.kind == LockKind::Unlock {
             return;
@@ -97,10 +110,17 @@ impl OpenLocks {
         self.retain(node, |(_, of)| of != owner);
     }
 
-    /// Forgets an open file's owner of flock(2) locks, and returns it. Newer kernels name it in
-    /// `release` only after a call that succeeded, but a killed caller may have been granted one.
-    pub fn take_flock_owner(&self, marked: u64) -> Option<u64> {
-        self.flock_owners.borrow_mut().remove(&marked)
+    /// Forgets an open file's owner of flock(2) locks, and returns it unless a newer open file has
+    /// it. Newer kernels name it in `release` only after a call that succeeded, but a killed caller
+    /// may have been granted one.
+    pub fn take_flock_owner(&self, node: u64, marked: u64, named: Option<u64>) -> Option<u64> {
+        let owner = self.flock_owners.borrow_mut().remove(&marked).or(named)?;
+        let mut handles = self.flock_handles.borrow_mut();
+        if handles.get(&(node, owner)).is_some_and(|&last| last != marked) {
+            return None;
+        }
+        handles.remove(&(node, owner));
+        Some(owner)
     }
 
     /// What still has to be given up when an open file is released.
@@ -114,6 +134,10 @@ impl OpenLocks {
             }
             by != marked
         });
+        // What a newer open file has locked under the same number goes with that file.
+        if let Some(others) = self.owners.borrow().get(&node) {
+            locks.retain(|lock| others.iter().all(|&(_, owner)| owner != lock.owner));
+        }
         locks
     }
 
@@ -156,6 +180,24 @@ mod tests {
         locks.flushed(node, process);
         assert_eq!(locks.released(node, second), []);
         assert!(locks.owners.borrow().is_empty());
+    }
+
+    #[test]
+    fn a_late_release_leaves_the_locks_of_the_next_file_at_that_address() {
+        let (locks, node, owner) = (OpenLocks::new(), 9, 200);
+        let (closed, next) = (1 << 32, 2 << 32);
+        let flock = Lock { is_flock: true, ..lock(owner) };
+        for marked in [closed, next] {
+            let unlock = locks.left_by_closed_file(node, marked, &flock);
+            assert_eq!(unlock.map(|lock| lock.kind), (marked == next).then_some(LockKind::Unlock));
+            locks.taken(node, marked, &flock);
+            locks.taken(node, marked, &lock(owner));
+        }
+        assert_eq!(locks.take_flock_owner(node, closed, Some(owner)), None);
+        assert_eq!(locks.released(node, closed), []);
+        assert_eq!(locks.take_flock_owner(node, next, None), Some(owner));
+        assert_eq!(locks.released(node, next).len(), 1);
+        assert!(locks.flock_handles.borrow().is_empty());
     }
 
     #[test]
