@@ -12,6 +12,7 @@
 mod attributes;
 mod directories;
 mod open_files;
+mod owners;
 mod pages;
 mod served;
 mod space;

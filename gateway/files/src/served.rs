@@ -3,6 +3,7 @@
 use crate::attributes::{entry, errno, stat, when};
 use crate::directories::Directories;
 use crate::open_files::{O_APPEND, OpenFile, OpenFiles};
+use crate::owners::Owners;
 use crate::space::Space;
 use crate::xattrs;
 use bytes::Bytes;
@@ -44,13 +45,14 @@ pub struct Served {
     losses: RefCell<BTreeSet<u64>>,
     directories: Directories,
     space: Space,
+    owners: Owners,
 }
 
 impl Served {
     /// Serves a mount from its first session with the metadata server; `resume` brings later ones.
     pub fn new(files: Files) -> Served {
-        let (open_files, losses, directories, space) = Default::default();
-        Served { files: RefCell::new(files), open_files, losses, directories, space }
+        let (open_files, losses, directories, space, owners) = Default::default();
+        Served { files: RefCell::new(files), open_files, losses, directories, space, owners }
     }
 
     /// Goes on with a new session after the last was lost. Files that are open answer `EIO` until
@@ -77,13 +79,19 @@ impl Served {
         Ok(self.open_files.get(handle)?.files.clone())
     }
 
-    fn entry(&self, inode: &FsInode) -> Entry {
+    /// Notes that the kernel is given these attributes.
+    fn note_attributes(&self, inode: &FsInode) {
         self.open_files.note_attributes(inode);
+        self.owners.note(inode);
+    }
+
+    fn entry(&self, inode: &FsInode) -> Entry {
+        self.note_attributes(inode);
         entry(inode, self.files().known_allocation(inode))
     }
 
     fn stat(&self, inode: &FsInode) -> Stat {
-        self.open_files.note_attributes(inode);
+        self.note_attributes(inode);
         stat(inode, self.files().known_allocation(inode))
     }
 
@@ -198,8 +206,9 @@ impl FileSystem for Served {
         }
     }
 
-    /// Nodes are inode numbers: there is nothing to keep for the kernel.
-    fn forget(&self, _: u64, _: u64) {}
+    fn forget(&self, node: u64, _: u64) {
+        self.owners.forget(node);
+    }
 
     async fn attributes(&self, node: u64, handle: Option<u64>) -> Answer<Stat> {
         // The kernel names a handle before a read or a seek, never for stat(2).
@@ -211,11 +220,17 @@ impl FileSystem for Served {
         let files = self.files();
         let inode = files.attributes_for_cache(node).await.map_err(errno)?;
         let allocated = files.allocation(&inode).await;
-        self.open_files.note_attributes(&inode);
+        self.note_attributes(&inode);
         Ok(stat(&inode, allocated))
     }
 
-    async fn set_attributes(&self, _: Caller, node: u64, set: SetAttributes) -> Answer<Stat> {
+    async fn set_attributes(&self, by: Caller, node: u64, set: SetAttributes) -> Answer<Stat> {
+        let sets_time =
+            [set.accessed, set.modified].iter().any(|at| matches!(at, Some(SetTime::At(_))));
+        let needs_owner = sets_time || set.mode.or(set.uid).or(set.gid).is_some();
+        if needs_owner && set.size.is_none() {
+            self.owners.check(&self.files().attributes(node).await.map_err(errno)?, by.pid)?;
+        }
         let mut inode: Option<FsInode> = None;
         if let Some(size) = set.size {
             let files = set.handle.map_or_else(|| Ok(self.files()), |open| self.files_of(open))?;
@@ -251,6 +266,9 @@ impl FileSystem for Served {
             && matches!(changes, Changes { mode: None, uid: None, gid: None, atime: None, .. });
         if !only_size || inode.is_none() {
             inode = Some(self.files().change(node, changes).await.map_err(errno)?);
+        }
+        if set.uid.is_some() {
+            self.owners.forget(node);
         }
         inode.map(|inode| self.stat(&inode)).ok_or(Errno::IO)
     }

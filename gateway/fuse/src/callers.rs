@@ -44,12 +44,29 @@ pub fn has_fsetid(pid: u32) -> bool {
     capabilities(pid).is_some_and(|capabilities| capabilities & CAP_FSETID != 0)
 }
 
+/// Whether the [thread](crate::protocol::Caller::pid) runs as the user `uid`, or has a capability
+/// that lets it change other users' files. `None` if it is in another PID or user namespace.
+pub fn acts_as_owner(pid: u32, uid: u32) -> Option<bool> {
+    const CAP_CHOWN_OR_FOWNER: u64 = 1 | 1 << 3;
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let users = status.lines().find_map(|line| line.strip_prefix("Uid:"))?;
+    // The fourth is the one for file access.
+    if users.split_whitespace().nth(3)?.parse() == Ok(uid) {
+        return Some(true);
+    }
+    shares_user_namespace(pid).then_some(capabilities(pid)? & CAP_CHOWN_OR_FOWNER != 0)
+}
+
+fn shares_user_namespace(pid: u32) -> bool {
+    let users = |process: &str| fs::read_link(format!("/proc/{process}/ns/user")).ok();
+    users(&pid.to_string()) == users("self")
+}
+
 /// The effective capabilities of a thread in this process's user namespace.
 fn capabilities(pid: u32) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     // Any user has all capabilities in a user namespace that they have created.
-    let users = |process: &str| fs::read_link(format!("/proc/{process}/ns/user")).ok();
-    if users(&pid.to_string()) != users("self") {
+    if !shares_user_namespace(pid) {
         return Some(0);
     }
     let digits = status.lines().find_map(|line| line.strip_prefix("CapEff:"))?;

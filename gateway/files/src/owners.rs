@@ -1,0 +1,46 @@
+//! Checking who may change an inode's mode, owner and times.
+//!
+//! The kernel checks that against the owner that it was given last, without requesting attributes.
+//! Through a descriptor, a former owner would keep its rights after a `chown` on another machine.
+
+use nacre_fuse::protocol::Errno;
+use nacre_fuse::{Answer, acts_as_owner};
+use nacre_wire::messages::FsInode;
+use std::cell::RefCell;
+use std::collections::HashMap;
+
+#[derive(Clone, Copy)]
+struct Given {
+    uid: u32,
+    /// The kernel was given another owner before, and may have ignored the newer attributes.
+    has_changed: bool,
+}
+
+/// The owner of each inode in the kernel's cache.
+#[derive(Default)]
+pub struct Owners(RefCell<HashMap<u64, Given>>);
+
+impl Owners {
+    /// Notes that the kernel is given these attributes.
+    pub fn note(&self, inode: &FsInode) {
+        let mut all = self.0.borrow_mut();
+        let given = all.entry(inode.ino).or_insert(Given { uid: inode.uid, has_changed: false });
+        given.has_changed |= std::mem::replace(&mut given.uid, inode.uid) != inode.uid;
+    }
+
+    /// For an inode that the kernel has dropped, or whose owner it sets itself.
+    pub fn forget(&self, ino: u64) {
+        self.0.borrow_mut().remove(&ino);
+    }
+
+    /// `EPERM` if the kernel may have taken the thread `pid` for the owner, and it is not.
+    pub fn check(&self, current: &FsInode, pid: u32) -> Answer<()> {
+        let Some(given) = self.0.borrow().get(&current.ino).copied() else { return Ok(()) };
+        let is_current = given.uid == current.uid;
+        if is_current && !given.has_changed {
+            return Ok(());
+        }
+        let is_allowed = acts_as_owner(pid, current.uid).unwrap_or(is_current);
+        if is_allowed { Ok(()) } else { Err(Errno::PERM) }
+    }
+}
