@@ -76,8 +76,9 @@ fn a_full_pool_refuses_writes_and_keeps_what_it_accepted() -> anyhow::Result<()>
         let (mut file, mut accepted) = (open(&one.path("log"))?, Vec::new());
         let error = loop {
             let line = format!("{:1000}\n", accepted.len());
-            match file.write_all(line.as_bytes()) {
-                Ok(()) => accepted.extend(line.bytes()),
+            // The kernel splits a write at a page boundary, so the last one can be short.
+            match file.write(line.as_bytes()) {
+                Ok(written) => accepted.extend(&line.as_bytes()[..written]),
                 Err(error) => break error,
             }
         };
@@ -516,6 +517,80 @@ fn a_program_with_unwritten_data_can_start_commands_during_an_outage() -> anyhow
         cluster.dev("start", "osd.0")?;
         cluster.dev("start", "osd.1")?;
         Ok(file.sync_all()?)
+    })
+}
+
+#[test]
+fn umount_waits_for_a_brief_use_and_refuses_a_lasting_one() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let mount = Mounted::new(cluster, "one")?;
+        let file = open(&mount.path("file"))?;
+        says(&cluster.fails(&["fs", "umount", &mount.dir.to_string_lossy()])?, &["is in use"])?;
+        std::thread::spawn(move || {
+            std::thread::sleep(Duration::from_millis(300));
+            drop(file);
+        });
+        mount.unmount()
+    })
+}
+
+#[test]
+fn fsync_makes_the_writes_of_another_mount_durable() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        let syncer = open(&other.path("file"))?;
+        let mut writer = open(&one.path("file"))?;
+        writer.write_all(b"synced elsewhere")?;
+        syncer.sync_all()?;
+        one.kill()?;
+        assert_eq!(fs::read(other.path("file"))?, b"synced elsewhere");
+        Ok(())
+    })
+}
+
+#[test]
+fn a_read_during_a_truncation_returns_old_data_or_nothing() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let mount = Mounted::new(cluster, "one")?;
+        let script = "
+import os, sys, threading
+fd = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
+for turn in range(8):
+    for at in range(64): os.pwrite(fd, b'x' * 4096, at << 22)
+    os.fsync(fd)
+    shrink = threading.Thread(target=os.ftruncate, args=(fd, 4096))
+    shrink.start()
+    while shrink.is_alive():
+        os.posix_fadvise(fd, 1 << 22, 1 << 20, os.POSIX_FADV_DONTNEED)
+        data = os.pread(fd, 4096, 1 << 22)
+        assert data in (b'', b'x' * 4096), data[:8]";
+        python(script, &[&mount.path("file")]).map(drop)
+    })
+}
+
+#[test]
+fn a_former_owner_cannot_change_the_mode_through_a_descriptor() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        let script = "
+import os, sys
+fd = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
+os.fchown(fd, 1000, 1000)
+def may(user, change):
+    pid = os.fork()
+    if not pid:
+        os.setuid(user)
+        try: change()
+        except PermissionError: os._exit(1)
+        os._exit(0)
+    return os.waitpid(pid, 0)[1] == 0
+changes = [lambda: os.fchmod(fd, 0o666), lambda: os.utime(fd, (1, 1))]
+assert all(may(1000, change) for change in changes)
+os.chown(sys.argv[2], 2000, 2000)
+assert not any(may(1000, change) for change in changes)
+os.fstat(fd)
+assert all(may(user, change) for change in changes for user in (0, 2000))";
+        python(script, &[&one.path("file"), &other.path("file")]).map(drop)
     })
 }
 

@@ -119,6 +119,10 @@ impl FileSystem {
     /// Resolves when all that was written is durable, with the file's name; unless `data_only`, its
     /// times as well. After `ENOSPC` the data is still buffered, and a later call can succeed.
     pub async fn sync(&self, ino: u64, data_only: bool) -> Answer<()> {
+        // Another client may buffer writes. Recalling the file makes them durable.
+        if self.mount.with_node(ino, |node| node.hold == FsHold::Open) == Some(true) {
+            drop(self.mount.using(ino, FsHold::Shared, 0).await?);
+        }
         self.mount.sync(ino, data_only, 0).await
     }
 
@@ -185,8 +189,20 @@ pub(super) fn errno_of(error: &OpError) -> Errno {
 }
 
 impl Mount {
-    /// Reads a range of a file that is in use.
+    /// Reads a range of a file that is in use. Objects that a truncation removes meanwhile would
+    /// read as zeroes, so a read that overlaps one is repeated.
     pub(super) async fn read(&self, ino: u64, range: Range<u64>) -> Answer<Bytes> {
+        loop {
+            self.until(ino, |node| !node.cutting).await?;
+            let cuts = self.with_node(ino, |node| node.cuts);
+            let bytes = self.read_once(ino, range.clone()).await?;
+            if self.with_node(ino, |node| node.cuts) == cuts {
+                return Ok(bytes);
+            }
+        }
+    }
+
+    async fn read_once(&self, ino: u64, range: Range<u64>) -> Answer<Bytes> {
         let (inode, buffered) = self.prepare_read(ino, &range).await?;
         let length = range.end.min(inode.size).saturating_sub(range.start);
         if length == 0 {
@@ -373,7 +389,6 @@ impl Mount {
             node.inode.size
         };
         if size < old {
-            self.unbuffer(ino, size..u64::MAX).await?;
             self.set_cutting(ino, true);
             let cut = self.cut(ino, size, old).await;
             self.set_cutting(ino, false);
@@ -397,12 +412,14 @@ impl Mount {
     fn set_cutting(&self, ino: u64, cutting: bool) {
         if let Some(node) = self.nodes.borrow_mut().get_mut(ino) {
             node.cutting = cutting;
+            node.cuts += u64::from(cutting);
             node.changed().for_each(Waker::wake);
         }
     }
 
     /// The server learns of the new end first: should this client die in between, it cuts the rest.
     async fn cut(self: &Rc<Mount>, ino: u64, size: u64, old: u64) -> Answer<()> {
+        self.unbuffer(ino, size..u64::MAX).await?;
         let (mtime, ctime) = (Some(self.wall_ns()), self.wall_ns());
         let emptied = size == 0;
         let written = FsWritten { ino, size, mtime, ctime, clean: false, emptied };

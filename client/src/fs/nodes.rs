@@ -50,6 +50,8 @@ pub(super) struct Node {
     pub(super) made: u64,
     /// It is being made shorter: its size here is the old one until that is done.
     pub(super) cutting: bool,
+    /// How often that has begun.
+    pub(super) cuts: u64,
     /// Open files and directories.
     pub(super) opens: u32,
     /// Operations that rely on what is held: it is given back after them.
@@ -102,6 +104,7 @@ impl Node {
             names: Names::default(),
             made: 0,
             cutting: false,
+            cuts: 0,
             opens: 0,
             uses: 0,
             recalled: false,
