@@ -73,7 +73,7 @@ fn a_full_pool_refuses_writes_and_keeps_what_it_accepted() -> anyhow::Result<()>
     with_files(|cluster| {
         let (one, other) = two(cluster)?;
         set_quota(cluster, 8 * MIB)?;
-        let (mut file, mut accepted) = (open(&one.path("log"))?, Vec::new());
+        let (mut file, mut accepted) = (open(&one.path("log"))?, Vec::<u8>::new());
         let error = loop {
             let line = format!("{:1000}\n", accepted.len());
             // The kernel splits a write at a page boundary, so the last one can be short.
@@ -589,7 +589,11 @@ assert all(may(1000, change) for change in changes)
 os.chown(sys.argv[2], 2000, 2000)
 assert not any(may(1000, change) for change in changes)
 os.fstat(fd)
-assert all(may(user, change) for change in changes for user in (0, 2000))";
+assert all(may(user, change) for change in changes for user in (0, 2000))
+os.chown(sys.argv[2], 2000, 0)
+os.fstat(fd)
+os.chown(sys.argv[2], 2000, 3000)
+assert may(2000, lambda: os.fchmod(fd, 0o2755)) and os.stat(sys.argv[2]).st_mode == 0o100755";
         python(script, &[&one.path("file"), &other.path("file")]).map(drop)
     })
 }
@@ -601,6 +605,32 @@ fn sigterm_unmounts() -> anyhow::Result<()> {
         mount.signal(libc::SIGTERM)?;
         wait_for("the mount's process to end", MINUTE, || Ok(!mount.is_running()))?;
         assert_eq!(fs::metadata(&mount.dir)?.dev(), fs::metadata(cluster.path(""))?.dev());
+        Ok(())
+    })
+}
+
+#[test]
+fn a_truncation_whose_caller_is_killed_does_not_undo_a_later_write() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        let (one, other) = two(cluster)?;
+        let path = one.path("big");
+        let mut file = fs::File::options().create(true).append(true).open(&path)?;
+        file.write_all(&vec![1; 9 << 20])?;
+        file.sync_all()?;
+        let signal_osds =
+            |signal| (0..3).try_for_each(|id| cluster.signal(&format!("osd.{id}"), signal));
+        signal_osds(libc::SIGSTOP)?;
+        let mut truncate = Command::new("timeout");
+        truncate.args(["--signal=KILL", "1", "truncate", "--size=1M"]).arg(&path);
+        let is_killed = !truncate.status()?.success();
+        let append =
+            std::thread::spawn(move || file.write_all(b"x").and_then(|()| file.sync_all()));
+        std::thread::sleep(Duration::from_millis(500));
+        signal_osds(libc::SIGCONT)?;
+        append.join().expect("no panic")?;
+        let content = fs::read(other.path("big"))?;
+        assert!(is_killed && [(1 << 20) + 1, (9 << 20) + 1].contains(&content.len()));
+        assert_eq!(content.last(), Some(&b'x'));
         Ok(())
     })
 }

@@ -5,6 +5,8 @@ use super::kernel_size::QUEUE_TIME_MAX;
 use super::layout::{DATA_OBJECT_BYTES, FILE_BYTES_MAX, data_object, is_directory};
 use super::names::GONE;
 use super::nodes::Node;
+use super::pages::PAGE_BYTES;
+use super::session::Use;
 use super::times::next_ctime;
 use super::write_back::Refusal;
 use super::{Answer, Content, Errno, FileSystem, Mount};
@@ -17,6 +19,10 @@ use nacre_wire::messages::{FsHold, FsInode, FsOp, FsWritten};
 use std::ops::Range;
 use std::rc::Rc;
 use std::task::Waker;
+use std::time::Duration;
+
+/// From the reply to a truncation until its caller has run and set the kernel's size.
+const TRUNCATION_TIME: Duration = Duration::from_millis(250);
 
 /// A file with so much of it is written back at once.
 const DIRTY_BYTES_DUE: usize = DATA_OBJECT_BYTES as usize;
@@ -62,7 +68,14 @@ impl FileSystem {
     pub async fn read(&self, ino: u64, offset: u64, length: u64) -> Answer<Bytes> {
         let range = offset..offset.saturating_add(length);
         let _used = self.mount.begin_fill(ino, range.clone()).await?;
-        self.mount.read(ino, range).await
+        let was_cutting = self.mount.with_node(ino, |node| (node.cutting, node.cuts));
+        let bytes = self.mount.read(ino, range).await?;
+        let has_overlapped = self.mount.with_node(ino, |node| (false, node.cuts)) != was_cutting;
+        let missing = length - bytes.len() as u64;
+        if missing >= PAGE_BYTES || has_overlapped && missing > 0 {
+            self.mount.let_kernel_truncate(ino).await;
+        }
+        Ok(bytes)
     }
 
     /// Like [`read`](Self::read), for data that does not go into the page cache.
@@ -120,7 +133,9 @@ impl FileSystem {
     /// times as well. After `ENOSPC` the data is still buffered, and a later call can succeed.
     pub async fn sync(&self, ino: u64, data_only: bool) -> Answer<()> {
         // Another client may buffer writes. Recalling the file makes them durable.
-        if self.mount.with_node(ino, |node| node.hold == FsHold::Open) == Some(true) {
+        let may_be_elsewhere =
+            |node: &mut Node| node.hold != FsHold::Exclusive && !is_directory(&node.inode);
+        if self.mount.with_node(ino, may_be_elsewhere) == Some(true) {
             drop(self.mount.using(ino, FsHold::Shared, 0).await?);
         }
         self.mount.sync(ino, data_only, 0).await
@@ -150,15 +165,13 @@ impl FileSystem {
         if size > FILE_BYTES_MAX {
             return Err(Errno(EFBIG));
         }
-        let mount = self.mount.clone();
-        // Whoever waits may be killed: half of it would leave old data past the end.
-        self.mount.in_background(async move { mount.resize(ino, size, may_cut).await }).await
+        self.mount.resize(ino, size, may_cut).await
     }
 
     /// Makes a range read as zeroes; the file keeps its size.
     pub async fn zero(&self, ino: u64, offset: u64, length: u64) -> Answer<()> {
         let mount = &self.mount;
-        let _used = mount.using(ino, FsHold::Exclusive, 0).await?;
+        let _used = mount.using_uncut(ino, 0).await?;
         let end = offset.saturating_add(length);
         mount.unbuffer(ino, offset..end).await?;
         let inode = mount.with_node(ino, |node| mount.modified(node)).ok_or(GONE)?;
@@ -199,6 +212,18 @@ impl Mount {
             if self.with_node(ino, |node| node.cuts) == cuts {
                 return Ok(bytes);
             }
+        }
+    }
+
+    /// Delays a short read just after a truncation. Until the kernel has taken the new size, which
+    /// it does not confirm, it shows the missing part as zeroes.
+    async fn let_kernel_truncate(&self, ino: u64) {
+        let cut_at = self.with_node(ino, |node| node.cut_at).flatten();
+        let age = cut_at.map(|at| self.cluster.now().since(at));
+        if let Some(left) = age.and_then(|age| TRUNCATION_TIME.checked_sub(age))
+            && self.has_page_cache()
+        {
+            self.cluster.sleep(left).await;
         }
     }
 
@@ -288,11 +313,14 @@ impl Mount {
         loop {
             let end = offset.checked_add(data.len() as u64).filter(|&end| end <= FILE_BYTES_MAX);
             let end = end.ok_or(Errno(EFBIG))?;
-            let _used = self.using(ino, FsHold::Exclusive, if is_mapped { 0 } else { end }).await?;
+            let _used = self.using_uncut(ino, if is_mapped { 0 } else { end }).await?;
             self.until_room(ino).await?;
             let now = self.cluster.now();
             let mut nodes = self.nodes.borrow_mut();
             let node = nodes.get_mut(ino).ok_or(GONE)?;
+            if node.cutting {
+                continue;
+            }
             if mode.append && node.inode.size != offset {
                 offset = node.inode.size;
                 continue;
@@ -375,8 +403,21 @@ impl Mount {
         self.lost_since(ino, losses)
     }
 
+    /// Holds a file for a change, after any truncation. One whose caller was killed goes on
+    /// without the kernel's inode lock, and would undo later changes.
+    async fn using_uncut(self: &Rc<Mount>, ino: u64, limit: u64) -> Answer<Use> {
+        loop {
+            let used = self.using(ino, FsHold::Exclusive, limit).await?;
+            if self.with_node(ino, |node| node.cutting) != Some(true) {
+                return Ok(used);
+            }
+            drop(used);
+            self.until(ino, |node| !node.cutting).await?;
+        }
+    }
+
     async fn resize(self: &Rc<Mount>, ino: u64, size: u64, may_cut: bool) -> Answer<FsInode> {
-        let used = self.using(ino, FsHold::Exclusive, size).await?;
+        let used = self.using_uncut(ino, size).await?;
         let old = {
             let mut nodes = self.nodes.borrow_mut();
             let node = nodes.get_mut(ino).ok_or(GONE)?;
@@ -388,31 +429,39 @@ impl Mount {
             }
             node.inode.size
         };
-        if size < old {
-            self.set_cutting(ino, true);
-            let cut = self.cut(ino, size, old).await;
-            self.set_cutting(ino, false);
-            cut?;
+        if size >= old {
+            return self.set_size(ino, size, old);
         }
-        let inode = {
-            let mut nodes = self.nodes.borrow_mut();
-            let node = nodes.get_mut(ino).ok_or(GONE)?;
-            (node.inode.size, node.safe_size) = (size, size);
-            node.stored_end = node.stored_end.min(size);
-            node.pages.size.resized(size);
-            if size > old || node.allocation != Allocation::Dense {
-                node.allocation = Allocation::Unknown;
-            }
-            self.modified(node)
+        self.set_cutting(ino, true);
+        let mount = self.clone();
+        // Whoever waits may be killed: half of it would leave old data past the end.
+        let cutting = async move {
+            let cut = mount.cut(ino, size, old).await;
+            mount.set_cutting(ino, false);
+            let inode = cut.and_then(|()| mount.set_size(ino, size, old));
+            drop(used);
+            inode
         };
-        drop(used);
-        Ok(inode)
+        self.in_background(cutting).await
+    }
+
+    fn set_size(&self, ino: u64, size: u64, old: u64) -> Answer<FsInode> {
+        let mut nodes = self.nodes.borrow_mut();
+        let node = nodes.get_mut(ino).ok_or(GONE)?;
+        (node.inode.size, node.safe_size) = (size, size);
+        node.stored_end = node.stored_end.min(size);
+        node.pages.size.resized(size);
+        if size > old || node.allocation != Allocation::Dense {
+            node.allocation = Allocation::Unknown;
+        }
+        Ok(self.modified(node))
     }
 
     fn set_cutting(&self, ino: u64, cutting: bool) {
         if let Some(node) = self.nodes.borrow_mut().get_mut(ino) {
             node.cutting = cutting;
             node.cuts += u64::from(cutting);
+            node.cut_at = Some(self.cluster.now());
             node.changed().for_each(Waker::wake);
         }
     }

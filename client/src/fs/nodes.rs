@@ -52,6 +52,8 @@ pub(super) struct Node {
     pub(super) cutting: bool,
     /// How often that has begun.
     pub(super) cuts: u64,
+    /// When that last began or ended.
+    pub(super) cut_at: Option<Instant>,
     /// Open files and directories.
     pub(super) opens: u32,
     /// Operations that rely on what is held: it is given back after them.
@@ -104,6 +106,7 @@ impl Node {
             names: Names::default(),
             made: 0,
             cutting: false,
+            cut_at: None,
             cuts: 0,
             opens: 0,
             uses: 0,
