@@ -4,7 +4,7 @@
 //! Through a descriptor, a former owner would keep its rights after a `chown` on another machine.
 
 use nacre_fuse::protocol::Errno;
-use nacre_fuse::{Answer, acts_as_owner};
+use nacre_fuse::{Answer, acts_as_owner, has_fsetid, is_in_group};
 use nacre_wire::messages::FsInode;
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -14,6 +14,8 @@ struct Given {
     uid: u32,
     /// The kernel was given another owner before, and may have ignored the newer attributes.
     has_changed: bool,
+    gid: u32,
+    has_group_changed: bool,
 }
 
 /// The owner of each inode in the kernel's cache.
@@ -24,13 +26,25 @@ impl Owners {
     /// Notes that the kernel is given these attributes.
     pub fn note(&self, inode: &FsInode) {
         let mut all = self.0.borrow_mut();
-        let given = all.entry(inode.ino).or_insert(Given { uid: inode.uid, has_changed: false });
+        let first =
+            Given { uid: inode.uid, has_changed: false, gid: inode.gid, has_group_changed: false };
+        let given = all.entry(inode.ino).or_insert(first);
+        given.has_group_changed |= std::mem::replace(&mut given.gid, inode.gid) != inode.gid;
         given.has_changed |= std::mem::replace(&mut given.uid, inode.uid) != inode.uid;
     }
 
     /// For an inode that the kernel has dropped, or whose owner it sets itself.
     pub fn forget(&self, ino: u64) {
         self.0.borrow_mut().remove(&ino);
+    }
+
+    /// Whether the kernel may have let the thread `pid` set the setgid bit for a former group, and
+    /// it may not for the present one.
+    pub fn denies_setgid(&self, current: &FsInode, pid: u32) -> bool {
+        let is_stale = |given: &Given| given.has_group_changed || given.gid != current.gid;
+        self.0.borrow().get(&current.ino).is_some_and(is_stale)
+            && !is_in_group(pid, current.gid)
+            && !has_fsetid(pid)
     }
 
     /// `EPERM` if the kernel may have taken the thread `pid` for the owner, and it is not.

@@ -224,12 +224,16 @@ impl FileSystem for Served {
         Ok(stat(&inode, allocated))
     }
 
-    async fn set_attributes(&self, by: Caller, node: u64, set: SetAttributes) -> Answer<Stat> {
+    async fn set_attributes(&self, by: Caller, node: u64, mut set: SetAttributes) -> Answer<Stat> {
         let sets_time =
             [set.accessed, set.modified].iter().any(|at| matches!(at, Some(SetTime::At(_))));
         let needs_owner = sets_time || set.mode.or(set.uid).or(set.gid).is_some();
         if needs_owner && set.size.is_none() {
-            self.owners.check(&self.files().attributes(node).await.map_err(errno)?, by.pid)?;
+            let current = self.files().attributes(node).await.map_err(errno)?;
+            self.owners.check(&current, by.pid)?;
+            if set.gid.is_none() && self.owners.denies_setgid(&current, by.pid) {
+                set.mode = set.mode.map(|mode| mode & !0o2000);
+            }
         }
         let mut inode: Option<FsInode> = None;
         if let Some(size) = set.size {
@@ -267,7 +271,7 @@ impl FileSystem for Served {
         if !only_size || inode.is_none() {
             inode = Some(self.files().change(node, changes).await.map_err(errno)?);
         }
-        if set.uid.is_some() {
+        if set.uid.or(set.gid).is_some() {
             self.owners.forget(node);
         }
         inode.map(|inode| self.stat(&inode)).ok_or(Errno::IO)

@@ -57,6 +57,16 @@ pub fn acts_as_owner(pid: u32, uid: u32) -> Option<bool> {
     shares_user_namespace(pid).then_some(capabilities(pid)? & CAP_CHOWN_OR_FOWNER != 0)
 }
 
+/// Whether the [thread](crate::protocol::Caller::pid) is known to be in the group `gid`.
+pub fn is_in_group(pid: u32, gid: u32) -> bool {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    let ids = |name: &str| {
+        let line = status.lines().find_map(|line| line.strip_prefix(name));
+        line.unwrap_or_default().split_whitespace()
+    };
+    ids("Gid:").nth(3).into_iter().chain(ids("Groups:")).any(|id| id.parse() == Ok(gid))
+}
+
 fn shares_user_namespace(pid: u32) -> bool {
     let users = |process: &str| fs::read_link(format!("/proc/{process}/ns/user")).ok();
     users(&pid.to_string()) == users("self")

@@ -19,10 +19,19 @@ use std::time::SystemTime;
 
 const MARK_SHIFT: u32 = 32;
 
+/// An owner that has taken locks through a marked handle, all between `start` and `end`.
+#[derive(Clone, Copy)]
+struct Taken {
+    marked: u64,
+    owner: u64,
+    start: u64,
+    end: u64,
+}
+
 pub(crate) struct OpenLocks {
     last_mark: Cell<u32>,
     /// By node: marked handles, and the owners of locks that were taken through them.
-    owners: RefCell<HashMap<u64, Vec<(u64, u64)>>>,
+    owners: RefCell<HashMap<u64, Vec<Taken>>>,
     /// By node and owner: the marked handle through which flock(2) was called last.
     flock_handles: RefCell<HashMap<(u64, u64), u64>>,
     /// By marked handle: the owner for which flock(2) was called.
@@ -100,14 +109,16 @@ impl OpenLocks {
         }
         let mut owners = self.owners.borrow_mut();
         let owners = owners.entry(node).or_default();
-        if !owners.contains(&(marked, lock.owner)) {
-            owners.push((marked, lock.owner));
+        let Lock { owner, start, end, .. } = *lock;
+        match owners.iter_mut().find(|taken| (taken.marked, taken.owner) == (marked, owner)) {
+            Some(taken) => (taken.start, taken.end) = (taken.start.min(start), taken.end.max(end)),
+            None => owners.push(Taken { marked, owner, start, end }),
         }
     }
 
     /// All locks of an owner have gone, through whichever open file it took them.
     pub fn flushed(&self, node: u64, owner: u64) {
-        self.retain(node, |(_, of)| of != owner);
+        self.retain(node, |taken| taken.owner != owner);
     }
 
     /// Forgets an open file's owner of flock(2) locks, and returns it unless a newer open file has
@@ -126,22 +137,32 @@ impl OpenLocks {
     /// What still has to be given up when an open file is released.
     pub fn released(&self, node: u64, marked: u64) -> Vec<Lock> {
         let mut locks = Vec::new();
-        self.retain(node, |(by, owner)| {
-            if by == marked {
-                let (start, end) = (0, i64::MAX as u64);
+        self.retain(node, |taken| {
+            if taken.marked == marked {
+                let (owner, start, end) = (taken.owner, 0, i64::MAX as u64);
                 let kind = LockKind::Unlock;
                 locks.push(Lock { owner, start, end, kind, pid: 0, is_flock: false });
             }
-            by != marked
+            taken.marked != marked
         });
         // What a newer open file has locked under the same number goes with that file.
-        if let Some(others) = self.owners.borrow().get(&node) {
-            locks.retain(|lock| others.iter().all(|&(_, owner)| owner != lock.owner));
+        for newer in self.owners.borrow().get(&node).into_iter().flatten() {
+            let around = |lock: Lock| {
+                if lock.owner != newer.owner {
+                    return [Some(lock), None];
+                }
+                let before = (lock.start < newer.start)
+                    .then(|| Lock { end: lock.end.min(newer.start - 1), ..lock });
+                let after = (lock.end > newer.end)
+                    .then(|| Lock { start: lock.start.max(newer.end + 1), ..lock });
+                [before, after]
+            };
+            locks = locks.into_iter().flat_map(around).flatten().collect();
         }
         locks
     }
 
-    fn retain(&self, node: u64, mut stays: impl FnMut((u64, u64)) -> bool) {
+    fn retain(&self, node: u64, mut stays: impl FnMut(Taken) -> bool) {
         let mut all = self.owners.borrow_mut();
         if let Some(owners) = all.get_mut(&node) {
             owners.retain(|owner| stays(*owner));
@@ -194,7 +215,8 @@ mod tests {
             locks.taken(node, marked, &lock(owner));
         }
         assert_eq!(locks.take_flock_owner(node, closed, Some(owner)), None);
-        assert_eq!(locks.released(node, closed), []);
+        let unlocked = locks.released(node, closed).into_iter().map(|lock| (lock.start, lock.end));
+        assert_eq!(unlocked.collect::<Vec<_>>(), [(0, 4), (7, i64::MAX as u64)]);
         assert_eq!(locks.take_flock_owner(node, next, None), Some(owner));
         assert_eq!(locks.released(node, next).len(), 1);
         assert!(locks.flock_handles.borrow().is_empty());

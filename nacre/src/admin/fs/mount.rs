@@ -240,19 +240,26 @@ fn tell_mounted() -> anyhow::Result<()> {
 }
 
 /// Waits briefly for a busy mount. Programs such as `df` and `mkfs` look at every mount, which is
-/// busy until it has answered them.
-fn unmount_when_idle(dir: &Path, how: Unmount) -> std::io::Result<()> {
+/// busy until it has answered them. Returns whether everything was written.
+fn unmount_when_idle(dir: &Path, how: Unmount) -> std::io::Result<std::io::Result<()>> {
     const ATTEMPTS: u32 = 40;
     const PAUSE: Duration = Duration::from_millis(50);
-    for _ in 1..ATTEMPTS {
+    let (mut written, mut attempts) = (Ok(()), 1);
+    loop {
+        // The kernel does not wait for the process that serves it, which may have more to write.
+        if matches!(how, Unmount::Unused) {
+            written = written.and(File::open(dir).and_then(|dir| dir.sync_all()));
+        }
         match unmount(dir, how) {
-            Err(error) if error.kind() == std::io::ErrorKind::ResourceBusy => {
+            Err(error)
+                if error.kind() == std::io::ErrorKind::ResourceBusy && attempts < ATTEMPTS =>
+            {
+                attempts += 1;
                 std::thread::sleep(PAUSE);
             }
-            result => return result,
+            result => return result.map(|()| written),
         }
     }
-    unmount(dir, how)
 }
 
 impl UmountArgs {
@@ -262,12 +269,7 @@ impl UmountArgs {
             (_, true) => Unmount::Force,
             _ => Unmount::Unused,
         };
-        // The kernel does not wait for the process that serves it, which may have more to write.
-        let written = match how {
-            Unmount::Unused => File::open(&self.dir).and_then(|dir| dir.sync_all()),
-            _ => Ok(()),
-        };
-        unmount_when_idle(&self.dir, how).map_err(|error| match error.kind() {
+        let written = unmount_when_idle(&self.dir, how).map_err(|error| match error.kind() {
             std::io::ErrorKind::ResourceBusy => anyhow::anyhow!(
                 "{} is in use: close what is open in it ('fuser -m' says who), or say --lazy",
                 self.dir.display()
