@@ -298,19 +298,6 @@ impl Objecter {
         }
     }
 
-    /// Whether an earlier call on the same object must end first.
-    fn is_blocked(&self, seq: u64, call: &Call) -> bool {
-        let (Ask::Object { object, .. }, Some(footprint)) = (&call.ask, &call.footprint) else {
-            return false;
-        };
-        let near = self.by_object.get(&place(object));
-        let earlier = near.into_iter().flatten().take_while(|&&other| other < seq);
-        earlier.filter_map(|other| self.calls.get(other)).any(|other| {
-            other.footprint.is_some_and(|other| other.conflicts(footprint))
-                && matches!(&other.ask, Ask::Object { object: of, .. } if of == object)
-        })
-    }
-
     /// Sends a call if it can be sent now, or notes why not.
     fn dispatch(&mut self, now: Instant, seq: u64, out: &mut Outbox<ClientEffect>) {
         let Some(call) = self.calls.get(&seq) else { return };

@@ -1,5 +1,7 @@
 //! Which operations on one object must not overtake each other.
 
+use super::call::{Ask, Call, Owner};
+use super::{Objecter, place};
 use nacre_wire::op::{ObjectOp, ObjectOpKind};
 
 /// The part of an object that a request reads or writes. Attributes and omap count as all of it.
@@ -39,5 +41,24 @@ impl Footprint {
 
     pub(crate) fn conflicts(&self, other: &Footprint) -> bool {
         (self.mutates || other.mutates) && self.start < other.end && other.start < self.end
+    }
+}
+
+impl Objecter {
+    /// Whether an earlier call on the same object must end first.
+    pub(super) fn is_blocked(&self, seq: u64, call: &Call) -> bool {
+        let (Ask::Object { object, .. }, Some(footprint)) = (&call.ask, &call.footprint) else {
+            return false;
+        };
+        // A renewal: the earlier calls may be waiting for it.
+        if matches!(call.owner, Owner::Linger(_)) {
+            return false;
+        }
+        let near = self.by_object.get(&place(object));
+        let earlier = near.into_iter().flatten().take_while(|&&other| other < seq);
+        earlier.filter_map(|other| self.calls.get(other)).any(|other| {
+            other.footprint.is_some_and(|other| other.conflicts(footprint))
+                && matches!(&other.ask, Ask::Object { object: of, .. } if of == object)
+        })
     }
 }

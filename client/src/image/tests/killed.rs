@@ -6,7 +6,7 @@ use std::task::{Context, Waker};
 const SIZE: u64 = 12 * KB;
 
 /// Drops a task after so many messages and deadlines. Says whether it had ended by then.
-fn ends_within(fake: &mut Fake, steps: usize, task: impl Future) -> bool {
+pub(super) fn ends_within(fake: &mut Fake, steps: usize, task: impl Future) -> bool {
     let (mut task, mut context) = (Box::pin(task), Context::from_waker(Waker::noop()));
     (0..steps).any(|_| {
         let has_ended = task.as_mut().poll(&mut context).is_ready();
@@ -211,4 +211,17 @@ async fn check_and_remove(pool: &Pool, task: Task, text: &str) {
         image.close().await.unwrap();
         remove(pool, &name).await.unwrap();
     }
+}
+
+#[test]
+fn a_change_of_the_header_that_outlasts_the_lease_does_not_block_its_renewal() {
+    let mut fake = Fake::new(1);
+    let (owner, _) = owned(&mut fake, OpenOptions::exclusive());
+    let header = owner.pool().with_timeout(None).object(header_name(owner.id()));
+    let mut change = Box::pin(header.set_xattr("a", "b"));
+    fake.faults.lose = 1000;
+    assert!(!ends_within(&mut fake, 1, change.as_mut()));
+    fake.pass(OWNER_LEASE * 2);
+    fake.faults.lose = 0;
+    fake.run(change).unwrap();
 }
