@@ -23,6 +23,7 @@ pub mod table;
 #[cfg(test)]
 mod tests;
 pub mod text;
+pub mod upgrade;
 mod word;
 
 pub use arguments::Misread;

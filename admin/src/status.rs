@@ -3,6 +3,7 @@
 use crate::Answer;
 use crate::Word;
 use crate::text::{Table, human_bytes, utc};
+use crate::upgrade::Release;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -355,22 +356,50 @@ impl Answer for Running {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Versions {}
 
-/// The answer to `versions`: the leading monitor's version, and those of the OSDs.
+/// The answer to `versions`. A leading monitor of 0.1.0 fills in only `leader` and `osd`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AllRunning {
     pub leader: String,
     /// How many OSDs run a version.
     pub osd: BTreeMap<String, u64>,
+    /// What the daemons write and speak.
+    #[serde(default)]
+    pub level: u32,
+    /// The least that any client must know.
+    #[serde(default)]
+    pub client_level: u32,
+    /// All monitors, and the OSDs and metadata servers that are up.
+    #[serde(default)]
+    pub daemons: Vec<Release>,
+    /// The credentials that are connected, once for each version.
+    #[serde(default)]
+    pub clients: Vec<Release>,
 }
 
 impl Answer for AllRunning {
     fn text(&self) -> String {
-        let mut table = Table::new(&["VERSION", "DAEMONS"]);
-        table.row([self.leader.clone(), "the leading monitor".into()]);
-        self.osd
-            .iter()
-            .for_each(|(version, count)| table.row([version.clone(), format!("{count} OSDs")]));
-        table.render()
+        if self.daemons.is_empty() {
+            let mut table = Table::new(&["VERSION", "DAEMONS"]);
+            table.row([self.leader.clone(), "the leading monitor".into()]);
+            for (version, count) in &self.osd {
+                table.row([version.clone(), format!("{count} OSDs")]);
+            }
+            return table.render();
+        }
+        let mut groups: BTreeMap<(Option<u32>, Option<&str>), Vec<&str>> = BTreeMap::new();
+        for one in self.daemons.iter().chain(&self.clients) {
+            groups.entry((one.level, one.version.as_deref())).or_default().push(&one.name);
+        }
+        let (level, least) = (self.level, self.client_level);
+        let mut text = format!("cluster level {level}; clients must know level {least}\n");
+        for (release, names) in groups {
+            text.push_str(&match release {
+                (Some(level), Some(version)) => format!("\n{version} (knows level {level}):\n"),
+                _ => "\nunknown:\n".into(),
+            });
+            text.push_str(crate::text::wrapped(&names.join(" "), 2).trim_end());
+        }
+        text
     }
 }
 

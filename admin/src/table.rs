@@ -4,6 +4,7 @@
 use crate::arguments::{Arguments, shown};
 use crate::{
     Answer, Misread, auth, config, crush, explain, fence, fs, host, mon, osd, pg, pool, status,
+    upgrade,
 };
 use nacre_maps::Access;
 use serde::de::DeserializeOwned;
@@ -98,6 +99,7 @@ commands! {
         "fsid"                             READ  MUM Fsid(status::Fsid) -> status::ClusterId;
         "version"                          READ  MUM Version(status::Version) -> status::Running;
         "versions"                         READ  MUM Versions(status::Versions) -> status::AllRunning;
+        "upgrade check"                    READ  MUM UpgradeCheck(upgrade::Check) -> upgrade::Readiness;
         "log last"                         READ  MUM LogLast(status::LogLast) -> status::LogLines;
         "explain"                          READ  MUM Explain(explain::Explain) -> explain::Testimony;
         "quorum_status"                    READ  MUM QuorumStatus(mon::QuorumStatus) -> mon::Quorum;
@@ -137,6 +139,8 @@ commands! {
     /// Commands that change the cluster's state.
     Change {
         "log"                              WRITE MUM Log(status::Log) -> ();
+        "upgrade finish"                   WRITE LOG UpgradeFinish(upgrade::Finish) -> upgrade::Finished;
+        "upgrade require-clients"          WRITE LOG RequireClients(upgrade::RequireClients) -> ();
         "mon add"                          ALL   LOG MonAdd(mon::Add) -> mon::Added;
         "mon rm"                           ALL   LOG MonRm(mon::Rm) -> ();
         "osd new"                          WRITE LOG OsdNew(osd::New) -> osd::Registered;

@@ -53,7 +53,7 @@ spec:
               matchLabels: {app: nacre-controller}
       containers:
       - name: nacre
-        image: nacre:0.1.0
+        image: nacre:0.2.0
         imagePullPolicy: IfNotPresent
         command: [nacre, csi, --socket, /csi/csi.sock]
         env:
@@ -103,7 +103,7 @@ spec:
       - operator: Exists
       containers:
       - name: nacre
-        image: nacre:0.1.0
+        image: nacre:0.2.0
         imagePullPolicy: IfNotPresent
         command:
         - nacre
@@ -158,7 +158,7 @@ spec:
       - operator: Exists
       containers:
       - name: nacre
-        image: nacre:0.1.0
+        image: nacre:0.2.0
         imagePullPolicy: IfNotPresent
         command: [nacre, node, keep]
         securityContext:

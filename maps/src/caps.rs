@@ -57,6 +57,11 @@ impl Caps {
         Caps { grants: vec![Grant { access: Access::ALL, pool: None, namespace: None }] }
     }
 
+    /// Whether some grant applies to a pool, or to a namespace of it.
+    pub fn reach_pool(&self, pool: &str) -> bool {
+        self.grants.iter().any(|grant| grant.pool.as_deref().is_none_or(|named| named == pool))
+    }
+
     /// Whether the cap has no grant, and so allows nothing.
     pub fn is_empty(&self) -> bool {
         self.grants.is_empty()

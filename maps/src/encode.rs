@@ -1,10 +1,11 @@
 //! The osdmap and its incrementals as bytes: a prost schema of their own, so that the model can be
 //! typed.
 
+mod blocked;
+
 use crate::placement::Tables;
-use crate::{
-    Fence, Flags, Incremental, MapError, OsdInfo, OsdMap, PG_NUM_MAX, Pool, Ratios, SnapChanges,
-};
+use crate::{Flags, Incremental, MapError, OsdInfo, OsdMap, PG_NUM_MAX, Pool, Ratios, SnapChanges};
+use blocked::{Blocked, blocked, fence};
 use bytes::Bytes;
 use nacre_crush::CrushMap;
 use nacre_types::{Epoch, OsdId, PgId, PoolId};
@@ -102,23 +103,6 @@ struct PgList {
     pg: u64,
     #[prost(uint32, repeated, tag = "2")]
     osds: Vec<u32>,
-}
-
-/// `until_ms` absent: taken off the list.
-#[derive(Clone, PartialEq, Message)]
-struct Blocked {
-    #[prost(string, tag = "1")]
-    who: String,
-    #[prost(uint64, optional, tag = "2")]
-    until_ms: Option<u64>,
-}
-
-fn blocked(who: &Fence, until_ms: Option<u64>) -> Blocked {
-    Blocked { who: who.to_string(), until_ms }
-}
-
-fn fence(raw: &Blocked, what: &'static str) -> Result<Fence, MapError> {
-    raw.who.parse().map_err(|e| MapError::malformed(what, e))
 }
 
 pub(crate) fn encode_map(map: &OsdMap) -> Bytes {

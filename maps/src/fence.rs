@@ -39,6 +39,12 @@ impl Fence {
         Fence { entity, run: Some(run), series: None }
     }
 
+    /// A fence of release 869d5aa, which named a run of any client by its number. No text parses
+    /// to it.
+    pub(crate) fn of_number(run: u64) -> Fence {
+        Fence::run(EntityName::Client("*".into()), run)
+    }
+
     /// The same client, shut out of that series alone.
     pub fn of_series(self, series: &str) -> Fence {
         Fence { series: Some(series.into()), ..self }

@@ -17,6 +17,7 @@ mod fence;
 mod flags;
 mod fs_map;
 mod incremental;
+mod levels;
 mod mon_map;
 mod osd_info;
 mod osd_map;

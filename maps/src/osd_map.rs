@@ -203,7 +203,9 @@ impl OsdMap {
 
     /// Whether there is that fence, or the same for all runs.
     fn has_fence(&self, fence: Fence) -> bool {
+        let by_number = |run: u64| self.blocklist.contains_key(&Fence::of_number(run));
         self.blocklist.contains_key(&fence)
+            || fence.series.is_none() && fence.run.is_some_and(by_number)
             || self.blocklist.contains_key(&Fence { run: None, ..fence })
     }
 

@@ -7,7 +7,7 @@
 //! | `NFSB` | crc32 of what follows | bytes of body | crc32 of the batch before | number | body |
 //!
 //! Replay takes batches as long as each follows from the one before: a gap, a torn write and an old
-//! batch all end it.
+//! batch all end it. One that follows and does not decode is an error: it was acknowledged.
 
 use crate::place::Place;
 use crate::table::Changed;
@@ -150,20 +150,23 @@ pub struct Replay {
 impl Replay {
     /// The batches of the next segment. What does not follow ends it, and the run's journal with
     /// it: then the second value is false.
-    pub fn segment(&mut self, mut bytes: Bytes) -> (Vec<Batch>, bool) {
+    pub fn segment(&mut self, mut bytes: Bytes) -> Result<(Vec<Batch>, bool), String> {
         let mut batches = Vec::new();
         while !bytes.is_empty() {
-            let Some((number, crc, length, batch)) = self.next(&bytes) else {
-                return (batches, false);
+            let Some((number, crc, length)) = self.next(&bytes) else {
+                return Ok((batches, false));
             };
+            let batch = decode(bytes.slice(HEADER_BYTES..length)).ok_or_else(|| {
+                format!("journal batch {number} is of a newer version: upgrade this one")
+            })?;
             self.last = Some((number, crc));
             batches.push(batch);
             bytes.advance(length.next_multiple_of(BLOCK).min(bytes.len()));
         }
-        (batches, true)
+        Ok((batches, true))
     }
 
-    fn next(&self, bytes: &Bytes) -> Option<(u64, u32, usize, Batch)> {
+    fn next(&self, bytes: &Bytes) -> Option<(u64, u32, usize)> {
         if bytes.len() < HEADER_BYTES || &bytes[..4] != MAGIC {
             return None;
         }
@@ -175,23 +178,23 @@ impl Replay {
             Some((last, last_crc)) => number == last + 1 && before == last_crc,
             None => true,
         };
-        if !follows || crc32(&bytes[8..end]) != crc {
-            return None;
-        }
-        let body = Body::decode(bytes.slice(HEADER_BYTES..end)).ok()?;
-        let mut batch = Batch::new();
-        for change in body.changes {
-            let place = Place::from_numbers(change.kind, change.a, change.b, change.c)?;
-            if change.key.is_empty() {
-                batch.insert(place, Changed::Gone);
-            } else if let Changed::Rows(rows) =
-                batch.entry(place).or_insert_with(|| Changed::Rows(Default::default()))
-            {
-                rows.insert(change.key, change.value);
-            }
-        }
-        Some((number, crc, end, batch))
+        (follows && crc32(&bytes[8..end]) == crc).then_some((number, crc, end))
     }
+}
+
+fn decode(body: Bytes) -> Option<Batch> {
+    let mut batch = Batch::new();
+    for change in Body::decode(body).ok()?.changes {
+        let place = Place::from_numbers(change.kind, change.a, change.b, change.c)?;
+        if change.key.is_empty() {
+            batch.insert(place, Changed::Gone);
+        } else if let Changed::Rows(rows) =
+            batch.entry(place).or_insert_with(|| Changed::Rows(Default::default()))
+        {
+            rows.insert(change.key, change.value);
+        }
+    }
+    Some(batch)
 }
 
 #[cfg(test)]
@@ -223,7 +226,7 @@ mod tests {
                 }
                 bytes.extend(piece);
             }
-            Replay::default().segment(bytes.into())
+            Replay::default().segment(bytes.into()).unwrap()
         };
         assert_eq!(all(None, None), (vec![batch("a"), batch("b"), batch("c")], true));
         assert_eq!(all(Some(1), None), (vec![batch("a")], false));
@@ -233,8 +236,20 @@ mod tests {
         let next = journal.write(&batch("d"));
         assert_eq!((next.segment.number, next.offset), (1, 0));
         let mut replay = Replay::default();
-        replay.segment(written[0].bytes.clone());
-        assert_eq!(replay.segment(next.bytes), (vec![], false));
+        replay.segment(written[0].bytes.clone()).unwrap();
+        assert_eq!(replay.segment(next.bytes), Ok((vec![], false)));
+    }
+
+    #[test]
+    fn a_whole_batch_of_an_unknown_kind_is_an_error_and_not_the_end() {
+        let mut bytes = Journal::begin(3).write(&batch("a")).bytes.to_vec();
+        let end = HEADER_BYTES + (&bytes[8..]).get_u32_le() as usize;
+        let mut body = Body::decode(&bytes[HEADER_BYTES..end]).unwrap();
+        body.changes.last_mut().unwrap().kind = 99;
+        bytes[HEADER_BYTES..end].copy_from_slice(&body.encode_to_vec());
+        let crc = crc32(&bytes[8..end]);
+        bytes[4..8].copy_from_slice(&crc.to_le_bytes());
+        assert!(Replay::default().segment(bytes.into()).unwrap_err().contains("upgrade"));
     }
 
     proptest::proptest! {
@@ -247,7 +262,18 @@ mod tests {
                 let crc = crc32(&bytes[8..]);
                 bytes[4..8].copy_from_slice(&crc.to_le_bytes());
             }
-            Replay::default().segment(bytes.into());
+            let _ = Replay::default().segment(bytes.into());
         }
+    }
+
+    #[test]
+    fn golden_bytes() {
+        let written = Journal::begin(3).write(&batch("a"));
+        assert_eq!(written.segment.object_name(), "journal.3.0");
+        assert_eq!(
+            format!("{:x}", written.bytes.slice(..56)),
+            "4e4653426430f498180000000000000001000000000000000a0c08012a0161320576616c75650a08\
+             08031005180120070000000000000000"
+        );
     }
 }

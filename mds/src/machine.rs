@@ -36,6 +36,7 @@ use crate::view::Outcome;
 use attach::Attaching;
 use bytes::Bytes;
 use nacre_client::fs::locks::Locks;
+use nacre_types::Level;
 use nacre_types::mutant;
 use nacre_types::{Epoch, Instant, Machine, Outbox};
 use nacre_wire::messages::{FsReply, LogLevel};
@@ -141,6 +142,8 @@ pub struct Mds {
     /// When the server's last outage ended: it had no reply from the monitors, or did not run.
     available_since: Instant,
     is_full: bool,
+    /// The format of the head.
+    level: Level,
     starting: Option<Starting>,
     /// Until when what clients kept from the server before may count.
     reclaim_until: Instant,
@@ -201,6 +204,7 @@ impl Mds {
             speaks_until: now,
             available_since: now,
             is_full: false,
+            level: Level::FIRST,
             starting: Some(Starting::default()),
             reclaim_until: now,
             hash_key: [0; 16],

@@ -147,3 +147,31 @@ pub mod key {
         parts.concat().into()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn golden_bytes() {
+        let names = Place::Names { dir: 5, layer: 1, fragment: 7 };
+        let places = [Place::Main, Place::of_inode(70_000), Place::of_purge(9), names];
+        assert_eq!(places.map(Place::object_name).join(" "), "main inodes.88 purge.9 names.5.1.7");
+        let keys = [
+            key::session(1),
+            key::numbers(2),
+            key::answer(3, 4),
+            key::inode(5),
+            key::xattr(6, b"x"),
+            key::name(7, b"n"),
+            key::purge(8, 9),
+            key::orphan(10),
+        ];
+        assert_eq!(
+            format!("{:x}", Bytes::from(keys.concat())),
+            "73000000000000000161000000000000000272000000000000000300000000000000040000000000\
+             0000050000000000000006787800000000000000076e000000000000000800000000000000090000\
+             00000000000affffffffffffffff"
+        );
+    }
+}

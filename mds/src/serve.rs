@@ -10,7 +10,9 @@ use nacre_client::fs::Service;
 use nacre_client::{Cluster, Heard};
 use nacre_maps::Flag;
 use nacre_types::{Instant, Machine as _, Outbox};
-use nacre_wire::{Message, Packet};
+use nacre_wire::errno::{EPERM, ESTALE};
+use nacre_wire::messages::FsAttached;
+use nacre_wire::{Message, Packet, SessionId};
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
@@ -65,6 +67,9 @@ pub(crate) async fn serve(
     };
     let mut events = vec![tick()];
     loop {
+        if let Some(map) = cluster.current_osdmap() {
+            mds.raise_level(map.level());
+        }
         for event in events.drain(..) {
             mds.step(cluster.now(), event, &mut out);
         }
@@ -98,7 +103,10 @@ pub(crate) async fn serve(
             while events.len() < PACKETS_PER_TURN
                 && let Poll::Ready(heard) = service.poll_next(cx)
             {
-                events.push(event_of(storage, heard));
+                match refusal(storage, &heard) {
+                    Some((session, seq, refused)) => service.send(session, seq, refused.into()),
+                    None => events.push(event_of(storage, heard)),
+                }
             }
             if tick_at < Instant::MAX && pause.as_mut().poll(cx).is_ready() {
                 tick_at = Instant::MAX;
@@ -135,6 +143,22 @@ async fn carry_out(
             }
         }
     }
+}
+
+/// The reply to a client that attaches while it is fenced or of too low a level, and where it goes.
+fn refusal(storage: &Storage, heard: &Heard) -> Option<(SessionId, u64, FsAttached)> {
+    let Heard::Packet { from, packet: packet @ Packet { message: Message::FsAttach(_), .. } } =
+        heard
+    else {
+        return None;
+    };
+    // The server before may have fenced it, and died before it had recorded the eviction.
+    let (errno, message) = match storage.is_fenced(&from.entity, packet.request.client) {
+        true => (ESTALE, "this client is on the blocklist".into()),
+        false => (EPERM, storage.refuses_level(&from.entity, packet.level)?),
+    };
+    let refused = FsAttached { errno, message, ..FsAttached::default() };
+    Some((from.session, packet.request.seq, refused))
 }
 
 fn event_of(storage: &Storage, heard: Heard) -> Event {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use nacre_client::fs::Content;
 use nacre_client::{Cluster, ErrorCode, Object, ObjectRequest, OpError, Pool};
 use nacre_maps::{Access, Fence, FileSystem};
-use nacre_types::{EntityName, Epoch, PoolId};
+use nacre_types::{EntityName, Epoch, Level, PoolId};
 use std::time::Duration;
 
 const HEAD: &str = "head";
@@ -53,6 +53,18 @@ impl Storage {
         let may =
             |access| map.allow_object(entity, access, self.data.name(), self.data.namespace());
         Rights { read: may(Access::READ), write: may(Access::WRITE) }
+    }
+
+    pub fn is_fenced(&self, entity: &EntityName, client: nacre_types::ClientId) -> bool {
+        self.cluster.current_osdmap().is_some_and(|map| map.is_blocklisted(entity, client))
+    }
+
+    /// Why a client that knows the level `known` may not mount. A file system's client level is
+    /// that of its data pool.
+    pub fn refuses_level(&self, client: &EntityName, known: Level) -> Option<String> {
+        let map = self.cluster.current_osdmap()?;
+        let of_pool = || map.pool(self.data.id())?.refuses_level(client, known);
+        map.refuses_level(client, known).or_else(of_pool)
     }
 
     /// Whether somebody may change the cluster through the monitors, as an administrator may.

@@ -10,7 +10,7 @@ use crate::service::Service;
 use bytes::Bytes;
 use nacre_crush::CrushMap;
 use nacre_maps::{AuthEntry, AuthMap, Incremental, MonMap, OsdMap};
-use nacre_types::Epoch;
+use nacre_types::{Epoch, Level};
 use raft::eraftpb::{ConfState, HardState};
 use std::collections::BTreeMap;
 
@@ -18,7 +18,11 @@ fn bad(reason: impl ToString) -> OpenError {
     OpenError::Config(reason.to_string())
 }
 
-pub(crate) fn first(name: &str, bootstrap: &Bootstrap) -> Result<Vec<Write>, OpenError> {
+pub(crate) fn first(
+    name: &str,
+    bootstrap: &Bootstrap,
+    level: Level,
+) -> Result<Vec<Write>, OpenError> {
     let monmap = MonMap::initial(&bootstrap.fsid, &bootstrap.mons);
     let me = monmap
         .mons
@@ -32,7 +36,9 @@ pub(crate) fn first(name: &str, bootstrap: &Bootstrap) -> Result<Vec<Write>, Ope
             .map_err(bad)?;
     }
     let empty = OsdMap::initial(&bootstrap.fsid, crush, bootstrap.created_ms).map_err(bad)?;
-    let osdmap = empty.apply(&Incremental::after(&empty, bootstrap.created_ms)).map_err(bad)?;
+    let mut step = Incremental::after(&empty, bootstrap.created_ms);
+    step.flags = (level > Level::FIRST).then(|| empty.flags().with_level(level));
+    let osdmap = empty.apply(&step).map_err(bad)?;
     let mut auth = AuthMap { epoch: Epoch(1), ..AuthMap::default() };
     for (entity, texts) in &bootstrap.entities {
         let mut caps = BTreeMap::new();
@@ -58,7 +64,7 @@ pub(crate) fn first(name: &str, bootstrap: &Bootstrap) -> Result<Vec<Write>, Ope
     let identity = Identity::new(&bootstrap.fsid, name, me.raft_id, monmap.encode());
     let checkpoint = Checkpoint { index: 1, term: 1, members, state: service.encode() };
     Ok(vec![
-        records::identity(&identity),
+        records::identity(&identity.at_level(level)),
         records::hard_state(&HardState { term: 1, vote: 0, commit: 1 }),
         records::checkpoint(&checkpoint),
     ])

@@ -13,9 +13,11 @@ mod pg;
 mod pool;
 mod reply;
 mod status;
+pub(crate) mod upgrade;
 
 pub(crate) use reply::{Done, Failure, Reply};
 
+use crate::census::Census;
 use crate::draft::Draft;
 use crate::leader::Memory;
 use crate::service::Service;
@@ -28,6 +30,7 @@ use nacre_wire::ErrorCode;
 use nacre_wire::frame::BODY_BYTES_MAX;
 use nacre_wire::messages::CommandReply;
 use prost::Message as _;
+use std::sync::Arc;
 
 /// Longest answer. The rest of a message's body is for what another monitor wraps it in.
 const ANSWER_BYTES_MAX: usize = BODY_BYTES_MAX - (64 << 10);
@@ -62,6 +65,7 @@ pub(crate) struct QuorumView {
     pub learners: Vec<String>,
     /// Milliseconds this leader has led.
     pub leading_ms: u64,
+    pub census: Arc<Census>,
 }
 
 pub(crate) fn parse(command: &nacre_wire::messages::Command) -> Result<Request, Failure> {
@@ -95,7 +99,10 @@ pub(crate) fn look(
         Question::Df(asked) => told(asked, &status::df(state, context)),
         Question::Fsid(asked) => told(asked, &ClusterId { fsid: state.fsid().into() }),
         Question::Version(asked) => told(asked, &Running { version: context.version.into() }),
-        Question::Versions(asked) => told(asked, &status::versions(state, context)),
+        Question::Versions(asked) => told(asked, &upgrade::versions(state, context)),
+        Question::UpgradeCheck(asked) => {
+            told(asked, &upgrade::readiness(&Draft::new(state, context.wall_ms), &view.census))
+        }
         Question::LogLast(asked) => told(asked, &status::log_last(state, asked)),
         Question::Explain(asked) => told(asked, &crate::explain::explain(state, context, asked)),
         Question::QuorumStatus(asked) => told(asked, &mon::quorum_status(state, view)),
@@ -149,6 +156,10 @@ pub(crate) fn change(
 ) -> Result<Reply, Failure> {
     match order {
         Change::Log(order) => did(order, status::log(draft, context, order)),
+        Change::UpgradeFinish(order) => did(order, upgrade::finish(draft, &context.quorum.census)),
+        Change::RequireClients(order) => {
+            did(order, upgrade::require_clients(draft, &context.quorum.census, order))
+        }
         Change::MonAdd(order) => did(order, mon::add(draft, context, order)),
         Change::MonRm(order) => did(order, mon::rm(draft, context, order)),
         Change::OsdNew(order) => did(order, osd::new(draft, order)),

@@ -332,6 +332,7 @@ impl<'a> Draft<'a> {
             created_ms: entry.created_ms,
         };
         Batch {
+            level: self.flags().level().stored(),
             base: self.state.version,
             at_ms: self.at_ms,
             nonce,

@@ -13,7 +13,7 @@ pub enum OpenError {
     )]
     Corrupt { record: String, reason: String },
     #[error(
-        "the monitor's store has format {found}, this version knows {known}: use the version that wrote it"
+        "the monitor's store has format {found}, this version knows up to {known}: install the newer version that the cluster runs. Nothing was changed"
     )]
     Format { found: u32, known: u32 },
     #[error("the store belongs to {what} {found}, the configuration says {expected}")]

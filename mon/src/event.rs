@@ -56,6 +56,10 @@ pub enum MonEffect {
         level: LogLevel,
         text: String,
     },
+    /// The monitor cannot go on, and handles no further event. The driver ends the process.
+    Stop {
+        reason: String,
+    },
 }
 
 /// One record of the monitor's key-value store; `None` deletes.

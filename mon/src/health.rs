@@ -3,6 +3,7 @@
 
 mod fences;
 mod files;
+mod levels;
 
 use crate::commands::Context;
 use crate::service::Service;
@@ -68,6 +69,7 @@ pub(crate) fn checks(state: &Service, context: &Context<'_>) -> Vec<Check> {
     files::reported(state, context, &mut found);
     files::losses(state, context, &mut found);
     fences::blocklist(state, &mut found);
+    levels::refused_daemons(state, context, &mut found);
     found.0
 }
 

@@ -9,6 +9,7 @@
 //! durable.
 
 mod bootstrap;
+mod census;
 mod checkpoint;
 mod commands;
 mod config;

@@ -8,9 +8,11 @@
 //! ```
 
 mod commands_flow;
+mod levels;
 mod reads;
 mod receive;
 
+use crate::census::{Census, Reports};
 use crate::checkpoint::{self, Checkpoints};
 use crate::commands::QuorumView;
 use crate::config::MonConfig;
@@ -20,19 +22,20 @@ use crate::explain::Signs;
 use crate::forward::Forward;
 use crate::leader::{Frame, Leader, Origin};
 use crate::quorum::{self, Quorum};
-use crate::records;
-use crate::service::Service;
+use crate::records::{self, Identity};
+use crate::service::{Service, Unreadable};
 use crate::session::Sessions;
 use bytes::Bytes;
 use nacre_maps::{AuthMap, FsMap, MonMap, OsdMap};
 use nacre_types::buggify;
-use nacre_types::{EntityName, Instant, Machine, Outbox};
-use nacre_wire::messages::{CommandReply, LogLevel, MonHello, MonRaft};
+use nacre_types::{EntityName, Instant, Level, Machine, Outbox};
+use nacre_wire::messages::{CommandReply, LogLevel, MonRaft, PeerRelease};
 use nacre_wire::{Address, Packet};
 use prost::Message as _;
 use prost_011::Message as _;
 use raft::eraftpb::{Entry, Message as RaftMessage};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 const TICK: Duration = Duration::from_millis(100);
@@ -71,6 +74,15 @@ pub struct Mon {
     signs: Signs,
     next_sign: u64,
     log_silenced: BTreeMap<String, Instant>,
+    identity: Identity,
+    store_level: Level,
+    /// The token of the write that raises `store_level`, and to what.
+    marking: Option<(u64, Level)>,
+    reports: Reports,
+    /// This monitor's own peers, as of its last hello.
+    peers: Vec<PeerRelease>,
+    census: Arc<Census>,
+    is_stopped: bool,
 }
 
 impl Mon {
@@ -121,6 +133,13 @@ impl Mon {
             signs: Signs::default(),
             next_sign: 0,
             log_silenced: BTreeMap::new(),
+            store_level: identity.level(),
+            identity,
+            marking: None,
+            reports: Reports::default(),
+            peers: Vec::new(),
+            census: Arc::default(),
+            is_stopped: false,
         })
     }
 
@@ -205,6 +224,7 @@ impl Mon {
                 .leader
                 .as_ref()
                 .map_or(0, |l| now.since(l.memory.since).as_millis() as u64),
+            census: self.census.clone(),
             ..QuorumView::default()
         };
         for (name, info) in &self.service.monmap.mons {
@@ -263,7 +283,7 @@ impl Mon {
         }
         if self.next_hello <= now {
             self.next_hello = now + HELLO_EVERY;
-            self.hello(out);
+            self.hello(now, Level::FIRST, out);
         }
         if let Some(leader) = &mut self.leader {
             leader.memory.follow(now, &self.service);
@@ -289,20 +309,6 @@ impl Mon {
         }
     }
 
-    fn hello(&mut self, out: Out<'_>) {
-        let hello = MonHello {
-            name: self.config.name.clone(),
-            raft_id: self.quorum.id(),
-            leader: self.quorum.leader().unwrap_or(0),
-            applied: self.quorum.applied(),
-        };
-        for name in self.service.monmap.mons.keys().filter(|name| **name != self.config.name) {
-            if let Some(to) = self.mon_address(name) {
-                out.push(MonEffect::Send { to, packet: self.packet(hello.clone()) });
-            }
-        }
-    }
-
     /// Carries out what Raft wants until it wants nothing, and whatever follows from that.
     fn settle(&mut self, now: Instant, out: Out<'_>) {
         loop {
@@ -310,6 +316,9 @@ impl Mon {
             while let Some(output) = self.quorum.next() {
                 moved = true;
                 self.carry_out(now, output, out);
+                if self.is_stopped {
+                    return;
+                }
             }
             self.follow_leadership(now, out);
             self.hand_over_commands(now, out);
@@ -349,6 +358,9 @@ impl Mon {
         let any = !output.committed.is_empty();
         for entry in output.committed {
             self.apply(now, &entry, out);
+            if self.is_stopped {
+                return;
+            }
         }
         if any {
             self.publish(out);
@@ -362,7 +374,20 @@ impl Mon {
         let change = quorum::decode_change(entry);
         let command = if change.is_some() { &entry.context } else { &entry.data };
         // Raft's own entry at the start of a term is empty.
-        let batch = if command.is_empty() { None } else { self.service.apply(command) };
+        let applied = if command.is_empty() { Ok(None) } else { self.service.apply(command) };
+        let batch = match applied {
+            Ok(batch) => batch,
+            Err(Unreadable { reason, level }) => {
+                let text = format!("log entry {} cannot be applied: {reason}", entry.index);
+                if level > Level::FIRST {
+                    self.is_stopped = true;
+                    let reason = format!("{text}; install the release that the other monitors run");
+                    return out.push(MonEffect::Stop { reason });
+                }
+                self.log(out, LogLevel::Error, format!("{text}; at level 1 all monitors skip it"));
+                None
+            }
+        };
         if change.is_some() && batch.is_some() && !self.quorum.apply_change(entry) {
             self.log(
                 out,
@@ -395,6 +420,13 @@ impl Mon {
     fn send_raft(&mut self, now: Instant, message: RaftMessage, out: Out<'_>) {
         let Some(name) = self.service.monmap.name_of(message.to).map(String::from) else { return };
         let Some(to) = self.mon_address(&name) else { return };
+        if !self.has_confirmed_level(message.to) {
+            if quorum::is_checkpoint(&message) {
+                return self.quorum.checkpoint_failed(message.to);
+            } else if !message.entries.is_empty() {
+                return;
+            }
+        }
         if quorum::is_checkpoint(&message) {
             let checkpoint = self.quorum.newest_checkpoint();
             for piece in checkpoint::pieces(checkpoint.index, checkpoint.term, &checkpoint.state) {
@@ -402,7 +434,9 @@ impl Mon {
             }
             self.checkpoints.sent(message.to, now);
         }
-        let raft = MonRaft { from: message.from, message: message.encode_to_vec().into() };
+        let store_level = self.store_level.stored();
+        let raft =
+            MonRaft { from: message.from, message: message.encode_to_vec().into(), store_level };
         out.push(MonEffect::Send { to, packet: self.packet(raft) });
     }
 
@@ -449,6 +483,13 @@ impl Mon {
         let frame = Frame { now, wall_ms, quorum, version: &self.config.version, me: &self.me };
         let Some(proposal) = leader.next_batch(&self.service, &frame) else { return false };
         let bytes = proposal.batch.encode_to_vec();
+        // In the log it would stop every monitor.
+        if let Err(Unreadable { reason, .. }) = self.service.parse(&bytes) {
+            leader.not_proposed(now, TICK);
+            let text = format!("a change is not proposed, because it cannot be applied: {reason}");
+            self.log_sometimes(now, out, "unreadable", text);
+            return false;
+        }
         let done = match proposal.change {
             Some((kind, id)) => self.quorum.propose_change(kind, id, bytes),
             None => self.quorum.propose(bytes),
@@ -480,7 +521,8 @@ impl Mon {
     }
 
     /// Writes of a checkpoint and the like that came with a persisted token.
-    fn persisted(&mut self, token: u64, out: Out<'_>) {
+    fn persisted(&mut self, now: Instant, token: u64, out: Out<'_>) {
+        self.store_marked(now, token, out);
         if let Some((token, writes)) = self.quorum.persisted(token) {
             out.push(MonEffect::Persist { token, writes });
         }
@@ -492,6 +534,9 @@ impl Machine for Mon {
     type Effect = MonEffect;
 
     fn step(&mut self, now: Instant, event: MonEvent, out: &mut Outbox<MonEffect>) {
+        if self.is_stopped {
+            return;
+        }
         match event {
             MonEvent::Tick { wall_ms } => {
                 self.wall_offset_ms = wall_ms.saturating_sub(now.as_millis());
@@ -504,7 +549,7 @@ impl Machine for Mon {
                 self.sessions.closed(session);
                 self.forward.session_closed(session);
             }
-            MonEvent::Persisted { token } => self.persisted(token, out),
+            MonEvent::Persisted { token } => self.persisted(now, token, out),
             MonEvent::Signed { token, result } => self.signed(now, token, result, out),
         }
         self.settle(now, out);
@@ -512,7 +557,7 @@ impl Machine for Mon {
 
     fn next_deadline(&self) -> Option<Instant> {
         let batch = self.leader.as_ref().and_then(Leader::deadline);
-        Some(batch.map_or(self.next_tick, |at| at.min(self.next_tick)))
+        (!self.is_stopped).then(|| batch.map_or(self.next_tick, |at| at.min(self.next_tick)))
     }
 
     fn check(&self) {
@@ -552,7 +597,16 @@ pub struct Bootstrap {
 impl Mon {
     /// The records of one of a new cluster's first monitors.
     pub fn bootstrap_writes(name: &str, bootstrap: &Bootstrap) -> Result<Vec<Write>, OpenError> {
-        crate::bootstrap::first(name, bootstrap)
+        Mon::bootstrap_writes_at(name, bootstrap, Level::NEWEST)
+    }
+
+    /// The same for a cluster that begins at an older level.
+    pub fn bootstrap_writes_at(
+        name: &str,
+        bootstrap: &Bootstrap,
+        level: Level,
+    ) -> Result<Vec<Write>, OpenError> {
+        crate::bootstrap::first(name, bootstrap, level)
     }
 
     /// The records of a monitor that joins a cluster: `mon add` first, then this with the monmap it

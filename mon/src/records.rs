@@ -5,6 +5,7 @@ use crate::error::OpenError;
 use crate::event::Write;
 use crate::quorum::{Checkpoint, Storage};
 use bytes::Bytes;
+use nacre_types::Level;
 use nacre_types::checksum::crc32;
 use prost::Message as _;
 use prost_011::Message as _;
@@ -15,12 +16,11 @@ const IDENTITY: &[u8] = b"identity";
 const HARD_STATE: &[u8] = b"hard-state";
 const CHECKPOINT: &[u8] = b"checkpoint";
 const LOG: &[u8] = b"log/";
-/// Of the records' layout.
-const FORMAT: u32 = 1;
 
 /// Who a monitor is, fixed when its store is made.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct Identity {
+    /// The highest level that the store may hold.
     #[prost(uint32, tag = "1")]
     format: u32,
     #[prost(string, tag = "2")]
@@ -35,9 +35,18 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    /// The identity of a new store, in this version's format; `monmap` is encoded.
+    /// The identity of a new store, at the first level; `monmap` is encoded.
     pub fn new(fsid: &str, name: &str, raft_id: u64, monmap: Bytes) -> Identity {
-        Identity { format: FORMAT, fsid: fsid.into(), name: name.into(), raft_id, monmap }
+        let format = Level::FIRST.get();
+        Identity { format, fsid: fsid.into(), name: name.into(), raft_id, monmap }
+    }
+
+    pub fn level(&self) -> Level {
+        Level::new(self.format.into())
+    }
+
+    pub fn at_level(&self, level: Level) -> Identity {
+        Identity { format: level.get(), ..self.clone() }
     }
 }
 
@@ -111,14 +120,18 @@ pub(crate) fn read(records: Vec<(Vec<u8>, Bytes)>) -> Result<Records, OpenError>
     let mut hard = HardState::default();
     let mut checkpoint = Checkpoint::default();
     let mut entries = BTreeMap::new();
-    for (key, value) in records {
+    // The identity comes first: it says whether the others can be understood.
+    let (first, others): (Vec<_>, Vec<_>) =
+        records.into_iter().partition(|(key, _)| key == IDENTITY);
+    for (key, value) in first.into_iter().chain(others) {
         let name = String::from_utf8_lossy(&key[..key.len().min(16)]).into_owned();
         let body = unsealed(&name, &value)?;
         if key == IDENTITY {
             let read: Identity = prost::Message::decode(body)
                 .map_err(|e: prost::DecodeError| corrupt("identity", e.to_string()))?;
-            if read.format != FORMAT {
-                return Err(OpenError::Format { found: read.format, known: FORMAT });
+            let known = Level::NEWEST.get();
+            if !(1..=known).contains(&read.format) {
+                return Err(OpenError::Format { found: read.format, known });
             }
             identity = Some(read);
         } else if key == HARD_STATE {
@@ -164,4 +177,19 @@ pub(crate) fn read(records: Vec<(Vec<u8>, Bytes)>) -> Result<Records, OpenError>
         ));
     }
     Ok(Records { identity, storage: Storage::new(hard, checkpoint, log) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn golden_bytes() {
+        let write = identity(&Identity::new("f", "a", 1, "map".into()));
+        assert_eq!(
+            (&write.key[..], &log_key(2)[..]),
+            (&b"identity"[..], &b"log/\0\0\0\0\0\0\0\x02"[..])
+        );
+        assert_eq!(format!("{:x}", write.value.unwrap()), "08011201661a016120012a036d61700f89b5b8");
+    }
 }

@@ -5,16 +5,19 @@
 mod batch;
 mod encode;
 mod history;
+mod parse;
 
 pub(crate) use batch::{
     Answer, AuthChange, AuthChangeEntry, Batch, ConfigChange, JoinToken, TokenChange,
 };
 pub(crate) use history::History;
+pub(crate) use parse::Unreadable;
 
 use bytes::Bytes;
-use nacre_maps::{AuthEntry, AuthMap, ConfigMap, FsMap, Incremental, MonMap, OsdMap};
-use nacre_types::{EntityName, Epoch, RequestId, fnv1a64};
+use nacre_maps::{AuthMap, ConfigMap, FsMap, MonMap, OsdMap};
+use nacre_types::{Epoch, RequestId, fnv1a64};
 use nacre_wire::messages::{CommandReply, LogLine};
+use parse::Parsed;
 use prost::Message as _;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -95,30 +98,12 @@ impl Service {
         self.answers.get(&(entity.into(), request))
     }
 
-    /// Applies one entry of the log. `None` if it was made for another state (by a leader that was
-    /// deposed meanwhile) or does not make sense: then nothing changes, on every monitor alike.
-    pub fn apply(&mut self, bytes: &[u8]) -> Option<Batch> {
-        let batch = Batch::decode(bytes).ok()?;
-        if batch.base != self.version {
-            return None;
-        }
-        let step = match &batch.osdmap {
-            Some(bytes) => {
-                let step = Incremental::decode(bytes).ok()?;
-                Some((self.osdmap.apply(&step).ok()?, bytes.clone()))
-            }
-            None => None,
+    /// Applies one entry of the log. `None` if it was made for another state, by a leader that was
+    /// deposed meanwhile. Then, as after an error, nothing changes.
+    pub fn apply(&mut self, bytes: &[u8]) -> Result<Option<Batch>, Unreadable> {
+        let Some(Parsed { batch, step, monmap, fsmap, auth }) = self.parse(bytes)? else {
+            return Ok(None);
         };
-        let monmap = match &batch.monmap {
-            Some(bytes) => Some(MonMap::decode(bytes).ok()?),
-            None => None,
-        };
-        let fsmap = match &batch.fsmap {
-            Some(bytes) => Some(FsMap::decode(bytes).ok()?),
-            None => None,
-        };
-        let auth = batch.auth.iter().map(decode_auth).collect::<Option<Vec<_>>>()?;
-
         self.version += 1;
         self.hash = fnv1a64(&[&self.hash.to_le_bytes()[..], bytes].concat());
         self.at_ms = self.at_ms.max(batch.at_ms);
@@ -160,7 +145,7 @@ impl Service {
         for answer in &batch.answers {
             self.remember(answer);
         }
-        Some(batch)
+        Ok(Some(batch))
     }
 
     fn keep_line(&mut self, line: LogLine) {
@@ -219,14 +204,4 @@ impl Service {
             assert!(is_there, "whoever serves '{}' is among the servers", fs.name);
         }
     }
-}
-
-fn decode_auth(change: &AuthChange) -> Option<(EntityName, Option<AuthEntry>)> {
-    let entity = change.entity.parse().ok()?;
-    let Some(entry) = &change.entry else { return Some((entity, None)) };
-    let mut caps = BTreeMap::new();
-    for (service, text) in &entry.caps {
-        caps.insert(service.clone(), text.parse().ok()?);
-    }
-    Some((entity, Some(AuthEntry { caps, created_ms: entry.created_ms })))
 }

@@ -1,10 +1,12 @@
 //! Who wants maps pushed, and what each has been sent.
 
+use crate::census::VERSION_BYTES_MAX;
 use crate::service::Service;
-use nacre_types::{EntityName, Epoch};
-use nacre_wire::messages::{Maps, Subscribe};
+use nacre_admin::text::printable;
+use nacre_types::{EntityName, Epoch, Level};
+use nacre_wire::messages::{Maps, PeerRelease, Subscribe};
 use nacre_wire::{Packet, Peer, SessionId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Bytes of map data in one message; the rest follows in the next.
 const MAPS_BYTES_MAX: usize = 2 << 20;
@@ -21,6 +23,9 @@ struct Subscriber {
     config: Epoch,
     fsmap: Epoch,
     once: bool,
+    level: Level,
+    version: String,
+    instance: u64,
 }
 
 #[derive(Default)]
@@ -32,7 +37,7 @@ pub(crate) struct Sessions {
 
 impl Sessions {
     /// False if there are too many.
-    pub fn subscribe(&mut self, from: &Peer, request: &Subscribe) -> bool {
+    pub fn subscribe(&mut self, from: &Peer, level: Level, request: &Subscribe) -> bool {
         if self.subscribers.len() >= SUBSCRIBERS_MAX
             && !self.subscribers.contains_key(&from.session)
         {
@@ -46,6 +51,9 @@ impl Sessions {
             config: Epoch(request.config),
             fsmap: Epoch(request.fsmap),
             once: request.once,
+            level,
+            version: printable(&request.version, VERSION_BYTES_MAX),
+            instance: request.instance,
         };
         self.subscribers.insert(from.session, subscriber);
         true
@@ -70,6 +78,26 @@ impl Sessions {
         self.subscribers.keys().copied().collect()
     }
 
+    /// What the metadata servers and then the clients run, lowest level first, without repeats.
+    pub fn releases(&self) -> Vec<PeerRelease> {
+        let mut all: BTreeSet<(bool, Level, &EntityName, &str, u64)> = BTreeSet::new();
+        for Subscriber { entity, level, version, instance, .. } in self.subscribers.values() {
+            match entity {
+                EntityName::Mds(_) => all.insert((false, *level, entity, version, *instance)),
+                EntityName::Client(_) => all.insert((true, *level, entity, version, 0)),
+                EntityName::Mon(_) | EntityName::Osd(_) => false,
+            };
+        }
+        let peers = all.into_iter().map(|(_, level, entity, version, instance)| PeerRelease {
+            entity: entity.to_string(),
+            level: level.get(),
+            version: version.into(),
+            instance,
+            is_refused: false,
+        });
+        peers.collect()
+    }
+
     /// How many sessions follow maps.
     pub fn count(&self) -> usize {
         self.subscribers.len()
@@ -83,6 +111,10 @@ impl Sessions {
         send: &mut impl FnMut(SessionId, Packet),
     ) {
         let Some(subscriber) = self.subscribers.get_mut(&session) else { return };
+        if service.osdmap.refuses_level(&subscriber.entity, subscriber.level).is_some() {
+            self.subscribers.remove(&session);
+            return;
+        }
         let epoch = service.osdmap.epoch();
         // One answer is due even when nothing is newer: it says so.
         let mut first = subscriber.once;

@@ -8,6 +8,7 @@ mod fences;
 mod file_health;
 mod garbage;
 mod harness;
+mod levels;
 mod osds;
 mod quorum;
 mod servers;

@@ -46,6 +46,9 @@ enum Command {
     Df,
     /// What version the daemons run.
     Versions,
+    /// Checks and finishes an upgrade of the cluster.
+    #[command(subcommand)]
+    Upgrade(admin::upgrade::UpgradeCommand),
     /// Why something is stuck, down to its cause, and a safe next step.
     #[command(subcommand)]
     Explain(admin::explain::ExplainCommand),
@@ -140,6 +143,7 @@ impl Cli {
             Command::Health(args) => admin::status::health(&context, &args).map(done),
             Command::Df => admin::status::df(&context).map(done),
             Command::Versions => admin::status::versions(&context).map(done),
+            Command::Upgrade(command) => command.run(&context),
             Command::Explain(command) => command.run(&context).map(done),
             Command::WhySlow(args) => args.run(&context).map(done),
             Command::Top(args) => args.run(&context).map(done),

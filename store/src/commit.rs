@@ -33,7 +33,8 @@ impl<K: Kv> Store<K> {
     /// Whether a record waits that can begin: the one before it is durable, and there is room.
     pub(crate) fn may_launch(&self) -> bool {
         let front = &self.overlay.layers[0];
-        if self.failed || self.journal.in_flight.is_some() || front.is_empty() {
+        let is_busy = self.journal.in_flight.is_some() || self.raising.is_some();
+        if self.failed || is_busy || front.is_empty() {
             return false;
         }
         let bytes = front.record_bytes();

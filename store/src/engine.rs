@@ -15,7 +15,7 @@ use crate::{
 use bytes::Bytes;
 use nacre_types::buggify;
 use nacre_types::checksum::BLOCK_U64;
-use nacre_types::{ObjectId, PgId};
+use nacre_types::{Level, ObjectId, PgId};
 use nacre_wire::Transaction;
 
 impl<K: Kv> Store<K> {
@@ -246,6 +246,10 @@ impl<K: Kv> ObjectStore for Store<K> {
         self.maintain();
     }
 
+    fn require_level(&mut self, level: Level) {
+        self.raise_level(level);
+    }
+
     fn stats(&self) -> StoreStats {
         self.stats
     }
@@ -286,6 +290,10 @@ impl<K: Kv> ObjectStore for Store<K> {
             (Purpose::JournalFlush, Ok(_)) => self.journal_done(),
             (Purpose::Direct { seq }, Ok(_)) => self.direct_done(seq),
             (Purpose::WriteBack, Ok(_)) => self.write_back_done(),
+            (Purpose::Superblock { copy }, Ok(_)) => {
+                self.io.flush(Purpose::SuperblockFlush { copy })
+            }
+            (Purpose::SuperblockFlush { copy }, Ok(_)) => self.superblock_flushed(copy),
             (Purpose::CheckpointFlush, Ok(_)) => self.checkpoint_flushed(),
         }
     }

@@ -26,6 +26,12 @@ pub(crate) enum Purpose {
         merge: u64,
     },
     Discard,
+    Superblock {
+        copy: usize,
+    },
+    SuperblockFlush {
+        copy: usize,
+    },
 }
 
 #[derive(Debug, Default)]

@@ -21,6 +21,7 @@ mod index;
 mod io;
 mod journal;
 mod kv;
+mod level;
 mod merge;
 mod mount;
 mod object_store;

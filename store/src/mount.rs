@@ -43,6 +43,7 @@ impl<K: Kv> Store<K> {
         config: StoreConfig,
     ) -> Result<Store<K>, OpenError> {
         let superblock = superblock::inspect(disk)?;
+        superblock.rewrite_stale_copy(disk)?;
         let replayed = recover(disk, &mut kv, &superblock)?;
         let applied: Applied = read_state(&kv, keys::APPLIED, "applied position")?;
         let checkpointed: Checkpointed = read_state(&kv, keys::CHECKPOINTED, "checkpoint")?;
@@ -64,6 +65,7 @@ impl<K: Kv> Store<K> {
         };
         let mut store = Store {
             kv,
+            raising: None,
             journal,
             overlay: Overlay::new(checkpointed.seq + 1),
             cache: Cache::new(config.cache_objects, config.cache_shards),

@@ -7,7 +7,7 @@
 
 use crate::{DiskError, KvError};
 use bytes::Bytes;
-use nacre_types::{ObjectId, PgId};
+use nacre_types::{Level, ObjectId, PgId};
 use nacre_wire::transaction::Op;
 use nacre_wire::{Data, Transaction};
 
@@ -155,6 +155,9 @@ pub trait ObjectStore {
     /// To be called now and then: makes what has been freed available again, if that is much. It
     /// happens by itself only as the journal fills or space gets short.
     fn reclaim(&mut self) {}
+    /// Closes the device to releases that know less than `level`. That is durable before any
+    /// transaction that is submitted later. A store without a device has nothing to do.
+    fn require_level(&mut self, _level: Level) {}
     fn stats(&self) -> StoreStats;
 
     /// Takes the next event, if there is one.

@@ -159,6 +159,8 @@ pub struct Store<K> {
     pub(crate) kv: K,
     pub(crate) config: StoreConfig,
     pub(crate) superblock: Superblock,
+    /// The generation of the superblock that is being written for a new level.
+    pub(crate) raising: Option<u64>,
     pub(crate) journal: Journal,
     pub(crate) overlay: Overlay,
     pub(crate) cache: Cache,

@@ -10,9 +10,10 @@
 //! written first as "being formatted" and last as ready, so that a half formatted device is
 //! recognized as one.
 
+use crate::level::features_of;
 use crate::{DiskError, DiskSync, KvError};
 use nacre_types::checksum::{BLOCK, BLOCK_U64, crc32};
-use nacre_types::{OsdId, object_hash};
+use nacre_types::{Level, OsdId, object_hash};
 use prost::Message as _;
 
 /// Where the copies are.
@@ -50,8 +51,8 @@ pub struct Superblock {
     /// False while formatting.
     #[prost(bool, tag = "10")]
     pub ready: bool,
-    /// Bits of features that a version must know to use the device at all. None so far; compression
-    /// and encryption at rest will be.
+    /// Bits of features that a version must know to use the device at all: one for each
+    /// [level](Self::level) above the first.
     #[prost(uint64, tag = "11")]
     pub features_required: u64,
 }
@@ -68,7 +69,7 @@ pub enum OpenError {
     )]
     NewerFormat { found: u32 },
     #[error(
-        "the store uses features {unknown:#x} that this version does not know; start the newer version that wrote it"
+        "the store uses features {unknown:#x} that this version does not know: install the newer version that the cluster runs. Nothing was changed"
     )]
     UnknownFeatures { unknown: u64 },
     #[error(
@@ -163,8 +164,9 @@ impl Superblock {
         if self.format_version > FORMAT_VERSION {
             return Err(OpenError::NewerFormat { found: self.format_version });
         }
-        if self.features_required != 0 {
-            return Err(OpenError::UnknownFeatures { unknown: self.features_required });
+        let unknown = self.features_required & !features_of(Level::NEWEST);
+        if unknown != 0 {
+            return Err(OpenError::UnknownFeatures { unknown });
         }
         if !self.ready {
             return Err(OpenError::HalfFormatted { osd: self.osd_id() });
@@ -236,5 +238,21 @@ mod tests {
         assert!(matches!(superblock.check(0), Err(OpenError::HalfFormatted { .. })));
         let newer = Superblock { format_version: 2, ..superblock };
         assert_eq!(newer.check(0), Err(OpenError::NewerFormat { found: 2 }));
+    }
+
+    #[test]
+    fn golden_bytes() {
+        let features_required = features_of(Level::new(2));
+        let superblock = Superblock {
+            fsid: "f".into(),
+            format_version: 1,
+            features_required,
+            ..Superblock::default()
+        };
+        let block = bytes::Bytes::from(superblock.encode_block());
+        assert_eq!(
+            format!("{:x}", block.slice(..32)),
+            "4e4143524553420a07000000bbf3a7400a016620015801000000000000000000"
+        );
     }
 }

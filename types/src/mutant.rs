@@ -122,6 +122,10 @@ mutants! {
     VoteUnpersisted "vote-unpersisted" "a monitor sends promises before they are on its disk",
     CommitOfChangeUnwritten "commit-of-change-unwritten" "a monitor forgets at a restart that its members have changed",
     OneReporter "one-reporter" "one OSD's word is enough to mark another down",
+    // Levels.
+    LevelUnchecked "level-unchecked" "a daemon below the cluster's level is given maps",
+    SuperblockUnmarked "superblock-unmarked" "an OSD stores maps of a new level on a device that the old release opens",
+    MonitorUnmarked "monitor-unmarked" "a monitor confirms a level that it has not written to its store",
     // Files.
     AnsweredEarly "answered-early" "a metadata server calls durable what its journal does not have",
     UndurableShown "undurable-shown" "a client sees another's change that is not durable",

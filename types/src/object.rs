@@ -244,4 +244,13 @@ mod tests {
             assert_eq!(ObjectId::from_key(bad).filter(|o| o.key() != bad), None);
         }
     }
+
+    #[test]
+    fn golden_bytes() {
+        let key = ObjectId::new(PoolId(1), "ns", "tag\x1eseries").unwrap().at(SnapId(2)).key();
+        assert_eq!(
+            key.escape_ascii().to_string(),
+            r"\x00\x00\x00\x01M\x1f[\x1bns\x00tag\x1eseries\x00\x00\x00\x00\x00\x00\x00\x00\x02"
+        );
+    }
 }

@@ -10,7 +10,7 @@ use crate::messages::*;
 use crate::op::{KEYS_MAX, ObjectOp, ObjectOpKind, OsdOp, OsdOpReply, WatchEvent};
 use crate::transaction::Pair;
 use bytes::{Bytes, BytesMut};
-use nacre_types::{ClientId, EntityKind, Epoch, PgId, RequestId, checksum};
+use nacre_types::{ClientId, EntityKind, Epoch, Level, PgId, RequestId, checksum};
 use prost::Message as _;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
@@ -127,6 +127,8 @@ pub struct Packet {
     pub request: RequestId,
     pub message: Message,
     pub data: Data,
+    /// The highest level that the sender knows: the low byte of the frame's flags.
+    pub level: Level,
 }
 
 /// No PG: no pool has this number.
@@ -152,8 +154,8 @@ pub enum PacketError {
 impl Packet {
     /// A packet without a PG, a request id or data. `epoch` is that of the sender's osdmap.
     pub fn new(epoch: Epoch, message: impl Into<Message>) -> Packet {
-        let request = RequestId::default();
-        Packet { epoch, pg: None, request, message: message.into(), data: Data::default() }
+        let (request, data) = Default::default();
+        Packet { epoch, pg: None, request, message: message.into(), data, level: Level::NEWEST }
     }
 
     /// This packet, marked as concerning that PG.
@@ -196,7 +198,7 @@ impl Packet {
     fn header(&self) -> Header {
         Header {
             kind: self.message.kind(),
-            flags: 0,
+            flags: self.level.stored(),
             pg: self.pg.map_or(NO_PG, PgId::as_u64),
             epoch: self.epoch.0,
             client: self.request.client.number,
@@ -234,6 +236,7 @@ impl Packet {
             request: RequestId { client: ClientId::claimed(header.client), seq: header.seq },
             message: Message::decode(header.kind, &frame.body)?,
             data: Data { bytes: frame.payload, crcs: frame.crcs },
+            level: Level::new((header.flags & 0xff).into()),
         })
     }
 }

@@ -63,6 +63,8 @@ impl Objecter {
             monmap: following.monmap.as_ref().map_or(0, |map| map.epoch.0),
             fsmap: following.fsmap.as_ref().map_or(0, |map| map.epoch.0),
             authmap: following.authmap.as_ref().map_or(0, |map| map.epoch.0),
+            version: env!("CARGO_PKG_VERSION").into(),
+            instance: self.config.client_id.number,
             ..Subscribe::default()
         };
         out.push(ClientEffect::Send { to: Address::AnyMon, packet: Packet::new(epoch, message) });
@@ -168,7 +170,11 @@ impl Objecter {
             match AuthMap::decode(bytes) {
                 Ok(map) if map.epoch > known => self.following.authmap = Some(Rc::new(map)),
                 Ok(_) => {}
-                Err(error) => log(out, format!("ignored an authmap: {error}")),
+                Err(error) => {
+                    // The one before may have rights that were taken away.
+                    self.following.authmap = None;
+                    log(out, format!("all clients are refused: {error}; upgrade this server"));
+                }
             }
         }
         let before = self.following.epoch();

@@ -136,6 +136,7 @@ impl OneMon {
                         assert!(back.is_ok(), "what is sent decodes");
                     }
                     MonEffect::CloseSession(_) | MonEffect::Log { .. } => {}
+                    MonEffect::Stop { reason } => panic!("its own log stops it: {reason}"),
                 }
             }
         }
@@ -207,6 +208,7 @@ pub fn mon_seeds() -> Vec<Vec<u8>> {
         address: "10.0.0.2:6800".into(),
         host: "h".into(),
         capacity_bytes: 1 << 30,
+        version: nacre_types::Level::NEWEST.tag_version("fuzz"),
         ..OsdBoot::default()
     }
     .into();

@@ -208,7 +208,16 @@ pub fn packets() -> Vec<Packet> {
     let messages: Vec<Message> = vec![
         Ping { sent_ns: 1, from: 2, from_instance: 3, to: 4, to_instance: 5 }.into(),
         MapRequest { after: 5, full: true }.into(),
-        Subscribe { osdmap: 1, monmap: 1, authmap: 1, config: 1, fsmap: 1, once: true }.into(),
+        Subscribe {
+            osdmap: 1,
+            monmap: 1,
+            authmap: 1,
+            config: 1,
+            fsmap: 1,
+            once: true,
+            ..Subscribe::default()
+        }
+        .into(),
         Command { json: "{\"prefix\": \"status\"}".into(), input: Bytes::new() }.into(),
         OsdOp {
             object: name.clone(),

@@ -16,6 +16,7 @@ use crate::place::Place;
 use crate::record::{HeadRecord, JournalRecord};
 use crate::table::Changed;
 use bytes::Bytes;
+use nacre_types::Level;
 use nacre_types::Outbox;
 use nacre_types::mutant;
 use prost::Message as _;
@@ -25,7 +26,6 @@ const TABLE_BYTES: usize = 16 << 20;
 const TABLE_AGE: Duration = Duration::from_secs(30);
 /// Objects that are written at once: clients come first.
 const SAVES_MAX: usize = 16;
-const FORMAT: u32 = 1;
 
 /// A sealed table on its way to its objects.
 #[derive(Debug)]
@@ -106,8 +106,15 @@ impl Mds {
         self.start_task(Purpose::Head { obsolete }, what, out);
     }
 
+    /// From its next write on, the head closes the file system to releases below `level`.
+    pub fn raise_level(&mut self, level: Level) {
+        self.level = self.level.max(level);
+    }
+
     pub(super) fn head(&self) -> Bytes {
-        HeadRecord { format: FORMAT, journals: self.journals.clone() }.encode_to_vec().into()
+        HeadRecord { format: self.level.get(), journals: self.journals.clone() }
+            .encode_to_vec()
+            .into()
     }
 
     pub(super) fn head_written(&mut self, obsolete: Vec<Segment>, out: &mut Outbox<Effect>) {
@@ -122,5 +129,5 @@ impl Mds {
 
 /// Whether a head can be read by this version.
 pub(super) fn is_known(head: &HeadRecord) -> bool {
-    head.format == FORMAT
+    (1..=Level::NEWEST.get()).contains(&head.format)
 }

@@ -18,7 +18,7 @@ use crate::sessions::{LEASE_OVER, Session};
 use crate::table::Changed;
 use crate::view::fragment;
 use bytes::Bytes;
-use nacre_types::{Instant, Outbox};
+use nacre_types::{Instant, Level, Outbox};
 use nacre_wire::messages::{FsInode, LogLevel};
 use prost::Message as _;
 
@@ -63,10 +63,14 @@ impl Mds {
                 self.next_journal(&mut starting, out);
             }
             (&Step::Journal(segment), Answer::Bytes(bytes)) => {
-                let goes_on = bytes.is_some_and(|bytes| {
+                let replayed = bytes.map_or(Ok(false), |bytes| {
                     self.segments.insert(segment);
                     self.replay(&mut starting.replay, bytes)
                 });
+                let goes_on = match replayed {
+                    Ok(goes_on) => goes_on,
+                    Err(why) => return out.push(Effect::Stop(why)),
+                };
                 if goes_on {
                     let next = Segment { number: segment.number + 1, ..segment };
                     self.read(&mut starting, Step::Journal(next), Task::ReadJournal(next), out);
@@ -103,6 +107,7 @@ impl Mds {
         if head.journals.iter().any(|journal| journal.run >= self.config.run) {
             return Err("a later server has this file system".into());
         }
+        self.raise_level(Level::new(head.format.into()));
         starting.journals.clone_from(&head.journals);
         self.journals = head.journals;
         Ok(())
@@ -122,8 +127,8 @@ impl Mds {
     }
 
     /// Puts a segment's changes into the table; false where the journal ends.
-    fn replay(&mut self, replay: &mut Replay, bytes: Bytes) -> bool {
-        let (batches, goes_on) = replay.segment(bytes);
+    fn replay(&mut self, replay: &mut Replay, bytes: Bytes) -> Result<bool, String> {
+        let (batches, goes_on) = replay.segment(bytes)?;
         for (place, changed) in batches.into_iter().flatten() {
             match changed {
                 Changed::Gone => self.table.end(place),
@@ -135,7 +140,7 @@ impl Mds {
                 }
             }
         }
-        goes_on
+        Ok(goes_on)
     }
 
     /// Remembers who was writing a file, in case that client never reconnects.

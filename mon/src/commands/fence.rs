@@ -92,7 +92,9 @@ pub(super) fn ls(map: &OsdMap) -> Blocklist {
         client: who.clone().into(),
         until_ms: *until_ms,
     };
-    Blocklist(map.blocklist().iter().map(blocked).collect())
+    // Clients could not parse a fence of release 869d5aa, which has no entity. It expires in a day.
+    let named = map.blocklist().iter().filter(|(who, _)| who.to_string().parse::<Fence>().is_ok());
+    Blocklist(named.map(blocked).collect())
 }
 
 /// Whether that fence needs no right on the monitors; an error if it is only too much.

@@ -41,7 +41,7 @@ pub(super) fn no_pool(name: &str) -> Failure {
     Failure::not_found(format!("there is no pool '{shown}': `nacre pool ls` lists them"))
 }
 
-fn find(draft: &Draft<'_>, name: &str) -> Result<PoolId, Failure> {
+pub(super) fn find(draft: &Draft<'_>, name: &str) -> Result<PoolId, Failure> {
     draft.pool_by_name(name).map(|(id, _)| id).ok_or_else(|| no_pool(name))
 }
 

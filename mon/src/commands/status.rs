@@ -6,11 +6,10 @@ use crate::health;
 use crate::leader::PoolUse;
 use crate::service::Service;
 use nacre_admin::status::{
-    AllRunning, Finding, Findings, Health, InState, Level, Line, Log, LogLast, LogLine, LogLines,
-    Mons, Osds, Overview, Pgs, PoolSpace, PoolStats, Space, Summary, Totals,
+    Finding, Findings, Health, InState, Level, Line, Log, LogLast, LogLine, LogLines, Mons, Osds,
+    Overview, Pgs, PoolSpace, PoolStats, Space, Summary, Totals,
 };
 use nacre_wire::messages::LogLevel;
-use std::collections::BTreeMap;
 
 const LOG_DEFAULT: u64 = 20;
 const LOG_MAX: u64 = 1_000;
@@ -110,14 +109,6 @@ pub(super) fn df(state: &Service, context: &Context<'_>) -> Space {
     });
     let stats = Totals { total_bytes: total, total_avail_bytes: avail, total_used_bytes: used };
     Space { stats, pools: pools.collect() }
-}
-
-pub(super) fn versions(state: &Service, context: &Context<'_>) -> AllRunning {
-    let mut osd = BTreeMap::new();
-    for (_, info) in state.osdmap.osds().filter(|(_, info)| info.up) {
-        *osd.entry(info.version.clone()).or_insert(0) += 1;
-    }
-    AllRunning { leader: context.version.into(), osd }
 }
 
 fn level(kept: i32) -> Level {

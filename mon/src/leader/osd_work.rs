@@ -4,7 +4,7 @@
 use crate::draft::Draft;
 use crate::placement;
 use nacre_maps::{Flag, WEIGHT_IN};
-use nacre_types::{Epoch, OsdId, PgId};
+use nacre_types::{EntityName, Epoch, Level, OsdId, PgId, mutant};
 use nacre_wire::messages::{LogLevel, OsdAlive, OsdBoot, OsdPgTemp, OsdStopping};
 use raft::eraftpb::ConfChangeType;
 
@@ -38,6 +38,11 @@ pub(crate) fn boot(draft: &mut Draft<'_>, boot: &OsdBoot) -> Booted {
         );
         draft.log(LogLevel::Warning, "mon", text.clone());
         return Booted::Refused(text);
+    }
+    // Its boot may have been on its way when the level was raised.
+    let (level, known) = (draft.flags().level(), Level::split_version(&boot.version).1);
+    if known < level && !mutant!(LevelUnchecked) {
+        return Booted::Refused(level.refusal(&EntityName::Osd(id), known, "the cluster"));
     }
     if info.up {
         if info.instance == boot.instance && info.address == boot.address {

@@ -171,6 +171,13 @@ impl Mon {
                 return;
             }
         }
+        // Not as the batch's answer, which a repeated command would get again.
+        if matches!(order, Change::UpgradeFinish(_))
+            && let Err(failure) = self.prepare_finish(now, out)
+        {
+            return self.answer(origin, reply_of(Err(failure)), out);
+        }
+        let Some(leader) = &mut self.leader else { return };
         let to_sign = match &order {
             Change::AuthGetOrCreate(GetOrCreate { entity, csr: Some(csr), .. })
             | Change::HostJoin(Join { entity, csr: Some(csr), .. }) => {

@@ -11,7 +11,7 @@ use crate::service::Service;
 use crate::session::osdmaps_after;
 use bytes::Bytes;
 use nacre_types::buggify;
-use nacre_types::{EntityKind, EntityName, Epoch, Instant, OsdId};
+use nacre_types::{EntityKind, EntityName, Epoch, Instant, Level, OsdId};
 use nacre_wire::messages::{
     ClusterLog, LogLevel, LogLine, MapRequest, MonCheckpoint, MonForward, MonForwardReply, MonRaft,
     Refused,
@@ -33,6 +33,9 @@ impl Mon {
                 format!("{} may not send {} to a monitor", from.entity, packet.message.name());
             return self.refuse(&from, &packet, ErrorCode::NotPermitted, &text, out);
         }
+        if !self.admit_level(now, &from, &packet, out) {
+            return;
+        }
         if let EntityName::Mon(name) = &from.entity {
             let name = name.clone();
             return self.receive_from_mon(now, &name, from, packet, out);
@@ -48,7 +51,11 @@ impl Mon {
         self.signs.note(now, &from.entity, &packet.message);
         match packet.message {
             Message::Subscribe(ref request) => {
-                if !self.sessions.subscribe(&from, request) {
+                if let EntityName::Mds(_) = from.entity {
+                    // `upgrade check` waits for what it runs.
+                    self.next_hello = now;
+                }
+                if !self.sessions.subscribe(&from, packet.level, request) {
                     return self.refuse(
                         &from,
                         &packet,
@@ -161,14 +168,14 @@ impl Mon {
         match packet.message {
             Message::MonRaft(raft) => self.receive_raft(now, name, raft_id, &raft, out),
             Message::MonCheckpoint(piece) => self.receive_piece(now, name, raft_id, piece, out),
-            Message::MonHello(_) => {}
+            Message::MonHello(hello) => self.receive_hello(now, raft_id, hello, out),
             Message::MonForward(ref forward) => {
                 let forward = forward.clone();
                 self.receive_forward(now, name, forward, packet, out);
             }
             Message::MonForwardReply(reply) => self.receive_forward_reply(reply, out),
             Message::Subscribe(ref request) => {
-                if self.sessions.subscribe(&from, request) {
+                if self.sessions.subscribe(&from, packet.level, request) {
                     self.sessions.push(from.session, &self.service, &mut |session, packet| {
                         out.push(MonEffect::Send { to: Address::Session(session), packet });
                     });
@@ -274,6 +281,9 @@ impl Mon {
                     != Some(self.quorum.id()) =>
             {
                 Err("its monmap does not have this monitor".into())
+            }
+            Ok(service) if service.osdmap.level() > Level::NEWEST => {
+                Err(service.osdmap.level().refusal(&self.me, Level::NEWEST, "it"))
             }
             Ok(_) => self.quorum.receive_checkpoint(raft_id, message, state),
             Err(reason) => Err(reason),

@@ -375,6 +375,13 @@ impl Quorum {
         self.node.store().checkpoint()
     }
 
+    /// The token for a write that is not Raft's, in its place among Raft's writes.
+    pub fn reserve_token(&mut self) -> u64 {
+        let token = self.token();
+        self.waiting.push_back(Waiting { token, number: 0, messages: Vec::new() });
+        token
+    }
+
     fn token(&mut self) -> u64 {
         self.next_token += 1;
         self.next_token

@@ -39,6 +39,9 @@ pub(crate) struct Batch {
     /// Encoded `maps::FsMap`.
     #[prost(bytes = "bytes", optional, tag = "11")]
     pub fsmap: Option<Bytes>,
+    /// The level that a monitor must know to apply it.
+    #[prost(uint32, tag = "12")]
+    pub level: u32,
 }
 
 /// An absent token removes.

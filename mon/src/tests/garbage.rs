@@ -73,6 +73,7 @@ fn typed(rng: &mut Rng) -> Message {
             address: "x".into(),
             host: String::from_utf8_lossy(&bytes(rng, 8)).into_owned(),
             capacity_bytes: number(rng),
+            version: nacre_types::Level::NEWEST.tag_version("0"),
             location: [("host".to_string(), "h".to_string())].into(),
             ..OsdBoot::default()
         }
@@ -118,6 +119,7 @@ fn typed(rng: &mut Rng) -> Message {
             config: number(rng),
             fsmap: number(rng),
             once: rng.chance(1, 2),
+            ..Subscribe::default()
         }
         .into(),
         7 => MapRequest { after: number(rng), full: rng.chance(1, 2) }.into(),
@@ -289,8 +291,12 @@ fn hostile_messages_never_panic() {
                     // not judge liars.
                     let kind = message.msg_type;
                     (![3, 8].contains(&kind) || rng.chance(1, 2)).then(|| {
-                        MonRaft { from: from as u64 + 1, message: message.encode_to_vec().into() }
-                            .into()
+                        MonRaft {
+                            from: from as u64 + 1,
+                            message: message.encode_to_vec().into(),
+                            store_level: 0,
+                        }
+                        .into()
                     })
                 }
                 _ => match rng.below(3) {

@@ -4,7 +4,7 @@
 
 use crate::{Bootstrap, Mon, MonConfig, MonEffect, MonEvent};
 use bytes::Bytes;
-use nacre_types::{ClientId, EntityName, Instant, Machine, OsdId, Outbox, RequestId, Rng};
+use nacre_types::{ClientId, EntityName, Instant, Level, Machine, OsdId, Outbox, RequestId, Rng};
 use nacre_wire::frame::BODY_BYTES_MAX;
 use nacre_wire::messages::{Command, CommandReply, Maps, OsdBoot};
 use nacre_wire::{Address, Message, Packet, Peer, SessionId};
@@ -96,6 +96,10 @@ pub(crate) fn bootstrap(mons: usize) -> Bootstrap {
 
 impl World {
     pub fn new(mons: usize, seed: u64) -> World {
+        World::at_level(mons, seed, Level::NEWEST)
+    }
+
+    pub fn at_level(mons: usize, seed: u64, level: Level) -> World {
         let bootstrap = bootstrap(mons);
         let node = |at: usize| {
             let name = letter(at);
@@ -104,7 +108,7 @@ impl World {
                 writing: VecDeque::new(),
                 hangs_until: Instant::ZERO,
             };
-            disk.write(Mon::bootstrap_writes(&name, &bootstrap).unwrap());
+            disk.write(Mon::bootstrap_writes_at(&name, &bootstrap, level).unwrap());
             Node { name, mon: None, disk, runs: 0 }
         };
         let mut world = World {
@@ -331,7 +335,7 @@ impl World {
             MonEffect::CloseSession(session) => {
                 self.clients.remove(&session);
             }
-            MonEffect::Log { text, .. } => {
+            MonEffect::Log { text, .. } | MonEffect::Stop { reason: text } => {
                 self.logs.push(format!("{} mon.{}: {text}", self.now, letter(at)))
             }
         }
@@ -522,7 +526,7 @@ impl World {
             host: host.into(),
             device_class: "ssd".into(),
             capacity_bytes: 1 << 40,
-            version: "0.1".into(),
+            version: Level::NEWEST.tag_version("0.1"),
             ..OsdBoot::default()
         };
         let leader = self.elect();

@@ -61,6 +61,7 @@ fn osds_may_speak_to_any_monitor() {
         instance: 5,
         address: "10.1.0.1:7000".into(),
         host: "h".into(),
+        version: nacre_types::Level::NEWEST.tag_version("0"),
         ..Default::default()
     };
     let session = world.connect("osd.0", (leader + 1) % 3);

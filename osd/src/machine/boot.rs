@@ -10,7 +10,7 @@ use super::Osd;
 use crate::OsdEffect;
 use crate::token::Purpose;
 use nacre_store::{OSD_META, ObjectStore, StoreError};
-use nacre_types::{Epoch, Instant, Needs, OsdId, Outbox, PgId};
+use nacre_types::{Epoch, Instant, Level, Needs, OsdId, Outbox, PgId};
 use nacre_wire::messages::{ClusterLog, LogLevel, LogLine, OsdBoot, OsdStopping, Subscribe};
 use nacre_wire::{SessionId, Transaction};
 
@@ -117,7 +117,7 @@ impl<S: ObjectStore> Osd<S> {
             location: config.location.clone(),
             newest_map: core.maps.epoch().0,
             oldest_map: core.maps.oldest().0,
-            version: config.version.clone(),
+            version: Level::NEWEST.tag_version(&config.version),
             metadata: Default::default(),
         };
         core.send_mon(out, message);

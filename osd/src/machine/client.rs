@@ -173,6 +173,11 @@ impl<S: ObjectStore> Osd<S> {
         };
         let auth = self.core.auth.as_ref();
         rights::check(auth, &map, &from.entity, &message, id.pool, &object.namespace)?;
+        let refusal =
+            map.pool(id.pool).and_then(|pool| pool.refuses_level(&from.entity, packet.level));
+        if let Some(text) = refusal {
+            return Err((ErrorCode::NotPermitted, text));
+        }
         let client = packet.request.client;
         rights::check_fence(&map, &from.entity, client, &object)?;
         let primary = map.pg(id).and_then(|place| place.primary());

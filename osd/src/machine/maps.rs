@@ -9,7 +9,7 @@ use crate::token::Purpose;
 use crate::{OsdEffect, Tunables};
 use nacre_maps::{AuthMap, ConfigMap, MonMap, OsdMap};
 use nacre_store::{OSD_META, ObjectStore};
-use nacre_types::{EntityName, Epoch, Instant, OsdId, Outbox, PgId, PoolId};
+use nacre_types::{EntityName, Epoch, Instant, Level, OsdId, Outbox, PgId, PoolId};
 use nacre_wire::messages::{LogLevel, MapRequest, Maps};
 use nacre_wire::{Address, Peer, Transaction};
 use std::collections::BTreeSet;
@@ -36,6 +36,9 @@ impl<S: ObjectStore> Osd<S> {
             self.take_auth(now, &maps, out);
             self.take_config(&maps, out);
         }
+        if self.core.phase == Phase::Stopped {
+            return;
+        }
         let mut t = Transaction::new(OSD_META);
         let steps = match self.core.maps.take(&maps, from_mon, &self.core.requests.doubtful, &mut t)
         {
@@ -51,6 +54,12 @@ impl<S: ObjectStore> Osd<S> {
                 return out.push(OsdEffect::Send { to: Address::AnyMon, packet });
             }
         };
+        let level = self.core.maps.current().level();
+        if level > Level::NEWEST {
+            let me = EntityName::Osd(self.core.config.id);
+            return self.stop_now(level.refusal(&me, Level::NEWEST, "the cluster"), true, out);
+        }
+        self.core.store.require_level(level);
         if !t.is_empty() {
             let token = self.core.tokens.issue(Purpose::Maps { newest: self.core.maps.epoch() });
             self.core.store.submit(token, t);
@@ -101,7 +110,9 @@ impl<S: ObjectStore> Osd<S> {
             }
             Ok(_) => {}
             Err(error) => {
-                self.core.log(out, LogLevel::Error, format!("the authmap is refused: {error}"))
+                // Going on would leave rights in force that were taken away.
+                let text = format!("{error}: install the release that the monitors run");
+                self.stop_now(text, true, out);
             }
         }
     }

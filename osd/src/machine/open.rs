@@ -4,7 +4,7 @@ use super::boot::{Birth, Phase};
 use super::maps_keeper::{LoadMapsError, MapsKeeper, Step};
 use super::{Core, Osd};
 use crate::log::persist::LoadError;
-use crate::objects::series;
+use crate::objects::{series, snaps};
 use crate::pg::OsdShared;
 use crate::pg::{Pg, State};
 use crate::token::Purpose;
@@ -62,12 +62,16 @@ impl<S: ObjectStore> Osd<S> {
         let lease = config.tunables.lease_duration;
         let mut pgs = BTreeMap::new();
         for id in store.meta_pgs()?.into_iter().filter(|id| id.pool != OSD_META.pool) {
+            while let Some(moved) = snaps::move_first_index(&store, id)? {
+                store.submit(tokens.issue(Purpose::Nothing), moved);
+            }
             if let Some(pg) = Pg::load(&store, id, config.id, now, lease)? {
                 pgs.insert(id, pg);
             }
         }
         let needed = pgs.values().map(|pg: &Pg| pg.epoch).min().unwrap_or(Epoch(u64::MAX));
         let (maps, steps) = MapsKeeper::load(&store, &config.fsid, needed)?;
+        store.require_level(maps.current().level());
         let mut leftovers = Transaction::new(OSD_META);
         for object in crate::recovery::leftovers(&store)? {
             leftovers.remove(&object);

@@ -30,6 +30,9 @@ impl<S: ObjectStore> Osd<S> {
             }
             return self.refuse(&from, &packet, why, out);
         }
+        if let Some(why) = self.core.maps.current().refuses_level(&from.entity, packet.level) {
+            return self.refuse(&from, &packet, &why, out);
+        }
         let is_mon = matches!(from.entity, EntityName::Mon(_));
         if is_mon {
             self.core.mon_session = Some(from.session);

@@ -10,10 +10,12 @@
 //! by [`add_to_index`].
 
 mod common;
+mod first_index;
 mod set;
 mod trim;
 
 pub use common::{COMMON_ATTR, Common, load_common};
+pub(crate) use first_index::move_first_index;
 pub use set::SnapSet;
 pub(crate) use set::seq_of;
 pub use trim::{first_clone, trim};

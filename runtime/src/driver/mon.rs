@@ -146,6 +146,7 @@ impl<M: Machine<Event = MonEvent, Effect = MonEffect>> Driver<'_, M> {
                     let result = signed.map_err(|error| error.to_string());
                     self.signed.push_back(MonEvent::Signed { token, result });
                 }
+                MonEffect::Stop { reason } => self.ended = Some(Ended::failed(reason)),
                 MonEffect::Log { level, text } => log(level, &text),
             }
         }

@@ -109,4 +109,15 @@ mod tests {
         assert_eq!(parse_shard(b"S12"), None);
         assert_eq!(parse_number(&references(77)), Some(77));
     }
+
+    #[test]
+    fn golden_bytes() {
+        let pg = PgId::new(PoolId(1), 2);
+        let keys = [onode_raw(b"o"), shard(3, 4), references(5), omap(6, b"k"), meta(pg, b"m")];
+        assert_eq!(
+            format!("{:x}", bytes::Bytes::from(keys.concat())),
+            "4f6f530000000000000003000000045200000000000000054b00000000000000066b4d0000000100\
+             0000026d"
+        );
+    }
 }

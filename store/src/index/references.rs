@@ -111,4 +111,11 @@ mod tests {
         assert_eq!(References::decode(references.encode().unwrap()), Some(references));
         assert_eq!(References::decode(Bytes::from_static(&[1, 0, 0, 0, 0, 0, 0, 0, 0])), None);
     }
+
+    #[test]
+    fn golden_bytes() {
+        let mut references = References::new();
+        references.extra[9] = 300;
+        assert_eq!(references.encode().unwrap()[..], [0, 2, 0, 0, 0, 0, 0, 0, 0xac, 2]);
+    }
 }

@@ -221,4 +221,18 @@ mod tests {
             }
         }
     }
+
+    #[test]
+    fn golden_bytes() {
+        let mut shard = Shard::new();
+        for (at, block) in [(0, 5000), (1, 5001), (7, 9)] {
+            shard.set(at, block, 0xaabb_ccdd);
+        }
+        shard.shared = 2;
+        shard.patches.push(Patch { block: 7, offset: 4000, crc: 1, bytes: "patch".into() });
+        assert_eq!(
+            format!("{:x}", shard.encode()),
+            "010000028827070109ffddccbbaaddccbbaaddccbbaa020107a01f01000000057061746368"
+        );
+    }
 }

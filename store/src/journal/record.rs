@@ -262,4 +262,17 @@ mod tests {
             assert_eq!(decoded, None, "bit {bit}");
         }
     }
+
+    #[test]
+    fn golden_bytes() {
+        let (layer, stamp) = sample();
+        let head = encode(&layer, stamp, 55).remove(0);
+        let used = HEADER_BYTES + Header::parse(&head).unwrap().body_bytes as usize;
+        assert_eq!(
+            format!("{:x}", head.slice(..used)),
+            "4e4a5231000000000100000000000000020000000000000009000000000000000010000000000000\
+             3700000000000000270000000100000001000000020000000100000002000000000000008ae78804\
+             4d05000000640301000000020000000300000001024b610576616c756500024b62024b63024b64"
+        );
+    }
 }

@@ -34,6 +34,11 @@ pub struct Subscribe {
     /// Only answer once; do not keep sending.
     #[prost(bool, tag = "6")]
     pub once: bool,
+    /// The subscriber's package version, and its number as a client. 0.1.0 and OSDs send neither.
+    #[prost(string, tag = "7")]
+    pub version: String,
+    #[prost(fixed64, tag = "8")]
+    pub instance: u64,
 }
 
 /// Maps, from a monitor to a subscriber, or osdmaps from any daemon to one whose epoch is behind.
@@ -320,6 +325,9 @@ pub struct MonRaft {
     pub from: u64,
     #[prost(bytes = "bytes", tag = "2")]
     pub message: Bytes,
+    /// As in [`MonHello`].
+    #[prost(uint32, tag = "3")]
+    pub store_level: u32,
 }
 
 /// A monitor hands a message it cannot serve to the leader.
@@ -374,4 +382,35 @@ pub struct MonHello {
     pub leader: u64,
     #[prost(uint64, tag = "4")]
     pub applied: u64,
+    #[prost(string, tag = "5")]
+    pub version: String,
+    /// The level that is durable in the sender's store.
+    #[prost(uint32, tag = "6")]
+    pub store_level: u32,
+    /// The level that the receiver is to write to its own.
+    #[prost(uint32, tag = "7")]
+    pub mark_level: u32,
+    /// The sender's clients and metadata servers, and the daemons that it refuses.
+    #[prost(message, repeated, tag = "8")]
+    pub peers: Vec<PeerRelease>,
+    /// The sender has run for so long that the clients of its former run are in some `peers`.
+    #[prost(bool, tag = "9")]
+    pub is_settled: bool,
+}
+
+/// What a peer of a monitor runs.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
+pub struct PeerRelease {
+    #[prost(string, tag = "1")]
+    pub entity: String,
+    #[prost(uint32, tag = "2")]
+    pub level: u32,
+    #[prost(string, tag = "3")]
+    pub version: String,
+    /// Of a metadata server, as in its beacons.
+    #[prost(fixed64, tag = "4")]
+    pub instance: u64,
+    /// It is below the cluster's level.
+    #[prost(bool, tag = "5")]
+    pub is_refused: bool,
 }

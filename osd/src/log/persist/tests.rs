@@ -163,3 +163,11 @@ fn damaged_metadata_is_named_not_trusted() {
     store.meta.insert((PG, b"t".to_vec()), Bytes::from_static(b"short"));
     assert!(matches!(load(&store, PG), Err(LoadError::Damaged { .. })));
 }
+
+#[test]
+fn golden_bytes_of_keys() {
+    assert_eq!([INFO, COUNTS, TAIL, PAST].concat(), b"istp");
+    let version = EVersion::new(nacre_types::Epoch(1), 2);
+    assert_eq!(format!("{:x}", log_key(version)), "6c00000000000000010000000000000002");
+    assert_eq!(missing_key(&object(1)), [b"m", &object(1).key()[..]].concat());
+}
