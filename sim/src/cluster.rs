@@ -12,7 +12,7 @@ use nacre_mon::{Bootstrap, Mon, MonConfig};
 use nacre_osd::{OsdConfig, Tunables};
 use nacre_store::OpenError;
 use nacre_store::testing::{Loss, SimDisk, SimKv};
-use nacre_types::{EVersion, EntityName, Instant, OsdId, PgId, Rng};
+use nacre_types::{EVersion, EntityName, Instant, Level, OsdId, PgId, Rng};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::rc::Rc;
@@ -91,8 +91,10 @@ impl SimCluster {
             failure_domain: "host".into(),
             created_ms: cluster.world.wall_ms(),
         };
+        let level = if options.upgrade { Level::FIRST } else { Level::NEWEST };
         for at in 0..options.mons {
-            let writes = Mon::bootstrap_writes(&mon_name(at), &first).expect("a valid first state");
+            let writes = Mon::bootstrap_writes_at(&mon_name(at), &first, level)
+                .expect("a valid first state");
             cluster.mon_disks.insert(at, MonDisk::new(writes));
             cluster.start_mon(at);
         }

@@ -14,10 +14,12 @@ pub mod network;
 pub mod nodes;
 pub mod operator;
 pub mod options;
+pub mod releases;
 pub mod run;
 pub mod scenario;
 pub mod shrink;
 pub mod trace;
+pub mod upgrade;
 pub mod workload;
 pub mod world;
 

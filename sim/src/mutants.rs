@@ -111,7 +111,8 @@ pub fn is_evidence(bug: Mutant, caught: &Caught) -> bool {
 
 /// Who speaks, by how they say it.
 fn checker_of(failure: &str) -> &'static str {
-    let signs: [(&str, &str); 29] = [
+    let signs: [(&str, &str); 30] = [
+        ("levels: ", "levels"),
         ("files: ", "files"),
         ("series: ", "series index"),
         ("lease safety: ", "lease safety"),
@@ -428,6 +429,9 @@ fn options(bug: Mutant, seed: u64) -> Options {
             work: Work { registers: false, groups: true, ..Work::REGISTERS },
             ..busy
         },
+        LevelUnchecked | SuperblockUnmarked | MonitorUnmarked => {
+            Options { upgrade: true, faults: faults("none"), ..busy }
+        }
         DroppedAtMapChange => Options { images: true, ..crashing },
         _ => busy,
     }

@@ -170,6 +170,8 @@ pub struct Options {
     pub log_entries: usize,
     /// Who lacks more changes than so many has no seat until it has them.
     pub lag_max: u64,
+    /// The cluster begins at the first level, and is upgraded during the safety phase.
+    pub upgrade: bool,
     pub plant: Plant,
     pub work: Work,
     /// Bytes of every OSD's disk.
@@ -346,6 +348,7 @@ impl Options {
             encode_percent: if rng.chance(1, 2) { 0 } else { 20 },
             log_entries: *rng.pick(&[12, 100, 1000]).expect("not empty"),
             lag_max: 16,
+            upgrade: false,
             plant: Plant::Nothing,
             work: Work::REGISTERS,
             disk_bytes: 64 << 20,
@@ -445,6 +448,7 @@ impl Options {
             "pg_num" => self.pg_num = number()?.max(1) as u32,
             "log_entries" => self.log_entries = number()? as usize,
             "lag_max" => self.lag_max = number()?,
+            "upgrade" => self.upgrade = number()? != 0,
             "safety" => self.safety = Duration::from_secs(number()?),
             "think" => self.think = Duration::from_millis(number()?.max(1)),
             "fault_interval" => self.fault_interval = Duration::from_millis(number()?.max(1)),

@@ -12,6 +12,7 @@ use crate::nodes::{ClientNode, SimNode, hostile};
 use crate::operator::Operator;
 use crate::options::Options;
 use crate::trace::Trace;
+use crate::upgrade::Upgrade;
 use crate::workload::buckets::Gateway;
 use crate::workload::compound::CompoundTask;
 use crate::workload::files::{self, FileTask, Mount};
@@ -107,6 +108,7 @@ fn phases(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
     safety(cluster, history)?;
     lock_out(cluster)?;
     liveness(cluster)?;
+    crate::upgrade::finish(cluster)?;
     judge(cluster, history)
 }
 
@@ -304,10 +306,12 @@ fn safety(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
     cluster.mounts().for_each(|mount| spawn_files(cluster, &shift, mount));
     let mut trouble = options.work.files.then(|| FileTrouble::new(options.seed));
     let mut nemesis = Nemesis::new(cluster);
+    let mut upgrade = options.upgrade.then(|| Upgrade::new(cluster));
     let mut step = 0;
     while cluster.world.now < until && cluster.world.failure.is_none() {
         cluster.run_for(STEP);
         nemesis.act(cluster);
+        upgrade.iter_mut().try_for_each(|upgrade| upgrade.act(cluster))?;
         if let Some(mount) = trouble.as_mut().and_then(|trouble| trouble.act(cluster)) {
             spawn_files(cluster, &shift, mount);
         }
@@ -319,6 +323,7 @@ fn safety(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
     if let Some(trouble) = &mut trouble {
         trouble.heal(cluster);
     }
+    upgrade.iter_mut().for_each(|upgrade| upgrade.install_everywhere(cluster));
     nemesis.heal(cluster)
 }
 

@@ -6,13 +6,17 @@
 //!  faults ─────────┘                                                           trace, checkers
 //! ```
 
+mod clock;
+
 use crate::checkers::chatter::Chatter;
 use crate::checkers::evictions::Evictions;
 use crate::checkers::map_hash::MapHash;
 use crate::checkers::one_writer::OneWriter;
 use crate::network::{Arrival, Network, NetworkEvent, NodeId, mon_name};
 use crate::options::Options;
+use crate::releases::Releases;
 use crate::trace::Trace;
+use clock::NodeClock;
 use nacre_types::{EVersion, EntityName, Epoch, Instant, OsdId, PgId, RequestId, Rng};
 use nacre_wire::op::{ObjectOp, ObjectOpKind};
 use nacre_wire::packet::Message;
@@ -90,41 +94,6 @@ pub struct Slot<N> {
     clock: NodeClock,
 }
 
-/// A node's clocks: the monotonic one drifts from the start of its process on, the wall clock is
-/// off by something.
-#[derive(Clone, Copy, Debug, Default)]
-struct NodeClock {
-    started: Instant,
-    drift_ppm: i64,
-}
-
-const MILLION: i128 = 1_000_000;
-
-impl NodeClock {
-    fn local(&self, at: Instant) -> Instant {
-        if self.drift_ppm == 0 || at == Instant::MAX {
-            return at;
-        }
-        let since = i128::from(at.0) - i128::from(self.started.0);
-        Instant((i128::from(at.0) + since * i128::from(self.drift_ppm) / MILLION) as u64)
-    }
-
-    /// The first instant at which the local clock shows at least that.
-    fn world(&self, local: Instant) -> Instant {
-        if self.drift_ppm == 0 || local == Instant::MAX || local <= self.started {
-            return local;
-        }
-        let since = i128::from(local.0) - i128::from(self.started.0);
-        let rate = MILLION + i128::from(self.drift_ppm);
-        let mut at =
-            Instant((i128::from(self.started.0) + (since * MILLION).div_euclid(rate)) as u64);
-        while self.local(at) < local {
-            at.0 += 1;
-        }
-        at
-    }
-}
-
 /// Something on its way, in the order it is due.
 struct Due {
     at: Instant,
@@ -164,6 +133,7 @@ pub struct World<N> {
     pub map_hash: MapHash,
     pub one_writer: OneWriter,
     pub chatter: Chatter,
+    pub releases: Releases,
     evictions: Evictions,
     /// Requests that change something.
     writes: BTreeSet<RequestId>,
@@ -193,6 +163,7 @@ impl<N: Node> World<N> {
         let clock_rng = Rng::new(options.seed ^ 0x636c_6f63_6b73);
         World {
             now: Instant::from_millis(1),
+            releases: Releases::new(&options),
             options,
             rng,
             network,
@@ -461,6 +432,7 @@ impl<N: Node> World<N> {
         if self.rng.chance(self.options.encode_percent, 100) {
             packet = recode(packet);
         }
+        self.releases.received(node, &mut packet);
         self.trace.packet(self.now, from, node, &packet);
         let from = Peer { session, entity: entity(from) };
         self.input(node, Input::Packet { from, packet });
@@ -528,7 +500,8 @@ impl<N: Node> World<N> {
         self.retime(id);
     }
 
-    fn send(&mut self, from: NodeId, to: Address, packet: Packet) {
+    fn send(&mut self, from: NodeId, to: Address, mut packet: Packet) {
+        self.releases.sent(from, &mut packet);
         self.watch_writes(from, &to, &packet);
         let now = self.now;
         if let Err(why) = self.chatter.sends(now, from, packet.message.name()) {

@@ -68,6 +68,9 @@ const QUICK: &[&str] = &[
     "rights-unchecked",
     "flood-taken",
     "numbers-shared",
+    "level-unchecked",
+    "superblock-unmarked",
+    "monitor-unmarked",
 ];
 
 #[test]

@@ -98,6 +98,7 @@ impl MonNode {
                     }
                 }
                 MonEffect::Log { text, .. } => out.push(Output::Log(text)),
+                MonEffect::Stop { reason } => panic!("a monitor stops: {reason}"),
             }
         }
         self.outbox = outbox;
