@@ -250,12 +250,18 @@ impl Cluster {
         question: &C,
         timeout: Duration,
     ) -> Result<C::Answer> {
-        let ask = Ask::Monitors(Command { json: question.to_json(), input: bytes::Bytes::new() });
-        let Reply::Command(reply) = self.call(ask, Some(timeout)).await? else {
-            return Err(mixed_up());
-        };
+        let reply = self.ask_monitors(&question.to_json(), timeout).await?;
         C::answer(&reply.json)
             .map_err(|misread| OpError::new(ErrorCode::Internal, misread.to_string()))
+    }
+
+    /// Like [`Cluster::ask_within`], for a question as JSON with a `prefix`.
+    pub async fn ask_monitors(&self, json: &str, timeout: Duration) -> Result<CommandReply> {
+        let ask = Ask::Monitors(Command { json: json.into(), input: bytes::Bytes::new() });
+        match self.call(ask, Some(timeout)).await? {
+            Reply::Command(reply) => Ok(reply),
+            _ => Err(mixed_up()),
+        }
     }
 
     /// A question or order for a PG's primary: `query`, `scrub`, `repair`, ...

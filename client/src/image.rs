@@ -27,6 +27,7 @@ mod io;
 mod layout;
 mod manage;
 mod metadata;
+mod migrate;
 mod namespaces;
 mod numbers;
 mod open;

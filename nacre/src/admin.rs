@@ -11,6 +11,7 @@ pub mod explain;
 pub mod fs;
 pub mod image;
 mod image_boot;
+pub mod image_migration;
 mod image_namespace;
 mod image_space;
 mod image_trash;
@@ -26,5 +27,6 @@ pub mod pool;
 pub mod s3;
 pub mod slow;
 pub mod status;
+pub mod upgrade;
 
 pub use context::Context;

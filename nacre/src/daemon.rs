@@ -4,6 +4,7 @@
 pub mod log;
 mod mds;
 mod mon;
+mod old_directory;
 mod osd;
 mod ready;
 mod settings;

@@ -71,16 +71,18 @@ pub fn progress(total_bytes: u64, what: &str) -> ProgressBar {
         .with_message(what.to_string())
 }
 
+/// Whether there is a terminal to ask a question at.
+pub fn can_ask() -> bool {
+    std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
+}
+
 /// Goes on if the person at the terminal agrees. Without a terminal only `yes`, from the command
 /// line, does.
 pub fn confirm(question: &str, yes: bool) -> anyhow::Result<()> {
     if yes {
         return Ok(());
     }
-    anyhow::ensure!(
-        std::io::stdin().is_terminal() && std::io::stderr().is_terminal(),
-        "{question} There is no terminal to ask at: repeat with --yes"
-    );
+    anyhow::ensure!(can_ask(), "{question} There is no terminal to ask at: repeat with --yes");
     eprint!("{question} [y/N] ");
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer)?;

@@ -229,8 +229,8 @@ fn snapshots_and_sizes_of_an_image() -> anyhow::Result<()> {
         cluster.nacre(&["image", "snap", "rm", snapshot])?;
     }
     cluster.fails_saying(&["image", "snap", "rm", "rbd/img@a"], &["no snapshot", "'a'"])?;
-    cluster.fails_saying(&["image", "rm", IMAGE], &[IMAGE, "96", "--yes"])?;
-    cluster.nacre(&["image", "rm", IMAGE, "--yes"])?;
+    cluster.nacre(&["image", "rm", IMAGE])?;
+    cluster.fails_saying(&["image", "info", IMAGE], &["no image"])?;
     cluster.assert_alive()
 }
 

@@ -1,7 +1,7 @@
 //! Who may write to an image, and what is left of work that was cut short.
 
 use anyhow::{Context as _, ensure};
-use nacre_tests::cluster::{Cluster, alone, fails, says, wait_for};
+use nacre_tests::cluster::{Cluster, alone, says, wait_for};
 use nacre_tests::mounts::{LoopDevice, can_mount};
 use nacre_tests::nbd::NbdClient;
 use nacre_tests::sample::{assert_same_file, noise, raw_file};
@@ -166,8 +166,5 @@ fn nothing_half_done_has_a_good_name() -> anyhow::Result<()> {
     assert_same_file(&cluster.path("raw"), &cluster.path("copy"))?;
     cluster.nacre(&["object", "xattr", "set", "rbd/o", "nacre.incomplete", "x"])?;
     cluster.fails_saying(&["object", "get", "rbd/o", "copy"], &["not complete"])?;
-
-    let open = fails(&mut cluster.command(&["nbd", "serve", "--listen", "0.0.0.0:0"]))?;
-    says(&open, &["neither encryption nor a password", "--unencrypted"])?;
     cluster.assert_alive()
 }

@@ -214,6 +214,8 @@ pub(super) fn release_parent<'a>(
 /// The last of an image.
 pub(super) async fn remove_header(pool: &Pool, id: &str) -> Result<()> {
     release_parent(pool, id).await?;
+    // One that an interrupted migration has left would bring the image back.
+    super::blocks::remove_if_there(&super::migrate::old_header(pool, id)).await?;
     match pool.object(header_name(id)).remove().await {
         Err(error) if error.code != ErrorCode::NotFound => Err(error),
         _ => Ok(()),

@@ -4,10 +4,13 @@
 //! Such an entry does not block its name, and whoever meets it removes it.
 
 use super::header::Header;
+use super::migrate;
 use crate::{ErrorCode, ObjectRequest, OpError, Pool, Result};
 use bytes::Bytes;
 
 pub(super) const DIRECTORY: &str = "image_directory";
+/// In the directory of a pool that has no image of release 869d5aa.
+pub(super) const FORMAT_KEY: &str = "format";
 const NAME_PREFIX: &str = "name.";
 const UPDATE_ATTEMPTS: usize = 100;
 
@@ -55,8 +58,12 @@ pub(super) async fn find(pool: &Pool, name: &str) -> Result<(String, Header)> {
         let text = format!("there is no image '{name}' in pool '{}'", pool.path());
         OpError::new(ErrorCode::NotFound, text)
     };
-    let id = lookup(pool, name).await?.ok_or_else(missing)?;
-    match Header::read(pool, &id).await {
+    let id = match lookup(pool, name).await? {
+        None if Box::pin(migrate::restore_names(pool)).await? => lookup(pool, name).await?,
+        id => id,
+    };
+    let id = id.ok_or_else(missing)?;
+    match migrate::read_header(pool, &id).await {
         Err(error) if error.code == ErrorCode::NotFound => {
             remove(pool, name, &id).await?;
             Err(missing())
@@ -80,10 +87,9 @@ pub(super) async fn insert(pool: &Pool, name: &str, id: &str) -> Result<()> {
 /// `AlreadyExists` if there is an image of that name; an id without a header is none.
 pub(super) async fn must_be_free(pool: &Pool, name: &str, found: Option<&str>) -> Result<()> {
     let Some(other) = found else { return Ok(()) };
-    match Header::read(pool, other).await {
-        Err(error) if error.code == ErrorCode::NotFound => Ok(()),
-        Err(error) => Err(error),
-        Ok(_) => {
+    match migrate::exists(pool, other).await? {
+        false => Ok(()),
+        true => {
             let text = format!("there is an image '{name}' in pool '{}' already", pool.path());
             Err(OpError::new(ErrorCode::AlreadyExists, text))
         }
@@ -138,7 +144,12 @@ pub(super) async fn change(
                 (entries.collect(), ObjectRequest::new().assert_version(response.version()))
             }
             Err(error) if error.code == ErrorCode::NotFound => {
-                (vec![None; keys.len()], ObjectRequest::new().create(true))
+                let mut create = ObjectRequest::new().create(true);
+                // A namespace is removed only while its directory is empty.
+                if pool.namespace().is_empty() {
+                    create = create.omap_set([(FORMAT_KEY, "1")]);
+                }
+                (vec![None; keys.len()], create)
             }
             Err(error) => return Err(error),
         };

@@ -3,7 +3,7 @@
 use super::ImageInfo;
 use super::layout::{Layout, header_name};
 use super::metadata::{self, Metadata};
-use crate::{ErrorCode, ObjectRequest, OpError, Pool, Result, SnapContext};
+use crate::{ErrorCode, Object, ObjectRequest, OpError, Pool, Result, SnapContext};
 use bytes::Bytes;
 use nacre_types::EVersion;
 use nacre_wire::op::{Rollback, Source};
@@ -145,16 +145,19 @@ impl Header {
 
     /// Reads it; `NotFound` if there is none.
     pub(super) async fn read(pool: &Pool, id: &str) -> Result<Header> {
+        Header::read_from(&pool.object(header_name(id)), id).await
+    }
+
+    pub(super) async fn read_from(object: &Object, id: &str) -> Result<Header> {
         loop {
-            if let Some(header) = Header::read_once(pool, id).await? {
+            if let Some(header) = Header::read_once(object, id).await? {
                 return Ok(header);
             }
         }
     }
 
     /// `None` if it changed between two pages of its snapshots.
-    async fn read_once(pool: &Pool, id: &str) -> Result<Option<Header>> {
-        let object = pool.object(header_name(id));
+    async fn read_once(object: &Object, id: &str) -> Result<Option<Header>> {
         let request = ObjectRequest::new().omap_get([FIELDS_KEY]).omap_list("", SNAP_PREFIX, 0);
         let response = object.run(request).await?;
         let damaged = |what: &str| {
@@ -204,6 +207,18 @@ impl Header {
         metadata::check(&self.fields.metadata)?;
         let request = ObjectRequest::new().create(true).omap_set([self.fields_pair()]);
         pool.object(header_name(id)).run(request).await.map(drop)
+    }
+
+    /// The request that stores it with all its snapshots.
+    pub(super) fn writing_whole(&self) -> ObjectRequest {
+        let snaps = self.snaps.iter().map(|(&id, record)| (snap_key(id), record.encode_to_vec()));
+        ObjectRequest::new().omap_set([self.fields_pair()]).omap_set(snaps)
+    }
+
+    /// The request after which release 869d5aa refuses this header, which that release wrote.
+    pub(super) fn closing_to_old_clients(&self) -> ObjectRequest {
+        let fields = Fields { features: FEATURE_CLONES, ..self.fields.clone() }.encode_to_vec();
+        ObjectRequest::new().assert_version(self.version).omap_set([(FIELDS_KEY, fields)])
     }
 
     fn fields_pair(&self) -> (&'static str, Bytes) {

@@ -101,6 +101,7 @@ impl Pool {
         check_name("image", name)?;
         check_size(options.size)?;
         Layout::new(options.order)?;
+        Box::pin(super::migrate::restore_names(self)).await?;
         let id = format!(
             "{:016x}",
             self.cluster().random() ^ self.cluster().client_id().number.rotate_left(32)

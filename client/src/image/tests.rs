@@ -13,6 +13,7 @@ use std::time::Duration;
 mod changes;
 mod clones;
 mod killed;
+mod migration;
 mod trash;
 
 const KB: u64 = 1024;

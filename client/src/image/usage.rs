@@ -116,7 +116,7 @@ impl Pool {
         let (tallies, unknown) = tally(self, None, progress).await?;
         let tallies = &RefCell::new(tallies);
         let of = |(name, id): (String, String)| async move {
-            match Header::read(self, &id).await {
+            match super::migrate::read_header(self, &id).await {
                 Ok(header) => {
                     let tally = tallies.borrow_mut().remove(&id).unwrap_or_default();
                     Ok(Some(ImageUsage { image: name, ..ImageUsage::new(&header, tally) }))

@@ -97,6 +97,9 @@ pub enum ImageCommand {
     },
     /// Lists the images of POOL, or of POOL/NAMESPACE.
     Ls { pool: String },
+    /// Migrates the images that release 869d5aa wrote in POOL, or continues an interrupted
+    /// migration.
+    Migrate { pool: String },
     /// Size, objects and snapshots of an image.
     Info { image: ImageSpec },
     /// What an image or all of a pool occupy, counting one copy. What an image shares with clones
@@ -116,7 +119,7 @@ pub enum ImageCommand {
     /// Removes an image with its data. Its snapshots must be gone, and nobody may have it open.
     Rm {
         image: ImageSpec,
-        /// Do not ask.
+        /// Do not ask. Without a terminal, nothing is asked anyway.
         #[arg(long)]
         yes: bool,
     },
@@ -210,6 +213,7 @@ impl ImageCommand {
                 Ok(())
             }
             ImageCommand::Ls { pool } => list(context, &pool),
+            ImageCommand::Migrate { pool } => super::image_migration::run(context, &pool),
             ImageCommand::Info { image } => info(context, &image),
             ImageCommand::Du { images } => image_space::du(context, &images),
             ImageCommand::Diff { image, from } => {
@@ -340,6 +344,7 @@ impl SnapCommand {
 fn list(context: &Context, pool: &str) -> anyhow::Result<()> {
     let images = context.with_cluster(async |cluster: Cluster| {
         let pool = cluster.image_pool(pool).await?;
+        let is_migrated = super::image_migration::once(&pool).await;
         let mut images = Vec::new();
         for name in pool.images().await? {
             // Somebody may remove it in between.
@@ -347,6 +352,9 @@ fn list(context: &Context, pool: &str) -> anyhow::Result<()> {
                 Ok(info) => images
                     .push(json!({"image": name, "size": info.size, "incomplete": info.incomplete})),
                 Err(error) if error.code == ErrorCode::NotFound => {}
+                Err(_) if !is_migrated => {
+                    images.push(json!({"image": name, "size": 0, "incomplete": true}))
+                }
                 Err(error) => return Err(error.into()),
             }
         }
@@ -457,7 +465,8 @@ fn remove(context: &Context, spec: &ImageSpec, yes: bool) -> anyhow::Result<()> 
         snapshots.join(", ")
     );
     let size = human_bytes(info.size);
-    confirm(&format!("{spec}, {size}, no snapshots: remove it with all its data?"), yes)?;
+    let question = format!("{spec}, {size}, no snapshots: remove it with all its data?");
+    confirm(&question, yes || !output::can_ask())?;
     context.with_cluster(async |cluster: Cluster| {
         let bar = progress(info.size, "rm");
         let pool = spec.pool(&cluster).await?;

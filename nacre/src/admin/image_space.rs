@@ -70,7 +70,9 @@ fn du_image(context: &Context, spec: &ImageSpec) -> anyhow::Result<()> {
 
 fn du_pool(context: &Context, pool: &str) -> anyhow::Result<()> {
     let (images, unknown) = context.with_cluster(async |cluster: Cluster| {
-        Ok(cluster.image_pool(pool).await?.images_usage(&|_| ()).await?)
+        let pool = cluster.image_pool(pool).await?;
+        super::image_migration::once(&pool).await;
+        Ok(pool.images_usage(&|_| ()).await?)
     })?;
     let list: Vec<Value> = images.iter().map(to_json).collect();
     let total: u64 = images.iter().map(ImageUsage::total).sum();

@@ -41,8 +41,7 @@ pub struct ServeArgs {
     /// writes every image.
     #[arg(long, value_name = "IP:PORT", group = "where")]
     listen: Vec<SocketAddr>,
-    /// Allows --listen on addresses that other machines reach: only trusted ones do, and nobody
-    /// listens in between.
+    /// Silences the warning about a --listen address that other machines reach.
     #[arg(long)]
     unencrypted: bool,
     /// Lets several gateways write to one image, if all say so: for cluster file systems such as
@@ -57,8 +56,10 @@ pub struct ServeArgs {
 impl NbdCommand {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
         let NbdCommand::Serve(args) = self;
-        check_addresses(&args.listen, args.unencrypted)?;
         crate::daemon::log::start();
+        if let Some(warning) = exposure(&args.listen).filter(|_| !args.unencrypted) {
+            tracing::warn!("{warning}");
+        }
         let credentials = context.credentials()?;
         let timeout = context.timeout;
         block_on(async move {
@@ -95,17 +96,14 @@ impl NbdCommand {
     }
 }
 
-/// Refuses addresses that other machines reach, unless that is `known`.
-fn check_addresses(addresses: &[SocketAddr], known: bool) -> anyhow::Result<()> {
-    let open = addresses.iter().find(|address| !address.ip().to_canonical().is_loopback());
-    match open {
-        Some(address) if !known => anyhow::bail!(
-            "other machines reach {address}, and NBD over TCP has neither encryption nor a password here: they could \
-             read and write every image. Use --unix, or 127.0.0.1 behind an SSH or WireGuard tunnel; if only trusted \
-             machines reach that address, add --unencrypted"
-        ),
-        _ => Ok(()),
-    }
+/// The warning about an address that other machines reach, if there is one.
+fn exposure(addresses: &[SocketAddr]) -> Option<String> {
+    let open = addresses.iter().find(|address| !address.ip().to_canonical().is_loopback())?;
+    Some(format!(
+        "other machines reach {open}, and NBD over TCP has neither encryption nor a password: they \
+         can read and write every image. Use --unix, or 127.0.0.1 behind an SSH or WireGuard \
+         tunnel. If only trusted machines reach that address, --unencrypted silences this warning"
+    ))
 }
 
 /// The cluster's images. Those in use are open once, for all connections.
@@ -209,15 +207,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn other_machines_are_let_in_on_purpose_only() {
-        let check = |address: &str, known| check_addresses(&[address.parse().unwrap()], known);
+    fn an_address_that_other_machines_reach_gets_a_warning() {
+        let check = |address: &str| exposure(&[address.parse().unwrap()]);
         for here in ["127.0.0.1:10809", "127.1.2.3:0", "[::1]:10809", "[::ffff:127.0.0.1]:1"] {
-            check(here, false).unwrap();
+            assert_eq!(check(here), None);
         }
         for open in ["0.0.0.0:10809", "[::]:10809", "10.0.0.1:10809"] {
-            let error = check(open, false).unwrap_err().to_string();
-            assert!(error.contains(open) && error.contains("--unencrypted"), "{error}");
-            check(open, true).unwrap();
+            let warning = check(open).unwrap();
+            assert!(warning.contains(open) && warning.contains("--unencrypted"), "{warning}");
         }
     }
 }

@@ -28,6 +28,7 @@ pub fn run(dir: &Path) -> anyhow::Result<()> {
         "{} holds no monitor; make one with 'nacre mon bootstrap'",
         dir.display()
     );
+    super::old_directory::make_private(dir);
     check_private(dir)?;
     let settings = Settings::load(dir)?;
     let credentials = Credentials::load(&dir.join("keyring.nacre"))?;

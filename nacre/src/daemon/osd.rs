@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 
 pub fn run(dir: &Path) -> anyhow::Result<()> {
     let identity = osd_identity(dir)?;
+    super::old_directory::make_private(dir);
     check_private(dir)?;
     let settings = Settings::load(dir)?;
     let credentials = Credentials::load(&dir.join("keyring.nacre"))?;

@@ -1,7 +1,7 @@
 //! `nacre dev up`: makes or resumes a cluster, one restartable step after the other.
 
 use super::layout::{DevConfig, Layout};
-use crate::admin::{Context, mds, mon, osd_local, pg};
+use crate::admin::{Context, image_migration, mds, mon, osd_local, pg};
 use crate::background;
 use crate::daemon::Settings;
 use crate::output::Format;
@@ -63,6 +63,7 @@ pub fn up(dir: &Path, wanted: &Wanted) -> anyhow::Result<()> {
         context.ask(&Create { name: FILE_SYSTEM.into(), ..Create::default() })?;
     }
     wait_active(&context)?;
+    image_migration::everywhere(&context)?;
     println!("cluster {} in {}", layout.config.fsid, layout.root.display());
     println!(
         "{} monitors, {} OSDs of {}",

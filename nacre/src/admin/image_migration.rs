@@ -1,0 +1,49 @@
+//! `nacre image migrate`, and the same work for commands that do it unasked.
+
+use super::Context;
+use crate::output;
+use nacre_client::{Cluster, Pool};
+use nacre_volumes::opening::to_write;
+use serde_json::json;
+
+const COMMAND: &str = "image migrate";
+
+pub fn run(context: &Context, pool: &str) -> anyhow::Result<()> {
+    let names = context.with_cluster(async |cluster: Cluster| {
+        Ok(cluster.image_pool(pool).await?.migrate_images(&to_write(COMMAND)).await?)
+    })?;
+    output::print(context.format, &json!({"migrated": names}), |_| match names.is_empty() {
+        true => format!("{pool} has no image in an old format"),
+        false => format!("migrated: {}", names.join(", ")),
+    });
+    Ok(())
+}
+
+/// Migrates the pool's old images unless that was done before, and reports on stderr. A failure is
+/// a warning, because the pool's other images can be used. Returns whether all are migrated.
+pub async fn once(pool: &Pool) -> bool {
+    let path = pool.path();
+    match pool.migrate_images_once(&to_write(COMMAND)).await {
+        Ok(names) => {
+            for name in names {
+                eprintln!("{}", output::harmless(&format!("migrated image {path}/{name}")));
+            }
+            true
+        }
+        Err(error) => {
+            let text = format!("warning: {path} may have more images than are listed: {error}");
+            eprintln!("{}", output::harmless(&text));
+            false
+        }
+    }
+}
+
+/// Runs [`once`] in every pool.
+pub fn everywhere(context: &Context) -> anyhow::Result<()> {
+    context.with_cluster(async |cluster: Cluster| {
+        for (_, name) in cluster.pools().await? {
+            once(&cluster.pool(&name).await?).await;
+        }
+        Ok(())
+    })
+}
