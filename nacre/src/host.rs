@@ -12,7 +12,9 @@
 //! complete.
 
 mod machine;
+mod restart;
 mod services;
+mod turn;
 
 use crate::admin::osd_local::{FormatSpec, format_osd};
 use crate::admin::{Context, mon};
@@ -98,6 +100,9 @@ pub enum HostCommand {
     Start(FolderArgs),
     /// Stops the daemons of this machine, where no service manager does.
     Stop(FolderArgs),
+    /// Restarts the daemons of this machine when the cluster can do without them, and waits until
+    /// they have caught up. Other machines that do the same wait for their turn.
+    Restart(restart::RestartArgs),
 }
 
 #[derive(Args)]
@@ -116,6 +121,7 @@ impl HostCommand {
             HostCommand::Withdraw { id } => context.run(&Withdraw { id }),
             HostCommand::Start(args) => services::start_all(&args.dir),
             HostCommand::Stop(args) => services::stop_all(&args.dir),
+            HostCommand::Restart(args) => restart::run(context, &args),
         }
     }
 }

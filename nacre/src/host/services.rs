@@ -45,19 +45,38 @@ pub fn start(folder: &Folder, wanted: &[DaemonName]) -> anyhow::Result<()> {
         return background::start(folder, &stopped);
     }
     for daemon in wanted {
-        let (kind, instance) = match daemon {
-            DaemonName::Mon(name) | DaemonName::Mds(name) => (daemon.kind(), name.clone()),
-            DaemonName::Osd(id) => (daemon.kind(), id.to_string()),
-        };
+        let kind = daemon.kind();
         let path = Path::new(UNITS).join(format!("nacre-{kind}@.service"));
         if !path.exists() {
             std::fs::write(&path, unit(kind, folder)?)
                 .with_context(|| format!("cannot write {}", path.display()))?;
             systemctl(&["daemon-reload"])?;
         }
-        systemctl(&["enable", "--now", &format!("nacre-{kind}@{instance}")])?;
+        systemctl(&["enable", "--now", &unit_name(daemon)])?;
     }
     Ok(())
+}
+
+fn unit_name(daemon: &DaemonName) -> String {
+    format!("nacre-{}", daemon.to_string().replacen('.', "@", 1))
+}
+
+pub fn is_running(folder: &Folder, daemon: &DaemonName) -> bool {
+    match has_systemd(folder) {
+        true => systemctl(&["is-active", &unit_name(daemon)]).is_ok(),
+        false => background::running(folder, daemon).is_some(),
+    }
+}
+
+/// Stops daemons in order, and starts them again with the installed binary.
+pub fn restart(folder: &Folder, daemons: &[DaemonName]) -> anyhow::Result<()> {
+    if !has_systemd(folder) {
+        background::stop_all(folder, daemons)?;
+        return background::start(folder, daemons);
+    }
+    let units: Vec<String> = daemons.iter().map(unit_name).collect();
+    let args: Vec<&str> = ["restart"].into_iter().chain(units.iter().map(String::as_str)).collect();
+    systemctl(&args)
 }
 
 fn systemctl(args: &[&str]) -> anyhow::Result<()> {
