@@ -260,7 +260,8 @@ run_tests() {
     local artifacts="$CARGO_TARGET_DIR/tests.json" xtask="$CARGO_TARGET_DIR/debug/nacre-xtask" lints=true
     say "1/3 formatting and lints"
     .ci/lint || lints=false
-    say "2/3 building the tests (after $SECONDS s)"
+    say "2/3 building the earlier releases and the tests (after $SECONDS s)"
+    tests/upgrade --build
     cargo build "${TEST_BUILD[@]}" --bins --tests --message-format json-render-diagnostics >"$artifacts"
     say "3/3 running the tests (after $SECONDS s)"
     "$xtask" test "$artifacts" "lints=$lints" \

@@ -28,6 +28,11 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Later commands, and the daemons that they start, run this binary.
+    pub fn use_program(&mut self, program: PathBuf) {
+        self.program = program;
+    }
+
     pub fn dev_up(&self, options: &[&str]) -> anyhow::Result<()> {
         let out = run(Command::new(&self.program)
             .args(["dev", "up", "--dir"])

@@ -6,6 +6,7 @@ pub mod cluster;
 pub mod daemon;
 pub mod files;
 pub mod fio;
+pub mod machines;
 pub mod mounts;
 pub mod nbd;
 pub mod node;

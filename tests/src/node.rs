@@ -42,6 +42,7 @@ impl Drop for Process {
 }
 
 pub struct NodeDaemon {
+    program: PathBuf,
     root: PathBuf,
     credential: PathBuf,
     options: Vec<String>,
@@ -52,8 +53,19 @@ pub struct NodeDaemon {
 impl NodeDaemon {
     /// Starts both processes below the directory `root`. `options` go to `nacre node serve`.
     pub fn start(root: &Path, credential: &Path, options: &[&str]) -> anyhow::Result<NodeDaemon> {
+        NodeDaemon::of(nacre(), root, credential, options)
+    }
+
+    /// Like [`NodeDaemon::start`], with another binary than the one under test.
+    pub fn of(
+        program: PathBuf,
+        root: &Path,
+        credential: &Path,
+        options: &[&str],
+    ) -> anyhow::Result<NodeDaemon> {
         fs::create_dir_all(root)?;
         let mut node = NodeDaemon {
+            program,
             root: root.canonicalize()?,
             credential: credential.into(),
             options: options.iter().map(|&option| option.to_owned()).collect(),
@@ -62,6 +74,11 @@ impl NodeDaemon {
         };
         node.restart()?;
         Ok(node)
+    }
+
+    /// Later commands and restarts of the daemon run this binary.
+    pub fn use_program(&mut self, program: PathBuf) {
+        self.program = program;
     }
 
     /// The daemon's `--dir`.
@@ -85,7 +102,7 @@ impl NodeDaemon {
 
     /// `nacre ARGS --dir DIR`.
     pub fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(nacre());
+        let mut command = Command::new(&self.program);
         command.env("NACRE_CLUSTER", &self.credential).args(args).arg("--dir").arg(self.dir());
         command
     }

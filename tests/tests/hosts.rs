@@ -1,89 +1,24 @@
 //! Machines that join: the operations page as it stands, line by line, on three addresses of this
 //! machine.
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use nacre_tests::cluster::{alone, fails, says};
+use nacre_tests::machines::{Machines, lines_of};
 use nacre_tests::sample::{assert_same_file, noise};
-use nacre_tests::tool::{nacre, run};
-use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
-use std::process::Command;
-
-/// Three machines that share this one: each has an address, a folder and a disk of its own.
-struct Machines {
-    folder: tempfile::TempDir,
-    token: String,
-}
-
-impl Machines {
-    fn new() -> anyhow::Result<Machines> {
-        let machines = Machines { folder: tempfile::tempdir()?, token: String::new() };
-        for host in 1..=3 {
-            std::fs::File::create(machines.path(&format!("h{host}.disk")))?.set_len(2 << 30)?;
-            std::fs::create_dir(machines.path(&format!("bin{host}")))?;
-            // What tells the machines apart that are one.
-            let own = format!("--name h{host} --address 127.0.0.{host} --dir h{host}");
-            let script = format!(
-                "#!/bin/sh\ncase $1 in\ninit) exec {nacre} \"$@\" {own} --output admin{host}.nacre ;;\n\
-                 join) exec {nacre} \"$@\" {own} ;;\nesac\nexec {nacre} \"$@\"\n",
-                nacre = nacre().display()
-            );
-            let program = machines.path(&format!("bin{host}/nacre"));
-            std::fs::write(&program, script)?;
-            std::fs::set_permissions(&program, PermissionsExt::from_mode(0o755))?;
-        }
-        Ok(machines)
-    }
-
-    fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
-    }
-
-    fn shell(&self, host: &str, line: &str) -> Command {
-        let path = format!(
-            "{}:{}",
-            self.path(&format!("bin{host}")).display(),
-            std::env::var("PATH").unwrap()
-        );
-        let line =
-            line.replace("/dev/nvme1n1", &format!("h{host}.disk")).replace("TOKEN", &self.token);
-        let mut command = Command::new("sh");
-        command.args(["-ec", &line]).env("PATH", path).env("NACRE_CLUSTER", "admin1.nacre");
-        command.current_dir(self.folder.path());
-        command
-    }
-
-    fn types(&mut self, host: &str, line: &str) -> anyhow::Result<String> {
-        let said = run(&mut self.shell(host, line)).with_context(|| format!("h{host}# {line}"))?;
-        if let Some(token) = said.split_whitespace().find(|word| word.starts_with("nacre1.")) {
-            self.token = token.into();
-        }
-        Ok(said)
-    }
-}
-
-impl Drop for Machines {
-    fn drop(&mut self) {
-        for host in ["1", "2", "3"] {
-            let _ = self.shell(host, &format!("nacre host stop --dir h{host}")).output();
-        }
-    }
-}
+use nacre_tests::tool::nacre;
 
 #[test]
 fn the_operations_page_makes_a_cluster_of_three_machines() -> anyhow::Result<()> {
     let _alone = alone();
-    let mut machines = Machines::new()?;
+    let mut machines = Machines::new(&nacre(), "127.0.0")?;
     // Nobody's data is overwritten, whatever it is, and nothing is left of the attempt.
     std::fs::write(machines.path("full"), noise(2, 1 << 20))?;
     std::fs::File::options().write(true).open(machines.path("full"))?.set_len(2 << 30)?;
     let refused = fails(&mut machines.shell("1", "nacre init --disk full"))?;
     says(&refused, &["full holds data of no known kind", "--disk full=data"])?;
     let page = include_str!("../../docs/operations/install.md");
-    let lines = page.lines().filter_map(|line| line.strip_prefix('h')?.split_once("# "));
-    let lines = lines.filter(|(host, _)| matches!(*host, "1" | "2" | "3"));
     let mut count = 0;
-    for (host, line) in lines {
+    for (host, line) in lines_of(page) {
         count += 1;
         let used = machines.token.clone();
         machines.types(host, line)?;

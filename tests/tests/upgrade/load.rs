@@ -1,0 +1,108 @@
+//! Verifying clients of S3 and of the file system.
+
+use anyhow::{Context as _, Result, ensure};
+use nacre_tests::cluster::{Cluster, wait_for};
+use nacre_tests::node::Process;
+use nacre_tests::sample::noise;
+use std::fs;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+pub const TIMEOUT: Duration = Duration::from_secs(120);
+
+pub struct Gateway {
+    _process: Process,
+    endpoint: String,
+}
+
+impl Gateway {
+    /// Starts the cluster's present program as an S3 gateway. The first one creates the account.
+    pub fn start(cluster: &Cluster) -> Result<Gateway> {
+        let (account, log) = (cluster.path("account.json"), cluster.path("s3.log"));
+        if !account.exists() {
+            fs::write(&account, cluster.json(&["s3", "user", "create", "alice"])?.to_string())?;
+        }
+        fs::write(&log, "")?;
+        let mut serve = cluster.command(&["s3", "serve", "--listen", "127.0.0.1:0"]);
+        let mut gateway =
+            Gateway { _process: Process::start(&mut serve, &log)?, endpoint: String::new() };
+        wait_for("the S3 gateway", TIMEOUT, || {
+            let log = fs::read_to_string(&log)?;
+            let address = log.split_once("http://").and_then(|(_, rest)| rest.split_once('\n'));
+            gateway.endpoint = format!("http://{}", address.context("no address yet")?.0.trim());
+            Ok(true)
+        })?;
+        Ok(gateway)
+    }
+
+    /// An action of `s3.py`.
+    pub fn client(&self, cluster: &Cluster, action: &str) -> Result<Command> {
+        let account: serde_json::Value =
+            serde_json::from_slice(&fs::read(cluster.path("account.json"))?)?;
+        let mut command = Command::new("/usr/bin/python3");
+        command.args(["-c", include_str!("s3.py"), action, &self.endpoint]);
+        command.args(["access_key", "secret_key"].map(|key| account[key].as_str().unwrap_or("")));
+        command.env_clear().env("AWS_EC2_METADATA_DISABLED", "true").env("LANG", "C.UTF-8");
+        command.env("HOME", cluster.path("")).current_dir(cluster.path(""));
+        Ok(command)
+    }
+}
+
+fn content(number: u64) -> Vec<u8> {
+    noise(number + 1, 1000 + number as usize % 7 * 9000)
+}
+
+/// Writes numbered files and syncs each, until it is stopped or fails.
+pub struct FileWriter {
+    thread: JoinHandle<std::io::Result<()>>,
+    stop: Arc<AtomicBool>,
+    synced: Arc<AtomicU64>,
+}
+
+impl FileWriter {
+    pub fn start(dir: PathBuf) -> FileWriter {
+        let (stop, synced) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let (is_stopped, count) = (stop.clone(), synced.clone());
+        let thread = std::thread::spawn(move || {
+            while !is_stopped.load(Ordering::Relaxed) {
+                let number = count.load(Ordering::Relaxed);
+                let mut file = fs::File::create(dir.join(format!("load-{number}")))?;
+                file.write_all(&content(number))?;
+                file.sync_all()?;
+                fs::File::open(&dir)?.sync_all()?;
+                count.store(number + 1, Ordering::Relaxed);
+                std::thread::sleep(Duration::from_millis(50));
+            }
+            Ok(())
+        });
+        FileWriter { thread, stop, synced }
+    }
+
+    pub fn wait_progress(&self) -> Result<()> {
+        let target = self.synced.load(Ordering::Relaxed) + 2;
+        wait_for("more files", TIMEOUT, || Ok(self.synced.load(Ordering::Relaxed) >= target))
+    }
+
+    /// The number of synced files, and the error that ended it.
+    pub fn stop(self) -> (u64, std::io::Result<()>) {
+        self.stop.store(true, Ordering::Relaxed);
+        let ended = self.thread.join().expect("no panic");
+        (self.synced.load(Ordering::Relaxed), ended)
+    }
+}
+
+pub fn verify_files(dir: &Path, count: u64) -> Result<()> {
+    for number in 0..count {
+        let name = format!("load-{number}");
+        ensure!(
+            fs::read(dir.join(&name)).context(name.clone())? == content(number),
+            "{name} differs"
+        );
+    }
+    Ok(())
+}

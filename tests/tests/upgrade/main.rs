@@ -1,0 +1,9 @@
+//! Upgrades from every commit in `tests/releases`, with the binaries that `tests/upgrade` builds.
+
+mod load;
+mod mixed;
+mod releases;
+mod rolling;
+mod schema;
+mod stored;
+mod surface;

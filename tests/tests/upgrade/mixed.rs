@@ -1,0 +1,180 @@
+//! Daemons of level 1 and of this release side by side, under the load of old clients.
+
+use crate::load::{FileWriter, Gateway, TIMEOUT, verify_files};
+use crate::releases;
+use anyhow::{Result, ensure};
+use nacre_tests::cluster::{Cluster, alone, fails, says, wait_for};
+use nacre_tests::files::Mounted;
+use nacre_tests::mounts::can_mount;
+use nacre_tests::node::{NodeDaemon, Process, is_root};
+use nacre_tests::sample::noise;
+use nacre_tests::tool::{nacre, run};
+use nacre_tests::writer::{Writer, verify};
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+const ORDERS: [[&str; 3]; 6] = [
+    ["mon", "osd", "mds"],
+    ["osd", "mon", "mds"],
+    ["mds", "osd", "mon"],
+    ["mon", "mds", "osd"],
+    ["osd", "mds", "mon"],
+    ["mds", "mon", "osd"],
+];
+
+/// A command of `program`, which may be another one than the cluster's.
+fn command(cluster: &Cluster, program: &Path, line: &str) -> Command {
+    let mut command = Command::new(program);
+    command.args(line.split(' ')).env("NACRE_CLUSTER", cluster.dir().join("admin.nacre"));
+    command.current_dir(cluster.path(""));
+    command
+}
+
+fn start(cluster: &Cluster, program: &Path, daemon: &str) -> Command {
+    command(cluster, program, &format!("dev start {daemon} --dir cluster"))
+}
+
+/// Kills every daemon in turn, and starts it again as `program`.
+fn replace(
+    cluster: &Cluster,
+    order: [&str; 3],
+    program: &Path,
+    progress: &dyn Fn() -> Result<()>,
+) -> Result<()> {
+    let daemons = cluster.daemons()?;
+    for kind in order {
+        for daemon in daemons.iter().filter(|daemon| daemon.starts_with(kind)) {
+            cluster.dev("kill", daemon)?;
+            run(&mut start(cluster, program, daemon))?;
+            progress()?;
+            cluster.wait_clean(TIMEOUT)?;
+        }
+    }
+    Ok(())
+}
+
+fn old_clients_work_through(orders: &[[&str; 3]]) -> Result<()> {
+    let _alone = alone();
+    let Some(old) = releases::of_level(1).filter(|_| can_mount()) else { return Ok(()) };
+    let new = nacre();
+    let mut cluster = Cluster::of(old.program.clone(), &["--size", "1G", "--mons", "3", "--fs"])?;
+    cluster.nacre(&["pool", "create", "rbd", "--pg-num", "8"])?;
+    cluster.nacre(&["image", "create", "rbd/load", "--size", "8M"])?;
+    let socket = cluster.serve_nbd()?;
+    let (mount, gateway) = (Mounted::new(&cluster, "old")?, Gateway::start(&cluster)?);
+    let mut s3 = Process::start(&mut gateway.client(&cluster, "load")?, &cluster.path("load.log"))?;
+    let writer = Writer::start(socket.clone(), "rbd/load", 2048, 1, None);
+    let files = FileWriter::start(mount.dir.clone());
+    let progress = || writer.wait_writes(10, TIMEOUT).and_then(|()| files.wait_progress());
+    for &order in orders {
+        replace(&cluster, order, &new, &progress)?;
+        replace(&cluster, order, &old.program, &progress)?;
+        says(&fails(&mut command(&cluster, &new, "upgrade finish"))?, &["level 1", "install"])?;
+    }
+    replace(&cluster, ["mon", "none", "none"], &new, &progress)?;
+    let refused = fails(&mut command(&cluster, &new, "upgrade finish"))?;
+    says(&refused, &["osd.0 runs 0.1.0", "mds.a", "install Nacre 0.2.0"])?;
+    replace(&cluster, ["osd", "mds", "none"], &new, &progress)?;
+    says(&run(&mut command(&cluster, &new, "upgrade finish"))?, &["level 2"])?;
+    replace(&cluster, ORDERS[2], &new, &progress)?;
+    let mut refused = String::new();
+    wait_for("the monitors to know their clients", TIMEOUT, || {
+        refused = fails(&mut command(&cluster, &new, "upgrade require-clients 2"))?;
+        Ok(!refused.contains("has just started"))
+    })?;
+    says(&refused, &["older clients are connected", "client.old"])?;
+
+    let (known, (count, ended)) = (writer.stop(), files.stop());
+    ended?;
+    ensure!(known.errors.is_empty(), "{:?}", known.errors);
+    fs::write(cluster.path("stop"), "")?;
+    ensure!(s3.0.wait()?.success(), "{}", fs::read_to_string(cluster.path("load.log"))?);
+    verify(&socket, "rbd/load", &known)?;
+    mount.unmount()?;
+    let again = Mounted::new(&cluster, "again")?;
+    verify_files(&again.dir, count)?;
+    cluster.assert_alive()
+}
+
+#[test]
+fn old_clients_work_through_an_upgrade_a_downgrade_and_finish() -> Result<()> {
+    old_clients_work_through(&ORDERS[1..2])
+}
+
+#[test]
+#[ignore = "long"]
+fn old_clients_work_through_upgrades_in_every_order() -> Result<()> {
+    old_clients_work_through(&ORDERS)
+}
+
+#[test]
+fn what_is_too_old_is_refused_with_what_to_install() -> Result<()> {
+    let _alone = alone();
+    let Some(old) = releases::of_level(1) else { return Ok(()) };
+    let mut cluster = Cluster::of(old.program.clone(), &["--size", "1G"])?;
+    cluster.nacre(&["pool", "create", "rbd", "--pg-num", "8"])?;
+    fs::write(cluster.path("raw"), noise(1, 100))?;
+    cluster.dev("stop", "osd.2")?;
+    cluster.use_program(nacre());
+    for daemon in ["mon.a", "osd.0", "osd.1"] {
+        cluster.dev("stop", daemon)?;
+        cluster.dev("start", daemon)?;
+    }
+    says(&cluster.nacre(&["upgrade", "finish"])?, &["level 2", "osd.2"])?;
+    let mut late = command(&cluster, &old.program, "daemon osd --dir cluster/osd.2");
+    let late = Process::start(&mut late, &cluster.path("late.log"))?;
+    wait_for("health to name it", TIMEOUT, || {
+        let words = ["DAEMON_BELOW_LEVEL", "osd.2 knows level 1", "install Nacre 0.2.0"];
+        says(&cluster.nacre(&["health", "detail"])?, &words).map(|()| true)
+    })?;
+    assert_eq!(cluster.json(&["osd", "dump"])?["osds"][2]["up"], 0);
+    drop(late);
+    cluster.dev("start", "osd.2")?;
+    cluster.wait_clean(TIMEOUT)?;
+
+    let put = || command(&cluster, &old.program, "object put rbd/o raw");
+    for scope in [&["--pool", "rbd"][..], &[]] {
+        let require =
+            |level| cluster.nacre(&[&["upgrade", "require-clients", level], scope].concat());
+        run(&mut put())?;
+        wait_for("the old client to be gone", TIMEOUT, || require("2").map(|_| true))?;
+        says(&fails(&mut put())?, &["requires level 2", "upgrade it to Nacre 0.2.0"])?;
+        cluster.nacre(&["object", "put", "rbd/o", "raw"])?;
+        require("1")?;
+    }
+    cluster.assert_alive()
+}
+
+#[test]
+fn a_device_stays_through_finish_and_a_new_node_daemon_takes_it_from_the_old_keeper() -> Result<()>
+{
+    let _alone = alone();
+    let Some(old) = releases::of_level(1).filter(|_| is_root()) else { return Ok(()) };
+    let mut cluster = Cluster::of(old.program.clone(), &["--size", "1G"])?;
+    cluster.nacre(&["pool", "create", "rbd", "--pg-num", "8"])?;
+    cluster.nacre(&["image", "create", "rbd/disk", "--size", "8M"])?;
+    let (root, admin) = (cluster.path("host"), cluster.dir().join("admin.nacre"));
+    let mut node = NodeDaemon::of(old.program, &root, &admin, &[])?;
+    let device = node.map("rbd/disk")?;
+    let write = |block: u64| {
+        fs::write(root.join("block"), noise(block + 1, 4096))?;
+        let (to, at) = (format!("of={}", device.display()), format!("seek={block}"));
+        let dd = ["if=block", &to, &at, "bs=4k", "oflag=direct", "conv=nocreat,fsync"];
+        run(Command::new("dd").args(dd).current_dir(&root))
+    };
+    write(0)?;
+    cluster.use_program(nacre());
+    replace(&cluster, ORDERS[0], &nacre(), &|| write(0).map(drop))?;
+    cluster.nacre(&["upgrade", "finish"])?;
+    write(1)?;
+    node.stop()?;
+    node.use_program(nacre());
+    node.restart()?;
+    write(2)?;
+    node.unmap("rbd/disk")?;
+    cluster.nacre(&["image", "export", "rbd/disk", "copy"])?;
+    let expected: Vec<u8> = (1..=3).flat_map(|seed| noise(seed, 4096)).collect();
+    ensure!(fs::read(cluster.path("copy"))?.starts_with(&expected), "the image differs");
+    Ok(())
+}
