@@ -608,29 +608,3 @@ fn sigterm_unmounts() -> anyhow::Result<()> {
         Ok(())
     })
 }
-
-#[test]
-fn a_truncation_whose_caller_is_killed_does_not_undo_a_later_write() -> anyhow::Result<()> {
-    with_files(|cluster| {
-        let (one, other) = two(cluster)?;
-        let path = one.path("big");
-        let mut file = fs::File::options().create(true).append(true).open(&path)?;
-        file.write_all(&vec![1; 9 << 20])?;
-        file.sync_all()?;
-        let signal_osds =
-            |signal| (0..3).try_for_each(|id| cluster.signal(&format!("osd.{id}"), signal));
-        signal_osds(libc::SIGSTOP)?;
-        let mut truncate = Command::new("timeout");
-        truncate.args(["--signal=KILL", "1", "truncate", "--size=1M"]).arg(&path);
-        let is_killed = !truncate.status()?.success();
-        let append =
-            std::thread::spawn(move || file.write_all(b"x").and_then(|()| file.sync_all()));
-        std::thread::sleep(Duration::from_millis(500));
-        signal_osds(libc::SIGCONT)?;
-        append.join().expect("no panic")?;
-        let content = fs::read(other.path("big"))?;
-        assert!(is_killed && [(1 << 20) + 1, (9 << 20) + 1].contains(&content.len()));
-        assert_eq!(content.last(), Some(&b'x'));
-        Ok(())
-    })
-}

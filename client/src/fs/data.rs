@@ -170,15 +170,17 @@ impl FileSystem {
 
     /// Makes a range read as zeroes; the file keeps its size.
     pub async fn zero(&self, ino: u64, offset: u64, length: u64) -> Answer<()> {
-        let mount = &self.mount;
-        let _used = mount.using_uncut(ino, 0).await?;
-        let end = offset.saturating_add(length);
-        mount.unbuffer(ino, offset..end).await?;
-        let inode = mount.with_node(ino, |node| mount.modified(node)).ok_or(GONE)?;
-        let content = Content::of(&mount.data, ino, inode.generation);
-        let zeroed = content.zero(offset.min(inode.size), end.min(inode.size)).await;
-        mount.with_node(ino, |node| node.allocation = Allocation::Unknown);
-        zeroed.map_err(|error| errno_of(&error))
+        let used = self.mount.using_uncut(ino, 0).await?;
+        let (mount, end) = (self.mount.clone(), offset.saturating_add(length));
+        let zeroing = async move {
+            mount.unbuffer(ino, offset..end).await?;
+            let inode = mount.with_node(ino, |node| mount.modified(node)).ok_or(GONE)?;
+            let content = Content::of(&mount.data, ino, inode.generation);
+            let zeroed = content.zero(offset.min(inode.size), end.min(inode.size)).await;
+            mount.with_node(ino, |node| node.allocation = Allocation::Unknown);
+            zeroed.map_err(|error| errno_of(&error))
+        };
+        self.mount.cutting(ino, used, zeroing).await
     }
 
     /// Sets a file's modification and change times to now, as a write would.
@@ -318,7 +320,8 @@ impl Mount {
             let now = self.cluster.now();
             let mut nodes = self.nodes.borrow_mut();
             let node = nodes.get_mut(ino).ok_or(GONE)?;
-            if node.cutting {
+            // A truncation may have come between, which also resets the limit.
+            if node.cutting || !is_mapped && end > node.inode.limit {
                 continue;
             }
             if mode.append && node.inode.size != offset {
@@ -432,17 +435,36 @@ impl Mount {
         if size >= old {
             return self.set_size(ino, size, old);
         }
-        self.set_cutting(ino, true);
         let mount = self.clone();
-        // Whoever waits may be killed: half of it would leave old data past the end.
-        let cutting = async move {
-            let cut = mount.cut(ino, size, old).await;
-            mount.set_cutting(ino, false);
-            let inode = cut.and_then(|()| mount.set_size(ino, size, old));
-            drop(used);
-            inode
+        let cut = async move {
+            mount.cut(ino, size, old).await?;
+            mount.set_size(ino, size, old)
         };
-        self.in_background(cutting).await
+        self.cutting(ino, used, cut).await
+    }
+
+    /// Runs a removal of data to its end, also if the caller is killed: half of it would bring old
+    /// data back. Reads and changes of the file wait meanwhile.
+    async fn cutting<T: 'static>(
+        self: &Rc<Mount>,
+        ino: u64,
+        used: Use,
+        work: impl Future<Output = Answer<T>> + 'static,
+    ) -> Answer<T> {
+        self.set_cutting(ino, true);
+        let (mount, caller) = (self.clone(), Rc::new(()));
+        let waiting = Rc::downgrade(&caller);
+        let whole = async move {
+            let result = work.await;
+            if waiting.strong_count() == 0 {
+                // The kernel was told that the call has failed, and keeps its pages.
+                mount.with_node(ino, |node| node.pages.mark_stale(mount.cluster.now()));
+            }
+            mount.set_cutting(ino, false);
+            drop(used);
+            result
+        };
+        self.in_background(whole).await
     }
 
     fn set_size(&self, ino: u64, size: u64, old: u64) -> Answer<FsInode> {

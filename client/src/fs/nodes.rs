@@ -48,7 +48,7 @@ pub(super) struct Node {
     pub(super) names: Names,
     /// The count of early answers that must be durable before the file's number is its own.
     pub(super) made: u64,
-    /// It is being made shorter: its size here is the old one until that is done.
+    /// It is being made shorter, or a hole is punched. Its size here is the old one until then.
     pub(super) cutting: bool,
     /// How often that has begun.
     pub(super) cuts: u64,

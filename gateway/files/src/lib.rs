@@ -11,6 +11,7 @@
 
 mod attributes;
 mod directories;
+mod failed_writes;
 mod open_files;
 mod owners;
 mod pages;

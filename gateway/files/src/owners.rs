@@ -4,7 +4,7 @@
 //! Through a descriptor, a former owner would keep its rights after a `chown` on another machine.
 
 use nacre_fuse::protocol::Errno;
-use nacre_fuse::{Answer, acts_as_owner, has_fsetid, is_in_group};
+use nacre_fuse::{Answer, acts_as_owner, acts_for_group};
 use nacre_wire::messages::FsInode;
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -38,13 +38,12 @@ impl Owners {
         self.0.borrow_mut().remove(&ino);
     }
 
-    /// Whether the kernel may have let the thread `pid` set the setgid bit for a former group, and
-    /// it may not for the present one.
-    pub fn denies_setgid(&self, current: &FsInode, pid: u32) -> bool {
-        let is_stale = |given: &Given| given.has_group_changed || given.gid != current.gid;
-        self.0.borrow().get(&current.ino).is_some_and(is_stale)
-            && !is_in_group(pid, current.gid)
-            && !has_fsetid(pid)
+    /// Whether the kernel may have judged the thread `pid` by a former group of the inode, and the
+    /// thread has no right to the group `gid`.
+    pub fn lacks_group(&self, current: &FsInode, gid: u32, pid: u32) -> bool {
+        let Some(given) = self.0.borrow().get(&current.ino).copied() else { return false };
+        let is_current = given.gid == current.gid;
+        (given.has_group_changed || !is_current) && !acts_for_group(pid, gid).unwrap_or(is_current)
     }
 
     /// `EPERM` if the kernel may have taken the thread `pid` for the owner, and it is not.

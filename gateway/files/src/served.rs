@@ -2,6 +2,7 @@
 
 use crate::attributes::{entry, errno, stat, when};
 use crate::directories::Directories;
+use crate::failed_writes::{Attempt, KernelSizes};
 use crate::open_files::{O_APPEND, OpenFile, OpenFiles};
 use crate::owners::Owners;
 use crate::space::Space;
@@ -28,6 +29,7 @@ const CHARACTER_DEVICE: u32 = 0o020_000;
 const SET_USER_ID: u32 = 0o4000;
 const SET_GROUP_ID: u32 = 0o2000;
 const GROUP_MAY_EXECUTE: u32 = 0o010;
+const O_DIRECT: u32 = 0o40_000;
 const O_EXCL: u32 = 0o200;
 const O_TRUNC: u32 = 0o1000;
 const O_DSYNC: u32 = 0o10_000;
@@ -46,13 +48,14 @@ pub struct Served {
     directories: Directories,
     space: Space,
     owners: Owners,
+    sizes: KernelSizes,
 }
 
 impl Served {
     /// Serves a mount from its first session with the metadata server; `resume` brings later ones.
     pub fn new(files: Files) -> Served {
-        let (open_files, losses, directories, space, owners) = Default::default();
-        Served { files: RefCell::new(files), open_files, losses, directories, space, owners }
+        let (open_files, losses, directories, space, owners, sizes) = Default::default();
+        Served { files: RefCell::new(files), open_files, losses, directories, space, owners, sizes }
     }
 
     /// Goes on with a new session after the last was lost. Files that are open answer `EIO` until
@@ -83,6 +86,7 @@ impl Served {
     fn note_attributes(&self, inode: &FsInode) {
         self.open_files.note_attributes(inode);
         self.owners.note(inode);
+        self.sizes.given(inode.ino, inode.size);
     }
 
     fn entry(&self, inode: &FsInode) -> Entry {
@@ -208,6 +212,7 @@ impl FileSystem for Served {
 
     fn forget(&self, node: u64, _: u64) {
         self.owners.forget(node);
+        self.sizes.forget(node);
     }
 
     async fn attributes(&self, node: u64, handle: Option<u64>) -> Answer<Stat> {
@@ -231,8 +236,18 @@ impl FileSystem for Served {
         if needs_owner && set.size.is_none() {
             let current = self.files().attributes(node).await.map_err(errno)?;
             self.owners.check(&current, by.pid)?;
-            if set.gid.is_none() && self.owners.denies_setgid(&current, by.pid) {
+            let lacks = |gid: u32| self.owners.lacks_group(&current, gid, by.pid);
+            if set.gid.is_some_and(|gid| gid != current.gid && lacks(gid)) {
+                return Err(Errno::PERM);
+            }
+            if set.gid.is_none() && lacks(current.gid) {
                 set.mode = set.mode.map(|mode| mode & !0o2000);
+            }
+        }
+        if let (Some(size), Some(handle)) = (set.size, set.handle) {
+            let file = self.open_files.get(handle)?;
+            if self.sizes.is_undoing(node, &file.failed_writes, size) {
+                return Ok(self.stat(&file.files.attributes(node).await.map_err(errno)?));
             }
         }
         let mut inode: Option<FsInode> = None;
@@ -410,8 +425,12 @@ impl FileSystem for Served {
     }
 
     async fn write(&self, caller: Caller, node: u64, write: Write) -> Answer<u32> {
+        let end = write.offset.saturating_add(write.data.len() as u64);
+        let file = self.open_files.get(write.handle);
+        let is_direct = write.flags & O_DIRECT != 0 && !write.from_cache;
+        let attempt = file.iter().find(|_| is_direct).map(|file| file.failed_writes.attempt(end));
         let written = async {
-            let file = self.open_files.get(write.handle)?;
+            let file = file.clone()?;
             file.writers.add(if write.from_cache { 0 } else { caller.pid });
             let mode = write_mode(&file, &write);
             file.files.write_with(node, write.offset, &write.data, mode).await.map_err(errno)
@@ -422,12 +441,16 @@ impl FileSystem for Served {
             }
         })?;
         if !write.from_cache {
+            if inode.size == end {
+                self.sizes.given(node, end);
+            }
             self.drop_rights(&inode, write.kill_suid_sgid).await?;
             // The kernel sends no FSYNC after an asynchronous write.
             if write.flags & O_DSYNC != 0 {
                 self.sync(node, write.handle, write.flags & O_SYNC_METADATA == 0).await?;
             }
         }
+        attempt.into_iter().for_each(Attempt::succeed);
         Ok(write.data.len() as u32)
     }
 

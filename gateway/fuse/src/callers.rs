@@ -57,14 +57,19 @@ pub fn acts_as_owner(pid: u32, uid: u32) -> Option<bool> {
     shares_user_namespace(pid).then_some(capabilities(pid)? & CAP_CHOWN_OR_FOWNER != 0)
 }
 
-/// Whether the [thread](crate::protocol::Caller::pid) is known to be in the group `gid`.
-pub fn is_in_group(pid: u32, gid: u32) -> bool {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+/// Whether the [thread](crate::protocol::Caller::pid) is in the group `gid`, or has a capability
+/// that stands in for that. `None` if it is in another PID or user namespace.
+pub fn acts_for_group(pid: u32, gid: u32) -> Option<bool> {
+    const CAP_CHOWN_OR_FSETID: u64 = 1 | 1 << 4;
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let ids = |name: &str| {
         let line = status.lines().find_map(|line| line.strip_prefix(name));
         line.unwrap_or_default().split_whitespace()
     };
-    ids("Gid:").nth(3).into_iter().chain(ids("Groups:")).any(|id| id.parse() == Ok(gid))
+    if ids("Gid:").nth(3).into_iter().chain(ids("Groups:")).any(|id| id.parse() == Ok(gid)) {
+        return Some(true);
+    }
+    shares_user_namespace(pid).then_some(capabilities(pid)? & CAP_CHOWN_OR_FSETID != 0)
 }
 
 fn shares_user_namespace(pid: u32) -> bool {

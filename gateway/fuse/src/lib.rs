@@ -19,7 +19,7 @@ mod open_locks;
 pub mod protocol;
 mod server;
 
-pub use callers::{acts_as_owner, has_fsetid, is_in_group};
+pub use callers::{acts_as_owner, acts_for_group, has_fsetid};
 pub use connection::Connection;
 pub use files::{Answer, Features, FileSystem};
 pub use mount::{

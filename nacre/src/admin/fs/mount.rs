@@ -257,6 +257,13 @@ fn unmount_when_idle(dir: &Path, how: Unmount) -> std::io::Result<std::io::Resul
                 attempts += 1;
                 std::thread::sleep(PAUSE);
             }
+            // A loss is reported only once, so it must not be dropped here.
+            Err(error)
+                if written.as_ref().is_err_and(|lost| lost.raw_os_error() == Some(libc::EIO)) =>
+            {
+                eprintln!("nacre: written data may be lost: see 'nacre health detail'");
+                return Err(error);
+            }
             result => return result.map(|()| written),
         }
     }

@@ -1,0 +1,80 @@
+//! Calls on a mount that fail or are killed halfway must not destroy other data.
+
+use anyhow::Result;
+use nacre_tests::cluster::{Cluster, wait_for};
+use nacre_tests::files::{Mounted, with_files};
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+fn signal_osds(cluster: &Cluster, signal: i32) -> Result<()> {
+    (0..3).try_for_each(|id| cluster.signal(&format!("osd.{id}"), signal))
+}
+
+/// Stops the OSDs, and kills a command that then waits for them. The OSDs stay stopped.
+fn kill_halfway(cluster: &Cluster, command: &[&str], path: &Path) -> Result<()> {
+    signal_osds(cluster, libc::SIGSTOP)?;
+    let status =
+        Command::new("timeout").args(["--signal=KILL", "1"]).args(command).arg(path).status();
+    assert!(!status?.success());
+    Ok(())
+}
+
+#[test]
+fn a_killed_truncation_does_not_undo_a_later_write() -> Result<()> {
+    with_files(|cluster| {
+        let (one, other) = (Mounted::new(cluster, "one")?, Mounted::new(cluster, "two")?);
+        let mut file = File::options().create(true).append(true).open(one.path("big"))?;
+        file.write_all(&vec![1; 9 << 20])?;
+        file.sync_all()?;
+        kill_halfway(cluster, &["truncate", "--size=1M"], &one.path("big"))?;
+        let append =
+            std::thread::spawn(move || file.write_all(b"x").and_then(|()| file.sync_all()));
+        std::thread::sleep(Duration::from_millis(500));
+        signal_osds(cluster, libc::SIGCONT)?;
+        append.join().expect("no panic")?;
+        let content = fs::read(other.path("big"))?;
+        assert!([(1 << 20) + 1, (9 << 20) + 1].contains(&content.len()));
+        assert_eq!(content.last(), Some(&b'x'));
+        Ok(())
+    })
+}
+
+#[test]
+fn a_killed_hole_punch_does_not_bring_old_data_back() -> Result<()> {
+    with_files(|cluster| {
+        let (one, other) = (Mounted::new(cluster, "one")?, Mounted::new(cluster, "two")?);
+        let (file, at) = (File::create(one.path("file"))?, 5 << 20);
+        file.write_all_at(&vec![b'a'; 9 << 20], 0)?;
+        file.sync_all()?;
+        file.write_all_at(b"b", at)?;
+        kill_halfway(cluster, &["fallocate", "-p", "-o", "4096", "-l", "8M"], &one.path("file"))?;
+        signal_osds(cluster, libc::SIGCONT)?;
+        file.sync_all()?;
+        assert_ne!(fs::read(other.path("file"))?[at as usize], b'a');
+        Ok(())
+    })
+}
+
+#[test]
+fn a_failed_direct_write_does_not_cut_off_another_mounts_data() -> Result<()> {
+    with_files(|cluster| {
+        let (one, other) = (Mounted::new(cluster, "one")?, Mounted::new(cluster, "two")?);
+        let mut options = File::options();
+        let file =
+            options.write(true).create(true).custom_flags(libc::O_DIRECT).open(one.path("f"))?;
+        fs::write(other.path("f"), vec![7; 2 << 20])?;
+        cluster.nacre(&["pool", "set", "files.data", "quota_max_bytes", "1048576"])?;
+        wait_for("the pool to be full", Duration::from_secs(60), || {
+            Ok(fs::write(one.path("probe"), "x").is_err())
+        })?;
+        assert!(file.write_all_at(&[1; 4096], 1 << 30).is_err());
+        assert_eq!(fs::metadata(other.path("f"))?.len(), 2 << 20);
+        file.set_len(0)?;
+        assert_eq!(fs::metadata(other.path("f"))?.len(), 0);
+        Ok(())
+    })
+}
