@@ -74,6 +74,12 @@ impl Lease {
         self.handle.shared.lost.borrow().clone()
     }
 
+    /// Stops renewing it. The lock stays until it expires, also when this is dropped.
+    pub(crate) fn abandon(&self) {
+        let over = OpError::new(ErrorCode::Fenced, "the lease was abandoned");
+        *self.handle.shared.lost.borrow_mut() = Some(over);
+    }
+
     /// Gives the lock back.
     pub async fn unlock(self) -> Result<()> {
         let Lease { handle, object, request } = self;

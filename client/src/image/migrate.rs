@@ -13,9 +13,11 @@ use super::directory::{self, DIRECTORY, FORMAT_KEY};
 use super::header::Header;
 use super::layout::{data_name, header_name};
 use super::manage::nobody_has_it_open;
-use super::{IMAGE_NAME_BYTES_MAX, OWNER_LEASE, Ownership, blocks, owner};
+use super::{IMAGE_NAME_BYTES_MAX, ImageInfo, OWNER_LEASE, Ownership, blocks, owner, trash};
 use crate::list::{ListPage, Listing};
-use crate::{ErrorCode, Object, ObjectRequest, OpError, OpenOptions, Pool, Result, concurrent};
+use crate::{
+    ErrorCode, Lease, Object, ObjectRequest, OpError, OpenOptions, Pool, Result, concurrent,
+};
 use nacre_admin::status::Df;
 use nacre_admin::text::human_bytes;
 use std::cell::RefCell;
@@ -34,6 +36,16 @@ enum Start {
     Always,
     /// For a migration that nobody has asked for: a full cluster stops all writers.
     IfItFits,
+}
+
+/// A lease that is not given back if the migration fails or is cancelled. Writes may still be in
+/// flight then, and the next client fences only a holder that it finds.
+struct LeftToExpire(Option<Lease>);
+
+impl Drop for LeftToExpire {
+    fn drop(&mut self) {
+        self.0.iter().for_each(Lease::abandon);
+    }
 }
 
 pub(super) fn old_header(pool: &Pool, id: &str) -> Object {
@@ -90,6 +102,13 @@ async fn mark_migrated(pool: &Pool) -> Result<()> {
 }
 
 impl Pool {
+    /// Like [`Pool::image_info`], but `NotFound` for an image that would have to be migrated.
+    pub async fn migrated_image_info(&self, name: &str) -> Result<ImageInfo> {
+        let missing = || OpError::new(ErrorCode::NotFound, format!("there is no image '{name}'"));
+        let id = directory::lookup(self, name).await?.ok_or_else(missing)?;
+        Ok(Header::read(self, &id).await?.info(&id))
+    }
+
     /// Migrates all images that release 869d5aa wrote here, and returns their names. This lists the
     /// whole pool. `options` say how long to wait for other clients.
     pub async fn migrate_images(&self, options: &OpenOptions) -> Result<Vec<String>> {
@@ -175,13 +194,16 @@ async fn migrate(
                 lease => lease?,
             };
             let leased = pool.under_lease(&lease);
-            let moved = match is_done().await {
-                Ok(false) => move_image(&leased, id, name, options).await.map(Some),
-                other => other.map(|_| None),
-            };
-            let unlocked = lease.unlock().await;
-            migrated = moved?;
-            unlocked?;
+            let mut held = LeftToExpire(Some(lease));
+            if !is_done().await? {
+                migrated = Some(move_image(&leased, id, name, options).await?);
+            }
+            if let Some(lease) = held.0.take() {
+                lease.unlock().await?;
+            }
+        }
+        if migrated.is_none() {
+            keep_name(pool, id).await?;
         }
         blocks::remove_if_there(&old).await?;
         Ok(migrated)
@@ -269,6 +291,16 @@ async fn move_data(pool: &Pool, id: &str, header: &Header) -> Result<()> {
         }
         let remove = async |&number: &u64| history::remove(pool, header, &old_name(number)).await;
         concurrent::all(batch, BATCH_OBJECTS, remove).await?;
+    }
+    Ok(())
+}
+
+/// Enters the name of an image whose migration was interrupted just before its end.
+async fn keep_name(pool: &Pool, id: &str) -> Result<()> {
+    let fields = Header::read(pool, id).await?.fields;
+    let is_trashed = !pool.object(DIRECTORY).omap_get([trash::key(id)]).await?.is_empty();
+    if !fields.removing && !is_trashed {
+        claim_name(pool, id, &fields.name).await?;
     }
     Ok(())
 }

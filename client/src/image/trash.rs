@@ -52,7 +52,7 @@ fn times(image: &TrashedImage) -> String {
     format!("{}-{}", image.since_ms, image.until_ms)
 }
 
-fn key(id: &str) -> String {
+pub(super) fn key(id: &str) -> String {
     format!("{PREFIX}{id}")
 }
 

@@ -193,7 +193,7 @@ impl Restart<'_> {
             if let Some(osd) = own.clone().find(|osd| osd.up == 0 || osd.up_from <= before) {
                 return Ok(Some(format!("osd.{} is not up", osd.osd)));
             }
-            let back = own.map(|osd| osd.up_from).min().unwrap_or(0);
+            let back = own.map(|osd| osd.up_from).max().unwrap_or(0);
             this.unsettled_pgs(ids, back)
         })
     }
@@ -214,14 +214,17 @@ impl Restart<'_> {
     /// PGs of these OSDs that lack a current copy, or were last reported before `epoch`.
     fn unsettled_pgs(&self, ids: &[u32], epoch: u64) -> Obstacle {
         let is_own = |pg: &Pg| pg.up.iter().chain(&pg.acting).any(|id| ids.contains(id));
-        let osds = self.context.ask(&osd::Dump::default())?.osds;
-        let are_all_up = osds.iter().all(|osd| osd.up == 1 || osd.is_in == 0);
+        let map = self.context.ask(&osd::Dump::default())?;
+        let are_all_up = map.osds.iter().all(|osd| osd.up == 1 || osd.is_in == 0);
         let is_settled = |pg: &Pg| {
             let lacks = pg.is("degraded") || pg.is("undersized");
             // With fewer machines than copies, waiting brings no further copy.
             let is_at_its_best = are_all_up
                 && pg.is("undersized")
                 && pg.up.len() == pg.acting.len()
+                && map.pools.iter().any(|pool| {
+                    pool.pool_id == pg.pgid.0.pool.0 && pg.up.len() < pool.size as usize
+                })
                 && !["recover", "backfill"].iter().any(|word| pg.state.contains(word));
             let is_current = !pg.is("stale") && pg.reported_epoch >= epoch;
             is_current && (is_at_its_best || pg.is("active") && !lacks)

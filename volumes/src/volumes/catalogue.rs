@@ -248,9 +248,9 @@ impl Catalogue {
             let read = |(pool, name): &(Pool, String)| {
                 let (pool, name) = (pool.clone(), name.clone());
                 async move {
-                    match pool.image_info(&name).await {
+                    match pool.migrated_image_info(&name).await {
                         Ok(image) => Ok(Some(Found { pool, image })),
-                        // Removed meanwhile.
+                        // Removed meanwhile, or older than volumes.
                         Err(error) if error.code == ErrorCode::NotFound => Ok(None),
                         Err(error) => Err(refusal(error)),
                     }
