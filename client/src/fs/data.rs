@@ -435,9 +435,11 @@ impl Mount {
         if size >= old {
             return self.set_size(ino, size, old);
         }
+        self.with_node(ino, |node| node.cuts += 1);
         let mount = self.clone();
         let cut = async move {
             mount.cut(ino, size, old).await?;
+            mount.with_node(ino, |node| node.cut_at = Some(mount.cluster.now()));
             mount.set_size(ino, size, old)
         };
         self.cutting(ino, used, cut).await
@@ -482,8 +484,6 @@ impl Mount {
     fn set_cutting(&self, ino: u64, cutting: bool) {
         if let Some(node) = self.nodes.borrow_mut().get_mut(ino) {
             node.cutting = cutting;
-            node.cuts += u64::from(cutting);
-            node.cut_at = Some(self.cluster.now());
             node.changed().for_each(Waker::wake);
         }
     }

@@ -50,9 +50,9 @@ pub(super) struct Node {
     pub(super) made: u64,
     /// It is being made shorter, or a hole is punched. Its size here is the old one until then.
     pub(super) cutting: bool,
-    /// How often that has begun.
+    /// How many truncations have begun.
     pub(super) cuts: u64,
-    /// When that last began or ended.
+    /// When the last one has ended.
     pub(super) cut_at: Option<Instant>,
     /// Open files and directories.
     pub(super) opens: u32,

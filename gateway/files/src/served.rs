@@ -247,7 +247,8 @@ impl FileSystem for Served {
         if let (Some(size), Some(handle)) = (set.size, set.handle) {
             let file = self.open_files.get(handle)?;
             if self.sizes.is_undoing(node, &file.failed_writes, size) {
-                return Ok(self.stat(&file.files.attributes(node).await.map_err(errno)?));
+                // Unlike `attributes`, this does not wait for write-back, which the kernel holds.
+                return Ok(self.stat(&file.files.grow(node, 0).await.map_err(errno)?));
             }
         }
         let mut inode: Option<FsInode> = None;
@@ -428,7 +429,9 @@ impl FileSystem for Served {
         let end = write.offset.saturating_add(write.data.len() as u64);
         let file = self.open_files.get(write.handle);
         let is_direct = write.flags & O_DIRECT != 0 && !write.from_cache;
-        let attempt = file.iter().find(|_| is_direct).map(|file| file.failed_writes.attempt(end));
+        // The kernel does not undo a synchronous write that bypasses its cache.
+        let undone = file.iter().find(|file| is_direct && !file.bypasses_cache());
+        let attempt = undone.map(|file| self.sizes.attempt(node, &file.failed_writes, end));
         let written = async {
             let file = file.clone()?;
             file.writers.add(if write.from_cache { 0 } else { caller.pid });
@@ -441,8 +444,8 @@ impl FileSystem for Served {
             }
         })?;
         if !write.from_cache {
-            if inode.size == end {
-                self.sizes.given(node, end);
+            if attempt.is_none() {
+                self.sizes.raised(node, end);
             }
             self.drop_rights(&inode, write.kill_suid_sgid).await?;
             // The kernel sends no FSYNC after an asynchronous write.
@@ -620,6 +623,7 @@ impl FileSystem for Served {
         }
         if !keeps_size {
             files.grow(node, end).await.map_err(errno)?;
+            self.sizes.raised(node, end);
         }
         Ok(())
     }
