@@ -140,7 +140,8 @@ fn rename_unchecked(cluster: &Cluster, from: &str, to: &str) -> Result<()> {
 }
 
 #[test]
-fn a_rollback_is_refused_under_a_read_only_device_but_not_under_a_snapshots() -> Result<()> {
+fn rollback_and_shrink_are_refused_under_a_read_only_device_but_not_under_a_snapshots() -> Result<()>
+{
     if !is_root() {
         return Ok(());
     }
@@ -152,7 +153,10 @@ fn a_rollback_is_refused_under_a_read_only_device_but_not_under_a_snapshots() ->
     nacre_tests::tool::run(&mut node.command(&["image", "map", "--read-only", "rbd/a"]))?;
     let rollback = ["image", "snap", "rollback", "rbd/a@old"];
     cluster.fails_saying(&rollback, &["in use by", "node serve", "unmap"])?;
+    let shrink = ["image", "resize", "rbd/a", "--size", "1M", "--allow-shrink"];
+    cluster.fails_saying(&shrink, &["in use by", "node serve", "unmap"])?;
     node.unmap("rbd/a")?;
+    cluster.nacre(&shrink)?;
     cluster.nacre(&rollback)?;
     node.unmap("rbd/a@old").map(drop)
 }

@@ -212,7 +212,7 @@ fn is_former(owner: &ImageOwner, options: &OpenOptions) -> bool {
 
 fn in_use(image: &str, owner: &ImageOwner, now_ms: u64) -> OpError {
     let text = format!(
-        "image '{image}' is open for writing by {}: end that first, open the image read-only, or take it over; \
+        "image '{image}' is open for writing by {}: end or unmap that first, or take the image over; \
          if that client is dead, wait {} s",
         owner.sentence(now_ms),
         owner.lease_left.as_secs() + 1

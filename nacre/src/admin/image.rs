@@ -21,6 +21,8 @@ use std::path::{Path, PathBuf};
 /// Data moved per request of an import or export, and how many at once.
 const PIECE_BYTES: u64 = 4 << 20;
 const PIECES_AT_ONCE: usize = 8;
+/// A reader that has just disconnected may still be closing the image.
+const READERS_WAIT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// What commands do with the image that the user named.
 pub(super) trait NamedImage {
@@ -97,8 +99,8 @@ pub enum ImageCommand {
     },
     /// Lists the images of POOL, or of POOL/NAMESPACE.
     Ls { pool: String },
-    /// Migrates the images that release 869d5aa wrote in POOL, or continues an interrupted
-    /// migration.
+    /// Migrates the images that release 869d5aa wrote in POOL, continues an interrupted
+    /// migration, and restores image names that an old client has removed.
     Migrate { pool: String },
     /// Size, objects and snapshots of an image.
     Info { image: ImageSpec },
@@ -236,6 +238,9 @@ impl ImageCommand {
                     let resize = async |open: &Image| {
                         let now = open.size();
                         anyhow::ensure!(now == before, "somebody else resizes {image}: look and try again");
+                        if size < before {
+                            open.check_no_readers(READERS_WAIT).await?;
+                        }
                         Ok(open.resize(size).await?)
                     };
                     image.with(&cluster, options, resize).await
@@ -307,8 +312,7 @@ impl SnapCommand {
             SnapCommand::Rollback { snapshot } => context.with_cluster(async |cluster: Cluster| {
                 let name = snapshot.snapshot()?;
                 let work = async |image: &Image| {
-                    // A reader that has just disconnected may still be closing the image.
-                    image.check_no_readers(std::time::Duration::from_secs(2)).await?;
+                    image.check_no_readers(READERS_WAIT).await?;
                     image.rollback(name).await?;
                     let late = image.check_no_readers(std::time::Duration::ZERO).await;
                     late.context("the image is rolled back, but a client opened it meanwhile")?;
