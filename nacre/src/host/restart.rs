@@ -14,6 +14,7 @@ use clap::Args;
 use nacre_admin::pg::Pg;
 use nacre_admin::{fs, mon, osd};
 use nacre_client::{ErrorCode, OpError};
+use nacre_runtime::driver::{DirLock, DirectoryError};
 use nacre_runtime::tls::Credentials;
 use nacre_types::OsdId;
 use serde_json::json;
@@ -53,11 +54,11 @@ pub fn run(context: &Context, args: &RestartArgs) -> anyhow::Result<()> {
     let dir = args.dir.canonicalize();
     let folder = Folder(dir.with_context(|| format!("cannot open {}", args.dir.display()))?);
     let shown = folder.0.display().to_string();
+    let all = daemons(&folder)?;
+    let label = all.first().with_context(|| format!("no daemon has its directory in {shown}"))?;
     let lock =
         File::create(folder.0.join("lock")).with_context(|| format!("cannot write in {shown}"))?;
     lock.try_lock().with_context(|| format!("another nacre command works on {shown}"))?;
-    let all = daemons(&folder)?;
-    let label = all.first().with_context(|| format!("no daemon has its directory in {shown}"))?;
     let fsid = context.credentials()?.fsid;
     for daemon in &all {
         let own = Credentials::load(&folder.dir(daemon).join("keyring.nacre"))?.fsid;
@@ -66,6 +67,16 @@ pub fn run(context: &Context, args: &RestartArgs) -> anyhow::Result<()> {
     let turn = Turn::new(context, label.to_string());
     let (running, stopped): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|daemon| services::is_running(&folder, daemon));
+    let is_in_use = |daemon: &&DaemonName| {
+        matches!(DirLock::take(&folder.dir(daemon)), Err(DirectoryError::InUse { .. }))
+    };
+    let foreign: Vec<String> = stopped.iter().filter(is_in_use).map(ToString::to_string).collect();
+    ensure!(
+        foreign.is_empty(),
+        "{} was not started by `nacre host start` or a unit such as nacre-osd@0, so this command \
+         cannot restart it. Stop it first, or move its directory out of {shown}. Nothing was restarted",
+        foreign.join(", ")
+    );
     ensure!(!running.is_empty(), "no daemon of {shown} is running: start them instead");
     Restart { context, args, folder, turn }.all(&running)?;
     let names = |list: &[DaemonName]| list.iter().map(DaemonName::to_string).collect::<Vec<_>>();

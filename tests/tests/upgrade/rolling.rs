@@ -70,6 +70,17 @@ fn restarts_take_turns_and_wait_for_a_machine_that_is_down(machines: &mut Machin
         ensure!(down <= 1, "two OSDs were down at once:\n{log}");
     }
     machines.types("3", "nacre host stop --dir h3")?;
+    let mut by_hand = machines.shell("3", "exec nacre daemon osd --dir $PWD/h3/osd.2");
+    let by_hand = Process::start(&mut by_hand, &machines.path("osd.log"))?;
+    wait_for("the OSD", TIMEOUT, || {
+        let log = std::fs::read_to_string(machines.path("osd.log"))?;
+        Ok(log.contains("ready"))
+    })?;
+    says(&fails(&mut machines.shell("3", "nacre host restart"))?, &["osd.2 was not started by"])?;
+    drop(by_hand);
+    wait_for("it to be down", TIMEOUT, || {
+        Ok(machines.types("1", "nacre health")?.contains("OSD_DOWN"))
+    })?;
     let pid = std::fs::read(machines.path("h1/pids/mon.h1"))?;
     says(
         &fails(&mut machines.shell("1", "nacre host restart --wait 2"))?,
