@@ -6,6 +6,7 @@ mod boot;
 mod client;
 mod dispatch;
 mod explain;
+mod first_clients;
 mod heartbeat;
 mod held;
 mod maps;

@@ -20,6 +20,7 @@ use crate::{
 };
 use nacre_admin::status::Df;
 use nacre_admin::text::human_bytes;
+use nacre_types::TAG_END;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
@@ -38,7 +39,7 @@ enum Start {
     IfItFits,
 }
 
-/// A lease that is not given back if the migration fails or is cancelled. Writes may still be in
+/// A lease that is not given back if the migration times out or is cancelled. Writes may still be in
 /// flight then, and the next client fences only a holder that it finds.
 struct LeftToExpire(Option<Lease>);
 
@@ -115,6 +116,19 @@ impl Pool {
         migrate_all(self, options, Start::Always).await
     }
 
+    /// Enters the names of images that have a header but no name and are not in the trash, and
+    /// returns them. A client of an older release may have removed the name. This lists the pool.
+    pub async fn restore_image_names(&self) -> Result<Vec<String>> {
+        let (named, mut names) = (self.image_names().await?, Vec::new());
+        for object in self.list("header.").await? {
+            let id = object.name.rsplit(TAG_END).next().unwrap_or_default();
+            if object.name == header_name(id) && !named.contains_key(id) {
+                names.extend(found(keep_name(self, id).await)?.flatten());
+            }
+        }
+        Ok(names)
+    }
+
     /// Like [`Pool::migrate_images`], but it does nothing once it has succeeded in this pool, and
     /// fails for an image whose migration might fill the pool.
     pub async fn migrate_images_once(&self, options: &OpenOptions) -> Result<Vec<String>> {
@@ -189,18 +203,26 @@ async fn migrate(
             let lease = match owner::acquire(&new, name, Ownership::Alone, options).await {
                 Err(_) if is_done().await? => return Ok(None),
                 Err(error) if error.code == ErrorCode::Busy => {
-                    return Err(OpError::new(error.code, "another client is migrating it"));
+                    return Err(OpError::new(
+                        error.code,
+                        "a client is migrating it, or stopped less than 30 s ago",
+                    ));
                 }
                 lease => lease?,
             };
             let leased = pool.under_lease(&lease);
             let mut held = LeftToExpire(Some(lease));
-            if !is_done().await? {
-                migrated = Some(move_image(&leased, id, name, options).await?);
-            }
-            if let Some(lease) = held.0.take() {
-                lease.unlock().await?;
-            }
+            let moved = match is_done().await? {
+                true => Ok(None),
+                false => move_image(&leased, id, name, options).await.map(Some),
+            };
+            let is_answered = !moved.as_ref().is_err_and(|error| error.code == ErrorCode::TimedOut);
+            let unlocked = match held.0.take_if(|_| is_answered) {
+                Some(lease) => lease.unlock().await,
+                None => Ok(()),
+            };
+            migrated = moved?;
+            unlocked?;
         }
         if migrated.is_none() {
             keep_name(pool, id).await?;
@@ -295,14 +317,14 @@ async fn move_data(pool: &Pool, id: &str, header: &Header) -> Result<()> {
     Ok(())
 }
 
-/// Enters the name of an image whose migration was interrupted just before its end.
-async fn keep_name(pool: &Pool, id: &str) -> Result<()> {
+/// Makes sure that an image has a name, unless it is in the trash or removed.
+async fn keep_name(pool: &Pool, id: &str) -> Result<Option<String>> {
     let fields = Header::read(pool, id).await?.fields;
     let is_trashed = !pool.object(DIRECTORY).omap_get([trash::key(id)]).await?.is_empty();
-    if !fields.removing && !is_trashed {
-        claim_name(pool, id, &fields.name).await?;
+    if fields.removing || fields.removed || is_trashed {
+        return Ok(None);
     }
-    Ok(())
+    claim_name(pool, id, &fields.name).await.map(Some)
 }
 
 /// The image's name in the directory. It gets another one if its own has been given away.

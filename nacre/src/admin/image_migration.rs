@@ -2,15 +2,21 @@
 
 use super::Context;
 use crate::output;
-use nacre_client::{Cluster, Pool};
+use nacre_client::image::OWNER_LEASE;
+use nacre_client::{Cluster, OpenOptions, Pool};
 use nacre_volumes::opening::to_write;
 use serde_json::json;
 
-const COMMAND: &str = "image migrate";
+/// Waits for the lease of a client that has stopped migrating.
+fn options() -> OpenOptions {
+    OpenOptions { wait: OWNER_LEASE + OWNER_LEASE / 4, ..to_write("image migrate") }
+}
 
 pub fn run(context: &Context, pool: &str) -> anyhow::Result<()> {
     let names = context.with_cluster(async |cluster: Cluster| {
-        Ok(cluster.image_pool(pool).await?.migrate_images(&to_write(COMMAND)).await?)
+        let pool = cluster.image_pool(pool).await?;
+        let migrated = pool.migrate_images(&options()).await?;
+        Ok([migrated, pool.restore_image_names().await?].concat())
     })?;
     output::print(context.format, &json!({"migrated": names}), |_| match names.is_empty() {
         true => format!("{pool} has no image in an old format"),
@@ -23,7 +29,7 @@ pub fn run(context: &Context, pool: &str) -> anyhow::Result<()> {
 /// a warning, because the pool's other images can be used. Returns whether all are migrated.
 pub async fn once(pool: &Pool) -> bool {
     let path = pool.path();
-    match pool.migrate_images_once(&to_write(COMMAND)).await {
+    match pool.migrate_images_once(&options()).await {
         Ok(names) => {
             for name in names {
                 eprintln!("{}", output::harmless(&format!("migrated image {path}/{name}")));

@@ -128,7 +128,11 @@ impl Images {
         };
         // By id: the name of an image that is open here may lead to another image by now.
         let pool = self.cluster.image_pool(&spec.pool).await.map_err(export_error)?;
-        let id = pool.image_info(&spec.image).await.map_err(export_error)?.id;
+        // As a task, because the migration of an old image can outlast the handshake.
+        let name = spec.image.clone();
+        let info = tokio::task::spawn_local(async move { pool.image_info(&name).await }).await;
+        let info = info.map_err(|error| ExportError::Unavailable(error.to_string()))?;
+        let id = info.map_err(export_error)?.id;
         if let Some(open) = self.open.borrow().get(&format!("{spec} {id}")).and_then(Weak::upgrade)
             && open.is_over().is_none()
         {

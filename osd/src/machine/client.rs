@@ -175,7 +175,8 @@ impl<S: ObjectStore> Osd<S> {
         rights::check(auth, &map, &from.entity, &message, id.pool, &object.namespace)?;
         let refusal =
             map.pool(id.pool).and_then(|pool| pool.refuses_level(&from.entity, packet.level));
-        if let Some(text) = refusal {
+        let of_images = || super::first_clients::refusal(packet.level, &object, &message.ops);
+        if let Some(text) = refusal.or_else(of_images) {
             return Err((ErrorCode::NotPermitted, text));
         }
         let client = packet.request.client;

@@ -200,7 +200,12 @@ fn images_that_level_1_has_lost_come_back_through_killed_migrations() -> Result<
     }
     cluster.kill_everything()?;
     cluster.dev_up(&[])?;
+    let mut old_list = Command::new(&first.program);
+    old_list.args(["image", "ls", "rbd", "--cluster"]).arg(cluster.dir().join("admin.nacre"));
+    says(&fails(&mut old_list)?, &["upgrade it to Nacre 0.2.0"])?;
     read_all(&mut cluster, &stored)?;
+    typed(&cluster, "object omap rm rbd/image_directory name.disk")?;
+    says(&typed(&cluster, "image migrate rbd")?, &["disk"])?;
     for line in ["image snap rm rbd/disk@a", "image snap rm rbd/disk@b", "object rm rbd/o"] {
         typed(&cluster, line)?;
     }
