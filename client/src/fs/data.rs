@@ -172,6 +172,10 @@ impl FileSystem {
     pub async fn zero(&self, ino: u64, offset: u64, length: u64) -> Answer<()> {
         let used = self.mount.using_uncut(ino, 0).await?;
         let (mount, end) = (self.mount.clone(), offset.saturating_add(length));
+        // A read that waits for this data to be written back would find what was there before.
+        mount.with_node(ino, |node| {
+            node.cuts += u64::from(node.flushing || node.dirty.overlaps(offset, end))
+        });
         let zeroing = async move {
             mount.unbuffer(ino, offset..end).await?;
             let inode = mount.with_node(ino, |node| mount.modified(node)).ok_or(GONE)?;

@@ -246,9 +246,12 @@ impl FileSystem for Served {
         }
         if let (Some(size), Some(handle)) = (set.size, set.handle) {
             let file = self.open_files.get(handle)?;
-            if self.sizes.is_undoing(node, &file.failed_writes, size) {
+            if file.failed_writes.exist() {
                 // Unlike `attributes`, this does not wait for write-back, which the kernel holds.
-                return Ok(self.stat(&file.files.grow(node, 0).await.map_err(errno)?));
+                let current = file.files.grow(node, 0).await.map_err(errno)?;
+                if self.sizes.is_undoing(node, &file.failed_writes, current.size, size) {
+                    return Ok(self.stat(&current));
+                }
             }
         }
         let mut inode: Option<FsInode> = None;
