@@ -21,7 +21,7 @@ use crate::{
 use nacre_admin::status::Df;
 use nacre_admin::text::human_bytes;
 use nacre_types::TAG_END;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 
 /// In the new header: all objects below this number are copied.
@@ -301,12 +301,22 @@ async fn move_data(pool: &Pool, id: &str, header: &Header) -> Result<()> {
     let copied = progress.first().map_or(Ok(0), |(_, text)| directory::text(text).parse());
     let copied: u64 = copied.map_err(|_| OpError::new(ErrorCode::Io, "its progress is damaged"))?;
     let old_name = |number: u64| format!("{prefix}{number:016x}");
+    // It counts before other errors: its write may still arrive.
+    let timed_out = Cell::new(None);
     for batch in numbers.chunks(BATCH_OBJECTS) {
         let copy = async |&number: &u64| {
-            history::copy(pool, header, &old_name(number), &data_name(id, number, id)).await
+            let copied =
+                history::copy(pool, header, &old_name(number), &data_name(id, number, id)).await;
+            copied.inspect_err(|error| {
+                if error.code == ErrorCode::TimedOut {
+                    timed_out.set(Some(error.clone()));
+                }
+            })
         };
         let left = batch.iter().filter(|&&number| number >= copied);
-        let existed = concurrent::all(left, COPIES_AT_ONCE, copy).await?;
+        let existed = concurrent::all(left, COPIES_AT_ONCE, copy)
+            .await
+            .map_err(|first| timed_out.take().unwrap_or(first))?;
         if let Some(last) = batch.last().filter(|_| existed.contains(&true)) {
             let progress = [(PROGRESS_KEY, (last + 1).to_string())];
             new_header.run(ObjectRequest::new().omap_set(progress)).await?;
@@ -324,7 +334,13 @@ async fn keep_name(pool: &Pool, id: &str) -> Result<Option<String>> {
     if fields.removing || fields.removed || is_trashed {
         return Ok(None);
     }
-    claim_name(pool, id, &fields.name).await.map(Some)
+    let name = claim_name(pool, id, &fields.name).await?;
+    let rename = |header: &mut Header| {
+        header.fields.name.clone_from(&name);
+        Ok(())
+    };
+    Header::update(pool, id, rename).await?;
+    Ok(Some(name))
 }
 
 /// The image's name in the directory. It gets another one if its own has been given away.

@@ -238,10 +238,13 @@ impl ImageCommand {
                     let resize = async |open: &Image| {
                         let now = open.size();
                         anyhow::ensure!(now == before, "somebody else resizes {image}: look and try again");
-                        if size < before {
-                            open.check_no_readers(READERS_WAIT).await?;
+                        if size >= before {
+                            return Ok(open.resize(size).await?);
                         }
-                        Ok(open.resize(size).await?)
+                        open.check_no_readers(READERS_WAIT).await?;
+                        open.resize(size).await?;
+                        let late = open.check_no_readers(std::time::Duration::ZERO).await;
+                        late.context("the image is shrunk, but a client opened it meanwhile")
                     };
                     image.with(&cluster, options, resize).await
                 })

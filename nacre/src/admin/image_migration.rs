@@ -15,8 +15,9 @@ fn options() -> OpenOptions {
 pub fn run(context: &Context, pool: &str) -> anyhow::Result<()> {
     let names = context.with_cluster(async |cluster: Cluster| {
         let pool = cluster.image_pool(pool).await?;
-        let migrated = pool.migrate_images(&options()).await?;
-        Ok([migrated, pool.restore_image_names().await?].concat())
+        let migrated = pool.migrate_images(&options()).await;
+        let restored = pool.restore_image_names().await;
+        Ok([migrated?, restored?].concat())
     })?;
     output::print(context.format, &json!({"migrated": names}), |_| match names.is_empty() {
         true => format!("{pool} has no image in an old format"),

@@ -200,12 +200,7 @@ fn images_that_level_1_has_lost_come_back_through_killed_migrations() -> Result<
     }
     cluster.kill_everything()?;
     cluster.dev_up(&[])?;
-    let mut old_list = Command::new(&first.program);
-    old_list.args(["image", "ls", "rbd", "--cluster"]).arg(cluster.dir().join("admin.nacre"));
-    says(&fails(&mut old_list)?, &["upgrade it to Nacre 0.2.0"])?;
     read_all(&mut cluster, &stored)?;
-    typed(&cluster, "object omap rm rbd/image_directory name.disk")?;
-    says(&typed(&cluster, "image migrate rbd")?, &["disk"])?;
     for line in ["image snap rm rbd/disk@a", "image snap rm rbd/disk@b", "object rm rbd/o"] {
         typed(&cluster, line)?;
     }
@@ -215,4 +210,25 @@ fn images_that_level_1_has_lost_come_back_through_killed_migrations() -> Result<
     wait_for("the old clones to be trimmed", TIMEOUT, || {
         Ok(cluster.pgs()?.iter().all(|pg| pg.stat_sum.num_bytes == 0))
     })
+}
+
+#[test]
+fn a_client_of_level_0_removes_no_name_and_a_lost_name_is_restored() -> Result<()> {
+    let _alone = alone();
+    let Some(first) = releases::of_level(0) else { return Ok(()) };
+    let cluster = Cluster::up(&["--size", "1G"])?;
+    typed(&cluster, "pool create rbd --pg-num 4")?;
+    for line in ["create rbd/disk --size 1M", "create rbd/gone --size 1M", "trash mv rbd/gone"] {
+        typed(&cluster, &format!("image {line}"))?;
+    }
+    let mut old_list = Command::new(&first.program);
+    old_list.args(["image", "ls", "rbd", "--cluster"]).arg(cluster.dir().join("admin.nacre"));
+    says(&fails(&mut old_list)?, &["upgrade it to Nacre 0.2.0"])?;
+    typed(&cluster, "image info rbd/disk")?;
+    typed(&cluster, "object omap rm rbd/image_directory name.disk")?;
+    assert_eq!(
+        cluster.json(&["image", "migrate", "rbd"])?["migrated"],
+        serde_json::json!(["disk"])
+    );
+    typed(&cluster, "image info rbd/disk").map(drop)
 }
