@@ -78,3 +78,21 @@ fn a_failed_direct_write_does_not_cut_off_another_mounts_data() -> Result<()> {
         Ok(())
     })
 }
+
+#[test]
+fn a_refused_write_is_not_read_back() -> Result<()> {
+    with_files(|cluster| {
+        let mount = Mounted::new(cluster, "one")?;
+        fs::write(mount.path("f"), [b'a'; 8192])?;
+        let file = File::options().read(true).write(true).open(mount.path("f"))?;
+        cluster.nacre(&["pool", "set", "files.data", "quota_max_bytes", "1"])?;
+        wait_for("the pool to be full", Duration::from_secs(60), || {
+            Ok(fs::write(mount.path("probe"), "x").is_err())
+        })?;
+        assert!(file.write_all_at(&[b'b'; 8192], 0).is_err());
+        let mut read = [0; 8192];
+        file.read_exact_at(&mut read, 0)?;
+        assert!(read == [b'a'; 8192]);
+        Ok(())
+    })
+}

@@ -63,6 +63,23 @@ pub struct WriteMode {
     pub may_continue: bool,
 }
 
+/// The kernel puts a write into its pages first, and leaves it there if the write fails or is
+/// cancelled.
+struct KernelCopy<'a> {
+    mount: &'a Mount,
+    ino: u64,
+    is_wrong: bool,
+}
+
+impl Drop for KernelCopy<'_> {
+    fn drop(&mut self) {
+        if self.is_wrong && self.mount.has_page_cache() {
+            let now = self.mount.cluster.now();
+            self.mount.with_node(self.ino, |node| node.pages.mark_stale(now));
+        }
+    }
+}
+
 impl FileSystem {
     /// Up to `length` bytes; fewer at the end of the file.
     pub async fn read(&self, ino: u64, offset: u64, length: u64) -> Answer<Bytes> {
@@ -100,6 +117,7 @@ impl FileSystem {
         mode: WriteMode,
     ) -> Answer<FsInode> {
         let (mount, arrived) = (&self.mount, self.mount.cluster.now());
+        let mut copy = KernelCopy { mount, ino, is_wrong: mode.source == WriteSource::Cached };
         match mode.source {
             // A recall waits for it, and it cannot be repeated once there is space.
             WriteSource::Mapping => {}
@@ -109,6 +127,7 @@ impl FileSystem {
             }
         }
         let (inode, range) = mount.buffer(ino, offset, data, mode).await?;
+        copy.is_wrong = false;
         let is_overtaken = |node: &mut Node| {
             let crossed = node.pages.size.may_have_crossed(arrived);
             let queued = if crossed { QUEUE_TIME_MAX.as_nanos() as u64 } else { 0 };
@@ -172,10 +191,6 @@ impl FileSystem {
     pub async fn zero(&self, ino: u64, offset: u64, length: u64) -> Answer<()> {
         let used = self.mount.using_uncut(ino, 0).await?;
         let (mount, end) = (self.mount.clone(), offset.saturating_add(length));
-        // A read that waits for this data to be written back would find what was there before.
-        mount.with_node(ino, |node| {
-            node.cuts += u64::from(node.flushing || node.dirty.overlaps(offset, end))
-        });
         let zeroing = async move {
             mount.unbuffer(ino, offset..end).await?;
             let inode = mount.with_node(ino, |node| mount.modified(node)).ok_or(GONE)?;
@@ -285,7 +300,10 @@ impl Mount {
                 let needs_flush = node.flushing || node.dirty.overlaps(range.start, range.end);
                 (node.inode.clone(), needs_flush, node.losses)
             };
-            match if needs_flush { self.until_flushed(ino).await } else { Ok(()) } {
+            let flushed = if needs_flush { self.until_flushed(ino).await } else { Ok(()) };
+            // A hole punch may have taken that data from the buffer, and not yet from the OSDs.
+            self.until(ino, |node| !node.cutting).await?;
+            match flushed {
                 // What was lost is no part of it.
                 Ok(()) if self.losses(ino) == losses => return Ok((inode, Vec::new())),
                 Ok(()) | Err(Errno(ENOSPC)) => {}

@@ -50,7 +50,7 @@ pub(super) struct Node {
     pub(super) made: u64,
     /// It is being made shorter, or a hole is punched. Its size here is the old one until then.
     pub(super) cutting: bool,
-    /// How many truncations, and hole punches into buffered data, have begun.
+    /// How many truncations have begun.
     pub(super) cuts: u64,
     /// When the last one has ended.
     pub(super) cut_at: Option<Instant>,

@@ -6,6 +6,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
+use std::ops::Range;
 
 /// Bounds of the kernel's size of a file. The kernel splits a direct write into requests, and
 /// raises its size only if all of them succeed.
@@ -19,24 +20,30 @@ struct Bounds {
 #[derive(Default)]
 pub struct KernelSizes(RefCell<HashMap<u64, Bounds>>);
 
-/// An open file's failed direct writes since its last truncation: the furthest end of those that
-/// certainly ended past the kernel's size, or 0.
-#[derive(Default)]
-pub struct FailedWrites(Cell<Option<u64>>);
+/// What an open file's direct writes have done since its last truncation.
+#[derive(Clone, Copy, Default)]
+pub struct Failures {
+    /// The furthest end of the failed requests that ended past the kernel's size, or 0.
+    past: u64,
+    /// The end of the last series of adjacent requests, which may be one write.
+    series_end: u64,
+    has_series_failed: bool,
+}
 
-impl FailedWrites {
-    pub fn exist(&self) -> bool {
-        self.0.get().is_some()
+impl Failures {
+    pub fn exist(self) -> bool {
+        self.past > 0 || self.has_series_failed
     }
 }
 
 /// A direct write that counts as failed when this is dropped, as when its caller is killed.
 pub struct Attempt<'a> {
     sizes: &'a KernelSizes,
-    failed: &'a FailedWrites,
+    failures: &'a Cell<Failures>,
     ino: u64,
-    /// `None` once it has succeeded.
-    end: Option<u64>,
+    end: u64,
+    is_extending: bool,
+    has_succeeded: bool,
 }
 
 impl KernelSizes {
@@ -55,36 +62,45 @@ impl KernelSizes {
         self.0.borrow_mut().remove(&ino);
     }
 
-    pub fn attempt<'a>(&'a self, ino: u64, failed: &'a FailedWrites, end: u64) -> Attempt<'a> {
-        Attempt { sizes: self, failed, ino, end: Some(end) }
+    pub fn attempt<'a>(
+        &'a self,
+        ino: u64,
+        failures: &'a Cell<Failures>,
+        range: Range<u64>,
+    ) -> Attempt<'a> {
+        let (before, end) = (failures.get(), range.end);
+        let has_series_failed = before.has_series_failed && range.start == before.series_end;
+        failures.set(Failures { series_end: end, has_series_failed, ..before });
+        let is_extending = self.0.borrow().get(&ino).is_some_and(|known| end > known.most);
+        Attempt { sizes: self, failures, ino, end, is_extending, has_succeeded: false }
     }
 
-    /// Whether a truncation from `actual` to `size` through a file with these failed writes only
-    /// undoes them.
-    pub fn is_undoing(&self, ino: u64, failed: &FailedWrites, actual: u64, size: u64) -> bool {
-        let known = self.0.borrow().get(&ino).copied();
+    /// Whether a truncation from `actual` to `size` only undoes these failed writes.
+    pub fn is_undoing(&self, ino: u64, failures: Failures, actual: u64, size: u64) -> bool {
+        let Some(known) = self.0.borrow().get(&ino).copied() else { return false };
         // Another request of the failed write may have been the one past the kernel's size. In
         // doubt, data that the kernel has never seen stays.
-        failed.0.take().zip(known).is_some_and(|(end, known)| {
-            known.least <= size && (size < end || size < known.most && known.most < actual)
-        })
+        let may_be =
+            failures.has_series_failed && size < failures.series_end && known.most < actual;
+        known.least <= size && (size < failures.past || may_be)
     }
 }
 
 impl Attempt<'_> {
     pub fn succeed(mut self) {
-        let end = self.end.take().unwrap_or(0);
+        self.has_succeeded = true;
         if let Some(bounds) = self.sizes.0.borrow_mut().get_mut(&self.ino) {
-            bounds.most = bounds.most.max(end);
+            bounds.most = bounds.most.max(self.end);
         }
     }
 }
 
 impl Drop for Attempt<'_> {
     fn drop(&mut self) {
-        if let Some((end, known)) = self.end.zip(self.sizes.0.borrow().get(&self.ino)) {
-            let past = if end > known.most { end } else { 0 };
-            self.failed.0.set(self.failed.0.get().max(Some(past)));
+        if !self.has_succeeded {
+            let before = self.failures.get();
+            let past = before.past.max(if self.is_extending { self.end } else { 0 });
+            self.failures.set(Failures { past, has_series_failed: true, ..before });
         }
     }
 }
@@ -93,20 +109,33 @@ impl Drop for Attempt<'_> {
 mod tests {
     use super::*;
 
-    #[test]
-    fn only_the_truncation_after_a_failed_extending_write_is_the_kernels() {
-        let (sizes, failed) = (KernelSizes::default(), FailedWrites::default());
+    /// After requests that succeed or fail, on a file of which the kernel knows 100 bytes.
+    fn is_undoing(requests: &[(Range<u64>, bool)], actual: u64, size: u64) -> bool {
+        let (sizes, failures) = (KernelSizes::default(), Cell::default());
         sizes.given(1, 0);
-        sizes.attempt(1, &failed, 30).succeed();
-        assert!(!sizes.is_undoing(1, &failed, 30, 0));
-        drop(sizes.attempt(1, &failed, 40));
-        assert!(sizes.is_undoing(1, &failed, 30, 0), "the second request of one write has failed");
-        assert!(!sizes.is_undoing(1, &failed, 30, 0), "the kernel sends one");
         sizes.raised(1, 100);
-        drop(sizes.attempt(1, &failed, 50));
-        assert!(!sizes.is_undoing(1, &failed, 100, 10), "a write within the file is not undone");
-        drop(sizes.attempt(1, &failed, 100));
-        sizes.attempt(1, &failed, 200).succeed();
-        assert!(sizes.is_undoing(1, &failed, 900, 100), "the first request has failed");
+        let begin = |(range, succeeds): &(Range<u64>, bool)| {
+            (sizes.attempt(1, &failures, range.clone()), *succeeds)
+        };
+        let attempts: Vec<_> = requests.iter().map(begin).collect();
+        for (attempt, _) in attempts.into_iter().rev().filter(|(_, succeeds)| *succeeds) {
+            attempt.succeed();
+        }
+        sizes.is_undoing(1, failures.take(), actual, size)
+    }
+
+    #[test]
+    fn the_truncation_is_the_kernels_whichever_request_of_a_write_has_failed() {
+        assert!(is_undoing(&[(900..910, false)], 900, 100));
+        assert!(is_undoing(&[(900..910, true), (910..920, false)], 910, 100));
+        assert!(is_undoing(&[(900..910, false), (910..920, true)], 920, 100));
+        assert!(is_undoing(&[(0..100, false), (100..200, true)], 900, 100));
+    }
+
+    #[test]
+    fn other_truncations_are_the_programs() {
+        assert!(!is_undoing(&[(100..200, true)], 900, 100));
+        assert!(!is_undoing(&[(0..50, false)], 900, 100));
+        assert!(!is_undoing(&[(900..910, false)], 900, 10));
     }
 }

@@ -1,7 +1,7 @@
 //! The open files of a mount, by their FUSE handles.
 
 use crate::attributes::errno;
-use crate::failed_writes::FailedWrites;
+use crate::failed_writes::Failures;
 use crate::writers::Writers;
 use nacre_client::fs::FileSystem as Files;
 use nacre_fuse::Answer;
@@ -27,7 +27,7 @@ pub struct OpenFile {
     flags: u32,
     is_page_writer: bool,
     pub writers: Writers,
-    pub failed_writes: FailedWrites,
+    pub failed_writes: Cell<Failures>,
     /// Each open file reports a loss once, as on a local file system.
     losses_seen: Cell<u64>,
 }
@@ -45,7 +45,7 @@ impl OpenFile {
             flags,
             is_page_writer: false,
             writers: Writers::default(),
-            failed_writes: FailedWrites::default(),
+            failed_writes: Cell::default(),
             losses_seen,
         }
     }

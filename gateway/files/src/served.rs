@@ -246,10 +246,11 @@ impl FileSystem for Served {
         }
         if let (Some(size), Some(handle)) = (set.size, set.handle) {
             let file = self.open_files.get(handle)?;
-            if file.failed_writes.exist() {
+            let failures = file.failed_writes.take();
+            if failures.exist() {
                 // Unlike `attributes`, this does not wait for write-back, which the kernel holds.
                 let current = file.files.grow(node, 0).await.map_err(errno)?;
-                if self.sizes.is_undoing(node, &file.failed_writes, current.size, size) {
+                if self.sizes.is_undoing(node, failures, current.size, size) {
                     return Ok(self.stat(&current));
                 }
             }
@@ -434,7 +435,8 @@ impl FileSystem for Served {
         let is_direct = write.flags & O_DIRECT != 0 && !write.from_cache;
         // The kernel does not undo a synchronous write that bypasses its cache.
         let undone = file.iter().find(|file| is_direct && !file.bypasses_cache());
-        let attempt = undone.map(|file| self.sizes.attempt(node, &file.failed_writes, end));
+        let attempt =
+            undone.map(|file| self.sizes.attempt(node, &file.failed_writes, write.offset..end));
         let written = async {
             let file = file.clone()?;
             file.writers.add(if write.from_cache { 0 } else { caller.pid });
