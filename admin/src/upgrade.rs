@@ -17,13 +17,15 @@ pub struct Readiness {
     pub newest_level: u32,
     /// What prevents that, one sentence each.
     pub blockers: Vec<String>,
+    /// An interrupted `upgrade finish` has closed some monitor's store to the old release.
+    pub is_begun: bool,
     /// OSDs that are down and last ran an older release. They do not prevent it.
     pub outdated_osds: Vec<String>,
 }
 
 impl Answer for Readiness {
     fn text(&self) -> String {
-        let Readiness { level, newest_level, blockers, outdated_osds } = self;
+        let Readiness { level, newest_level, blockers, is_begun, outdated_osds } = self;
         let mut text = match (level < newest_level, blockers.is_empty()) {
             (false, _) => format!("The cluster is at level {level}. No upgrade is pending.\n"),
             (true, true) => format!(
@@ -37,12 +39,19 @@ impl Answer for Readiness {
             }
         };
         text.extend(blockers.iter().map(|blocker| format!("  - {blocker}\n")));
+        if *is_begun {
+            text.push_str(&wrapped(BEGUN_NOTE, 0));
+        }
         if !outdated_osds.is_empty() {
             text.push_str(&wrapped(&outdated_note(outdated_osds), 0));
         }
         text
     }
 }
+
+/// What [`Readiness::is_begun`] means.
+pub const BEGUN_NOTE: &str =
+    "An interrupted finish has already closed monitors to the old release: do not downgrade.";
 
 /// What an administrator must know about [`Readiness::outdated_osds`].
 pub fn outdated_note(osds: &[String]) -> String {

@@ -12,7 +12,7 @@ use std::time::Duration;
 pub(crate) const PEERS_MAX: usize = 1_500;
 pub(crate) const VERSION_BYTES_MAX: usize = 32;
 /// For this long, a monitor's report and a refusal of a daemon count.
-const VALID_FOR: Duration = Duration::from_secs(5);
+pub(crate) const VALID_FOR: Duration = Duration::from_secs(5);
 /// A client whose monitor has restarted finds that out and subscribes again within this time.
 pub(crate) const RECONNECT_TIME: Duration = Duration::from_secs(30);
 /// The one release that does not say its version.
@@ -94,6 +94,10 @@ impl Reports {
         let heard = self.mons.entry(raft_id).or_default();
         (heard.release.version, heard.release.is_settled, heard.peers) =
             (version, is_settled, peers);
+    }
+
+    pub fn has_heard_after(&self, raft_id: u64, after: Instant) -> bool {
+        self.mons.get(&raft_id).is_some_and(|heard| heard.at > after)
     }
 
     pub fn store_level(&self, raft_id: u64) -> Level {

@@ -78,6 +78,8 @@ pub struct Mon {
     store_level: Level,
     /// The token of the write that raises `store_level`, and to what.
     marking: Option<(u64, Level)>,
+    /// When the present `upgrade finish` was first asked for.
+    finish_asked: Option<Instant>,
     reports: Reports,
     /// This monitor's own peers, as of its last hello.
     peers: Vec<PeerRelease>,
@@ -136,6 +138,7 @@ impl Mon {
             store_level: identity.level(),
             identity,
             marking: None,
+            finish_asked: None,
             reports: Reports::default(),
             peers: Vec::new(),
             census: Arc::default(),

@@ -18,7 +18,7 @@ use crate::list::{ListPage, Listing};
 use crate::{
     ErrorCode, Lease, Object, ObjectRequest, OpError, OpenOptions, Pool, Result, concurrent,
 };
-use nacre_admin::status::Df;
+use nacre_admin::status::{Df, PoolStats};
 use nacre_admin::text::human_bytes;
 use nacre_types::TAG_END;
 use std::cell::{Cell, RefCell};
@@ -283,7 +283,11 @@ async fn check_room(pool: &Pool, id: &str, header: &Header) -> Result<()> {
     let space =
         pool.cluster().ask(&Df::default()).await.ok().filter(|space| space.stats.total_bytes > 0);
     let own = space.and_then(|space| space.pools.into_iter().find(|own| own.id == pool.id().0));
-    match own.map(|own| own.stats.max_avail).filter(|&free| free < needed) {
+    let free = |stats: PoolStats| match stats.quota_bytes {
+        0 => stats.max_avail,
+        quota => stats.max_avail.min(quota.saturating_sub(stats.stored)),
+    };
+    match own.map(|own| free(own.stats)).filter(|&free| free < needed) {
         Some(free) => {
             let (needed, free) = (human_bytes(needed), human_bytes(free));
             let text =

@@ -5,7 +5,9 @@ use crate::census::{Census, RECONNECT_TIME, shown_version};
 use crate::draft::Draft;
 use crate::service::Service;
 use nacre_admin::status::AllRunning;
-use nacre_admin::upgrade::{Finished, Readiness, Release, RequireClients, outdated_note};
+use nacre_admin::upgrade::{
+    BEGUN_NOTE, Finished, Readiness, Release, RequireClients, outdated_note,
+};
 use nacre_types::{EntityName, Level};
 use nacre_wire::ErrorCode;
 use nacre_wire::messages::PeerRelease;
@@ -77,6 +79,7 @@ pub(super) fn readiness(draft: &Draft<'_>, census: &Census) -> Readiness {
         level: level.get(),
         newest_level: newest.get(),
         blockers: running.into_iter().filter_map(blocker).collect(),
+        is_begun: census.mons.values().any(|mon| mon.store_level > level),
         outdated_osds: outdated.map(|(id, _)| id.to_string()).collect(),
     }
 }
@@ -91,11 +94,14 @@ fn listed(mut items: Vec<String>, separator: &str) -> String {
 
 /// `Busy` unless all daemons that run know the newest level.
 pub(crate) fn check_ready(draft: &Draft<'_>, census: &Census) -> Result<(), Failure> {
-    let Readiness { level, blockers, .. } = readiness(draft, census);
+    let Readiness { level, blockers, is_begun, .. } = readiness(draft, census);
     if blockers.is_empty() {
         return Ok(());
     }
-    let text = format!("the cluster stays at level {level}: {}", listed(blockers, "; "));
+    let mut text = format!("the cluster stays at level {level}: {}", listed(blockers, "; "));
+    if is_begun {
+        text = format!("{text}. {BEGUN_NOTE}");
+    }
     Err(Failure::new(ErrorCode::Busy, text))
 }
 

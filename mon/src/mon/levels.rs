@@ -10,7 +10,7 @@
 //! an older release never finds them in a store that it opens.
 
 use super::{Mon, Out};
-use crate::census::{MonRelease, PEERS_MAX, RECONNECT_TIME};
+use crate::census::{MonRelease, PEERS_MAX, RECONNECT_TIME, VALID_FOR};
 use crate::commands::{Failure, upgrade};
 use crate::draft::Draft;
 use crate::event::MonEffect;
@@ -19,6 +19,10 @@ use nacre_types::{EntityName, Instant, Level, mutant};
 use nacre_wire::messages::{MonHello, PeerRelease};
 use nacre_wire::{ErrorCode, Message, Packet, Peer};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// A packet that arrives within this time after a command may have been sent before it.
+const IN_FLIGHT: Duration = Duration::from_millis(100);
 
 impl Mon {
     /// The level that is durable in this monitor's store. An older release refuses the store.
@@ -131,7 +135,12 @@ impl Mon {
         let draft = Draft::new(&self.service, self.wall_ms(now));
         upgrade::check_ready(&draft, &self.census)?;
         let confirmed = upgrade::check_confirmed(&draft, &self.census);
-        if confirmed.is_err() {
+        // Marking cannot be undone, and a monitor that has just stopped is still in the census.
+        let asked = self.finish_asked.filter(|&at| now.since(at) < VALID_FOR).unwrap_or(now);
+        self.finish_asked = Some(asked);
+        let runs =
+            |id: u64| id == self.quorum.id() || self.reports.has_heard_after(id, asked + IN_FLIGHT);
+        if confirmed.is_err() && self.service.monmap.mons.values().all(|mon| runs(mon.raft_id)) {
             self.mark_store(Level::NEWEST, out);
             self.hello(now, Level::NEWEST, out);
         }

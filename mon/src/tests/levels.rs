@@ -13,6 +13,9 @@ fn no_monitor_holds_the_new_level_in_a_store_that_the_old_release_opens() {
         let leader = world.elect();
         world.run(Duration::from_secs(2));
         let session = world.connect("client.admin", leader);
+        // The first attempt only makes the leader listen for the others.
+        world.command(json!({"prefix": "upgrade finish"}));
+        world.run(Duration::from_secs(1));
         for _ in 0..step {
             let request = world.request(session);
             world.ask(session, request, &json!({"prefix": "upgrade finish"}), b"");
@@ -25,7 +28,7 @@ fn no_monitor_holds_the_new_level_in_a_store_that_the_old_release_opens() {
         let stored = |world: &World, at| records::read(world.records(at)).unwrap().identity.level();
         assert!(!is_raised || (0..3).all(|at| stored(&world, at) == Level::NEWEST), "step {step}");
         world.run(Duration::from_secs(2));
-        let is_done = (0..5).any(|_| world.command(json!({"prefix": "upgrade finish"})).code == 0);
+        let is_done = (0..30).any(|_| world.command(json!({"prefix": "upgrade finish"})).code == 0);
         assert!(is_done, "step {step}");
         world.settle();
         assert!((0..3).all(|at| world.mon(at).osdmap().level() == Level::NEWEST));
@@ -33,14 +36,18 @@ fn no_monitor_holds_the_new_level_in_a_store_that_the_old_release_opens() {
 }
 
 #[test]
-fn a_monitor_that_is_down_prevents_finish_and_nothing_is_marked() {
+fn a_monitor_that_has_just_stopped_prevents_finish_and_nothing_is_marked() {
     let mut world = World::at_level(3, 1, Level::FIRST);
-    world.elect();
-    world.crash(2);
-    world.run(Duration::from_secs(10));
-    let reply = world.command(json!({"prefix": "upgrade finish"}));
-    assert!(reply.code != 0 && reply.message.contains("mon.c"), "{}", reply.message);
-    assert!((0..2).all(|at| world.mon(at).store_level() == Level::FIRST));
+    let down = (world.elect() + 1) % 3;
+    world.run(Duration::from_secs(2));
+    world.crash(down);
+    for _ in 0..20 {
+        let reply = world.command(json!({"prefix": "upgrade finish"}));
+        assert!(reply.code != 0 && reply.message.contains("mon."), "{}", reply.message);
+        world.run(Duration::from_millis(500));
+    }
+    world.settle();
+    assert!((0..3).all(|at| world.mon(at).store_level() == Level::FIRST));
 }
 
 #[test]

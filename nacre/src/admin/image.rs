@@ -244,7 +244,7 @@ impl ImageCommand {
                         open.check_no_readers(READERS_WAIT).await?;
                         open.resize(size).await?;
                         let late = open.check_no_readers(std::time::Duration::ZERO).await;
-                        late.context("the image is shrunk, but a client opened it meanwhile")
+                        late.context("the image is shrunk, but a client may have opened it meanwhile")
                     };
                     image.with(&cluster, options, resize).await
                 })
@@ -359,9 +359,9 @@ fn list(context: &Context, pool: &str) -> anyhow::Result<()> {
                 Ok(info) => images
                     .push(json!({"image": name, "size": info.size, "incomplete": info.incomplete})),
                 Err(error) if error.code == ErrorCode::NotFound => {}
-                Err(_) if !is_migrated => {
-                    images.push(json!({"image": name, "size": 0, "incomplete": true}))
-                }
+                Err(_) if !is_migrated => images.push(
+                    json!({"image": name, "size": 0, "incomplete": false, "migrated": false}),
+                ),
                 Err(error) => return Err(error.into()),
             }
         }
@@ -370,6 +370,7 @@ fn list(context: &Context, pool: &str) -> anyhow::Result<()> {
     output::print(context.format, &images.into(), |images| {
         let line = |image: &Value| {
             let size = human_bytes(image["size"].as_u64().unwrap_or(0));
+            let size = if image["migrated"] == false { "(not migrated)".into() } else { size };
             let state = if image["incomplete"] == true { " (incomplete)" } else { "" };
             json!({"image": image["image"], "size": format!("{size}{state}")})
         };

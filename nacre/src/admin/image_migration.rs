@@ -17,6 +17,9 @@ pub fn run(context: &Context, pool: &str) -> anyhow::Result<()> {
         let pool = cluster.image_pool(pool).await?;
         let migrated = pool.migrate_images(&options()).await;
         let restored = pool.restore_image_names().await;
+        for name in restored.iter().flatten() {
+            eprintln!("{}", output::harmless(&format!("restored the name of image {name}")));
+        }
         Ok([migrated?, restored?].concat())
     })?;
     output::print(context.format, &json!({"migrated": names}), |_| match names.is_empty() {

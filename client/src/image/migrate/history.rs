@@ -58,7 +58,8 @@ pub(super) async fn extra_bytes(pool: &Pool, name: &str) -> Result<u64> {
     let own = list.clones.iter().map(|clone| {
         clone.size.saturating_sub(clone.overlap.iter().map(|shared| shared.length).sum())
     });
-    Ok(list.size + own.sum::<u64>())
+    // A quota counts each clone whole.
+    Ok((list.size + own.sum::<u64>()).max(list.clones.iter().map(|clone| clone.size).sum()))
 }
 
 /// Removes the head without making a clone of it. Existing clones go with their snapshots.
