@@ -100,7 +100,7 @@ impl Pages {
 
     /// Whether a mapping may contain changes that this client has not seen.
     pub(super) fn may_be_dirty(&self) -> bool {
-        self.writers > 0 && !self.cached.is_empty()
+        self.writers > 0 && (self.stale.is_some() || !self.cached.is_empty())
     }
 
     pub(super) fn covers_any_of(&self, range: &Range<u64>) -> bool {

@@ -20,7 +20,7 @@ struct Bounds {
 #[derive(Default)]
 pub struct KernelSizes(RefCell<HashMap<u64, Bounds>>);
 
-/// What an open file's direct writes have done since its last truncation.
+/// What has failed of an open file's last direct write.
 #[derive(Clone, Copy, Default)]
 pub struct Failures {
     /// The furthest end of the failed requests that ended past the kernel's size, or 0.
@@ -69,8 +69,9 @@ impl KernelSizes {
         range: Range<u64>,
     ) -> Attempt<'a> {
         let (before, end) = (failures.get(), range.end);
-        let has_series_failed = before.has_series_failed && range.start == before.series_end;
-        failures.set(Failures { series_end: end, has_series_failed, ..before });
+        // The kernel locks the file from an extending write until it has undone that.
+        let before = if range.start == before.series_end { before } else { Failures::default() };
+        failures.set(Failures { series_end: end, ..before });
         let is_extending = self.0.borrow().get(&ino).is_some_and(|known| end > known.most);
         Attempt { sizes: self, failures, ino, end, is_extending, has_succeeded: false }
     }

@@ -52,7 +52,7 @@ pub(super) async fn copy(pool: &Pool, header: &Header, from: &str, to: &str) -> 
 /// head, so removing the head of an object with clones may free nothing.
 pub(super) async fn extra_bytes(pool: &Pool, name: &str) -> Result<u64> {
     let list = found(pool.object(name).list_snaps().await)?.unwrap_or_default();
-    if !list.head_exists || list.clones.is_empty() {
+    if list.clones.is_empty() {
         return Ok(0);
     }
     let own = list.clones.iter().map(|clone| {
