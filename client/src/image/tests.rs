@@ -370,7 +370,7 @@ fn one_owner_at_a_time() {
     let error = fake.run(pool_two.open_image("i", OpenOptions::exclusive())).unwrap_err();
     assert_eq!(error.code, ErrorCode::Busy);
     assert!(
-        error.message.contains("client.c0") && error.message.contains("take it over"),
+        error.message.contains("client.c0") && error.message.contains("take the image over"),
         "{error}"
     );
     assert_eq!(fake.run(remove(&pool_two, "i")).unwrap_err().code, ErrorCode::Busy);

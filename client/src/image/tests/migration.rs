@@ -64,9 +64,11 @@ async fn check(pool: &Pool, name: &str, states: &States, case: &str) {
     }
 }
 
-fn assert_no_old_objects(fake: &Fake, case: &str) {
-    let is_old = |name: &String| name.starts_with("data.") || *name == format!("header.{ID}");
-    assert_eq!(fake.head_names().into_iter().find(is_old), None, "{case}");
+/// Clones of the old objects stay until their snapshots are removed, and are not listed.
+async fn assert_no_old_objects(pool: &Pool, case: &str) {
+    assert_eq!(pool.list("data.").await.unwrap(), [], "{case}");
+    let header = pool.object(format!("header.{ID}")).stat().await;
+    assert_eq!(header.unwrap_err().code, ErrorCode::NotFound, "{case}");
 }
 
 #[test]
@@ -88,8 +90,8 @@ fn an_old_image_is_migrated_with_its_snapshots_when_it_is_opened() {
             head.fill(9);
             image.write(0, head.clone()).await.unwrap();
             check(&pool, "old", &states, &case).await;
+            assert_no_old_objects(&pool, &case).await;
         });
-        assert_no_old_objects(&fake, &case);
     }
 }
 
@@ -108,8 +110,8 @@ fn a_migration_that_is_killed_at_any_step_is_finished_by_the_next() {
                 pool.migrate_images_once(&knowing).await.unwrap();
                 assert_eq!(pool.images().await.unwrap(), ["old"], "{case}");
                 check(&pool, "old", &states, &case).await;
+                assert_no_old_objects(&pool, &case).await;
             });
-            assert_no_old_objects(&fake, &case);
             if has_ended {
                 assert!(steps > 50, "{case}");
                 break;
