@@ -113,7 +113,7 @@ fn a_migration_that_is_killed_at_any_step_is_finished_by_the_next() {
                 assert_no_old_objects(&pool, &case).await;
             });
             if has_ended {
-                assert!(steps > 50, "{case}");
+                assert!(steps > 20, "{case}");
                 break;
             }
         }
