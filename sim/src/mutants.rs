@@ -192,6 +192,7 @@ fn way(bug: Mutant) -> Way {
         Mutant::WriterUnnoted => Way::Probe(files::server_and_writer_lost),
         Mutant::HoldWithoutEpoch => Way::Probe(files::evicted_writer_goes_on),
         Mutant::RefusedDropped => Way::Probe(files::refused_write_is_kept),
+        Mutant::SyncSkipsRecall => Way::Probe(files::sync_during_recall),
         Mutant::MappedShared | Mutant::RefillIgnored => Way::Probe(files::mappings_on_two_mounts),
         Mutant::OutageCounted => Way::Probe(files::cluster_outages),
         Mutant::ReclaimExpired => Way::Probe(files::lock_holder_comes_late),

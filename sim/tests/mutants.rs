@@ -45,6 +45,7 @@ const QUICK: &[&str] = &[
     "redo-not-awaited",
     "lease-overrun",
     "reclaim-skipped",
+    "sync-skips-recall",
     "journal-cut-early",
     "closed-in-use",
     "repeated-anew",

@@ -69,9 +69,10 @@ impl FileSystem {
     /// whoever asks for the file itself still hears.
     pub async fn sync_all(&self) -> Answer<()> {
         let mount = &self.mount;
-        let mapped = |(ino, node): (u64, &mut Node)| node.pages.may_be_dirty().then_some(ino);
+        let mapped = |(ino, node): (u64, &mut Node)| node.pages.has_writers().then_some(ino);
         let mapped: Vec<u64> = mount.nodes.borrow_mut().iter_mut().filter_map(mapped).collect();
         for ino in mapped {
+            mount.finish_recall(ino).await;
             mount.collect_mapped_writes(ino).await;
         }
         let unsynced =

@@ -206,6 +206,15 @@ impl Mount {
         }
     }
 
+    /// Waits for the end of a recall. The pages that it is dropping are no longer recorded as
+    /// cached, but they can still be dirty.
+    pub(super) async fn finish_recall(&self, ino: u64) {
+        if !mutant!(SyncSkipsRecall) {
+            // An error means that the inode or the mount is gone, and its pages with it.
+            let _ = self.until(ino, |node| node.pages.fence.is_none()).await;
+        }
+    }
+
     /// Waits while a recall drops the file's pages. `locked` is the range in which the kernel may
     /// keep pages locked for this request.
     pub(super) async fn pass_fence(&self, ino: u64, locked: Range<u64>) -> Answer<()> {

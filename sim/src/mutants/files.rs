@@ -3,7 +3,7 @@
 mod pages;
 mod space;
 
-pub use pages::mappings_on_two_mounts;
+pub use pages::{mappings_on_two_mounts, sync_during_recall};
 pub use space::refused_write_is_kept;
 
 use super::probes::cluster_with;

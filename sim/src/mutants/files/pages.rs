@@ -38,9 +38,19 @@ struct Kernel {
     files: FileSystem,
     ino: u64,
     pages: Rc<RefCell<BTreeMap<u64, Page>>>,
+    invalidation: Duration,
 }
 
 impl Kernel {
+    /// Opens a file for a shared writable mapping.
+    async fn map(files: &FileSystem, ino: u64, invalidation: Duration) -> Answer<Kernel> {
+        let kernel = Kernel { files: files.clone(), ino, pages: Rc::default(), invalidation };
+        files.set_page_cache(Rc::new(kernel.clone()));
+        files.open_node(ino).await?;
+        files.add_writer(ino).await?;
+        Ok(kernel)
+    }
+
     async fn unlocked(&self, index: u64) -> Option<(u64, bool)> {
         loop {
             let page = self.pages.borrow().get(&index).copied();
@@ -78,7 +88,7 @@ impl Kernel {
                 let _ = self.files.write_with(self.ino, offset, &bytes, mode).await;
             }
             self.pages.borrow_mut().remove(&index);
-            self.files.cluster().sleep(INVALIDATION).await;
+            self.files.cluster().sleep(self.invalidation).await;
         }
     }
 }
@@ -102,13 +112,8 @@ pub fn mappings_on_two_mounts(print: bool) -> Verdict {
     let counts = Rc::new(RefCell::new([0; PAGES as usize]));
     let mut threads = Vec::new();
     for (machine, node) in [(0, A), (1, B)] {
-        let kernel = lab.call(node, async move |files| {
-            let kernel = Kernel { files: files.clone(), ino, pages: Rc::default() };
-            files.set_page_cache(Rc::new(kernel.clone()));
-            files.open_node(ino).await?;
-            files.add_writer(ino).await?;
-            Ok(kernel)
-        })?;
+        let kernel =
+            lab.call(node, async move |files| Kernel::map(&files, ino, INVALIDATION).await)?;
         for thread in 0..THREADS {
             let (kernel, counts) = (kernel.clone(), counts.clone());
             threads.push(lab.begin(node, async move |files| {
@@ -133,4 +138,27 @@ pub fn mappings_on_two_mounts(print: bool) -> Verdict {
     lab.cluster.run_for(SECOND / 5);
     lab.restart_servers();
     threads.iter().try_for_each(|thread| lab.wait(thread)?)
+}
+
+/// A sync of the whole mount covers the dirty pages that a recall has not reached yet.
+pub fn sync_during_recall(print: bool) -> Verdict {
+    let mut lab = Lab::new(print)?;
+    let ino = lab.file;
+    let kernel = lab.call(A, async move |files| {
+        files.truncate(ino, PAGES * PAGE_BYTES).await?;
+        let kernel = Kernel::map(&files, ino, SECOND / 10).await?;
+        for index in 0..PAGES {
+            kernel.increment(index).await?;
+        }
+        Ok(kernel)
+    })?;
+    lab.begin(B, async move |files| files.read(ino, 0, PAGE_BYTES).await);
+    let left = lab.call(A, async move |files| {
+        while kernel.pages.borrow().contains_key(&0) {
+            files.cluster().sleep(POLL).await;
+        }
+        files.sync_all().await?;
+        Ok(kernel.pages.borrow().len())
+    })?;
+    same("the dirty pages after a sync", left, 0)
 }
