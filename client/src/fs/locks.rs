@@ -77,8 +77,9 @@ impl Locks {
     /// claimed the range. That server can have granted it after an unlock whose reply was lost.
     /// Only the clients know who is right, and the former holder repeats its unlock.
     pub fn reclaim(&mut self, session: u64, lock: &FsLock) {
-        let has_room = self.held.get(&lock.ino).is_none_or(|held| held.len() < RANGES_MAX);
-        if matches!(self.set((session, 0), lock, false), Err(Refused::Held(_))) && has_room {
+        // That server granted at most `RANGES_MAX`, so true claims fit beside as many outdated ones.
+        let has_room = self.held.get(&lock.ino).is_none_or(|held| held.len() < 2 * RANGES_MAX);
+        if lock.start <= lock.end && FsLockKind::try_from(lock.kind).is_ok() && has_room {
             self.put(session, lock);
         }
     }
@@ -254,6 +255,16 @@ mod tests {
         let holes = (1..=RANGES_MAX as u64).map(|at| set(lock(7, Unlocked, 2 * at, 2 * at)));
         assert_eq!(holes.filter(Result::is_ok).count(), RANGES_MAX - 1);
         assert_eq!(set(lock(7, Unlocked, 0, u64::MAX)), Ok(()));
+    }
+
+    #[test]
+    fn a_claim_is_kept_on_a_file_that_is_at_the_limit() {
+        let mut locks = Locks::default();
+        for at in 0..=RANGES_MAX as u64 {
+            locks.reclaim(1, &lock(7, FsLockKind::Write, 2 * at, 2 * at));
+        }
+        let last = 2 * RANGES_MAX as u64;
+        assert!(locks.conflict(2, &lock(7, FsLockKind::Read, last, last)).is_some());
     }
 
     #[test]
