@@ -206,7 +206,13 @@ impl Object {
         }
         let mutates =
             request.ops.iter().filter_map(|op| op.kind.as_ref()).any(ObjectOpKind::is_mutation);
-        let mut object = self.id()?;
+        let mut kinds = request.ops.iter().filter_map(|op| op.kind.as_ref());
+        let mut object = match self.id() {
+            Err(error) if kinds.all(ObjectOpKind::takes_legacy_name) => {
+                ObjectId::stored(self.pool.id, &self.pool.namespace, &self.name).or(Err(error))?
+            }
+            id => id?,
+        };
         object.snap = self.pool.read_snap;
         let context = &self.pool.snap_context;
         let op = OsdOp {

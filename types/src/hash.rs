@@ -15,12 +15,18 @@ pub(crate) fn fnv1a64_joined(parts: &[&[u8]]) -> u64 {
 /// Ends the tag of an object's name, where it has one: see [`ObjectId`](crate::ObjectId).
 pub const TAG_END: char = '\x1e';
 
+/// The tag and the series of a name that has one `TAG_END` between two parts that are not empty.
+pub(crate) fn split_tag(name: &str) -> Option<(&str, &str)> {
+    let (tag, series) = name.split_once(TAG_END)?;
+    (!tag.is_empty() && !series.is_empty() && !series.contains(TAG_END)).then_some((tag, series))
+}
+
 /// An object's place in its pool's hash space: Robert Jenkins' 1996 string hash (the one Ceph's
 /// clients use), over the name, or over `namespace \x1f name` where there is a namespace.
 ///
 /// Of a tagged name it is the hash of the tag alone, whatever the namespace.
 pub fn object_hash(namespace: &str, name: &str) -> u32 {
-    if let Some((tag, _)) = name.split_once(TAG_END) {
+    if let Some((tag, _)) = split_tag(name) {
         return rjenkins_bytes(tag.as_bytes());
     }
     if namespace.is_empty() {

@@ -7,6 +7,7 @@
 //! have one hash: they lie in one PG, side by side, and no split parts them. A series is what
 //! belongs together across tags, such as the objects of one block image; fences name it.
 
+use crate::hash::split_tag;
 use crate::{PgId, PoolId, SnapId, TAG_END, object_hash, stable_mod};
 use std::cmp::Ordering;
 use std::fmt;
@@ -46,6 +47,17 @@ pub enum ObjectIdError {
 impl ObjectId {
     /// The live object of that name, if the name is legal.
     pub fn new(pool: PoolId, namespace: &str, name: &str) -> Result<ObjectId, ObjectIdError> {
+        let object = ObjectId::stored(pool, namespace, name)?;
+        if object.has_legacy_name() { Err(ObjectIdError::Tag) } else { Ok(object) }
+    }
+
+    /// Whether the name has a `TAG_END` but no tag. Only release 869d5aa created such objects.
+    pub fn has_legacy_name(&self) -> bool {
+        self.name.contains(TAG_END) && self.series().is_none()
+    }
+
+    /// Like [`ObjectId::new`], but also for a [legacy name](Self::has_legacy_name).
+    pub fn stored(pool: PoolId, namespace: &str, name: &str) -> Result<ObjectId, ObjectIdError> {
         if name.is_empty() {
             return Err(ObjectIdError::Empty);
         }
@@ -58,11 +70,6 @@ impl ObjectId {
             if text.as_bytes().contains(&0) {
                 return Err(ObjectIdError::Nul { what });
             }
-        }
-        if let Some((tag, series)) = name.split_once(TAG_END)
-            && (tag.is_empty() || series.is_empty() || series.contains(TAG_END))
-        {
-            return Err(ObjectIdError::Tag);
         }
         let hash = object_hash(namespace, name);
         Ok(ObjectId {
@@ -86,7 +93,7 @@ impl ObjectId {
 
     /// What the object belongs to with others that lie elsewhere, if its name says so.
     pub fn series(&self) -> Option<&str> {
-        self.name.split_once(TAG_END).map(|(_, series)| series)
+        split_tag(&self.name).map(|(_, series)| series)
     }
 
     /// The PG this object belongs to in a pool of `pg_num` PGs.

@@ -22,7 +22,7 @@ pub type NameError = ObjectIdError;
 impl ObjectName {
     /// The object's id, with its hash computed; an error if its name or namespace is not legal.
     pub fn decode(&self) -> Result<ObjectId, NameError> {
-        let head = ObjectId::new(PoolId(self.pool), &self.namespace, &self.name)?;
+        let head = ObjectId::stored(PoolId(self.pool), &self.namespace, &self.name)?;
         Ok(ObjectId { snap: SnapId(self.snap_plus_one.wrapping_sub(1)), ..head })
     }
 }

@@ -277,6 +277,13 @@ impl ObjectOpKind {
         matches!(self.effect(), Effect::Writes | Effect::Frees | Effect::Locks)
     }
 
+    /// Whether an object with a [legacy name](nacre_types::ObjectId::has_legacy_name) takes it: such
+    /// an object can be read and removed, but not created, because release 0.1.0 cannot replicate it.
+    pub fn takes_legacy_name(&self) -> bool {
+        matches!(self, ObjectOpKind::Remove(_))
+            || !(self.is_mutation() || matches!(self, ObjectOpKind::Inherit(_)))
+    }
+
     /// Keys and pairs that the operation carries.
     pub fn keys(&self) -> usize {
         use ObjectOpKind::*;

@@ -12,7 +12,7 @@ use nacre_types::{ClientId, Epoch, Instant, Needs, ObjectId, Outbox, PgId, Reque
 use nacre_wire::op::{
     KEYS_MAX, OBJECT_OPS_MAX, ObjectOpKind, OsdOp, OsdOpReply, ROLLBACKS_MAX, SOURCES_MAX,
 };
-use nacre_wire::{Address, ErrorCode, Message, Packet, Peer, SessionId};
+use nacre_wire::{Address, ErrorCode, Message, NameError, Packet, Peer, SessionId};
 
 /// Where an answer goes, and to what.
 #[derive(Clone, Copy)]
@@ -141,6 +141,10 @@ impl<S: ObjectStore> Osd<S> {
             (Some(name), None) => {
                 let object =
                     name.decode().map_err(|e| (ErrorCode::InvalidArgument, e.to_string()))?;
+                let mut kinds = message.ops.iter().filter_map(|op| op.kind.as_ref());
+                if object.has_legacy_name() && !kinds.all(ObjectOpKind::takes_legacy_name) {
+                    return Err((ErrorCode::InvalidArgument, NameError::Tag.to_string()));
+                }
                 let id = map.object_pg(&object).ok_or_else(|| no_pool(object.pool))?;
                 (id, object)
             }
