@@ -280,8 +280,10 @@ async fn check_room(pool: &Pool, id: &str, header: &Header) -> Result<()> {
     let costs = concurrent::all(old_numbers(pool, id, header).await?, BATCH_OBJECTS, cost).await?;
     let needed: u64 = costs.iter().sum();
     // Without the right to ask, or before the OSDs have reported, the free space is unknown.
-    let space =
-        pool.cluster().ask(&Df::default()).await.ok().filter(|space| space.stats.total_bytes > 0);
+    let space = match pool.cluster().ask(&Df::default()).await {
+        Err(error) if error.code == ErrorCode::NotPermitted => None,
+        space => Some(space?).filter(|space| space.stats.total_bytes > 0),
+    };
     let own = space.and_then(|space| space.pools.into_iter().find(|own| own.id == pool.id().0));
     let free = |stats: PoolStats| match stats.quota_bytes {
         0 => stats.max_avail,

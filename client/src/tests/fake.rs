@@ -410,6 +410,9 @@ impl Fake {
                     false => CommandReply::default(),
                 };
             }
+            Ok(Request::Question(Question::Df(_))) => {
+                return refuse(ErrorCode::NotPermitted, "this client may not ask");
+            }
             _ => return refuse(ErrorCode::InvalidArgument, "no such command"),
         };
         let mut step = Incremental::after(&self.map, self.now.as_millis());

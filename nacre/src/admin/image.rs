@@ -352,6 +352,10 @@ fn list(context: &Context, pool: &str) -> anyhow::Result<()> {
     let images = context.with_cluster(async |cluster: Cluster| {
         let pool = cluster.image_pool(pool).await?;
         let is_migrated = super::image_migration::once(&pool).await;
+        let is_old = async |name: &str| {
+            let info = pool.migrated_image_info(name).await;
+            info.is_err_and(|error| error.code == ErrorCode::NotFound)
+        };
         let mut images = Vec::new();
         for name in pool.images().await? {
             // Somebody may remove it in between.
@@ -359,7 +363,7 @@ fn list(context: &Context, pool: &str) -> anyhow::Result<()> {
                 Ok(info) => images
                     .push(json!({"image": name, "size": info.size, "incomplete": info.incomplete})),
                 Err(error) if error.code == ErrorCode::NotFound => {}
-                Err(_) if !is_migrated => images.push(
+                Err(_) if !is_migrated && is_old(&name).await => images.push(
                     json!({"image": name, "size": 0, "incomplete": false, "migrated": false}),
                 ),
                 Err(error) => return Err(error.into()),
