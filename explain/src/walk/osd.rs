@@ -5,7 +5,7 @@ use crate::evidence::{OsdAnswer, OsdView};
 use crate::explanation::Cause;
 use nacre_admin::explain::Boot;
 use nacre_maps::Flag;
-use nacre_types::{Needs, OsdId};
+use nacre_types::{Level, Needs, OsdId};
 
 /// A request to be marked up that is older than this was the last sign of a run that has ended.
 const BOOT_RECENT_MS: u64 = 10_000;
@@ -57,6 +57,24 @@ impl<'a> Walk<'a> {
         self.step("ask as an administrator, or grant the osd caps", Some("nacre auth ls".into()));
     }
 
+    /// Whether the release that the OSD last booted with is below the cluster's level.
+    fn is_too_old(&mut self, id: OsdId) -> bool {
+        let Some(map) = self.map() else { return false };
+        let Some(info) = map.osd(id).filter(|info| info.booted) else { return false };
+        let (version, level) = Level::split_version(&info.version);
+        if level >= map.level() {
+            return false;
+        }
+        let text = format!("{id} last ran {version}, which is too old for level {}", map.level());
+        self.leaf(Cause::OsdRefused, id, text);
+        let (release, host) = (map.level().release(), self.host(id));
+        self.step(
+            format!("unless that is done, install {release} on {host} and restart {id}"),
+            None,
+        );
+        true
+    }
+
     /// The OSD is down by the map.
     pub(super) fn why_down(&mut self, id: OsdId) {
         if !self.visited.insert(id) {
@@ -73,7 +91,11 @@ impl<'a> Walk<'a> {
         if let Some(OsdAnswer::Told(view)) = self.told(id) {
             // It runs all the same.
             self.link(id, format!("{id} runs and is {}", view.phase()));
-            if self.monitors() || self.monitor_link(id) || self.own_disk(id, view) {
+            if self.monitors()
+                || self.is_too_old(id)
+                || self.monitor_link(id)
+                || self.own_disk(id, view)
+            {
                 return;
             }
             self.leaf(Cause::InProgress, id, format!("{id} is coming up"));
