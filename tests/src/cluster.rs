@@ -216,6 +216,10 @@ impl Drop for Cluster {
                 let _ = send_signal(pid, libc::SIGKILL);
             }
         }
+        // A mount that was detached by force waits for its cluster for ever.
+        for pid in crate::files::mount_processes(&self.path("").to_string_lossy()) {
+            let _ = send_signal(pid, libc::SIGKILL);
+        }
         if std::thread::panicking() {
             for daemon in self.daemons().unwrap_or_default() {
                 eprintln!("---- {daemon}\n{}", tail(&self.log(&daemon)));

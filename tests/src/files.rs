@@ -53,6 +53,16 @@ fn prepare(cluster: &Cluster, name: &str, osd_caps: &str) -> anyhow::Result<(Pat
     Ok((dir, file))
 }
 
+/// The processes that serve a mount point whose path begins with `prefix`.
+pub(crate) fn mount_processes(prefix: &str) -> impl Iterator<Item = i32> {
+    let wanted = format!("\0fs\0mount\0files\0{prefix}");
+    let serves = move |pid: &i32| {
+        fs::read_to_string(format!("/proc/{pid}/cmdline")).is_ok_and(|line| line.contains(&wanted))
+    };
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).filter(serves)
+}
+
 impl<'a> Mounted<'a> {
     /// Mounts on the directory `name` of the cluster, with the log `name.log`.
     pub fn new(cluster: &'a Cluster, name: &str) -> anyhow::Result<Mounted<'a>> {
@@ -84,13 +94,7 @@ impl<'a> Mounted<'a> {
 
     /// The process that serves this mount: its command line has this test's own directory.
     fn process(&self) -> Option<i32> {
-        let wanted = format!("\0fs\0mount\0files\0{}\0", self.dir.display());
-        let serves = |pid: &i32| {
-            fs::read_to_string(format!("/proc/{pid}/cmdline"))
-                .is_ok_and(|line| line.contains(&wanted))
-        };
-        let entries = fs::read_dir("/proc").ok()?.flatten();
-        entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).find(serves)
+        mount_processes(&format!("{}\0", self.dir.display())).next()
     }
 
     pub fn is_running(&self) -> bool {

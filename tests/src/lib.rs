@@ -11,6 +11,7 @@ pub mod mounts;
 pub mod nbd;
 pub mod node;
 pub mod page;
+pub mod releases;
 pub mod sample;
 pub mod thrash;
 pub mod tool;

@@ -1,13 +1,15 @@
-//! `upgrade finish` with crashes at every step, and stores and batches of a higher level.
+//! `upgrade finish` with crashes at every step, and a store of a higher level.
 
 use super::harness::{FSID, World};
 use crate::{Mon, MonConfig, records};
 use nacre_types::{Instant, Level};
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 #[test]
 fn no_monitor_holds_the_new_level_in_a_store_that_the_old_release_opens() {
+    let mut outcomes = BTreeSet::new();
     for (crashed, step) in (0..3).flat_map(|crashed| (0..12).map(move |step| (crashed, step))) {
         let mut world = World::at_level(3, step, Level::FIRST);
         let leader = world.elect();
@@ -27,12 +29,14 @@ fn no_monitor_holds_the_new_level_in_a_store_that_the_old_release_opens() {
         let is_raised = (0..3).any(|at| world.mon(at).osdmap().level() > Level::FIRST);
         let stored = |world: &World, at| records::read(world.records(at)).unwrap().identity.level();
         assert!(!is_raised || (0..3).all(|at| stored(&world, at) == Level::NEWEST), "step {step}");
+        outcomes.insert(is_raised);
         world.run(Duration::from_secs(2));
         let is_done = (0..30).any(|_| world.command(json!({"prefix": "upgrade finish"})).code == 0);
         assert!(is_done, "step {step}");
         world.settle();
         assert!((0..3).all(|at| world.mon(at).osdmap().level() == Level::NEWEST));
     }
+    assert_eq!(outcomes.len(), 2, "crashes come before and after the level rises");
 }
 
 #[test]

@@ -12,13 +12,13 @@ use std::path::{Path, PathBuf};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-const SOCKET: &str = "/run/docker/plugins/nacre.sock";
+pub const SOCKET: &str = "/run/docker/plugins/nacre.sock";
 const CATALOG: &str = "/var/cache/nacre/docker.catalog";
 /// A reboot clears this.
 const LEDGER: &str = "/run/nacre/docker.json";
 
 /// The plugin's reply; `None` if it closed the connection without one.
-fn post(call: &str, body: &str) -> Result<Option<Value>> {
+pub fn post(call: &str, body: &str) -> Result<Option<Value>> {
     let mut stream: UnixStream = UnixStream::connect(SOCKET)?;
     let head: String = format!("POST /VolumeDriver.{call} HTTP/1.1\r\nHost: plugin\r\n");
     let length: usize = body.len();
@@ -29,17 +29,17 @@ fn post(call: &str, body: &str) -> Result<Option<Value>> {
     Ok(reply.split_once("\r\n\r\n").map(|(_, body)| serde_json::from_str(body)).transpose()?)
 }
 
-fn ask(call: &str, name: &str) -> Result<Option<Value>> {
+pub fn ask(call: &str, name: &str) -> Result<Option<Value>> {
     post(call, &json!({ "Name": name, "ID": "container" }).to_string())
 }
 
-fn mount(name: &str) -> Result<PathBuf> {
+pub fn mount(name: &str) -> Result<PathBuf> {
     let reply: Value = ask("Mount", name)?.context("no reply")?;
     Ok(reply["Mountpoint"].as_str().with_context(|| reply.to_string())?.into())
 }
 
 /// Removes the plugin's files, which have fixed paths.
-struct Files;
+pub struct Files;
 
 impl Drop for Files {
     fn drop(&mut self) {
@@ -49,7 +49,7 @@ impl Drop for Files {
     }
 }
 
-fn serve(node: &mut Node<'_>) -> Result<()> {
+pub fn serve(node: &mut Node<'_>) -> Result<()> {
     node.restart_with(&["--docker"])?;
     wait_for("the plugin", Duration::from_secs(180), || Ok(UnixStream::connect(SOCKET).is_ok()))
 }

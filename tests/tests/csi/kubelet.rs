@@ -6,6 +6,7 @@ use nacre_tests::cluster::{Cluster, alone, wait_for};
 use nacre_tests::tool::{installed, run};
 use prost::Message;
 use serde_json::Value;
+use std::cell::RefCell;
 use std::fs::{self, File};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -36,7 +37,7 @@ impl Drop for Process {
 
 /// A cluster with the pool `rbd`, and `nacre csi`.
 pub struct Site {
-    _controller: Process,
+    controller: RefCell<Option<Process>>,
     pub cluster: Cluster,
     _alone: MutexGuard<'static, ()>,
 }
@@ -45,6 +46,8 @@ pub struct Site {
 pub struct Node<'a> {
     cluster: &'a Cluster,
     name: &'static str,
+    /// The binary of the next daemon.
+    pub program: PathBuf,
     daemon: Option<Process>,
     keeper: Option<Process>,
 }
@@ -52,6 +55,11 @@ pub struct Node<'a> {
 impl Site {
     /// `None` where this machine cannot mount.
     pub fn up() -> Result<Option<Site>> {
+        Site::of(nacre_tests::tool::nacre())
+    }
+
+    /// Like [`Site::up`], with another binary than the one under test.
+    pub fn of(program: PathBuf) -> Result<Option<Site>> {
         let usable = |device: &str| File::options().read(true).write(true).open(device).is_ok();
         if !usable("/dev/fuse") || !usable("/dev/loop-control") {
             eprintln!("skipped: only root can mount");
@@ -61,7 +69,7 @@ impl Site {
             return Ok(None);
         }
         let alone: MutexGuard<'static, ()> = alone();
-        let cluster: Cluster = Cluster::up(&["--size", "1G"])?;
+        let cluster: Cluster = Cluster::of(program.clone(), &["--size", "1G"])?;
         cluster.nacre(&["pool", "create", "rbd"])?;
         let page: &str = include_str!("../../../docs/guide/kubernetes.md");
         let command: &str = &page[page.find("nacre auth get").context("no credential")?..];
@@ -69,20 +77,30 @@ impl Site {
         let script: String = format!("nacre() {{ \"$0\" \"$@\"; }}; {command}");
         run(Command::new("sh")
             .args(["-c", &script])
-            .arg(nacre_tests::tool::nacre())
+            .arg(&program)
             .env("NACRE_CLUSTER", cluster.dir().join("admin.nacre"))
             .current_dir(cluster.path("")))?;
-        let socket: PathBuf = cluster.path("controller.sock");
-        let controller: Process = spawn(&cluster, &["csi", "--socket", &text(&socket)])?;
-        listens(&socket)?;
-        Ok(Some(Site { _controller: controller, cluster, _alone: alone }))
+        let site: Site = Site { controller: RefCell::new(None), cluster, _alone: alone };
+        site.restart_controller(&program)?;
+        Ok(Some(site))
+    }
+
+    pub fn restart_controller(&self, program: &Path) -> Result<()> {
+        let socket: PathBuf = self.cluster.path("controller.sock");
+        self.controller.take();
+        let controller = spawn(&self.cluster, program, &["csi", "--socket", &text(&socket)])?;
+        self.controller.replace(Some(controller));
+        listens(&socket)
     }
 
     pub fn node(&self, name: &'static str) -> Result<Node<'_>> {
-        let mut node: Node<'_> = Node { cluster: &self.cluster, name, daemon: None, keeper: None };
+        let program: PathBuf = self.cluster.command(&[]).get_program().into();
+        let mut node: Node<'_> =
+            Node { cluster: &self.cluster, name, program, daemon: None, keeper: None };
         fs::create_dir_all(node.path("plugins_registry"))?;
         let folder: String = text(&node.path("state"));
-        node.keeper = Some(spawn(&self.cluster, &["node", "keep", "--dir", &folder])?);
+        node.keeper =
+            Some(spawn(&self.cluster, &node.program, &["node", "keep", "--dir", &folder])?);
         node.restart()?;
         Ok(node)
     }
@@ -165,7 +183,8 @@ impl Node<'_> {
         let [state, names, kubelet] = ["state", "names", ""].map(|name| text(&self.path(name)));
         let places: [&str; 6] = ["--dir", &state, "--names", &names, "--kubelet", &kubelet];
         let serve: [&str; 5] = ["node", "serve", "--wait-for-keeper", "--node-name", self.name];
-        self.daemon = Some(spawn(self.cluster, &[&serve[..], &places, options].concat())?);
+        self.daemon =
+            Some(spawn(self.cluster, &self.program, &[&serve[..], &places, options].concat())?);
         listens(&self.socket())
     }
 
@@ -318,9 +337,10 @@ pub fn refused<T>(reply: Result<T>, code: Code) -> Result<String> {
     }
 }
 
-fn spawn(cluster: &Cluster, arguments: &[&str]) -> Result<Process> {
+fn spawn(cluster: &Cluster, program: &Path, arguments: &[&str]) -> Result<Process> {
     let log: File = File::options().create(true).append(true).open(cluster.path("log"))?;
-    let mut command: Command = cluster.command(arguments);
+    let mut command: Command = Command::new(program);
+    command.args(arguments).current_dir(cluster.path(""));
     command.env("NACRE_CLUSTER", cluster.path(CREDENTIAL)).env("NACRE_DRIVER", "loop");
     Ok(Process(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?))
 }

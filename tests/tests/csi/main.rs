@@ -6,3 +6,4 @@ mod docker;
 mod formatting;
 mod kubelet;
 mod publishing;
+mod upgrade;

@@ -4,6 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use nacre_tests::cluster::{Cluster, wait_for};
 use nacre_tests::node::Process;
 use nacre_tests::sample::noise;
+use nacre_tests::tool::run;
 use std::fs;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -11,26 +12,32 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 pub const TIMEOUT: Duration = Duration::from_secs(120);
 
 pub struct Gateway {
     _process: Process,
     endpoint: String,
+    folder: PathBuf,
 }
 
 impl Gateway {
-    /// Starts the cluster's present program as an S3 gateway. The first one creates the account.
+    /// Starts the cluster's present program as an S3 gateway.
     pub fn start(cluster: &Cluster) -> Result<Gateway> {
-        let (account, log) = (cluster.path("account.json"), cluster.path("s3.log"));
+        Gateway::of(cluster.path(""), |args| cluster.command(args))
+    }
+
+    /// Keeps its files in `folder`. The first one there creates the account.
+    pub fn of(folder: PathBuf, nacre: impl Fn(&[&str]) -> Command) -> Result<Gateway> {
+        let (account, log) = (folder.join("account.json"), folder.join("s3.log"));
         if !account.exists() {
-            fs::write(&account, cluster.json(&["s3", "user", "create", "alice"])?.to_string())?;
+            fs::write(&account, run(&mut nacre(&["s3", "user", "create", "alice", "--json"]))?)?;
         }
         fs::write(&log, "")?;
-        let mut serve = cluster.command(&["s3", "serve", "--listen", "127.0.0.1:0"]);
-        let mut gateway =
-            Gateway { _process: Process::start(&mut serve, &log)?, endpoint: String::new() };
+        let process =
+            Process::start(&mut nacre(&["s3", "serve", "--listen", "127.0.0.1:0"]), &log)?;
+        let mut gateway = Gateway { _process: process, endpoint: String::new(), folder };
         wait_for("the S3 gateway", TIMEOUT, || {
             let log = fs::read_to_string(&log)?;
             let address = log.split_once("http://").and_then(|(_, rest)| rest.split_once('\n'));
@@ -41,15 +48,30 @@ impl Gateway {
     }
 
     /// An action of `s3.py`.
-    pub fn client(&self, cluster: &Cluster, action: &str) -> Result<Command> {
+    pub fn client(&self, action: &str) -> Result<Command> {
         let account: serde_json::Value =
-            serde_json::from_slice(&fs::read(cluster.path("account.json"))?)?;
+            serde_json::from_slice(&fs::read(self.folder.join("account.json"))?)?;
         let mut command = Command::new("/usr/bin/python3");
         command.args(["-c", include_str!("s3.py"), action, &self.endpoint]);
         command.args(["access_key", "secret_key"].map(|key| account[key].as_str().unwrap_or("")));
         command.env_clear().env("AWS_EC2_METADATA_DISABLED", "true").env("LANG", "C.UTF-8");
-        command.env("HOME", cluster.path("")).current_dir(cluster.path(""));
+        command.env("HOME", &self.folder).current_dir(&self.folder);
         Ok(command)
+    }
+
+    /// Starts a client that writes and reads until [`Gateway::stop_load`].
+    pub fn start_load(&self) -> Result<Process> {
+        let load = Process::start(&mut self.client("load")?, &self.folder.join("load.log"))?;
+        wait_for("the S3 client", TIMEOUT, || Ok(self.folder.join("started").exists()))?;
+        Ok(load)
+    }
+
+    /// Returns how long the longest request took.
+    pub fn stop_load(&self, mut load: Process) -> Result<Duration> {
+        fs::write(self.folder.join("stop"), "")?;
+        let status = load.0.wait()?;
+        ensure!(status.success(), "{}", fs::read_to_string(self.folder.join("load.log"))?);
+        Ok(Duration::from_secs_f64(fs::read_to_string(self.folder.join("longest"))?.parse()?))
     }
 }
 
@@ -59,7 +81,7 @@ fn content(number: u64) -> Vec<u8> {
 
 /// Writes numbered files and syncs each, until it is stopped or fails.
 pub struct FileWriter {
-    thread: JoinHandle<std::io::Result<()>>,
+    thread: JoinHandle<std::io::Result<Duration>>,
     stop: Arc<AtomicBool>,
     synced: Arc<AtomicU64>,
 }
@@ -69,16 +91,18 @@ impl FileWriter {
         let (stop, synced) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let (is_stopped, count) = (stop.clone(), synced.clone());
         let thread = std::thread::spawn(move || {
+            let mut longest = Duration::ZERO;
             while !is_stopped.load(Ordering::Relaxed) {
-                let number = count.load(Ordering::Relaxed);
+                let (number, began) = (count.load(Ordering::Relaxed), Instant::now());
                 let mut file = fs::File::create(dir.join(format!("load-{number}")))?;
                 file.write_all(&content(number))?;
                 file.sync_all()?;
                 fs::File::open(&dir)?.sync_all()?;
+                longest = longest.max(began.elapsed());
                 count.store(number + 1, Ordering::Relaxed);
                 std::thread::sleep(Duration::from_millis(50));
             }
-            Ok(())
+            Ok(longest)
         });
         FileWriter { thread, stop, synced }
     }
@@ -88,8 +112,8 @@ impl FileWriter {
         wait_for("more files", TIMEOUT, || Ok(self.synced.load(Ordering::Relaxed) >= target))
     }
 
-    /// The number of synced files, and the error that ended it.
-    pub fn stop(self) -> (u64, std::io::Result<()>) {
+    /// The number of synced files, and the time that the slowest one took or the error that ended it.
+    pub fn stop(self) -> (u64, std::io::Result<Duration>) {
         self.stop.store(true, Ordering::Relaxed);
         let ended = self.thread.join().expect("no panic");
         (self.synced.load(Ordering::Relaxed), ended)

@@ -2,7 +2,6 @@
 
 mod load;
 mod mixed;
-mod releases;
 mod rolling;
 mod schema;
 mod stored;

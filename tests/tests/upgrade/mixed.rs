@@ -1,12 +1,12 @@
 //! Daemons of level 1 and of this release side by side, under the load of old clients.
 
 use crate::load::{FileWriter, Gateway, TIMEOUT, verify_files};
-use crate::releases;
 use anyhow::{Result, ensure};
 use nacre_tests::cluster::{Cluster, alone, fails, says, wait_for};
 use nacre_tests::files::Mounted;
 use nacre_tests::mounts::can_mount;
 use nacre_tests::node::{NodeDaemon, Process, is_root};
+use nacre_tests::releases;
 use nacre_tests::sample::noise;
 use nacre_tests::tool::{nacre, run};
 use nacre_tests::writer::{Writer, verify};
@@ -63,7 +63,7 @@ fn old_clients_work_through(orders: &[[&str; 3]]) -> Result<()> {
     cluster.nacre(&["image", "create", "rbd/load", "--size", "8M"])?;
     let socket = cluster.serve_nbd()?;
     let (mount, gateway) = (Mounted::new(&cluster, "old")?, Gateway::start(&cluster)?);
-    let mut s3 = Process::start(&mut gateway.client(&cluster, "load")?, &cluster.path("load.log"))?;
+    let s3 = gateway.start_load()?;
     let writer = Writer::start(socket.clone(), "rbd/load", 2048, 1, None);
     let files = FileWriter::start(mount.dir.clone());
     let progress = || writer.wait_writes(10, TIMEOUT).and_then(|()| files.wait_progress());
@@ -88,8 +88,7 @@ fn old_clients_work_through(orders: &[[&str; 3]]) -> Result<()> {
     let (known, (count, ended)) = (writer.stop(), files.stop());
     ended?;
     ensure!(known.errors.is_empty(), "{:?}", known.errors);
-    fs::write(cluster.path("stop"), "")?;
-    ensure!(s3.0.wait()?.success(), "{}", fs::read_to_string(cluster.path("load.log"))?);
+    gateway.stop_load(s3)?;
     verify(&socket, "rbd/load", &known)?;
     mount.unmount()?;
     let again = Mounted::new(&cluster, "again")?;
@@ -129,6 +128,10 @@ fn what_is_too_old_is_refused_with_what_to_install() -> Result<()> {
         says(&cluster.nacre(&["health", "detail"])?, &words).map(|()| true)
     })?;
     assert_eq!(cluster.json(&["osd", "dump"])?["osds"][2]["up"], 0);
+    wait_for("explain to name the cause", TIMEOUT, || {
+        let said = cluster.command(&["explain", "osd", "2"]).output()?.stdout;
+        says(&String::from_utf8(said)?, &["too old", "install Nacre 0.2.0"]).map(|()| true)
+    })?;
     drop(late);
     cluster.dev("start", "osd.2")?;
     cluster.wait_clean(TIMEOUT)?;

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """S3 data for the upgrade tests: `fill` stores it, `check` reads it, `load` writes and reads."""
 import sys
+import time
 from pathlib import Path
 
 import boto3
@@ -57,11 +58,16 @@ elif action == "check":
     begin("open")
 else:
     s3.create_bucket(Bucket="load")
-    count = 0
+    count = longest = 0
+    Path("started").touch()
     while not Path("stop").exists():
         count += 1
+        began = time.monotonic()
         s3.put_object(Bucket="load", Key=str(count), Body=str(count) * 1000)
+        stored = time.monotonic()
         earlier = str(count // 2 + 1) if count > 1 else "1"
         body = s3.get_object(Bucket="load", Key=earlier)["Body"].read()
         assert body == earlier.encode() * 1000, earlier
+        longest = max(longest, stored - began, time.monotonic() - stored)
     assert count > 0
+    Path("longest").write_text(str(longest))

@@ -1,7 +1,7 @@
 //! Every protobuf field of a release still exists, with its number, name and type.
 
-use crate::releases;
 use anyhow::Result;
+use nacre_tests::releases;
 use nacre_tests::tool::run;
 use std::collections::BTreeSet;
 use std::process::Command;

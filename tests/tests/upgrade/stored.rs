@@ -1,18 +1,19 @@
 //! A cluster that a release has filled, killed under load, is read whole by this one.
 
 use crate::load::{FileWriter, Gateway, TIMEOUT, verify_files};
-use crate::releases::{self, Release};
 use anyhow::{Context as _, Result, ensure};
 use nacre_tests::cluster::{Cluster, alone, fails, says, wait_for};
 use nacre_tests::files::Mounted;
 use nacre_tests::mounts::can_mount;
 use nacre_tests::nbd::NbdClient;
 use nacre_tests::node::Process;
+use nacre_tests::releases::{self, Release};
 use nacre_tests::sample::noise;
 use nacre_tests::tool::{nacre, run};
 use nacre_tests::writer::{Known, Writer, verify};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::process::ExitStatusExt as _;
 use std::process::Command;
 
 const IMAGE_BYTES: usize = 13 << 20;
@@ -107,7 +108,7 @@ fn fill_level_1(cluster: &Cluster, stored: &mut Stored) -> Result<()> {
     let (a, b) = (stored.images[0].1.clone(), stored.images[1].1.clone());
     stored.images.extend([("rbd/clone", b), ("rbd/trashed", a.clone()), ("rbd/team/own", a)]);
     let gateway = Gateway::start(cluster)?;
-    run(&mut gateway.client(cluster, "fill")?)?;
+    run(&mut gateway.client("fill")?)?;
     stored.has_s3 = true;
     Ok(())
 }
@@ -131,7 +132,7 @@ fn read_all(cluster: &mut Cluster, stored: &Stored) -> Result<()> {
     if stored.has_s3 {
         typed(cluster, "image trash mv rbd/trashed")?;
         let gateway = Gateway::start(cluster)?;
-        run(&mut gateway.client(cluster, "check")?)?;
+        run(&mut gateway.client("check")?)?;
     }
     if let Some((read, count)) = &stored.files {
         let mount = Mounted::new(cluster, "new")?;
@@ -173,6 +174,44 @@ fn everything_that_a_release_stored_is_read_before_and_after_finish() -> Result<
     Ok(())
 }
 
+/// `rbd/disk` has snapshots, so its migration needs space.
+fn a_migration_that_may_not_fit_is_not_started_unasked(cluster: &Cluster) -> Result<()> {
+    cluster.wait_clean(TIMEOUT)?;
+    let stored = cluster.json(&["df"])?["pools"][0]["stats"]["stored"].as_u64().context("no df")?;
+    typed(cluster, &format!("pool set rbd quota_max_bytes {}", stored + (4 << 20)))?;
+    says(&cluster.fails(&["image", "info", "rbd/disk"])?, &["Make room", "Nothing is lost"])?;
+    typed(cluster, "pool set rbd quota_max_bytes 0").map(drop)
+}
+
+#[test]
+fn objects_of_level_0_with_a_stray_separator_are_recovered_read_and_removed() -> Result<()> {
+    let _alone = alone();
+    let Some(first) = releases::of_level(0) else { return Ok(()) };
+    let mut cluster = Cluster::of(first.program, &["--size", "1G"])?;
+    typed(&cluster, "pool create rbd --pg-num 4")?;
+    cluster.wait_clean(TIMEOUT)?;
+    cluster.dev("stop", "osd.2")?;
+    let names = ["rbd/a\x1e", "rbd/\x1ea", "rbd/a\x1eb\x1ec"];
+    for name in names {
+        fs::write(cluster.path("raw"), name)?;
+        cluster.nacre(&["object", "put", name, "raw"])?;
+    }
+    cluster.kill_everything()?;
+    cluster.use_program(nacre());
+    cluster.dev_up(&[])?;
+    cluster.wait_clean(TIMEOUT)?;
+    cluster.dev("stop", "osd.0")?;
+    assert_eq!(cluster.json(&["object", "ls", "rbd"])?.to_string().matches("u001e").count(), 4);
+    for name in names {
+        assert_eq!(cluster.nacre(&["object", "get", name, "-"])?, name);
+        cluster.fails_saying(&["object", "put", name, "raw"], &["0x1e"])?;
+        cluster.nacre(&["object", "rm", name])?;
+    }
+    cluster.dev("start", "osd.0")?;
+    cluster.wait_clean(TIMEOUT)?;
+    cluster.assert_alive()
+}
+
 #[test]
 fn images_that_level_1_has_lost_come_back_through_killed_migrations() -> Result<()> {
     let _alone = alone();
@@ -190,6 +229,8 @@ fn images_that_level_1_has_lost_come_back_through_killed_migrations() -> Result<
         // The others wait for the monitor, which comes first.
         cluster.dev("start", &daemon)?;
     }
+    a_migration_that_may_not_fit_is_not_started_unasked(&cluster)?;
+    let mut interrupted = 0;
     for objects in 1..=4 {
         let mut migrate = cluster.command(&["image", "migrate", "rbd"]);
         let mut process = Process::start(&mut migrate, &cluster.path("migrate.log"))?;
@@ -197,7 +238,10 @@ fn images_that_level_1_has_lost_come_back_through_killed_migrations() -> Result<
             let listed = cluster.json(&["object", "ls", "rbd"])?.to_string();
             Ok(listed.matches("\\u001e").count() >= objects || process.0.try_wait()?.is_some())
         })?;
+        process.0.kill()?;
+        interrupted += u32::from(process.0.wait()?.signal().is_some());
     }
+    ensure!(interrupted > 0, "every migration ended before it was killed");
     cluster.kill_everything()?;
     cluster.dev_up(&[])?;
     read_all(&mut cluster, &stored)?;

@@ -1,9 +1,9 @@
 //! Every command, flag and JSON field of a release still exists, with its type.
 
 use crate::load::TIMEOUT;
-use crate::releases;
 use anyhow::{Context as _, Result};
 use nacre_tests::cluster::{Cluster, alone};
+use nacre_tests::releases;
 use nacre_tests::tool::{nacre, run};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};

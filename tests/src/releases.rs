@@ -17,7 +17,7 @@ pub fn listed() -> Vec<Release> {
         let program = cache.join("nacre/releases").join(commit).join("nacre");
         Release { commit, level: level.parse().expect("a level"), program }
     };
-    let lines = include_str!("../../releases").lines();
+    let lines = include_str!("../releases").lines();
     lines.filter(|line| !line.starts_with('#')).map(release).collect()
 }
 
