@@ -8,18 +8,27 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// Nacre: replicated object and block storage.
+/// Builds a command's `after_help` from lines of shell. Keep each within 78 columns, or clap wraps
+/// it.
+macro_rules! examples {
+    ($($line:literal),+ $(,)?) => {
+        concat!("Examples:", $("\n  ", $line),+)
+    };
+}
+pub(crate) use examples;
+
+/// Nacre: distributed storage for block images, file systems, S3 buckets and objects.
 #[derive(Parser)]
 #[command(name = "nacre", version, propagate_version = true, max_term_width = 80)]
 pub struct Cli {
-    /// Credential file of the cluster to talk to; else ~/.config/nacre/admin.nacre or
+    /// Credential file of the cluster. Default: ~/.config/nacre/admin.nacre, or else
     /// /etc/nacre/admin.nacre.
     #[arg(long, global = true, env = "NACRE_CLUSTER", value_name = "FILE")]
     cluster: Option<PathBuf>,
-    /// Answer in JSON, with Ceph's field names.
+    /// Print JSON, with Ceph's field names.
     #[arg(long, global = true)]
     json: bool,
-    /// Give up on the cluster after this many seconds.
+    /// Seconds to wait for the cluster before a request fails.
     #[arg(long, global = true, default_value_t = 30.0, value_name = "SECONDS", value_parser = seconds)]
     timeout: f64,
     #[command(subcommand)]
@@ -28,83 +37,96 @@ pub struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Makes a cluster of which this machine is the first.
+    /// Create a cluster with this host as its first member.
+    ///
+    /// Starts a monitor and one OSD for each disk, and writes the administrator's credential file.
+    /// Add more hosts with `nacre host add`.
+    #[command(after_help = examples!("nacre init --disk /dev/nvme1n1 --disk /dev/nvme2n1"))]
     Init(host::InitArgs),
-    /// Makes this machine a part of a cluster, with a token of `nacre host add`.
+    /// Add this host, or more of its disks, to a cluster.
+    ///
+    /// Starts one OSD for each disk. Also starts a monitor if the cluster has fewer than three and
+    /// the token allows it.
+    #[command(after_help = examples!("nacre join TOKEN --disk /dev/nvme1n1"))]
     Join(host::JoinArgs),
-    /// Machines: tokens for new ones, and the daemons of this one.
+    /// Manage join tokens and this host's daemons.
     #[command(subcommand)]
     Host(host::HostCommand),
-    /// A whole cluster on this machine, for trying and developing.
+    /// Run a development cluster on this host.
     #[command(subcommand)]
     Dev(dev::DevCommand),
-    /// What the cluster is, does and suffers from.
+    /// Show cluster health, capacity and I/O.
     Status,
-    /// Whether anything is wrong, and what to do about it.
+    /// Show the health checks that fail.
+    #[command(after_help = examples!("nacre health detail"))]
     Health(admin::status::HealthArgs),
-    /// How much space there is, and which pools use it.
+    /// Show the cluster's capacity and each pool's usage.
     Df,
-    /// What version the daemons run.
+    /// Show the versions of daemons and connected clients.
     Versions,
-    /// Checks and finishes an upgrade of the cluster.
+    /// Check and finish a cluster upgrade.
     #[command(subcommand)]
     Upgrade(admin::upgrade::UpgradeCommand),
-    /// Why something is stuck, down to its cause, and a safe next step.
+    /// Diagnose a stuck PG, OSD, request or monitor quorum.
     #[command(subcommand)]
     Explain(admin::explain::ExplainCommand),
-    /// Where the time of a pool's or image's operations goes, and which OSD stands out.
+    /// Break down the latency of a pool or image by stage and OSD.
+    #[command(after_help = examples!("nacre why-slow rbd/vm1 --seconds 60"))]
     WhySlow(admin::slow::WhySlowArgs),
-    /// Which clients do how much, on which images, and how long they wait for it.
+    /// Show I/O load and latency by client and image.
     Top(admin::slow::TopArgs),
-    /// Storage daemons.
+    /// Manage OSDs, the daemons that store data.
     #[command(subcommand)]
     Osd(admin::osd::OsdCommand),
-    /// Disks of this machine.
+    /// List and wipe this host's disks.
     #[command(subcommand)]
     Device(admin::device::DeviceCommand),
-    /// Pools.
+    /// Manage pools.
     #[command(subcommand)]
     Pool(admin::pool::PoolCommand),
-    /// Placement groups.
+    /// Inspect, scrub and repair placement groups (PGs).
     #[command(subcommand)]
     Pg(admin::pg::PgCommand),
-    /// The CRUSH map.
+    /// Show, edit and test the CRUSH map.
     #[command(subcommand)]
     Crush(admin::crush::CrushCommand),
-    /// Central configuration.
+    /// Show and change cluster-wide settings.
     #[command(subcommand)]
     Config(admin::config::ConfigCommand),
-    /// Monitors.
+    /// Manage monitors.
     #[command(subcommand)]
     Mon(admin::mon::MonCommand),
-    /// File systems.
+    /// Manage and mount file systems.
     #[command(subcommand)]
     Fs(admin::fs::FsCommand),
-    /// Metadata servers, which serve file systems.
+    /// Create metadata servers (MDS) for file systems.
     #[command(subcommand)]
     Mds(admin::mds::MdsCommand),
-    /// Entities and what they may do.
+    /// Manage entities, their capabilities and their credentials.
     #[command(subcommand)]
     Auth(admin::auth::AuthCommand),
-    /// The cluster log.
+    /// Show the cluster log.
     Log(admin::status::LogArgs),
-    /// Objects in pools.
+    /// Read, write and list the objects in a pool.
     #[command(subcommand)]
     Object(admin::object::ObjectCommand),
-    /// Block images.
+    /// Manage and map block images.
     #[command(subcommand)]
     Image(admin::image::ImageCommand),
-    /// Images as devices of this machine.
+    /// Run and manage the node daemon, which maps images.
     #[command(subcommand)]
     Node(node::NodeCommand),
-    /// Makes and removes volumes for Kubernetes.
+    /// Run the CSI controller for Kubernetes.
+    ///
+    /// The controller manages volumes and fails them over when a node is lost. `nacre node serve
+    /// --kubelet` mounts them on each node.
     Csi(csi::CsiArgs),
-    /// The NBD gateway.
+    /// Export images over NBD.
     #[command(subcommand)]
     Nbd(admin::nbd::NbdCommand),
-    /// The S3 endpoint: buckets, and who may use them.
+    /// Run the S3 gateway and manage its accounts and buckets.
     S3(admin::s3::S3Args),
-    /// Runs a daemon in the foreground, logging to stderr.
+    /// Run a daemon in the foreground, logging to stderr.
     #[command(subcommand)]
     Daemon(daemon::DaemonCommand),
 }

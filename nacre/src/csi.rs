@@ -18,17 +18,17 @@ use std::sync::Arc;
 
 #[derive(Args)]
 pub struct CsiArgs {
-    /// The UNIX socket to make, for the sidecars of Kubernetes.
+    /// UNIX socket to create for the CSI sidecars.
     #[arg(long, value_name = "PATH")]
     socket: PathBuf,
-    /// The pool for volumes whose storage class names none. What is known of the machines lies
-    /// there, too, so 'nacre node serve' has to be told the same one.
+    /// Pool for volumes whose StorageClass names none. It also stores the list of nodes, so give
+    /// `nacre node serve` the same pool.
     #[arg(long, default_value = "rbd")]
     pool: String,
-    /// Kubernetes' API server, such as https://10.0.0.1:6443. In a pod it is found.
+    /// URL of the Kubernetes API server, such as `https://10.0.0.1:6443`. Not needed in a pod.
     #[arg(long, value_name = "URL", requires = "kubernetes_account")]
     kubernetes: Option<String>,
-    /// A folder with 'ca.crt' and 'token', for the API server.
+    /// Directory that contains `ca.crt` and `token` for the API server.
     #[arg(long, value_name = "DIR", requires = "kubernetes")]
     kubernetes_account: Option<PathBuf>,
 }

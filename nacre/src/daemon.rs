@@ -19,17 +19,17 @@ pub use settings::Settings;
 
 #[derive(Subcommand)]
 pub enum DaemonCommand {
-    /// A monitor, from the directory that `nacre mon bootstrap` made.
+    /// Run a monitor from a directory that `nacre mon bootstrap` or `nacre mon add` created.
     Mon(DaemonArgs),
-    /// An OSD, from the directory that `nacre osd format` made.
+    /// Run an OSD from a directory that `nacre osd format` created.
     Osd(DaemonArgs),
-    /// A metadata server, from the directory that `nacre mds create` made.
+    /// Run a metadata server from a directory that `nacre mds create` created.
     Mds(DaemonArgs),
 }
 
 #[derive(Args)]
 pub struct DaemonArgs {
-    /// The daemon's directory.
+    /// Directory of the daemon.
     #[arg(long, value_name = "D")]
     dir: PathBuf,
 }

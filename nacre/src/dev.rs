@@ -14,6 +14,7 @@ mod up;
 
 use crate::admin::Context;
 use crate::background::{self, DaemonName};
+use crate::cli::examples;
 use crate::output::{self};
 use crate::units::parse_size;
 use clap::{Args, Subcommand};
@@ -32,24 +33,26 @@ pub fn start_command(credentials: &Path, daemon: &str) -> Option<String> {
 
 #[derive(Subcommand)]
 pub enum DevCommand {
-    /// Makes a cluster in a directory, or resumes the one there is; prints `ready` when a write
-    /// would succeed.
+    /// Create a development cluster in a directory, or resume it.
+    ///
+    /// Prints `ready` once the cluster accepts writes.
+    #[command(after_help = examples!("nacre dev up --dir /tmp/nacre --osds 3 --size 2G --fs"))]
     Up(UpArgs),
-    /// Stops every daemon. The data stays: `dev up` resumes it.
+    /// Stop all daemons. The data stays, and `nacre dev up` resumes the cluster.
     Down(DirArgs),
-    /// Which daemons run.
+    /// Show each daemon's state, process ID and log file.
     Status(DirArgs),
-    /// Starts one daemon, for example osd.1.
+    /// Start one daemon.
     Start(DaemonArgs),
-    /// Stops one daemon in order.
+    /// Stop one daemon gracefully.
     Stop(DaemonArgs),
-    /// Kills one daemon with SIGKILL.
+    /// Kill one daemon with SIGKILL.
     Kill(DaemonArgs),
 }
 
 #[derive(Args)]
 pub struct DirArgs {
-    /// The cluster's directory.
+    /// Directory of the development cluster.
     #[arg(long, value_name = "D")]
     dir: PathBuf,
 }
@@ -58,22 +61,23 @@ pub struct DirArgs {
 pub struct UpArgs {
     #[command(flatten)]
     dir: DirArgs,
-    /// OSDs of a new cluster.
+    /// Number of OSDs in a new cluster, from 1 to 64. Default: 3.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=64))]
     osds: Option<u32>,
-    /// Monitors of a new cluster: 1, 3 or 5.
+    /// Number of monitors in a new cluster: 1, 3 or 5. Default: 1.
     #[arg(long, value_parser = odd_mons)]
     mons: Option<u32>,
-    /// Space of each OSD of a new cluster.
+    /// Capacity of each OSD in a new cluster, at least 1G. Default: 10G.
     #[arg(long, value_parser = parse_size)]
     size: Option<u64>,
-    /// With a file system, 'files', and two metadata servers; also for a cluster that has none yet.
+    /// Create the file system `files` and two metadata servers, also in an existing cluster.
     #[arg(long)]
     fs: bool,
 }
 
 #[derive(Args)]
 pub struct DaemonArgs {
+    /// Daemon name, such as osd.1, mon.a or mds.a.
     daemon: DaemonName,
     #[command(flatten)]
     dir: DirArgs,

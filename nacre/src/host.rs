@@ -19,6 +19,7 @@ mod turn;
 use crate::admin::osd_local::{FormatSpec, format_osd};
 use crate::admin::{Context, mon};
 use crate::background::DaemonName;
+use crate::cli::examples;
 use crate::daemon::Settings;
 use crate::output::{self, Format};
 use anyhow::{Context as _, ensure};
@@ -46,17 +47,19 @@ const ADMIN: &str = "/etc/nacre/admin.nacre";
 
 #[derive(Args)]
 pub struct MachineArgs {
-    /// A disk to keep data on, all of it; repeat for several. One that holds anything is taken as
-    /// DEVICE=WHAT, WHAT being what the refusal without it says.
+    /// Whole disk to use for an OSD; repeat for more. A disk that contains data is refused, and the
+    /// error shows the DEVICE=WHAT that overwrites it. Without this option, a command run at a
+    /// terminal offers each free disk.
     #[arg(long = "disk", value_name = "DEVICE[=WHAT]")]
     disks: Vec<Disk>,
-    /// The IP address that others reach this machine by; that of its way to them unless given.
+    /// IP address at which other hosts reach this one. Default: the source address of its route to
+    /// the monitors, or of its default route in a new cluster.
     #[arg(long, value_name = "IP")]
     address: Option<IpAddr>,
-    /// This machine's name; its host name unless given.
+    /// Name of this host in the cluster. Default: its host name.
     #[arg(long)]
     name: Option<String>,
-    /// Where its daemons keep their directories.
+    /// Parent directory of the daemons' directories.
     #[arg(long, value_name = "D", default_value = services::FOLDER)]
     dir: PathBuf,
 }
@@ -65,14 +68,14 @@ pub struct MachineArgs {
 pub struct InitArgs {
     #[command(flatten)]
     machine: MachineArgs,
-    /// Where to write the administrator's credential file.
+    /// Path at which to write the administrator's credential file.
     #[arg(short, long, value_name = "FILE", default_value = ADMIN)]
     output: PathBuf,
 }
 
 #[derive(Args)]
 pub struct JoinArgs {
-    /// What `nacre host add` printed on a machine of the cluster.
+    /// Join token from `nacre host add`.
     token: String,
     #[command(flatten)]
     machine: MachineArgs,
@@ -80,33 +83,45 @@ pub struct JoinArgs {
 
 #[derive(Subcommand)]
 pub enum HostCommand {
-    /// Prints the line that makes another machine a part of the cluster.
+    /// Create a join token, and print the `nacre join` command that uses it.
+    #[command(after_help = examples!(
+        "nacre host add",
+        "nacre host add --uses 10 --minutes 120 --osds-only",
+    ))]
     Add {
-        /// How long the line is good for.
+        /// Minutes until the token expires.
         #[arg(long, default_value_t = 60)]
         minutes: u64,
-        /// How many machines may use it.
+        /// Number of times that the token can be used.
         #[arg(long, default_value_t = 1)]
         uses: u64,
-        /// Never make the machine a monitor: monitors hold the key of the cluster's CA.
+        /// Do not let the joining host run a monitor. Monitors store the private key of the
+        /// cluster's CA.
         #[arg(long)]
         osds_only: bool,
     },
-    /// Lists the tokens there are, and who used them.
+    /// List join tokens and the hosts that used them.
     Ls,
-    /// Makes a token useless.
-    Withdraw { id: String },
-    /// Starts the daemons of this machine, where no service manager does.
+    /// Revoke a join token.
+    Withdraw {
+        /// Token ID from `nacre host ls`.
+        id: String,
+    },
+    /// Start this host's daemons, if systemd does not manage them.
     Start(FolderArgs),
-    /// Stops the daemons of this machine, where no service manager does.
+    /// Stop this host's daemons, if systemd does not manage them.
     Stop(FolderArgs),
-    /// Restarts the daemons of this machine when the cluster can do without them, and waits until
-    /// they have caught up. Other machines that do the same wait for their turn.
+    /// Restart this host's daemons without making data unavailable.
+    ///
+    /// Before each step, waits until the quorum and all PGs can do without the daemon. Afterwards,
+    /// waits until a monitor or OSD has caught up. Hosts that run this command at the same time
+    /// take turns.
     Restart(restart::RestartArgs),
 }
 
 #[derive(Args)]
 pub struct FolderArgs {
+    /// Parent directory of the daemons' directories.
     #[arg(long, value_name = "D", default_value = services::FOLDER)]
     dir: PathBuf,
 }

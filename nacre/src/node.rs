@@ -31,21 +31,25 @@ const LOOK_PERIOD: Duration = Duration::from_millis(20);
 
 #[derive(Subcommand)]
 pub enum NodeCommand {
-    /// Runs the daemon that owns this machine's devices. `nacre image map` starts it where it does
-    /// not run. It can be killed and started again at any time: devices wait for it.
+    /// Run the node daemon, which serves this host's mapped images and volumes.
+    ///
+    /// Needs root. `nacre image map` starts the daemon if necessary. You can restart it at any
+    /// time: I/O waits until it is back.
     Serve(ServeArgs),
-    /// Runs the process that keeps devices alive while the daemon is replaced. The daemon starts it
-    /// where it does not run.
+    /// Run the keeper, a file-descriptor store that keeps devices open while the node daemon
+    /// restarts.
+    ///
+    /// The node daemon starts the keeper if necessary.
     Keep(Place),
-    /// Lists the nodes that 'nacre csi' watches, with their state and the images they own.
+    /// List the nodes that `nacre csi` monitors, with their state and the images they own.
     Ls(roster::LsArgs),
-    /// Removes a node that is gone for good from that list.
+    /// Remove a permanently lost node from the list of nodes.
     Forget(roster::ForgetArgs),
 }
 
 #[derive(Args, Clone)]
 pub struct Place {
-    /// Where the daemon and its keeper have their sockets and records.
+    /// Directory for the sockets and state of the node daemon and its keeper.
     #[arg(long, value_name = "DIR", default_value = FOLDER)]
     dir: PathBuf,
 }
@@ -79,30 +83,32 @@ impl Place {
 pub struct ServeArgs {
     #[command(flatten)]
     place: Place,
-    /// Where links with volumes' names are made.
+    /// Directory in which to create a POOL/IMAGE link for each device.
     #[arg(long, value_name = "DIR", default_value = NAMES)]
     names: PathBuf,
-    /// How new devices are made: ublk, loop or nbd. Unless given, the best that the kernel has.
+    /// Kernel driver for new devices: ublk, loop or nbd. Default: the best one that the kernel
+    /// supports.
     #[arg(long, env = "NACRE_DRIVER")]
     driver: Option<Driver>,
-    /// The pool for volumes whose makers name none.
+    /// Pool for volumes that are created without a pool option.
     #[arg(long, default_value = "rbd")]
     pool: String,
-    /// Serve Docker's and podman's volume plugin.
+    /// Serve the volume plugin for Docker and podman.
     #[arg(long)]
     docker: bool,
-    /// Serve the kubelet whose folder this is, usually /var/lib/kubelet.
+    /// Serve the CSI node plugin for the kubelet with this root directory, usually
+    /// /var/lib/kubelet.
     #[arg(long, value_name = "DIR", requires = "node_name")]
     kubelet: Option<PathBuf>,
-    /// What the kubelet calls this machine. With a name, 'nacre csi' watches it: when it is lost,
-    /// others get its volumes.
+    /// Kubernetes name of this node. `nacre csi` monitors a named node, and fails its volumes over
+    /// when it is lost.
     #[arg(long, value_name = "NAME")]
     node_name: Option<String>,
-    /// Most volumes that a kubelet places here; devices are made as they are needed.
+    /// Maximum number of volumes that Kubernetes may attach to this node.
     #[arg(long, value_name = "NUMBER", default_value_t = 1000)]
     volumes_max: u32,
-    /// Wait for a keeper that somebody else starts, as in Kubernetes, where one that this daemon
-    /// started would end with it.
+    /// Wait for `nacre node keep` instead of starting it. Use this under systemd or Kubernetes,
+    /// which would stop a child process together with the daemon.
     #[arg(long)]
     wait_for_keeper: bool,
 }

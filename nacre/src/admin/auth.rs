@@ -1,6 +1,7 @@
 //! `nacre auth`: entities, their caps, their credential files.
 
 use super::Context;
+use crate::cli::examples;
 use anyhow::Context as _;
 use clap::Subcommand;
 use nacre_admin::auth::{Caps, GetOrCreate, Ls, Rm};
@@ -11,27 +12,41 @@ use std::path::PathBuf;
 
 #[derive(Subcommand)]
 pub enum AuthCommand {
-    /// Makes an entity (or keeps the one there is) and writes a credential file for it.
+    /// Write a credential file for an entity, and create the entity if necessary.
+    ///
+    /// An existing entity keeps its capabilities, and a --cap that differs from them is refused.
+    /// Change them with `nacre auth caps`.
+    #[command(after_help = examples!(
+        "nacre auth get client.web --cap 'mon=allow r' \\",
+        "    --cap 'osd=allow rwx pool=rbd' -o web.nacre",
+    ))]
     Get {
-        /// For example client.k8s
+        /// Entity name, such as client.web.
         entity: EntityName,
-        /// What it may do, as SERVICE=CAP: osd='allow rw pool=rbd'. Repeat for several services.
+        /// Capability on one service, such as `'osd=allow rwx pool=rbd'`; repeat for more services.
         #[arg(long = "cap", value_name = "SERVICE=CAP", value_parser = cap)]
         caps: Vec<(String, String)>,
-        /// Where to write the credential file.
+        /// Path at which to write the credential file.
         #[arg(short, long, value_name = "FILE")]
         output: PathBuf,
     },
-    /// Lists entities with their caps.
+    /// List entities and their capabilities.
     Ls,
-    /// Changes what an entity may do, at once.
+    /// Replace all capabilities of an entity, also for its running clients.
     Caps {
+        /// Entity name, such as client.web.
         entity: EntityName,
+        /// Capability on one service, such as `'osd=allow rwx pool=rbd'`; repeat for more services.
         #[arg(long = "cap", value_name = "SERVICE=CAP", value_parser = cap, required = true)]
         caps: Vec<(String, String)>,
     },
-    /// Removes an entity: its credential file opens nothing any more.
-    Rm { entity: EntityName },
+    /// Remove an entity, which revokes its credential files.
+    ///
+    /// If you create an entity of the same name again, the old files work again.
+    Rm {
+        /// Entity name, such as client.web.
+        entity: EntityName,
+    },
 }
 
 fn cap(text: &str) -> Result<(String, String), String> {

@@ -35,14 +35,16 @@ impl Rw {
 
 #[derive(Args, Clone)]
 pub struct BenchArgs {
+    /// I/O pattern: sequential or random reads or writes.
     #[arg(long, value_enum, default_value = "randwrite")]
     pub rw: Rw,
-    /// Bytes of each request.
+    /// Size of each request: a multiple of 512 bytes, up to 16M.
     #[arg(long, default_value = "4k", value_parser = block_size)]
     pub bs: u64,
-    /// Requests in flight.
+    /// Queue depth: the number of requests in flight.
     #[arg(long, default_value_t = 32, value_parser = clap::value_parser!(u32).range(1..=4096))]
     pub qd: u32,
+    /// Duration of the benchmark in seconds.
     #[arg(long, default_value_t = 10.0)]
     pub seconds: f64,
 }

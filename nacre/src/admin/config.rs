@@ -1,20 +1,39 @@
 //! `nacre config`: settings kept by the monitors and followed by every daemon at once.
 
 use super::Context;
+use crate::cli::examples;
 use clap::Subcommand;
 use nacre_admin::config::{Dump, Get, Ls, Rm, Set};
 
 #[derive(Subcommand)]
 pub enum ConfigCommand {
-    /// Sets NAME for WHO: global, mon, osd, client, or one entity such as osd.3.
-    Set { who: String, name: String, value: String },
-    /// Shows what WHO runs with.
-    Get { who: String, name: Option<String> },
-    /// Goes back to the default.
-    Rm { who: String, name: String },
-    /// Shows everything that was set.
+    /// Change a setting. Running daemons apply it without a restart.
+    #[command(after_help = examples!("nacre config set osd osd_max_backfills 1"))]
+    Set {
+        /// Scope: `global`, a daemon type (`mon` or `osd`), or one daemon such as osd.3.
+        who: String,
+        /// Setting name from `nacre config ls`.
+        name: String,
+        /// New value.
+        value: String,
+    },
+    /// Show the effective value of one or all settings.
+    Get {
+        /// Scope: `global`, a daemon type (`mon` or `osd`), or one daemon such as osd.3.
+        who: String,
+        /// Setting name. Default: all settings that apply.
+        name: Option<String>,
+    },
+    /// Remove a value, so that a broader scope's value or the default applies.
+    Rm {
+        /// Scope: `global`, a daemon type (`mon` or `osd`), or one daemon such as osd.3.
+        who: String,
+        /// Setting name.
+        name: String,
+    },
+    /// Show all values that have been set.
     Dump,
-    /// Lists the settings there are.
+    /// List the available settings.
     Ls,
 }
 

@@ -1,6 +1,7 @@
 //! `nacre crush`: the map as people edit it, and offline tests of it.
 
 use super::Context;
+use crate::cli::examples;
 use crate::output::{self, Format};
 use anyhow::Context as _;
 use bytes::Bytes;
@@ -16,72 +17,92 @@ use std::path::{Path, PathBuf};
 
 #[derive(Subcommand)]
 pub enum CrushCommand {
-    /// The rules and the hierarchy the cluster places by.
+    /// Show the CRUSH rules and hierarchy.
     Show,
-    /// Replaces the cluster's map by one in crushtool's text form.
+    /// Replace the cluster's CRUSH map.
     Import {
+        /// CRUSH map in crushtool's text format.
         file: PathBuf,
-        /// Also if PGs then map to fewer OSDs than their pool's min_size, and take no more writes.
+        /// Proceed even if PGs then map to fewer OSDs than their pool's min_size, and stop serving
+        /// I/O.
         #[arg(long)]
         yes_i_really_mean_it: bool,
     },
-    /// Writes the cluster's map in crushtool's text form; to stdout without a file.
-    Export { file: Option<PathBuf> },
-    /// Changes the weight of an OSD in the hierarchy, in TiB.
+    /// Write the cluster's CRUSH map in crushtool's text format.
+    Export {
+        /// File to write. Default: stdout.
+        file: Option<PathBuf>,
+    },
+    /// Set an OSD's CRUSH weight.
     Reweight {
+        /// OSD name, such as osd.3.
         name: String,
+        /// New weight, by convention the capacity in TiB.
         weight: f64,
-        /// Also if PGs then map to fewer OSDs than their pool's min_size, and take no more writes.
+        /// Proceed even if PGs then map to fewer OSDs than their pool's min_size, and stop serving
+        /// I/O.
         #[arg(long)]
         yes_i_really_mean_it: bool,
     },
-    /// Moves an OSD or bucket, for example: move host1 rack=r1 root=default. Buckets that are
-    /// missing are made.
+    /// Move an OSD or bucket in the CRUSH hierarchy.
+    #[command(after_help = examples!("nacre crush move host1 rack=r1 root=default"))]
     Move {
+        /// Name of the OSD or bucket.
         name: String,
+        /// New location, as TYPE=NAME pairs. Missing buckets are created.
         #[arg(required = true, value_parser = place)]
         location: Vec<(String, String)>,
-        /// Also if PGs then map to fewer OSDs than their pool's min_size, and take no more writes.
+        /// Proceed even if PGs then map to fewer OSDs than their pool's min_size, and stop serving
+        /// I/O.
         #[arg(long)]
         yes_i_really_mean_it: bool,
     },
-    /// Takes an OSD or an empty bucket out of the hierarchy.
+    /// Remove an OSD or an empty bucket from the CRUSH hierarchy.
     Rm {
+        /// Name of the OSD or bucket.
         name: String,
-        /// Also if PGs then map to fewer OSDs than their pool's min_size, and take no more writes.
+        /// Proceed even if PGs then map to fewer OSDs than their pool's min_size, and stop serving
+        /// I/O.
         #[arg(long)]
         yes_i_really_mean_it: bool,
     },
-    /// Makes a rule that spreads copies over buckets of a type below a root.
+    /// Create a rule that places each replica in a different failure domain.
+    #[command(after_help = examples!("nacre crush create-rule fast --type host --class ssd"))]
     CreateRule {
+        /// Name of the new rule.
         name: String,
+        /// Bucket below which the rule places replicas.
         #[arg(long, default_value = "default")]
         root: String,
-        /// Failure domain: host, rack, ...
+        /// Bucket type of the failure domain, such as host or rack.
         #[arg(long = "type", default_value = "host")]
         failure_domain: String,
-        /// Only devices of this class.
+        /// Use only OSDs of this device class, such as ssd.
         #[arg(long)]
         class: Option<String>,
     },
-    /// Maps inputs by a rule, offline, and prints what `crushtool --test --show-mappings` prints.
+    /// Test a CRUSH rule offline, with the output of `crushtool --test --show-mappings`.
     Test(TestArgs),
 }
 
 #[derive(Args)]
 pub struct TestArgs {
-    /// A map in crushtool's text form.
+    /// CRUSH map in crushtool's text format.
     #[arg(long, value_name = "FILE")]
     map: PathBuf,
+    /// ID of the rule to test.
     #[arg(long, value_name = "N")]
     rule: u32,
+    /// Number of replicas to place.
     #[arg(long, value_name = "N")]
     num_rep: usize,
+    /// First input value to map.
     #[arg(long, default_value_t = 0, value_name = "A")]
     min_x: u32,
+    /// Last input value to map.
     #[arg(long, default_value_t = 1023, value_name = "B")]
     max_x: u32,
-    /// In/out weight of one OSD, 0 to 1; repeat for several.
+    /// OSD number and its override weight, from 0 (out) to 1 (in); repeat for more.
     #[arg(long, num_args = 2, value_names = ["OSD", "W"], action = clap::ArgAction::Append)]
     weight: Vec<String>,
 }

@@ -12,17 +12,20 @@ use std::path::{Path, PathBuf};
 
 #[derive(Subcommand)]
 pub enum DeviceCommand {
-    /// The disks of this machine: which are free for an OSD, and what the others hold or who uses
-    /// them.
+    /// List this host's disks, and show whether each is free, in use or contains data.
     Ls {
-        /// Only these; also partitions, volumes and loop devices, which are not listed by
-        /// themselves.
+        /// Devices to show. Partitions, logical volumes and loop devices appear only if named here.
+        /// Default: all disks.
         devices: Vec<PathBuf>,
     },
-    /// Wipes a disk, for example one of an earlier cluster. What it holds must be named.
+    /// Wipe a disk, so that a new OSD can use it.
+    ///
+    /// This makes the disk's data inaccessible, but is not a secure erase.
     Wipe {
+        /// Block device or file to wipe.
         device: PathBuf,
-        /// What it holds, as the refusal without it says.
+        /// Contents of the disk, as confirmation, such as `ext4:backup`. Omit it to see the value
+        /// to give.
         what: Option<String>,
     },
 }

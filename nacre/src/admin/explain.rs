@@ -1,6 +1,7 @@
 //! `nacre explain`: why something is stuck, and what to do about it.
 
 use super::Context;
+use crate::cli::examples;
 use crate::{dev, output};
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
@@ -11,27 +12,38 @@ use nacre_types::{EntityName, OsdId, PgId};
 
 #[derive(Subcommand)]
 pub enum ExplainCommand {
-    /// Why a placement group is not active, or not clean.
-    Pg { pg: PgId },
-    /// Why an OSD is down, silent, slow or idle.
-    Osd { osd: OsdId },
-    /// Why an operation is not answered, or is refused.
+    /// Explain why a PG is not active or not clean.
+    #[command(after_help = examples!("nacre explain pg 1.0"))]
+    Pg {
+        /// PG ID, such as 1.0.
+        pg: PgId,
+    },
+    /// Explain why an OSD is down, unresponsive, slow, full or out.
+    Osd {
+        /// OSD name or number, such as osd.3 or 3.
+        osd: OsdId,
+    },
+    /// Explain why a request is stuck or refused.
+    #[command(after_help = examples!(
+        "nacre explain op",
+        "nacre explain op rbd/report --as client.web",
+    ))]
     Op(OpArgs),
-    /// Why commands to the monitors are not answered.
+    /// Explain why the monitors do not reply to commands.
     Mon,
 }
 
 #[derive(Args)]
 pub struct OpArgs {
-    /// POOL/OBJECT, or a request's id like 4f1c:12; without it, whatever has waited longest.
+    /// POOL/OBJECT, or a request ID such as 4f1c:12. Default: the request that has waited longest.
     what: Option<String>,
-    /// The object's namespace.
+    /// Namespace of the object.
     #[arg(long, default_value = "")]
     namespace: String,
-    /// By whose rights, for example client.k8s.
+    /// Check access to the object with this entity's capabilities, such as client.k8s.
     #[arg(long = "as", value_name = "ENTITY")]
     entity: Option<EntityName>,
-    /// The client, if it may have been shut out: as `nacre osd blocklist ls` names it.
+    /// Check whether this client instance is fenced. Name it as `nacre osd blocklist ls` does.
     #[arg(long, value_name = "client.NAME:NUMBER")]
     client: Option<Fence>,
 }

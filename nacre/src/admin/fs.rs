@@ -5,36 +5,49 @@ pub mod helper;
 mod mount;
 
 use super::Context;
+use crate::cli::examples;
 use clap::Subcommand;
 use mount::{MountArgs, UmountArgs};
 use nacre_admin::fs::{Create, Ls, Rm, Status};
 
 #[derive(Subcommand)]
 pub enum FsCommand {
-    /// Makes a file system, in pools NAME.meta and NAME.data that are made for it.
+    /// Create a file system and its pools, NAME.meta and NAME.data.
+    ///
+    /// Mounting it needs a running metadata server: see `nacre mds create`.
+    #[command(after_help = examples!("nacre fs create files"))]
     Create {
+        /// Name of the new file system.
         name: String,
-        /// An empty pool to use instead, for names and attributes.
+        /// Existing empty pool to use for metadata, in place of NAME.meta.
         #[arg(long, value_name = "POOL")]
         metadata_pool: Option<String>,
-        /// An empty pool to use instead, for the content of files.
+        /// Existing empty pool to use for file data, in place of NAME.data.
         #[arg(long, value_name = "POOL")]
         data_pool: Option<String>,
     },
-    /// Lists file systems with their pools.
+    /// List file systems and their pools.
     Ls,
-    /// Which metadata server serves which file system.
-    Status { name: Option<String> },
-    /// Mounts a file system on a directory.
+    /// Show file systems and their metadata servers.
+    Status {
+        /// Show only this file system.
+        name: Option<String>,
+    },
+    /// Mount a file system with FUSE.
+    #[command(after_help = examples!("nacre fs mount files /srv/files --log /var/log/files.log"))]
     Mount(MountArgs),
-    /// Takes a mount down, after everything was written.
+    /// Write back buffered data and unmount a file system.
     Umount(UmountArgs),
     /// List and evict the clients that have mounted a file system.
     #[command(subcommand)]
     Client(clients::ClientCommand),
-    /// Removes a file system with everything in it; its pools stay.
+    /// Remove a file system, which destroys all its files.
+    ///
+    /// Its pools remain. Delete them with `nacre pool rm` to free the space.
     Rm {
+        /// File system name.
         name: String,
+        /// Confirm the removal. Required.
         #[arg(long)]
         yes_i_really_mean_it: bool,
     },

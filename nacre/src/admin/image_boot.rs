@@ -19,8 +19,8 @@ const RETRY_PERIOD: Duration = Duration::from_secs(1);
 
 #[derive(Args)]
 pub struct ListArgs {
-    /// One image a line: POOL/IMAGE or POOL/IMAGE@SNAP, optionally followed by 'read-only' or
-    /// 'shared'.
+    /// List of images, one a line: POOL/IMAGE or POOL/IMAGE@SNAP, optionally followed by
+    /// `read-only` or `shared`.
     #[arg(long, value_name = "PATH", default_value = "/etc/nacre/images")]
     file: PathBuf,
     #[command(flatten)]
@@ -31,8 +31,8 @@ pub struct ListArgs {
 pub struct MapAllArgs {
     #[command(flatten)]
     list: ListArgs,
-    /// Retry for this long while the cluster is unreachable or an image has another owner. After a
-    /// crash, this machine's own previous lease lasts for up to 30 s.
+    /// Retry for this many seconds while the cluster is unreachable or an image has another owner.
+    /// After a crash, this host's own previous lease lasts for up to 30 s.
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
     wait: u32,
 }

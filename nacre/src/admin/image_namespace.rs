@@ -7,15 +7,20 @@ use nacre_client::Cluster;
 
 #[derive(Subcommand)]
 pub enum NamespaceCommand {
-    /// Makes a namespace. Its images are called POOL/NAMESPACE/IMAGE.
+    /// Create a namespace. Its images are named POOL/NAMESPACE/IMAGE.
     Create {
+        /// Pool and name of the new namespace.
         #[arg(value_name = "POOL/NAMESPACE", value_parser = parts)]
         path: (String, String),
     },
-    /// Lists a pool's namespaces.
-    Ls { pool: String },
-    /// Removes an empty namespace.
+    /// List a pool's namespaces.
+    Ls {
+        /// Pool name.
+        pool: String,
+    },
+    /// Remove an empty namespace.
     Rm {
+        /// Pool and name of the namespace.
         #[arg(value_name = "POOL/NAMESPACE", value_parser = parts)]
         path: (String, String),
     },

@@ -1,6 +1,7 @@
 //! `nacre image trash`: images that are out of the way, and can be had back for a while.
 
 use super::Context;
+use crate::cli::examples;
 use crate::output::{self, confirm, progress};
 use clap::Subcommand;
 use nacre_admin::text::human_bytes;
@@ -17,39 +18,45 @@ const HOUR_MS: u64 = 3_600_000;
 
 #[derive(Subcommand)]
 pub enum TrashCommand {
-    /// Puts an image into the trash, with its snapshots. Its name is free at once.
+    /// Move an image and its snapshots to the trash, which frees its name.
+    #[command(after_help = examples!("nacre image trash mv rbd/vm1 --keep 720"))]
     Mv {
+        /// Image, as POOL/IMAGE.
         image: ImageSpec,
-        /// Keep it for at least this long, even if the cluster runs full. Without this option it
-        /// is kept for 24 hours, or until a nearly full cluster needs its space.
+        /// Keep the image for at least this many hours, even if the cluster fills up. Without this
+        /// option it is kept for 24 hours, or until a nearly full cluster needs its space.
         #[arg(long, value_name = "HOURS")]
         keep: Option<u32>,
     },
-    /// Lists what lies in a pool's trash.
-    Ls { pool: String },
-    /// Gives an image back.
+    /// List the images in a pool's trash.
+    Ls {
+        /// Pool name, or POOL/NAMESPACE.
+        pool: String,
+    },
+    /// Restore an image from the trash.
     Restore {
-        /// POOL/IMAGE, by the name that it had or by its id.
+        /// POOL/IMAGE with the former name, or POOL/ID with an ID from `nacre image trash ls`.
         image: ImageSpec,
-        /// Another name for it.
+        /// Restore the image under this name, given without the pool.
         #[arg(long)]
         name: Option<String>,
     },
-    /// Removes an image in the trash for good, with its snapshots.
+    /// Permanently delete an image in the trash and its snapshots, even before it expires.
     Rm {
-        /// POOL/IMAGE, by the name that it had or by its id.
+        /// POOL/IMAGE with the former name, or POOL/ID with an ID from `nacre image trash ls`.
         image: ImageSpec,
-        /// Do not ask.
+        /// Do not ask for confirmation. Required without a terminal.
         #[arg(long)]
         yes: bool,
     },
-    /// Removes for good what has been in a pool's trash for long enough.
+    /// Permanently delete the expired images in a pool's trash.
     Purge {
+        /// Pool name, or POOL/NAMESPACE.
         pool: String,
-        /// Everything else as well.
+        /// Also delete the images that have not expired.
         #[arg(long)]
         all: bool,
-        /// Do not ask.
+        /// Do not ask for confirmation of --all. Required for it without a terminal.
         #[arg(long)]
         yes: bool,
     },

@@ -19,12 +19,13 @@ const LOOK_PERIOD: Duration = Duration::from_millis(50);
 
 #[derive(Args)]
 pub struct MapArgs {
-    /// POOL/IMAGE, or POOL/IMAGE@SNAP, which is mapped read-only.
+    /// POOL/IMAGE, or POOL/IMAGE@SNAP to map a snapshot read-only.
     image: ImageSpec,
+    /// Map the image read-only.
     #[arg(long)]
     read_only: bool,
-    /// Let other machines write, too, if all say so: for cluster file systems such as GFS2 and
-    /// OCFS2 alone.
+    /// Allow concurrent writers on other hosts that also use --shared. Safe only for cluster file
+    /// systems such as GFS2 and OCFS2.
     #[arg(long)]
     shared: bool,
     #[command(flatten)]
@@ -33,7 +34,7 @@ pub struct MapArgs {
 
 #[derive(Args)]
 pub struct UnmapArgs {
-    /// POOL/IMAGE, or the device.
+    /// POOL/IMAGE, POOL/IMAGE@SNAP or the device's path.
     image: String,
     /// Unmap even if the device is in use or the cluster is unreachable. Pending and later I/O
     /// fails with EIO, and data that was not yet written back is lost.

@@ -1,6 +1,7 @@
 //! `nacre mds`: metadata servers, which file systems need beside the OSDs.
 
 use super::{Context, auth};
+use crate::cli::examples;
 use crate::daemon::{Settings, host_name};
 use crate::output;
 use anyhow::Context as _;
@@ -14,17 +15,23 @@ use std::path::{Path, PathBuf};
 
 #[derive(Subcommand)]
 pub enum MdsCommand {
-    /// Makes a metadata server's directory and key; start it there with `nacre daemon mds`.
+    /// Create a metadata server's directory and credential.
+    ///
+    /// Start the server with `nacre daemon mds`. Create two on different hosts, so that one is a
+    /// standby.
+    #[command(after_help = examples!(
+        "nacre mds create a --dir /var/lib/nacre/mds.a --address 10.0.0.1:6900",
+    ))]
     Create {
-        /// For example a, for mds.a.
+        /// Server name, such as `a` for mds.a.
         name: String,
-        /// The directory to make. Copy it to the server's host if that is another one.
+        /// Directory to create. Copy it to the server's host if that is another one.
         #[arg(long, value_name = "D")]
         dir: PathBuf,
-        /// Address to listen on, which clients reach it by; port 0 takes a free one.
+        /// Address to listen on, which clients must be able to reach. Port 0 picks a free port.
         #[arg(long, value_name = "IP:PORT")]
         address: SocketAddr,
-        /// The machine it runs on; this one's name unless given.
+        /// Name of the host that runs the server. Default: this host's name.
         #[arg(long)]
         host: Option<String>,
     },

@@ -1,6 +1,7 @@
 //! `nacre mon`: the monitors of a running cluster, and the directories of a new one's.
 
 use super::{Context, auth};
+use crate::cli::examples;
 use crate::daemon::Settings;
 use crate::output;
 use anyhow::Context as _;
@@ -21,33 +22,43 @@ const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(10 * 365 * 86_400);
 
 #[derive(Subcommand)]
 pub enum MonCommand {
-    /// The monitors, their quorum and its leader.
+    /// Show the monitors, the quorum and the leader.
     Stat,
-    /// The monmap.
+    /// Show the monmap: the monitors' names and addresses.
     Dump,
-    /// Adds a monitor to the cluster and makes its directory; start it there with `nacre daemon
-    /// mon`.
+    /// Add a monitor to the cluster and create its directory.
+    ///
+    /// Start the monitor with `nacre daemon mon`.
     Add {
-        /// The monitor as NAME=IP:PORT.
+        /// Name and address of the monitor, as NAME=IP:PORT.
         #[arg(value_parser = named_address)]
         mon: (String, SocketAddr),
-        /// The directory to make. Copy it to the monitor's host if that is another one.
+        /// Directory to create. Copy it to the monitor's host if that is another one.
         #[arg(long, value_name = "D")]
         dir: PathBuf,
     },
-    /// Takes a monitor out of the monmap.
-    Rm { name: String },
-    /// Makes a new cluster: one directory for each monitor, and the administrator's credential
-    /// file.
+    /// Remove a monitor from the monmap.
+    Rm {
+        /// Monitor name, such as `a` for mon.a.
+        name: String,
+    },
+    /// Create a new cluster's CA, monitor directories and administrator's credential.
+    ///
+    /// Starts no daemons. Use this in place of `nacre init` when your own tooling deploys them.
+    #[command(after_help = examples!(
+        "nacre mon bootstrap --out cluster --mon a=10.0.0.1:6789 \\",
+        "    --mon b=10.0.0.2:6789 --mon c=10.0.0.3:6789",
+    ))]
     Bootstrap(BootstrapArgs),
 }
 
 #[derive(Args)]
 pub struct BootstrapArgs {
-    /// A monitor as NAME=IP:PORT; repeat for three or five.
+    /// Name and address of a monitor. Give 1, 3 or 5.
     #[arg(long = "mon", value_name = "NAME=IP:PORT", required = true, value_parser = named_address)]
     mons: Vec<(String, SocketAddr)>,
-    /// Where to put mon.NAME for each monitor, and admin.nacre. Copy each directory to its host.
+    /// Directory in which to create admin.nacre and each monitor's mon.NAME. Copy each mon.NAME to
+    /// its host.
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
 }

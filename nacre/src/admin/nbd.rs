@@ -8,6 +8,7 @@
 //! other.
 
 use super::Context;
+use crate::cli::examples;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use nacre_client::image::Ownership;
@@ -27,28 +28,32 @@ use std::rc::{Rc, Weak};
 const COMMAND: &str = "nbd serve";
 #[derive(Subcommand)]
 pub enum NbdCommand {
-    /// Serves every image of the cluster until stopped.
+    /// Run an NBD gateway in the foreground.
+    ///
+    /// Exports every image and snapshot that the credential can access, as POOL/IMAGE or
+    /// POOL/IMAGE@SNAP.
+    #[command(after_help = examples!("nacre nbd serve --unix /run/nacre-nbd.sock"))]
     Serve(ServeArgs),
 }
 
 #[derive(Args)]
 #[command(group = clap::ArgGroup::new("where").required(true).multiple(true))]
 pub struct ServeArgs {
-    /// A UNIX socket to make.
+    /// UNIX socket to create; repeat for more.
     #[arg(long, value_name = "PATH", group = "where")]
     unix: Vec<PathBuf>,
-    /// A TCP address. There is neither encryption nor a password: whoever reaches it reads and
-    /// writes every image.
+    /// TCP address to listen on; repeat for more. There is no encryption or authentication: any
+    /// client that connects can read and write every exported image.
     #[arg(long, value_name = "IP:PORT", group = "where")]
     listen: Vec<SocketAddr>,
-    /// Silences the warning about a --listen address that other machines reach.
+    /// Suppress the warning about a --listen address other than loopback.
     #[arg(long)]
     unencrypted: bool,
-    /// Lets several gateways write to one image, if all say so: for cluster file systems such as
-    /// GFS2 and OCFS2 alone.
+    /// Allow concurrent writers on other gateways that also use --shared. Safe only for cluster
+    /// file systems such as GFS2 and OCFS2.
     #[arg(long)]
     shared: bool,
-    /// The image that a client gets who names none.
+    /// Image for clients that give no export name.
     #[arg(long, value_name = "POOL/IMAGE")]
     default: Option<ImageSpec>,
 }

@@ -2,6 +2,7 @@
 
 use super::Context;
 use super::bench::{self, BenchArgs, Workload};
+use crate::cli::examples;
 use crate::files::{Input, Output};
 use crate::output::{self, progress};
 use anyhow::Context as _;
@@ -46,38 +47,58 @@ impl FromStr for ObjectSpec {
 
 #[derive(Subcommand)]
 pub enum ObjectCommand {
-    /// Stores a file, device or pipe (- is stdin) as an object, replacing it.
-    Put { object: ObjectSpec, file: PathBuf },
-    /// Fetches an object into a file, device or pipe; - is stdout.
-    Get { object: ObjectSpec, file: PathBuf },
-    /// Lists a pool's objects.
+    /// Create or replace an object with the contents of a file.
+    #[command(after_help = examples!("nacre object put rbd/report report.pdf"))]
+    Put {
+        /// Object, as POOL/OBJECT.
+        object: ObjectSpec,
+        /// File, block device or pipe to read, or `-` for stdin.
+        file: PathBuf,
+    },
+    /// Copy an object's data to a file.
+    #[command(after_help = examples!("nacre object get rbd/report report.pdf"))]
+    Get {
+        /// Object, as POOL/OBJECT.
+        object: ObjectSpec,
+        /// File, block device or pipe to write, or `-` for stdout.
+        file: PathBuf,
+    },
+    /// List the objects in a pool.
     Ls {
+        /// Pool name.
         pool: String,
-        /// Only names that begin so.
+        /// List only names that start with this prefix.
         #[arg(long, default_value = "")]
         prefix: String,
     },
-    /// Removes objects.
+    /// Delete objects.
     Rm {
+        /// Objects, each as POOL/OBJECT.
         #[arg(required = true)]
         objects: Vec<ObjectSpec>,
     },
-    /// Size, version and time of change.
-    Stat { object: ObjectSpec },
-    /// Extended attributes.
+    /// Show an object's size and version. With --json, also its modification time.
+    Stat {
+        /// Object, as POOL/OBJECT.
+        object: ObjectSpec,
+    },
+    /// Manage an object's extended attributes.
     #[command(subcommand)]
     Xattr(XattrCommand),
-    /// The object's key-value map.
+    /// Manage an object's omap, its ordered key-value map.
     #[command(subcommand)]
     Omap(OmapCommand),
-    /// Measures reading or writing of objects made for it.
+    /// Measure the throughput and latency of object I/O.
+    ///
+    /// Writes objects named nacre-bench-N, and deletes them afterwards.
     Bench(ObjectBenchArgs),
 }
 
 #[derive(Args)]
 pub struct ObjectBenchArgs {
+    /// Pool name.
     pool: String,
-    /// Objects to spread over.
+    /// Number of objects over which to spread the requests.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     objects: u64,
     #[command(flatten)]
@@ -86,34 +107,72 @@ pub struct ObjectBenchArgs {
 
 #[derive(Subcommand)]
 pub enum XattrCommand {
-    Ls { object: ObjectSpec },
-    Get { object: ObjectSpec, name: String },
-    Set { object: ObjectSpec, name: String, value: String },
-    Rm { object: ObjectSpec, name: String },
+    /// List an object's extended attributes and their values.
+    Ls {
+        /// Object, as POOL/OBJECT.
+        object: ObjectSpec,
+    },
+    /// Print the value of an extended attribute.
+    Get {
+        /// Object, as POOL/OBJECT.
+        object: ObjectSpec,
+        /// Attribute name.
+        name: String,
+    },
+    /// Set an extended attribute.
+    Set {
+        /// Object, as POOL/OBJECT.
+        object: ObjectSpec,
+        /// Attribute name.
+        name: String,
+        /// New value.
+        value: String,
+    },
+    /// Remove an extended attribute.
+    Rm {
+        /// Object, as POOL/OBJECT.
+        object: ObjectSpec,
+        /// Attribute name.
+        name: String,
+    },
 }
 
 #[derive(Subcommand)]
 pub enum OmapCommand {
+    /// List an object's omap keys and their values.
     Ls {
+        /// Object, as POOL/OBJECT.
         object: ObjectSpec,
+        /// List only keys that start with this prefix.
         #[arg(long, default_value = "")]
         prefix: String,
     },
+    /// Print the value of an omap key.
     Get {
+        /// Object, as POOL/OBJECT.
         object: ObjectSpec,
+        /// Omap key.
         key: String,
     },
+    /// Set an omap key.
     Set {
+        /// Object, as POOL/OBJECT.
         object: ObjectSpec,
+        /// Omap key.
         key: String,
+        /// New value.
         value: String,
     },
+    /// Remove an omap key.
     Rm {
+        /// Object, as POOL/OBJECT.
         object: ObjectSpec,
+        /// Omap key.
         key: String,
     },
-    /// Removes all keys.
+    /// Remove all of an object's omap keys.
     Clear {
+        /// Object, as POOL/OBJECT.
         object: ObjectSpec,
     },
 }

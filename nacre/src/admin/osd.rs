@@ -1,6 +1,7 @@
 //! `nacre osd`.
 
 use super::{Context, osd_local};
+use crate::cli::examples;
 use crate::output;
 use clap::Subcommand;
 use nacre_admin::text::outline;
@@ -12,65 +13,104 @@ use std::process::ExitCode;
 
 #[derive(Subcommand)]
 pub enum OsdCommand {
-    /// The CRUSH hierarchy with the state of every OSD.
+    /// Show the CRUSH hierarchy and the state of each OSD.
     Tree,
-    /// How full every OSD is.
+    /// Show each OSD's capacity and usage.
     Df,
-    /// Lets placement use OSDs again.
+    /// Mark OSDs in, so that CRUSH places data on them again.
     In {
+        /// OSD names or numbers, such as osd.3 or 3.
         #[arg(required = true)]
         osds: Vec<OsdId>,
     },
-    /// Moves data off OSDs, which stay up.
+    /// Mark OSDs out, so that their data moves to other OSDs. They keep running.
+    #[command(after_help = examples!("nacre osd out osd.3 osd.4"))]
     Out {
+        /// OSD names or numbers, such as osd.3 or 3.
         #[arg(required = true)]
         osds: Vec<OsdId>,
     },
-    /// Marks OSDs down; a living one comes back by itself.
+    /// Mark OSDs down. An OSD that is still running comes up again automatically.
     Down {
+        /// OSD names or numbers, such as osd.3 or 3.
         #[arg(required = true)]
         osds: Vec<OsdId>,
     },
-    /// Gives an OSD only a part (0 to 1) of what its CRUSH weight says.
-    Reweight { osd: OsdId, weight: f64 },
-    /// Forgets an OSD for ever: its entry, its place in the CRUSH map and its key.
+    /// Set an OSD's override weight, to move part of its data to other OSDs.
+    Reweight {
+        /// OSD name or number, such as osd.3 or 3.
+        osd: OsdId,
+        /// Fraction of its CRUSH weight that the OSD keeps, from 0 to 1.
+        weight: f64,
+    },
+    /// Remove a stopped OSD from the osdmap and the CRUSH map, and revoke its credential.
+    ///
+    /// The OSD cannot rejoin. This command does not check whether it has the last copy of any data,
+    /// so run `nacre osd safe-to-destroy` first.
+    #[command(after_help = examples!(
+        "nacre osd safe-to-destroy osd.3",
+        "nacre osd rm osd.3 --yes-i-really-mean-it",
+    ))]
     Rm {
+        /// OSD name or number, such as osd.3 or 3.
         osd: OsdId,
+        /// Confirm the removal. Required.
         #[arg(long)]
         yes_i_really_mean_it: bool,
     },
-    /// Sets a cluster flag: noout, noup, nodown, noin, norecover, nobackfill, noscrub,
-    /// nodeep-scrub, pause.
-    Set { flag: String },
-    /// Clears a cluster flag.
-    Unset { flag: String },
-    /// Whether OSDs could stop now without any PG stopping.
+    /// Set a cluster flag.
+    #[command(after_help = examples!("nacre osd set noout"))]
+    Set {
+        /// One of noout, noin, noup, nodown, norecover, nobackfill, noscrub, nodeep-scrub and
+        /// pause.
+        flag: String,
+    },
+    /// Clear a cluster flag.
+    Unset {
+        /// Flag that `nacre osd set` has set, such as noout.
+        flag: String,
+    },
+    /// Check whether OSDs can stop now without making a PG unavailable.
     OkToStop {
+        /// OSD names or numbers, such as osd.3 or 3.
         #[arg(required = true)]
         osds: Vec<OsdId>,
     },
-    /// Whether everything on OSDs exists elsewhere in full.
+    /// Check whether OSDs can be removed safely: no PG uses them, and all PGs are clean.
     SafeToDestroy {
+        /// OSD names or numbers, such as osd.3 or 3.
         #[arg(required = true)]
         osds: Vec<OsdId>,
     },
-    /// Declares an OSD's data lost, so that PGs stop waiting for it. Writes that only it had are
-    /// gone.
+    /// Declare a down OSD's data lost, so that PGs stop waiting for it.
+    ///
+    /// Writes that only this OSD had are lost permanently.
     Lost {
+        /// OSD name or number, such as osd.3 or 3.
         osd: OsdId,
+        /// Confirm the loss of data. Required.
         #[arg(long)]
         yes_i_really_mean_it: bool,
     },
-    /// Clients that may not touch anything.
+    /// Manage the blocklist of fenced clients.
     #[command(subcommand)]
     Blocklist(BlocklistCommand),
-    /// The whole osdmap.
+    /// Show the osdmap.
     Dump,
-    /// What one OSD says of itself: device, flush policy, costs, operations in flight.
-    Status { osd: OsdId },
-    /// Prepares a device or file for an OSD and registers it with the cluster.
+    /// Show a running OSD's device, flush policy, I/O costs and operations in flight.
+    Status {
+        /// OSD name or number, such as osd.3 or 3.
+        osd: OsdId,
+    },
+    /// Format a device or file as an OSD, and register it with the cluster.
+    ///
+    /// Start the OSD with `nacre daemon osd`. `nacre init` and `nacre join` do both steps for you.
+    #[command(after_help = examples!(
+        "nacre osd format /dev/nvme1n1 --dir /var/lib/nacre/osd.nvme1n1 \\",
+        "    --address 10.0.0.1:6800",
+    ))]
     Format(osd_local::FormatArgs),
-    /// Checks a stopped OSD's store.
+    /// Check the store of a stopped OSD. Exits with status 1 if it finds errors.
     Fsck(osd_local::FsckArgs),
 }
 
@@ -118,17 +158,22 @@ impl OsdCommand {
 
 #[derive(Subcommand)]
 pub enum BlocklistCommand {
-    /// Lists them.
+    /// List fenced clients.
     Ls,
-    /// Shuts a client out, by the number `nacre osd blocklist ls` and lock holders are shown with.
+    /// Fence a client, so that OSDs reject its requests.
     Add {
+        /// client.NAME:NUMBER for one instance, as `nacre image info` shows an owner, or
+        /// client.NAME for all instances of the entity.
         client: Fence,
-        /// Seconds until it is let in again.
+        /// Seconds until the fence expires.
         #[arg(long, default_value_t = 3600)]
         expire: u64,
     },
-    /// Lets a client in again.
-    Rm { client: Fence },
+    /// Remove a client from the blocklist.
+    Rm {
+        /// Entry from `nacre osd blocklist ls`.
+        client: Fence,
+    },
 }
 
 impl BlocklistCommand {

@@ -23,40 +23,42 @@ use std::process::ExitCode;
 
 #[derive(Args)]
 pub struct FormatArgs {
-    /// A block device or an existing file; without one a file of --size is made in the directory.
+    /// Block device or existing file. Without it, a file of --size is created in --dir.
     device: Option<PathBuf>,
-    /// What the device holds and may lose, as the refusal without it says: `ext4:backup` for
-    /// example.
+    /// Overwrite the data on the device. Without this option such a device is refused, and the
+    /// error shows the value to give, such as `ext4:backup`.
     #[arg(long, value_name = "WHAT", requires = "device")]
     wipe: Option<String>,
-    /// The OSD's directory, to be made: keys, index, settings.
+    /// Directory to create for the OSD's credential, index and settings.
     #[arg(long, value_name = "D")]
     dir: PathBuf,
-    /// Size of the file to make.
+    /// Size of the file to create in place of a device, such as 10G.
     #[arg(long, value_parser = parse_size, conflicts_with = "device")]
     size: Option<u64>,
-    /// This machine's name in the CRUSH map; its host name unless given.
+    /// Host of the OSD in the CRUSH map. Default: this host's name.
     #[arg(long)]
     host: Option<String>,
+    /// CRUSH device class, such as ssd or hdd.
     #[arg(long, default_value = "ssd")]
     device_class: String,
-    /// Do not tell the device what it need not keep: some stall when they are told. Can be changed
+    /// Do not send discards (TRIM), which stall some devices. To change this later, set `discard`
     /// in settings.toml.
     #[arg(long)]
     no_discard: bool,
-    /// Address to listen on.
+    /// IP:PORT to listen on; port 0 picks a free port. A wildcard IP, as in the default, needs
+    /// --advertise.
     #[arg(long, default_value = "0.0.0.0:0")]
     address: SocketAddr,
-    /// What others reach this OSD by, where that is not --address.
+    /// Address at which peers and clients reach the OSD, if it differs from --address.
     #[arg(long, value_name = "IP:PORT")]
     advertise: Option<String>,
 }
 
 #[derive(Args)]
 pub struct FsckArgs {
-    /// The OSD's directory.
+    /// Directory of the OSD.
     path: PathBuf,
-    /// Read all data and check every checksum (this is the default).
+    /// Read all data and verify every checksum. This is the default.
     #[arg(long, conflicts_with = "shallow")]
     deep: bool,
     /// Check only the metadata.

@@ -11,39 +11,62 @@ use serde_json::{Value, json};
 
 #[derive(Subcommand)]
 pub enum PgCommand {
-    /// Lists placement groups with their state.
+    /// List PGs and their states.
     Ls {
-        /// Only PGs of this pool.
+        /// List only the PGs of this pool.
         #[arg(long)]
         pool: Option<String>,
     },
-    /// Where a PG lies.
-    Map { pg: PgId },
-    /// Everything its primary knows about a PG.
-    Query { pg: PgId },
-    /// Compares the metadata of all copies of a PG.
-    Scrub { pg: PgId },
-    /// Reads and compares all data of all copies of a PG.
-    DeepScrub { pg: PgId },
-    /// Replaces damaged copies by good ones.
-    Repair { pg: PgId },
-    /// Objects no good copy of which is reachable: which, where they were looked for, and what
-    /// could be done.
-    ListUnfound { pg: PgId },
-    /// Gives up on the newest versions of such objects.
-    MarkUnfoundLost {
+    /// Show the up set and acting set of a PG.
+    Map {
+        /// PG ID, such as 1.0.
         pg: PgId,
-        /// Back to the newest version that is left, or away with them.
+    },
+    /// Show a PG's detailed state, as its primary reports it.
+    Query {
+        /// PG ID, such as 1.0.
+        pg: PgId,
+    },
+    /// Start a scrub, which compares the metadata of a PG's replicas.
+    Scrub {
+        /// PG ID, such as 1.0.
+        pg: PgId,
+    },
+    /// Start a deep scrub, which also reads and compares all data of a PG's replicas.
+    DeepScrub {
+        /// PG ID, such as 1.0.
+        pg: PgId,
+    },
+    /// Start a repair, which replaces a PG's damaged object copies with good ones.
+    Repair {
+        /// PG ID, such as 1.0.
+        pg: PgId,
+    },
+    /// List a PG's unfound objects, the OSDs that were queried, and what a revert would lose.
+    ///
+    /// An object is unfound if no reachable OSD has a good copy of its newest version.
+    ListUnfound {
+        /// PG ID, such as 1.0.
+        pg: PgId,
+    },
+    /// Discard the newest versions of a PG's unfound objects.
+    MarkUnfoundLost {
+        /// PG ID, such as 1.0.
+        pg: PgId,
+        /// Revert each object to its newest remaining version, or delete it.
         #[arg(value_enum)]
         mode: GiveUp,
-        /// Also where clients have seen what is given up.
+        /// Proceed even if clients have seen the data that is discarded.
         #[arg(long)]
         yes_i_really_mean_it: bool,
     },
-    /// Begins a PG anew, empty, of which no copy exists any more. Gives up all that was in it.
+    /// Recreate a PG empty after all its replicas are lost.
+    ///
+    /// All objects of the PG are lost permanently. Replicas that reappear later are deleted.
     ForceCreate {
+        /// PG ID, such as 1.0.
         pg: PgId,
-        /// Copies that turn up later are removed.
+        /// Confirm the loss of data. Required.
         #[arg(long)]
         yes_i_really_mean_it: bool,
     },

@@ -1,38 +1,70 @@
 //! `nacre pool`.
 
 use super::Context;
+use crate::cli::examples;
 use clap::{Args, Subcommand};
 use nacre_admin::pool::{Create, EnableApplication, Get, Ls, Rm, Set};
 
 #[derive(Subcommand)]
 pub enum PoolCommand {
-    /// Makes a replicated pool.
+    /// Create a replicated pool.
+    #[command(after_help = examples!(
+        "nacre pool create rbd",
+        "nacre pool create fast --size 3 --pg-num 128 --rule ssd",
+    ))]
     Create(CreateArgs),
-    /// Lists pools.
+    /// List pools.
     Ls,
-    /// Changes a setting: size, min_size, pg_num, rule, quota_max_bytes, quota_max_objects,
-    /// nodelete, ...
+    /// Change a pool setting.
+    ///
+    /// The number of PGs is fixed when the pool is created. Changing size never raises min_size, so
+    /// check both afterwards.
+    #[command(after_help = examples!(
+        "nacre pool set rbd size 3",
+        "nacre pool set rbd quota_max_bytes 1000000000000",
+    ))]
     Set {
+        /// Pool name.
         pool: String,
+        /// One of size, min_size, rule, quota_max_bytes, quota_max_objects, nodelete and
+        /// nosizechange.
         key: String,
+        /// New value: a number (0 removes a quota), the name of a CRUSH rule, or true or false.
         value: String,
-        /// For settings with which one failure can lose data.
+        /// Allow a min_size below a majority of the replicas, which risks data loss, or a rule that
+        /// maps PGs to fewer than min_size OSDs.
         #[arg(long)]
         yes_i_really_mean_it: bool,
     },
-    /// Shows a setting, or `all`.
+    /// Show a pool's settings.
     Get {
+        /// Pool name.
         pool: String,
+        /// Setting to show, such as size or pg_num, or `all`.
         #[arg(default_value = "all")]
         key: String,
     },
-    /// Says what a pool is for: rbd, cephfs, rgw, or a name of yours.
-    Application { pool: String, app: String },
-    /// Removes a pool with everything in it.
-    Rm {
+    /// Tag a pool with an application that uses it.
+    Application {
+        /// Pool name.
         pool: String,
-        /// The name once more.
+        /// Application name: rbd, cephfs, rgw or one of your own.
+        app: String,
+    },
+    /// Delete a pool and all its data, including images that are in use.
+    ///
+    /// Refused unless the setting mon_allow_pool_delete is true, and while the pool belongs to a
+    /// file system or has nodelete set.
+    #[command(after_help = examples!(
+        "nacre config set mon mon_allow_pool_delete true",
+        "nacre pool rm test test --yes-i-really-really-mean-it",
+    ))]
+    Rm {
+        /// Pool name.
+        pool: String,
+        /// Pool name again, as confirmation. Required.
         again: Option<String>,
+        /// Confirm the deletion. Required.
         #[arg(long)]
         yes_i_really_really_mean_it: bool,
     },
@@ -40,20 +72,23 @@ pub enum PoolCommand {
 
 #[derive(Args)]
 pub struct CreateArgs {
+    /// Name of the new pool.
     pool: String,
-    /// Copies of each object.
+    /// Number of replicas. Default: the setting osd_pool_default_size, initially 3.
     #[arg(long)]
     size: Option<u32>,
-    /// Copies without which no write is taken.
+    /// Number of replicas below which a PG stops serving I/O. Default: the setting
+    /// osd_pool_default_min_size, initially a majority.
     #[arg(long)]
     min_size: Option<u32>,
-    /// Placement groups; chosen by the monitors unless given.
+    /// Number of placement groups, which cannot be changed later. Default: the setting
+    /// osd_pool_default_pg_num, initially derived from the number of OSDs.
     #[arg(long)]
     pg_num: Option<u32>,
-    /// CRUSH rule, by name.
+    /// Name of the CRUSH rule. Default: the first rule in the CRUSH map.
     #[arg(long)]
     rule: Option<String>,
-    /// What the pool is for: rbd, cephfs, rgw, or a name of yours.
+    /// Application that uses the pool: rbd, cephfs, rgw or a name of your own.
     #[arg(long, default_value = "rbd", value_name = "APP")]
     application: String,
 }

@@ -5,6 +5,7 @@ mod buckets;
 mod serve;
 
 use super::Context;
+use crate::cli::examples;
 use clap::{Args, Subcommand};
 use nacre_admin::pool::Create;
 use nacre_bucket::Store;
@@ -12,7 +13,7 @@ use nacre_client::Cluster;
 
 #[derive(Args)]
 pub struct S3Args {
-    /// The pool that holds buckets and accounts.
+    /// Pool that stores the S3 buckets and accounts.
     #[arg(long, global = true, default_value = "s3", value_name = "POOL")]
     pool: String,
     #[command(subcommand)]
@@ -21,19 +22,24 @@ pub struct S3Args {
 
 #[derive(Subcommand)]
 enum S3Command {
-    /// Serves the buckets over HTTP until stopped.
+    /// Run an S3 gateway in the foreground.
+    ///
+    /// Creates the pool if necessary. The gateway serves plain HTTP, so put a proxy that terminates
+    /// TLS in front of it. Any number of gateways can serve the same pool.
+    #[command(after_help = examples!("nacre s3 serve --listen 127.0.0.1:7481"))]
     Serve(serve::ServeArgs),
-    /// Accounts: who owns buckets.
+    /// Manage S3 accounts.
     #[command(subcommand)]
     User(accounts::UserCommand),
-    /// Access keys of accounts.
+    /// Manage the access keys of S3 accounts.
     #[command(subcommand)]
     Key(accounts::KeyCommand),
-    /// Buckets.
+    /// List and delete buckets.
     #[command(subcommand)]
     Bucket(buckets::BucketCommand),
-    /// Frees the space of what was deleted or replaced. Gateways do it by themselves, a quarter of
-    /// an hour later.
+    /// Run garbage collection, which frees the space of deleted and overwritten objects.
+    ///
+    /// Gateways do this automatically, 15 to 30 minutes after the deletion.
     Gc(buckets::GcArgs),
 }
 

@@ -10,19 +10,19 @@ use std::time::Duration;
 
 #[derive(Args)]
 pub struct WhySlowArgs {
-    /// POOL, or POOL/IMAGE for one image's data.
+    /// POOL, or POOL/IMAGE for one image.
     what: String,
-    /// Only operations that ended within this many seconds.
+    /// Include only operations that completed within this many seconds.
     #[arg(long, default_value_t = 600, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     seconds: u64,
 }
 
 #[derive(Args)]
 pub struct TopArgs {
-    /// Print once and end.
+    /// Print one report and exit.
     #[arg(long)]
     once: bool,
-    /// Seconds from one look to the next.
+    /// Seconds between updates.
     #[arg(long, default_value_t = 2, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=3600))]
     interval: u64,
 }

@@ -6,17 +6,17 @@ use nacre_admin::status::{Df, Health, Level, LogLast, Status, Versions};
 
 #[derive(Args)]
 pub struct HealthArgs {
-    /// `detail` lists every finding with its fix.
+    /// Add `detail` to list every finding with its fix.
     #[arg(value_parser = ["detail"])]
     detail: Option<String>,
 }
 
 #[derive(Args)]
 pub struct LogArgs {
-    /// How many of the newest lines.
+    /// Number of most recent lines to show.
     #[arg(default_value_t = 50)]
     lines: u64,
-    /// Only lines of at least this level: debug, info, warn or error.
+    /// Show only lines of this level or higher: debug, info, warn or error.
     #[arg(long, value_name = "LEVEL")]
     level: Option<Level>,
 }

@@ -1,6 +1,7 @@
 //! `nacre upgrade`: shows and raises the cluster's level.
 
 use super::Context;
+use crate::cli::examples;
 use crate::output;
 use clap::Subcommand;
 use nacre_admin::Answer as _;
@@ -16,14 +17,28 @@ const RETRY_PERIOD: Duration = Duration::from_millis(250);
 
 #[derive(Subcommand)]
 pub enum UpgradeCommand {
-    /// Shows whether all daemons run the new release. Exits with 1 if some do not.
+    /// Check whether all daemons run the new release. Exits with status 1 if the upgrade cannot be
+    /// finished yet.
     Check,
-    /// Raises the cluster's level. After this, the old release cannot open the daemons' data.
+    /// Finish an upgrade by raising the cluster's level.
+    ///
+    /// The level determines the formats that daemons write. This cannot be undone: afterwards the
+    /// old release cannot open the daemons' data.
     Finish,
-    /// Refuses clients that know less than LEVEL. Level 1 admits all clients again.
+    /// Refuse clients below a level, in the whole cluster or in one pool.
+    ///
+    /// The cluster and each pool have separate requirements, and a client must meet both. Level 1
+    /// lifts only the one that you name: the pool's with --pool, otherwise the cluster's. Raising a
+    /// requirement fails while older clients that it could affect are connected.
+    #[command(after_help = examples!(
+        "nacre upgrade require-clients 2",
+        "nacre upgrade require-clients 1 --pool rbd",
+    ))]
     RequireClients {
+        /// Lowest level that clients must support, from 1 to the cluster's level.
         level: u32,
-        /// Only in this pool. A file system's clients are refused by its data pool.
+        /// Set this pool's own requirement, and leave the cluster's unchanged. For a file system,
+        /// name its data pool.
         #[arg(long)]
         pool: Option<String>,
     },

@@ -14,16 +14,16 @@ const NODES_AT_ONCE: usize = 16;
 
 #[derive(Args)]
 pub struct LsArgs {
-    /// The --pool of 'nacre node serve' and 'nacre csi'.
+    /// Pool that stores the list of nodes: the --pool of `nacre node serve` and `nacre csi`.
     #[arg(long, default_value = "rbd")]
     pool: String,
 }
 
 #[derive(Args)]
 pub struct ForgetArgs {
-    /// The node's --node-name.
+    /// Node name from `nacre node ls`.
     name: String,
-    /// If the node still owns images, fence it first. Its devices then fail for good.
+    /// Fence the node first if it still owns images. Its devices then fail permanently.
     #[arg(long)]
     force: bool,
     #[command(flatten)]

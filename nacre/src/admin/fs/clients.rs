@@ -28,14 +28,14 @@ const FENCE_DURATION: Duration = Duration::from_secs(24 * 3600);
 pub enum ClientCommand {
     /// List mounts, the files they write, and the locks they hold or wait for.
     Ls {
-        /// Only this file system.
+        /// List only the mounts of this file system.
         fs: Option<String>,
     },
     /// Fence a mount and release its locks and files. Its buffered writes are lost.
     Evict {
-        /// The file system.
+        /// File system name.
         fs: String,
-        /// The client's ID, from `nacre fs client ls`.
+        /// Client ID from `nacre fs client ls`.
         id: u64,
     },
     /// Clear the health warning FS_DATA_LOST. The reports stay in the cluster log.

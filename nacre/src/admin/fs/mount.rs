@@ -43,15 +43,18 @@ struct Session {
 #[derive(Args, Clone)]
 #[command(args_override_self = true)]
 pub struct MountArgs {
+    /// File system name.
     name: String,
+    /// Mount point.
     dir: PathBuf,
-    /// Nothing can be changed through this mount.
+    /// Mount read-only.
     #[arg(long)]
     read_only: bool,
-    /// A change of names or attributes is durable when its call returns, not 10 ms later.
+    /// Make each change of names or attributes durable before its call returns, instead of about 10
+    /// ms later.
     #[arg(long)]
     dirsync: bool,
-    /// Programs with setuid and device files work as on a local disk.
+    /// Honour setuid and setgid bits and device files. The default is nosuid,nodev.
     #[arg(long)]
     suid_dev: bool,
     /// Ignore setuid and setgid bits, even with --suid-dev.
@@ -63,22 +66,23 @@ pub struct MountArgs {
     /// Refuse to execute programs from this mount.
     #[arg(long)]
     noexec: bool,
-    /// Serves until it is unmounted, instead of doing that in the background.
+    /// Stay in the foreground until the file system is unmounted, logging to stderr.
     #[arg(long)]
     foreground: bool,
-    /// Where the process in the background writes what happens to it.
+    /// File to which the background process appends its log. Without it, the log is discarded.
     #[arg(long, value_name = "FILE")]
     log: Option<PathBuf>,
 }
 
 #[derive(Args)]
 pub struct UmountArgs {
+    /// Mount point.
     dir: PathBuf,
-    /// Also while it is used: it vanishes at once, and ends when nobody uses it any more.
+    /// Detach the mount now even if it is in use. It ends when its last open file is closed.
     #[arg(long, conflicts_with = "force")]
     lazy: bool,
-    /// Also if the cluster is gone: whoever waits for it gets an error. What was not written is
-    /// lost.
+    /// Unmount even if the cluster is unreachable. Pending calls fail, and data that was not yet
+    /// written back is lost.
     #[arg(long)]
     force: bool,
 }

@@ -2,6 +2,7 @@
 
 use super::{open, open_or_make};
 use crate::admin::Context;
+use crate::cli::examples;
 use crate::output;
 use clap::Subcommand;
 use nacre_bucket::Store;
@@ -13,28 +14,41 @@ const NAME_BYTES_MAX: usize = 64;
 
 #[derive(Subcommand)]
 pub enum UserCommand {
-    /// Makes an account with a first access key, whose secret is shown this once.
+    /// Create an account, and print its first access key.
+    ///
+    /// The secret key is shown only once. Creates the pool if necessary.
+    #[command(after_help = examples!("nacre s3 user create alice"))]
     Create {
+        /// Account name: 1 to 64 letters, digits, `-`, `_`, `.` or `@`.
         #[arg(value_parser = name)]
         user: String,
     },
-    /// Lists accounts.
+    /// List accounts.
     Ls,
-    /// Removes an account and its keys. It must not own a bucket any more.
-    Rm { user: String },
+    /// Delete an account and its access keys. Refused while it owns a bucket.
+    Rm {
+        /// Account name.
+        user: String,
+    },
 }
 
 #[derive(Subcommand)]
 pub enum KeyCommand {
-    /// Gives an account one more access key, whose secret is shown this once.
-    Create { user: String },
-    /// Lists access keys, without their secrets.
+    /// Create another access key for an account. The secret key is shown only once.
+    Create {
+        /// Account name.
+        user: String,
+    },
+    /// List access keys, without their secret keys.
     Ls {
-        /// Only this account's.
+        /// List only the keys of this account.
         user: Option<String>,
     },
-    /// Removes an access key: from then on nobody gets in with it.
-    Rm { access_key: String },
+    /// Revoke an access key on all gateways.
+    Rm {
+        /// Access key ID from `nacre s3 key ls`.
+        access_key: String,
+    },
 }
 
 /// It is shown to clients in XML, and belongs to policies later.

@@ -13,19 +13,23 @@ pub const AGED: Duration = Duration::from_secs(900);
 
 #[derive(Subcommand)]
 pub enum BucketCommand {
-    /// Lists buckets and their owners.
+    /// List buckets and their owners.
     Ls {
-        /// Only this account's.
+        /// List only the buckets of this account.
         #[arg(long)]
         user: Option<String>,
     },
-    /// Removes a bucket, if it is empty.
-    Rm { bucket: String },
+    /// Delete an empty bucket.
+    Rm {
+        /// Bucket name.
+        bucket: String,
+    },
 }
 
 #[derive(Args)]
 pub struct GcArgs {
-    /// Also what was deleted just now. Downloads of it that are under way break off.
+    /// Also free objects that were deleted in the last 15 minutes. Downloads of them that are in
+    /// progress fail.
     #[arg(long)]
     now: bool,
 }

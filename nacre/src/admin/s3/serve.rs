@@ -21,21 +21,19 @@ const WORKERS_MAX: usize = 64;
 
 #[derive(Args)]
 pub struct ServeArgs {
-    /// An address to serve on. Requests are signed and checked, but not encrypted.
+    /// Address to listen on; repeat for more. An address other than loopback needs --unencrypted.
     #[arg(long, value_name = "IP:PORT", required = true)]
     listen: Vec<SocketAddr>,
-    /// Allows --listen on addresses that other machines reach: something in front of it encrypts,
-    /// or only trusted machines listen in between.
+    /// Allow plain HTTP on addresses other than loopback. Use this only on a trusted network.
     #[arg(long)]
     unencrypted: bool,
-    /// Buckets are also found as BUCKET.DOMAIN.
+    /// Accept virtual-hosted-style requests to BUCKET.DOMAIN; repeat for more domains.
     #[arg(long, value_name = "DOMAIN")]
     domain: Vec<String>,
-    /// Takes signatures of version 2, which old clients and forms have: they cover less of a
-    /// request.
+    /// Accept Signature Version 2, for old clients. It protects less of a request than Version 4.
     #[arg(long)]
     old_signatures: bool,
-    /// Threads that serve; as many as there are processors, and at most 4, unless given.
+    /// Number of worker threads, at most 64. Default: one for each CPU, at most 4.
     #[arg(long, value_name = "N")]
     workers: Option<usize>,
 }
