@@ -53,48 +53,63 @@ const DAY: u64 = 86_400;
 /// Every setting that the central configuration knows.
 pub const OPTIONS: &[ConfigOption] = options! {
     mon_osd_down_out_interval ["mon"] number(0, 30 * DAY), "600",
-        "Seconds an OSD is down before its data is copied elsewhere; 0 for never.";
+        "Seconds that an OSD stays down before the monitors mark it out, which rebuilds its data \
+         elsewhere. 0 disables this.";
     mon_osd_down_out_subtree_limit ["mon"] Kind::Choice(&["host", "chassis", "rack", "row", "pdu", "pod", "room",
         "datacenter", "zone", "region", "root"]), "rack",
-        "OSDs are not marked out by themselves when everything in a subtree of this type or larger is down.";
+        "OSDs are not marked out automatically while a whole CRUSH subtree of this type or larger \
+         is down.";
     mon_osd_min_in_ratio ["mon"] Kind::Fraction { min: 0.0, max: 1.0 }, "0.5",
-        "OSDs are not marked out by themselves when fewer than this share of them would stay in.";
+        "OSDs are not marked out automatically if less than this fraction of all OSDs would remain \
+         in.";
     mon_osd_min_up_ratio ["mon"] Kind::Fraction { min: 0.0, max: 1.0 }, "0.3",
-        "OSDs are not marked down on reports when fewer than this share of them would stay up.";
+        "Failure reports from peers do not mark an OSD down if less than this fraction of all OSDs \
+         would remain up. Applies while more than two are up.";
     mon_osd_min_down_reporters ["mon"] number(1, 10), "2",
-        "OSDs of different hosts that must report a peer before it is marked down, as far as there are as many.";
+        "Number of hosts whose OSDs must report an unresponsive peer before it is marked down. If \
+         fewer hosts are up, OSDs are counted instead.";
     mon_osd_report_timeout ["mon"] number(30, DAY), "120",
-        "Seconds without any report from an OSD after which it is marked down although nobody else complains.";
+        "Seconds without a report from an OSD after which the monitors mark it down, even if no \
+         peer reports a failure.";
     mon_allow_pool_delete ["mon"] Kind::Bool, "false",
-        "Whether pools may be deleted.";
+        "Allow deleting pools.";
     mon_allow_pool_size_one ["mon"] Kind::Bool, "false",
-        "Whether pools without a second copy may be made.";
+        "Allow creating a pool with a single replica, or reducing a pool to one.";
     mon_max_pg_per_osd ["mon"] number(1, 10_000), "1000",
-        "PG copies per OSD that a new pool may bring the OSDs to.";
+        "Maximum average number of PG replicas per OSD. Checked when a pool is created.";
     mon_mds_standby_wanted ["mon"] number(0, 100), "1",
-        "Idle metadata servers below which health warns while there is a file system; 0 for never.";
+        "Number of standby metadata servers below which health shows MDS_INSUFFICIENT_STANDBY. 0 \
+         disables the warning.";
     osd_pool_default_size ["mon"] number(1, 10), "3",
-        "Copies of a new pool.";
+        "Number of replicas (size) of a new pool.";
     osd_pool_default_min_size ["mon"] number(0, 10), "0",
-        "Copies without which a new pool takes no writes; 0 for more than half.";
+        "Number of replicas below which a new pool's PGs stop serving I/O (min_size). 0 means a \
+         majority of its size.";
     osd_pool_default_pg_num ["mon"] number(0, 65_536), "0",
-        "PGs of a new pool; 0 lets the cluster choose.";
+        "Number of PGs of a new pool. 0 derives it from the number of OSDs.";
     osd_heartbeat_interval_ms ["osd"] number(100, 60_000), "1000",
-        "Milliseconds between heartbeats to a peer.";
+        "Milliseconds between an OSD's heartbeats to each peer. Must be at most half of \
+         osd_heartbeat_grace_ms, or OSDs ignore the new configuration.";
     osd_heartbeat_grace_ms ["osd", "mon"] number(3600, 600_000), "4000",
-        "Milliseconds of silence after which a peer is reported; above the 3200 of a read lease.";
+        "Milliseconds without a heartbeat reply after which an OSD reports a peer as failed. The \
+         minimum keeps it above the read lease of 3200 ms. Monitors ignore reports below their own \
+         value, so set it for global.";
     osd_stats_interval_ms ["osd"] number(100, 600_000), "1500",
-        "Milliseconds between an OSD's reports to the monitors.";
+        "Milliseconds between an OSD's statistics reports to the monitors.";
     osd_max_backfills ["osd"] number(1, 64), "3",
-        "PGs an OSD recovers or backfills at once as their primary, and as many as a member.";
+        "Maximum number of PGs that an OSD recovers or backfills concurrently as primary. The same \
+         limit applies separately as replica.";
     osd_recovery_max_active ["osd"] number(1, 256), "16",
-        "Objects an OSD recovers at once at most; fewer while clients wait.";
+        "Maximum number of objects that an OSD recovers concurrently. It recovers fewer while \
+         client requests are waiting.";
     osd_scrub_interval ["osd"] number(0, 365 * DAY), "86400",
-        "Seconds between scrubs of a PG; 0 for never.";
+        "Seconds between scheduled scrubs of a PG, plus a random delay of up to half that. 0 \
+         disables scheduled scrubs, deep ones included.";
     osd_deep_scrub_interval ["osd"] number(0, 365 * DAY), "604800",
-        "Seconds between deep scrubs of a PG; 0 for never.";
+        "Seconds after a PG's last deep scrub from which its next scheduled scrub is deep. 0 \
+         disables scheduled deep scrubs.";
     osd_op_complaint_time_ms ["osd"] number(100, 3_600_000), "5000",
-        "Milliseconds after which a request counts as slow.";
+        "Milliseconds after which an OSD reports a pending request as slow.";
 };
 
 /// The setting of exactly that name; `None` if there is none.
