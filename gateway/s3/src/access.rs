@@ -99,7 +99,10 @@ impl Inner {
     pub async fn unasked(&self, name: &str, expected: &Option<String>) -> S3Result<Bucket> {
         let bucket = self.store.bucket(name).await.map_err(crate::error::to_s3)?;
         if expected.as_ref().is_some_and(|expected| *expected != bucket.record.owner) {
-            return Err(s3_error!(AccessDenied, "this bucket is somebody else's"));
+            return Err(s3_error!(
+                AccessDenied,
+                "the bucket's owner is not the expected bucket owner"
+            ));
         }
         Ok(bucket)
     }
@@ -113,14 +116,19 @@ impl Asker {
 
     /// For what only somebody with an account can do.
     pub fn account(&self) -> S3Result<&str> {
-        self.user.as_deref().ok_or_else(|| s3_error!(AccessDenied, "requests have to be signed"))
+        self.user
+            .as_deref()
+            .ok_or_else(|| s3_error!(AccessDenied, "this operation requires a signed request"))
     }
 
     /// Refuses with `AccessDenied` what `may` does not allow.
     pub fn check(&self, bucket: &Bucket, deed: Deed<'_>) -> S3Result<()> {
         match self.may(bucket, deed) {
             true => Ok(()),
-            false => Err(s3_error!(AccessDenied, "you may not do that here")),
+            false => Err(s3_error!(
+                AccessDenied,
+                "the bucket's policy and ACLs do not allow this request"
+            )),
         }
     }
 

@@ -41,7 +41,7 @@ fn canned(name: &str, owner: &str, of_bucket: &str) -> S3Result<Acl> {
             }
             &[]
         }
-        _ => return Err(s3_error!(InvalidArgument, "there is no ACL '{name}'")),
+        _ => return Err(s3_error!(InvalidArgument, "unknown canned ACL '{name}'")),
     };
     let groups = groups.iter().map(|(group, right)| Grant::to_group(*group, *right));
     Ok(Acl { grants: groups.chain(grants).collect() })
@@ -51,19 +51,22 @@ fn group(uri: &str) -> S3Result<Group> {
     match uri {
         EVERYBODY => Ok(Group::Everybody),
         KNOWN => Ok(Group::Known),
-        _ => Err(s3_error!(InvalidArgument, "there is no group '{uri}'")),
+        _ => Err(s3_error!(InvalidArgument, "unknown grantee group '{uri}'")),
     }
 }
 
 fn by_mail() -> S3Error {
-    s3_error!(UnresolvableGrantByEmailAddress, "accounts have no mail addresses here")
+    s3_error!(
+        UnresolvableGrantByEmailAddress,
+        "grants by email address are not supported: use the account name as the ID"
+    )
 }
 
 impl Inner {
     async fn grant(&self, user: &str, right: Right) -> S3Result<Grant> {
         match self.store.has_user(user).await.map_err(to_s3)? {
             true => Ok(Grant::to_user(user, right)),
-            false => Err(s3_error!(InvalidArgument, "there is no account '{user}'")),
+            false => Err(s3_error!(InvalidArgument, "the grantee account '{user}' does not exist")),
         }
     }
 
@@ -78,8 +81,9 @@ impl Inner {
         let mut grants = Vec::new();
         for (header, _, right) in RIGHTS {
             let Some(value) = headers.get(format!("x-amz-grant-{header}")) else { continue };
-            let value =
-                value.to_str().map_err(|_| s3_error!(InvalidArgument, "a grant to whom?"))?;
+            let value = value.to_str().map_err(|_| {
+                s3_error!(InvalidArgument, "an x-amz-grant header contains invalid characters")
+            })?;
             for grantee in value.split(',').map(str::trim) {
                 let (kind, who) = grantee.split_once('=').unwrap_or(("", grantee));
                 let who = who.trim_matches('"');
@@ -87,14 +91,20 @@ impl Inner {
                     "id" => self.grant(who, right).await?,
                     "uri" => Grant::to_group(group(who)?, right),
                     "emailaddress" => return Err(by_mail()),
-                    _ => return Err(s3_error!(InvalidArgument, "a grant is to id=.. or uri=..")),
+                    _ => {
+                        return Err(s3_error!(
+                            InvalidArgument,
+                            "a grantee must be id=ACCOUNT or uri=GROUP"
+                        ));
+                    }
                 });
             }
         }
         match name {
-            Some(_) if !grants.is_empty() => {
-                Err(s3_error!(InvalidRequest, "a canned ACL, or grants: not both"))
-            }
+            Some(_) if !grants.is_empty() => Err(s3_error!(
+                InvalidRequest,
+                "a canned ACL cannot be combined with x-amz-grant headers"
+            )),
             Some(name) => canned(name, owner, of_bucket).map(Some),
             None if grants.is_empty() => Ok(None),
             None => Ok(Some(Acl { grants })),
@@ -105,7 +115,7 @@ impl Inner {
     pub async fn given_acl(&self, policy: AccessControlPolicy, owner: &str) -> S3Result<Acl> {
         let said = policy.owner.and_then(|owner| owner.id);
         if said.is_some_and(|said| said != owner) {
-            return Err(s3_error!(AccessDenied, "an ACL does not change the owner"));
+            return Err(s3_error!(AccessDenied, "the ACL's Owner must be the current owner"));
         }
         let given = policy.grants.unwrap_or_default();
         if given.len() > GRANTS_MAX {
@@ -113,8 +123,9 @@ impl Inner {
         }
         let mut grants = Vec::new();
         for Shown { grantee, permission } in given {
-            let malformed =
-                || s3_error!(MalformedACLError, "a grant is for somebody, and of a right");
+            let malformed = || {
+                s3_error!(MalformedACLError, "each Grant requires a valid Grantee and Permission")
+            };
             let (grantee, permission) = grantee.zip(permission).ok_or_else(malformed)?;
             let known = RIGHTS.iter().find(|(_, name, _)| *name == permission.as_str());
             let right = known.ok_or_else(malformed)?.2;
@@ -159,14 +170,19 @@ impl Inner {
 
 /// The error for a request that brings an ACL to a bucket with `BucketOwnerEnforced`.
 pub fn no_acls() -> S3Error {
-    s3_error!(AccessControlListNotSupported, "the bucket's owner owns all of it: no ACL counts")
+    s3_error!(
+        AccessControlListNotSupported,
+        "ACLs are disabled: the bucket's object ownership is BucketOwnerEnforced"
+    )
 }
 
 /// Refuses an ACL that opens to all what the bucket keeps from them.
 pub fn check_public(bucket: &Bucket, acl: &Option<Acl>) -> S3Result<()> {
     let blocked = settings::public_access(&bucket.record).block_public_acls == Some(true);
     match blocked && acl.as_ref().is_some_and(Acl::is_public) {
-        true => Err(s3_error!(AccessDenied, "this bucket takes no ACL for all")),
+        true => {
+            Err(s3_error!(AccessDenied, "the bucket's public access block forbids public ACLs"))
+        }
         false => Ok(()),
     }
 }

@@ -35,7 +35,7 @@ impl S3Access for Gateway {
         let length =
             headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
         if length.unwrap_or(0) > UNSIGNED_BYTES_MAX || headers.contains_key(TRANSFER_ENCODING) {
-            let text = "an unsigned request has at most 32 KiB, and says how many";
+            let text = "the body of an anonymous request needs a Content-Length of at most 32 KiB";
             return Err(s3_error!(MaxMessageLengthExceeded, "{text}"));
         }
         Ok(())
@@ -46,7 +46,7 @@ impl Inner {
     /// The secret to check a signature with, read from the cluster each time; the key's account is
     /// remembered for `user`. `InvalidAccessKeyId` if there is no such key.
     pub async fn secret(&self, access_key: &str) -> S3Result<SecretKey> {
-        let unknown = || s3_error!(InvalidAccessKeyId, "there is no such access key here");
+        let unknown = || s3_error!(InvalidAccessKeyId, "the access key ID does not exist");
         // A claim so far: it becomes a row's key.
         if access_key.is_empty() || access_key.len() > 128 {
             return Err(unknown());
@@ -56,8 +56,11 @@ impl Inner {
             result => result.map_err(crate::error::to_s3)?,
         };
         let secret = self.seal.open_secret(access_key, &record.secret).ok_or_else(|| {
-            tracing::error!("the secret of access key {access_key} cannot be opened");
-            s3_error!(InternalError, "the secret of this access key is damaged")
+            tracing::error!("cannot decrypt the secret of access key {access_key}");
+            s3_error!(
+                InternalError,
+                "the stored secret of this access key is corrupt: create a new key"
+            )
         })?;
         let mut known = self.accounts.borrow_mut();
         if known.len() >= KNOWN_MAX {

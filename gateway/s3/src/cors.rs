@@ -105,7 +105,7 @@ impl Inner {
         if !has(&ORIGIN) || !has(&ACCESS_CONTROL_REQUEST_METHOD) {
             return Err(s3_error!(
                 InvalidRequest,
-                "a question for CORS has an origin and a method"
+                "a CORS preflight request requires Origin and Access-Control-Request-Method"
             ));
         }
         let added = self.cors(parts, domains).await;

@@ -44,17 +44,17 @@ impl Encryption {
         if has_key && self.key_fields.contains(&false) {
             return Err(s3_error!(
                 InvalidArgument,
-                "a key comes with its algorithm and its digest"
+                "SSE-C requires the customer algorithm, key and key MD5 together"
             ));
         }
         if has_key && kind.is_some() || self.names_key && !is_kms {
-            return Err(s3_error!(InvalidArgument, "these ways to encrypt exclude each other"));
+            return Err(s3_error!(InvalidArgument, "the server-side encryption headers conflict"));
         }
         if !matches!(kind, None | Some("AES256" | "aws:kms" | "aws:kms:dsse")) {
-            return Err(s3_error!(InvalidArgument, "there is no such encryption"));
+            return Err(s3_error!(InvalidArgument, "unknown server-side encryption algorithm"));
         }
         match has_key || kind.is_some() {
-            true => Err(s3_error!(NotImplemented, "encryption: not there yet")),
+            true => Err(s3_error!(NotImplemented, "server-side encryption is not supported")),
             false => Ok(()),
         }
     }
@@ -103,7 +103,10 @@ impl Description {
         let metadata = self.metadata.unwrap_or_default();
         let bytes = metadata.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
         if bytes > METADATA_BYTES_MAX {
-            return Err(s3_error!(MetadataTooLarge, "metadata has {bytes} bytes, at most 2 KiB"));
+            return Err(s3_error!(
+                MetadataTooLarge,
+                "the user metadata has {bytes} bytes; the limit is 2 KiB"
+            ));
         }
         let mut headers = Vec::new();
         for (name, value) in self.headers {
@@ -116,7 +119,9 @@ impl Description {
         if let Some(expires) = &self.expires {
             let mut text = Vec::new();
             let written = expires.format(TimestampFormat::HttpDate, &mut text);
-            written.map_err(|_| s3_error!(InvalidArgument, "Expires is no date"))?;
+            written.map_err(|_| {
+                s3_error!(InvalidArgument, "the Expires header is not a valid date")
+            })?;
             headers.push(field("expires", String::from_utf8_lossy(&text)));
         }
         let own = |(name, value): (&String, &String)| field(format!("{META}{name}"), value.clone());
@@ -157,10 +162,10 @@ pub fn check_tags(tags: Vec<(String, String)>, most: usize) -> S3Result<Vec<Fiel
     let mut names: Vec<&String> = tags.iter().map(|(name, _)| name).collect();
     names.sort();
     if tags.len() > most {
-        return Err(s3_error!(InvalidTag, "at most {most} tags"));
+        return Err(s3_error!(InvalidTag, "too many tags; the limit is {most}"));
     }
     if tags.iter().any(long) || names.windows(2).any(|two| two[0] == two[1]) {
-        return Err(s3_error!(InvalidTag, "a tag is too long, has no name, or is there twice"));
+        return Err(s3_error!(InvalidTag, "a tag is too long, or its key is empty or duplicated"));
     }
     let mut tags: Vec<Field> = tags.into_iter().map(|(name, value)| field(name, value)).collect();
     tags.sort_by(|a, b| a.name.cmp(&b.name));
@@ -265,8 +270,10 @@ pub fn wanted(id: &Option<String>) -> S3Result<Option<u64>> {
 /// A key as the range has it.
 pub fn key(key: &str) -> S3Result<Bytes> {
     match key.len() {
-        0 => Err(s3_error!(InvalidArgument, "a key has at least one byte")),
-        length if length > 1024 => Err(s3_error!(KeyTooLongError, "a key has at most 1024 bytes")),
+        0 => Err(s3_error!(InvalidArgument, "the object key must not be empty")),
+        length if length > 1024 => {
+            Err(s3_error!(KeyTooLongError, "the object key exceeds 1024 bytes"))
+        }
         _ => Ok(Bytes::copy_from_slice(key.as_bytes())),
     }
 }

@@ -107,7 +107,7 @@ impl Expected {
         let is_digest =
             |md5: &String| STANDARD.decode_to_vec(md5).is_ok_and(|digest| digest.len() == 16);
         if !md5.iter().all(is_digest) {
-            return Err(s3_error!(InvalidDigest, "Content-MD5 is no digest in base64"));
+            return Err(s3_error!(InvalidDigest, "Content-MD5 is not a base64-encoded MD5 digest"));
         }
         let trailers = text("x-amz-trailer").unwrap_or_default().to_ascii_lowercase();
         let mut found = Algorithm::ALL.into_iter().filter_map(|algorithm| {
@@ -118,7 +118,10 @@ impl Expected {
         });
         let checksum = found.next();
         if found.next().is_some() {
-            return Err(s3_error!(InvalidRequest, "a request has one checksum"));
+            return Err(s3_error!(
+                InvalidRequest,
+                "only one x-amz-checksum algorithm is allowed in a request"
+            ));
         }
         Ok(Expected { md5, checksum })
     }
@@ -169,7 +172,7 @@ impl Digests {
     pub fn finish(self, trailers: &HeaderMap) -> S3Result<Sums> {
         let md5 = self.md5.finalize();
         if self.expected.md5.is_some_and(|expected| expected != STANDARD.encode_to_string(md5)) {
-            return Err(s3_error!(BadDigest, "the body has another MD5 than Content-MD5 says"));
+            return Err(s3_error!(BadDigest, "the request body does not match Content-MD5"));
         }
         let sums: Vec<(Algorithm, String)> = self
             .hashers
@@ -180,11 +183,11 @@ impl Digests {
             let name = format!("x-amz-checksum-{}", algorithm.name());
             let behind = trailers.get(&name).and_then(|value| value.to_str().ok());
             let Some(expected) = before.as_deref().or(behind) else {
-                return Err(s3_error!(InvalidRequest, "{name} was announced and did not come"));
+                return Err(s3_error!(InvalidRequest, "the declared checksum {name} is missing"));
             };
             let found = sums.iter().find(|(of, _)| *of == algorithm);
             if found.is_none_or(|(_, sum)| sum != expected) {
-                return Err(s3_error!(BadDigest, "the body has another checksum than {name} says"));
+                return Err(s3_error!(BadDigest, "the request body does not match {name}"));
             }
         }
         let checksum = sums.into_iter().next().map(|(algorithm, value)| Kept {

@@ -29,11 +29,11 @@ pub fn to_s3(error: Error) -> S3Error {
         Error::Cluster(cause) => match cause.code {
             ErrorCode::NoSpace => custom("InsufficientStorage", 507, "the cluster is full".into()),
             ErrorCode::QuotaExceeded => {
-                custom("QuotaExceeded", 403, "the pool's quota is used up".into())
+                custom("QuotaExceeded", 403, "the pool's quota is exceeded".into())
             }
             ErrorCode::TimedOut | ErrorCode::TryAgain | ErrorCode::Busy | ErrorCode::NoQuorum => {
                 tracing::warn!("a request was not served: {text}");
-                s3_error!(ServiceUnavailable, "the cluster does not answer now; try again")
+                s3_error!(ServiceUnavailable, "the storage cluster is unavailable; retry later")
             }
             _ => internal(&text),
         },
@@ -46,33 +46,40 @@ pub fn to_s3(error: Error) -> S3Error {
 
 fn internal(text: &str) -> S3Error {
     tracing::error!("a request failed: {text}");
-    s3_error!(InternalError, "the gateway's log says more")
+    s3_error!(InternalError, "internal error: see the gateway's log")
 }
 
 fn refused_as(reason: Option<Reason>, part: u32) -> S3Error {
     match reason {
-        Some(Reason::NotFound) => s3_error!(NoSuchKey, "there is no such key"),
+        Some(Reason::NotFound) => s3_error!(NoSuchKey, "the key does not exist"),
         Some(Reason::ConditionFailed) => {
-            s3_error!(PreconditionFailed, "a condition of the request does not hold")
+            s3_error!(PreconditionFailed, "a precondition of the request failed")
         }
-        Some(Reason::Locked) => s3_error!(AccessDenied, "the version is locked"),
+        Some(Reason::Locked) => {
+            s3_error!(AccessDenied, "the object version is protected by object lock")
+        }
         Some(Reason::NoIntent) => {
-            s3_error!(RequestTimeout, "the upload took too long, and was given up")
+            s3_error!(RequestTimeout, "the upload took too long and was aborted")
         }
-        Some(Reason::NoUpload) => s3_error!(NoSuchUpload, "there is no such upload, or no more"),
+        Some(Reason::NoUpload) => s3_error!(
+            NoSuchUpload,
+            "the multipart upload does not exist: it may have been completed or aborted"
+        ),
         Some(Reason::BadPart) => {
-            s3_error!(InvalidPart, "part {part} is not there, or has another ETag")
+            s3_error!(InvalidPart, "part {part} does not exist, or its ETag does not match")
         }
         Some(Reason::PartOrder) => s3_error!(InvalidPartOrder, "part {part} is out of order"),
-        Some(Reason::SmallPart) => s3_error!(EntityTooSmall, "part {part} has less than 5 MiB"),
+        Some(Reason::SmallPart) => {
+            s3_error!(EntityTooSmall, "part {part} is smaller than 5 MiB and is not the last part")
+        }
         Some(Reason::TooLarge) => {
-            s3_error!(MetadataTooLarge, "too many headers, metadata and tags")
+            s3_error!(MetadataTooLarge, "the object's headers, metadata and tags are too large")
         }
         Some(reason) => {
             tracing::warn!("a request was not served: {reason:?}");
-            s3_error!(SlowDown, "too much happens here at once; try again")
+            s3_error!(SlowDown, "the bucket index is busy; retry later")
         }
-        None => internal("a range refused for a reason that nobody knows"),
+        None => internal("the bucket index refused the request with an unknown reason code"),
     }
 }
 
@@ -85,10 +92,10 @@ pub fn of_body(error: &StdError) -> S3Error {
         custom(
             "XAmzContentSHA256Mismatch",
             400,
-            "the body has another SHA-256 than its header says".into(),
+            "the request body does not match x-amz-content-sha256".into(),
         )
     } else {
         tracing::debug!("a body ended early: {text}");
-        s3_error!(IncompleteBody, "the body cannot be read to its end: {text}")
+        s3_error!(IncompleteBody, "cannot read the request body: {text}")
     }
 }

@@ -59,28 +59,34 @@ impl Inner {
         forms: &Arc<Semaphore>,
     ) -> S3Result<Response<Body>> {
         let boundary = boundary(&parts.headers);
-        let boundary =
-            boundary.ok_or_else(|| s3_error!(MalformedPOSTRequest, "the form has no boundary"))?;
+        let boundary = boundary.ok_or_else(|| {
+            s3_error!(MalformedPOSTRequest, "the Content-Type header has no multipart boundary")
+        })?;
         let length = parts.headers.get("content-length").and_then(|value| value.to_str().ok());
         let length = length.and_then(|length| length.parse::<usize>().ok());
-        let length = length.ok_or_else(|| s3_error!(MissingContentLength, "how long is it?"))?;
+        let length = length.ok_or_else(|| {
+            s3_error!(MissingContentLength, "the Content-Length header is required")
+        })?;
         if length > FORM_BYTES_MAX {
             return Err(too_large());
         }
         let gathered = gather(body, forms, self.config.patience);
         let gathered = tokio::time::timeout(self.config.form_timeout, gathered).await;
         let gathered =
-            gathered.map_err(|_| s3_error!(RequestTimeout, "the form takes too long"))?;
+            gathered.map_err(|_| s3_error!(RequestTimeout, "timed out while reading the form"))?;
         let (form, _room) = gathered?;
         let fields = Fields::parse(form, boundary);
-        let fields = fields.ok_or_else(|| s3_error!(MalformedPOSTRequest, "this is no form"))?;
+        let fields = fields.ok_or_else(|| {
+            s3_error!(MalformedPOSTRequest, "the request body is not valid multipart/form-data")
+        })?;
         let bucket = bucket_of(parts, &self.config.domains).unwrap_or_default();
         let signer = match fields.get("policy") {
             Some(policy) => Some(self.signer(&fields, policy, &bucket).await?),
             None => None,
         };
         let key = fields.get("key").filter(|key| !key.is_empty());
-        let key = key.ok_or_else(|| s3_error!(InvalidArgument, "which key?"))?;
+        let key =
+            key.ok_or_else(|| s3_error!(InvalidArgument, "the form field 'key' is required"))?;
         let headers = headers(&fields, &parts.headers)?;
         let mut extensions = http::Extensions::new();
         if let Some(peer) = parts.extensions.get::<Peer>() {
@@ -121,7 +127,12 @@ async fn gather(
         while room.len() << 20 < length {
             match tokio::time::timeout(patience, forms.clone().acquire_owned()).await {
                 Ok(Ok(mib)) => room.push(mib),
-                _ => return Err(s3_error!(SlowDown, "too many forms are on their way; try again")),
+                _ => {
+                    return Err(s3_error!(
+                        SlowDown,
+                        "too many concurrent form uploads; retry later"
+                    ));
+                }
             }
         }
         all.extend_from_slice(&bytes);
@@ -130,7 +141,7 @@ async fn gather(
 }
 
 fn too_large() -> S3Error {
-    s3_error!(EntityTooLarge, "a form has at most 64 MiB")
+    s3_error!(EntityTooLarge, "the form exceeds 64 MiB: use PUT or a multipart upload")
 }
 
 /// The fields that are headers elsewhere: conditions of policies and ACLs see them there.
@@ -141,8 +152,9 @@ fn headers(fields: &Fields, sent: &HeaderMap) -> S3Result<HeaderMap> {
     }
     let mut add = |name: &str, value: &str| -> S3Result<()> {
         let header = HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok());
-        let (name, value) =
-            header.ok_or_else(|| s3_error!(InvalidArgument, "field '{name}' is no header"))?;
+        let (name, value) = header.ok_or_else(|| {
+            s3_error!(InvalidArgument, "form field '{name}' is not valid as an HTTP header")
+        })?;
         headers.insert(name, value);
         Ok(())
     };
@@ -159,7 +171,8 @@ fn headers(fields: &Fields, sent: &HeaderMap) -> S3Result<HeaderMap> {
     }
     if let Some(tagging) = fields.get("tagging") {
         let tagging = Tagging::deserialize(&mut Deserializer::new(tagging.as_bytes()));
-        let tagging = tagging.map_err(|_| s3_error!(MalformedXML, "the tags are no XML"))?;
+        let tagging = tagging
+            .map_err(|_| s3_error!(MalformedXML, "form field 'tagging' is not valid XML"))?;
         let pair = |tag: Tag| {
             let (key, value) = (tag.key.unwrap_or_default(), tag.value.unwrap_or_default());
             format!("{}={}", escape(&key), escape(&value))
@@ -179,7 +192,9 @@ fn input(
     let text = |name: &str| fields.get(name).map(String::from);
     let time = |name: &str, format| {
         let parsed = fields.get(name).map(|text| Timestamp::parse(format, text));
-        parsed.transpose().map_err(|_| s3_error!(InvalidArgument, "{name} is no date"))
+        parsed
+            .transpose()
+            .map_err(|_| s3_error!(InvalidArgument, "form field '{name}' is not a valid date"))
     };
     let own = |(name, value): &(String, String)| {
         Some((name.strip_prefix("x-amz-meta-")?.to_string(), value.clone()))
@@ -213,7 +228,7 @@ fn input(
     input.set_object_lock_retain_until_date(until);
     let hold = text("x-amz-object-lock-legal-hold").map(ObjectLockLegalHoldStatus::from);
     input.set_object_lock_legal_hold_status(hold);
-    input.build().map_err(|_| s3_error!(MalformedPOSTRequest, "a field is missing"))
+    input.build().map_err(|_| s3_error!(MalformedPOSTRequest, "a required form field is missing"))
 }
 
 /// The page that the form names, or the status.
@@ -242,7 +257,12 @@ fn answer(fields: &Fields, bucket: &str, key: &str, etag: &str) -> S3Result<Resp
     };
     for (name, value) in [(LOCATION, &location), (ETAG, &etag)] {
         let value = HeaderValue::from_str(value);
-        let value = value.map_err(|_| s3_error!(InvalidArgument, "{name} cannot be told"))?;
+        let value = value.map_err(|_| {
+            s3_error!(
+                InvalidArgument,
+                "the response header {name} would contain invalid characters"
+            )
+        })?;
         response.headers_mut().insert(name, value);
     }
     Ok(response)

@@ -63,7 +63,7 @@ impl Inner {
         let room = self.bodies.clone().acquire_many_owned(mib);
         match tokio::time::timeout(self.config.patience, room).await {
             Ok(Ok(room)) => Ok(room),
-            _ => Err(s3_error!(SlowDown, "too many bodies are on their way; try again")),
+            _ => Err(s3_error!(SlowDown, "too many concurrent transfers; retry later")),
         }
     }
 }

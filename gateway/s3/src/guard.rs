@@ -23,7 +23,7 @@ pub fn admit(parts: &Parts, body: Incoming, config: &Config) -> S3Result<(Guarde
     let bytes =
         |(name, value): (&http::HeaderName, &http::HeaderValue)| name.as_str().len() + value.len();
     if parts.headers.iter().map(bytes).sum::<usize>() > HEADERS_BYTES_MAX {
-        return Err(s3_error!(InvalidRequest, "the headers have more than 16 KiB"));
+        return Err(s3_error!(InvalidRequest, "the request headers exceed 16 KiB"));
     }
     signature::check(parts, config.old_signatures)?;
     let hash = parts.headers.get("x-amz-content-sha256").map_or(&b""[..], |hash| hash.as_bytes());

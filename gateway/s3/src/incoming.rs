@@ -39,9 +39,14 @@ impl Incoming {
         trailers: Option<TrailingHeaders>,
     ) -> S3Result<Incoming> {
         let length = length.and_then(|length| u64::try_from(length).ok());
-        let length = length.ok_or_else(|| s3_error!(MissingContentLength, "how long is it?"))?;
+        let length = length.ok_or_else(|| {
+            s3_error!(MissingContentLength, "the Content-Length header is required")
+        })?;
         if length > BODY_BYTES_MAX {
-            return Err(s3_error!(EntityTooLarge, "one request brings at most 5 GiB"));
+            return Err(s3_error!(
+                EntityTooLarge,
+                "the request body exceeds 5 GiB: use a multipart upload"
+            ));
         }
         let attempt = headers.get("amz-sdk-request").and_then(|value| value.to_str().ok());
         let is_repeated =
@@ -63,7 +68,10 @@ pub async fn receive(
     let mut digests = incoming.expected.start(incoming.kept);
     let finish = |digests: Digests, taken: u64| {
         if taken != length {
-            return Err(s3_error!(IncompleteBody, "{taken} bytes came, {length} were announced"));
+            return Err(s3_error!(
+                IncompleteBody,
+                "the request body has {taken} bytes, but its declared length is {length}"
+            ));
         }
         let trailers = incoming.trailers.as_ref().and_then(TrailingHeaders::take);
         digests.finish(&trailers.unwrap_or_default())

@@ -55,7 +55,12 @@ pub fn retention(mode: &str, until: &Timestamp, now_ms: u64) -> S3Result<Lock> {
     let retention = match mode {
         ObjectLockRetentionMode::GOVERNANCE => Retention::Governance,
         ObjectLockRetentionMode::COMPLIANCE => Retention::Compliance,
-        other => return Err(s3_error!(MalformedXML, "there is no retention '{other}'")),
+        other => {
+            return Err(s3_error!(
+                MalformedXML,
+                "invalid retention mode '{other}': use GOVERNANCE or COMPLIANCE"
+            ));
+        }
     };
     let until_ms = to_ms(until);
     if until_ms <= now_ms {
@@ -69,7 +74,7 @@ pub fn hold(status: &str) -> S3Result<bool> {
     match status {
         "ON" => Ok(true),
         "OFF" => Ok(false),
-        other => Err(s3_error!(MalformedXML, "a legal hold is ON or OFF, not '{other}'")),
+        other => Err(s3_error!(MalformedXML, "invalid legal hold status '{other}': use ON or OFF")),
     }
 }
 
@@ -93,7 +98,12 @@ impl Asked {
         let mut lock = match (&self.mode, &self.until) {
             (Some(mode), Some(until)) => retention(mode, until, now_ms)?,
             (None, None) => standard(record, now_ms).unwrap_or_default(),
-            _ => return Err(s3_error!(InvalidArgument, "a lock has a mode and a date")),
+            _ => {
+                return Err(s3_error!(
+                    InvalidArgument,
+                    "the object lock mode and retain-until date must be given together"
+                ));
+            }
         };
         if let Some(status) = &self.hold {
             lock.hold = hold(status)?;
@@ -117,10 +127,11 @@ fn standard(record: &BucketRecord, now_ms: u64) -> Option<Lock> {
 pub fn check(configuration: &ObjectLockConfiguration) -> S3Result<()> {
     let enabled = configuration.object_lock_enabled.as_ref().map(|enabled| enabled.as_str());
     if enabled != Some(ObjectLockEnabled::ENABLED) {
-        return Err(s3_error!(MalformedXML, "object lock is Enabled"));
+        return Err(s3_error!(MalformedXML, "ObjectLockEnabled must be Enabled"));
     }
     let Some(rule) = &configuration.rule else { return Ok(()) };
-    let malformed = || s3_error!(MalformedXML, "a default has a mode, and days or years");
+    let malformed =
+        || s3_error!(MalformedXML, "DefaultRetention requires a Mode, and either Days or Years");
     let default = rule.default_retention.as_ref().ok_or_else(malformed)?;
     let mode = default.mode.as_ref().ok_or_else(malformed)?.as_str();
     if ![ObjectLockRetentionMode::GOVERNANCE, ObjectLockRetentionMode::COMPLIANCE].contains(&mode) {
@@ -132,7 +143,7 @@ pub fn check(configuration: &ObjectLockConfiguration) -> S3Result<()> {
         _ => return Err(malformed()),
     };
     if !(1..=DAYS_MAX).contains(&days) {
-        let text = "the default is at least a day, and at most a century".into();
+        let text = "the default retention period must be from 1 day to 100 years".into();
         return Err(crate::error::custom("InvalidRetentionPeriod", 400, text));
     }
     Ok(())

@@ -76,11 +76,11 @@ impl Policy {
     /// Reads a policy, or says what is wrong with it.
     pub fn parse(text: &str) -> Parsed<Policy> {
         let value: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
-        let object = value.as_object().ok_or("a policy is a JSON object")?;
+        let object = value.as_object().ok_or("the policy must be a JSON object")?;
         known(object, &["Version", "Id", "Statement"])?;
         let version = object.get("Version").map_or(Some("2008-10-17"), Value::as_str);
         if !matches!(version, Some("2008-10-17" | "2012-10-17")) {
-            return Err("the version is 2012-10-17".into());
+            return Err("Version must be 2012-10-17 or 2008-10-17".into());
         }
         let statements = match object.get("Statement") {
             Some(Value::Array(all)) => all.iter().map(statement).collect::<Parsed<Vec<_>>>()?,
@@ -88,7 +88,7 @@ impl Policy {
             None => Vec::new(),
         };
         if statements.is_empty() {
-            return Err("there is no statement".into());
+            return Err("the policy has no Statement".into());
         }
         Ok(Policy { statements, steps: Steps::default() })
     }
@@ -119,7 +119,7 @@ impl Policy {
 
 fn known(object: &Map<String, Value>, names: &[&str]) -> Parsed<()> {
     match object.keys().find(|name| !names.contains(&name.as_str())) {
-        Some(name) => Err(format!("'{name}' is not known here")),
+        Some(name) => Err(format!("the policy element '{name}' is not supported")),
         None => Ok(()),
     }
 }
@@ -129,7 +129,7 @@ fn strings(value: &Value) -> Parsed<Vec<String>> {
     let one = |value: &Value| match value {
         Value::String(text) => Ok(text.clone()),
         Value::Number(_) | Value::Bool(_) => Ok(value.to_string()),
-        _ => Err(format!("{value} is no text")),
+        _ => Err(format!("the policy value {value} is not a string")),
     };
     match value {
         Value::Array(all) => all.iter().map(one).collect(),
@@ -138,16 +138,16 @@ fn strings(value: &Value) -> Parsed<Vec<String>> {
 }
 
 fn statement(value: &Value) -> Parsed<Statement> {
-    let object = value.as_object().ok_or("a statement is a JSON object")?;
+    let object = value.as_object().ok_or("each Statement must be a JSON object")?;
     if object.contains_key("NotPrincipal") {
-        return Err("NotPrincipal is not taken: name those who are meant".into());
+        return Err("NotPrincipal is not supported: use Principal".into());
     }
     let names = ["Sid", "Effect", "Principal", "Action", "NotAction", "Resource", "NotResource"];
     known(object, &[&names[..], &["Condition"]].concat())?;
     let allows = match object.get("Effect").and_then(Value::as_str) {
         Some("Allow") => true,
         Some("Deny") => false,
-        _ => return Err("the effect is Allow or Deny".into()),
+        _ => return Err("Effect must be Allow or Deny".into()),
     };
     let conditions = match object.get("Condition") {
         None => Vec::new(),
@@ -157,12 +157,14 @@ fn statement(value: &Value) -> Parsed<Statement> {
     if conditions.iter().any(Condition::is_of_existing) {
         let steps = Steps::default();
         if let Some(blind) = BLIND.iter().find(|action| actions.has(action, None, &steps)) {
-            return Err(format!("s3:ExistingObjectTag is not known of {blind}"));
+            return Err(format!("s3:ExistingObjectTag cannot be used with {blind}"));
         }
     }
     Ok(Statement {
         allows,
-        principals: principals(object.get("Principal").ok_or("whose is this? (Principal)")?)?,
+        principals: principals(
+            object.get("Principal").ok_or("each Statement requires a Principal")?,
+        )?,
         actions,
         resources: matches(object, "Resource", "NotResource", resource)?,
         conditions,
@@ -177,10 +179,10 @@ fn principals(value: &Value) -> Parsed<Vec<Principal>> {
             let lists = object.values().map(strings).collect::<Parsed<Vec<_>>>()?;
             lists.concat()
         }
-        _ => return Err("a principal is \"*\", or {\"AWS\": ..}".into()),
+        _ => return Err("Principal must be \"*\" or {\"AWS\": ACCOUNTS}".into()),
     };
     match names.is_empty() {
-        true => Err("whose is this? (Principal)".into()),
+        true => Err("each Statement requires a Principal".into()),
         false => names.iter().map(|name| principal(name)).collect(),
     }
 }
@@ -196,7 +198,7 @@ fn principal(name: &str) -> Parsed<Principal> {
     };
     // A denial for somebody whom there cannot be here would do nothing.
     match user.is_empty() || user.contains([':', '/', '*', '?']) {
-        true => Err(format!("'{name}' is no account: NAME, or arn:aws:iam:::user/NAME")),
+        true => Err(format!("invalid principal '{name}': use NAME or arn:aws:iam:::user/NAME")),
         false => Ok(Principal::User(user.into())),
     }
 }
@@ -210,7 +212,7 @@ fn matches(
     let (value, negated) = match (object.get(name), object.get(other)) {
         (Some(value), None) => (value, false),
         (None, Some(value)) => (value, true),
-        _ => return Err(format!("a statement has {name} or {other}")),
+        _ => return Err(format!("each Statement requires exactly one of {name} and {other}")),
     };
     let patterns = strings(value)?.iter().map(|text| parse(text)).collect::<Parsed<Vec<_>>>()?;
     match patterns.is_empty() {
@@ -222,22 +224,24 @@ fn matches(
 fn action(text: &str) -> Parsed<Pattern> {
     match text.get(..3).is_some_and(|service| service.eq_ignore_ascii_case("s3:")) || text == "*" {
         true if !text.contains('$') => Pattern::parse(&text.to_ascii_lowercase()),
-        _ => Err(format!("'{text}' is no action of S3")),
+        _ => Err(format!("'{text}' is not an S3 action")),
     }
 }
 
 fn resource(text: &str) -> Parsed<Pattern> {
     match text.starts_with("arn:aws:s3:::") || text == "*" {
         true => Pattern::parse(text),
-        false => Err(format!("'{text}' is no resource of S3: arn:aws:s3:::BUCKET/KEY")),
+        false => Err(format!("invalid resource '{text}': use arn:aws:s3:::BUCKET/KEY")),
     }
 }
 
 /// `{OPERATOR: {KEY: VALUES}}`
 fn conditions(value: &Value) -> Parsed<Vec<Condition>> {
     let mut all = Vec::new();
-    for (operator, tests) in value.as_object().ok_or("a condition is a JSON object")? {
-        let tests = tests.as_object().ok_or_else(|| format!("{operator} of what?"))?;
+    for (operator, tests) in value.as_object().ok_or("Condition must be a JSON object")? {
+        let tests = tests
+            .as_object()
+            .ok_or_else(|| format!("the value of {operator} must be a JSON object"))?;
         for (key, values) in tests {
             all.push(Condition::parse(operator, key, &strings(values)?)?);
         }

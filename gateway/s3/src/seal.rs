@@ -19,9 +19,9 @@ const KEY_BYTES: usize = 32;
 pub enum SealError {
     #[error(transparent)]
     Cluster(#[from] nacre_client::OpError),
-    #[error("no random numbers from the system")]
+    #[error("the system's random number generator failed")]
     Random,
-    #[error("object '{OBJECT}' holds no key: secrets of access keys cannot be read")]
+    #[error("cannot decrypt secret keys: object '{OBJECT}' contains no valid encryption key")]
     Damaged,
 }
 

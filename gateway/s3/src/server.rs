@@ -74,7 +74,9 @@ impl Server {
         if !config.domains.is_empty() {
             match MultiDomain::new(&config.domains) {
                 Ok(domains) => builder.set_host(domains),
-                Err(error) => tracing::error!("buckets have no names of their own: {error}"),
+                Err(error) => tracing::error!(
+                    "invalid --domain, virtual-hosted-style requests are disabled: {error}"
+                ),
             }
         }
         let connections = Arc::new(Semaphore::new(config.connections_max));
@@ -100,7 +102,7 @@ impl Server {
         let all = u32::try_from(self.shared.config.connections_max).unwrap_or(u32::MAX);
         let ended = self.shared.connections.acquire_many(all);
         if tokio::time::timeout(STOP_TIMEOUT, ended).await.is_err() {
-            tracing::warn!("some requests did not end within {STOP_TIMEOUT:?}");
+            tracing::warn!("some requests did not complete within {STOP_TIMEOUT:?} of shutdown");
         }
     }
 }

@@ -31,7 +31,7 @@ pub fn write(document: &impl Serialize) -> S3Result<String> {
     let mut bytes = Vec::new();
     let written = document.serialize(&mut Serializer::new(&mut bytes));
     let text = written.ok().and_then(|()| String::from_utf8(bytes).ok());
-    text.ok_or_else(|| s3_error!(MalformedXML, "the document cannot be kept"))
+    text.ok_or_else(|| s3_error!(MalformedXML, "cannot serialize the configuration as XML"))
 }
 
 /// What the public is kept from. A document that cannot be read closes all doors.

@@ -31,21 +31,28 @@ fn parse(encoded: &str) -> S3Result<PostPolicy> {
     let time = json.as_ref().and_then(|json| json.get("expiration")?.as_str());
     match time.is_some_and(|time| time.contains('T') && time.ends_with('Z')) {
         true => Ok(policy),
-        false => Err(s3_error!(InvalidPolicyDocument, "the expiration is no time")),
+        false => Err(s3_error!(
+            InvalidPolicyDocument,
+            "the POST policy's expiration is not a valid timestamp"
+        )),
     }
 }
 
 impl Inner {
     /// The account that has signed a form's policy, if the form is what the policy says.
     pub async fn signer(&self, fields: &Fields, policy: &str, bucket: &str) -> S3Result<String> {
-        let missing = || s3_error!(InvalidArgument, "a policy has to be signed");
+        let missing =
+            || s3_error!(InvalidArgument, "a POST policy requires a signature and its credential");
         let wrong = || s3_error!(SignatureDoesNotMatch, "the form's signature does not match");
         let access_key = match (fields.get("x-amz-signature"), fields.get("signature")) {
             (Some(signature), _) => {
                 let credential = fields.get("x-amz-credential").ok_or_else(missing)?;
                 let scope: Vec<&str> = credential.split('/').collect();
                 let [access_key, date, region, "s3", "aws4_request"] = scope[..] else {
-                    return Err(s3_error!(InvalidArgument, "the credential has another form"));
+                    return Err(s3_error!(
+                        InvalidArgument,
+                        "x-amz-credential must be KEY/DATE/REGION/s3/aws4_request"
+                    ));
                 };
                 let key = format!("AWS4{}", self.secret(access_key).await?.expose());
                 let steps = [region, "s3", "aws4_request"];
@@ -96,7 +103,7 @@ fn check(conditions: &[PostPolicyCondition], fields: &Fields, bucket: &str) -> S
         PostPolicyCondition::ContentLengthRange { .. } => false,
     });
     if !names_bucket {
-        return Err(denied("it names no bucket"));
+        return Err(denied("the policy has no bucket condition"));
     }
     for condition in conditions {
         let holds = match condition {
@@ -105,10 +112,16 @@ fn check(conditions: &[PostPolicyCondition], fields: &Fields, bucket: &str) -> S
             PostPolicyCondition::ContentLengthRange { min, max } => {
                 let length = fields.file.len() as u64;
                 if length < *min {
-                    return Err(s3_error!(EntityTooSmall, "the file has less than {min} bytes"));
+                    return Err(s3_error!(
+                        EntityTooSmall,
+                        "the file is smaller than the policy's minimum of {min} bytes"
+                    ));
                 }
                 if length > *max {
-                    return Err(s3_error!(EntityTooLarge, "the file has more than {max} bytes"));
+                    return Err(s3_error!(
+                        EntityTooLarge,
+                        "the file is larger than the policy's maximum of {max} bytes"
+                    ));
                 }
                 true
             }
@@ -130,7 +143,7 @@ fn check(conditions: &[PostPolicyCondition], fields: &Fields, bucket: &str) -> S
             PostPolicyCondition::ContentLengthRange { .. } => false,
         });
         if name == "bucket" && said != bucket {
-            return Err(denied("the form is for another bucket"));
+            return Err(denied("the form's bucket field does not match the request's bucket"));
         }
         if !has_condition && !is_free(name) {
             return Err(denied(&format!("Extra input fields: {name}")));

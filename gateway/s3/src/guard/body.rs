@@ -14,7 +14,7 @@ use tokio::time::{Instant, Sleep, sleep};
 /// Why a body ended before its end.
 #[derive(Debug, thiserror::Error)]
 pub enum BodyError {
-    #[error("no byte came for {0:?}")]
+    #[error("no data was received for {0:?}")]
     Idle(Duration),
     #[error("a chunk is malformed: {0}")]
     Chunk(&'static str),

@@ -48,12 +48,12 @@ impl Chunks {
                     let part = bytes.split_to(end.map_or(bytes.len(), |end| end + 1));
                     head.extend_from_slice(&part);
                     if head.len() > HEAD_BYTES_MAX {
-                        return Err(BodyError::Chunk("its head is too long"));
+                        return Err(BodyError::Chunk("its header is too long"));
                     }
                     if end.is_some() {
-                        let size = size(head).ok_or(BodyError::Chunk("its size is none"))?;
+                        let size = size(head).ok_or(BodyError::Chunk("its size is invalid"))?;
                         if self.is_signed && size > SIGNED_BYTES_MAX {
-                            return Err(BodyError::Chunk("more than 16 MiB"));
+                            return Err(BodyError::Chunk("it exceeds 16 MiB"));
                         }
                         if size == 0 && !self.is_signed {
                             out.push_back(Bytes::from_static(b"0\r\n"));
@@ -77,7 +77,7 @@ impl Chunks {
                 At::End(left) => {
                     let expected = if *left == 2 { b'\r' } else { b'\n' };
                     if bytes.split_to(1)[0] != expected {
-                        return Err(BodyError::Chunk("it is longer than its size says"));
+                        return Err(BodyError::Chunk("it is longer than its declared size"));
                     }
                     *left -= 1;
                     if *left == 0 {

@@ -29,7 +29,7 @@ const NOT_IN_OLD: [&str; 11] = [
 
 /// The error for a signature of version 2, where `Config::old_signatures` is off.
 pub fn too_old() -> S3Error {
-    s3_error!(AccessDenied, "signatures of version 2 are not taken: use version 4")
+    s3_error!(AccessDenied, "Signature Version 2 is disabled on this gateway: use version 4")
 }
 
 /// The pairs of a query, read as s3s reads them.
@@ -84,11 +84,11 @@ pub fn check(parts: &Parts, old: bool) -> S3Result<()> {
         }
         None if presigned => {
             if let Some(name) = twice(&query, |name| name.starts_with("X-Amz-")) {
-                return Err(s3_error!(InvalidArgument, "{name} is there twice"));
+                return Err(s3_error!(InvalidArgument, "duplicate query parameter {name}"));
             }
             let expires = value("X-Amz-Expires").and_then(|text| text.parse::<u64>().ok());
             if !expires.is_some_and(|seconds| (1..=EXPIRES_S_MAX).contains(&seconds)) {
-                let text = "X-Amz-Expires is a number of seconds, at most a week";
+                let text = "X-Amz-Expires must be from 1 to 604800 seconds (one week)";
                 return Err(s3_error!(AccessDenied, "{text}"));
             }
             value("X-Amz-SignedHeaders").unwrap_or_default()
@@ -110,10 +110,10 @@ fn twice(query: &[(String, String)], counts: impl Fn(&str) -> bool) -> Option<&s
 /// old a request is.
 fn check_old(parts: &Parts, query: &[(String, String)], presigned: bool) -> S3Result<()> {
     if let Some(name) = twice(query, |_| true) {
-        return Err(s3_error!(InvalidArgument, "{name} is there twice"));
+        return Err(s3_error!(InvalidArgument, "duplicate query parameter {name}"));
     }
     if let Some((name, _)) = query.iter().find(|(name, _)| NOT_IN_OLD.contains(&&**name)) {
-        let text = format!("signatures of version 2 do not cover {name}: use version 4");
+        let text = format!("Signature Version 2 does not cover {name}: use version 4");
         return Err(s3_error!(AccessDenied, "{text}"));
     }
     if presigned {
@@ -125,12 +125,16 @@ fn check_old(parts: &Parts, query: &[(String, String)], presigned: bool) -> S3Re
         [date] => date.to_str().ok().and_then(|text| OffsetDateTime::parse(text, &Rfc2822).ok()),
         _ => None,
     };
-    let date =
-        date.ok_or_else(|| s3_error!(AccessDenied, "a signed request has one valid date"))?;
+    let date = date.ok_or_else(|| {
+        s3_error!(
+            AccessDenied,
+            "a signed request requires exactly one valid Date or x-amz-date header"
+        )
+    })?;
     if (OffsetDateTime::now_utc() - date).abs() > SKEW_MAX {
         return Err(s3_error!(
             RequestTimeTooSkewed,
-            "the request is not of this quarter of an hour"
+            "the request time differs from the gateway's by more than 15 minutes"
         ));
     }
     Ok(())
@@ -148,11 +152,11 @@ fn covers(parts: &Parts, signed: &[&str]) -> S3Result<()> {
     for name in signed {
         match parts.headers.get_all(*name).iter().count() {
             1 => {}
-            0 => return Err(s3_error!(InvalidRequest, "header '{name}' is signed, and not there")),
+            0 => return Err(s3_error!(InvalidRequest, "signed header '{name}' is missing")),
             _ => {
                 return Err(s3_error!(
                     InvalidRequest,
-                    "header '{name}' is signed, and there twice"
+                    "signed header '{name}' occurs more than once"
                 ));
             }
         }

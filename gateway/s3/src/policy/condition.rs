@@ -85,7 +85,8 @@ pub struct Condition {
 use Ordering::{Equal, Greater, Less};
 
 fn number(text: &str, orderings: &[Ordering]) -> Result<Wanted, String> {
-    let number = text.parse().map_err(|_| format!("'{text}' is no number"))?;
+    let number =
+        text.parse().map_err(|_| format!("the condition value '{text}' is not a number"))?;
     Ok(Wanted::Number(number, orderings.to_vec()))
 }
 
@@ -97,14 +98,16 @@ fn time(text: &str) -> Option<OffsetDateTime> {
 }
 
 fn date(text: &str, orderings: &[Ordering]) -> Result<Wanted, String> {
-    let time = time(text).ok_or_else(|| format!("'{text}' is no date"))?;
+    let time = time(text).ok_or_else(|| format!("the condition value '{text}' is not a date"))?;
     Ok(Wanted::Time(time, orderings.to_vec()))
 }
 
 fn network(text: &str) -> Result<Wanted, String> {
     let (address, bits) = text.split_once('/').unwrap_or((text, "128"));
     let parsed = address.parse::<IpAddr>().ok().zip(bits.parse::<u32>().ok());
-    let (address, bits) = parsed.ok_or_else(|| format!("'{text}' is no network"))?;
+    let (address, bits) = parsed.ok_or_else(|| {
+        format!("the condition value '{text}' is not an IP address or CIDR range")
+    })?;
     Ok(Wanted::Network(address, bits.min(if address.is_ipv4() { 32 } else { 128 })))
 }
 
@@ -125,13 +128,13 @@ impl Condition {
     /// operator or value is not understood.
     pub fn parse(operator: &str, key: &str, values: &[String]) -> Result<Condition, String> {
         if !is_known(key) {
-            return Err(format!("the condition key '{key}' is not known here"));
+            return Err(format!("the condition key '{key}' is not supported"));
         }
         let (of, base) = match operator.split_once(':') {
             None => (Of::One, operator),
             Some(("ForAllValues", base)) => (Of::All, base),
             Some(("ForAnyValue", base)) => (Of::Any, base),
-            Some(_) => return Err(format!("the operator '{operator}' is not known here")),
+            Some(_) => return Err(format!("unsupported condition operator '{operator}'")),
         };
         let (base, if_exists) = match base.strip_suffix("IfExists") {
             Some(base) => (base, true),
@@ -156,7 +159,7 @@ impl Condition {
             "DateGreaterThan" => date(text, &[Greater]),
             "DateGreaterThanEquals" => date(text, &[Greater, Equal]),
             "IpAddress" | "NotIpAddress" => network(text),
-            _ => Err(format!("the operator '{operator}' is not known here")),
+            _ => Err(format!("unsupported condition operator '{operator}'")),
         };
         let wanted = match (base, values) {
             ("Null", [value]) if value == "true" || value == "false" => {

@@ -53,7 +53,7 @@ impl Pattern {
                 pieces.push(match name {
                     "*" | "?" | "$" => Piece::Text(name.chars().next().unwrap_or('$')),
                     name if name.eq_ignore_ascii_case("aws:username") => Piece::User,
-                    name => return Err(format!("the variable '{name}' is not taken here")),
+                    name => return Err(format!("the policy variable '{name}' is not supported")),
                 });
                 rest = after;
                 continue;

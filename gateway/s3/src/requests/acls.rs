@@ -52,7 +52,10 @@ pub async fn put_bucket_acl(
 }
 
 fn nothing() -> s3s::S3Error {
-    s3_error!(MissingSecurityHeader, "which ACL?")
+    s3_error!(
+        MissingSecurityHeader,
+        "the request needs an ACL: a canned ACL, grant headers or a body"
+    )
 }
 
 /// Answers `GetObjectAcl`. Under `BucketOwnerEnforced` it shows the bucket's owner alone, whatever

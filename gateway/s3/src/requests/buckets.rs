@@ -32,7 +32,7 @@ pub async fn create_bucket(
         first.set(OWNERSHIP, Some(settings::write(&controls)?));
     }
     if acl_contradicts_ownership(&first) {
-        let text = "with BucketOwnerEnforced, no ACL lets others in";
+        let text = "with BucketOwnerEnforced, the bucket's ACL cannot grant access to others";
         return Err(s3_error!(InvalidBucketAclWithObjectOwnership, "{text}"));
     }
     if input.object_lock_enabled_for_bucket == Some(true) {
@@ -49,7 +49,10 @@ pub async fn create_bucket(
             let there = gateway.store.bucket(&input.bucket).await.map_err(to_s3)?.record;
             let acls = [&first, &there].map(|record| or_private(record.acl.clone(), user));
             if acls[0] != acls[1] || first.setting(OBJECT_LOCK) != there.setting(OBJECT_LOCK) {
-                return Err(s3_error!(BucketAlreadyExists, "you have one with other settings"));
+                return Err(s3_error!(
+                    BucketAlreadyExists,
+                    "you already own this bucket, with a different ACL or object lock setting"
+                ));
             }
         }
         result => drop(result.map_err(to_s3)?),
@@ -156,14 +159,19 @@ pub async fn put_bucket_versioning(
     let versioning = match status {
         Some(BucketVersioningStatus::ENABLED) => Versioning::Enabled,
         Some(BucketVersioningStatus::SUSPENDED) => Versioning::Suspended,
-        _ => return Err(s3_error!(MalformedXML, "the status is Enabled or Suspended")),
+        _ => {
+            return Err(s3_error!(
+                MalformedXML,
+                "the versioning Status must be Enabled or Suspended"
+            ));
+        }
     };
     let edit = |record: &mut BucketRecord| {
         record.versioning = versioning as i32;
         versioning == Versioning::Enabled || record.setting(OBJECT_LOCK).is_none()
     };
     if !bucket.change(edit).await.map_err(to_s3)? {
-        let text = "versioning cannot be suspended where there are object locks";
+        let text = "versioning cannot be suspended on a bucket with object lock enabled";
         return Err(s3_error!(InvalidBucketState, "{text}"));
     }
     Ok(S3Response::new(PutBucketVersioningOutput::default()))

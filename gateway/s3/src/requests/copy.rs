@@ -38,7 +38,7 @@ impl Source<'_> {
         condition: Condition,
     ) -> S3Result<Source<'a>> {
         let CopySource::Bucket { bucket, key: name, version_id } = source else {
-            return Err(s3_error!(NotImplemented, "access points: not there yet"));
+            return Err(s3_error!(NotImplemented, "access points are not supported"));
         };
         let bucket = gateway.unasked(bucket, expected).await?;
         let key = key(name)?;
@@ -53,7 +53,7 @@ impl Source<'_> {
     async fn find(&self) -> S3Result<Got> {
         match find(self.asker, &self.bucket, Action::GetObject, self.get.clone()).await {
             Err(error) if *error.code() == s3s::S3ErrorCode::NotModified => {
-                Err(s3_error!(PreconditionFailed, "a condition on the source does not hold"))
+                Err(s3_error!(PreconditionFailed, "a precondition on the copy source failed"))
             }
             result => result,
         }
@@ -80,7 +80,7 @@ macro_rules! source_condition {
 
 /// A condition on what the copy replaces: s3s leaves it in the headers.
 fn asked_of_target(headers: &HeaderMap, name: &str) -> S3Result<Option<ETagCondition>> {
-    let wrong = |_| s3_error!(InvalidArgument, "{name} has one ETag, or *");
+    let wrong = |_| s3_error!(InvalidArgument, "{name} must be a single ETag or *");
     let value = headers.get(name).map(|value| ETagCondition::parse_http_header(value.as_bytes()));
     value.transpose().map_err(wrong)
 }
@@ -149,7 +149,7 @@ pub async fn copy_object(
             ..CopyObjectOutput::default()
         }));
     }
-    Err(s3_error!(SlowDown, "the source changes too fast"))
+    Err(s3_error!(SlowDown, "the source object kept changing during the copy; retry later"))
 }
 
 /// Answers `UploadPartCopy`: reads the source, or a range of it, through this gateway and writes it
@@ -173,14 +173,22 @@ pub async fn upload_part_copy(
         Some(text) => match Range::parse(text) {
             Ok(Range::Int { first, last: Some(last) }) if last < size => first..last + 1,
             Ok(Range::Int { last: Some(_), .. }) => {
-                return Err(s3_error!(InvalidRange, "the source has {size} bytes, not {text}"));
+                return Err(s3_error!(
+                    InvalidRange,
+                    "the range {text} exceeds the source object's {size} bytes"
+                ));
             }
-            _ => return Err(s3_error!(InvalidArgument, "a range is bytes=FIRST-LAST")),
+            _ => {
+                return Err(s3_error!(
+                    InvalidArgument,
+                    "x-amz-copy-source-range must be bytes=FIRST-LAST"
+                ));
+            }
         },
     };
     let length = range.end - range.start;
     if length > BODY_BYTES_MAX {
-        return Err(s3_error!(InvalidRequest, "a part has at most 5 GiB: copy a range"));
+        return Err(s3_error!(InvalidRequest, "the part would exceed 5 GiB: copy a smaller range"));
     }
     let incoming = Incoming {
         length,

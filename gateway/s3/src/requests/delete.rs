@@ -67,9 +67,11 @@ pub async fn delete_object(
     let deleted = bucket.delete_one(target, delete).await.map_err(to_s3)?;
     match deleted.outcome {
         Deletion::ConditionFailed => {
-            return Err(s3_error!(PreconditionFailed, "a condition of the request does not hold"));
+            return Err(s3_error!(PreconditionFailed, "a precondition of the request failed"));
         }
-        Deletion::Locked => return Err(s3_error!(AccessDenied, "the version is locked")),
+        Deletion::Locked => {
+            return Err(s3_error!(AccessDenied, "the object version is protected by object lock"));
+        }
         _ => {}
     }
     let (delete_marker, version_id) = told(deleted, version, bucket.record.versioning);
@@ -87,7 +89,11 @@ pub async fn delete_objects(
     let bucket = gateway.unasked(&input.bucket, &input.expected_bucket_owner).await?;
     let objects = &input.delete.objects;
     if objects.is_empty() || objects.len() > KEYS_MAX {
-        return Err(s3_error!(MalformedXML, "{} keys, at most {KEYS_MAX}", objects.len()));
+        return Err(s3_error!(
+            MalformedXML,
+            "the request lists {} keys, but must list 1 to {KEYS_MAX}",
+            objects.len()
+        ));
     }
     let target = |object: &ObjectIdentifier| {
         let condition = Condition {
@@ -127,13 +133,19 @@ pub async fn delete_objects(
     for (object, allowed) in objects.iter().zip(allowed) {
         let result = if allowed { results.next() } else { None };
         let Some(result) = result else {
-            errors.push(failed(object, "AccessDenied", "you may not delete that"));
+            errors.push(failed(
+                object,
+                "AccessDenied",
+                "permission to delete this object is denied",
+            ));
             continue;
         };
         let version = wanted(&object.version_id)?;
         let refused = match result.outcome {
-            Deletion::ConditionFailed => Some(("PreconditionFailed", "a condition does not hold")),
-            Deletion::Locked => Some(("AccessDenied", "the version is locked")),
+            Deletion::ConditionFailed => Some(("PreconditionFailed", "a precondition failed")),
+            Deletion::Locked => {
+                Some(("AccessDenied", "the object version is protected by object lock"))
+            }
             _ => None,
         };
         if let Some((code, message)) = refused {

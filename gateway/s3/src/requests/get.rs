@@ -70,7 +70,7 @@ pub async fn find_for(
         Err(error) if error.reason() == Some(Reason::NotFound) => {
             lists()?;
             if is_named {
-                return Err(s3_error!(NoSuchVersion, "there is no such version"));
+                return Err(s3_error!(NoSuchVersion, "the object version does not exist"));
             }
             let (mut error, mut headers) = (to_s3(error), HeaderMap::new());
             headers.insert("x-amz-delete-marker", HeaderValue::from_static("false"));
@@ -89,7 +89,7 @@ pub async fn find_for(
         }
         let mut error = match is_named {
             true => s3_error!(MethodNotAllowed, "this version is a delete marker"),
-            false => s3_error!(NoSuchKey, "there is no such key any more"),
+            false => s3_error!(NoSuchKey, "the key's current version is a delete marker"),
         };
         error.set_headers(headers);
         return Err(error);
@@ -131,11 +131,13 @@ async fn section(
     let object = &got.version.object;
     let (size, whole) = (object.size, object.checksum.clone());
     match (range, part) {
-        (Some(_), Some(_)) => Err(s3_error!(InvalidRequest, "a range, or a part: not both")),
+        (Some(_), Some(_)) => {
+            Err(s3_error!(InvalidRequest, "Range and partNumber cannot be combined"))
+        }
         (None, None) => Ok(Section { checksum: whole, ..Section::default() }),
         (Some(range), None) => {
             let range = range.check(size).map_err(|_| {
-                let text = format!("the object has {size} bytes");
+                let text = format!("the range is not satisfiable: the object has {size} bytes");
                 S3Error::with_message(S3ErrorCode::InvalidRange, text)
             })?;
             Ok(Section { range: Some(range), ..Section::default() })
@@ -147,7 +149,8 @@ async fn section(
             }
             let number = u32::try_from(number).unwrap_or(0);
             let at = parts.iter().position(|part| part.number == number);
-            let at = at.ok_or_else(|| s3_error!(InvalidPart, "there is no such part"))?;
+            let at = at
+                .ok_or_else(|| s3_error!(InvalidPart, "the object has no part with this number"))?;
             let start = parts[..at].iter().map(|part| part.size).sum();
             let range = Some(start..start + parts[at].size);
             let composite = whole.is_some_and(|whole| whole.composite);
@@ -356,7 +359,7 @@ impl Stream for Outgoing {
                 Poll::Ready(Some(Ok(bytes)))
             }
             Err(error) => {
-                tracing::error!("a download breaks off: {error}");
+                tracing::error!("a download was aborted: {error}");
                 Poll::Ready(Some(Err(Box::new(error))))
             }
         }

@@ -18,7 +18,9 @@ const KEYS_MAX: i32 = 1000;
 /// negative number is refused.
 pub fn most(asked: Option<i32>) -> S3Result<u32> {
     let asked = asked.unwrap_or(KEYS_MAX).min(KEYS_MAX);
-    u32::try_from(asked).map_err(|_| s3_error!(InvalidArgument, "at most {asked} items?"))
+    u32::try_from(asked).map_err(|_| {
+        s3_error!(InvalidArgument, "the maximum number of results must not be negative: {asked}")
+    })
 }
 
 fn bytes(text: &Option<String>) -> Bytes {

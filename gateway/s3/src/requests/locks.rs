@@ -22,7 +22,7 @@ pub async fn put_object_lock_configuration(
     let (expected, action) =
         (&input.expected_bucket_owner, Action::PutBucketObjectLockConfiguration);
     let bucket = gateway.bucket(&asker, &input.bucket, expected, action).await?;
-    let nothing = || s3_error!(MalformedXML, "which configuration?");
+    let nothing = || s3_error!(MalformedXML, "the request needs an ObjectLockConfiguration");
     let new = input.object_lock_configuration.ok_or_else(nothing)?;
     check(&new)?;
     let document = settings::write(&new)?;
@@ -94,7 +94,12 @@ pub async fn put_object_retention(
         Some(ObjectLockRetention { mode: Some(mode), retain_until_date: Some(until) }) => {
             retention(mode.as_str(), &until, asker.now_ms)?
         }
-        Some(_) => return Err(s3_error!(MalformedXML, "a retention has a mode and a date")),
+        Some(_) => {
+            return Err(s3_error!(
+                MalformedXML,
+                "Retention requires both Mode and RetainUntilDate"
+            ));
+        }
     };
     let amend = Amend {
         key: key(&input.key)?,
@@ -132,7 +137,8 @@ pub async fn put_object_legal_hold(
     let (input, asker) = gateway.open(request).await?;
     let (bucket, got) = version!(gateway, &asker, input, PutObjectLegalHold);
     let status = input.legal_hold.and_then(|hold| hold.status);
-    let status = status.ok_or_else(|| s3_error!(MalformedXML, "ON or OFF?"))?;
+    let status = status
+        .ok_or_else(|| s3_error!(MalformedXML, "LegalHold requires a Status of ON or OFF"))?;
     let (key, version) = (key(&input.key)?, Some(got.version.order));
     let hold = Some(hold(status.as_str())?);
     bucket.amend(Amend { key, version, hold, ..Amend::default() }).await.map_err(to_s3)?;

@@ -26,7 +26,7 @@ pub async fn post_object(
     _: &Inner,
     _: S3Request<PostObjectInput>,
 ) -> S3Result<S3Response<PostObjectOutput>> {
-    Err(s3_error!(MalformedPOSTRequest, "this is no form"))
+    Err(s3_error!(MalformedPOSTRequest, "the request body is not valid multipart/form-data"))
 }
 
 /// Judges and stores an object for a sender who is known already: what `PutObject` and forms share.
@@ -38,7 +38,7 @@ pub async fn put(
     let (expected, deed) = (&input.expected_bucket_owner, (Action::PutObject, &*input.key));
     let bucket = gateway.bucket(&asker, &input.bucket, expected, deed).await?;
     if input.write_offset_bytes.is_some() {
-        return Err(s3_error!(NotImplemented, "appending: not there yet"));
+        return Err(s3_error!(NotImplemented, "appending to an object is not supported"));
     }
     let (key, canned) = (key(&input.key)?, input.acl.take());
     let lock = asked_lock!(input).allowed(&asker, &bucket, &input.key)?;

@@ -36,7 +36,7 @@ async fn keep(bucket: &Bucket, name: &str, document: Option<String>) -> S3Result
     };
     match bucket.change(edit).await {
         Err(error) if error.reason() == Some(nacre_index::Reason::TooLarge) => {
-            Err(s3_error!(InvalidArgument, "the bucket's settings have more than 16 KiB in all"))
+            Err(s3_error!(InvalidArgument, "the bucket's configuration exceeds 16 KiB in total"))
         }
         result => result.map(drop).map_err(to_s3),
     }
@@ -73,7 +73,10 @@ pub async fn put_bucket_policy(
     let policy = policy.map_err(|why| s3_error!(MalformedPolicy, "{why}"))?;
     let blocked = settings::public_access(&bucket.record).block_public_policy == Some(true);
     if blocked && policy.is_public() {
-        return Err(s3_error!(AccessDenied, "this bucket takes no policy for all"));
+        return Err(s3_error!(
+            AccessDenied,
+            "the bucket's public access block forbids public policies"
+        ));
     }
     keep(&bucket, POLICY, Some(input.policy)).await?;
     Ok(S3Response::new(PutBucketPolicyOutput::default()))
@@ -126,7 +129,10 @@ pub async fn put_bucket_cors(
     let (input, asker) = gateway.open(request).await?;
     let rules = &input.cors_configuration.cors_rules;
     if rules.is_empty() || rules.len() > CORS_RULES_MAX {
-        return Err(s3_error!(MalformedXML, "one rule, or up to {CORS_RULES_MAX}"));
+        return Err(s3_error!(
+            MalformedXML,
+            "a CORS configuration must have 1 to {CORS_RULES_MAX} rules"
+        ));
     }
     for rule in rules {
         let known = ["GET", "PUT", "POST", "DELETE", "HEAD"];
@@ -136,7 +142,10 @@ pub async fn put_bucket_cors(
         }
         let patterns = rule.allowed_origins.iter().chain(rule.allowed_headers.iter().flatten());
         if patterns.into_iter().any(|pattern| pattern.matches('*').count() > 1) {
-            return Err(s3_error!(InvalidRequest, "an origin or header has one * at most"));
+            return Err(s3_error!(
+                InvalidRequest,
+                "an AllowedOrigin or AllowedHeader can contain at most one *"
+            ));
         }
     }
     let document = settings::write(&input.cors_configuration)?;
@@ -248,7 +257,7 @@ pub fn check_ownership(ownership: &ObjectOwnership) -> S3Result<()> {
         ObjectOwnership::BUCKET_OWNER_ENFORCED
         | ObjectOwnership::BUCKET_OWNER_PREFERRED
         | ObjectOwnership::OBJECT_WRITER => Ok(()),
-        other => Err(s3_error!(MalformedXML, "there is no ownership '{other}'")),
+        other => Err(s3_error!(MalformedXML, "unknown ObjectOwnership '{other}'")),
     }
 }
 
@@ -268,7 +277,7 @@ pub async fn put_bucket_ownership_controls(
     let (name, expected, action) = of!(input, PutBucketOwnershipControls);
     let bucket = gateway.bucket(&asker, name, expected, action).await?;
     let [rule] = &input.ownership_controls.rules[..] else {
-        return Err(s3_error!(MalformedXML, "there is one rule"));
+        return Err(s3_error!(MalformedXML, "OwnershipControls must have exactly one Rule"));
     };
     check_ownership(&rule.object_ownership)?;
     let document = settings::write(&input.ownership_controls)?;
@@ -279,7 +288,7 @@ pub async fn put_bucket_ownership_controls(
     match bucket.change(edit).await.map_err(to_s3)? {
         true => Ok(S3Response::new(PutBucketOwnershipControlsOutput::default())),
         false => {
-            let text = "the bucket's ACL lets others in: make it private first";
+            let text = "the bucket's ACL grants access to others: make it private first";
             Err(s3_error!(InvalidBucketAclWithObjectOwnership, "{text}"))
         }
     }

@@ -32,13 +32,13 @@ impl Open {
 }
 
 fn id_of(text: &str) -> S3Result<Bytes> {
-    unhex(text).ok_or_else(|| s3_error!(NoSuchUpload, "no upload has that id"))
+    unhex(text).ok_or_else(|| s3_error!(NoSuchUpload, "the multipart upload ID does not exist"))
 }
 
 /// An upload, and the number of a part of it.
 pub async fn upload_of(bucket: &Bucket, name: &str, id: &str, part: i32) -> S3Result<(Open, u32)> {
     if !(1..=PARTS_MAX).contains(&part) {
-        return Err(s3_error!(InvalidArgument, "parts are numbered from 1 to {PARTS_MAX}"));
+        return Err(s3_error!(InvalidArgument, "the part number must be from 1 to {PARTS_MAX}"));
     }
     let upload = bucket.upload(&key(name)?, &id_of(id)?).await.map_err(to_s3)?;
     Ok((Open { upload }, part.unsigned_abs()))
@@ -54,8 +54,9 @@ pub async fn create_multipart_upload(
     let (expected, deed) = (&input.expected_bucket_owner, (Action::PutObject, &*input.key));
     let bucket = gateway.bucket(&asker, &input.bucket, expected, deed).await?;
     let algorithm = match &input.checksum_algorithm {
-        Some(name) => Algorithm::parse(name.as_str())
-            .ok_or_else(|| s3_error!(InvalidRequest, "there is no checksum {}", name.as_str()))?,
+        Some(name) => Algorithm::parse(name.as_str()).ok_or_else(|| {
+            s3_error!(InvalidRequest, "unknown checksum algorithm {}", name.as_str())
+        })?,
         None => Algorithm::Crc64Nvme,
     };
     let composite = match input.checksum_type.as_ref().map(|kind| kind.as_str()) {
@@ -65,7 +66,10 @@ pub async fn create_multipart_upload(
     };
     if !composite && matches!(algorithm, Algorithm::Sha1 | Algorithm::Sha256) {
         let name = algorithm.name();
-        return Err(s3_error!(InvalidRequest, "{name} of parts cannot be joined: use COMPOSITE"));
+        return Err(s3_error!(
+            InvalidRequest,
+            "{name} does not support the checksum type FULL_OBJECT: use COMPOSITE"
+        ));
     }
     let checksum = Kept { algorithm: algorithm.name().into(), composite, ..Kept::default() };
     let lock = asked_lock!(input).allowed(&asker, &bucket, &input.key)?;
@@ -95,7 +99,10 @@ pub async fn upload_part(
     let (expected, deed) = (&input.expected_bucket_owner, (Action::PutObject, &*input.key));
     let bucket = gateway.bucket(&asker, &input.bucket, expected, deed).await?;
     if input.sse_customer_algorithm.is_some() {
-        return Err(s3_error!(NotImplemented, "encryption with keys of customers: not there yet"));
+        return Err(s3_error!(
+            NotImplemented,
+            "encryption with customer-provided keys (SSE-C) is not supported"
+        ));
     }
     let (open, number) =
         upload_of(&bucket, &input.key, &input.upload_id, input.part_number).await?;
@@ -140,15 +147,15 @@ pub async fn complete_multipart_upload(
     };
     let parts = input.multipart_upload.and_then(|upload| upload.parts).unwrap_or_default();
     if parts.is_empty() {
-        return Err(s3_error!(MalformedXML, "which parts?"));
+        return Err(s3_error!(MalformedXML, "the request must list at least one part"));
     }
     let choice = |part: &CompletedPart| {
         let number = u32::try_from(part.part_number?).ok().filter(|number| *number > 0)?;
         Some(Choice { number, etag: part.e_tag.as_ref()?.value().to_string().into() })
     };
     let choices = parts.iter().map(choice).collect::<Option<Vec<_>>>();
-    let choices =
-        choices.ok_or_else(|| s3_error!(MalformedXML, "a part has a number and an ETag"))?;
+    let choices = choices
+        .ok_or_else(|| s3_error!(MalformedXML, "each Part requires a PartNumber and an ETag"))?;
     let (stored, etag, checksum) = match bucket.upload(&key, &id).await {
         // It is over. If it was completed, the range knows what was answered then.
         Err(error) if error.reason() == Some(Reason::NoUpload) => {
@@ -165,7 +172,10 @@ pub async fn complete_multipart_upload(
             let (etag, checksum) = join(&sealed.parts, &wanted);
             let said = Expected::of(&asker.headers)?;
             if said.contradicts(&checksum) {
-                return Err(s3_error!(BadDigest, "the object has another checksum than you say"));
+                return Err(s3_error!(
+                    BadDigest,
+                    "the object does not match the checksum in the request"
+                ));
             }
             let size = sealed.head.bytes;
             let object = Object {
@@ -175,7 +185,10 @@ pub async fn complete_multipart_upload(
                 ..upload.info.object.clone()
             };
             if input.mpu_object_size.is_some_and(|said| u64::try_from(said) != Ok(size)) {
-                return Err(s3_error!(InvalidRequest, "the object has {size} bytes"));
+                return Err(s3_error!(
+                    InvalidRequest,
+                    "x-amz-mp-object-size does not match the object's {size} bytes"
+                ));
             }
             let put = Put { object, lock: upload.info.lock, ..put };
             let stored = bucket.complete_upload(&id, sealed.list, put).await.map_err(to_s3)?;
