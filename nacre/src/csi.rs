@@ -44,7 +44,8 @@ impl CsiArgs {
             account.map(|account| Kubernetes::open(&account, doors::DRIVER)).transpose()?;
         if kubernetes.is_none() {
             tracing::info!(
-                "this is no pod: the volumes of lost machines are freed, no pods are moved"
+                "no Kubernetes API access: volumes of lost nodes are released, but their pods \
+                 are not rescheduled"
             );
         }
         block_on(async move {

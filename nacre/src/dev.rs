@@ -86,7 +86,7 @@ pub struct DaemonArgs {
 fn odd_mons(text: &str) -> Result<u32, String> {
     match text.parse() {
         Ok(count @ (1 | 3 | 5)) => Ok(count),
-        _ => Err("a quorum is 1, 3 or 5 monitors".into()),
+        _ => Err("the number of monitors must be 1, 3 or 5".into()),
     }
 }
 
@@ -108,7 +108,7 @@ impl DevCommand {
                 let _lock = layout.lock()?;
                 layout.check_daemon(&args.daemon)?;
                 if let Some(pid) = background::running(&layout.folder(), &args.daemon) {
-                    anyhow::bail!("{} already runs as process {pid}", args.daemon);
+                    anyhow::bail!("{} is already running as process {pid}", args.daemon);
                 }
                 background::start(&layout.folder(), &[args.daemon])
             }
@@ -123,7 +123,7 @@ fn signal(args: &DaemonArgs, how: background::Stop) -> anyhow::Result<()> {
     let _lock = layout.lock()?;
     layout.check_daemon(&args.daemon)?;
     if background::running(&layout.folder(), &args.daemon).is_none() {
-        anyhow::bail!("{} does not run", args.daemon);
+        anyhow::bail!("{} is not running", args.daemon);
     }
     background::stop(&layout.folder(), &args.daemon, how)
 }

@@ -98,7 +98,7 @@ pub struct Pieces {
 impl Pieces {
     /// The next piece, as long as asked for unless it is the last; `None` at the end.
     pub async fn next(&mut self) -> anyhow::Result<Option<Vec<u8>>> {
-        let piece = self.receiver.recv().await.context("the thread that reads has died")?;
+        let piece = self.receiver.recv().await.context("the input thread exited unexpectedly")?;
         let piece = piece.with_context(|| format!("cannot read {}", self.name))?;
         Ok(Some(piece).filter(|piece| !piece.is_empty()))
     }

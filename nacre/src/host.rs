@@ -155,8 +155,8 @@ fn add(context: &Context, minutes: u64, uses: u64, monitor: bool) -> anyhow::Res
     output::print(context.format, &json, |_| {
         let times = if uses == 1 { "once".to_string() } else { format!("{uses} times") };
         format!(
-            "Type this on the new machine, as root. It is good {times}, for {minutes} minutes;\n\
-             whoever sees it can use it first.\n\n    nacre join {token}"
+            "Run this on the new machine, as root. It is valid {times}, for {minutes} minutes.\n\
+             Keep it secret: anyone who has the token can join.\n\n    nacre join {token}"
         )
     });
     Ok(())
@@ -185,7 +185,7 @@ pub fn init(context: &Context, args: &InitArgs) -> anyhow::Result<()> {
         let fsid = |path: &Path| Credentials::load(path).map(|credentials| credentials.fsid).ok();
         ensure!(
             begun.exists() && fsid(&begun) == fsid(&args.output),
-            "{} is of another cluster: move it away, or name another file with --output",
+            "{} belongs to another cluster: move it away, or name another file with --output",
             args.output.display()
         );
         std::fs::remove_file(&args.output)?;
@@ -268,7 +268,7 @@ pub fn join(context: &Context, args: &JoinArgs) -> anyhow::Result<()> {
     for (daemon, member) in machine.members()? {
         ensure!(
             member.fsid == credentials.fsid,
-            "this machine has {daemon} of another cluster, {}: a machine is part of one",
+            "this machine has {daemon} of another cluster, {}: a machine can belong to only one",
             member.fsid
         );
     }

@@ -151,14 +151,16 @@ fn prepare_daemon() {
 fn serve(context: &Context, args: ServeArgs) -> anyhow::Result<()> {
     anyhow::ensure!(
         rustix::process::geteuid().is_root(),
-        "devices are made by root: run 'nacre node serve' as root"
+        "only root can create devices: run 'nacre node serve' as root"
     );
     let credentials = context.credentials()?;
     std::fs::create_dir_all(&args.place.dir)?;
     let timeout = context.timeout;
     // The kernel may have to write to these devices before it can give this process memory.
     if let Err(error) = rustix::process::configure_io_flusher_behavior(true) {
-        tracing::info!("this process may have to wait for memory that its devices hold: {error}");
+        tracing::info!(
+            "cannot set PR_SET_IO_FLUSHER, so I/O may stall under memory pressure: {error}"
+        );
     }
     let (keeper, found) = connect_keeper(&args.place, args.wait_for_keeper)?;
     block_on(async move {
@@ -240,7 +242,7 @@ fn connect_keeper(
             Err(error) if !wait && Instant::now() > deadline => {
                 let log = place.dir.join("keep.log");
                 return Err(error).with_context(|| {
-                    format!("the keeper of devices does not answer: see {}", log.display())
+                    format!("'nacre node keep' does not respond: see {}", log.display())
                 });
             }
             Err(_) => std::thread::sleep(LOOK_PERIOD),

@@ -82,7 +82,7 @@ pub fn confirm(question: &str, yes: bool) -> anyhow::Result<()> {
     if yes {
         return Ok(());
     }
-    anyhow::ensure!(can_ask(), "{question} There is no terminal to ask at: repeat with --yes");
+    anyhow::ensure!(can_ask(), "{question} Cannot ask without a terminal: repeat with --yes");
     eprint!("{question} [y/N] ");
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer)?;

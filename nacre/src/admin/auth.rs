@@ -91,6 +91,6 @@ pub fn issue(
         caps: (!caps.is_empty()).then_some(caps),
         csr: Some(csr),
     })?;
-    let cert_pem = issued.cert.context("the monitors answered without a certificate")?;
+    let cert_pem = issued.cert.context("the monitors' reply contains no certificate")?;
     Ok(Credentials { entity: entity.clone(), cert_pem, key_pem: identity.key_pem(), ..own })
 }

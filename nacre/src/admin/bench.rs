@@ -52,7 +52,9 @@ pub struct BenchArgs {
 fn block_size(text: &str) -> Result<u64, String> {
     match parse_size(text)? {
         bytes @ 512..=0x100_0000 if bytes % 512 == 0 => Ok(bytes),
-        bytes => Err(format!("{bytes} bytes a request: it must be a multiple of 512 up to 16 MiB")),
+        bytes => {
+            Err(format!("the request size must be a multiple of 512 up to 16 MiB, not {bytes}"))
+        }
     }
 }
 

@@ -39,9 +39,10 @@ impl Context {
         }
         let places: Vec<String> = places.iter().map(|path| path.display().to_string()).collect();
         anyhow::bail!(
-            "which cluster? There is no credential file: none was given with --cluster FILE or in $NACRE_CLUSTER, and \
-             none is at {}. Whoever runs the cluster makes one with 'nacre auth get client.NAME -o FILE'. A new cluster, \
-             with its file, comes from 'nacre init'; one for trying, from 'nacre dev up --dir DIR'",
+            "no credential file: none was given with --cluster FILE or in $NACRE_CLUSTER, and \
+             none is at {}. An administrator creates one with 'nacre auth get client.NAME -o \
+             FILE'. To create a cluster, run 'nacre init', or 'nacre dev up --dir DIR' for a \
+             development cluster",
             places.join(" or ")
         )
     }
@@ -115,5 +116,5 @@ fn parse(json: &str) -> anyhow::Result<Value> {
     if json.is_empty() {
         return Ok(Value::Null);
     }
-    serde_json::from_str(json).context("the answer is not JSON")
+    serde_json::from_str(json).context("the cluster's reply is not valid JSON")
 }

@@ -146,7 +146,7 @@ fn place(text: &str) -> Result<(String, String), String> {
         Some((kind, name)) if !kind.is_empty() && !name.is_empty() => {
             Ok((kind.into(), name.into()))
         }
-        _ => Err(format!("'{text}' is no place: write TYPE=NAME, for example rack=r1")),
+        _ => Err(format!("'{text}' is not a CRUSH location: write TYPE=NAME, for example rack=r1")),
     }
 }
 
@@ -183,7 +183,7 @@ fn read_map(file: &Path) -> anyhow::Result<(String, CrushMap)> {
     let text =
         std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;
     let map = CrushMap::parse(&text)
-        .with_context(|| format!("{} is no usable CRUSH map", file.display()))?;
+        .with_context(|| format!("{} is not a valid CRUSH map", file.display()))?;
     Ok((text, map))
 }
 
@@ -197,10 +197,11 @@ fn test(args: &TestArgs) -> anyhow::Result<()> {
     let (_, map) = read_map(&args.map)?;
     let mut weights = BTreeMap::new();
     for pair in args.weight.chunks_exact(2) {
-        let osd: u32 =
-            pair[0].parse().with_context(|| format!("--weight: '{}' is no OSD number", pair[0]))?;
+        let osd: u32 = pair[0]
+            .parse()
+            .with_context(|| format!("--weight: '{}' is not an OSD number", pair[0]))?;
         let weight: f64 =
-            pair[1].parse().with_context(|| format!("--weight: '{}' is no weight", pair[1]))?;
+            pair[1].parse().with_context(|| format!("--weight: '{}' is not a number", pair[1]))?;
         anyhow::ensure!(
             (0.0..=1.0).contains(&weight),
             "--weight: {weight} of osd.{osd} is not between 0 and 1"

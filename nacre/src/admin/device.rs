@@ -53,7 +53,7 @@ impl DeviceCommand {
 
 fn named(path: &Path) -> anyhow::Result<BlockDevice> {
     std::fs::metadata(path).with_context(|| format!("cannot open {}", path.display()))?;
-    BlockDevice::at(path).with_context(|| format!("{} is no block device", path.display()))
+    BlockDevice::at(path).with_context(|| format!("{} is not a block device", path.display()))
 }
 
 fn describe(disk: &BlockDevice) -> Value {
@@ -92,7 +92,8 @@ fn wipe(context: &Context, device: &Path, what: Option<&str>) -> anyhow::Result<
     let contents = Contents::of(device)?;
     disk.clear(what).map_err(|error| match error {
         OpenDiskError::Holds { contents, name, .. } => anyhow::anyhow!(
-            "{} holds {contents}; nothing was changed. If all of that may go, type: nacre device wipe {} {name}",
+            "{} holds {contents}; nothing was changed. To wipe it, run: nacre device wipe {} \
+             {name}",
             device.display(),
             shell_word(device)
         ),

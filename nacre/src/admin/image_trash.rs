@@ -64,7 +64,10 @@ pub enum TrashCommand {
 
 /// The image that is meant by an id, or by a name that only one had.
 async fn find(pool: &Pool, meant: &ImageSpec) -> anyhow::Result<TrashedImage> {
-    anyhow::ensure!(meant.snapshot.is_none(), "{meant} is a snapshot: it comes with its image");
+    anyhow::ensure!(
+        meant.snapshot.is_none(),
+        "{meant} is a snapshot: name its image, which includes the snapshots"
+    );
     let images = pool.trash().await?;
     if let Some(found) = images.iter().find(|image| image.id == meant.image) {
         return Ok(found.clone());
@@ -123,7 +126,10 @@ impl TrashCommand {
         match self {
             TrashCommand::Mv { image, keep } => {
                 let moved = context.with_cluster(async |cluster: Cluster| {
-                    anyhow::ensure!(image.snapshot.is_none(), "{image} is a snapshot: remove it");
+                    anyhow::ensure!(
+                        image.snapshot.is_none(),
+                        "{image} is a snapshot: only images can be moved to the trash"
+                    );
                     let keep = keep.map(|hours| Duration::from_secs(3600 * u64::from(hours)));
                     let pool = cluster.image_pool(&image.pool).await?;
                     Ok(move_to_trash(&pool, &image.image, keep, &to_write("image trash mv"))
@@ -186,7 +192,10 @@ impl TrashCommand {
                     find(&cluster.image_pool(&image.pool).await?, &image).await
                 })?;
                 let size = human_bytes(found.size);
-                confirm(&format!("{image}, {size}: remove it for good, with its snapshots?"), yes)?;
+                confirm(
+                    &format!("{image}, {size}: delete it permanently, with its snapshots?"),
+                    yes,
+                )?;
                 context.with_cluster(async |cluster: Cluster| {
                     remove(&cluster.image_pool(&image.pool).await?, &found).await
                 })?;
@@ -199,7 +208,7 @@ impl TrashCommand {
                 if all && !images.is_empty() {
                     let count = images.len();
                     confirm(
-                        &format!("remove all {count} images in the trash of {pool} for good?"),
+                        &format!("permanently delete all {count} images in the trash of {pool}?"),
                         yes,
                     )?;
                 }

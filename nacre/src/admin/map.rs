@@ -73,13 +73,13 @@ pub(super) fn attach(
         }
         answer => answer,
     };
-    told(answer)?.into_iter().next().context("the node daemon made no device")
+    told(answer)?.into_iter().next().context("the node daemon's reply lists no device")
 }
 
 fn start(context: &Context, place: &Place) -> anyhow::Result<()> {
     anyhow::ensure!(
         rustix::process::geteuid().is_root(),
-        "no node daemon runs here, and only root can start one: run this as root"
+        "the node daemon is not running, and only root can start it: run this as root"
     );
     let cluster = context.credential_file()?;
     let cluster = std::path::absolute(cluster)?;
@@ -102,10 +102,11 @@ pub(super) fn told(answer: std::io::Result<Answer>) -> anyhow::Result<Vec<Device
     match answer {
         Ok(answer) => Ok(answer?),
         Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-            Err(error).context("the node daemon answers root alone")
+            Err(error).context("only root can use the node daemon: run this as root")
         }
         Err(error) => Err(error).context(
-            "the node daemon does not run, and what is mapped waits for it: start 'nacre node serve'",
+            "the node daemon is not running, and I/O to mapped devices waits for it: start \
+             'nacre node serve'",
         ),
     }
 }
@@ -122,7 +123,7 @@ pub fn unmap(context: &Context, args: &UnmapArgs) -> anyhow::Result<()> {
         let image = &args.image;
         anyhow::ensure!(
             args.node.has_devices(),
-            "{image} is not mapped: no image is, on this machine"
+            "{image} is not mapped: this machine has no mapped images"
         );
         if args.force {
             start(context, &args.node)?;

@@ -42,12 +42,15 @@ impl MdsCommand {
         let MdsCommand::Create { name, dir, address, host } = self;
         anyhow::ensure!(
             !address.ip().is_unspecified(),
-            "nobody can reach {address}: give --address with an IP of its machine"
+            "{address} is a wildcard address: give --address with an IP of the server's host"
         );
         let host = Some(host.unwrap_or_else(host_name));
         create(context, &name, &dir, &Settings { host, ..Settings::new(address) })?;
         output::print(context.format, &json!({"mds": name, "dir": dir}), |_| {
-            format!("mds.{name} is made; start it with: nacre daemon mds --dir {}", dir.display())
+            format!(
+                "mds.{name} is created; start it with: nacre daemon mds --dir {}",
+                dir.display()
+            )
         });
         Ok(())
     }

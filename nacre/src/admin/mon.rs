@@ -67,10 +67,11 @@ fn named_address(text: &str) -> Result<(String, SocketAddr), String> {
     let (name, address) =
         text.split_once('=').ok_or("write NAME=IP:PORT, for example a=10.0.0.1:6789")?;
     let entity = format!("mon.{name}").parse::<EntityName>().map_err(|e| e.to_string())?;
-    let address: SocketAddr = address.parse().map_err(|_| format!("'{address}' is no IP:PORT"))?;
+    let address: SocketAddr =
+        address.parse().map_err(|_| format!("'{address}' is not a valid IP:PORT"))?;
     if address.port() == 0 || address.ip().is_unspecified() {
         return Err(format!(
-            "{entity}: others must be able to reach it at {address}; give its IP and port"
+            "{entity} cannot use {address}: a monitor needs a specific IP and a fixed port"
         ));
     }
     Ok((name.into(), address))
@@ -90,10 +91,10 @@ impl MonCommand {
                     .into_iter()
                     .map(|(name, address)| (name, address.to_string()))
                     .collect();
-                anyhow::ensure!(mons.len() == count, "each monitor needs a name of its own");
+                anyhow::ensure!(mons.len() == count, "each monitor needs a unique name");
                 anyhow::ensure!(
                     matches!(count, 1 | 3 | 5),
-                    "a quorum is 1, 3 or 5 monitors, not {count}"
+                    "the number of monitors must be 1, 3 or 5, not {count}"
                 );
                 std::fs::create_dir_all(&args.out)
                     .with_context(|| format!("cannot create {}", args.out.display()))?;
@@ -181,7 +182,7 @@ pub fn add_monitor(
     let entity = EntityName::Mon(name.to_string());
     let credentials = auth::issue(context, &entity, all_caps())?;
     let added = context.ask(&Add { name: name.into(), address: address.to_string() })?;
-    let monmap = added.monmap().context("the monmap in the answer is damaged")?;
+    let monmap = added.monmap().context("the monmap in the monitors' reply is malformed")?;
     make_mon_dir(dir, &credentials, address, Mon::join_writes(name, &monmap)?)?;
     Ok(added)
 }

@@ -40,7 +40,7 @@ impl FromStr for ObjectSpec {
             Some((pool, object)) if !pool.is_empty() && !object.is_empty() => {
                 Ok(ObjectSpec { pool: pool.into(), object: object.into() })
             }
-            _ => Err(format!("'{text}' names no object: write POOL/OBJECT")),
+            _ => Err(format!("'{text}' is not an object name: write POOL/OBJECT")),
         }
     }
 }
@@ -361,7 +361,7 @@ async fn get(object: &Object, file: &Path) -> anyhow::Result<()> {
     let size = before.size;
     anyhow::ensure!(
         !object.xattrs().await?.iter().any(|(name, _)| name == INCOMPLETE),
-        "{} is not complete: a put is under way, or was cut short and must be repeated",
+        "{} is not complete: a put is in progress, or was interrupted and must be repeated",
         object.name()
     );
     let mut output = Output::create(file, size)?;

@@ -129,7 +129,7 @@ impl OsdCommand {
             OsdCommand::Rm { osd, yes_i_really_mean_it } => {
                 anyhow::ensure!(
                     yes_i_really_mean_it,
-                    "{osd} could never come back with its data; if that is what you want, repeat with \
+                    "{osd} cannot rejoin with its data after removal; to confirm, repeat with \
                      --yes-i-really-mean-it"
                 );
                 context.run(&osd::Rm { ids: vec![osd.into()], force: true })?;

@@ -87,7 +87,7 @@ const JOURNAL_SHARE: u64 = 40;
 pub fn format(context: &Context, args: &FormatArgs) -> anyhow::Result<()> {
     anyhow::ensure!(
         args.device.is_some() || args.size.is_some(),
-        "name a device, or give --size for a file to be made in {}",
+        "name a device, or give --size to create a file in {}",
         args.dir.display()
     );
     let settings = Settings {
@@ -99,7 +99,8 @@ pub fn format(context: &Context, args: &FormatArgs) -> anyhow::Result<()> {
     };
     anyhow::ensure!(
         args.advertise.is_some() || !args.address.ip().is_unspecified(),
-        "nobody can reach {}: give --address with an IP of this machine, for example --address 10.0.0.1:0",
+        "{} is a wildcard address: give --address with an IP of this machine, for example \
+         --address 10.0.0.1:0",
         args.address
     );
     let spec = FormatSpec {

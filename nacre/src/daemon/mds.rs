@@ -35,7 +35,7 @@ const WAITING: &str = "serves its port and waits for an answer of the monitors";
 pub fn run(dir: &Path) -> anyhow::Result<()> {
     ensure!(
         dir.join("keyring.nacre").exists(),
-        "{} holds no metadata server; make one with 'nacre mds create'",
+        "{} contains no metadata server: create one with 'nacre mds create'",
         dir.display()
     );
     check_private(dir)?;
@@ -43,7 +43,7 @@ pub fn run(dir: &Path) -> anyhow::Result<()> {
     let credentials = Credentials::load(&dir.join("keyring.nacre"))?;
     ensure!(
         matches!(credentials.entity, EntityName::Mds(_)),
-        "{} is no metadata server's: its keyring is of {}",
+        "{} contains no metadata server: its keyring belongs to {}",
         dir.display(),
         credentials.entity
     );
@@ -88,7 +88,7 @@ async fn serve(settings: Settings, credentials: Credentials) -> anyhow::Result<(
         };
         let Some(ended) = shut_out else {
             if let Err(error) = beacons.farewell().await {
-                tracing::warn!("the monitors do not know that {me} stops: {error}");
+                tracing::warn!("cannot notify the monitors that {me} is stopping: {error}");
             }
             connection.shutdown().await;
             break;
@@ -111,10 +111,10 @@ async fn serve(settings: Settings, credentials: Credentials) -> anyhow::Result<(
         let successor = beacons.successor();
         connection.shutdown().await;
         if let Some(elsewhere) = successor {
-            anyhow::bail!("{me} ends: another run of it is at work at {elsewhere}");
+            anyhow::bail!("{me} exits: another instance of it is running at {elsewhere}");
         }
         ensure!(was_answered, "{me} cannot serve: {error}");
-        tracing::warn!("{error}; {me} begins anew");
+        tracing::warn!("{error}; {me} restarts as a new instance");
     }
     tracing::info!("{me} stopped in order");
     Ok(())

@@ -25,7 +25,7 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(8);
 pub fn run(dir: &Path) -> anyhow::Result<()> {
     anyhow::ensure!(
         dir.join("keyring.nacre").exists(),
-        "{} holds no monitor; make one with 'nacre mon bootstrap'",
+        "{} contains no monitor: create one with 'nacre mon bootstrap'",
         dir.display()
     );
     super::old_directory::make_private(dir);
@@ -34,7 +34,7 @@ pub fn run(dir: &Path) -> anyhow::Result<()> {
     let credentials = Credentials::load(&dir.join("keyring.nacre"))?;
     let EntityName::Mon(name) = credentials.entity.clone() else {
         anyhow::bail!(
-            "{} is no monitor's: its keyring is of {}",
+            "{} contains no monitor: its keyring belongs to {}",
             dir.display(),
             credentials.entity
         );
@@ -100,7 +100,7 @@ async fn answer_joining(credentials: Credentials, request: JoinRequest) -> JoinA
         connection.shutdown().await;
         let Admitted { fsid, ca, cert, mons, .. } = admitted?;
         let mons = mons.into_iter().map(|MonAt { name, address }| MonAddress { name, address });
-        let cert = cert.context("the monitors answered without a certificate")?;
+        let cert = cert.context("the monitors' reply contains no certificate")?;
         Ok::<_, anyhow::Error>(JoinAnswer { error: None, fsid, ca, cert, mons: mons.collect() })
     };
     ask.await.unwrap_or_else(|error| JoinAnswer {

@@ -25,7 +25,7 @@ pub fn run(dir: &Path) -> anyhow::Result<()> {
     let id = OsdId(identity.osd);
     anyhow::ensure!(
         credentials.entity == EntityName::Osd(id),
-        "{} holds {id}, but its keyring is of {}",
+        "{} contains {id}, but its keyring belongs to {}",
         dir.display(),
         credentials.entity
     );
@@ -45,7 +45,7 @@ async fn serve(
     let fsid = credentials.fsid.clone();
     let mut store = StoreConfig::default();
     store.discard = settings.discard.unwrap_or(store.discard);
-    let more_time = MoreTime::to("reads its journal again");
+    let more_time = MoreTime::to("replaying its journal");
     let opened = open_osd(&dir, Some((&fsid, id)), &kv, store)?;
     let replayed = opened.store.replay_report();
     tracing::info!("{id} in {}: {replayed:?}", dir.display());

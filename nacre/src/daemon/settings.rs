@@ -70,8 +70,8 @@ impl Settings {
         match &self.advertise {
             Some(address) => Ok(address.clone()),
             None if bound.ip().is_unspecified() => anyhow::bail!(
-                "{FILE}: nobody can reach {bound}; set 'listen' to an address of this machine, or 'advertise' to what \
-                 others reach it by"
+                "{FILE}: {bound} is a wildcard address; set 'listen' to an IP of this machine, \
+                 or 'advertise' to the address at which peers reach it"
             ),
             None => Ok(bound.to_string()),
         }

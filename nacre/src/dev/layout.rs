@@ -34,7 +34,7 @@ impl Layout {
         let exists = dir.join(CONFIG).exists();
         anyhow::ensure!(
             exists,
-            "{} holds no dev cluster: make one with 'nacre dev up --dir'",
+            "{} contains no dev cluster: create one with 'nacre dev up --dir'",
             dir.display()
         );
         let root = dir.canonicalize().with_context(|| format!("cannot open {}", dir.display()))?;
@@ -65,7 +65,7 @@ impl Layout {
             File::create(&path).with_context(|| format!("cannot create {}", path.display()))?;
         file.try_lock().with_context(|| {
             format!(
-                "another 'nacre dev' command works on {} right now; wait for it",
+                "another 'nacre dev' command is using {}; wait for it to finish",
                 self.root.display()
             )
         })?;

@@ -87,8 +87,8 @@ fn resume(dir: &Path, wanted: &Wanted) -> anyhow::Result<Layout> {
         && wanted.size.is_none_or(|size| size == config.size_bytes);
     anyhow::ensure!(
         same,
-        "{} already holds a cluster of {} monitors and {} OSDs of {}; leave the options away to resume it, or choose \
-         another directory",
+        "{} already holds a cluster of {} monitors and {} OSDs of {}; omit --mons, --osds and \
+         --size to resume it, or choose another directory",
         dir.display(),
         config.mons.len(),
         config.osds,

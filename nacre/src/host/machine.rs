@@ -59,7 +59,7 @@ impl Disk {
         let checked = Contents::of(&self.device)?.check(self.holds.as_deref());
         checked.map_err(|error| match error {
             OpenDiskError::Holds { path, contents, name } => anyhow::anyhow!(
-                "{} holds {contents}; nothing was changed. If all of that may go, type --disk {}={name}",
+                "{} holds {contents}; nothing was changed. To overwrite it, use --disk {}={name}",
                 path.display(),
                 shell_word(&path)
             ),
@@ -97,18 +97,19 @@ impl Machine {
         let lock = File::create(dir.join("lock"))
             .with_context(|| format!("cannot write in {}", dir.display()))?;
         lock.try_lock()
-            .with_context(|| format!("another nacre command works on {}", dir.display()))?;
+            .with_context(|| format!("another nacre command is using {}", dir.display()))?;
         let name = args.name.clone().unwrap_or_else(host_name);
         ensure!(
             name != "localhost" && format!("mon.{name}").parse::<nacre_types::EntityName>().is_ok(),
-            "'{name}' cannot tell this machine from others: give --name, letters, digits, '-', '_' and '.'"
+            "'{name}' is not usable as a unique host name: give a --name of letters, digits, \
+             '-', '_' and '.'"
         );
         let address = match args.address {
             Some(address) => address,
             None => own_address(towards.unwrap_or(SOMEWHERE))?,
         };
         UdpSocket::bind((address, 0))
-            .with_context(|| format!("{address} is no address of this machine"))?;
+            .with_context(|| format!("{address} is not an address of this machine"))?;
         let folder = Folder(dir);
         let mut disks = args.disks.clone();
         // An interrupted attempt may have come so far with one.
@@ -227,7 +228,7 @@ fn own_address(towards: SocketAddr) -> anyhow::Result<IpAddr> {
         socket.local_addr()
     };
     let address = way().map(|address| address.ip());
-    address.context("cannot tell by which address others reach this machine: give --address")
+    address.context("cannot determine this machine's IP address: give --address")
 }
 
 #[cfg(test)]

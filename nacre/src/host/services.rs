@@ -90,7 +90,7 @@ fn systemctl(args: &[&str]) -> anyhow::Result<()> {
 fn in_background(dir: &Path) -> anyhow::Result<Folder> {
     let folder =
         dir.canonicalize().with_context(|| format!("cannot open {}", dir.display())).map(Folder)?;
-    ensure!(!has_systemd(&folder), "systemd runs the daemons here: use systemctl");
+    ensure!(!has_systemd(&folder), "systemd manages this machine's daemons: use systemctl");
     Ok(folder)
 }
 

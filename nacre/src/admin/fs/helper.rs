@@ -38,7 +38,9 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> anyhow::Error {
     let texts: Result<Vec<String>, OsString> = arguments.map(OsString::into_string).collect();
     let command = match texts {
         Ok(arguments) => translate(&arguments),
-        Err(argument) => Err(anyhow::anyhow!("{} is no text", argument.display())),
+        Err(argument) => {
+            Err(anyhow::anyhow!("the argument {} is not valid UTF-8", argument.display()))
+        }
     };
     match command {
         Ok(Some(command)) => match std::env::current_exe() {
@@ -85,7 +87,7 @@ fn translate(arguments: &[String]) -> anyhow::Result<Option<Vec<String>>> {
             None if IGNORED.contains(&option) => {}
             _ if sloppy || option.starts_with("x-") || option.starts_with("comment=") => {}
             _ => bail!(
-                "'{option}' is no option of a Nacre file system: there are credential=FILE, \
+                "'{option}' is not a Nacre mount option: the options are credential=FILE, \
                  log=FILE, timeout=SECONDS, ro, noexec, dirsync and suid_dev"
             ),
         }
@@ -130,7 +132,7 @@ mod tests {
     #[test]
     fn what_is_wrong_is_named() {
         let error = |line: &str| translated(line).unwrap_err().to_string();
-        assert!(error("files /mnt -o credentials=x").contains("'credentials=x' is no option"));
+        assert!(error("files /mnt -o credentials=x").contains("'credentials=x' is not a Nacre"));
         assert_eq!(error("files"), USAGE);
         assert_eq!(error("files /mnt -o"), USAGE);
     }

@@ -91,7 +91,7 @@ impl MountArgs {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
         // A mount whose process has died is replaced.
         let is_usable = self.dir.metadata().map_or_else(|error| is_dead(&error), |of| of.is_dir());
-        ensure!(is_usable, "{} is no directory to mount on", self.dir.display());
+        ensure!(is_usable, "the mount point {} is not a directory", self.dir.display());
         if self.foreground { self.serve(context) } else { self.start() }
     }
 
@@ -107,7 +107,7 @@ impl MountArgs {
         // Until it is mounted, its errors are this command's.
         command.env("NACRE_MOUNT_LOG", log_path(&self.log)).stdin(Stdio::null());
         command.stdout(Stdio::piped());
-        let mut child = command.spawn().context("cannot start the process that serves it")?;
+        let mut child = command.spawn().context("cannot start the mount's background process")?;
         let mut line = String::new();
         let output = child.stdout.take().context("the process has no output")?;
         BufReader::new(output).read_line(&mut line)?;
@@ -154,10 +154,10 @@ impl MountArgs {
                 ended = serve(device, served.clone(), Options::default(), never) => ended?,
                 never = resuming => never,
             };
-            ensure!(ended == Ended::Unmounted, "the mount is served no more");
+            ensure!(ended == Ended::Unmounted, "the FUSE session ended without an unmount");
             if let Err(Errno(errno)) = session.files.unmount().await {
                 let error = std::io::Error::from_raw_os_error(errno as i32);
-                tracing::error!("something that was written is lost: {error}");
+                tracing::error!("written data was lost: {error}");
             }
             session.connection.shutdown().await;
             Ok(())
@@ -181,18 +181,18 @@ impl MountArgs {
         running.spawn_local(async move { keeper.run().await });
         // Nobody is served by a mount that waits for its server.
         let root = tokio::time::timeout(timeout, files.attributes(ROOT)).await;
-        root.context("no metadata server answers: see 'nacre fs status'")?
+        root.context("no metadata server responds: see 'nacre fs status'")?
             .map_err(|Errno(errno)| match files.refusal() {
                 Some(reason) => anyhow::anyhow!(reason),
                 None => std::io::Error::from_raw_os_error(errno as i32).into(),
             })
-            .context("its metadata server refuses this client")?;
+            .context("the metadata server refuses this client")?;
         Ok(Session { connection, files, running })
     }
 
     /// Attaches as a new client, however long that takes.
     async fn attach_anew(&self, credentials: &Credentials, timeout: Duration, fs: u32) -> Session {
-        tracing::error!("shut out: what was not durable is lost, and open files answer EIO");
+        tracing::error!("evicted: data that was not durable is lost, and open files return EIO");
         loop {
             match self.attach(credentials, timeout).await {
                 Ok(session) if session.files.id() == fs => return session,
@@ -282,13 +282,14 @@ impl UmountArgs {
         };
         let written = unmount_when_idle(&self.dir, how).map_err(|error| match error.kind() {
             std::io::ErrorKind::ResourceBusy => anyhow::anyhow!(
-                "{} is in use: close what is open in it ('fuser -m' says who), or say --lazy",
+                "{} is in use: close its open files ('fuser -m' lists the processes), or add \
+                 --lazy",
                 self.dir.display()
             ),
             _ => error.into(),
         })?;
         written.context(
-            "it is unmounted, but something that was written may be lost: 'nacre health detail' \
+            "the file system is unmounted, but written data may be lost: 'nacre health detail' \
              and the mount's log name the files",
         )
     }

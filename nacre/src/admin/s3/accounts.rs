@@ -56,7 +56,9 @@ fn name(text: &str) -> Result<String, String> {
     let legal = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
     match text.len() {
         1..=NAME_BYTES_MAX if text.chars().all(legal) => Ok(text.into()),
-        _ => Err(format!("a name has 1 to {NAME_BYTES_MAX} letters, digits, '-', '_', '.' or '@'")),
+        _ => Err(format!(
+            "an account name must be 1 to {NAME_BYTES_MAX} letters, digits, '-', '_', '.' or '@'"
+        )),
     }
 }
 

@@ -124,14 +124,14 @@ impl Parts {
 }
 
 async fn work(store: Store) {
-    let failed = |error: &Error| tracing::debug!("left to the walk: {error}");
+    let failed = |error: &Error| tracing::debug!("deferred to garbage collection: {error}");
     store.work(&failed).await;
 }
 
 async fn tidy(store: Store) {
     let told = |walked: nacre_bucket::Result<Walked>| match walked {
         Ok(walked) => tracing::debug!("{walked:?}"),
-        Err(error) => tracing::warn!("cannot clear away what was deleted: {error}"),
+        Err(error) => tracing::warn!("garbage collection failed: {error}"),
     };
     store.keep_tidy(WALK_PERIOD, AGED, &told).await;
 }
@@ -141,9 +141,9 @@ fn check_addresses(addresses: &[SocketAddr], known: bool) -> anyhow::Result<()> 
     let open = addresses.iter().find(|address| !address.ip().to_canonical().is_loopback());
     match open {
         Some(address) if !known => anyhow::bail!(
-            "other machines reach {address}, and what is sent there is signed but not encrypted: whoever listens in \
-             between reads it. Put a proxy that speaks TLS in front of a gateway on 127.0.0.1; if only trusted machines \
-             are in between, add --unencrypted"
+            "other machines reach {address}, and the gateway has no TLS, so its traffic can be \
+             read in transit. Listen on 127.0.0.1 behind a proxy that terminates TLS, or on a \
+             trusted network add --unencrypted"
         ),
         _ => Ok(()),
     }
