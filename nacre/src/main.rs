@@ -11,6 +11,8 @@ mod files;
 mod host;
 mod node;
 mod output;
+#[cfg(test)]
+mod reference;
 mod units;
 
 use admin::fs::helper;
