@@ -10,6 +10,7 @@ pub mod device;
 pub mod explain;
 pub mod fs;
 pub mod image;
+pub mod image_args;
 mod image_boot;
 pub mod image_migration;
 mod image_namespace;

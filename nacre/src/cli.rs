@@ -112,7 +112,7 @@ enum Command {
     Object(admin::object::ObjectCommand),
     /// Manage and map block images.
     #[command(subcommand)]
-    Image(admin::image::ImageCommand),
+    Image(admin::image_args::ImageCommand),
     /// Run and manage the node daemon, which maps images.
     #[command(subcommand)]
     Node(node::NodeCommand),

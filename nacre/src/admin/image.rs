@@ -1,14 +1,12 @@
 //! `nacre image`: block images, named POOL/IMAGE, or POOL/IMAGE@SNAP for a snapshot.
 
 use super::Context;
-use super::bench::{self, BenchArgs, Workload};
-use super::image_space::{self, Counted};
-use crate::cli::examples;
+use super::bench::{self, Workload};
+use super::image_args::{ImageBenchArgs, ImageCommand, SnapCommand};
+use super::image_space;
 use crate::files::{Input, Output, Pieces};
 use crate::output::{self, confirm, progress};
-use crate::units::parse_size;
 use anyhow::Context as _;
-use clap::{Args, Subcommand};
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
 use nacre_admin::text::human_bytes;
@@ -17,7 +15,7 @@ use nacre_client::{Cluster, ErrorCode, Image, OpenOptions, Pool};
 use nacre_volumes::image_spec::{ImageSpec, snapshot_group};
 use nacre_volumes::opening::{beside_others, to_read, to_write};
 use serde_json::{Value, json};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// Data moved per request of an import or export, and how many at once.
 const PIECE_BYTES: u64 = 4 << 20;
@@ -88,208 +86,6 @@ impl NamedImage for ImageSpec {
             .as_deref()
             .with_context(|| format!("{self} names no snapshot: write POOL/IMAGE@SNAP"))
     }
-}
-
-#[derive(Subcommand)]
-pub enum ImageCommand {
-    /// Create a thin-provisioned image.
-    #[command(after_help = examples!("nacre image create rbd/vm1 --size 100G"))]
-    Create {
-        /// New image, as POOL/IMAGE or POOL/NAMESPACE/IMAGE.
-        image: ImageSpec,
-        /// Size in bytes, or with a suffix k, M, G, T or P (powers of 1024).
-        #[arg(long, value_parser = parse_size)]
-        size: u64,
-    },
-    /// List the images in a pool or namespace.
-    Ls {
-        /// Pool name, or POOL/NAMESPACE.
-        pool: String,
-    },
-    /// Migrate a pool's images from the format of release 869d5aa.
-    ///
-    /// Also resumes an interrupted migration, and restores image names that an old client has
-    /// removed. An image is unavailable while it is migrated.
-    Migrate {
-        /// Pool name.
-        pool: String,
-    },
-    /// Show an image's size, parent, snapshots and owner.
-    Info {
-        /// Image, as POOL/IMAGE.
-        image: ImageSpec,
-    },
-    /// Show the space that images and their snapshots use.
-    ///
-    /// The figures count one replica. Data that an image shares with its clones counts for each of
-    /// them.
-    Du {
-        /// POOL for all its images, or POOL/IMAGE for one.
-        images: Counted,
-    },
-    /// List the byte ranges of an image that may have changed since a snapshot.
-    #[command(after_help = examples!("nacre image diff rbd/vm1@tuesday --from monday --json"))]
-    Diff {
-        /// Image or snapshot, as POOL/IMAGE or POOL/IMAGE@SNAP.
-        image: ImageSpec,
-        /// Name of the earlier snapshot. Without it, all ranges that contain data are listed.
-        #[arg(long)]
-        from: Option<String>,
-    },
-    /// Delete an image and its data.
-    ///
-    /// Refused while the image has snapshots or a client has it open. `nacre image trash mv` is the
-    /// reversible alternative.
-    Rm {
-        /// Image, as POOL/IMAGE.
-        image: ImageSpec,
-        /// Do not ask for confirmation. Without a terminal, the command never asks.
-        #[arg(long)]
-        yes: bool,
-    },
-    /// Fence the client that has an image open for writing, so that another client can open it.
-    TakeOver {
-        /// Image, as POOL/IMAGE.
-        image: ImageSpec,
-        /// Do not ask for confirmation. Required without a terminal.
-        #[arg(long)]
-        yes: bool,
-    },
-    /// Grow or shrink an image.
-    ///
-    /// A mapped image can grow. Shrinking is refused while any client has the image open.
-    #[command(after_help = examples!("nacre image resize rbd/vm1 --size 200G"))]
-    Resize {
-        /// Image, as POOL/IMAGE.
-        image: ImageSpec,
-        /// New size in bytes, or with a suffix k, M, G, T or P (powers of 1024).
-        #[arg(long, value_parser = parse_size)]
-        size: u64,
-        /// Allow a smaller size, which discards the data beyond it.
-        #[arg(long)]
-        allow_shrink: bool,
-    },
-    /// Rename an image. Refused while the image is mapped, exported or otherwise open.
-    Rename {
-        /// Image, as POOL/IMAGE.
-        image: ImageSpec,
-        /// New name, as POOL/IMAGE in the same pool and namespace.
-        to: ImageSpec,
-    },
-    /// Manage image snapshots.
-    #[command(subcommand)]
-    Snap(SnapCommand),
-    /// Create a copy-on-write clone of a snapshot.
-    ///
-    /// The clone shares the snapshot's data, so it is ready immediately and uses no space at first.
-    #[command(after_help = examples!("nacre image clone rbd/vm1@monday rbd/vm2"))]
-    Clone {
-        /// Snapshot, as POOL/IMAGE@SNAP.
-        snapshot: ImageSpec,
-        /// New image, as POOL/IMAGE in the same pool and namespace.
-        image: ImageSpec,
-    },
-    /// Manage namespaces, which separate the tenants of a pool.
-    #[command(subcommand)]
-    Namespace(super::image_namespace::NamespaceCommand),
-    /// Move images to the trash, and restore or purge them.
-    #[command(subcommand)]
-    Trash(super::image_trash::TrashCommand),
-    /// Make an image independent of the snapshot that it was cloned from or rolled back to.
-    ///
-    /// The image can stay in use. You need this only to reclaim the space of a removed parent, or
-    /// to shorten a chain of clones.
-    Flatten {
-        /// Image, as POOL/IMAGE.
-        image: ImageSpec,
-    },
-    /// Map an image as a block device on this host, and print the device's path.
-    ///
-    /// The device is also linked as /dev/nacre/POOL/IMAGE. Needs root, and starts the node daemon
-    /// if necessary.
-    #[command(after_help = examples!(
-        "nacre image map rbd/vm1",
-        "nacre image map rbd/vm1@monday",
-    ))]
-    Map(super::map::MapArgs),
-    /// Remove an image's block device. Refused while the device is in use, unless --force is given.
-    Unmap(super::map::UnmapArgs),
-    /// Map the images listed in /etc/nacre/images, waiting for the cluster if necessary. For use at
-    /// boot.
-    MapAll(super::image_boot::MapAllArgs),
-    /// Unmap the images listed in /etc/nacre/images.
-    UnmapAll(super::image_boot::ListArgs),
-    /// List the images that are mapped on this host.
-    Showmapped(crate::node::Place),
-    /// Create an image from raw data.
-    ///
-    /// Clients cannot open the image until the import is complete.
-    #[command(after_help = examples!("nacre image import disk.raw rbd/vm1"))]
-    Import {
-        /// File, block device or pipe to read, or `-` for stdin.
-        file: PathBuf,
-        /// New image, as POOL/IMAGE.
-        image: ImageSpec,
-    },
-    /// Copy an image or snapshot to a file as raw data.
-    #[command(after_help = examples!("nacre image export rbd/vm1@monday disk.raw"))]
-    Export {
-        /// Image or snapshot, as POOL/IMAGE or POOL/IMAGE@SNAP.
-        image: ImageSpec,
-        /// File, block device or pipe to write, or `-` for stdout.
-        file: PathBuf,
-    },
-    /// Measure the throughput and latency of an image. Writes, the default, destroy its data.
-    #[command(after_help = examples!(
-        "nacre image bench rbd/scratch --rw randread --bs 4k --qd 32",
-    ))]
-    Bench(ImageBenchArgs),
-}
-
-#[derive(Args)]
-pub struct ImageBenchArgs {
-    /// Image, as POOL/IMAGE.
-    image: ImageSpec,
-    #[command(flatten)]
-    bench: BenchArgs,
-}
-
-#[derive(Subcommand)]
-pub enum SnapCommand {
-    /// Take a crash-consistent snapshot of one or more images.
-    ///
-    /// Snapshots that are named together capture the same point in time, as a database with its log
-    /// on another image needs.
-    #[command(after_help = examples!(
-        "nacre image snap create rbd/vm1@monday",
-        "nacre image snap create rbd/db@monday rbd/log@monday",
-    ))]
-    Create {
-        /// New snapshots, each as POOL/IMAGE@SNAP.
-        #[arg(required = true)]
-        snapshots: Vec<ImageSpec>,
-    },
-    /// List an image's snapshots.
-    Ls {
-        /// Image, as POOL/IMAGE.
-        image: ImageSpec,
-    },
-    /// Delete a snapshot.
-    ///
-    /// Its clones keep their data. Unmap the snapshot first, or its device fails.
-    Rm {
-        /// Snapshot, as POOL/IMAGE@SNAP.
-        snapshot: ImageSpec,
-    },
-    /// Restore an image's data and size from a snapshot.
-    ///
-    /// Refused while any client has the image open. The rollback takes effect immediately. The
-    /// command then flattens the image, which is safe to interrupt.
-    #[command(after_help = examples!("nacre image snap rollback rbd/vm1@monday"))]
-    Rollback {
-        /// Snapshot, as POOL/IMAGE@SNAP.
-        snapshot: ImageSpec,
-    },
 }
 
 impl ImageCommand {
