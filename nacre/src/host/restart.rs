@@ -30,6 +30,7 @@ const REPORT_AFTER: Duration = Duration::from_secs(3);
 
 #[derive(Args)]
 pub struct RestartArgs {
+    /// Parent directory of the daemons' directories.
     #[arg(long, value_name = "D", default_value = services::FOLDER)]
     dir: PathBuf,
     /// How long each step waits for the cluster before the command fails.
