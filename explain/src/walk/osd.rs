@@ -57,22 +57,19 @@ impl<'a> Walk<'a> {
         self.step("ask as an administrator, or grant the osd caps", Some("nacre auth ls".into()));
     }
 
-    /// Whether the release that the OSD last booted with is below the cluster's level.
-    fn is_too_old(&mut self, id: OsdId) -> bool {
+    /// Adds the step to upgrade the OSD if the release that it last booted with is below the
+    /// cluster's level, and returns whether it is.
+    fn upgrade_step(&mut self, id: OsdId) -> bool {
         let Some(map) = self.map() else { return false };
         let Some(info) = map.osd(id).filter(|info| info.booted) else { return false };
         let (version, level) = Level::split_version(&info.version);
-        if level >= map.level() {
-            return false;
+        if level < map.level() {
+            let (release, host) = (map.level().release(), self.host(id));
+            let text =
+                format!("install {release} on {host}: {id} last ran {version}, which is too old");
+            self.step(text, None);
         }
-        let text = format!("{id} last ran {version}, which is too old for level {}", map.level());
-        self.leaf(Cause::OsdRefused, id, text);
-        let (release, host) = (map.level().release(), self.host(id));
-        self.step(
-            format!("unless that is done, install {release} on {host} and restart {id}"),
-            None,
-        );
-        true
+        level < map.level()
     }
 
     /// The OSD is down by the map.
@@ -88,14 +85,18 @@ impl<'a> Walk<'a> {
         {
             return self.wants_up(id, boot);
         }
+        let is_too_old = self.upgrade_step(id);
         if let Some(OsdAnswer::Told(view)) = self.told(id) {
             // It runs all the same.
             self.link(id, format!("{id} runs and is {}", view.phase()));
-            if self.monitors()
-                || self.is_too_old(id)
-                || self.monitor_link(id)
-                || self.own_disk(id, view)
-            {
+            if is_too_old {
+                return self.leaf(
+                    Cause::OsdRefused,
+                    id,
+                    format!("the monitors refuse {id}'s release"),
+                );
+            }
+            if self.monitors() || self.monitor_link(id) || self.own_disk(id, view) {
                 return;
             }
             self.leaf(Cause::InProgress, id, format!("{id} is coming up"));
