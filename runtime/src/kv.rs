@@ -7,6 +7,7 @@ mod options;
 mod rocks;
 #[cfg(test)]
 mod tests;
+mod wal;
 
 pub use flusher::{KvFlushed, KvFlushes};
 pub use mon_store::{MonStore, MonWrite, Persisted};

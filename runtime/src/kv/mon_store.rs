@@ -5,7 +5,7 @@
 //! behind a sync share the next one. After a failure nothing succeeds any more: the monitor must
 //! stop.
 
-use super::options;
+use super::{options, wal};
 use bytes::Bytes;
 use nacre_store::KvError;
 use rocksdb::{DB, IteratorMode, WriteBatch, WriteOptions};
@@ -66,6 +66,12 @@ impl MonStore {
         let failed = |reason: String| KvError(format!("{}: {reason}", path.display()));
         let mut options = options::monitor();
         options.create_if_missing(create);
+        wal::check(path).map_err(|damage| {
+            failed(format!(
+                "{damage}. The store is damaged, and this monitor must not start from an earlier \
+                 state. Replace it: `nacre mon rm` on the other monitors"
+            ))
+        })?;
         let db = DB::open(&options, path).map_err(|error| failed(error.into_string()))?;
         let database = Arc::new(Database { db, path: path.into() });
         let (submissions, jobs) = mpsc::channel();
@@ -129,6 +135,9 @@ impl Drop for MonStore {
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
+        // Damage to the log's last record would pass for a torn write, so leave no log. If this
+        // fails, the log stays.
+        let _ = self.database.db.flush();
     }
 }
 
