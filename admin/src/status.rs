@@ -29,6 +29,9 @@ pub struct Overview {
     pub osdmap: Osds,
     pub fsmap: Files,
     pub pgmap: Pgs,
+    /// What the failure of one more host would cost, for people. Empty from release 0.1.0.
+    #[serde(default)]
+    pub next_failure: String,
 }
 
 /// The monmap as `status` sums it up.
@@ -120,6 +123,9 @@ impl Answer for Overview {
             self.fsid,
             health.trim_end().replace('\n', "\n            ")
         );
+        if !self.next_failure.is_empty() {
+            text.push_str(&format!("    margin: {}\n", self.next_failure));
+        }
         text.push_str(&format!(
             "\n  services:\n    mon: {} monitors, quorum {}\n    osd: {} OSDs: {} up, {} in (epoch {})\n",
             self.monmap.num_mons,

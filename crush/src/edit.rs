@@ -95,6 +95,11 @@ impl CrushMap {
         map
     }
 
+    /// Sets the tunable `choose_total_tries`.
+    pub fn set_choose_total_tries(&mut self, tries: u32) {
+        self.tunables.choose_total_tries = tries;
+    }
+
     /// Makes sure that the OSD is in the map and at `location`; missing buckets are made. What is
     /// so already stays: an OSD that is elsewhere moves with the weight it has, and `weight` (TiB)
     /// counts only if it is in no bucket yet, `class` only if it has none. Returns whether anything

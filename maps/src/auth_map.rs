@@ -20,6 +20,9 @@ pub struct AuthEntry {
 pub struct AuthMap {
     pub epoch: Epoch,
     pub entities: BTreeMap<EntityName, AuthEntry>,
+    /// For entities created at level 2 or later: the lowest issue number of a valid certificate.
+    /// Issue numbers only grow, so a certificate of a removed entity of the same name is below it.
+    pub first_issues: BTreeMap<EntityName, u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -38,6 +41,8 @@ struct EntityBytes {
     caps: BTreeMap<String, String>,
     #[prost(uint64, tag = "3")]
     created_ms: u64,
+    #[prost(uint64, tag = "4")]
+    first_issue: u64,
 }
 
 impl AuthMap {
@@ -72,6 +77,7 @@ impl AuthMap {
                 .map(|(service, caps)| (service.clone(), caps.to_string()))
                 .collect(),
             created_ms: entry.created_ms,
+            first_issue: self.first_issues.get(name).copied().unwrap_or(0),
         };
         let entities = self.entities.iter().map(entity).collect();
         AuthMapBytes { epoch: self.epoch.0, entities }.encode_to_vec().into()
@@ -81,15 +87,18 @@ impl AuthMap {
     pub fn decode(bytes: &[u8]) -> Result<AuthMap, MapError> {
         let bad = |e: &dyn ToString| MapError::malformed("authmap", e.to_string());
         let raw = AuthMapBytes::decode(bytes).map_err(|e| bad(&e))?;
-        let mut entities = BTreeMap::new();
+        let (mut entities, mut first_issues) = (BTreeMap::new(), BTreeMap::new());
         for entity in raw.entities {
             let name: EntityName = entity.name.parse().map_err(|e| bad(&e))?;
             let mut caps = BTreeMap::new();
             for (service, text) in entity.caps {
                 caps.insert(service, text.parse().map_err(|e| bad(&e))?);
             }
+            if entity.first_issue > 0 {
+                first_issues.insert(name.clone(), entity.first_issue);
+            }
             entities.insert(name, AuthEntry { caps, created_ms: entity.created_ms });
         }
-        Ok(AuthMap { epoch: Epoch(raw.epoch), entities })
+        Ok(AuthMap { epoch: Epoch(raw.epoch), entities, first_issues })
     }
 }

@@ -94,6 +94,17 @@ pub struct SnapChanges {
 }
 
 impl Pool {
+    /// Whether a boolean option is set to true.
+    pub fn has_option(&self, name: &str) -> bool {
+        self.options.get(name).is_some_and(|value| value == "true")
+    }
+
+    /// An option in seconds, at most ten years. `None` if it is unset, or 0 as in Ceph.
+    pub fn seconds_option(&self, name: &str) -> Option<u64> {
+        let seconds: u64 = self.options.get(name)?.parse().ok()?;
+        (seconds > 0).then_some(seconds.min(3650 * 86_400))
+    }
+
     pub fn new(
         name: &str,
         size: u32,

@@ -14,6 +14,9 @@ use nacre_types::{Epoch, Level};
 use raft::eraftpb::{ConfState, HardState};
 use std::collections::BTreeMap;
 
+/// With Ceph's 50, about 1 % of PGs lack a replica when one of three hosts is eight times as large.
+const CHOOSE_TOTAL_TRIES: u32 = 200;
+
 fn bad(reason: impl ToString) -> OpenError {
     OpenError::Config(reason.to_string())
 }
@@ -29,6 +32,7 @@ pub(crate) fn first(
         .get(name)
         .ok_or_else(|| bad(format!("mon.{name} is not among the first monitors")))?;
     let mut crush = CrushMap::initial();
+    crush.set_choose_total_tries(CHOOSE_TOTAL_TRIES);
     if bootstrap.failure_domain != "host" {
         crush.remove_rule("replicated_rule").map_err(bad)?;
         crush

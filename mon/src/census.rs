@@ -4,7 +4,7 @@
 
 use nacre_maps::MonMap;
 use nacre_types::{EntityName, Instant, Level};
-use nacre_wire::messages::{MonHello, PeerRelease};
+use nacre_wire::messages::{HostState, MonHello, PeerRelease};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -28,6 +28,8 @@ pub(crate) struct MonRelease {
     pub store_level: Level,
     /// It has run for [`RECONNECT_TIME`].
     pub is_settled: bool,
+    pub has_lost_log: bool,
+    pub host: Option<HostState>,
 }
 
 /// A view of the whole cluster, for commands.
@@ -89,11 +91,12 @@ impl Reports {
 
     /// Notes the rest of a hello, after [`heard`](Self::heard).
     pub fn greeted(&mut self, raft_id: u64, hello: MonHello) {
-        let MonHello { version, mut peers, is_settled, .. } = hello;
+        let MonHello { version, mut peers, is_settled, has_lost_log, host, .. } = hello;
         peers.truncate(PEERS_MAX);
         let heard = self.mons.entry(raft_id).or_default();
         (heard.release.version, heard.release.is_settled, heard.peers) =
             (version, is_settled, peers);
+        (heard.release.has_lost_log, heard.release.host) = (has_lost_log, host);
     }
 
     pub fn has_heard_after(&self, raft_id: u64, after: Instant) -> bool {

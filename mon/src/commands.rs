@@ -2,13 +2,15 @@
 //! what each does.
 
 pub(crate) mod auth;
+mod capacity;
 mod config;
 mod crush;
 pub(crate) mod fence;
 mod fs;
 mod host;
+mod margin;
 mod mon;
-mod osd;
+pub(crate) mod osd;
 mod pg;
 mod pool;
 mod reply;

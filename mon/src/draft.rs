@@ -28,6 +28,9 @@ pub(crate) struct Draft<'a> {
     /// A change of the Raft group that goes with the monmap's.
     pub change: Option<(ConfChangeType, u64)>,
     answers: Vec<Answer>,
+    /// The issue number from which the certificates of an entity that is created now are valid.
+    pub issue_number: u64,
+    first_issues: BTreeMap<EntityName, u64>,
 }
 
 /// How far a draft had come, to take back what a failing command changed.
@@ -58,6 +61,8 @@ impl<'a> Draft<'a> {
             fsmap: None,
             change: None,
             answers: Vec::new(),
+            issue_number: state.issue_number(),
+            first_issues: BTreeMap::new(),
         }
     }
 
@@ -193,6 +198,9 @@ impl<'a> Draft<'a> {
 
     /// Replaces an entity's entry in the authmap; `None` removes the entity.
     pub fn set_auth(&mut self, entity: EntityName, entry: Option<AuthEntry>) {
+        if self.auth(&entity).is_none() {
+            self.first_issues.insert(entity.clone(), self.issue_number);
+        }
         self.auth.insert(entity, entry);
     }
 
@@ -238,6 +246,25 @@ impl<'a> Draft<'a> {
         monmap.epoch = self.state.monmap.epoch.next();
         self.monmap = Some(monmap);
         self.change = Some((change, raft_id));
+    }
+
+    /// Changes the address of a monitor that the monmap has.
+    pub fn move_monitor(&mut self, raft_id: u64, address: &str) {
+        let mut monmap = self.monmap().clone();
+        let mut mons = monmap.mons.iter_mut();
+        let Some((name, info)) =
+            mons.find(|(_, mon)| mon.raft_id == raft_id && mon.address != address)
+        else {
+            return;
+        };
+        self.log(
+            LogLevel::Info,
+            "mon",
+            format!("mon.{name} moved from {} to {address}", info.address),
+        );
+        info.address = address.into();
+        monmap.epoch = self.state.monmap.epoch.next();
+        self.monmap = Some(monmap);
     }
 
     /// The fsmap as the draft leaves it.
@@ -323,7 +350,9 @@ impl<'a> Draft<'a> {
     pub fn finish(mut self, nonce: u64) -> Batch {
         self.tidy_pg_temp();
         self.step.shorten(&self.state.osdmap);
-        let entry = |entry: AuthEntry| AuthChangeEntry {
+        let first_issues = std::mem::take(&mut self.first_issues);
+        let entry = |entity: &EntityName, entry: AuthEntry| AuthChangeEntry {
+            first_issue: first_issues.get(entity).copied().unwrap_or(0),
             caps: entry
                 .caps
                 .into_iter()
@@ -342,7 +371,7 @@ impl<'a> Draft<'a> {
                 .into_iter()
                 .map(|(entity, changed)| AuthChange {
                     entity: entity.to_string(),
-                    entry: changed.map(entry),
+                    entry: changed.map(|changed| entry(&entity, changed)),
                 })
                 .collect(),
             config: self

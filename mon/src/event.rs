@@ -51,6 +51,8 @@ pub enum MonEffect {
         csr_pem: String,
         ca_key_pem: String,
         ca_cert_pem: String,
+        /// For the certificate: see `AuthMap::first_issues`. 0 for none.
+        issue_number: u64,
     },
     Log {
         level: LogLevel,

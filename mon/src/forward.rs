@@ -27,6 +27,8 @@ pub(crate) struct Outstanding {
     pub request: RequestId,
     pub command: Command,
     pub deadline: Instant,
+    /// The entity's first issue number when the command arrived, which its certificate had to meet.
+    pub first_issue: u64,
     /// The term whose leader has it, and since when.
     handed: Option<(u64, Instant)>,
 }
@@ -61,7 +63,7 @@ impl Forward {
     pub fn add(
         &mut self,
         session: SessionId,
-        entity: String,
+        (entity, first_issue): (String, u64),
         request: RequestId,
         command: Command,
         deadline: Instant,
@@ -71,7 +73,7 @@ impl Forward {
         if let Some(&id) = self.ids.get(&key).filter(|_| named)
             && let Some(known) = self.commands.get_mut(&id)
         {
-            (known.session, known.deadline) = (session, deadline);
+            (known.session, known.deadline, known.first_issue) = (session, deadline, first_issue);
             return true;
         }
         if !self.shares.take(&entity, weight(&command)) {
@@ -81,7 +83,8 @@ impl Forward {
         if named {
             self.ids.insert(key, self.next);
         }
-        let outstanding = Outstanding { session, entity, request, command, deadline, handed: None };
+        let outstanding =
+            Outstanding { session, entity, request, command, deadline, first_issue, handed: None };
         self.commands.insert(self.next, outstanding);
         true
     }

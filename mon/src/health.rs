@@ -1,9 +1,12 @@
 //! What is wrong with the cluster, under the codes that people and dashboards know from Ceph, each
 //! with what to do.
 
+pub mod codes;
 mod fences;
 mod files;
+mod hosts;
 mod levels;
+mod risks;
 
 use crate::commands::Context;
 use crate::service::Service;
@@ -34,14 +37,8 @@ pub(crate) fn overall(checks: &[Check]) -> Severity {
 struct Found(Vec<Check>);
 
 impl Found {
-    fn add(
-        &mut self,
-        code: &'static str,
-        severity: Severity,
-        summary: String,
-        items: Vec<String>,
-        fix: &'static str,
-    ) {
+    fn add(&mut self, code: &codes::Code, summary: String, items: Vec<String>) {
+        let codes::Code { name: code, severity, fix, .. } = *code;
         let count = items.len().max(1) as u64;
         let mut items = items;
         if items.len() > ITEMS_MAX {
@@ -70,6 +67,12 @@ pub(crate) fn checks(state: &Service, context: &Context<'_>) -> Vec<Check> {
     files::losses(state, context, &mut found);
     fences::blocklist(state, &mut found);
     levels::refused_daemons(state, context, &mut found);
+    hosts::reported(state, context, &mut found);
+    hosts::bad_disks(state, context, &mut found);
+    risks::two_monitors(state, context, &mut found);
+    risks::unplaced_osds(state, &mut found);
+    risks::shared_hosts(state, &mut found);
+    risks::unscrubbed(state, context, &mut found);
     found.0
 }
 
@@ -79,16 +82,17 @@ fn monitors(state: &Service, context: &Context<'_>, found: &mut Found) {
         let (down, all) = (view.silent.len(), state.monmap.mons.len());
         let items = view.silent.iter().map(|name| {
             let address = state.monmap.mons.get(name).map_or("", |info| info.address.as_str());
-            format!("mon.{name} ({address}) is not heard")
+            let report =
+                state.monmap.mons.get(name).and_then(|mon| view.census.mons.get(&mon.raft_id));
+            match report.is_some_and(|report| report.has_lost_log) {
+                true => format!(
+                    "mon.{name} ({address}) runs, but has lost its log and must be replaced"
+                ),
+                false => format!("mon.{name} ({address}) is not heard"),
+            }
         });
         let summary = format!("{down}/{all} mons down, quorum {}", view.in_quorum.join(","));
-        found.add(
-            "MON_DOWN",
-            Severity::Warning,
-            summary,
-            items.collect(),
-            "start the monitor or check its network; if its machine is gone, `nacre mon rm` it and add another",
-        );
+        found.add(&codes::MON_DOWN, summary, items.collect());
     }
 }
 
@@ -101,13 +105,7 @@ fn osds(state: &Service, context: &Context<'_>, found: &mut Found) {
         .collect();
     let down_count = down.len();
     if !down.is_empty() {
-        found.add(
-            "OSD_DOWN",
-            Severity::Warning,
-            format!("{} down", plural(down.len(), "osd", "osds")),
-            down,
-            "start the daemon; if the disk is dead, `nacre osd out` it and replace it",
-        );
+        found.add(&codes::OSD_DOWN, format!("{} down", plural(down.len(), "osd", "osds")), down);
     }
     let mut hosts: std::collections::BTreeMap<&str, (usize, usize)> =
         std::collections::BTreeMap::new();
@@ -120,24 +118,12 @@ fn osds(state: &Service, context: &Context<'_>, found: &mut Found) {
         dark.map(|(host, (all, _))| format!("host {host} ({all} osds) is down")).collect();
     if !dark.is_empty() {
         let summary = format!("{} ({} osds) down", plural(dark.len(), "host", "hosts"), down_count);
-        found.add(
-            "OSD_HOST_DOWN",
-            Severity::Warning,
-            summary,
-            dark,
-            "look at the machine and its network",
-        );
+        found.add(&codes::OSD_HOST_DOWN, summary, dark);
     }
     let flags: Vec<&str> =
         map.flags().iter().filter(|&flag| flag != Flag::Full).map(Flag::as_str).collect();
     if !flags.is_empty() {
-        found.add(
-            "OSDMAP_FLAGS",
-            Severity::Warning,
-            format!("{} flag(s) set", flags.join(",")),
-            Vec::new(),
-            "`nacre osd unset FLAG` when the work it was set for is done",
-        );
+        found.add(&codes::OSDMAP_FLAGS, format!("{} flag(s) set", flags.join(",")), Vec::new());
     }
     let orphans: Vec<String> = map
         .crush()
@@ -150,17 +136,15 @@ fn osds(state: &Service, context: &Context<'_>, found: &mut Found) {
             "{} in the CRUSH map without an OSD",
             plural(orphans.len(), "device", "devices")
         );
-        found.add("OSD_ORPHAN", Severity::Warning, summary, orphans, "`nacre crush rm osd.N`");
+        found.add(&codes::OSD_ORPHAN, summary, orphans);
     }
     let within = map.osds().filter(|(_, info)| info.is_in()).count();
     let widest = map.pools().map(|(_, pool)| pool.size as usize).max().unwrap_or(0);
     if within < widest {
         found.add(
-            "TOO_FEW_OSDS",
-            Severity::Warning,
+            &codes::TOO_FEW_OSDS,
             format!("OSD count {within} < pool size {widest}"),
             Vec::new(),
-            "add OSDs, or make pools of a smaller size",
         );
     }
     let slow: Vec<String> = context
@@ -174,11 +158,9 @@ fn osds(state: &Service, context: &Context<'_>, found: &mut Found) {
         let ops: u64 =
             context.memory.osds.values().map(|report| u64::from(report.stats.slow_ops)).sum();
         found.add(
-            "SLOW_OPS",
-            Severity::Warning,
+            &codes::SLOW_OPS,
             format!("{ops} slow ops on {}", plural(slow.len(), "osd", "osds")),
             slow,
-            "look at the operations in flight of that OSD; one slow disk among its peers is the usual cause",
         );
     }
 }
@@ -202,21 +184,20 @@ fn fullness(state: &Service, context: &Context<'_>, found: &mut Found) {
             near.push(item);
         }
     }
-    let fix = "delete data, add OSDs, or move PGs away with `nacre osd reweight`; deletes work even when full";
     if !full.is_empty() || map.flags().contains(Flag::Full) {
         let summary = format!(
             "{} full: writes that need space are refused",
             plural(full.len(), "osd", "osds")
         );
-        found.add("OSD_FULL", Severity::Error, summary, full, fix);
+        found.add(&codes::OSD_FULL, summary, full);
     }
     if !backfill.is_empty() {
         let summary = format!("{} too full for backfill", plural(backfill.len(), "osd", "osds"));
-        found.add("OSD_BACKFILLFULL", Severity::Warning, summary, backfill, fix);
+        found.add(&codes::OSD_BACKFILLFULL, summary, backfill);
     }
     if !near.is_empty() {
         let summary = format!("{} nearly full", plural(near.len(), "osd", "osds"));
-        found.add("OSD_NEARFULL", Severity::Warning, summary, near, fix);
+        found.add(&codes::OSD_NEARFULL, summary, near);
     }
 }
 
@@ -250,38 +231,19 @@ fn pools(state: &Service, context: &Context<'_>, found: &mut Found) {
     let count = |items: &Vec<String>| plural(items.len(), "pool", "pools");
     if !single.is_empty() {
         let summary = format!("{} without redundancy", count(&single));
-        found.add(
-            "POOL_NO_REDUNDANCY",
-            Severity::Warning,
-            summary,
-            single,
-            "`nacre pool set POOL size 3`, min_size 2",
-        );
+        found.add(&codes::POOL_NO_REDUNDANCY, summary, single);
     }
     if !full.is_empty() {
         let summary = format!("{} full", count(&full));
-        found.add(
-            "POOL_FULL",
-            Severity::Warning,
-            summary,
-            full,
-            "delete data or raise `nacre pool set POOL quota_max_bytes N`",
-        );
+        found.add(&codes::POOL_FULL, summary, full);
     }
     if !near.is_empty() {
         let summary = format!("{} nearly full", count(&near));
-        found.add(
-            "POOL_NEAR_FULL",
-            Severity::Warning,
-            summary,
-            near,
-            "delete data or raise `nacre pool set POOL quota_max_bytes N`",
-        );
+        found.add(&codes::POOL_NEAR_FULL, summary, near);
     }
     if !no_app.is_empty() {
         let summary = format!("{} without an application", count(&no_app));
-        let fix = "`nacre pool application POOL rbd` (or cephfs, rgw, a name of yours)";
-        found.add("POOL_APP_NOT_ENABLED", Severity::Warning, summary, no_app, fix);
+        found.add(&codes::POOL_APP_NOT_ENABLED, summary, no_app);
     }
 }
 
@@ -328,55 +290,28 @@ fn pgs(state: &Service, context: &Context<'_>, found: &mut Found) {
     let count = |items: &Vec<String>| plural(items.len(), "pg", "pgs");
     if !inactive.is_empty() {
         let summary = format!("Reduced data availability: {} inactive", count(&inactive));
-        let fix = "bring the OSDs back that it waits for (`nacre pg query` names them)";
-        found.add("PG_AVAILABILITY", Severity::Warning, summary, inactive, fix);
+        found.add(&codes::PG_AVAILABILITY, summary, inactive);
     }
     if !degraded.is_empty() || degraded_objects > 0 {
         let summary = format!(
             "Degraded data redundancy: {degraded_objects} copies of {objects} objects missing, {} degraded",
             count(&degraded)
         );
-        let fix = "start the OSDs that are down, or wait for recovery; it needs as many failure domains as copies";
-        found.add("PG_DEGRADED", Severity::Warning, summary, degraded, fix);
+        found.add(&codes::PG_DEGRADED, summary, degraded);
     }
     if misplaced > 0 {
         let summary = format!("{misplaced} objects misplaced");
-        found.add(
-            "OBJECT_MISPLACED",
-            Severity::Warning,
-            summary,
-            Vec::new(),
-            "none needed: data is moving to its place",
-        );
+        found.add(&codes::OBJECT_MISPLACED, summary, Vec::new());
     }
     if unfound > 0 {
-        let fix = "`nacre explain pg PG` says which OSDs may have them and what could be given up";
-        found.add(
-            "OBJECT_UNFOUND",
-            Severity::Warning,
-            format!("{unfound} objects unfound"),
-            Vec::new(),
-            fix,
-        );
+        found.add(&codes::OBJECT_UNFOUND, format!("{unfound} objects unfound"), Vec::new());
     }
     if scrub_errors > 0 {
         let summary = format!("{scrub_errors} scrub errors");
-        found.add(
-            "OSD_SCRUB_ERRORS",
-            Severity::Error,
-            summary,
-            Vec::new(),
-            "`nacre pg repair` the PGs listed under PG_DAMAGED",
-        );
+        found.add(&codes::OSD_SCRUB_ERRORS, summary, Vec::new());
     }
     if !damaged.is_empty() {
         let summary = format!("Possible data damage: {}", count(&damaged));
-        found.add(
-            "PG_DAMAGED",
-            Severity::Error,
-            summary,
-            damaged,
-            "`nacre pg repair PGID` takes copies whose checksums hold",
-        );
+        found.add(&codes::PG_DAMAGED, summary, damaged);
     }
 }

@@ -56,6 +56,8 @@ pub(crate) struct CommandWork {
     pub input: Bytes,
     /// A certificate made for it.
     pub cert_pem: Option<String>,
+    /// The number in that certificate.
+    pub issue_number: Option<u64>,
 }
 
 impl CommandWork {
@@ -87,6 +89,8 @@ pub(crate) enum Work {
     Servers,
     /// Let a monitor vote that has caught up.
     Promote(u64),
+    /// The monitor of that Raft ID has this address now.
+    Move(u64, String),
     Command(Box<CommandWork>),
 }
 
@@ -364,6 +368,13 @@ impl Leader {
         }
     }
 
+    /// Queues a monitor's new address, unless it is queued.
+    pub fn move_monitor(&mut self, now: Instant, raft_id: u64, address: &str) {
+        if !self.queue.iter().any(|work| matches!(work, Work::Move(id, _) if *id == raft_id)) {
+            self.push(now, Work::Move(raft_id, address.into()), Duration::ZERO);
+        }
+    }
+
     /// Takes in a metadata server's beacon as it is answered; see [`mds_work`].
     pub fn hear(
         &mut self,
@@ -425,10 +436,12 @@ impl Leader {
             Work::Log(lines) => lines.iter().for_each(|line| draft.log_line(line.clone())),
             Work::Servers => mds_work::look_after(draft, &mut self.memory, frame.now),
             Work::Promote(raft_id) => osd_work::promote(draft, *raft_id),
+            Work::Move(raft_id, address) => draft.move_monitor(*raft_id, address),
             Work::Command(command) => {
                 let cert_pem = command.cert_pem.as_deref();
                 let context = frame.context(&self.memory, &command.entity, cert_pem);
                 let mark = draft.mark();
+                draft.issue_number = command.issue_number.unwrap_or(draft.state.issue_number());
                 let sender = command.request.client;
                 let result = commands::fence::refuse_deposed(draft.state, &command.entity, sender)
                     .and_then(|()| {

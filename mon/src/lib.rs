@@ -27,6 +27,7 @@ mod quorum;
 mod records;
 mod service;
 mod session;
+mod survivor;
 
 #[cfg(test)]
 mod tests;
@@ -34,4 +35,6 @@ mod tests;
 pub use config::{BatchConfig, CheckpointConfig, CommandConfig, MonConfig};
 pub use error::OpenError;
 pub use event::{LogLevel, MonEffect, MonEvent, Write};
+pub use health::codes as health_codes;
 pub use mon::{Bootstrap, Mon};
+pub use survivor::Survivor;

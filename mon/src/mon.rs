@@ -7,6 +7,7 @@
 //!                                                 Persisted | +-> Persist, Send      (maps pushed)
 //! ```
 
+mod addresses;
 mod commands_flow;
 mod levels;
 mod reads;
@@ -29,12 +30,12 @@ use bytes::Bytes;
 use nacre_maps::{AuthMap, FsMap, MonMap, OsdMap};
 use nacre_types::buggify;
 use nacre_types::{EntityName, Instant, Level, Machine, Outbox};
-use nacre_wire::messages::{CommandReply, LogLevel, MonRaft, PeerRelease};
-use nacre_wire::{Address, Packet};
+use nacre_wire::messages::{CommandReply, HostState, LogLevel, MonRaft, PeerRelease};
+use nacre_wire::{Address, Packet, SessionId};
 use prost::Message as _;
 use prost_011::Message as _;
 use raft::eraftpb::{Entry, Message as RaftMessage};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -85,6 +86,10 @@ pub struct Mon {
     peers: Vec<PeerRelease>,
     census: Arc<Census>,
     is_stopped: bool,
+    addresses: addresses::Addresses,
+    host: Option<HostState>,
+    /// Sessions that were told to ask another monitor. Closing them makes their peers do so.
+    turned_away: BTreeSet<SessionId>,
 }
 
 impl Mon {
@@ -143,6 +148,9 @@ impl Mon {
             peers: Vec::new(),
             census: Arc::default(),
             is_stopped: false,
+            addresses: addresses::Addresses::default(),
+            host: None,
+            turned_away: BTreeSet::new(),
         })
     }
 
@@ -169,6 +177,16 @@ impl Mon {
     /// The monmap as this monitor has applied it.
     pub fn monmap(&self) -> &MonMap {
         &self.service.monmap
+    }
+
+    /// The authmap as this monitor has applied it.
+    pub fn authmap(&self) -> &AuthMap {
+        &self.service.auth
+    }
+
+    /// Sets what the monitor reports of its machine.
+    pub fn set_host_state(&mut self, host: HostState) {
+        self.host = Some(host);
     }
 
     /// The fsmap as this monitor has applied it.
@@ -214,8 +232,7 @@ impl Mon {
     }
 
     fn mon_address(&self, name: &str) -> Option<Address> {
-        let info = self.service.monmap.mons.get(name)?;
-        Some(Address::Mon { name: name.into(), address: info.address.clone() })
+        Some(Address::Mon { name: name.into(), address: self.address_of(name)?.into() })
     }
 
     fn quorum_view(&self, now: Instant) -> QuorumView {
@@ -287,10 +304,14 @@ impl Mon {
         if self.next_hello <= now {
             self.next_hello = now + HELLO_EVERY;
             self.hello(now, Level::FIRST, out);
+            self.record_addresses(now);
+            for session in std::mem::take(&mut self.turned_away) {
+                out.push(MonEffect::CloseSession(session));
+            }
         }
         if let Some(leader) = &mut self.leader {
             leader.memory.follow(now, &self.service);
-            if let Some(learner) = self.quorum.ready_learner() {
+            if let Some(learner) = self.quorum.next_voter() {
                 leader.promote(now, learner);
             }
         }
@@ -556,6 +577,7 @@ impl Machine for Mon {
             MonEvent::Signed { token, result } => self.signed(now, token, result, out),
         }
         self.settle(now, out);
+        self.adopt_configured_addresses();
     }
 
     fn next_deadline(&self) -> Option<Instant> {

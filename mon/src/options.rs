@@ -105,6 +105,11 @@ pub const OPTIONS: &[ConfigOption] = options! {
     osd_scrub_interval ["osd"] number(0, 365 * DAY), "86400",
         "Seconds between scheduled scrubs of a PG, plus a random delay of up to half that. 0 \
          disables scheduled scrubs, deep ones included.";
+    osd_scrub_auto_repair ["osd"] Kind::Bool, "true",
+        "Whether a deep scrub replaces a replica that fails its checksums by a good one. Other \
+         inconsistencies need `nacre pg repair`.";
+    mon_osd_warn_num_repaired ["mon"] number(1, 1_000_000), "10",
+        "Reads with a failed checksum on one OSD from which health shows OSD_TOO_MANY_REPAIRS.";
     osd_deep_scrub_interval ["osd"] number(0, 365 * DAY), "604800",
         "Seconds after a PG's last deep scrub from which its next scheduled scrub is deep. 0 \
          disables scheduled deep scrubs.";

@@ -15,7 +15,7 @@ pub(crate) use parse::Unreadable;
 
 use bytes::Bytes;
 use nacre_maps::{AuthMap, ConfigMap, FsMap, MonMap, OsdMap};
-use nacre_types::{Epoch, RequestId, fnv1a64};
+use nacre_types::{Epoch, Level, RequestId, fnv1a64};
 use nacre_wire::messages::{CommandReply, LogLine};
 use parse::Parsed;
 use prost::Message as _;
@@ -93,6 +93,12 @@ impl Service {
         self.osdmap.fsid()
     }
 
+    /// The issue number of a certificate that is signed now; 0 at level 1. The certificate is handed
+    /// out by a batch, so all that are signed after that batch have a higher number.
+    pub fn issue_number(&self) -> u64 {
+        if self.osdmap.level() > Level::FIRST { self.version + 1 } else { 0 }
+    }
+
     /// What a change was answered before, if it is among the last `ANSWERS_MAX`.
     pub fn answer(&self, entity: &str, request: RequestId) -> Option<&CommandReply> {
         self.answers.get(&(entity.into(), request))
@@ -119,7 +125,12 @@ impl Service {
         }
         if !auth.is_empty() {
             self.auth.epoch = self.auth.epoch.next();
-            for (entity, entry) in auth {
+            for ((entity, entry), change) in auth.into_iter().zip(&batch.auth) {
+                match change.entry.as_ref().map(|entry| entry.first_issue) {
+                    Some(0) => None,
+                    Some(first) => self.auth.first_issues.insert(entity.clone(), first),
+                    None => self.auth.first_issues.remove(&entity),
+                };
                 match entry {
                     Some(entry) => self.auth.entities.insert(entity, entry),
                     None => self.auth.entities.remove(&entity),

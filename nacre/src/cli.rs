@@ -162,7 +162,7 @@ impl Cli {
             Command::Host(command) => command.run(&context).map(done),
             Command::Dev(command) => command.run(&context).map(done),
             Command::Status => admin::status::status(&context).map(done),
-            Command::Health(args) => admin::status::health(&context, &args).map(done),
+            Command::Health(args) => admin::status::health(&context, &args),
             Command::Df => admin::status::df(&context).map(done),
             Command::Versions => admin::status::versions(&context).map(done),
             Command::Upgrade(command) => command.run(&context),

@@ -8,6 +8,7 @@ mod old_directory;
 mod osd;
 mod ready;
 mod settings;
+mod wrappers;
 
 use clap::{Args, Subcommand};
 use rustix::fs::Mode;

@@ -12,12 +12,16 @@
 //! complete.
 
 mod machine;
+mod membership;
 mod restart;
 mod services;
 mod turn;
 
+pub use machine::daemons;
+pub use services::FOLDER;
+
 use crate::admin::osd_local::{FormatSpec, format_osd};
-use crate::admin::{Context, mon};
+use crate::admin::{Context, mon, osd_removal};
 use crate::background::DaemonName;
 use crate::cli::examples;
 use crate::daemon::Settings;
@@ -43,7 +47,7 @@ const MONS_WANTED: usize = 3;
 const MON_PORT: u16 = 6789;
 /// The first OSD of a machine; the next one gets the next port.
 const OSD_PORT: u16 = 6800;
-const ADMIN: &str = "/etc/nacre/admin.nacre";
+pub const ADMIN: &str = "/etc/nacre/admin.nacre";
 
 #[derive(Args)]
 pub struct MachineArgs {
@@ -107,6 +111,16 @@ pub enum HostCommand {
         /// Token ID from `nacre host ls`.
         id: String,
     },
+    /// Remove a stopped host: its OSDs, its monitor and its CRUSH bucket.
+    ///
+    /// Asks for the same confirmations as `nacre osd rm`.
+    #[command(after_help = examples!("nacre host rm h3"))]
+    Rm {
+        /// Host name, as `nacre osd tree` shows it.
+        name: String,
+        #[command(flatten)]
+        confirmed: osd_removal::Confirmation,
+    },
     /// Start this host's daemons, if systemd does not manage them.
     Start(FolderArgs),
     /// Stop this host's daemons, if systemd does not manage them.
@@ -134,6 +148,7 @@ impl HostCommand {
             }
             HostCommand::Ls => context.run(&Ls {}),
             HostCommand::Withdraw { id } => context.run(&Withdraw { id }),
+            HostCommand::Rm { name, confirmed } => membership::remove(context, &name, &confirmed),
             HostCommand::Start(args) => services::start_all(&args.dir),
             HostCommand::Stop(args) => services::stop_all(&args.dir),
             HostCommand::Restart(args) => restart::run(context, &args),
@@ -272,11 +287,20 @@ pub fn join(context: &Context, args: &JoinArgs) -> anyhow::Result<()> {
             member.fsid
         );
     }
+    membership::check_name(&own, &machine)?;
     let known = own.ask(&osd::Ls {})?.0;
     for daemon in machine::daemons(&machine.folder)? {
         if let DaemonName::Osd(id) = &daemon
             && !known.contains(id)
         {
+            services::disable(&machine.folder, &daemon)?;
+            machine.set_aside(&daemon)?;
+        }
+    }
+    let mons = own.ask(&nacre_admin::mon::Dump {})?.mons;
+    for daemon in machine::daemons(&machine.folder)? {
+        if matches!(&daemon, DaemonName::Mon(name) if mons.iter().all(|mon| mon.name != *name)) {
+            services::disable(&machine.folder, &daemon)?;
             machine.set_aside(&daemon)?;
         }
     }
@@ -320,10 +344,22 @@ fn add_monitor(
     let own = context.ask(&auth::Get { entity: credentials.entity.clone().into() })?;
     let may = own.caps.get("host").is_some_and(|cap| cap.contains(['x', '*']));
     let mons = context.ask(&nacre_admin::mon::Dump {})?.mons;
-    // Its own name is there if it was interrupted after that.
+    // Its own name is there if it was reinstalled, or interrupted after that.
     let there = mons.iter().filter(|mon| mon.name != machine.name).count();
-    if !may || there >= MONS_WANTED {
+    let is_replaced = there < mons.len();
+    if !may || (there >= MONS_WANTED && !is_replaced) {
         return Ok(None);
+    }
+    if is_replaced {
+        let silent = context.ask(&nacre_admin::mon::QuorumStatus {})?.outside_quorum;
+        ensure!(
+            silent.contains(&machine.name),
+            "{mon} is running, but not from {}: give its --dir, or another --name",
+            machine.folder.0.display()
+        );
+        // With an empty store under the old Raft ID, it could never vote.
+        context.ask(&nacre_admin::mon::Rm { name: machine.name.clone() })?;
+        eprintln!("{mon} had lost its store, and is replaced");
     }
     let new = machine.fresh("new")?;
     mon::add_monitor(context, &machine.name, SocketAddr::new(machine.address, MON_PORT), &new)?;

@@ -1,5 +1,5 @@
-//! Generates `docs/reference/cli.md` and `docs/reference/configuration.md`, and checks the help
-//! texts that the first is made from.
+//! Generates `cli.md`, `configuration.md` and `health-checks.md` in `docs/reference/`, and checks
+//! the help texts that the first is made from.
 //!
 //! A test fails when its page is stale. With `NACRE_UPDATE_DOCS=1` it rewrites the page instead.
 
@@ -29,6 +29,16 @@ Addresses and other local settings are in each daemon's
 [their own settings](cli.md#nacre-pool-set).
 
 | Setting | Read by | Default | Values | Description |
+|---|---|---|---|---|
+";
+
+const HEALTH_INTRO: &str = "\
+# Health checks
+
+`nacre health detail` reports these codes. The overall status is the worst severity among them.
+[Monitoring](../operations/monitoring.md#alerts) lists what health does not cover.
+
+| Code | Status | Meaning | Cost | Fix |
 |---|---|---|---|---|
 ";
 
@@ -155,6 +165,19 @@ fn configuration_page() -> String {
     page
 }
 
+fn health_page() -> String {
+    let mut page = HEALTH_INTRO.to_string();
+    for code in nacre_mon::health_codes::ALL {
+        let mut fix = code.fix[..1].to_uppercase() + &code.fix[1..];
+        if !code.page.is_empty() {
+            fix += &format!(" ([details](../{}))", code.page);
+        }
+        let (name, status) = (format!("`{}`", code.name), format!("`{}`", code.severity));
+        page += &table_row(&[&name, &status, code.meaning, code.cost, &fix]);
+    }
+    page
+}
+
 fn check_page(name: &str, text: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference").join(name);
     let expected = format!("<!-- Generated, do not edit. To update: {REGENERATE} -->\n\n{text}");
@@ -185,6 +208,11 @@ fn the_cli_page_is_current() {
 #[test]
 fn the_configuration_page_is_current() {
     check_page("configuration.md", &configuration_page());
+}
+
+#[test]
+fn the_health_page_is_current() {
+    check_page("health-checks.md", &health_page());
 }
 
 #[test]

@@ -78,6 +78,8 @@ pub struct Tunables {
     /// Zero for never.
     pub scrub_interval: Duration,
     pub deep_scrub_interval: Duration,
+    /// Whether every scrub repairs copies that fail their checksums.
+    pub scrub_auto_repair: bool,
 }
 
 impl Default for Tunables {
@@ -106,13 +108,15 @@ impl Default for Tunables {
             recovery_objects_max: 16,
             scrub_interval: DAY,
             deep_scrub_interval: DAY * 7,
+            scrub_auto_repair: true,
         }
     }
 }
 
 impl Tunables {
     /// Those that can be set centrally.
-    pub const NAMES: [&str; 8] = [
+    pub const NAMES: [&str; 9] = [
+        "osd_scrub_auto_repair",
         "osd_heartbeat_interval_ms",
         "osd_heartbeat_grace_ms",
         "osd_stats_interval_ms",
@@ -125,6 +129,10 @@ impl Tunables {
 
     /// Sets one by its name in the central configuration.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
+        if name == "osd_scrub_auto_repair" {
+            let parsed = value.parse().map_err(|_| format!("'{value}' is not true or false"));
+            return parsed.map(|is_on| self.scrub_auto_repair = is_on);
+        }
         let number: u64 = value.parse().map_err(|_| format!("'{value}' is not a whole number"))?;
         let (ms, seconds) = (Duration::from_millis(number), Duration::from_secs(number));
         match name {

@@ -4,6 +4,7 @@
 mod admin;
 mod boot;
 mod client;
+mod disk_errors;
 mod dispatch;
 mod explain;
 mod first_clients;
@@ -28,7 +29,7 @@ use maps_keeper::MapsKeeper;
 use nacre_maps::{AuthMap, OsdMap};
 use nacre_store::{ObjectStore, StoreError, StoreEvent};
 use nacre_types::{Epoch, Instant, Machine, Outbox, PgId, Rng};
-use nacre_wire::messages::LogLevel;
+use nacre_wire::messages::{HostState, LogLevel};
 use nacre_wire::{Address, Message, Packet, SessionId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -51,6 +52,8 @@ pub(crate) struct Core<S> {
     pub maps: MapsKeeper,
     pub auth: Option<AuthMap>,
     pub monmap_epoch: u64,
+    pub disk_errors: disk_errors::DiskErrors,
+    pub host: Option<HostState>,
     /// As the daemon was started; the central configuration is laid over them.
     pub started_with: Tunables,
     pub config_epoch: Epoch,

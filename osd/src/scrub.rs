@@ -14,6 +14,7 @@
 
 mod build;
 mod compare;
+mod schedule;
 
 use crate::log::{Missing, encode_version, persist};
 use crate::pg::state::scrub::{Chunk, Run};
@@ -21,7 +22,7 @@ use crate::pg::{Pg, PgContext};
 use compare::{Copies, Verdict};
 use nacre_maps::Flag;
 use nacre_types::buggify;
-use nacre_types::{EVersion, Instant, Needs, ObjectId, OsdId};
+use nacre_types::{EVersion, Instant, Level, Needs, ObjectId, OsdId, mutant};
 use nacre_wire::messages::{LogLevel, ScrubMap, ScrubRequest};
 use nacre_wire::{ErrorCode, ObjectName, Transaction};
 use std::collections::{BTreeMap, BTreeSet};
@@ -128,31 +129,6 @@ impl Pg {
         self.next_chunk(ctx);
     }
 
-    fn due(&mut self, ctx: &mut PgContext<'_>) -> Option<(bool, bool)> {
-        if let Some(asked) = self.scrub.asked() {
-            return Some(asked);
-        }
-        let history = &self.info.history;
-        let millis = |interval: Duration| interval.as_millis() as u64;
-        let tunables = &ctx.config.tunables;
-        let (interval, deep_interval) =
-            (millis(tunables.scrub_interval), millis(tunables.deep_scrub_interval));
-        if interval == 0 {
-            return None;
-        }
-        let spread = ctx.rng.below(interval);
-        let due = self.scrub.due_ms(|| match history.last_scrub_ms {
-            0 => ctx.wall_ms + spread,
-            last => last + interval + spread / 2,
-        });
-        let flags = ctx.map.flags();
-        let deep = deep_interval > 0
-            && ctx.wall_ms > history.last_deep_scrub_ms + deep_interval
-            && !flags.contains(Flag::NoDeepScrub)
-            && history.last_scrub_ms > 0;
-        (ctx.wall_ms >= due && !flags.contains(Flag::NoScrub)).then_some((deep, false))
-    }
-
     fn next_chunk(&mut self, ctx: &mut PgContext<'_>) {
         let Some(run) = self.scrub.run() else { return };
         if run.chunk.is_some() {
@@ -226,6 +202,7 @@ impl Pg {
     fn compare_chunk(&mut self, ctx: &mut PgContext<'_>) {
         let Some(run) = self.scrub.run_mut() else { return };
         let (repair, deep) = (run.repair, run.deep);
+        let auto_repair = ctx.config.tunables.scrub_auto_repair && !run.is_recheck;
         let Some(chunk) = run.chunk.take() else { return };
         let names: BTreeSet<&ObjectId> = chunk.maps.values().flat_map(BTreeMap::keys).collect();
         run.objects += names.len() as u64;
@@ -259,7 +236,7 @@ impl Pg {
                 let text = format!("PG {}: {kind}: {object} on {osd}: {fault}", self.id);
                 ctx.log(LogLevel::Error, text);
             }
-            if !repair {
+            if !(repair || auto_repair && verdict.is_only_unreadable()) {
                 continue;
             }
             if verdict.can_be_repaired() {
@@ -303,7 +280,18 @@ impl Pg {
         }
     }
 
+    /// Brings the error counts up to the PG's history.
+    pub(crate) fn adopt_scrub_errors(&mut self) {
+        let history = &self.info.history;
+        self.scrub.adopt_errors(
+            history.last_scrub_ms,
+            history.scrub_errors,
+            history.deep_scrub_errors,
+        );
+    }
+
     fn finish_scrub(&mut self, ctx: &mut PgContext<'_>) {
+        self.adopt_scrub_errors();
         let Some(run) = self.scrub.finish() else { return };
         self.scrub.try_at(if run.repaired > 0 { ctx.now } else { ctx.now + RETRY });
         if self.scrub.forget_inconsistent() {
@@ -320,7 +308,12 @@ impl Pg {
         };
         ctx.log(if run.errors > 0 { LogLevel::Error } else { LogLevel::Info }, text);
         let history = &mut self.info.history;
-        history.last_scrub_ms = ctx.wall_ms;
+        // The copies keep the counts of the latest scrub, also if this clock is behind.
+        history.last_scrub_ms = ctx.wall_ms.max(history.last_scrub_ms + 1);
+        let errors = self.scrub.stamp_errors(history.last_scrub_ms);
+        if ctx.map.level() > Level::FIRST && !mutant!(ScrubErrorsUnstored) {
+            (history.scrub_errors, history.deep_scrub_errors) = errors;
+        }
         if run.deep {
             history.last_deep_scrub_ms = ctx.wall_ms;
         }

@@ -229,6 +229,7 @@ impl Cluster {
             location: BTreeMap::new(),
             capacity_bytes: 1 << 40,
             tunables: Tunables {
+                scrub_auto_repair: false,
                 log_entries_clean: 60,
                 log_entries_degraded: 100,
                 log_entries_held: 1000,

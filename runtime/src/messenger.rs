@@ -22,6 +22,7 @@ mod config;
 mod congestion;
 mod dial;
 mod explain;
+mod follow;
 mod inbox;
 mod lane;
 mod log_limit;
@@ -49,6 +50,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
+use std::task::Poll;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -125,6 +127,7 @@ struct Inner {
     monitors: RefCell<Vec<MonAddress>>,
     /// The monitor AnyMon last had, or tries next.
     monitor_at: Cell<usize>,
+    following: RefCell<follow::Following>,
     backoff: RefCell<dial::Backoff>,
     handshakes: Cell<usize>,
     /// Those under way, by host.
@@ -145,7 +148,7 @@ impl Messenger {
         let runtime = std::sync::Arc::new(udp::Reactor);
         let endpoint = quinn::Endpoint::new(quic.endpoint.clone(), server, socket, runtime)
             .map_err(|source| BindError::Socket { address, source })?;
-        let monitors = config.credentials.monitors.clone();
+        let monitors = config.credentials.current_monitors();
         // Clients spread over the monitors; which one is nobody's business but theirs.
         let monitor_at = std::process::id() as usize ^ address.port() as usize;
         let inner = Rc::new(Inner {
@@ -162,6 +165,7 @@ impl Messenger {
             session_last: Cell::new(0),
             monitors: RefCell::new(monitors),
             monitor_at: Cell::new(monitor_at),
+            following: RefCell::default(),
             backoff: RefCell::default(),
             handshakes: Cell::new(0),
             shaking: RefCell::new(Shares::new(config.handshakes_max as u64)),
@@ -194,12 +198,19 @@ impl Messenger {
 
     /// The next event, if one is there.
     pub fn try_event(&self) -> Option<MessengerEvent> {
-        self.inner.inbox.pop()
+        self.inner.next_event(|| self.inner.inbox.pop())
     }
 
     /// Waits for the next event. Safe to cancel.
     pub async fn next_event(&self) -> MessengerEvent {
-        std::future::poll_fn(|cx| self.inner.inbox.poll_next(cx)).await
+        std::future::poll_fn(|cx| {
+            let pop = || match self.inner.inbox.poll_next(cx) {
+                Poll::Ready(event) => Some(event),
+                Poll::Pending => None,
+            };
+            self.inner.next_event(pop).map_or(Poll::Pending, Poll::Ready)
+        })
+        .await
     }
 
     /// The monitors `AnyMon` may choose from, name and address. An existing session stays.

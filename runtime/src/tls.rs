@@ -10,11 +10,12 @@
 mod ca;
 mod certificate;
 mod credentials;
+pub(crate) mod monitor_list;
 mod verifier;
 
 pub use ca::{CaError, ClusterCa, Identity, Validity};
 pub use certificate::{CertificateInfo, CertificateProblem};
-pub(crate) use certificate::{ca_subject, der_from_pem};
+pub(crate) use certificate::{ca_subject, der_from_pem, issue_number};
 pub use credentials::{Credentials, CredentialsError, MonAddress};
 pub(crate) use verifier::{client_config, server_config};
 

@@ -304,6 +304,8 @@ impl SimCluster {
             location: BTreeMap::new(),
             capacity_bytes: 64 << 30,
             tunables: Tunables {
+                // The checkers must see every error that a scrub finds.
+                scrub_auto_repair: false,
                 log_entries_clean: self.world.options.log_entries,
                 log_entries_degraded: self.world.options.log_entries * 3,
                 lag_max: self.world.options.lag_max,

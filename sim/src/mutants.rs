@@ -175,6 +175,9 @@ fn way(bug: Mutant) -> Way {
         Mutant::CommitOfChangeUnwritten => Way::Scenario(include_str!(
             "../../tests/scenarios/f05-power-cut-after-reconfiguration.txt"
         )),
+        Mutant::ScrubErrorsUnstored => {
+            Way::Scenario(include_str!("../../tests/scenarios/scrub-errors-outlast-restarts.txt"))
+        }
         Mutant::OneReporter => Way::Scenario(include_str!("mutants/one-reporter.txt")),
         Mutant::LockNotChecked => Way::Probe(probes::locks),
         Mutant::NotifyLost => Way::Probe(probes::watches),

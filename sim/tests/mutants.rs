@@ -46,6 +46,7 @@ const QUICK: &[&str] = &[
     "lease-overrun",
     "reclaim-skipped",
     "sync-skips-recall",
+    "scrub-errors-unstored",
     "journal-cut-early",
     "closed-in-use",
     "repeated-anew",

@@ -16,7 +16,8 @@ fn every_setting_of_osds_does_something_and_has_the_default_it_tells() {
         let mut tunables = Tunables::default();
         tunables.set(option.name, option.default).expect("its own default");
         assert_eq!(tunables, Tunables::default(), "{}", option.name);
-        tunables.set(option.name, "777").expect("a number");
+        let other = if option.default == "true" { "false" } else { "777" };
+        tunables.set(option.name, other).expect("another value");
         assert_ne!(tunables, Tunables::default(), "{}", option.name);
     }
 }

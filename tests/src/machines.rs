@@ -1,10 +1,14 @@
 //! Three machines on this one, for the pages of the manual that are typed on `h1`, `h2` and `h3`.
 
+use crate::cluster::{alive, send_signal, wait_for};
 use crate::tool::run;
 use anyhow::Context as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
+
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The lines of a page that begin with a prompt such as `h1# `, each with its machine's number.
 pub fn lines_of(page: &str) -> impl Iterator<Item = (&str, &str)> {
@@ -69,6 +73,31 @@ impl Machines {
             self.token = token.into();
         }
         Ok(said)
+    }
+
+    /// Kills the daemons of a machine.
+    pub fn power_off(&self, host: &str) -> anyhow::Result<()> {
+        for file in std::fs::read_dir(self.path(&format!("h{host}/pids")))? {
+            let text = std::fs::read_to_string(file?.path())?;
+            let pid: i32 = text.split_whitespace().next().context("no process id")?.parse()?;
+            send_signal(pid, libc::SIGKILL)?;
+            wait_for("a daemon to end", TIMEOUT, || Ok(!alive(pid)))?;
+        }
+        Ok(())
+    }
+
+    /// Waits until all OSDs are up, all PGs are clean, and health has no other finding than a
+    /// pool without an application.
+    pub fn wait_healthy(&self) -> anyhow::Result<()> {
+        wait_for("health", TIMEOUT, || {
+            let said = run(&mut self.shell("1", "nacre status --json"))?;
+            let status: serde_json::Value = serde_json::from_str(&said)?;
+            let mut codes = status["health"]["checks"].as_object().context("no checks")?.keys();
+            let mut states = status["pgmap"]["pgs_by_state"].as_array().context("no PGs")?.iter();
+            let is_clean = states.all(|state| state["state_name"] == "active+clean");
+            anyhow::ensure!(is_clean && codes.all(|code| code == "POOL_APP_NOT_ENABLED"), "{said}");
+            Ok(true)
+        })
     }
 }
 

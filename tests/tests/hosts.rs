@@ -2,10 +2,13 @@
 //! machine.
 
 use anyhow::ensure;
-use nacre_tests::cluster::{alone, fails, says};
+use nacre_tests::cluster::{alone, fails, says, wait_for};
 use nacre_tests::machines::{Machines, lines_of};
 use nacre_tests::sample::{assert_same_file, noise};
 use nacre_tests::tool::nacre;
+use std::time::Duration;
+
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 #[test]
 fn the_operations_page_makes_a_cluster_of_three_machines() -> anyhow::Result<()> {
@@ -33,11 +36,18 @@ fn the_operations_page_makes_a_cluster_of_three_machines() -> anyhow::Result<()>
     says(&stat, &["3 mons"])?;
     std::fs::write(machines.path("file"), noise(1, 3 << 20))?;
     machines.types("1", "nacre object put rbd/x file")?;
-    // Any one may fail.
-    machines.types("1", "nacre host stop --dir h3")?;
-    machines.types("1", "nacre object get rbd/x again && nacre object put rbd/y file")?;
-    assert_same_file(&machines.path("file"), &machines.path("again"))?;
-    machines.types("3", "nacre host start --dir h3")?;
+    // Any one may fail, and the others' daemons can restart meanwhile.
+    for (lost, other) in [("1", "2"), ("2", "3"), ("3", "1")] {
+        machines.power_off(lost)?;
+        machines.types(other, &format!("kill -9 $(cat h{other}/pids/osd.*)"))?;
+        wait_for("the OSD to start", TIMEOUT, || {
+            machines.types(other, &format!("nacre host start --dir h{other}")).map(|_| true)
+        })?;
+        machines.types(other, "nacre object get rbd/x again && nacre object put rbd/y file")?;
+        assert_same_file(&machines.path("file"), &machines.path("again"))?;
+        machines.types(lost, &format!("nacre host start --dir h{lost}"))?;
+        machines.wait_healthy()?;
+    }
     // What is there is not made again, nor made part of something else.
     says(&fails(&mut machines.shell("2", "nacre init"))?, &["of cluster", "already"])?;
     says(

@@ -133,6 +133,7 @@ fn flipped_bytes_are_never_returned_and_are_repaired() -> anyhow::Result<()> {
     let writer = Writer::start(socket.clone(), IMAGE, 4 * BLOCKS, 8, None);
     writer.wait_writes(3000, 60 * SECOND)?;
     let known = writer.stop();
+    cluster.nacre(&["config", "set", "osd", "osd_scrub_auto_repair", "false"])?;
     // An orderly stop writes everything to its place; then one byte in each block of the data rots.
     cluster.dev("stop", "osd.0")?;
     let path = data_file(&cluster, 0);

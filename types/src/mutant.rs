@@ -143,6 +143,7 @@ mutants! {
     OutageCounted "outage-counted" "a metadata server counts its own outage as its clients' silence",
     ReclaimExpired "reclaim-expired" "a lock is granted before its holder could reclaim it after a failover",
     RefusedDropped "refused-dropped" "buffered data that a full cluster refuses is dropped",
+    ScrubErrorsUnstored "scrub-errors-unstored" "the errors that a scrub found are kept only in memory",
     SyncSkipsRecall "sync-skips-recall" "a sync of the whole mount ignores dirty pages that a recall is dropping",
     MappedShared "mapped-shared" "pages of a file that is open for writing are filled under a shared capability",
     RefillIgnored "refill-ignored" "a capability is released although pages were filled while others were dropped",

@@ -67,6 +67,9 @@ impl Walk<'_> {
             }
             if silent.is_empty() {
                 self.wait_step("elections take a second or two", None);
+            } else {
+                let text = "only if they are lost permanently: see `nacre mon force-quorum --help`";
+                self.step(text, None);
             }
             return true;
         }

@@ -159,6 +159,7 @@ pub fn others_seeds() -> Vec<Vec<u8>> {
     let caps = BTreeMap::from([("osd".to_string(), "allow rw pool=rbd".parse().expect("caps"))]);
     let entry = AuthEntry { caps, created_ms: 1 };
     let auth = AuthMap {
+        first_issues: Default::default(),
         epoch: Epoch(3),
         entities: BTreeMap::from([(EntityName::Client("a".into()), entry)]),
     };

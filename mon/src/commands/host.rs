@@ -200,7 +200,8 @@ pub(super) fn permits(service: &Service, entity: &EntityName, order: &Change) ->
             EntityName::Mon(_) => monitor,
             _ => false,
         },
-        Change::MonAdd(_) => monitor,
+        // A reinstalled machine replaces its monitor.
+        Change::MonAdd(_) | Change::MonRm(_) => monitor,
         _ => false,
     }
 }

@@ -97,7 +97,8 @@ pub(super) fn add(
             "there are {MONS_MAX} monitors already: more make nothing safer"
         )));
     }
-    if let Some(learner) = context.quorum.learners.first() {
+    let view = &context.quorum;
+    if let Some(learner) = view.learners.iter().find(|name| view.silent.contains(name)) {
         let text = format!(
             "mon.{learner} has been added and does not vote yet: start it, or remove it, first"
         );
@@ -119,8 +120,10 @@ pub(super) fn add(
 }
 
 fn added(draft: &Draft<'_>, name: &str) -> Done<Added> {
-    Done::new(format!("mon.{name} is added; it votes as soon as it has caught up"))
-        .with(Added::new(draft.monmap()))
+    Done::new(format!(
+        "mon.{name} is added; it votes once it has caught up and there are three monitors"
+    ))
+    .with(Added::new(draft.monmap()))
 }
 
 pub(super) fn rm(

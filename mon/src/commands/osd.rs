@@ -62,15 +62,18 @@ pub(super) fn new(draft: &mut Draft<'_>, order: &New) -> Result<Done<Registered>
     }
     let info = OsdInfo::new(uuid).created_in(draft.epoch());
     draft.step.osds.insert(id, Some(info));
+    create_entity(draft, id);
+    Ok(Done::new("").with(Registered { osdid: id.0 }))
+}
+
+/// Gives an OSD its entry in the authmap, unless it has one.
+pub(crate) fn create_entity(draft: &mut Draft<'_>, id: OsdId) {
     let entity = EntityName::Osd(id);
     if draft.auth(&entity).is_none() {
-        let read = "allow r"
-            .parse()
-            .map_err(|_| Failure::new(ErrorCode::Internal, "a built-in cap does not parse"))?;
+        let read = "allow r".parse().expect("a built-in cap parses");
         let caps = [("mon".to_string(), read), ("osd".to_string(), Caps::all())].into();
         draft.set_auth(entity, Some(AuthEntry { caps, created_ms: draft.at_ms }));
     }
-    Ok(Done::new("").with(Registered { osdid: id.0 }))
 }
 
 /// Runs `change` on each OSD named; all must exist.

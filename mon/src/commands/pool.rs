@@ -264,7 +264,9 @@ pub(super) fn set(
     match var {
         "size" => {
             new.size = number()?;
-            new.min_size = new.min_size.min(new.size).max(if new.size > 1 { 1 } else { new.size });
+            // A pool that comes back from size 1 must not go on taking writes with one copy.
+            let least = if pool.size == 1 { new.size / 2 + 1 } else { 1 };
+            new.min_size = new.min_size.min(new.size).max(least);
             if pool.options.get("nosizechange").is_some_and(|v| v == "true") {
                 return Err(Failure::new(
                     ErrorCode::NotPermitted,

@@ -1,6 +1,6 @@
 //! The cluster at a glance.
 
-use super::{Context, Done, Failure, fs, mon, osd, pg};
+use super::{Context, Done, Failure, capacity, fs, margin, mon, osd, pg};
 use crate::draft::Draft;
 use crate::health;
 use crate::leader::PoolUse;
@@ -45,6 +45,7 @@ pub(super) fn status(state: &Service, context: &Context<'_>) -> Overview {
     Overview {
         fsid: state.fsid().into(),
         health: findings(health::checks(state, context), false),
+        next_failure: margin::next_failure(state, view),
         election_epoch: view.term,
         quorum: mon::ranks(state, view),
         quorum_names: view.in_quorum.clone(),
@@ -101,7 +102,8 @@ pub(super) fn df(state: &Service, context: &Context<'_>) -> Space {
                 stored: used.bytes,
                 objects: used.objects,
                 bytes_used: used.bytes.saturating_mul(u64::from(pool.size)),
-                max_avail: avail / u64::from(pool.size.max(1)),
+                max_avail: capacity::free_bytes(&state.osdmap, context.memory, id, pool.pg_num)
+                    .unwrap_or(avail / u64::from(pool.size.max(1))),
                 quota_bytes: pool.quota_bytes_max,
                 quota_objects: pool.quota_objects_max,
             },

@@ -1,9 +1,8 @@
 //! Warns before the blocklist is so full that takeovers and evictions fail.
 
-use super::Found;
+use super::{Found, codes};
 use crate::commands::fence::{BLOCKLIST_MAX, RUNS_MAX};
 use crate::service::Service;
-use nacre_admin::status::Severity;
 use nacre_types::EntityName;
 use std::collections::BTreeMap;
 
@@ -27,11 +26,9 @@ pub(super) fn blocklist(state: &Service, found: &mut Found) {
     }
     if !items.is_empty() {
         found.add(
-            "BLOCKLIST_NEAR_FULL",
-            Severity::Warning,
+            &codes::BLOCKLIST_NEAR_FULL,
             "the blocklist is filling up: at its limit, takeovers and evictions fail".into(),
             items,
-            "find out why clients keep failing (`nacre osd blocklist ls`); fences expire after 24 hours, and `nacre osd blocklist rm` removes those of clients that are certainly dead",
         );
     }
 }

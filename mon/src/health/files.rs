@@ -1,12 +1,11 @@
 //! File systems that nobody serves or that may soon have nobody, and what their servers report.
 
-use super::{Found, plural};
+use super::{Found, codes, plural};
 use crate::commands::Context;
 use crate::leader::mds_work::LIVELY;
 use crate::options::mon_number;
 use crate::service::Service;
 use nacre_admin::fs_clients::{LOSS_PREFIX, LOSSES_CLEARED};
-use nacre_admin::status::Severity;
 use nacre_admin::text::utc;
 use nacre_types::EntityName;
 
@@ -32,21 +31,13 @@ pub(super) fn file_systems(state: &Service, context: &Context<'_>, found: &mut F
     let count = |items: &Vec<String>| plural(items.len(), "file system", "file systems");
     if !offline.is_empty() {
         found.add(
-            "MDS_ALL_DOWN",
-            Severity::Error,
+            &codes::MDS_ALL_DOWN,
             format!("{} offline: no metadata server is there", count(&offline)),
             offline,
-            "start a metadata server, or make one: `nacre mds create NAME`",
         );
     }
     if !degraded.is_empty() {
-        found.add(
-            "FS_DEGRADED",
-            Severity::Warning,
-            format!("{} degraded", count(&degraded)),
-            degraded,
-            "none needed if there is another metadata server: it takes over within seconds",
-        );
+        found.add(&codes::FS_DEGRADED, format!("{} degraded", count(&degraded)), degraded);
     }
 }
 
@@ -59,11 +50,9 @@ pub(super) fn standbys(state: &Service, context: &Context<'_>, found: &mut Found
     let idle = idle.count();
     if idle < map.servers.len() && (idle as u64) < wanted {
         found.add(
-            "MDS_INSUFFICIENT_STANDBY",
-            Severity::Warning,
+            &codes::MDS_INSUFFICIENT_STANDBY,
             format!("too few standby metadata servers: {idle} of {wanted}"),
             Vec::new(),
-            "start another metadata server, or create one with `nacre mds create NAME`; to run without a standby: `nacre config set mon mon_mds_standby_wanted 0`",
         );
     }
 }
@@ -73,31 +62,28 @@ pub(super) fn reported(state: &Service, context: &Context<'_>, found: &mut Found
     let failed = reports.items(context.now, map, |report| &report.failed);
     if !failed.is_empty() {
         found.add(
-            "FS_FAILED",
-            Severity::Error,
+            &codes::FS_FAILED,
             format!("{} cannot be served", plural(failed.len(), "file system", "file systems")),
             failed,
-            "fix the cause that `nacre health detail` names; the server keeps retrying, and mounts wait",
         );
     }
     let unfenced = reports.items(context.now, map, |report| &report.unfenced);
     if !unfenced.is_empty() {
         found.add(
-            "MDS_EVICTION_BLOCKED",
-            Severity::Warning,
+            &codes::MDS_EVICTION_BLOCKED,
             format!("{} cannot be fenced", plural(unfenced.len(), "client", "clients")),
             unfenced,
-            "fence the client with an administrator's rights: `nacre fs client evict FS ID`; until then its files and locks are blocked",
         );
     }
     let unreleased = reports.items(context.now, map, |report| &report.unreleased);
     if !unreleased.is_empty() {
         found.add(
-            "MDS_CLIENT_LATE_RELEASE",
-            Severity::Warning,
-            format!("{} failing to release capabilities", plural(unreleased.len(), "client", "clients")),
+            &codes::MDS_CLIENT_LATE_RELEASE,
+            format!(
+                "{} failing to release capabilities",
+                plural(unreleased.len(), "client", "clients")
+            ),
             unreleased,
-            "check that the client can write to the OSDs and that the pool has space; `nacre fs client evict FS ID` frees its files and drops its buffered data",
         );
     }
 }
@@ -114,11 +100,9 @@ pub(super) fn losses(state: &Service, context: &Context<'_>, found: &mut Found) 
         .collect();
     if !items.is_empty() {
         found.add(
-            "FS_DATA_LOST",
-            Severity::Warning,
+            &codes::FS_DATA_LOST,
             format!("{} of lost file data", plural(items.len(), "report", "reports")),
             items,
-            "check the files that `nacre health detail` names, then run `nacre fs client clear-losses`; a report also expires after 3 days",
         );
     }
 }

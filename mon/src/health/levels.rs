@@ -1,9 +1,8 @@
 //! Names the daemons that try to join with a release that is too old for the cluster.
 
-use super::Found;
+use super::{Found, codes};
 use crate::commands::Context;
 use crate::service::Service;
-use nacre_admin::status::Severity;
 use nacre_wire::messages::PeerRelease;
 
 pub(super) fn refused_daemons(state: &Service, context: &Context<'_>, found: &mut Found) {
@@ -16,11 +15,9 @@ pub(super) fn refused_daemons(state: &Service, context: &Context<'_>, found: &mu
     if !items.is_empty() {
         let count = super::plural(items.len(), "daemon", "daemons");
         found.add(
-            "DAEMON_BELOW_LEVEL",
-            Severity::Warning,
+            &codes::DAEMON_BELOW_LEVEL,
             format!("{count} refused: too old for the cluster's level {level}"),
             items,
-            "install the release that the other daemons run, and restart the daemon",
         );
     }
 }

@@ -46,7 +46,7 @@ impl Mon {
             return out.push(MonEffect::Send { to: Address::Session(from.session), packet });
         }
         let deadline = now + Duration::from_millis(self.config.commands.timeout_ms);
-        let entity = from.entity.to_string();
+        let entity = (from.entity.to_string(), self.first_issue(&from.entity));
         if !self.forward.add(from.session, entity, packet.request, command, deadline) {
             let text = format!(
                 "{} has too many commands under way at this monitor: try again later",
@@ -97,8 +97,15 @@ impl Mon {
         }
         for id in self.forward.due(now, self.quorum.term(), local) {
             let Some(command) = self.forward.get(id).cloned() else { continue };
-            if local {
-                let Ok(entity) = command.entity.parse::<EntityName>() else { continue };
+            let Ok(entity) = command.entity.parse::<EntityName>() else { continue };
+            if self.service.auth.contains(&entity)
+                && command.first_issue != self.first_issue(&entity)
+            {
+                // The entity was created meanwhile. A new connection has its certificate checked.
+                self.forward.session_closed(command.session);
+                self.sessions.closed(command.session);
+                out.push(MonEffect::CloseSession(command.session));
+            } else if local {
                 self.lead_command(
                     now,
                     Origin::Local(id),
@@ -110,8 +117,14 @@ impl Mon {
             } else if let Some(to) = &to {
                 let message = Message::Command(command.command);
                 let kind = u32::from(message.kind());
-                let forward =
-                    MonForward { id, entity: command.entity, kind, body: message.encode().into() };
+                let first_issue = command.first_issue;
+                let forward = MonForward {
+                    id,
+                    first_issue,
+                    entity: command.entity,
+                    kind,
+                    body: message.encode().into(),
+                };
                 let packet = self.packet(forward).request(command.request);
                 out.push(MonEffect::Send { to: to.clone(), packet });
             }
@@ -164,7 +177,13 @@ impl Mon {
         };
         if matches!(&order, Change::MonRm(order) if order.name == self.config.name) {
             // A leader cannot take itself out of the group; whoever leads next can.
-            if self.quorum.transfer_leadership() {
+            let successor = self.quorum.ready_learners().first().copied();
+            let is_sole_voter = self.quorum.members().voters.len() == 1;
+            let successor = successor.filter(|_| is_sole_voter);
+            if let Some(learner) = successor {
+                leader.promote(now, learner);
+            }
+            if successor.is_some() || self.quorum.transfer_leadership() {
                 if let Origin::Local(id) = origin {
                     self.forward.not_handed(id);
                 }
@@ -186,7 +205,15 @@ impl Mon {
             _ => None,
         };
         let input = command.input.clone();
-        let work = CommandWork { origin, entity, request, order, input, cert_pem: None };
+        let work = CommandWork {
+            origin,
+            entity,
+            request,
+            order,
+            input,
+            cert_pem: None,
+            issue_number: None,
+        };
         match to_sign {
             Some((entity, csr)) => self.sign(work, entity, csr, out),
             None => {
@@ -206,13 +233,17 @@ impl Mon {
             return self.answer(work.origin, reply_of(Err(failure)), out);
         }
         self.next_sign += 1;
-        leader.signing.push((self.next_sign, work));
+        let issue_number = self.service.issue_number();
+        leader
+            .signing
+            .push((self.next_sign, CommandWork { issue_number: Some(issue_number), ..work }));
         out.push(MonEffect::Sign {
             token: self.next_sign,
             entity,
             csr_pem,
             ca_key_pem: self.service.ca_key_pem.clone(),
             ca_cert_pem: self.service.ca_cert_pem.clone(),
+            issue_number,
         });
     }
 

@@ -41,6 +41,7 @@ impl Mon {
         if let EntityName::Mon(name) = &from.entity
             && *name != self.config.name
             && let Some(info) = self.service.monmap.mons.get(name)
+            && !matches!(packet.message, Message::Command(_) | Message::Subscribe(_))
         {
             let stored = match &packet.message {
                 Message::MonHello(hello) => hello.store_level,
@@ -85,6 +86,9 @@ impl Mon {
             mark_level: mark.max(self.service.osdmap.level()).stored(),
             peers: self.peers.clone(),
             is_settled: now.since(self.opened) >= RECONNECT_TIME,
+            address: self.claimed_address(),
+            has_lost_log: self.quorum.has_forgotten(),
+            host: self.host.clone(),
         };
         for name in self.service.monmap.mons.keys().filter(|name| **name != self.config.name) {
             if let Some(to) = self.mon_address(name) {
@@ -95,6 +99,9 @@ impl Mon {
 
     pub(super) fn receive_hello(&mut self, now: Instant, from: u64, hello: MonHello, out: Out<'_>) {
         self.mark_store(Level::new(hello.mark_level.into()), out);
+        if hello.raft_id == from {
+            self.note_address(from, &hello.address);
+        }
         self.reports.greeted(from, hello);
         self.count(now);
         if !self.has_confirmed_level(from) {
@@ -106,8 +113,14 @@ impl Mon {
     fn count(&mut self, now: Instant) {
         let version = self.config.version.clone();
         let is_settled = now.since(self.opened) >= RECONNECT_TIME;
-        let own =
-            MonRelease { version, level: Level::NEWEST, store_level: self.store_level, is_settled };
+        let own = MonRelease {
+            version,
+            level: Level::NEWEST,
+            store_level: self.store_level,
+            is_settled,
+            has_lost_log: false,
+            host: self.host.clone(),
+        };
         self.census = Arc::new(self.reports.census(now, (self.quorum.id(), own), &self.peers));
     }
 

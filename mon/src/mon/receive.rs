@@ -95,6 +95,7 @@ impl Mon {
         if self.service.version == 0 && self.quorum.applied() == 0 {
             // We know nobody yet ourselves.
             let text = "this monitor has not joined its cluster yet: ask another one";
+            self.turned_away.insert(from.session);
             return self.refuse(from, packet, ErrorCode::TryAgain, text, out);
         }
         if self.leader_name().is_none() {
@@ -164,7 +165,15 @@ impl Mon {
         if name == self.config.name && !asks {
             return;
         }
-        self.heard.insert(name.into(), now);
+        // A command may come from an administrator who uses the keyring of a monitor that is down.
+        let takes_part = match &packet.message {
+            Message::MonHello(hello) => !hello.has_lost_log && hello.raft_id == raft_id,
+            Message::Refused(_) => false,
+            _ => !asks,
+        };
+        if takes_part {
+            self.heard.insert(name.into(), now);
+        }
         match packet.message {
             Message::MonRaft(raft) => self.receive_raft(now, name, raft_id, &raft, out),
             Message::MonCheckpoint(piece) => self.receive_piece(now, name, raft_id, piece, out),
@@ -313,11 +322,16 @@ impl Mon {
         let Some(to) = leader.and_then(|name| self.mon_address(name)) else { return };
         let forward = MonForward {
             id: 0,
+            first_issue: self.first_issue(&from.entity),
             entity: from.entity.to_string(),
             kind: u32::from(packet.message.kind()),
             body: packet.message.encode().into(),
         };
         out.push(MonEffect::Send { to, packet: self.packet(forward).request(packet.request) });
+    }
+
+    pub(super) fn first_issue(&self, entity: &EntityName) -> u64 {
+        self.service.auth.first_issues.get(entity).copied().unwrap_or(0)
     }
 
     fn receive_forward(
@@ -336,6 +350,10 @@ impl Mon {
         }
         // Whoever handed it over tries again: with us if we get to lead, else elsewhere.
         if self.leader.is_none() {
+            return;
+        }
+        // That monitor has checked the certificate against an earlier entity of this name, or none.
+        if self.service.auth.contains(&entity) && forward.first_issue != self.first_issue(&entity) {
             return;
         }
         if let Message::Command(command) = message {

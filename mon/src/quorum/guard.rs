@@ -17,6 +17,7 @@ const ENTRIES_MAX: usize = 100_000;
 pub(crate) fn shows_loss(node: &RawNode<Storage>, message: &Message) -> bool {
     // A leader tells a follower to commit no more than the follower has acknowledged.
     message.msg_type == MessageType::MsgHeartbeat as i32
+        && message.to == node.raft.id
         && message.term >= node.raft.term
         && message.commit > node.raft.raft_log.last_index()
 }

@@ -310,13 +310,21 @@ impl Quorum {
     }
 
     /// Learners that have nearly everything and could vote.
-    pub fn ready_learner(&self) -> Option<u64> {
+    pub fn ready_learners(&self) -> Vec<u64> {
         let committed = self.node.raft.raft_log.committed;
         let caught_up = |id: &&u64| {
             let progress = self.node.raft.prs().get(**id);
             progress.is_some_and(|p| p.recent_active && p.matched + 10 >= committed)
         };
-        self.members.learners.iter().find(caught_up).copied()
+        self.members.learners.iter().filter(caught_up).copied().collect()
+    }
+
+    /// The learner that is to vote next. A sole voter waits for two: with two voters, the failure
+    /// of either would stop the cluster.
+    pub fn next_voter(&self) -> Option<u64> {
+        let ready = self.ready_learners();
+        let is_enough = self.members.voters.len() > 1 || ready.len() > 1;
+        ready.first().copied().filter(|_| is_enough)
     }
 
     /// Lets raft-rs take a member change into account that was committed with a command that held.

@@ -86,6 +86,9 @@ pub(crate) struct AuthChangeEntry {
     pub caps: BTreeMap<String, String>,
     #[prost(uint64, tag = "2")]
     pub created_ms: u64,
+    /// Set if the change creates the entity, from level 2: see `AuthMap::first_issues`.
+    #[prost(uint64, tag = "3")]
+    pub first_issue: u64,
 }
 
 /// An absent value removes.

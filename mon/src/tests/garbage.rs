@@ -309,6 +309,7 @@ fn hostile_messages_never_panic() {
                         };
                         Some(
                             MonForward {
+                                first_issue: 0,
                                 id: rng.below(5),
                                 entity,
                                 kind: u32::from(inner.kind()),

@@ -48,6 +48,10 @@ pub(crate) struct Client {
 }
 
 pub(crate) struct World {
+    /// By name: monitors that are at another address than their first, and are configured so.
+    pub moved: BTreeMap<String, String>,
+    /// Added to the wall clock.
+    pub wall_ahead_ms: u64,
     pub now: Instant,
     pub rng: Rng,
     nodes: Vec<Node>,
@@ -112,6 +116,8 @@ impl World {
             Node { name, mon: None, disk, runs: 0 }
         };
         let mut world = World {
+            moved: BTreeMap::new(),
+            wall_ahead_ms: 0,
             now: Instant::from_millis(1_000),
             rng: Rng::new(seed),
             nodes: (0..mons).map(node).collect(),
@@ -141,6 +147,10 @@ impl World {
         self.nodes[at].mon.as_ref().expect("it runs")
     }
 
+    pub fn mon_mut(&mut self, at: usize) -> &mut Mon {
+        self.nodes[at].mon.as_mut().expect("it runs")
+    }
+
     pub fn runs(&self, at: usize) -> bool {
         self.nodes[at].mon.is_some()
     }
@@ -157,7 +167,9 @@ impl World {
         let mut config = MonConfig::new(&node.name, FSID, (at as u64) << 32 | node.runs);
         (self.tune)(&mut config);
         let records = node.disk.records.iter().map(|(k, v)| (k.clone(), v.clone())).collect();
-        node.mon = Some(Mon::open(config, records, self.now).expect("its own records open"));
+        let mut mon = Mon::open(config, records, self.now).expect("its own records open");
+        mon.configure_addresses(self.moved.clone());
+        node.mon = Some(mon);
     }
 
     /// Makes a monitor with a joining store; it does not run yet.
@@ -303,6 +315,8 @@ impl World {
                     packet.message.name()
                 );
                 match to {
+                    Address::Mon { name, address }
+                        if self.moved.get(&name).is_some_and(|moved| *moved != address) => {}
                     Address::Mon { name, .. } => {
                         let to = self.nodes.iter().position(|node| node.name == name);
                         if let Some(to) = to {
@@ -376,7 +390,7 @@ impl World {
     }
 
     pub fn wall_ms(&self) -> u64 {
-        1_700_000_000_000 + self.now.as_millis()
+        self.wall_ahead_ms + 1_700_000_000_000 + self.now.as_millis()
     }
 
     pub fn run(&mut self, for_: Duration) {

@@ -117,7 +117,9 @@ fn a_follower_far_behind_gets_a_checkpoint() {
 fn monitors_join_and_leave() {
     let mut world = World::new(1, 9);
     world.elect();
-    for (name, address) in [("b", "10.0.0.2:6789"), ("c", "10.0.0.3:6789")] {
+    for (name, address, learners) in
+        [("b", "10.0.0.2:6789", json!(["b"])), ("c", "10.0.0.3:6789", json!([]))]
+    {
         world.ok(json!({"prefix": "mon add", "name": name, "address": address}));
         // One that does not run yet costs nothing.
         world.ok(json!({"prefix": "config set", "who": "global", "name": "mon_allow_pool_delete", "value": "true"}));
@@ -126,7 +128,7 @@ fn monitors_join_and_leave() {
         world.start(at);
         world.run(Duration::from_secs(3));
         let status = world.ok(json!({"prefix": "quorum_status"}));
-        assert_eq!(status["learners"], json!([]), "{:#?}", world.logs);
+        assert_eq!(status["learners"], learners, "{:#?}", world.logs);
     }
     assert_eq!(world.ok(json!({"prefix": "mon stat"}))["quorum"], json!(["a", "b", "c"]));
     world.settle();
@@ -280,6 +282,9 @@ fn a_monitor_whose_store_was_put_back_takes_no_part() {
     world.start(wiped);
     world.run(Duration::from_secs(3));
     assert!(world.logs.iter().any(|line| line.contains("takes no part")), "{:#?}", world.logs);
+    world.run(Duration::from_secs(4));
+    let health = world.command_at(leader, json!({"prefix": "health", "detail": true})).json;
+    assert!(health.contains("MON_DOWN") && health.contains("has lost its log"), "{health}");
     // With the leader gone there is no majority that remembers everything: better no quorum than
     // lost changes.
     world.crash(leader);

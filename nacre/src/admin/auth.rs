@@ -82,7 +82,6 @@ pub fn issue(
     entity: &EntityName,
     caps: BTreeMap<String, String>,
 ) -> anyhow::Result<Credentials> {
-    let own = context.credentials()?;
     let identity = Identity::generate()?;
     let csr = identity.signing_request(entity)?;
     let issued = context.ask(&GetOrCreate {
@@ -92,5 +91,7 @@ pub fn issue(
         csr: Some(csr),
     })?;
     let cert_pem = issued.cert.context("the monitors' reply contains no certificate")?;
+    // Loaded now, it has the monitors of the present monmap.
+    let own = context.credentials()?;
     Ok(Credentials { entity: entity.clone(), cert_pem, key_pem: identity.key_pem(), ..own })
 }

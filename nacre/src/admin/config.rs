@@ -3,7 +3,7 @@
 use super::Context;
 use crate::cli::examples;
 use clap::Subcommand;
-use nacre_admin::config::{Dump, Get, Ls, Rm, Set};
+use nacre_admin::config::{Dump, Get, Help, Ls, Rm, Set};
 
 #[derive(Subcommand)]
 pub enum ConfigCommand {
@@ -35,6 +35,11 @@ pub enum ConfigCommand {
     Dump,
     /// List the available settings.
     Ls,
+    /// Describe a setting: its meaning, values and default.
+    Describe {
+        /// Setting name from `nacre config ls`.
+        name: String,
+    },
 }
 
 impl ConfigCommand {
@@ -47,6 +52,7 @@ impl ConfigCommand {
             ConfigCommand::Get { who, name } => context.run(&Get { who, name }),
             ConfigCommand::Dump => context.run(&Dump {}),
             ConfigCommand::Ls => context.run(&Ls {}),
+            ConfigCommand::Describe { name } => context.run(&Help { name }),
         }
     }
 }

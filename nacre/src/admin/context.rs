@@ -23,7 +23,7 @@ pub struct Context {
 
 impl Context {
     pub fn credentials(&self) -> anyhow::Result<Credentials> {
-        Ok(Credentials::load(&self.credential_file()?)?)
+        Ok(Credentials::load_and_follow(&self.credential_file()?)?)
     }
 
     /// The file that was named, else the first there is in the usual places.
@@ -36,6 +36,9 @@ impl Context {
         let exists = |path: &&PathBuf| path.try_exists().unwrap_or(true);
         if let Some(path) = places.iter().find(exists) {
             return Ok(path.clone());
+        }
+        if let Some(path) = super::monitor_host::credential_file(self) {
+            return Ok(path);
         }
         let places: Vec<String> = places.iter().map(|path| path.display().to_string()).collect();
         anyhow::bail!(
@@ -109,7 +112,7 @@ impl Context {
 fn usual_places() -> Vec<PathBuf> {
     let home = std::env::var_os("HOME").filter(|home| !home.is_empty());
     let own = home.map(|home| PathBuf::from(home).join(".config/nacre/admin.nacre"));
-    own.into_iter().chain([PathBuf::from("/etc/nacre/admin.nacre")]).collect()
+    own.into_iter().chain([PathBuf::from(crate::host::ADMIN)]).collect()
 }
 
 fn parse(json: &str) -> anyhow::Result<Value> {

@@ -1,15 +1,19 @@
 //! `nacre crush`: the map as people edit it, and offline tests of it.
 
 use super::Context;
+use super::crush_msr::without_msr_rules;
 use crate::cli::examples;
 use crate::output::{self, Format};
 use anyhow::Context as _;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
-use nacre_admin::crush::{Get, Move, Reweight, Rm, RuleCreate, Set};
+use nacre_admin::crush::{
+    AddBucket, Get, Move, Reweight, Rm, RuleCreate, RuleRm, Set, SetDeviceClass,
+};
 use nacre_admin::osd;
 use nacre_admin::text::fraction;
 use nacre_crush::{CrushMap, Tester};
+use nacre_types::OsdId;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -81,6 +85,29 @@ pub enum CrushCommand {
         #[arg(long)]
         class: Option<String>,
     },
+    /// Remove a rule that no pool uses.
+    RmRule {
+        /// Name of the rule.
+        name: String,
+    },
+    /// Add an empty bucket to the CRUSH hierarchy.
+    AddBucket {
+        /// Name of the new bucket.
+        name: String,
+        /// Bucket type, such as rack.
+        kind: String,
+        /// Its location, as TYPE=NAME pairs. Default: none, as a root.
+        #[arg(value_parser = place)]
+        location: Vec<(String, String)>,
+    },
+    /// Set the device class of OSDs.
+    SetDeviceClass {
+        /// Device class, such as ssd.
+        class: String,
+        /// OSD names or numbers, such as osd.3 or 3.
+        #[arg(required = true)]
+        osds: Vec<OsdId>,
+    },
     /// Test a CRUSH rule offline, with the output of `crushtool --test --show-mappings`.
     Test(TestArgs),
 }
@@ -136,6 +163,12 @@ impl CrushCommand {
                     class,
                 })
             }
+            CrushCommand::RmRule { name } => context.run(&RuleRm { name }),
+            CrushCommand::AddBucket { name, kind, location } => {
+                context.run(&AddBucket { name, kind, location: location.into_iter().collect() })
+            }
+            CrushCommand::SetDeviceClass { class, osds } => context
+                .run(&SetDeviceClass { class, ids: osds.into_iter().map(Into::into).collect() }),
             CrushCommand::Test(args) => test(&args),
         }
     }
@@ -179,22 +212,34 @@ fn show(context: &Context) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn read_map(file: &Path) -> anyhow::Result<(String, CrushMap)> {
-    let text =
-        std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;
-    let map = CrushMap::parse(&text)
-        .with_context(|| format!("{} is not a valid CRUSH map", file.display()))?;
-    Ok((text, map))
+fn read_text(file: &Path) -> anyhow::Result<String> {
+    std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))
+}
+
+fn parse_map(file: &Path, text: &str) -> anyhow::Result<CrushMap> {
+    CrushMap::parse(text).with_context(|| format!("{} is not a valid CRUSH map", file.display()))
 }
 
 fn import(context: &Context, file: &Path, yes: bool) -> anyhow::Result<()> {
+    let text = read_text(file)?;
+    let (_, unsupported) = without_msr_rules(&text);
+    anyhow::ensure!(
+        unsupported.is_empty(),
+        "Nacre does not support MSR rules: remove {} from {}",
+        unsupported.join(", "),
+        file.display()
+    );
     // Parsed here too, so that a mistake is reported by line without a cluster.
-    let (text, _) = read_map(file)?;
+    parse_map(file, &text)?;
     context.run_with(&Set { yes }, text.into_bytes().into())
 }
 
 fn test(args: &TestArgs) -> anyhow::Result<()> {
-    let (_, map) = read_map(&args.map)?;
+    let (text, unsupported) = without_msr_rules(&read_text(&args.map)?);
+    if !unsupported.is_empty() {
+        eprintln!("left out, because Nacre does not support MSR rules: {}", unsupported.join(", "));
+    }
+    let map = parse_map(&args.map, &text)?;
     let mut weights = BTreeMap::new();
     for pair in args.weight.chunks_exact(2) {
         let osd: u32 = pair[0]

@@ -1,6 +1,6 @@
 //! `nacre mon`: the monitors of a running cluster, and the directories of a new one's.
 
-use super::{Context, auth};
+use super::{Context, auth, force_quorum};
 use crate::cli::examples;
 use crate::daemon::Settings;
 use crate::output;
@@ -42,6 +42,12 @@ pub enum MonCommand {
         /// Monitor name, such as `a` for mon.a.
         name: String,
     },
+    /// Make a stopped monitor the only one, after a majority of them is lost permanently.
+    ///
+    /// Run it on the surviving monitor's host, while the OSDs run: it takes the newest osdmap from
+    /// them. Afterwards, start the monitor and add new ones.
+    #[command(after_help = examples!("nacre mon force-quorum --dir /var/lib/nacre/mon.h3"))]
+    ForceQuorum(force_quorum::ForceQuorumArgs),
     /// Create a new cluster's CA, monitor directories and administrator's credential.
     ///
     /// Starts no daemons. Use this in place of `nacre init` when your own tooling deploys them.
@@ -84,6 +90,7 @@ impl MonCommand {
             MonCommand::Dump => context.run(&Dump {}),
             MonCommand::Add { mon: (name, address), dir } => add(context, &name, address, &dir),
             MonCommand::Rm { name } => context.run(&Rm { name }),
+            MonCommand::ForceQuorum(args) => force_quorum::run(context, &args),
             MonCommand::Bootstrap(args) => {
                 let count = args.mons.len();
                 let mons: BTreeMap<String, String> = args
@@ -187,7 +194,7 @@ pub fn add_monitor(
     Ok(added)
 }
 
-fn all_caps() -> BTreeMap<String, String> {
+pub fn all_caps() -> BTreeMap<String, String> {
     ["mon", "osd", "mds"].map(|service| (service.to_string(), "allow *".to_string())).into()
 }
 

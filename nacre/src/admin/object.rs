@@ -2,6 +2,7 @@
 
 use super::Context;
 use super::bench::{self, BenchArgs, Workload};
+use super::object_value::NewValue;
 use crate::cli::examples;
 use crate::files::{Input, Output};
 use crate::output::{self, progress};
@@ -125,8 +126,8 @@ pub enum XattrCommand {
         object: ObjectSpec,
         /// Attribute name.
         name: String,
-        /// New value.
-        value: String,
+        #[command(flatten)]
+        value: NewValue,
     },
     /// Remove an extended attribute.
     Rm {
@@ -160,8 +161,8 @@ pub enum OmapCommand {
         object: ObjectSpec,
         /// Omap key.
         key: String,
-        /// New value.
-        value: String,
+        #[command(flatten)]
+        value: NewValue,
     },
     /// Remove an omap key.
     Rm {
@@ -284,7 +285,7 @@ impl XattrCommand {
             }
             XattrCommand::Set { object, name, value } => {
                 context.with_cluster(async |cluster: Cluster| {
-                    Ok(object.open(&cluster).await?.set_xattr(&name, value).await?)
+                    Ok(object.open(&cluster).await?.set_xattr(&name, value.read()?).await?)
                 })
             }
             XattrCommand::Rm { object, name } => context.with_cluster(async |cluster: Cluster| {
@@ -315,7 +316,7 @@ impl OmapCommand {
             }
             OmapCommand::Set { object, key, value } => {
                 context.with_cluster(async |cluster: Cluster| {
-                    Ok(object.open(&cluster).await?.omap_set([(key, value)]).await?)
+                    Ok(object.open(&cluster).await?.omap_set([(key, value.read()?)]).await?)
                 })
             }
             OmapCommand::Rm { object, key } => context.with_cluster(async |cluster: Cluster| {

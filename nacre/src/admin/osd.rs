@@ -1,11 +1,11 @@
 //! `nacre osd`.
 
-use super::{Context, osd_local};
+use super::{Context, osd_local, osd_removal};
 use crate::cli::examples;
 use crate::output;
 use clap::Subcommand;
 use nacre_admin::text::outline;
-use nacre_admin::{Word, fence, osd};
+use nacre_admin::{Word, fence, osd, pg};
 use nacre_maps::Fence;
 use nacre_types::OsdId;
 use serde_json::json;
@@ -45,18 +45,56 @@ pub enum OsdCommand {
     },
     /// Remove a stopped OSD from the osdmap and the CRUSH map, and revoke its credential.
     ///
-    /// The OSD cannot rejoin. This command does not check whether it has the last copy of any data,
-    /// so run `nacre osd safe-to-destroy` first.
-    #[command(after_help = examples!(
-        "nacre osd safe-to-destroy osd.3",
-        "nacre osd rm osd.3 --yes-i-really-mean-it",
-    ))]
+    /// The OSD cannot rejoin. The command asks for a confirmation if PGs still lack a replica, and
+    /// for another one if the OSD may have the last copy of any data.
+    #[command(after_help = examples!("nacre osd rm osd.3"))]
     Rm {
         /// OSD name or number, such as osd.3 or 3.
         osd: OsdId,
-        /// Confirm the removal. Required.
-        #[arg(long)]
-        yes_i_really_mean_it: bool,
+        #[command(flatten)]
+        confirmed: osd_removal::Confirmation,
+    },
+    /// Reset an OSD's count of failed checksums, which health reports as OSD_TOO_MANY_REPAIRS.
+    ClearErrors {
+        /// OSD name or number, such as osd.3 or 3.
+        osd: OsdId,
+    },
+    /// Set how likely an OSD is to be the primary of its PGs, and so to serve their reads.
+    PrimaryAffinity {
+        /// OSD name or number, such as osd.3 or 3.
+        osd: OsdId,
+        /// From 0 (only if no other OSD can) to 1.
+        weight: f64,
+    },
+    /// Set the usage from which health warns about an OSD.
+    SetNearfullRatio {
+        /// Fraction of its capacity, such as 0.9. The nearfull, backfillfull and full ratios must ascend.
+        ratio: f64,
+    },
+    /// Set the usage from which an OSD accepts no backfill.
+    SetBackfillfullRatio {
+        /// Fraction of its capacity, such as 0.9. The nearfull, backfillfull and full ratios must ascend.
+        ratio: f64,
+    },
+    /// Set the usage of any one OSD from which writes are refused. At most 0.985.
+    SetFullRatio {
+        /// Fraction of its capacity, such as 0.9. The nearfull, backfillfull and full ratios must ascend.
+        ratio: f64,
+    },
+    /// Show an OSD's address, host and CRUSH location.
+    Find {
+        /// OSD name or number, such as osd.3 or 3.
+        osd: OsdId,
+    },
+    /// Show the PG and the OSDs that an object maps to.
+    Map {
+        /// Pool name.
+        pool: String,
+        /// Object name. The object need not exist.
+        object: String,
+        /// The object's namespace.
+        #[arg(long, default_value = "")]
+        namespace: String,
     },
     /// Set a cluster flag.
     #[command(after_help = examples!("nacre osd set noout"))]
@@ -126,13 +164,29 @@ impl OsdCommand {
             OsdCommand::Reweight { osd, weight } => {
                 context.run(&osd::Reweight { id: osd.into(), weight })?
             }
-            OsdCommand::Rm { osd, yes_i_really_mean_it } => {
-                anyhow::ensure!(
-                    yes_i_really_mean_it,
-                    "{osd} cannot rejoin with its data after removal; to confirm, repeat with \
-                     --yes-i-really-mean-it"
-                );
+            OsdCommand::ClearErrors { osd } => {
+                let (_, json) = context.ask_osd(osd, "clear_errors", json!({}))?;
+                output::print(context.format, &json, |json| {
+                    format!("cleared {} checksum errors of {osd}", json["cleared"])
+                });
+            }
+            OsdCommand::Rm { osd, confirmed } => {
+                osd_removal::check(context, &[osd], &confirmed)?;
                 context.run(&osd::Rm { ids: vec![osd.into()], force: true })?;
+            }
+            OsdCommand::PrimaryAffinity { osd, weight } => {
+                context.run(&osd::PrimaryAffinity { id: osd.into(), weight })?
+            }
+            OsdCommand::SetNearfullRatio { ratio } => {
+                context.run(&osd::SetNearfullRatio { ratio })?
+            }
+            OsdCommand::SetBackfillfullRatio { ratio } => {
+                context.run(&osd::SetBackfillfullRatio { ratio })?
+            }
+            OsdCommand::SetFullRatio { ratio } => context.run(&osd::SetFullRatio { ratio })?,
+            OsdCommand::Find { osd } => context.run(&osd::Find { id: osd.into() })?,
+            OsdCommand::Map { pool, object, namespace } => {
+                context.run(&pg::Locate { pool, object, namespace })?
             }
             OsdCommand::Set { flag: key } => context.run(&osd::Set { key })?,
             OsdCommand::Unset { flag: key } => context.run(&osd::Unset { key })?,

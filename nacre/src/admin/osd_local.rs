@@ -133,6 +133,9 @@ pub fn format_osd(context: &Context, dir: &Path, spec: &FormatSpec) -> anyhow::R
         (None, Some(bytes)) => bytes,
         (None, None) => anyhow::bail!("neither a device nor a size was given"),
     };
+    if let Some(host) = &spec.settings.host {
+        check_host_name(context, host)?;
+    }
     let fsid = context.credentials()?.fsid;
     let uuid = uuid::Uuid::new_v4().to_string();
     let id = OsdId(context.ask(&osd::New { uuid: uuid.clone(), id: None })?.osdid);
@@ -159,6 +162,19 @@ pub fn format_osd(context: &Context, dir: &Path, spec: &FormatSpec) -> anyhow::R
         return Err(error);
     }
     Ok(id)
+}
+
+/// Refuses a host name that the CRUSH map has for something else: its OSDs could not be placed.
+pub fn check_host_name(context: &Context, host: &str) -> anyhow::Result<()> {
+    let nodes = context.ask(&osd::Tree {})?.nodes;
+    match nodes.iter().find(|node| node.name == host && node.kind != "host") {
+        Some(other) => anyhow::bail!(
+            "a host cannot be called '{host}', because the CRUSH map has a {} of that name: \
+             choose another one",
+            other.kind
+        ),
+        None => Ok(()),
+    }
 }
 
 fn make(

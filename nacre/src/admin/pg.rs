@@ -60,6 +60,32 @@ pub enum PgCommand {
         #[arg(long)]
         yes_i_really_mean_it: bool,
     },
+    /// Pin a PG to OSDs, in place of CRUSH's choice.
+    Upmap {
+        /// PG ID, such as 1.0.
+        pg: PgId,
+        /// The OSDs, one for each replica.
+        #[arg(required = true)]
+        osds: Vec<OsdId>,
+    },
+    /// Remove the pin that `nacre pg upmap` has set.
+    RmUpmap {
+        /// PG ID, such as 1.0.
+        pg: PgId,
+    },
+    /// Move single replicas of a PG to other OSDs than CRUSH's choice.
+    UpmapItems {
+        /// PG ID, such as 1.0.
+        pg: PgId,
+        /// Pairs of OSDs: from, to.
+        #[arg(required = true)]
+        osds: Vec<OsdId>,
+    },
+    /// Remove the moves that `nacre pg upmap-items` has set.
+    RmUpmapItems {
+        /// PG ID, such as 1.0.
+        pg: PgId,
+    },
     /// Recreate a PG empty after all its replicas are lost.
     ///
     /// All objects of the PG are lost permanently. Replicas that reappear later are deleted.
@@ -104,6 +130,16 @@ impl PgCommand {
                 output::print(context.format, &done, gave_up);
                 Ok(())
             }
+            PgCommand::Upmap { pg, osds } => context.run(&pg::Upmap {
+                pgid: pg.into(),
+                ids: osds.into_iter().map(Into::into).collect(),
+            }),
+            PgCommand::RmUpmap { pg } => context.run(&pg::RmUpmap { pgid: pg.into() }),
+            PgCommand::UpmapItems { pg, osds } => context.run(&pg::UpmapItems {
+                pgid: pg.into(),
+                ids: osds.into_iter().map(Into::into).collect(),
+            }),
+            PgCommand::RmUpmapItems { pg } => context.run(&pg::RmUpmapItems { pgid: pg.into() }),
             PgCommand::ForceCreate { pg, yes_i_really_mean_it: yes } => {
                 context.run(&ForceCreate { pgid: pg.into(), yes })
             }

@@ -17,8 +17,8 @@ pub enum PoolCommand {
     Ls,
     /// Change a pool setting.
     ///
-    /// The number of PGs is fixed when the pool is created. Changing size never raises min_size, so
-    /// check both afterwards.
+    /// The number of PGs is fixed when the pool is created. Changing size raises min_size only
+    /// from size 1, so check both afterwards.
     #[command(after_help = examples!(
         "nacre pool set rbd size 3",
         "nacre pool set rbd quota_max_bytes 1000000000000",
@@ -26,8 +26,9 @@ pub enum PoolCommand {
     Set {
         /// Pool name.
         pool: String,
-        /// One of size, min_size, rule, quota_max_bytes, quota_max_objects, nodelete and
-        /// nosizechange.
+        /// One of size, min_size, rule, quota_max_bytes, quota_max_objects, nodelete,
+        /// nosizechange, noscrub, nodeep-scrub, and, in seconds, scrub_min_interval,
+        /// scrub_max_interval and deep_scrub_interval.
         key: String,
         /// New value: a number (0 removes a quota), the name of a CRUSH rule, or true or false.
         value: String,

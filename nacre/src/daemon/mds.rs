@@ -40,7 +40,7 @@ pub fn run(dir: &Path) -> anyhow::Result<()> {
     );
     check_private(dir)?;
     let settings = Settings::load(dir)?;
-    let credentials = Credentials::load(&dir.join("keyring.nacre"))?;
+    let credentials = Credentials::load_and_follow(&dir.join("keyring.nacre"))?;
     ensure!(
         matches!(credentials.entity, EntityName::Mds(_)),
         "{} contains no metadata server: its keyring belongs to {}",

@@ -1,6 +1,7 @@
 //! Starting a monitor: directory, store, messenger, machine, reactor.
 
 use super::ready::WatchReady;
+use super::wrappers::{ShareMaps, WatchHost};
 use super::{Settings, random_u64, shutdown};
 use anyhow::Context as _;
 use nacre_admin::auth::Mon as MonAt;
@@ -14,6 +15,7 @@ use nacre_runtime::messenger::{Messenger, MessengerConfig};
 use nacre_runtime::private::check_private;
 use nacre_runtime::tls::{Credentials, MonAddress};
 use nacre_types::EntityName;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
@@ -31,7 +33,7 @@ pub fn run(dir: &Path) -> anyhow::Result<()> {
     super::old_directory::make_private(dir);
     check_private(dir)?;
     let settings = Settings::load(dir)?;
-    let credentials = Credentials::load(&dir.join("keyring.nacre"))?;
+    let credentials = Credentials::load_and_follow(&dir.join("keyring.nacre"))?;
     let EntityName::Mon(name) = credentials.entity.clone() else {
         anyhow::bail!(
             "{} contains no monitor: its keyring belongs to {}",
@@ -53,13 +55,20 @@ async fn serve(
     let records = store.scan_all()?;
     let clock = Clock::start();
     let config = MonConfig::new(&name, &credentials.fsid, random_u64());
-    let machine = Mon::open(config, records, clock.now())
+    let mut machine = Mon::open(config, records, clock.now())
         .with_context(|| format!("mon.{name} in {} cannot start", dir.display()))?;
+    let listed = credentials.monitors.iter().map(|mon| (mon.name.clone(), mon.address.clone()));
+    let listed: BTreeMap<String, String> = listed.collect();
+    // Only both files together move a monitor: behind NAT it listens on another address.
+    if settings.advertised(settings.listen).is_ok_and(|own| listed.get(&name) == Some(&own)) {
+        machine.configure_addresses(listed);
+    }
+    let mon = WatchHost::new(machine, Mon::set_host_state, dir, &credentials)?;
     let messenger =
         Messenger::bind(MessengerConfig::new(credentials.clone(), Some(settings.listen)))?;
     tracing::info!("mon.{name} in {} listens on {}", dir.display(), messenger.local_addr());
     let joining = tokio::task::spawn_local(let_join(settings.listen, credentials));
-    let mut machine = WatchReady::new(machine, |_| true);
+    let mut machine = WatchReady::new(ShareMaps { mon, messenger: &messenger }, |_| true);
     let parts = MonParts { clock, messenger: &messenger, store: &mut store };
     let ended = run_mon(&mut machine, parts, shutdown()).await;
     joining.abort();

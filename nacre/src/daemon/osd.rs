@@ -1,6 +1,7 @@
 //! Starting an OSD: directory, store, messenger, machine, reactor.
 
 use super::ready::{MoreTime, WatchReady};
+use super::wrappers::WatchHost;
 use super::{Settings, random_u64, shutdown};
 use anyhow::Context as _;
 use nacre_osd::{Osd, OsdConfig, Tunables};
@@ -21,7 +22,7 @@ pub fn run(dir: &Path) -> anyhow::Result<()> {
     super::old_directory::make_private(dir);
     check_private(dir)?;
     let settings = Settings::load(dir)?;
-    let credentials = Credentials::load(&dir.join("keyring.nacre"))?;
+    let credentials = Credentials::load_and_follow(&dir.join("keyring.nacre"))?;
     let id = OsdId(identity.osd);
     anyhow::ensure!(
         credentials.entity == EntityName::Osd(id),
@@ -78,7 +79,8 @@ async fn serve(
     };
     let machine = Osd::open(config, opened.store, clock.now())?;
     drop(more_time);
-    let mut machine = WatchReady::new(machine, Osd::is_up);
+    let machine = WatchHost::new(machine, Osd::set_host_state, &dir, messenger.credentials())?;
+    let mut machine = WatchReady::new(machine, |osd| osd.machine.is_up());
     let parts = OsdParts { clock, messenger: &messenger, disk: &mut disk, flushes: &mut flushes };
     let ended = run_osd(&mut machine, parts, shutdown()).await;
     messenger.shutdown().await;

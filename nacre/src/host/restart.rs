@@ -166,8 +166,8 @@ impl Restart<'_> {
         self.restart(&[DaemonName::Mon(name.into())])?;
         std::thread::sleep(QUORUM_MEMORY);
         self.wait(|this| {
-            let names = this.context.ask(&mon::QuorumStatus {})?.quorum_names;
-            let is_in = names.iter().any(|other| other == name);
+            let quorum = this.context.ask(&mon::QuorumStatus {})?;
+            let is_in = quorum.outside_quorum.iter().all(|other| other != name);
             Ok((!is_in).then(|| format!("mon.{name} is not in the quorum")))
         })
     }

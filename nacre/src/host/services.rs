@@ -21,11 +21,14 @@ fn unit(kind: &str, folder: &Folder) -> anyhow::Result<String> {
         "[Unit]\n\
          Description=Nacre {kind} %i\n\
          After=network-online.target\n\
-         Wants=network-online.target\n\n\
+         Wants=network-online.target remote-fs-pre.target\n\
+         Before=remote-fs-pre.target\n\
+         StartLimitIntervalSec=0\n\n\
          [Service]\n\
          Type=notify\n\
          ExecStart={} daemon {kind} --dir {}/{kind}.%i\n\
          Restart=on-failure\n\
+         RestartSec=5\n\
          LimitNOFILE=65536\n\n\
          [Install]\n\
          WantedBy=multi-user.target\n",
@@ -55,6 +58,14 @@ pub fn start(folder: &Folder, wanted: &[DaemonName]) -> anyhow::Result<()> {
         systemctl(&["enable", "--now", &unit_name(daemon)])?;
     }
     Ok(())
+}
+
+/// Stops a daemon, also for later boots.
+pub fn disable(folder: &Folder, daemon: &DaemonName) -> anyhow::Result<()> {
+    match has_systemd(folder) {
+        true => systemctl(&["disable", "--now", &unit_name(daemon)]),
+        false => background::stop_all(folder, std::slice::from_ref(daemon)),
+    }
 }
 
 fn unit_name(daemon: &DaemonName) -> String {
@@ -90,7 +101,12 @@ fn systemctl(args: &[&str]) -> anyhow::Result<()> {
 fn in_background(dir: &Path) -> anyhow::Result<Folder> {
     let folder =
         dir.canonicalize().with_context(|| format!("cannot open {}", dir.display())).map(Folder)?;
-    ensure!(!has_systemd(&folder), "systemd manages this machine's daemons: use systemctl");
+    let units: Vec<String> = daemons(&folder)?.iter().map(unit_name).collect();
+    ensure!(
+        !has_systemd(&folder),
+        "systemd manages the daemons here: use systemctl with the units {}",
+        units.join(" ")
+    );
     Ok(folder)
 }
 

@@ -18,6 +18,9 @@ pub struct History {
     pub same_interval_since: Epoch,
     pub last_scrub_ms: u64,
     pub last_deep_scrub_ms: u64,
+    /// As of `last_scrub_ms`: the errors that remained, and those of them that need a deep scrub.
+    pub scrub_errors: u64,
+    pub deep_scrub_errors: u64,
 }
 
 impl History {
@@ -34,6 +37,10 @@ impl History {
         self.last_interval_started = self.last_interval_started.max(other.last_interval_started);
         self.last_epoch_clean = self.last_epoch_clean.max(other.last_epoch_clean);
         self.last_interval_clean = self.last_interval_clean.max(other.last_interval_clean);
+        if other.last_scrub_ms > self.last_scrub_ms {
+            (self.scrub_errors, self.deep_scrub_errors) =
+                (other.scrub_errors, other.deep_scrub_errors);
+        }
         self.last_scrub_ms = self.last_scrub_ms.max(other.last_scrub_ms);
         self.last_deep_scrub_ms = self.last_deep_scrub_ms.max(other.last_deep_scrub_ms);
         *self != before
@@ -50,6 +57,8 @@ impl History {
             same_interval_since: Epoch(wire.same_interval_since),
             last_scrub_ms: wire.last_scrub_ms,
             last_deep_scrub_ms: wire.last_deep_scrub_ms,
+            scrub_errors: wire.scrub_errors,
+            deep_scrub_errors: wire.deep_scrub_errors,
         }
     }
 
@@ -64,6 +73,8 @@ impl History {
             same_interval_since: self.same_interval_since.0,
             last_scrub_ms: self.last_scrub_ms,
             last_deep_scrub_ms: self.last_deep_scrub_ms,
+            scrub_errors: self.scrub_errors,
+            deep_scrub_errors: self.deep_scrub_errors,
         }
     }
 }

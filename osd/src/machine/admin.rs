@@ -68,6 +68,9 @@ impl<S: ObjectStore> Osd<S> {
         match command(admin) {
             "status" => return Ok(self.status_json(now, out)),
             "explain" => return Ok(self.explain_json(now, &admin.json, out)),
+            "clear_errors" => {
+                return Ok(serde_json::json!({"cleared": self.clear_disk_errors()}).to_string());
+            }
             "dump_ops" => return Ok(self.dump_ops_json(now)),
             "stages" => {
                 let told = self.core.stages.stages_json(self.core.config.id, now, &admin.json);

@@ -233,6 +233,7 @@ impl<S: ObjectStore> Osd<S> {
         out: &mut Outbox<OsdEffect>,
     ) {
         self.core.pushed.remove(&session);
+        self.core.held.forget_client(session);
         if self.core.mon_session == Some(session) {
             self.core.mon_session = None;
             self.subscribe(now, out);

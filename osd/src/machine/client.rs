@@ -8,7 +8,9 @@ use crate::objects::{listing, rights};
 use crate::pg::state::pipeline::{ClientOp, Stage};
 use crate::stages::Stopwatch;
 use nacre_store::ObjectStore;
-use nacre_types::{ClientId, Epoch, Instant, Needs, ObjectId, Outbox, PgId, RequestId, mutant};
+use nacre_types::{
+    ClientId, Epoch, Instant, Level, Needs, ObjectId, Outbox, PgId, RequestId, mutant,
+};
 use nacre_wire::op::{
     KEYS_MAX, OBJECT_OPS_MAX, ObjectOpKind, OsdOp, OsdOpReply, ROLLBACKS_MAX, SOURCES_MAX,
 };
@@ -144,6 +146,15 @@ impl<S: ObjectStore> Osd<S> {
                 let mut kinds = message.ops.iter().filter_map(|op| op.kind.as_ref());
                 if object.has_legacy_name() && !kinds.all(ObjectOpKind::takes_legacy_name) {
                     return Err((ErrorCode::InvalidArgument, NameError::Tag.to_string()));
+                }
+                // Release 0.1.0 could not decode the log entry.
+                if object.has_legacy_name()
+                    && is_mutation(&message.ops)
+                    && map.level() == Level::FIRST
+                {
+                    let text =
+                        "an object of this name can be removed only after `nacre upgrade finish`";
+                    return Err((ErrorCode::InvalidArgument, text.into()));
                 }
                 let id = map.object_pg(&object).ok_or_else(|| no_pool(object.pool))?;
                 (id, object)

@@ -2,7 +2,7 @@
 //! them again if they are dropped.
 
 use nacre_types::{EntityName, Epoch, Instant, Shares};
-use nacre_wire::{Packet, Peer};
+use nacre_wire::{Packet, Peer, SessionId};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -53,6 +53,17 @@ impl Held {
             due.push((waiting.from, waiting.packet));
         }
         due
+    }
+
+    /// Drops what a client sent in a session that has ended: its certificate may be revoked.
+    pub fn forget_client(&mut self, session: SessionId) {
+        self.packets.retain(|Waiting { from, weight, .. }| {
+            let goes = from.session == session && matches!(from.entity, EntityName::Client(_));
+            if goes {
+                self.shares.give_back(&from.entity, *weight);
+            }
+            !goes
+        });
     }
 
     /// How many packets wait for a map.

@@ -83,6 +83,7 @@ impl<S: ObjectStore> Osd<S> {
         let rng = Rng::new(config.seed);
         let (shared, started_with) = (OsdShared::new(&config.tunables), config.tunables.clone());
         let held_bytes_max = config.tunables.queued_bytes_max / 4;
+        let disk_errors = super::disk_errors::DiskErrors::load(&store)?;
         let core = Core {
             config,
             store,
@@ -91,6 +92,8 @@ impl<S: ObjectStore> Osd<S> {
             maps,
             auth: None,
             monmap_epoch: 0,
+            disk_errors,
+            host: None,
             started_with,
             config_epoch: Epoch::ZERO,
             shared,

@@ -55,6 +55,7 @@ impl Pg {
     /// The primary's report.
     pub fn stat(&mut self, ctx: &PgContext<'_>) -> PgStat {
         self.report_seq += 1;
+        self.adopt_scrub_errors();
         let recovery = self.recovery_summary();
         let size = ctx.map.pool(self.id.pool).map_or(0, |pool| pool.size) as u64;
         let absent = size.saturating_sub(self.members.acting.len() as u64);

@@ -10,7 +10,8 @@ use nacre_store::ObjectStore;
 use nacre_types::{EVersion, Epoch, Instant, OsdId, Outbox, PgId};
 use nacre_wire::Address;
 use nacre_wire::messages::{
-    Lease, LeaseAck, MapRequest, OsdAlive, OsdPgTemp, OsdStats, PgTempWant, RepAck, RepOpReply,
+    HostState, Lease, LeaseAck, MapRequest, OsdAlive, OsdPgTemp, OsdStats, PgTempWant, RepAck,
+    RepOpReply,
 };
 use std::time::Duration;
 
@@ -34,6 +35,11 @@ pub(crate) struct Timers {
 }
 
 impl<S: ObjectStore> Osd<S> {
+    /// Sets what the OSD reports of its machine.
+    pub fn set_host_state(&mut self, host: HostState) {
+        self.core.host = Some(host);
+    }
+
     pub(crate) fn own_deadline(&self) -> Instant {
         let core = &self.core;
         let mut at = core.timers.subscribe;
@@ -219,6 +225,7 @@ impl<S: ObjectStore> Osd<S> {
         self.core.timers.last_stats = now;
         self.core.timers.stats = now + self.core.config.tunables.stats_interval;
         let slow_op = self.core.config.tunables.slow_op;
+        let checksum_errors = self.count_disk_errors();
         let Osd { core, pgs } = self;
         let usage = core.store.usage();
         let mut stats = OsdStats {
@@ -227,6 +234,8 @@ impl<S: ObjectStore> Osd<S> {
             total_bytes: usage.total_bytes,
             used_bytes: usage.used_bytes,
             pg_count: pgs.len() as u32,
+            checksum_errors,
+            host: core.host.clone(),
             ..OsdStats::default()
         };
         let ctx = core.ctx(now, out);

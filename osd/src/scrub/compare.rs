@@ -60,6 +60,11 @@ impl Verdict {
     pub fn can_be_repaired(&self) -> bool {
         self.authority.is_some() || self.wanted.is_none()
     }
+
+    /// Whether the bad copies cannot be read at all, so that replacing them discards nothing.
+    pub fn is_only_unreadable(&self) -> bool {
+        self.faults.iter().all(|(_, fault)| matches!(fault, Fault::ReadError { .. }))
+    }
 }
 
 /// `logged` is the object's newest log entry: its version, and whether it deleted the object.

@@ -126,7 +126,6 @@ async fn drive(cluster: Cluster, messenger: Rc<Messenger>, clock: Clock) {
     let woken = Arc::new(Woken(Notify::new()));
     let waker = Waker::from(woken.clone());
     let mut alarm = Alarm::new(clock);
-    let mut monitors = cluster.monitors();
     let mut event = Some(ClientEvent::Tick { wall_ms: clock.wall_ms() });
     loop {
         for _ in 0..EVENTS_PER_TURN {
@@ -137,11 +136,6 @@ async fn drive(cluster: Cluster, messenger: Rc<Messenger>, clock: Clock) {
             cluster.set_waker(waker.clone());
             cluster.step(clock.now(), next);
             carry_out(&cluster, &messenger);
-        }
-        let now_known = cluster.monitors();
-        if now_known != monitors {
-            messenger.set_monitors(now_known.clone());
-            monitors = now_known;
         }
         // Whom the events have woken comes first.
         tokio::task::yield_now().await;

@@ -140,9 +140,17 @@ impl<M: Machine<Event = MonEvent, Effect = MonEffect>> Driver<'_, M> {
                     self.parts.store.submit(token, writes);
                 }
                 MonEffect::CloseSession(session) => self.parts.messenger.close_session(session),
-                MonEffect::Sign { token, entity, csr_pem, ca_key_pem, ca_cert_pem } => {
-                    let signed = ClusterCa::from_pem(&ca_cert_pem, &ca_key_pem)
-                        .and_then(|ca| ca.sign(&csr_pem, &entity, Validity::default()));
+                MonEffect::Sign {
+                    token,
+                    entity,
+                    csr_pem,
+                    ca_key_pem,
+                    ca_cert_pem,
+                    issue_number,
+                } => {
+                    let signed = ClusterCa::from_pem(&ca_cert_pem, &ca_key_pem).and_then(|ca| {
+                        ca.sign_numbered(&csr_pem, &entity, Validity::default(), issue_number)
+                    });
                     let result = signed.map_err(|error| error.to_string());
                     self.signed.push_back(MonEvent::Signed { token, result });
                 }

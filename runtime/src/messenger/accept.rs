@@ -1,7 +1,7 @@
 //! Connections others make to us.
 
 use super::config::{WIDE_MAX, is_near};
-use super::{Inner, explain, session};
+use super::{Inner, explain, follow, session};
 use crate::tls::CertificateInfo;
 use nacre_types::EntityName;
 use quinn::{Connection, Incoming};
@@ -45,6 +45,10 @@ async fn accept(inner: Rc<Inner>, incoming: Incoming) {
         Ok((connection, entity)) if inner.stopping.get() => {
             drop(entity);
             connection.close(explain::CODE_SHUTDOWN.into(), b"shutting down");
+        }
+        Ok((connection, entity)) if inner.is_revoked(&entity, &connection) => {
+            turned_away(&inner, address, &format!("its certificate of {entity} is revoked"));
+            connection.close(explain::CODE_REVOKED.into(), follow::REVOKED.as_bytes());
         }
         Ok((connection, entity)) => {
             let Some(_place) = inner.accepted.take(entity.tag(), 1) else {

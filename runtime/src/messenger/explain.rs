@@ -9,6 +9,7 @@ pub(super) const CODE_OVERLOADED: u32 = 2;
 pub(super) const CODE_WRONG_PEER: u32 = 3;
 pub(super) const CODE_SHUTDOWN: u32 = 4;
 pub(super) const CODE_GONE: u32 = 5;
+pub(super) const CODE_REVOKED: u32 = 6;
 
 /// QUIC carries TLS alerts as this plus the alert's number (RFC 9001 section 4.8).
 const TLS_ALERT_BASE: u64 = 0x100;
@@ -48,6 +49,7 @@ pub(super) fn is_rejection(error: &ConnectionError) -> bool {
     match error {
         ConnectionError::TransportError(e) => alert(u64::from(e.code)).is_some(),
         ConnectionError::ConnectionClosed(close) => alert(u64::from(close.error_code)).is_some(),
+        ConnectionError::ApplicationClosed(close) => close.error_code == CODE_REVOKED.into(),
         _ => false,
     }
 }

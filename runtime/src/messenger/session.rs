@@ -69,6 +69,11 @@ impl Session {
         self.target.as_ref().map_or("", |(_, address)| address)
     }
 
+    /// The entity that the peer's certificate names; `None` before the connection is established.
+    pub fn peer(&self) -> Option<EntityName> {
+        self.peer.borrow().clone()
+    }
+
     /// The QUIC connection; `None` before it is established and once the session is gone.
     pub fn connection(&self) -> Option<Connection> {
         self.connection.borrow().clone()

@@ -117,6 +117,17 @@ impl ClusterCa {
         entity: &EntityName,
         validity: Validity,
     ) -> Result<String, CaError> {
+        self.sign_numbered(csr_pem, entity, validity, 0)
+    }
+
+    /// Like [`ClusterCa::sign`], with an issue number: see `AuthMap::first_issues`. 0 is none.
+    pub fn sign_numbered(
+        &self,
+        csr_pem: &str,
+        entity: &EntityName,
+        validity: Validity,
+        issue_number: u64,
+    ) -> Result<String, CaError> {
         let request = CertificateSigningRequestParams::from_pem(csr_pem)
             .map_err(|e| CaError::Request { entity: entity.clone(), reason: e.to_string() })?;
         let sign = |reason: rcgen::Error| CaError::Sign {
@@ -128,6 +139,11 @@ impl ClusterCa {
         (params.not_before, params.not_after) = (validity.not_before, validity.not_after);
         params.subject_alt_names = vec![SanType::DnsName(name.as_str().try_into().map_err(sign)?)];
         params.distinguished_name = subject(&self.fsid, &name);
+        if issue_number > 0 {
+            params
+                .distinguished_name
+                .push(DnType::OrganizationalUnitName, issue_number.to_string());
+        }
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];

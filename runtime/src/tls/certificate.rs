@@ -75,6 +75,18 @@ pub(crate) fn der_from_pem(pem: &str) -> Result<CertificateDer<'static>, String>
         .map_err(|_| "there is no certificate in PEM form".to_string())
 }
 
+/// Unix seconds at which any certificate expires.
+pub(super) fn not_after(der: &[u8]) -> Option<i64> {
+    Some(parse(der).ok()?.validity().not_after.timestamp())
+}
+
+/// The issue number in a certificate's subject; 0 if it has none.
+pub(crate) fn issue_number(der: &[u8]) -> u64 {
+    let Ok(certificate) = parse(der) else { return 0 };
+    let unit = certificate.subject().iter_organizational_unit().next();
+    unit.and_then(|unit| unit.as_str().ok()?.parse().ok()).unwrap_or(0)
+}
+
 /// The fsid and raw public key of a CA's certificate.
 pub(crate) fn ca_subject(der: &[u8]) -> Result<(String, Vec<u8>), String> {
     let certificate = parse(der)?;

@@ -131,6 +131,12 @@ impl Credentials {
         Ok(())
     }
 
+    /// Unix seconds at which the certificate or the CA's expires, whichever is first.
+    pub fn expires_at(&self) -> Option<i64> {
+        let end = |pem: &str| certificate::not_after(&certificate::der_from_pem(pem).ok()?);
+        Some(end(&self.cert_pem)?.min(end(&self.ca_pem)?))
+    }
+
     /// The text of the credentials file, the private key included.
     pub fn to_toml(&self) -> String {
         let text = Text {

@@ -48,12 +48,6 @@ fn install(machines: &mut Machines) -> Result<()> {
         machines.types(host, line)?;
     }
     machines.types("1", SERVERS_AND_CLIENTS)?;
-    let mon =
-        |host: &str| format!("[[mon]]\nname = \"h{host}\"\naddress = \"127.0.1.{host}:6789\"\n");
-    std::fs::write(machines.path("mons.toml"), HOSTS.map(mon).concat())?;
-    let lists = "for file in h?/*/keyring.nacre *.nacre; do
-        sed -i '/^\\[\\[mon\\]\\]/,$d' $file && cat mons.toml >> $file; done";
-    machines.types("1", lists)?;
     for host in HOSTS {
         machines.types(
             host,
@@ -96,6 +90,10 @@ fn upgrade_under_load() -> Result<Option<Duration>> {
     ensure!(known.errors.is_empty(), "{:?}", known.errors);
     verify(&socket, "rbd/vm1", &known)?;
     says(&machines.types("1", "nacre versions")?, &["cluster level 2"])?;
+    for file in ["admin1.nacre", "h1/osd.0/keyring.nacre", "h2/mon.h2/keyring.nacre"] {
+        let text = std::fs::read_to_string(machines.path(file))?;
+        ensure!(text.matches("[[mon]]").count() == 3, "{file} does not list all monitors");
+    }
     restarts_take_turns_and_wait_for_a_machine_that_is_down(&mut machines)?;
     Ok(longest.into_iter().max())
 }

@@ -200,6 +200,8 @@ fn objects_of_level_0_with_a_stray_separator_are_recovered_read_and_removed() ->
     cluster.use_program(nacre());
     cluster.dev_up(&[])?;
     cluster.wait_clean(TIMEOUT)?;
+    cluster.fails_saying(&["object", "rm", names[0]], &["upgrade finish"])?;
+    typed(&cluster, "upgrade finish")?;
     cluster.dev("stop", "osd.0")?;
     assert_eq!(cluster.json(&["object", "ls", "rbd"])?.to_string().matches("u001e").count(), 4);
     for name in names {

@@ -227,6 +227,26 @@ pub struct OsdStats {
     pub slow_ops: u32,
     #[prost(uint64, tag = "9")]
     pub commit_latency_us: u64,
+    /// Reads whose checksum failed, since an administrator last cleared the count.
+    #[prost(uint64, tag = "10")]
+    pub checksum_errors: u64,
+    #[prost(message, optional, tag = "11")]
+    pub host: Option<HostState>,
+}
+
+/// What a daemon sees on its own machine. It only informs health.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct HostState {
+    /// The daemon's directory, and the size and free space of the file system that contains it.
+    #[prost(string, tag = "1")]
+    pub dir: String,
+    #[prost(uint64, tag = "2")]
+    pub dir_total_bytes: u64,
+    #[prost(uint64, tag = "3")]
+    pub dir_free_bytes: u64,
+    /// Wall time at which the daemon's certificate or the CA's expires, whichever is first.
+    #[prost(uint64, tag = "4")]
+    pub certificate_end_ms: u64,
 }
 
 /// One PG as its primary sees it.
@@ -342,6 +362,9 @@ pub struct MonForward {
     pub kind: u32,
     #[prost(bytes = "bytes", tag = "4")]
     pub body: Bytes,
+    /// The entity's `AuthMap::first_issues` as the forwarding monitor has it; 0 for none.
+    #[prost(uint64, tag = "5")]
+    pub first_issue: u64,
 }
 
 /// The leader's answer to the `MonForward` of that `id`: a message, by kind and encoded body, to be
@@ -396,6 +419,14 @@ pub struct MonHello {
     /// The sender has run for so long that the clients of its former run are in some `peers`.
     #[prost(bool, tag = "9")]
     pub is_settled: bool,
+    /// The address that the sender is configured to have, which may be new; empty if unknown.
+    #[prost(string, tag = "10")]
+    pub address: String,
+    /// The sender has lost log entries that it had acknowledged, and does not vote.
+    #[prost(bool, tag = "11")]
+    pub has_lost_log: bool,
+    #[prost(message, optional, tag = "12")]
+    pub host: Option<HostState>,
 }
 
 /// What a peer of a monitor runs.

@@ -213,6 +213,11 @@ pub struct PgHistory {
     pub last_scrub_ms: u64,
     #[prost(uint64, tag = "8")]
     pub last_deep_scrub_ms: u64,
+    /// Errors that remained after the last scrub, and after the last deep one. From level 2.
+    #[prost(uint64, tag = "9")]
+    pub scrub_errors: u64,
+    #[prost(uint64, tag = "10")]
+    pub deep_scrub_errors: u64,
 }
 
 /// What one OSD has of a PG.

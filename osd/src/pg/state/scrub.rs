@@ -26,6 +26,10 @@ pub struct Scrub {
     next_try: Instant,
     /// Wall time of the next scheduled run.
     due_ms: Option<u64>,
+    /// The shortest and the longest interval that `due_ms` was drawn for.
+    due_for: (u64, u64),
+    /// Wall time of the scrub that the error counts are from.
+    errors_at_ms: u64,
 }
 
 /// One scrub of a PG on its primary: the key it has come to (`mark`), and what it has counted.
@@ -34,6 +38,8 @@ pub struct Run {
     pub id: u64,
     pub deep: bool,
     pub repair: bool,
+    /// It checks a repair, and so repairs nothing unasked: a disk may spoil every copy it gets.
+    pub is_recheck: bool,
     pub mark: Bytes,
     pub chunk: Option<Chunk>,
     pub errors: u64,
@@ -78,12 +84,23 @@ impl Scrub {
 
     /// A run begins: what was wanted, or is due.
     pub fn begin(&mut self, deep: bool, repair: bool) {
+        let is_recheck = self.verify && self.wanted.is_none();
         if self.wanted.take().is_none() {
             self.verify = false;
         }
         self.last_id += 1;
         let (id, mark, chunk) = (self.last_id, Bytes::new(), None);
-        self.run = Some(Run { id, deep, repair, mark, chunk, errors: 0, repaired: 0, objects: 0 });
+        self.run = Some(Run {
+            id,
+            deep,
+            repair,
+            is_recheck,
+            mark,
+            chunk,
+            errors: 0,
+            repaired: 0,
+            objects: 0,
+        });
     }
 
     /// The run is at its end: what it found stays known. What it repaired is to be looked at once
@@ -133,8 +150,25 @@ impl Scrub {
         self.due_ms.is_some_and(|due| wall_ms >= due)
     }
 
-    /// Wall time of the next scheduled run, which `schedule` says if it is not known.
-    pub fn due_ms(&mut self, schedule: impl FnOnce() -> u64) -> u64 {
+    /// Takes over the counts of a later scrub than its own: before a restart, or on another OSD.
+    pub fn adopt_errors(&mut self, at_ms: u64, errors: u64, deep_errors: u64) {
+        if at_ms > self.errors_at_ms {
+            (self.errors_at_ms, self.errors, self.deep_errors) = (at_ms, errors, deep_errors);
+        }
+    }
+
+    /// Dates the counts of the run that has just finished, and returns them: all, and deep ones.
+    pub fn stamp_errors(&mut self, at_ms: u64) -> (u64, u64) {
+        self.errors_at_ms = at_ms;
+        (self.errors, self.deep_errors)
+    }
+
+    /// Wall time of the next scheduled run, which `schedule` says if it is not known for these
+    /// intervals.
+    pub fn due_ms(&mut self, intervals: (u64, u64), schedule: impl FnOnce() -> u64) -> u64 {
+        if std::mem::replace(&mut self.due_for, intervals) != intervals {
+            self.due_ms = None;
+        }
         *self.due_ms.get_or_insert_with(schedule)
     }
 

@@ -1,0 +1,199 @@
+//! Every health code. `docs/reference/health-checks.md` is generated from this table.
+
+use nacre_admin::status::Severity;
+
+/// One kind of finding.
+#[derive(Debug)]
+pub struct Code {
+    /// Ceph's name, where it has one.
+    pub name: &'static str,
+    pub severity: Severity,
+    /// The page of the manual, relative to `docs/`; empty if there is none.
+    pub page: &'static str,
+    pub meaning: &'static str,
+    /// What it costs users, now or soon.
+    pub cost: &'static str,
+    /// As `nacre health detail` prints it.
+    pub fix: &'static str,
+}
+
+macro_rules! codes {
+    ($($name:ident $severity:ident $page:literal $meaning:literal $cost:literal $fix:literal;)*) => {
+        $(pub(super) const $name: Code = Code {
+            name: stringify!($name),
+            severity: Severity::$severity,
+            page: $page,
+            meaning: $meaning,
+            cost: $cost,
+            fix: $fix,
+        };)*
+
+        /// All codes, sorted by name.
+        pub const ALL: &[Code] = &[$($name),*];
+    };
+}
+
+codes! {
+    BLOCKLIST_NEAR_FULL Warning "operations/filesystem-clients.md#blocklist-limits"
+        "The blocklist, or one entity's share of it, is half full"
+        "At the limit, takeovers and evictions fail"
+        "find out why clients keep failing (`nacre osd blocklist ls`); fences expire after 24 \
+         hours, and `nacre osd blocklist rm` removes those of clients that are certainly dead";
+    CERT_EXPIRES Warning "operations/maintenance.md#renew-certificates"
+        "The certificate of a monitor or OSD, or the CA's, expires within 90 days"
+        "Nothing can then connect to that daemon. Clients' files of the same age expire too"
+        "issue a new credential for each daemon with `nacre auth get ENTITY -o \
+         DIR/keyring.nacre`, and restart it";
+    DAEMON_BELOW_LEVEL Warning "operations/upgrade.md"
+        "A daemon tries to join with a release that is too old for the cluster"
+        "It stays down"
+        "install the release that the other daemons run, and restart the daemon";
+    FS_DATA_LOST Warning "operations/filesystem-clients.md#lost-data"
+        "A mount lost buffered data within the last three days"
+        "The named files are incomplete"
+        "check the files that `nacre health detail` names, then run `nacre fs client \
+         clear-losses`; a report also expires after 3 days";
+    FS_DEGRADED Warning ""
+        "A file system is changing its metadata server"
+        "Mounts pause for a few seconds"
+        "none needed if there is another metadata server: it takes over within seconds";
+    FS_FAILED Error ""
+        "A metadata server cannot serve its file system"
+        "Mounts wait"
+        "fix the cause that `nacre health detail` names; the server keeps retrying, and mounts \
+         wait";
+    MDS_ALL_DOWN Error "operations/install-manual.md#3-metadata-servers"
+        "A file system has no metadata server"
+        "Mounts wait"
+        "start a metadata server, or create one with `nacre mds create NAME`";
+    MDS_CLIENT_LATE_RELEASE Warning "operations/filesystem-clients.md#evict-a-client"
+        "A client is not releasing its inode capabilities"
+        "Other clients wait for those files"
+        "check that the client can write to the OSDs and that the pool has space; `nacre fs \
+         client evict FS ID` frees its files and drops its buffered data";
+    MDS_EVICTION_BLOCKED Warning "operations/filesystem-clients.md#evict-a-client"
+        "A metadata server cannot fence a client"
+        "That client's files and locks stay blocked"
+        "fence the client with an administrator's rights: `nacre fs client evict FS ID`; until \
+         then its files and locks are blocked";
+    MDS_INSUFFICIENT_STANDBY Warning ""
+        "There are fewer standby metadata servers than `mon_mds_standby_wanted`"
+        "If the active one fails, mounts wait until it is back"
+        "start another metadata server, or create one with `nacre mds create NAME`; to run \
+         without a standby: `nacre config set mon mon_mds_standby_wanted 0`";
+    MON_DISK_LOW Warning ""
+        "The file system of a monitor's store has less than 20 % and less than 5 GiB free"
+        "The monitor exits when it is full"
+        "free space on the file system that `nacre health detail` names";
+    MON_DOWN Warning "operations/maintenance.md#replace-a-monitor"
+        "A monitor is not responding, or has lost its log"
+        "Without a majority of monitors, no failover happens and no new client connects"
+        "start the monitor or check its network; if its machine or its store is gone, `nacre \
+         mon rm NAME` and add another";
+    MON_TOO_FEW Warning "operations/maintenance.md#replace-a-monitor"
+        "The cluster has several monitors, but fewer than three of them vote"
+        "It does not survive the failure of a voting monitor"
+        "add a third with `nacre host add` and `nacre join`; the machine needs no disk";
+    OBJECT_MISPLACED Warning ""
+        "Data is moving to other OSDs"
+        "Client I/O can be slower"
+        "none needed: data is moving to its place";
+    OBJECT_UNFOUND Warning "operations/troubleshooting.md#lost-data"
+        "No reachable OSD has the newest version of some objects"
+        "I/O to those objects is blocked"
+        "`nacre explain pg PG` names the OSDs that may have them, and what can be given up";
+    OSDMAP_FLAGS Warning ""
+        "A flag such as `noout` is set"
+        "The cluster does not do what the flag turns off"
+        "run `nacre osd unset FLAG` after the maintenance";
+    OSD_BACKFILLFULL Warning ""
+        "An OSD is 90 % full"
+        "It accepts no backfill"
+        "delete data, add OSDs, or move PGs away with `nacre osd reweight`; deletes work even \
+         when full";
+    OSD_DOWN Warning "operations/maintenance.md#replace-a-disk"
+        "An OSD is down but still `in`"
+        "Its PGs have one replica fewer"
+        "run `nacre explain osd N`; start the OSD, or replace its disk if that has failed";
+    OSD_FULL Error ""
+        "An OSD is 95 % full"
+        "Writes that need space are refused in the whole cluster"
+        "delete data, add OSDs, or move PGs away with `nacre osd reweight`; deletes work even \
+         when full";
+    OSD_HOST_DOWN Warning "operations/maintenance.md#remove-a-host"
+        "All OSDs of a host are down"
+        "Their PGs have one replica fewer"
+        "check the machine and its network";
+    OSD_INDEX_DISK_LOW Warning "reference/hardware.md#system-disk"
+        "The file system of an OSD's index has less than 20 % and less than 5 GiB free"
+        "The OSD exits when it is full"
+        "free space on the file system that `nacre health detail` names";
+    OSD_NEARFULL Warning ""
+        "An OSD is 85 % full"
+        "At 95 %, writes are refused"
+        "delete data, add OSDs, or move PGs away with `nacre osd reweight`; deletes work even \
+         when full";
+    OSD_ORPHAN Warning ""
+        "The CRUSH map names an OSD that does not exist"
+        "PGs that map to it lack a replica"
+        "run `nacre crush rm osd.N`";
+    OSD_SCRUB_ERRORS Error "operations/maintenance.md#scrub-and-repair"
+        "A scrub found damaged replicas that are not repaired"
+        "Those objects have fewer good replicas"
+        "run `nacre pg repair PG` for the PGs listed under PG_DAMAGED";
+    OSD_TOO_MANY_REPAIRS Warning "operations/maintenance.md#replace-a-disk"
+        "Reads of an OSD's disk have failed their checksums `mon_osd_warn_num_repaired` times"
+        "The disk is probably failing"
+        "replace the disk; to keep it, reset its count with `nacre osd clear-errors osd.N`";
+    OSD_UNPLACED Warning ""
+        "An OSD is up and `in`, but in no bucket of the CRUSH map"
+        "It stores nothing"
+        "place it with `nacre crush move osd.N host=HOST root=default`, or remove it; `nacre \
+         log` has the cause";
+    PG_AVAILABILITY Warning "operations/troubleshooting.md#stuck-requests"
+        "Some PGs are inactive"
+        "I/O to them is blocked"
+        "run `nacre explain pg PG`, and start the OSDs that it names";
+    PG_DAMAGED Error "operations/maintenance.md#scrub-and-repair"
+        "Some PGs are inconsistent, have unfound objects, or failed a repair"
+        "Those objects have fewer good replicas, or none"
+        "run `nacre pg repair PG`; if the PG stays damaged, `nacre explain pg PG`";
+    PG_DEGRADED Warning ""
+        "Some objects have fewer replicas than the pool's `size`"
+        "Fewer further failures are survived"
+        "start the OSDs that are down, or wait for recovery; it needs as many failure domains \
+         as replicas";
+    PG_NOT_DEEP_SCRUBBED Warning "operations/maintenance.md#scrub-and-repair"
+        "Some PGs have had no deep scrub for twice the deep and the shallow interval together"
+        "Damage to rarely read data goes unnoticed"
+        "unset `noscrub` and `nodeep-scrub`, bring the PGs to `active+clean`, or run `nacre pg \
+         deep-scrub PG`";
+    POOL_APP_NOT_ENABLED Warning ""
+        "A pool has data but no application label"
+        "None"
+        "run `nacre pool application POOL rbd`, or use cephfs, rgw or another label";
+    POOL_FULL Warning ""
+        "A pool has reached its quota"
+        "Writes to it are refused"
+        "delete data, or raise the quota with `nacre pool set POOL quota_max_bytes N`";
+    POOL_NEAR_FULL Warning ""
+        "A pool is at 80 % of its quota"
+        "At 100 %, writes to it are refused"
+        "delete data, or raise the quota with `nacre pool set POOL quota_max_bytes N`";
+    POOL_NO_REDUNDANCY Warning "operations/maintenance.md#manage-pools"
+        "A pool's `size` or `min_size` is 1"
+        "One failed disk can lose acknowledged writes"
+        "run `nacre pool set POOL size 3` and `nacre pool set POOL min_size 2`";
+    POOL_SHARED_HOST Warning "operations/maintenance.md#manage-pools"
+        "Some PGs have several replicas on one host, although there are enough hosts"
+        "They stop when that host fails"
+        "run `nacre crush create-rule hosts --type host` and `nacre pool set POOL rule hosts`";
+    SLOW_OPS Warning "operations/troubleshooting.md#stuck-requests"
+        "Requests have waited for longer than `osd_op_complaint_time_ms`"
+        "Clients are blocked"
+        "run `nacre explain op`; one slow disk is the usual cause";
+    TOO_FEW_OSDS Warning "operations/maintenance.md#add-a-disk-or-a-host"
+        "Fewer OSDs are `in` than a pool has replicas"
+        "Its PGs stay undersized"
+        "add OSDs, or reduce the pool's `size`";
+}

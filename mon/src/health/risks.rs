@@ -1,0 +1,84 @@
+//! Clusters that work now, but have less protection than they seem to have.
+
+use super::{Found, codes, plural};
+use crate::commands::Context;
+use crate::options::mon_number;
+use crate::service::Service;
+use nacre_admin::text::utc;
+use nacre_types::{EntityName, OsdId, PgId};
+use std::collections::BTreeSet;
+
+/// Scrubs take time, however short their interval is.
+const SCRUB_OVERDUE_SECONDS_MIN: u64 = 86_400;
+
+pub(super) fn two_monitors(state: &Service, context: &Context<'_>, found: &mut Found) {
+    let all = state.monmap.mons.len();
+    let voters = all - context.quorum.learners.len();
+    if all > 1 && voters < 3 {
+        let summary = format!("{voters} of {all} monitors vote: 3 are needed for any one to fail");
+        found.add(&codes::MON_TOO_FEW, summary, Vec::new());
+    }
+}
+
+pub(super) fn unplaced_osds(state: &Service, found: &mut Found) {
+    let map = &state.osdmap;
+    let items = map.crush().buckets().flat_map(|bucket| &bucket.items);
+    let placed: BTreeSet<i32> = items.map(|item| item.id).collect();
+    let running = map.osds().filter(|(_, info)| info.up && info.is_in());
+    let unplaced = running.filter(|(id, _)| !placed.contains(&(id.0 as i32)));
+    let items: Vec<String> = unplaced.map(|(id, info)| format!("{id} on {}", info.host)).collect();
+    if !items.is_empty() {
+        let count = plural(items.len(), "osd is", "osds are");
+        found.add(&codes::OSD_UNPLACED, format!("{count} not in the CRUSH hierarchy"), items);
+    }
+}
+
+pub(super) fn shared_hosts(state: &Service, found: &mut Found) {
+    let map = &state.osdmap;
+    let host = |id: OsdId| map.osd(id).map(|info| info.host.as_str());
+    let members = map.osds().filter(|(_, info)| info.booted && info.is_in());
+    let hosts: BTreeSet<&str> = members.map(|(_, info)| info.host.as_str()).collect();
+    let mut items = Vec::new();
+    for (id, pool) in map.pools().filter(|(_, pool)| pool.size as usize <= hosts.len()) {
+        let stops = |up: &[OsdId]| {
+            let beside = |osd: OsdId| up.iter().filter(|&&other| host(other) == host(osd)).count();
+            let most = up.iter().map(|&osd| beside(osd)).max().unwrap_or(0);
+            most > 1 && up.len() - most < pool.min_size as usize
+        };
+        let places = (0..pool.pg_num).filter_map(|seed| map.pg(PgId::new(id, seed)));
+        let count = places.filter(|place| stops(&place.up)).count();
+        if count > 0 {
+            items.push(format!("{count} PGs of pool '{}' stop when one host fails", pool.name));
+        }
+    }
+    if !items.is_empty() {
+        let count = plural(items.len(), "pool keeps", "pools keep");
+        found.add(&codes::POOL_SHARED_HOST, format!("{count} several replicas on one host"), items);
+    }
+}
+
+pub(super) fn unscrubbed(state: &Service, context: &Context<'_>, found: &mut Found) {
+    let map = &state.osdmap;
+    let overdue = context.memory.pgs.iter().filter_map(|(pg, report)| {
+        let (pool, primary) = (map.pool(pg.pool)?, EntityName::Osd(report.from));
+        let seconds = |option: &str, setting: &str| {
+            pool.seconds_option(option)
+                .unwrap_or_else(|| mon_number(&state.config, &primary, setting))
+        };
+        let deep = seconds("deep_scrub_interval", "osd_deep_scrub_interval");
+        let allowed = 2 * (deep + seconds("scrub_min_interval", "osd_scrub_interval"));
+        let since = report.stat.last_deep_scrub_ms.max(pool.created_ms).max(map.created_ms());
+        let age = context.wall_ms.saturating_sub(since) / 1000;
+        (deep > 0 && age > allowed.max(SCRUB_OVERDUE_SECONDS_MIN))
+            .then(|| format!("pg {pg} has had no deep scrub since {}", utc(since)))
+    });
+    let items: Vec<String> = overdue.collect();
+    if !items.is_empty() {
+        let count = plural(items.len(), "pg", "pgs");
+        found.add(
+            &codes::PG_NOT_DEEP_SCRUBBED,
+            format!("{count} not deep-scrubbed in time"),
+            items,
+        );
+    }
+}

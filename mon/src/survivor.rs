@@ -1,0 +1,157 @@
+//! Makes one stopped monitor the only member, after a majority of them is lost for good.
+//!
+//! The survivor may be behind the lost ones. If it issued an osdmap epoch a second time, OSDs would
+//! stop, and pool and snapshot IDs would be used twice. So it first takes the newest osdmap from
+//! the OSDs. The other maps cannot be caught up: their epochs skip ahead, so that daemons take them.
+
+use crate::draft::Draft;
+use crate::error::OpenError;
+use crate::event::Write;
+use crate::quorum::{self, Checkpoint};
+use crate::records::{self, Identity};
+use crate::service::{History, Service};
+use nacre_maps::{Incremental, MapError, OsdMap};
+use nacre_types::{EntityName, Epoch};
+use nacre_wire::messages::{LogLevel, Maps};
+use prost::Message as _;
+use raft::eraftpb::{ConfState, HardState};
+use raft::{GetEntriesContext, Storage as _};
+
+/// More changes than the survivor can have missed.
+const SKIP: u64 = 1 << 24;
+
+/// A stopped monitor's state.
+pub struct Survivor {
+    identity: Identity,
+    /// With every entry of the log applied, also those not known to be committed.
+    service: Service,
+    /// The osdmaps that are certain: committed ones, and those of OSDs.
+    certain: (OsdMap, History),
+    /// The keys of all records that the new ones replace.
+    keys: Vec<Vec<u8>>,
+    last_index: u64,
+    term: u64,
+}
+
+impl Survivor {
+    pub fn open(stored: Vec<(Vec<u8>, bytes::Bytes)>) -> Result<Survivor, OpenError> {
+        let corrupt = |reason: String| OpenError::Corrupt { record: "log".into(), reason };
+        let keys = stored.iter().map(|(key, _)| key.clone()).collect();
+        let records::Records { identity, storage } = records::read(stored)?;
+        let checkpoint = storage.checkpoint();
+        if checkpoint.index == 0 {
+            return Err(OpenError::Config("this monitor has never had the cluster's state".into()));
+        }
+        let mut service = Service::decode(checkpoint.state.clone()).map_err(corrupt)?;
+        let (first, last_index) = (checkpoint.index + 1, storage.last());
+        let entries = storage.entries(first, last_index + 1, None, GetEntriesContext::empty(false));
+        let mut certain = None;
+        for entry in entries.map_err(|error| corrupt(error.to_string()))? {
+            if entry.index > storage.hard.commit {
+                certain.get_or_insert_with(|| (service.osdmap.clone(), service.history.clone()));
+            }
+            let is_change = quorum::decode_change(&entry).is_some();
+            let command = if is_change { &entry.context } else { &entry.data };
+            if !command.is_empty() {
+                service.apply(command).map_err(|error| corrupt(error.reason))?;
+            }
+        }
+        if service.monmap.name_of(identity.raft_id) != Some(&identity.name) {
+            return Err(OpenError::Config("this monitor was removed from its cluster".into()));
+        }
+        let certain = certain.unwrap_or_else(|| (service.osdmap.clone(), service.history.clone()));
+        Ok(Survivor { identity, service, certain, keys, last_index, term: storage.hard.term })
+    }
+
+    /// The newest osdmap that is certain.
+    pub fn osdmap(&self) -> &OsdMap {
+        &self.certain.0
+    }
+
+    /// Whether OSDs have osdmaps that this monitor's log lacks.
+    pub fn is_behind(&self) -> bool {
+        let own = self.service.history.at(self.osdmap().epoch());
+        own.is_none_or(|own| own.hash() != self.osdmap().hash())
+    }
+
+    /// The monitors that are to be removed.
+    pub fn others(&self) -> Vec<String> {
+        self.service
+            .monmap
+            .mons
+            .keys()
+            .filter(|name| **name != self.identity.name)
+            .cloned()
+            .collect()
+    }
+
+    /// The CA's certificate and key, and the issue number for a certificate that is signed now.
+    pub fn authority(&self) -> (&str, &str, u64) {
+        (&self.service.ca_cert_pem, &self.service.ca_key_pem, self.service.issue_number())
+    }
+
+    /// The oldest client, which OSDs are most likely to know. They give no maps to monitors.
+    pub fn oldest_client(&self) -> Option<EntityName> {
+        let all = self.service.auth.entities.iter();
+        let clients = all.filter(|(name, _)| matches!(name, EntityName::Client(_)));
+        clients.min_by_key(|(_, entry)| entry.created_ms).map(|(name, _)| name.clone())
+    }
+
+    /// Takes over what is newer in an OSD's maps.
+    pub fn catch_up(&mut self, maps: &Maps) -> Result<(), MapError> {
+        let (map, history) = &mut self.certain;
+        if let Some(whole) = maps.osdmap.as_deref().map(OsdMap::decode).transpose()?
+            && whole.epoch() > map.epoch()
+        {
+            (*history, *map) = (History::new(whole.clone()), whole);
+        }
+        for bytes in &maps.incrementals {
+            let step = Incremental::decode(bytes)?;
+            if step.epoch == map.epoch().next() {
+                *map = map.apply(&step)?;
+                history.push(bytes.clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// The writes, for one atomic batch, after which this monitor is a quorum by itself.
+    pub fn into_writes(mut self, wall_ms: u64) -> Result<Vec<Write>, OpenError> {
+        let others = self.others();
+        if self.is_behind() {
+            (self.service.osdmap, self.service.history) = self.certain;
+        }
+        let service = &mut self.service;
+        service.monmap.mons.retain(|name, _| !others.contains(name));
+        service.monmap.last_raft_id += SKIP;
+        service.version += SKIP;
+        let pools = &service.osdmap;
+        service.fsmap.file_systems.retain(|_, fs| pools.pool(fs.metadata_pool).is_some());
+        service.fsmap.file_systems.values_mut().for_each(|fs| fs.run += SKIP);
+        let Service { monmap, auth, config, fsmap, .. } = service;
+        for epoch in [&mut monmap.epoch, &mut auth.epoch, &mut config.epoch, &mut fsmap.epoch] {
+            *epoch = Epoch(epoch.0 + SKIP);
+        }
+        let mut draft = Draft::new(service, wall_ms);
+        others.iter().for_each(|name| draft.set_auth(EntityName::Mon(name.clone()), None));
+        // OSDs that were created in the changes that are lost keep their certificates.
+        draft.issue_number = 0;
+        for (id, _) in service.osdmap.osds() {
+            crate::commands::osd::create_entity(&mut draft, id);
+        }
+        let text = format!("quorum forced: mon.{} is the only monitor", self.identity.name);
+        draft.log(LogLevel::Warning, "mon", text);
+        let batch = draft.finish(0).encode_to_vec();
+        service.apply(&batch).map_err(|error| OpenError::Config(error.reason))?;
+
+        let (index, term) = (self.last_index + 1, self.term + 1);
+        let members = ConfState { voters: vec![self.identity.raft_id], ..ConfState::default() };
+        let level = self.identity.level().max(service.osdmap.level());
+        let new = [
+            records::identity(&self.identity.at_level(level)),
+            records::hard_state(&HardState { term, vote: 0, commit: index }),
+            records::checkpoint(&Checkpoint { index, term, members, state: service.encode() }),
+        ];
+        Ok(self.keys.into_iter().map(|key| Write { key, value: None }).chain(new).collect())
+    }
+}

@@ -1,0 +1,96 @@
+//! Monitors that come, go and move, and entities that come back under their old names.
+
+use super::harness::{World, letter};
+use nacre_types::{EntityName, Level};
+use serde_json::json;
+use std::time::Duration;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn with_second_monitor() -> World {
+    let mut world = World::new(1, 9);
+    world.elect();
+    world.ok(json!({"prefix": "mon add", "name": "b", "address": "10.0.0.2:6789"}));
+    let monmap = world.mon(0).monmap().clone();
+    let second = world.join(&monmap);
+    world.start(second);
+    world.run(3 * SECOND);
+    world
+}
+
+#[test]
+fn the_second_of_two_monitors_may_fail_and_health_asks_for_a_third() {
+    let mut world = with_second_monitor();
+    assert!(world.ok(json!({"prefix": "health"}))["checks"]["MON_TOO_FEW"].is_object());
+    world.crash(1);
+    world.run(10 * SECOND);
+    world.ok(json!({"prefix": "osd pool create", "pool": "p"}));
+}
+
+#[test]
+fn the_only_voter_can_be_replaced() {
+    let mut world = with_second_monitor();
+    let reply = world.command_at(1, json!({"prefix": "mon rm", "name": "a"}));
+    assert_eq!(reply.code, 0, "{}", reply.message);
+    world.crash(0);
+    world.run(5 * SECOND);
+    assert_eq!(world.ok(json!({"prefix": "mon stat"}))["quorum"], json!(["b"]));
+}
+
+#[test]
+fn monitors_that_restart_at_new_addresses_record_them_whichever_of_them_crashes() {
+    for (count, seed) in (1..=3).flat_map(|count| (0..12).map(move |seed| (count, seed))) {
+        let mut world = World::new(3, seed);
+        world.elect();
+        (0..3).for_each(|at| world.crash(at));
+        world.moved = (0..count).map(|at| (letter(at), format!("10.8.0.{at}:6789"))).collect();
+        (0..3).for_each(|at| world.start(at));
+        world.run(Duration::from_millis(200 * seed));
+        world.crash(seed as usize % 3);
+        world.settle();
+        for (name, address) in &world.moved {
+            assert_eq!(world.mon(0).monmap().mons[name].address, *address, "{count}, {seed}");
+        }
+    }
+}
+
+#[test]
+fn each_entity_of_a_name_takes_only_later_certificates_from_level_2() {
+    for level in [Level::FIRST, Level::NEWEST] {
+        let (mut world, web) = (World::at_level(1, 1, level), EntityName::Client("web".into()));
+        world.elect();
+        let first = |world: &World| world.mon(0).authmap().first_issues.get(&web).copied();
+        let create = json!({"prefix": "auth get-or-create", "entity": "client.web", "csr": "CSR"});
+        world.ok(create.clone());
+        let before = first(&world);
+        world.ok(create.clone());
+        world
+            .ok(json!({"prefix": "auth caps", "entity": "client.web", "caps": {"mon": "allow r"}}));
+        assert_eq!(first(&world), before);
+        world.ok(json!({"prefix": "auth rm", "entity": "client.web"}));
+        world.ok(create);
+        world.crash(0);
+        world.settle();
+        assert_eq!(before.is_some() && first(&world) > before, level > Level::FIRST);
+        assert_eq!(first(&world).is_some(), level > Level::FIRST);
+    }
+}
+
+#[test]
+fn a_monitor_that_is_behind_gets_no_command_through_for_an_entity_that_it_has_not_checked() {
+    let mut world = World::new(3, 5);
+    let leader = world.elect();
+    let behind = (leader + 1) % 3;
+    world.run(SECOND);
+    let session = world.connect("client.web", behind);
+    let request = world.request(session);
+    world.cut.insert((leader, behind));
+    let create =
+        json!({"prefix": "auth get-or-create", "entity": "client.web", "caps": {"mon": "allow *"}});
+    assert_eq!(world.command_at(leader, create).code, 0);
+    world.ask(session, request, &json!({"prefix": "osd pool create", "pool": "p"}), b"");
+    world.run(SECOND / 5);
+    world.settle();
+    assert!(world.mon(leader).osdmap().pool_by_name("p").is_none());
+    assert!(!world.clients.contains_key(&session), "it has to show its certificate again");
+}

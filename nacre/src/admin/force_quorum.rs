@@ -1,0 +1,161 @@
+//! `nacre mon force-quorum`: recovery from the permanent loss of a majority of monitors.
+
+use super::Context;
+use crate::output;
+use anyhow::{Context as _, ensure};
+use clap::Args;
+use nacre_admin::mon::QuorumStatus;
+use nacre_mon::Survivor;
+use nacre_runtime::clock::Clock;
+use nacre_runtime::driver::{DirLock, block_on};
+use nacre_runtime::kv::MonStore;
+use nacre_runtime::messenger::{Messenger, MessengerConfig, MessengerEvent};
+use nacre_runtime::tls::{ClusterCa, Credentials, Identity, Validity};
+use nacre_types::{EntityName, OsdId};
+use nacre_wire::messages::MapRequest;
+use nacre_wire::{Address, Message, Packet};
+use rustix::fs::Mode;
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+
+/// Long enough to try every monitor, and for an election.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
+const OSD_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Args)]
+pub struct ForceQuorumArgs {
+    /// Directory of the surviving monitor, which must be stopped.
+    #[arg(long, value_name = "D")]
+    dir: PathBuf,
+    /// Change the store. Without this option, the command only shows what it would do.
+    #[arg(long)]
+    yes_i_really_mean_it: bool,
+}
+
+pub fn run(context: &Context, args: &ForceQuorumArgs) -> anyhow::Result<()> {
+    rustix::process::umask(Mode::RWXG | Mode::RWXO);
+    let (keyring, folder) = (args.dir.join("keyring.nacre"), args.dir.join("store"));
+    let own = Credentials::load(&keyring)?;
+    ensure!(matches!(own.entity, EntityName::Mon(_)), "{} contains no monitor", args.dir.display());
+    let _lock = DirLock::take(&args.dir)?;
+    let others =
+        Context { cluster: Some(keyring), format: context.format, timeout: QUORUM_TIMEOUT };
+    ensure!(
+        others.ask(&QuorumStatus {}).is_err(),
+        "the other monitors have a quorum, so nothing was changed: use `nacre mon rm`"
+    );
+    let mut survivor = Survivor::open(MonStore::open(&folder)?.scan_all()?)?;
+    let removed = survivor.others();
+    ensure!(!removed.is_empty(), "{} is the only monitor already: start it", own.entity);
+    let credentials = as_client(&own, &survivor)?;
+    let answered = block_on(catch_up(&mut survivor, credentials))??;
+    let map = survivor.osdmap();
+    let booted = map.osds().filter(|(id, info)| info.booted && !answered.contains(id));
+    let silent: Vec<String> = booted.map(|(id, _)| id.to_string()).collect();
+    ensure!(
+        !answered.is_empty() || silent.is_empty(),
+        "no OSD answers, so the newest osdmap is unknown. Start the OSDs, which need no monitor for \
+         that, and repeat the command"
+    );
+    let (epoch, is_behind) = (map.epoch().0, survivor.is_behind());
+    let plan = plan(&own.entity, &removed, is_behind, &silent);
+    ensure!(args.yes_i_really_mean_it, "{plan} To go on, repeat with --yes-i-really-mean-it");
+
+    let wall_ms = Clock::start().wall_ms();
+    let copy = args.dir.join(format!("store-before-{}", wall_ms / 1000));
+    copy_folder(&folder, &copy).with_context(|| format!("cannot write {}", copy.display()))?;
+    let writes = survivor.into_writes(wall_ms)?.into_iter().map(|write| (write.key, write.value));
+    MonStore::open(&folder)?.write(writes, true)?;
+    let json = json!({
+        "removed": removed, "osdmap_epoch": epoch, "was_behind": is_behind, "silent_osds": silent,
+        "copy": copy,
+    });
+    output::print(context.format, &json, |_| {
+        format!("{plan}\nDone: start {}. Its former store is in {}.", own.entity, copy.display())
+    });
+    Ok(())
+}
+
+fn plan(own: &EntityName, removed: &[String], is_behind: bool, silent: &[String]) -> String {
+    let mut text = format!(
+        "{own} becomes the only monitor. Never start mon.{} from the old directories again.",
+        removed.join(" or mon.")
+    );
+    if is_behind {
+        text += " It was behind: the osdmap comes from the OSDs, but credentials, revocations, \
+                 settings and file systems of the time that it missed are lost.";
+    }
+    if !silent.is_empty() {
+        let silent = silent.join(", ");
+        text += &format!(
+            " No reply from {silent}: start any that still exist first, because one with a newer osdmap cannot rejoin."
+        );
+    }
+    text
+}
+
+/// A short-lived certificate that OSDs give their maps to.
+fn as_client(own: &Credentials, survivor: &Survivor) -> anyhow::Result<Credentials> {
+    let entity = survivor.oldest_client().context("the cluster has no client entity")?;
+    let ((certificate, key, number), identity) = (survivor.authority(), Identity::generate()?);
+    let (request, validity) =
+        (identity.signing_request(&entity)?, Validity::lasting(Duration::from_secs(3600)));
+    let cert_pem = ClusterCa::from_pem(certificate, key)?
+        .sign_numbered(&request, &entity, validity, number)?;
+    Ok(Credentials { entity, cert_pem, key_pem: identity.key_pem(), ..own.clone() })
+}
+
+/// Asks all OSDs for newer osdmaps until none has one, and returns those that answered.
+async fn catch_up(
+    survivor: &mut Survivor,
+    credentials: Credentials,
+) -> anyhow::Result<BTreeSet<OsdId>> {
+    let messenger = Messenger::bind(MessengerConfig::new(credentials, None))?;
+    let mut answered = BTreeSet::new();
+    loop {
+        let (epoch, mut waiting) = (survivor.osdmap().epoch(), BTreeSet::new());
+        for (id, info) in survivor.osdmap().osds().filter(|(_, info)| !info.address.is_empty()) {
+            let request = Packet::new(epoch, MapRequest { after: epoch.0, full: false });
+            messenger.send(Address::Osd { id, address: info.address.clone() }, request);
+            waiting.insert(id);
+        }
+        let deadline = Instant::now() + OSD_TIMEOUT;
+        while !waiting.is_empty()
+            && let Ok(event) = timeout_at(deadline, messenger.next_event()).await
+        {
+            match event {
+                MessengerEvent::Received { from, packet } => {
+                    let (EntityName::Osd(id), Message::Maps(maps)) = (from.entity, packet.message)
+                    else {
+                        continue;
+                    };
+                    survivor
+                        .catch_up(&maps)
+                        .with_context(|| format!("the osdmaps of {id} do not fit"))?;
+                    waiting.remove(&id);
+                    answered.insert(id);
+                }
+                MessengerEvent::ConnectFailed { address: Address::Osd { id, .. }, .. } => {
+                    waiting.remove(&id);
+                }
+                _ => {}
+            }
+        }
+        if survivor.osdmap().epoch() == epoch {
+            messenger.shutdown().await;
+            return Ok(answered);
+        }
+    }
+}
+
+fn copy_folder(from: &Path, to: &Path) -> std::io::Result<()> {
+    std::fs::create_dir(to)?;
+    for file in std::fs::read_dir(from)? {
+        let name = file?.file_name();
+        std::fs::copy(from.join(&name), to.join(&name))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,80 @@
+//! Which machines the cluster has: checks for one that joins, and `nacre host rm`.
+
+use super::machine::{Machine, daemons};
+use crate::admin::osd_removal::{self, Confirmation};
+use crate::admin::{Context, monitor_host, osd_local};
+use crate::output;
+use anyhow::{bail, ensure};
+use nacre_admin::{auth, crush, mon, osd};
+use nacre_types::OsdId;
+use serde_json::json;
+use std::net::SocketAddr;
+
+/// Refuses a name under which a machine at another address has joined.
+pub fn check_name(context: &Context, machine: &Machine) -> anyhow::Result<()> {
+    let name = &machine.name;
+    osd_local::check_host_name(context, name)?;
+    if !daemons(&machine.folder)?.is_empty() {
+        return Ok(());
+    }
+    let (quorum, osds) =
+        (context.ask(&mon::QuorumStatus {})?, context.ask(&osd::Dump::default())?.osds);
+    let mons = quorum.monmap.mons.iter().filter(|mon| mon.name == *name);
+    let mons = mons.map(|mon| &mon.addr);
+    let osds = osds.iter().filter(|osd| osd.host == *name).map(|osd| &osd.public_addr);
+    let mut addresses = mons.chain(osds).filter_map(|address| address.parse::<SocketAddr>().ok());
+    if let Some(other) = addresses.find(|address| address.ip() != machine.address) {
+        bail!(
+            "the cluster has a machine called '{name}' at {}. Nothing was added: repeat the command \
+             with another --name, or remove that machine with `nacre host rm {name}`",
+            other.ip()
+        );
+    }
+    Ok(())
+}
+
+/// Removes a stopped machine's OSDs, monitor, CRUSH bucket and administrator.
+pub fn remove(context: &Context, name: &str, confirmed: &Confirmation) -> anyhow::Result<()> {
+    let (quorum, osds) =
+        (context.ask(&mon::QuorumStatus {})?, context.ask(&osd::Dump::default())?.osds);
+    let ids: Vec<OsdId> =
+        osds.iter().filter(|osd| osd.host == name).map(|osd| OsdId(osd.osd)).collect();
+    let has_monitor = quorum.monmap.mons.iter().any(|mon| mon.name == name);
+    let nodes = context.ask(&osd::Tree {})?.nodes;
+    let has_bucket = nodes.iter().any(|node| node.kind == "host" && node.name == name);
+    let admin = monitor_host::entity(name);
+    let has_admin = context.ask(&auth::Ls {})?.auth_dump.iter().any(|one| one.entity.0 == admin);
+    ensure!(
+        has_monitor || has_bucket || has_admin || !ids.is_empty(),
+        "the cluster has no host '{name}': `nacre osd tree` and `nacre mon dump` list them"
+    );
+    ensure!(
+        context.credentials()?.entity != admin,
+        "this would revoke your own credential: run the command on another machine"
+    );
+    ensure!(
+        !has_monitor || quorum.outside_quorum.iter().any(|down| down == name),
+        "mon.{name} is running: stop the daemons of {name} first"
+    );
+    osd_removal::check(context, &ids, confirmed)?;
+    let mut removed: Vec<String> = ids.iter().map(OsdId::to_string).collect();
+    if has_monitor {
+        context.ask(&mon::Rm { name: name.into() })?;
+        removed.push(format!("mon.{name}"));
+    }
+    if !ids.is_empty() {
+        context.ask(&osd::Rm { ids: ids.iter().map(|&id| id.into()).collect(), force: true })?;
+    }
+    if has_admin {
+        context.ask(&auth::Rm { entity: admin.clone().into() })?;
+        removed.push(admin.to_string());
+    }
+    if has_bucket {
+        context.ask(&crush::Rm { name: name.into(), yes: false })?;
+    }
+    output::print(context.format, &json!({"host": name, "removed": removed}), |_| {
+        let with = if removed.is_empty() { "" } else { ", with " };
+        format!("Removed {name}{with}{}.", removed.join(", "))
+    });
+    Ok(())
+}

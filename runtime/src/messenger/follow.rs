@@ -1,0 +1,146 @@
+//! What the messenger itself takes from the monitors' maps: which monitors to dial, and which
+//! certificates are revoked. It reads them as they pass on their way to the reactor.
+
+use super::{Inner, Messenger, MessengerEvent, explain};
+use crate::tls::{self, MonAddress, monitor_list};
+use nacre_maps::{AuthMap, MonMap};
+use nacre_types::{EntityName, Epoch};
+use nacre_wire::messages::Maps;
+use nacre_wire::{Message, SessionId};
+use quinn::Connection;
+use rustls::pki_types::CertificateDer;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::SocketAddr;
+
+pub(super) const REVOKED: &str =
+    "this certificate was revoked when its entity was removed: get a new credential file";
+
+#[derive(Default)]
+pub(super) struct Following {
+    monmap_epoch: Epoch,
+    authmap_epoch: Epoch,
+    first_issues: BTreeMap<EntityName, u64>,
+    /// Sessions that were reported as closed. What they have left in the inbox is dropped.
+    revoked: BTreeSet<SessionId>,
+    /// Events that come before the inbox's.
+    ahead: VecDeque<MessengerEvent>,
+}
+
+impl Messenger {
+    /// For a monitor, which receives no monmap: the monitors that its credential file is to list.
+    pub fn learn_monitors(&self, monitors: &[MonAddress]) {
+        self.inner.learn_monitors(monitors, false);
+    }
+
+    /// For a monitor, which receives no authmap: refuses the certificates that this one revokes.
+    pub fn learn_authmap(&self, map: &AuthMap) {
+        self.inner.learn_authmap(map);
+    }
+}
+
+impl Inner {
+    /// The next event for the reactor. `pop` takes one from the inbox.
+    pub(super) fn next_event(
+        &self,
+        mut pop: impl FnMut() -> Option<MessengerEvent>,
+    ) -> Option<MessengerEvent> {
+        loop {
+            if let Some(event) = self.following.borrow_mut().ahead.pop_front() {
+                return Some(event);
+            }
+            let event = pop()?;
+            let is_revoked =
+                |session: SessionId| self.following.borrow().revoked.contains(&session);
+            match &event {
+                MessengerEvent::Received { from, .. } | MessengerEvent::SessionOpened(from)
+                    if is_revoked(from.session) => {}
+                MessengerEvent::SessionClosed { session, .. } if is_revoked(*session) => {
+                    self.following.borrow_mut().revoked.remove(session);
+                }
+                MessengerEvent::Received { from, packet } => {
+                    let (Message::Maps(maps), EntityName::Mon(_)) = (&packet.message, &from.entity)
+                    else {
+                        return Some(event);
+                    };
+                    self.read_maps(from.session, maps);
+                    // Behind the ends of the sessions that it revokes: their requests may be waiting
+                    // for this authmap.
+                    self.following.borrow_mut().ahead.push_back(event);
+                }
+                _ => return Some(event),
+            }
+        }
+    }
+
+    pub(super) fn is_revoked(&self, entity: &EntityName, connection: &Connection) -> bool {
+        let following = self.following.borrow();
+        following.first_issues.get(entity).is_some_and(|&first| issue_number(connection) < first)
+    }
+
+    /// The reactor reports a map that does not decode.
+    fn read_maps(&self, session: SessionId, maps: &Maps) {
+        if let Some(Ok(map)) = maps.monmap.as_deref().map(MonMap::decode) {
+            self.learn_monmap(session, &map);
+        }
+        if let Some(Ok(map)) = maps.authmap.as_deref().map(AuthMap::decode) {
+            self.learn_authmap(&map);
+        }
+    }
+
+    fn learn_monmap(&self, session: SessionId, map: &MonMap) {
+        let is_newer = map.epoch > self.following.borrow().monmap_epoch;
+        if !is_newer || map.fsid != self.config.credentials.fsid || map.mons.is_empty() {
+            return;
+        }
+        self.following.borrow_mut().monmap_epoch = map.epoch;
+        let connection = self.sessions.borrow().get(&session).and_then(|one| one.connection());
+        let plain = |address: SocketAddr| (address.ip().to_canonical(), address.port());
+        let dialed = connection.map(|connection| plain(connection.remote_address()));
+        let mut addresses = map.mons.values().filter_map(|mon| mon.address.parse().ok());
+        let is_translated = !addresses.any(|address| Some(plain(address)) == dialed);
+        let entry = |(name, mon): (&String, &nacre_maps::MonInfo)| MonAddress {
+            name: name.clone(),
+            address: mon.address.clone(),
+        };
+        self.learn_monitors(&map.mons.iter().map(entry).collect::<Vec<_>>(), is_translated);
+    }
+
+    fn learn_monitors(&self, monmap: &[MonAddress], is_translated: bool) {
+        let mut monitors = self.monitors.borrow_mut();
+        let merged = monitor_list::merge(&monitors, monmap, is_translated);
+        if merged.len() != monitors.len() || merged.iter().any(|mon| !monitors.contains(mon)) {
+            self.config.credentials.record_monitors(&merged);
+            *monitors = merged;
+        }
+    }
+
+    fn learn_authmap(&self, map: &AuthMap) {
+        let mut following = self.following.borrow_mut();
+        if map.epoch <= following.authmap_epoch {
+            return;
+        }
+        following.authmap_epoch = map.epoch;
+        let known = std::mem::replace(&mut following.first_issues, map.first_issues.clone());
+        for session in self.sessions.borrow().values().filter(|one| one.route().is_none()) {
+            let (Some(entity), Some(connection)) = (session.peer(), session.connection()) else {
+                continue;
+            };
+            let first = map.first_issues.get(&entity);
+            if first != known.get(&entity)
+                && first.is_some_and(|&first| issue_number(&connection) < first)
+                && following.revoked.insert(session.id)
+            {
+                session.end(explain::CODE_REVOKED, REVOKED);
+                let closed =
+                    MessengerEvent::SessionClosed { session: session.id, peer: Some(entity) };
+                following.ahead.push_back(closed);
+            }
+        }
+    }
+}
+
+fn issue_number(connection: &Connection) -> u64 {
+    let identity = connection.peer_identity();
+    let chain = identity.and_then(|any| any.downcast::<Vec<CertificateDer<'static>>>().ok());
+    chain.and_then(|chain| Some(tls::issue_number(chain.first()?))).unwrap_or(0)
+}

@@ -1,0 +1,172 @@
+//! Keeps the list of monitors in a credential file current.
+//!
+//! A process that loads a file with [`Credentials::load_and_follow`] rewrites the file's list
+//! whenever one of its messengers receives another monmap. Its later connections start from the
+//! newest list, also if the file is read-only.
+
+use super::{Credentials, CredentialsError, MonAddress};
+use nacre_types::EntityName;
+use std::fs::{self, File, OpenOptions, Permissions};
+use std::io::{self, Read as _, Write as _};
+use std::net::SocketAddr;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+const TABLE_HEADER: &str = "[[mon]]";
+
+struct Followed {
+    fsid: String,
+    entity: EntityName,
+    path: PathBuf,
+    monitors: Vec<MonAddress>,
+}
+
+impl Followed {
+    fn is_for(&self, credentials: &Credentials) -> bool {
+        self.fsid == credentials.fsid && self.entity == credentials.entity
+    }
+}
+
+fn followed() -> MutexGuard<'static, Vec<Followed>> {
+    static FOLLOWED: Mutex<Vec<Followed>> = Mutex::new(Vec::new());
+    FOLLOWED.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Credentials {
+    /// Like [`Credentials::load`], and this process keeps the file's list of monitors current.
+    pub fn load_and_follow(path: &Path) -> Result<Credentials, CredentialsError> {
+        let mut credentials = Credentials::load(path)?;
+        let path = path.canonicalize().unwrap_or_else(|_| path.into());
+        let mut all = followed();
+        all.retain(|one| !one.is_for(&credentials) || one.path == path);
+        match all.iter().find(|one| one.is_for(&credentials)) {
+            Some(known) => credentials.monitors.clone_from(&known.monitors),
+            None => {
+                let Credentials { fsid, entity, monitors, .. } = credentials.clone();
+                all.push(Followed { fsid, entity, path, monitors });
+            }
+        }
+        Ok(credentials)
+    }
+
+    /// The newest list of monitors that this process knows for these credentials.
+    pub(crate) fn current_monitors(&self) -> Vec<MonAddress> {
+        let all = followed();
+        all.iter().find(|one| one.is_for(self)).map_or(&self.monitors, |one| &one.monitors).clone()
+    }
+
+    /// Records a new list, and writes it to the file if that is followed.
+    pub(crate) fn record_monitors(&self, monitors: &[MonAddress]) {
+        let mut all = followed();
+        let Some(one) = all.iter_mut().find(|one| one.is_for(self)) else { return };
+        one.monitors = monitors.to_vec();
+        if let Err(error) = rewrite(&one.path, &self.fsid, monitors) {
+            tracing::warn!("cannot update the monitors in {}: {error}", one.path.display());
+        }
+    }
+}
+
+/// The monitors of `monmap`, each at the address to dial. A host name in `known` stays. So does
+/// any known address if `is_translated`: behind NAT, those of the monmap cannot be reached.
+pub(crate) fn merge(
+    known: &[MonAddress],
+    monmap: &[MonAddress],
+    is_translated: bool,
+) -> Vec<MonAddress> {
+    let stays = |own: &&MonAddress| is_translated || own.address.parse::<SocketAddr>().is_err();
+    let entries = |mon: &MonAddress| {
+        let own = known.iter().filter(|own| own.name == mon.name).filter(stays);
+        let own: Vec<MonAddress> = own.cloned().collect();
+        if own.is_empty() { vec![mon.clone()] } else { own }
+    };
+    monmap.iter().flat_map(entries).collect()
+}
+
+/// Replaces the file, keeping its owner, its mode and the text before the list.
+fn rewrite(path: &Path, fsid: &str, monitors: &[MonAddress]) -> io::Result<()> {
+    let (mut file, mut text) = (File::open(path)?, String::new());
+    let metadata = file.metadata()?;
+    if !metadata.is_file() || metadata.mode() & 0o200 == 0 {
+        return Ok(());
+    }
+    file.read_to_string(&mut text)?;
+    let stored = Credentials::from_toml(&text).map_err(io::Error::other)?;
+    if stored.fsid != fsid || stored.monitors == monitors {
+        return Ok(());
+    }
+    let text = with_monitors(&text, &Credentials { monitors: monitors.to_vec(), ..stored });
+    let mut temporary = path.as_os_str().to_owned();
+    temporary.push(format!(".{}.monitors", std::process::id()));
+    let replace = || {
+        let _ = fs::remove_file(&temporary);
+        let mut new =
+            OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
+        fchown(&new, Some(metadata.uid()), Some(metadata.gid()))?;
+        new.set_permissions(Permissions::from_mode(metadata.mode()))?;
+        new.write_all(text.as_bytes())?;
+        new.sync_all()?;
+        // Another process may have put a new key there meanwhile.
+        if fs::metadata(path)?.ino() == metadata.ino() {
+            fs::rename(&temporary, path)?;
+        }
+        File::open(path.parent().unwrap_or(Path::new("/")))?.sync_all()
+    };
+    let result = replace();
+    let _ = fs::remove_file(&temporary);
+    result
+}
+
+fn with_monitors(text: &str, wanted: &Credentials) -> String {
+    let whole = wanted.to_toml();
+    let head = text.find(TABLE_HEADER).map_or(text, |at| &text[..at]).trim_end();
+    let list = whole.find(TABLE_HEADER).map_or("", |at| &whole[at..]);
+    let edited = format!("{head}\n\n{list}");
+    if Credentials::from_toml(&edited).as_ref() == Ok(wanted) { edited } else { whole }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tls::{ClusterCa, Validity};
+
+    fn list(entries: &[(&str, &str)]) -> Vec<MonAddress> {
+        let entry = |&(name, address): &(&str, &str)| MonAddress {
+            name: name.into(),
+            address: address.into(),
+        };
+        entries.iter().map(entry).collect()
+    }
+
+    #[test]
+    fn host_names_and_translated_addresses_stay() {
+        let known = list(&[("a", "a.lan:1"), ("b", "9.9.9.9:1"), ("gone", "10.0.0.9:1")]);
+        let monmap = list(&[("a", "10.0.0.1:1"), ("b", "10.0.0.2:1"), ("c", "10.0.0.3:1")]);
+        let with_b = |address| list(&[("a", "a.lan:1"), ("b", address), ("c", "10.0.0.3:1")]);
+        assert_eq!(merge(&known, &monmap, false), with_b("10.0.0.2:1"));
+        assert_eq!(merge(&known, &monmap, true), with_b("9.9.9.9:1"));
+    }
+
+    #[test]
+    fn a_file_keeps_its_comments_and_links_and_a_read_only_one_stays() {
+        let (dir, fsid) = (tempfile::tempdir().unwrap(), "monitor-list-test");
+        let (ca, entity) = (ClusterCa::create(fsid).unwrap(), EntityName::Client("a".into()));
+        let (cert_pem, key_pem) = ca.issue(&entity, Validity::default()).unwrap();
+        let (ca_pem, monitors) = (ca.certificate_pem().into(), list(&[("a", "10.0.0.1:1")]));
+        let first = Credentials { fsid: fsid.into(), entity, monitors, ca_pem, cert_pem, key_pem };
+        let (path, link) = (dir.path().join("file"), dir.path().join("link"));
+        first.save(&path).unwrap();
+        fs::write(&path, format!("# For the web team.\n{}", first.to_toml())).unwrap();
+        std::os::unix::fs::symlink(&path, &link).unwrap();
+
+        let (second, third) = (list(&[("b", "10.0.0.2:1")]), list(&[("c", "10.0.0.3:1")]));
+        Credentials::load_and_follow(&link).unwrap().record_monitors(&second);
+        assert_eq!(Credentials::load(&path).unwrap().monitors, second);
+        assert!(link.is_symlink() && fs::read_to_string(&path).unwrap().starts_with("# For"));
+
+        fs::set_permissions(&path, Permissions::from_mode(0o400)).unwrap();
+        first.record_monitors(&third);
+        assert_eq!(Credentials::load(&path).unwrap().monitors, second);
+        assert_eq!(first.current_monitors(), third);
+    }
+}
