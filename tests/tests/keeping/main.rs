@@ -1,0 +1,9 @@
+//! What happens to a cluster over the years, and what the manual and the messages say to do.
+
+mod credentials;
+mod disks;
+mod machines;
+mod monitors;
+mod tuning;
+
+const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(120);

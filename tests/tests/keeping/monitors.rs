@@ -1,0 +1,50 @@
+//! A majority of the monitors is lost for good.
+
+use crate::TIMEOUT;
+use anyhow::Result;
+use nacre_tests::cluster::{Cluster, alone, says, wait_for};
+use nacre_tests::files::Mounted;
+use nacre_tests::mounts::can_mount;
+use std::fs;
+
+#[test]
+fn a_survivor_that_was_behind_becomes_the_only_monitor_and_nothing_stored_is_lost() -> Result<()> {
+    let _alone = alone();
+    if !can_mount() {
+        return Ok(());
+    }
+    let cluster = Cluster::up(&["--size", "1G", "--mons", "3", "--fs"])?;
+    let typed = |line: &str| cluster.nacre(&line.split(' ').collect::<Vec<_>>());
+    let mount = Mounted::new(&cluster, "mount")?;
+    let force = ["mon", "force-quorum", "--dir", "cluster/mon.c", "--yes-i-really-mean-it"];
+    cluster.fails_saying(&force, &["in use"])?;
+    wait_for("mon.c to know the mount", TIMEOUT, || Ok(typed("mon stat")?.contains("a,b,c")))?;
+    cluster.dev("stop", "mon.c")?;
+    cluster.fails_saying(&force, &["have a quorum"])?;
+
+    // What the survivor misses: a pool, a snapshot, and a change of metadata servers.
+    typed("pool create late --pg-num 4")?;
+    typed("image import /etc/passwd late/disk")?;
+    typed("image snap create late/disk@first")?;
+    for server in ["mds.a", "mds.b"] {
+        cluster.dev("stop", server)?;
+        cluster.dev("start", server)?;
+    }
+    fs::write(mount.path("file"), "before")?;
+    for lost in ["mon.a", "mon.b"] {
+        cluster.dev("kill", lost)?;
+    }
+    cluster.fails_saying(&force[..4], &["It was behind", "--yes-i-really-mean-it"])?;
+    says(&cluster.nacre(&force)?, &["mon.c becomes the only monitor"])?;
+    cluster.dev("start", "mon.c")?;
+    cluster.wait_clean(TIMEOUT)?;
+
+    typed("image snap create late/disk@second")?;
+    typed("image export late/disk@first copy")?;
+    assert!(fs::read(cluster.path("copy"))?.starts_with(&fs::read("/etc/passwd")?));
+    fs::write(mount.path("after"), "after")?;
+    assert_eq!(fs::read_to_string(Mounted::new(&cluster, "again")?.path("file"))?, "before");
+    wait_for("health", TIMEOUT, || says(&typed("health detail")?, &["HEALTH_OK"]).map(|()| true))?;
+    typed("mon add d=127.0.0.1:1 --dir new")?;
+    cluster.assert_no_panic()
+}
