@@ -492,11 +492,16 @@ impl World {
         json: Value,
         input: &[u8],
     ) -> CommandReply {
-        let session = self.connect(entity, mon);
+        let mut session = self.connect(entity, mon);
         let request = self.request(session);
         self.ask(session, request, &json, input);
         for _ in 0..200 {
             self.run(Duration::from_millis(50));
+            // As a real client does when the monitor closes its session.
+            if !self.clients.contains_key(&session) {
+                session = self.connect(entity, mon);
+                self.ask(session, request, &json, input);
+            }
             if let Some((_, reply)) =
                 self.replies(session).into_iter().find(|(id, _)| *id == request)
             {
