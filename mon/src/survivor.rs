@@ -3,15 +3,20 @@
 //! The survivor may be behind the lost ones. If it issued an osdmap epoch a second time, OSDs would
 //! stop, and pool and snapshot IDs would be used twice. So it first takes the newest osdmap from
 //! the OSDs. The other maps cannot be caught up: their epochs skip ahead, so that daemons take them.
+//!
+//! An OSD that does not answer may have later osdmaps, and writes of that time. Its history cannot be
+//! joined with the one that goes on from here, so it is removed.
 
+use crate::commands::osd;
 use crate::draft::Draft;
 use crate::error::OpenError;
 use crate::event::Write;
 use crate::quorum::{self, Checkpoint};
 use crate::records::{self, Identity};
 use crate::service::{History, Service};
+use nacre_admin::osd::Rm;
 use nacre_maps::{Incremental, MapError, OsdMap};
-use nacre_types::{EntityName, Epoch};
+use nacre_types::{EntityName, Epoch, OsdId};
 use nacre_wire::messages::{LogLevel, Maps};
 use prost::Message as _;
 use raft::eraftpb::{ConfState, HardState};
@@ -115,8 +120,9 @@ impl Survivor {
         Ok(())
     }
 
-    /// The writes, for one atomic batch, after which this monitor is a quorum by itself.
-    pub fn into_writes(mut self, wall_ms: u64) -> Result<Vec<Write>, OpenError> {
+    /// The writes, for one atomic batch, after which this monitor is a quorum by itself, and the
+    /// `silent` OSDs are removed.
+    pub fn into_writes(mut self, silent: &[OsdId], wall_ms: u64) -> Result<Vec<Write>, OpenError> {
         let others = self.others();
         if self.is_behind() {
             (self.service.osdmap, self.service.history) = self.certain;
@@ -125,6 +131,8 @@ impl Survivor {
         service.monmap.mons.retain(|name, _| !others.contains(name));
         service.monmap.last_raft_id += SKIP;
         service.version += SKIP;
+        // They may have been used in the changes that are lost.
+        service.tokens.clear();
         let pools = &service.osdmap;
         service.fsmap.file_systems.retain(|_, fs| pools.pool(fs.metadata_pool).is_some());
         service.fsmap.file_systems.values_mut().for_each(|fs| fs.run += SKIP);
@@ -137,7 +145,14 @@ impl Survivor {
         // OSDs that were created in the changes that are lost keep their certificates.
         draft.issue_number = 0;
         for (id, _) in service.osdmap.osds() {
-            crate::commands::osd::create_entity(&mut draft, id);
+            osd::create_entity(&mut draft, id);
+        }
+        let known = silent.iter().filter(|&&id| service.osdmap.osd(id).is_some());
+        let gone = Rm { ids: known.map(|&id| id.into()).collect(), force: true };
+        if !gone.ids.is_empty() {
+            osd::mark_down(&mut draft, &gone.ids)
+                .and_then(|_| osd::rm(&mut draft, &gone))
+                .map_err(|failure| OpenError::Config(failure.message))?;
         }
         let text = format!("quorum forced: mon.{} is the only monitor", self.identity.name);
         draft.log(LogLevel::Warning, "mon", text);

@@ -122,7 +122,7 @@ pub(super) fn mark_out(draft: &mut Draft<'_>, ids: &[Word<OsdId>]) -> Result<Don
     Ok(Done::new(format!("{names} out: their data moves elsewhere")))
 }
 
-pub(super) fn mark_down(draft: &mut Draft<'_>, ids: &[Word<OsdId>]) -> Result<Done, Failure> {
+pub(crate) fn mark_down(draft: &mut Draft<'_>, ids: &[Word<OsdId>]) -> Result<Done, Failure> {
     let names = each(draft, ids, |draft, id| {
         let (epoch, at_ms) = (draft.epoch(), draft.at_ms);
         if draft.osd(id).is_some_and(|info| info.up)
@@ -142,7 +142,7 @@ pub(super) fn lost(draft: &mut Draft<'_>, order: &Lost) -> Result<Done, Failure>
     }
     if !order.yes {
         let text = format!(
-            "this gives up whatever only {id} has: repeat with yes if its disk is gone for good"
+            "this gives up whatever only {id} has: repeat with --yes-i-really-mean-it if its disk is gone for good"
         );
         return Err(Failure::new(ErrorCode::NotPermitted, text));
     }
@@ -154,7 +154,7 @@ pub(super) fn lost(draft: &mut Draft<'_>, order: &Lost) -> Result<Done, Failure>
 }
 
 /// Purge: out of the map, out of CRUSH, its key invalid.
-pub(super) fn rm(draft: &mut Draft<'_>, order: &Rm) -> Result<Done, Failure> {
+pub(crate) fn rm(draft: &mut Draft<'_>, order: &Rm) -> Result<Done, Failure> {
     let osds = named(&order.ids)?;
     for &id in &osds {
         let info = draft.osd(id).ok_or_else(|| no_osd(id))?;

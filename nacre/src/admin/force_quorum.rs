@@ -33,6 +33,10 @@ pub struct ForceQuorumArgs {
     /// Change the store. Without this option, the command only shows what it would do.
     #[arg(long)]
     yes_i_really_mean_it: bool,
+    /// Change the store although OSDs do not answer. They are removed, and writes that only they
+    /// have are lost.
+    #[arg(long)]
+    destroy_last_copy: bool,
 }
 
 pub fn run(context: &Context, args: &ForceQuorumArgs) -> anyhow::Result<()> {
@@ -54,7 +58,8 @@ pub fn run(context: &Context, args: &ForceQuorumArgs) -> anyhow::Result<()> {
     let answered = block_on(catch_up(&mut survivor, credentials))??;
     let map = survivor.osdmap();
     let booted = map.osds().filter(|(id, info)| info.booted && !answered.contains(id));
-    let silent: Vec<String> = booted.map(|(id, _)| id.to_string()).collect();
+    let silent_ids: Vec<OsdId> = booted.map(|(id, _)| id).collect();
+    let silent: Vec<String> = silent_ids.iter().map(OsdId::to_string).collect();
     ensure!(
         !answered.is_empty() || silent.is_empty(),
         "no OSD answers, so the newest osdmap is unknown. Start the OSDs, which need no monitor for \
@@ -62,13 +67,20 @@ pub fn run(context: &Context, args: &ForceQuorumArgs) -> anyhow::Result<()> {
     );
     let (epoch, is_behind) = (map.epoch().0, survivor.is_behind());
     let plan = plan(&own.entity, &removed, is_behind, &silent);
-    ensure!(args.yes_i_really_mean_it, "{plan} To go on, repeat with --yes-i-really-mean-it");
+    if !args.destroy_last_copy {
+        ensure!(
+            silent.is_empty(),
+            "{plan} Nothing was changed. Start those that still exist, and repeat the command. If \
+             they are gone for good, repeat it with --destroy-last-copy"
+        );
+        ensure!(args.yes_i_really_mean_it, "{plan} To go on, repeat with --yes-i-really-mean-it");
+    }
 
     let wall_ms = Clock::start().wall_ms();
     let copy = args.dir.join(format!("store-before-{}", wall_ms / 1000));
     copy_folder(&folder, &copy).with_context(|| format!("cannot write {}", copy.display()))?;
-    let writes = survivor.into_writes(wall_ms)?.into_iter().map(|write| (write.key, write.value));
-    MonStore::open(&folder)?.write(writes, true)?;
+    let writes = survivor.into_writes(&silent_ids, wall_ms)?.into_iter();
+    MonStore::open(&folder)?.write(writes.map(|write| (write.key, write.value)), true)?;
     let json = json!({
         "removed": removed, "osdmap_epoch": epoch, "was_behind": is_behind, "silent_osds": silent,
         "copy": copy,
@@ -81,7 +93,7 @@ pub fn run(context: &Context, args: &ForceQuorumArgs) -> anyhow::Result<()> {
 
 fn plan(own: &EntityName, removed: &[String], is_behind: bool, silent: &[String]) -> String {
     let mut text = format!(
-        "{own} becomes the only monitor. Never start mon.{} from the old directories again.",
+        "{own} becomes the only monitor, and join tokens are revoked. Never start mon.{} from the old directories again.",
         removed.join(" or mon.")
     );
     if is_behind {
@@ -91,7 +103,8 @@ fn plan(own: &EntityName, removed: &[String], is_behind: bool, silent: &[String]
     if !silent.is_empty() {
         let silent = silent.join(", ");
         text += &format!(
-            " No reply from {silent}: start any that still exist first, because one with a newer osdmap cannot rejoin."
+            " OSDs that do not answer are removed: {silent}. Writes that only they have are lost, so \
+             objects can be missing or have older contents, with no error."
         );
     }
     text

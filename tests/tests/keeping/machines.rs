@@ -7,9 +7,9 @@ use nacre_tests::machines::{Machines, lines_of};
 use nacre_tests::node::is_root;
 use nacre_tests::tool::{nacre, run};
 
-const READ: &str = "nacre object get rbd/o - | cmp - /etc/passwd";
+pub const READ: &str = "nacre object get rbd/o - | cmp - /etc/passwd";
 
-fn installed(subnet: &str) -> Result<Machines> {
+pub fn installed(subnet: &str) -> Result<Machines> {
     let mut machines = Machines::new(&nacre(), subnet)?;
     for (host, line) in lines_of(include_str!("../../../docs/operations/install.md")) {
         machines.types(host, line)?;
@@ -45,6 +45,11 @@ fn a_reinstalled_machine_replaces_its_monitor_and_a_lost_one_is_removed() -> Res
     says(&machines.types("1", "nacre host rm h2 --yes-i-really-mean-it")?, &["osd.1", "mon.h2"])?;
     says(&machines.types("1", "nacre health")?, &["MON_TOO_FEW"])?;
     assert!(!machines.types("1", "nacre osd tree")?.contains("h2"));
+
+    // It comes back after all, with its directories.
+    machines.types("1", "nacre host add")?;
+    machines.types("2", "nacre join TOKEN --disk /dev/nvme1n1=nacre:osd.1")?;
+    machines.wait_healthy()?;
     machines.types("1", READ).map(drop)
 }
 

@@ -1,10 +1,13 @@
 //! A majority of the monitors is lost for good.
 
 use crate::TIMEOUT;
+use crate::machines::{READ, installed};
 use anyhow::Result;
-use nacre_tests::cluster::{Cluster, alone, says, wait_for};
+use nacre_tests::cluster::{Cluster, alone, fails, says, wait_for};
 use nacre_tests::files::Mounted;
+use nacre_tests::machines::Machines;
 use nacre_tests::mounts::can_mount;
+use nacre_tests::node::Process;
 use std::fs;
 
 #[test]
@@ -47,4 +50,31 @@ fn a_survivor_that_was_behind_becomes_the_only_monitor_and_nothing_stored_is_los
     wait_for("health", TIMEOUT, || says(&typed("health detail")?, &["HEALTH_OK"]).map(|()| true))?;
     typed("mon add d=127.0.0.1:1 --dir new")?;
     cluster.assert_no_panic()
+}
+
+#[test]
+fn osds_that_may_have_later_writes_are_given_up_only_in_so_many_words() -> Result<()> {
+    let _alone = alone();
+    let mut machines = installed("127.0.14")?;
+    machines.types("1", "nacre host add")?;
+    machines.power_off("3")?;
+    machines.types("1", "nacre object put rbd/late /etc/passwd")?;
+    ["1", "2"].iter().try_for_each(|host| machines.power_off(host))?;
+    let start = |machines: &Machines, daemon: &str| {
+        let line = format!("exec bin3/installed daemon {daemon} 2>/dev/null");
+        machines.shell("3", &line).spawn().map(Process)
+    };
+    let _osd = start(&machines, "osd --dir h3/osd.2")?;
+
+    let force = |words: &str| format!("bin3/installed mon force-quorum --dir h3/mon.h3 {words}");
+    let refusal = fails(&mut machines.shell("3", &force("--yes-i-really-mean-it")))?;
+    says(&refusal, &["removed: osd.0, osd.1", "older contents", "--destroy-last-copy"])?;
+    machines.types("3", &force("--destroy-last-copy"))?;
+    let _mon = start(&machines, "mon --dir h3/mon.h3")?;
+    let tree = machines.types("1", "nacre osd tree")?;
+    assert!(tree.contains("osd.2") && !tree.contains("osd.0") && !tree.contains("osd.1"), "{tree}");
+    let join = "bin3/installed join TOKEN --name h4 --address 127.0.14.4 --dir h4";
+    says(&fails(&mut machines.shell("3", join))?, &["token"])?;
+    machines.types("1", "nacre pool set rbd min_size 1 --yes-i-really-mean-it")?;
+    machines.types("1", READ).map(drop)
 }
