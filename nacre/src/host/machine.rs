@@ -78,6 +78,16 @@ impl Disk {
     }
 }
 
+/// The disks that no OSD in the folder uses. An interrupted attempt may have formatted some.
+fn without_osd(folder: &Folder, disks: &[Disk]) -> anyhow::Result<Vec<Disk>> {
+    let own: Vec<PathBuf> = daemons(folder)?
+        .iter()
+        .filter_map(|daemon| folder.dir(daemon).join("data").canonicalize().ok())
+        .collect();
+    let is_own = |disk: &Disk| disk.device.canonicalize().is_ok_and(|path| own.contains(&path));
+    Ok(disks.iter().filter(|disk| !is_own(disk)).cloned().collect())
+}
+
 pub struct Machine {
     pub name: String,
     pub address: IpAddr,
@@ -111,16 +121,8 @@ impl Machine {
         UdpSocket::bind((address, 0))
             .with_context(|| format!("{address} is not an address of this machine"))?;
         let folder = Folder(dir);
-        let mut disks = args.disks.clone();
-        // An interrupted attempt may have come so far with one.
-        let own: Vec<PathBuf> = daemons(&folder)?
-            .iter()
-            .filter_map(|daemon| folder.dir(daemon).join("data").canonicalize().ok())
-            .collect();
-        disks.retain(|disk| {
-            disk.device.canonicalize().map_or(true, |device| !own.contains(&device))
-        });
-        for disk in &disks {
+        let disks = args.disks.clone();
+        for disk in without_osd(&folder, &disks)? {
             ensure!(
                 disk.device.exists(),
                 "there is no {}: `nacre device ls` lists disks",
@@ -174,7 +176,7 @@ impl Machine {
     /// The disks that were named; else those that are free, if the person at the terminal says so.
     pub fn disks(&self) -> anyhow::Result<Vec<Disk>> {
         if !self.disks.is_empty() || !std::io::stdin().is_terminal() {
-            return Ok(self.disks.clone());
+            return without_osd(&self.folder, &self.disks);
         }
         let free = |disk: &BlockDevice| {
             let empty = Contents::of(&disk.path()).is_ok_and(|contents| contents.is_empty());
