@@ -251,6 +251,7 @@ fn pgs(state: &Service, context: &Context<'_>, found: &mut Found) {
     let (map, memory) = (&state.osdmap, context.memory);
     let quiet = context.now.since(memory.since) < QUIET;
     let (mut inactive, mut degraded, mut damaged) = (Vec::new(), Vec::new(), Vec::new());
+    let mut with_unfound = Vec::new();
     let (mut unfound, mut misplaced, mut scrub_errors) = (0_u64, 0_u64, 0_u64);
     let (mut objects, mut degraded_objects) = (0_u64, 0_u64);
     for pg in map.pgs() {
@@ -281,6 +282,9 @@ fn pgs(state: &Service, context: &Context<'_>, found: &mut Found) {
         }
         if let Some(stat) = stat {
             unfound = unfound.saturating_add(stat.unfound);
+            if stat.unfound > 0 {
+                with_unfound.push(format!("pg {pg} has {} unfound objects", stat.unfound));
+            }
             misplaced = misplaced.saturating_add(stat.misplaced);
             scrub_errors = scrub_errors.saturating_add(stat.scrub_errors);
             degraded_objects = degraded_objects.saturating_add(stat.degraded);
@@ -304,7 +308,7 @@ fn pgs(state: &Service, context: &Context<'_>, found: &mut Found) {
         found.add(&codes::OBJECT_MISPLACED, summary, Vec::new());
     }
     if unfound > 0 {
-        found.add(&codes::OBJECT_UNFOUND, format!("{unfound} objects unfound"), Vec::new());
+        found.add(&codes::OBJECT_UNFOUND, format!("{unfound} objects unfound"), with_unfound);
     }
     if scrub_errors > 0 {
         let summary = format!("{scrub_errors} scrub errors");
