@@ -169,7 +169,7 @@ pub(super) fn force_create(
     }
     if !order.yes {
         let text = format!(
-            "this gives up all of PG {pg}, and copies that turn up later are removed: repeat with yes if no disk with a \
+            "this gives up all of PG {pg}, and copies that turn up later are removed: repeat with --yes-i-really-mean-it if no disk with a \
              copy exists any more"
         );
         return Err(Failure::new(ErrorCode::NotPermitted, text));

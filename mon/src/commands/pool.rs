@@ -283,7 +283,7 @@ pub(super) fn set(
                     ErrorCode::NotPermitted,
                     format!(
                         "with min_size {} of {} a write may exist only once, and be lost with that disk; \
-                         repeat with yes if that is meant",
+                         repeat with --yes-i-really-mean-it if that is meant",
                         new.min_size, new.size
                     ),
                 ));

@@ -306,7 +306,8 @@ fn crush_maps_that_stop_writes_are_refused_unless_meant() {
     let refused = set(false);
     assert_eq!(refused.code, ErrorCode::NotPermitted as i32, "{}", refused.message);
     assert!(
-        refused.message.contains("8 PGs") && refused.message.contains("repeat with yes"),
+        refused.message.contains("8 PGs")
+            && refused.message.contains("repeat with --yes-i-really-mean-it"),
         "{}",
         refused.message
     );
