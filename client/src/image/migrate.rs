@@ -35,7 +35,7 @@ const PROBED_OBJECTS_MAX: u64 = 4096;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Start {
     Always,
-    /// For a migration that nobody has asked for: a full cluster stops all writers.
+    /// A full cluster stops all writers.
     IfItFits,
 }
 
@@ -116,6 +116,11 @@ impl Pool {
         migrate_all(self, options, Start::Always).await
     }
 
+    /// Like [`Pool::migrate_images`], but it fails for an image whose migration might fill the pool.
+    pub async fn migrate_images_that_fit(&self, options: &OpenOptions) -> Result<Vec<String>> {
+        migrate_all(self, options, Start::IfItFits).await
+    }
+
     /// Enters the names of images that have a header but no name and are not in the trash, and
     /// returns them. A client of an older release may have removed the name. This lists the pool.
     pub async fn restore_image_names(&self) -> Result<Vec<String>> {
@@ -129,13 +134,12 @@ impl Pool {
         Ok(names)
     }
 
-    /// Like [`Pool::migrate_images`], but it does nothing once it has succeeded in this pool, and
-    /// fails for an image whose migration might fill the pool.
+    /// Like [`Pool::migrate_images_that_fit`], but it does nothing once it has succeeded in this pool.
     pub async fn migrate_images_once(&self, options: &OpenOptions) -> Result<Vec<String>> {
         if !may_have_old_images(self).await? {
             return Ok(Vec::new());
         }
-        let names = migrate_all(self, options, Start::IfItFits).await?;
+        let names = self.migrate_images_that_fit(options).await?;
         mark_migrated(self).await.map(|()| names)
     }
 }

@@ -100,7 +100,7 @@ impl ImageCommand {
                 Ok(())
             }
             ImageCommand::Ls { pool } => list(context, &pool),
-            ImageCommand::Migrate { pool } => super::image_migration::run(context, &pool),
+            ImageCommand::Migrate { pool, force } => super::image_migration::run(context, &pool, force),
             ImageCommand::Info { image } => info(context, &image),
             ImageCommand::Du { images } => image_space::du(context, &images),
             ImageCommand::Diff { image, from } => {

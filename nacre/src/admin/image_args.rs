@@ -31,6 +31,9 @@ pub enum ImageCommand {
     Migrate {
         /// Pool name.
         pool: String,
+        /// Start even if the snapshots may not fit. A cluster that runs full stops all writes.
+        #[arg(long)]
+        force: bool,
     },
     /// Show an image's size, parent, snapshots and owner.
     Info {

@@ -12,10 +12,13 @@ fn options() -> OpenOptions {
     OpenOptions { wait: OWNER_LEASE + OWNER_LEASE / 4, ..to_write("image migrate") }
 }
 
-pub fn run(context: &Context, pool: &str) -> anyhow::Result<()> {
+pub fn run(context: &Context, pool: &str, force: bool) -> anyhow::Result<()> {
     let names = context.with_cluster(async |cluster: Cluster| {
         let pool = cluster.image_pool(pool).await?;
-        let migrated = pool.migrate_images(&options()).await;
+        let migrated = match force {
+            true => pool.migrate_images(&options()).await,
+            false => pool.migrate_images_that_fit(&options()).await,
+        };
         let restored = pool.restore_image_names().await;
         for name in restored.iter().flatten() {
             eprintln!("{}", output::harmless(&format!("restored the name of image {name}")));

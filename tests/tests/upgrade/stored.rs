@@ -180,6 +180,7 @@ fn a_migration_that_may_not_fit_is_not_started_unasked(cluster: &Cluster) -> Res
     let stored = cluster.json(&["df"])?["pools"][0]["stats"]["stored"].as_u64().context("no df")?;
     typed(cluster, &format!("pool set rbd quota_max_bytes {}", stored + (4 << 20)))?;
     says(&cluster.fails(&["image", "info", "rbd/disk"])?, &["Make room", "Nothing is lost"])?;
+    says(&cluster.fails(&["image", "migrate", "rbd"])?, &["Make room"])?;
     typed(cluster, "pool set rbd quota_max_bytes 0").map(drop)
 }
 
