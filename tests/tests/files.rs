@@ -114,7 +114,7 @@ fn what_cannot_be_mounted_says_why() -> anyhow::Result<()> {
     let said = cluster.fails(&["fs", "mount", "files", "."])?;
     says(&said, &["no file system 'files'", "nacre fs ls"])?;
     let said = cluster.fails(&["fs", "mount", "files", "nowhere"])?;
-    says(&said, &["nowhere is no directory"])
+    says(&said, &["nowhere is not a directory"])
 }
 
 #[test]
