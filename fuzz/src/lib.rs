@@ -12,8 +12,8 @@
 
 mod input;
 pub mod memory;
-// What `tls` needs of `nacre-runtime` beside itself.
-#[path = "../../runtime/src/private.rs"]
+// What `tls` needs of `nacre-net` beside itself.
+#[path = "../../net/src/private.rs"]
 #[allow(dead_code, reason = "only reading credentials uses it")]
 mod private;
 mod targets;

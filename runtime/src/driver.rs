@@ -1,7 +1,6 @@
 //! What runs the machines: daemons' directories, and the reactor loops that carry events in and
 //! effects out.
 
-mod client;
 mod directory;
 mod mon;
 mod osd;
@@ -10,9 +9,9 @@ mod reactor;
 #[cfg(test)]
 mod tests;
 
-pub use client::{ConnectError, Connection, connect, connect_mds};
 pub use directory::{DirLock, DirectoryError};
 pub use mon::{MonParts, run_mon};
+pub use nacre_net::client::{ConnectError, Connection, connect, connect_mds};
 pub use osd::{OsdParts, run_osd};
 pub use osd_dir::{
     FormatOsd, OpenOsdError, OpenedOsd, OsdIdentity, format_osd, kv_dir, open_disk, open_osd,

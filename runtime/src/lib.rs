@@ -1,12 +1,9 @@
-//! The only place with threads, sockets, files and clocks: what drives the machines of a Nacre
-//! daemon.
+//! What drives the state machines of a Nacre daemon: disks, RocksDB and reactor loops. The network
+//! half is in `nacre-net`, and is exported here under the same names.
 
-pub mod clock;
 pub mod disk;
 pub mod driver;
 pub mod host;
-pub mod join;
 pub mod kv;
-pub mod messenger;
-pub mod private;
-pub mod tls;
+
+pub use nacre_net::{clock, join, messenger, private, tls};

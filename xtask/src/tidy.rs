@@ -22,6 +22,7 @@ const FORBIDDEN_CRATES: &[&str] = &[
     "rand",
     "getrandom",
     "socket2",
+    "nacre-net",
     "nacre-runtime",
 ];
 /// What none of their sources may name (tests aside).
