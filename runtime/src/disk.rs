@@ -12,6 +12,7 @@ mod file;
 mod geometry;
 mod lock;
 mod ring;
+mod search;
 #[cfg(test)]
 mod tests;
 
@@ -24,3 +25,4 @@ pub use file::FileDisk;
 pub use geometry::{FlushPolicy, Geometry};
 pub(crate) use lock::{Refused, lock_exclusive};
 pub use ring::{DiskRing, RingStats};
+pub(crate) use search::search;

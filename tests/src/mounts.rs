@@ -72,6 +72,17 @@ impl LoopDevice {
         Ok(LoopDevice(name.trim().into()))
     }
 
+    /// Attaches under a name that tests beside this one do not get, because they take the lowest
+    /// free one. Waits for the name: a device is detached only when its last reader closes it.
+    pub fn attach_as(number: u16, file: &Path) -> anyhow::Result<LoopDevice> {
+        let name = PathBuf::from(format!("/dev/loop{}", 200 + number));
+        let attached = PathBuf::from(format!("/sys/block/loop{}/loop", 200 + number));
+        let limit = std::time::Duration::from_secs(30);
+        crate::cluster::wait_for("a free loop device", limit, || Ok(!attached.exists()))?;
+        run(Command::new("losetup").arg(&name).arg(file))?;
+        Ok(LoopDevice(name))
+    }
+
     pub fn path(&self) -> &Path {
         &self.0
     }

@@ -9,7 +9,6 @@ use nacre_tests::mounts::{LoopDevice, Mount, can_mount};
 use nacre_tests::tool::run;
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -87,7 +86,7 @@ fn an_osd_finds_its_disk_under_another_name_and_touches_no_other() -> anyhow::Re
     let mut devices = Vec::new();
     for (at, disk) in disks.iter().enumerate() {
         File::create(disk)?.set_len(BYTES)?;
-        let device = LoopDevice::attach(disk)?;
+        let device = LoopDevice::attach_as(at as u16, disk)?;
         let (name, dir) = (device.path().display().to_string(), format!("osd.{}", at + 1));
         let place = ["--dir", &dir, "--host", &dir, "--address", "127.0.0.1:0"];
         cluster.nacre(&[&["osd", "format", &name], &place[..]].concat())?;
@@ -95,33 +94,25 @@ fn an_osd_finds_its_disk_under_another_name_and_touches_no_other() -> anyhow::Re
     }
     let names: Vec<_> = devices.iter().map(|device| device.path().to_path_buf()).collect();
     drop(devices);
-    let attach = |name: &Path, disk: &Path| run(Command::new("losetup").arg(name).arg(disk));
-    let detach = |name: &Path| run(Command::new("losetup").arg("--detach").arg(name));
     // Exchanged: each name leads to the other's store.
-    attach(&names[0], &disks[1])?;
-    attach(&names[1], &disks[0])?;
-    let result = (|| {
-        let osds = ["osd.1", "osd.2"].map(|dir| Daemon::start("osd", &cluster.path(dir)));
-        wait_up(&cluster, 3)?;
-        for (dir, name) in [("osd.1", &names[1]), ("osd.2", &names[0])] {
-            ensure!(
-                fs::read_link(cluster.path(dir).join("data"))? == **name,
-                "{dir} leads elsewhere"
-            );
-        }
-        drop(osds);
-        run(&mut cluster.command(&["osd", "fsck", "osd.1"]))
-    })();
-    names.iter().try_for_each(|name| detach(name).map(drop))?;
-    result?;
+    let devices = [LoopDevice::attach_as(0, &disks[1])?, LoopDevice::attach_as(1, &disks[0])?];
+    let start = |dir| Daemon::start("osd", &cluster.path(dir));
+    let osds = [start("osd.1")?, start("osd.2")?];
+    wait_up(&cluster, 3).with_context(|| osds[0].log() + &osds[1].log())?;
+    for (dir, name) in [("osd.1", &names[1]), ("osd.2", &names[0])] {
+        ensure!(fs::read_link(cluster.path(dir).join("data"))? == **name, "{dir} leads elsewhere");
+    }
+    drop(osds);
+    run(&mut cluster.command(&["osd", "fsck", "osd.1"]))?;
+    drop(devices);
 
     // Its disk is away, another one has the name: nothing is opened, and nothing written.
     let other = cluster.path("other");
     File::create(&other)?.set_len(BYTES)?;
     File::options().write(true).open(&other)?.write_all_at(b"precious", 1 << 20)?;
-    attach(&names[1], &other)?;
+    let device = LoopDevice::attach_as(1, &other)?;
     let said = fails(&mut daemon("osd", &cluster.path("osd.1")));
-    detach(&names[1])?;
+    drop(device);
     says(&said?, &["data", "no Nacre store"])?;
     let mut expected = vec![0; BYTES as usize];
     expected[1 << 20..][..8].copy_from_slice(b"precious");

@@ -11,7 +11,7 @@
 //! ```
 
 use super::directory::{self, DirLock, DirectoryError};
-use crate::disk::{BlockDevice, FileDisk, OpenDiskError, create_file};
+use crate::disk::{BlockDevice, FileDisk, OpenDiskError, create_file, search};
 use crate::kv::{KvConfig, KvFlushes, RocksKv};
 use nacre_store::{FormatError, FormatOptions, KvError, OpenError, Store, StoreConfig, Superblock};
 use nacre_types::OsdId;
@@ -244,7 +244,8 @@ pub fn open_disk(dir: &Path, identity: &OsdIdentity) -> Result<FileDisk, OpenOsd
         // What another device is made of, one path of several to the same disk for example, is
         // reached through that one.
         let free = devices.filter(|device| device.holders().is_empty()).map(|device| device.path());
-        let found: Vec<PathBuf> = free.filter(|path| has_store(path, identity)).collect();
+        let wanted = identity.clone();
+        let found = search(free, move |path| has_store(path, &wanted));
         match found.as_slice() {
             // Opening it says what is wrong with the old name.
             [] => {}
