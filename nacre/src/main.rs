@@ -4,6 +4,8 @@ mod admin;
 mod background;
 mod ceph;
 mod cli;
+#[cfg(target_arch = "x86_64")]
+mod cpu;
 mod csi;
 mod daemon;
 mod dev;

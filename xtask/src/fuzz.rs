@@ -116,11 +116,7 @@ fn build() -> anyhow::Result<Fuzzer> {
     // Named, so that build scripts and macros are built without the instrumentation.
     let triple = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
     // The environment's flags replace those of `.cargo/config.toml`.
-    let machine = if cfg!(target_arch = "x86_64") {
-        "-Ctarget-cpu=x86-64-v2 -Ctarget-feature=+pclmulqdq,+aes "
-    } else {
-        ""
-    };
+    let machine = if cfg!(target_arch = "x86_64") { "-Ctarget-cpu=x86-64-v2 " } else { "" };
     let flags = format!("{machine}{INSTRUMENT}");
     let target = std::env::var_os("CARGO_TARGET_DIR")
         .map_or(root.join("target"), PathBuf::from)
