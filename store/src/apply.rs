@@ -46,6 +46,7 @@ impl<K: Kv> Store<K> {
         }
         for (at, object) in objects.into_iter().enumerate() {
             if let Some(object) = object {
+                self.omap_usage.put_back(transaction.object(at as u32), &object);
                 self.close(transaction.object(at as u32), object);
             }
         }
@@ -155,20 +156,13 @@ impl<K: Kv> Store<K> {
                 if onode(&mut object).omap == 0 {
                     onode(&mut object).omap = self.number();
                 }
-                let number = onode(&mut object).omap;
-                let layer = self.overlay.top();
                 for pair in &set.pairs {
-                    // A copy, here too.
-                    layer.put(
-                        keys::omap(number, &pair.key),
-                        Some(Bytes::copy_from_slice(&pair.value)),
-                    );
+                    self.put_omap(&mut object, &pair.key, Some(&pair.value))?;
                 }
             }
-            Op::OmapRemove(names) => {
-                if let Some(number) = object.onode.as_ref().map(|o| o.omap).filter(|&n| n != 0) {
-                    let layer = self.overlay.top();
-                    names.keys.iter().for_each(|key| layer.put(keys::omap(number, key), None));
+            Op::OmapRemove(names) if object.onode.as_ref().is_some_and(|o| o.omap != 0) => {
+                for key in &names.keys {
+                    self.put_omap(&mut object, key, None)?;
                 }
             }
             Op::OmapClear(_) if mutant!(OmapClearForgotten) => {}
@@ -186,10 +180,13 @@ impl<K: Kv> Store<K> {
         objects: &mut [Option<Box<Object>>],
         slot: usize,
     ) -> Result<Box<Object>, StoreError> {
-        match objects[slot].take() {
-            Some(object) => Ok(object),
-            None => self.load(transaction.object(slot as u32)),
+        if let Some(object) = objects[slot].take() {
+            return Ok(object);
         }
+        let id = transaction.object(slot as u32);
+        let object = self.load(id)?;
+        self.omap_usage.take(id, &object);
+        Ok(object)
     }
 
     pub(crate) fn load(&mut self, id: &ObjectId) -> Result<Box<Object>, StoreError> {
@@ -287,6 +284,7 @@ impl<K: Kv> Store<K> {
             return Ok(());
         };
         onode(object).omap = 0;
+        onode(object).omap_bytes = None;
         let (first, end) = keys::omap_range(number);
         self.overlay.top().remove_range(first, end);
         Ok(())
@@ -297,6 +295,7 @@ impl<K: Kv> Store<K> {
         self.omap_clear(target)?;
         if source.onode.as_ref().is_some_and(|from| from.omap != 0) {
             onode(target).omap = std::mem::take(&mut onode(source).omap);
+            onode(target).omap_bytes = onode(source).omap_bytes.take();
         }
         Ok(())
     }
@@ -308,6 +307,7 @@ impl<K: Kv> Store<K> {
         };
         let to = self.number();
         onode(target).omap = to;
+        onode(target).omap_bytes = source.onode.as_ref().and_then(|from| from.omap_bytes);
         let (first, end) = keys::omap_range(from);
         let mut pairs = Vec::new();
         self.overlay.scan(&self.kv, &first, &end, &mut |key, value| {
@@ -328,7 +328,8 @@ impl<K: Kv> Store<K> {
         target: &mut Object,
     ) -> Result<(), StoreError> {
         let Some(from) = source.onode.clone() else { return Ok(()) };
-        target.onode = Some(Onode { number: self.number(), omap: 0, ..from.clone() });
+        target.onode =
+            Some(Onode { number: self.number(), omap: 0, omap_bytes: None, ..from.clone() });
         target.dirty = true;
         for index in 0..shard_count(from.size) {
             let shard = self.shard(source, index)?;

@@ -235,6 +235,15 @@ impl<K: Kv> ObjectStore for Store<K> {
         }
     }
 
+    fn omap_bytes(&self, pg: PgId, pg_num: u32) -> u64 {
+        self.omap_usage.of(pg, pg_num)
+    }
+
+    fn checkpoint(&mut self) {
+        self.reclaiming = true;
+        self.maintain();
+    }
+
     fn backlog_bytes(&self) -> u64 {
         let started = usize::from(self.journal.in_flight.is_some());
         let waiting = self.overlay.layers.iter().skip(started).filter(|layer| !layer.is_empty());

@@ -25,6 +25,7 @@ mod level;
 mod merge;
 mod mount;
 mod object_store;
+mod omap_usage;
 mod read;
 mod store;
 mod superblock;

@@ -20,6 +20,7 @@ use crate::journal::record::Record;
 use crate::journal::replay::{Found, Walk};
 use crate::journal::ring::Ring;
 use crate::merge::Merges;
+use crate::omap_usage::OmapUsage;
 use crate::read::Reads;
 use crate::store::{Journal, ReplayReport, Store, StoreConfig};
 use crate::{DiskError, DiskSync, Kv, KvOp, OpenError, StoreStats, Superblock, superblock};
@@ -48,6 +49,7 @@ impl<K: Kv> Store<K> {
         let applied: Applied = read_state(&kv, keys::APPLIED, "applied position")?;
         let checkpointed: Checkpointed = read_state(&kv, keys::CHECKPOINTED, "checkpoint")?;
         let space = scan_space(&kv, &superblock)?;
+        let omap_usage = OmapUsage::load(&mut kv, superblock.level())?;
         let mut merges = Merges::default();
         for (id, number, block) in patched_blocks(&kv, &space.patched)? {
             merges.add(&id, number, block);
@@ -71,6 +73,7 @@ impl<K: Kv> Store<K> {
             cache: Cache::new(config.cache_objects, config.cache_shards),
             references: ReferenceCache::new(config.cache_references),
             allocator: Allocator::new(space.free, superblock.data_blocks),
+            omap_usage,
             deferred: Deferred::default(),
             checkpoint: CheckpointState::Idle,
             reclaiming: false,

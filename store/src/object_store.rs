@@ -147,6 +147,12 @@ pub trait ObjectStore {
     fn meta_pgs(&self) -> Result<Vec<PgId>, StoreError>;
 
     fn usage(&self) -> Usage;
+    /// Bytes of omap keys and values in a PG of a pool with `pg_num` PGs; 0 at level 1.
+    fn omap_bytes(&self, _pg: PgId, _pg_num: u32) -> u64 {
+        0
+    }
+    /// Brings what is committed to the index soon, so that deletions can free space there.
+    fn checkpoint(&mut self) {}
     /// Bytes of submitted transactions that wait for the journal. Grows while the journal is full
     /// or write-back is behind: whoever submits should then take less from its clients.
     fn backlog_bytes(&self) -> u64 {

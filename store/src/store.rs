@@ -27,6 +27,7 @@ use crate::index::state::{self, Applied, Checkpointed};
 use crate::io::Io;
 use crate::journal::ring::Ring;
 use crate::merge::Merges;
+use crate::omap_usage::OmapUsage;
 use crate::read::Reads;
 use crate::{DiskSync, Kv, StoreError, StoreEvent, StoreStats, Superblock};
 use bytes::Bytes;
@@ -166,6 +167,7 @@ pub struct Store<K> {
     pub(crate) cache: Cache,
     pub(crate) references: ReferenceCache,
     pub(crate) allocator: Allocator,
+    pub(crate) omap_usage: OmapUsage,
     pub(crate) deferred: Deferred,
     pub(crate) checkpoint: CheckpointState,
     /// A checkpoint was asked for, to free what waits for one.

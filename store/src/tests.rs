@@ -5,4 +5,5 @@ mod crashes;
 mod discards;
 mod faults;
 mod host;
+mod omap_usage;
 mod ordering;

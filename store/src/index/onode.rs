@@ -35,6 +35,9 @@ pub(crate) struct Onode {
     /// Reserved: id of the key the data is encrypted with.
     #[prost(uint32, tag = "8")]
     pub encryption_key: u32,
+    /// Bytes of the omap's keys and values. Absent without an omap, and for one of level 1.
+    #[prost(uint64, optional, tag = "9")]
+    pub omap_bytes: Option<u64>,
 }
 
 impl Onode {
