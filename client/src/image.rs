@@ -20,6 +20,7 @@ mod changes;
 mod clones;
 mod data;
 mod directory;
+mod families;
 mod gate;
 mod group;
 mod header;
@@ -38,7 +39,7 @@ mod usage;
 
 pub use changes::Changes;
 pub use group::{GROUP_IMAGES_MAX, snapshot_together};
-pub use header::{Parent, Snapshot};
+pub use header::{Parent, SNAPSHOTS_MAX, Snapshot};
 pub use io::{ImageExtent, Segment};
 pub use manage::CreateOptions;
 pub use metadata::Metadata;
@@ -120,7 +121,7 @@ pub struct ImageInfo {
     pub removing: bool,
     /// The id that the names of its data objects begin with.
     pub family: String,
-    /// What it was cloned from and still shares data with.
+    /// What it was cloned from, until it is flattened.
     pub parent: Option<Parent>,
     pub metadata: Metadata,
 }

@@ -372,7 +372,8 @@ fn options(bug: Mutant, seed: u64) -> Options {
         CloneNotMade | TrimTakesClone | CloneUncounted => {
             Options { faults: faults("crash"), images: true, ..busy }
         }
-        SourceNotAwaited | RollbackIgnored | DiscardedRemoved | SeriesNotEntered => Options {
+        SourceNotAwaited | RollbackIgnored | DiscardedRemoved | FamilyBaseEmpty
+        | SeriesNotEntered => Options {
             faults: faults("crash"),
             images: true,
             work: Work { registers: false, clones: true, discards: true, ..Work::REGISTERS },

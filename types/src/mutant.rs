@@ -81,6 +81,7 @@ mutants! {
     // Snapshots, locks, fencing.
     SourceNotAwaited "source-not-awaited" "an object is made of one that a member does not have yet",
     DiscardedRemoved "discarded-removed" "a clone's discarded object goes instead of staying, empty",
+    FamilyBaseEmpty "family-base-empty" "the clone that starts a family gets none of its snapshot's data",
     RollbackIgnored "rollback-ignored" "an object that was written before a rollback stays as it was",
     CloneNotMade "clone-not-made" "a write with a newer snapshot context does not clone the head",
     TrimTakesClone "trim-takes-clone" "trimming one snapshot removes a clone that serves another",

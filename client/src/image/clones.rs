@@ -11,7 +11,8 @@
 //! right for readers; what was cut short is finished by whoever does it again.
 
 use super::data::WORK_WINDOW;
-use super::header::{Fields, Header, Parent};
+use super::families::{self, Placement};
+use super::header::{Fields, Header, Parent, SnapshotRecord};
 use super::layout::header_name;
 use super::{CreateOptions, Image, ImageInfo, Metadata, OpenOptions, check_name, directory};
 use crate::{ErrorCode, OpError, Pool, Result, concurrent};
@@ -21,7 +22,8 @@ use std::cell::Cell;
 use std::pin::Pin;
 
 impl Pool {
-    /// Makes an image that is what `parent` was at `snapshot`. Costs the same whatever the size.
+    /// Makes an image that is what `parent` was at `snapshot`. It copies no data, except for one
+    /// in 16 or more clones of a snapshot, which is a full copy so that they spread over the pool.
     pub async fn clone_image(&self, parent: &str, snapshot: &str, name: &str) -> Result<ImageInfo> {
         self.clone_image_with(parent, snapshot, name, Metadata::new()).await
     }
@@ -44,21 +46,67 @@ impl Pool {
             settled?;
             (from, header) = directory::find(self, parent).await?;
         }
-        let found = header.snapshot(snapshot)?;
-        let rollbacks = header.context_at(found.id).rollbacks;
+        check_name("image", name)?;
+        let origin = Parent { image: from, snapshot: header.snapshot(snapshot)?.id };
+        if self.image_info(name).await.is_ok_and(|found| !found.incomplete) {
+            // It is refused as any name that is taken, and must not use up a place in a family.
+            return self.share(&origin, &origin, name, metadata).await;
+        }
+        loop {
+            let metadata = metadata.clone();
+            match Box::pin(families::place(self, &origin, name)).await? {
+                Placement::Share(parent) => {
+                    match self.share(&parent, &origin, name, metadata).await {
+                        // The base was removed meanwhile.
+                        Err(error) if error.code == ErrorCode::NotFound && parent != origin => {}
+                        made => return made,
+                    }
+                }
+                Placement::Copy { places } => {
+                    let no_space = [ErrorCode::NoSpace, ErrorCode::QuotaExceeded];
+                    let copy = self.start_family(&origin, name, places, metadata.clone());
+                    return match Box::pin(copy).await {
+                        Err(error) if no_space.contains(&error.code) => {
+                            self.share(&origin, &origin, name, metadata).await
+                        }
+                        made => made,
+                    };
+                }
+            }
+        }
+    }
+
+    /// Makes a clone that shares the data of `parent`, which is `origin` or a copy of it.
+    async fn share(
+        &self,
+        parent: &Parent,
+        origin: &Parent,
+        name: &str,
+        metadata: Metadata,
+    ) -> Result<ImageInfo> {
+        let is_there = |record: &SnapshotRecord| record.usable() || record.is_base();
+        let (from, header) = (&parent.image, Header::read(self, &parent.image).await?);
+        let found = header.snaps.get(&parent.snapshot).filter(|record| is_there(record));
+        let found = found.ok_or_else(families::snapshot_removed)?;
+        let rollbacks = found.rollbacks.clone();
         let namespace = self.namespace().to_string();
-        let nearest =
-            Source { series: from.clone(), namespace, snap: found.id, end: found.size, rollbacks };
+        let nearest = Source {
+            series: from.clone(),
+            namespace,
+            snap: parent.snapshot,
+            end: found.size,
+            rollbacks,
+        };
         let older = header.fields.sources.iter();
         let older =
             older.map(|source| Source { end: source.end.min(found.size), ..source.clone() });
-        let parent = Parent { image: from.clone(), snapshot: found.id };
         let fields = Fields {
-            family: header.fields.family(&from).into(),
+            family: header.fields.family(from).into(),
             sources: std::iter::once(nearest).chain(older).collect(),
             cloned_bytes: found.size,
             unsettled_bytes: found.size,
-            parent: Some(parent),
+            parent: Some(parent.clone()),
+            origin: (parent != origin).then(|| origin.clone()),
             metadata,
             ..Fields::default()
         };
@@ -66,17 +114,25 @@ impl Pool {
         // Nobody else can open it before the snapshot knows it.
         let image = self.begin(name, options, fields, OpenOptions::default()).await?;
         // Under the new image's lease: once that is lost, somebody else may have removed it.
-        let entered = Header::update(image.pool(), &from, |header| {
-            let removed =
-                || OpError::new(ErrorCode::NotFound, format!("snapshot '{snapshot}' was removed"));
-            let record = header.snaps.get_mut(&found.id).filter(|record| record.usable());
-            record.ok_or_else(removed)?.clones.push(image.id().into());
+        let entered = Header::update(image.pool(), from, |header| {
+            let record = header.snaps.get_mut(&parent.snapshot).filter(|record| is_there(record));
+            record.ok_or_else(families::snapshot_removed)?.clones.push(image.id().into());
             Ok(())
         });
         let completed = match entered.await {
             Ok(_) => image.complete().await,
             Err(error) => Err(error),
         };
+        self.finish_clone(image, name, completed).await
+    }
+
+    /// Closes a new clone, and removes it unless it was `completed`.
+    pub(super) async fn finish_clone(
+        &self,
+        image: Image,
+        name: &str,
+        completed: Result<()>,
+    ) -> Result<ImageInfo> {
         let info = image.info();
         image.close().await?;
         if let Err(error) = completed {
@@ -96,7 +152,8 @@ impl Image {
         self.check_writable()?;
         self.ready().await?;
         let fields = self.inner.state.borrow().header.fields.clone();
-        if fields.sources.is_empty() && fields.rollbacks.is_empty() && fields.parent.is_none() {
+        let is_clone = fields.parent.is_some() || fields.origin.is_some();
+        if fields.sources.is_empty() && fields.rollbacks.is_empty() && !is_clone {
             // The last step of a settling that was cut short.
             return self.finish_removals().await;
         }
@@ -119,6 +176,7 @@ impl Image {
         let header = Header::update(pool, id, |header| {
             let fields = &mut header.fields;
             fields.sources.clear();
+            fields.origin = None;
             fields.rollbacks.retain(|one| one.number > newest);
             if fields.rollbacks.is_empty() {
                 fields.unsettled_bytes = 0;
@@ -181,13 +239,17 @@ pub(super) fn release_parent<'a>(
 ) -> Pin<Box<dyn Future<Output = Result<()>> + 'a>> {
     let missing = |error: &OpError| error.code == ErrorCode::NotFound;
     Box::pin(async move {
-        let parent = match Header::read(pool, id).await {
+        let fields = match Header::read(pool, id).await {
             Err(error) if missing(&error) => return Ok(()),
-            header => header?.fields.parent,
+            header => header?.fields,
         };
-        let Some(parent) = parent else { return Ok(()) };
+        let Some(parent) = &fields.parent else { return Ok(()) };
         let released = Header::update(pool, &parent.image, |header| {
             if let Some(record) = header.snaps.get_mut(&parent.snapshot) {
+                let leaves = fields.removing && record.clones.iter().any(|clone| clone == id);
+                if let Some(spread) = record.spread.as_mut().filter(|_| leaves) {
+                    spread.members = spread.members.saturating_sub(1);
+                }
                 record.clones.retain(|clone| clone != id);
             }
             header.drop_unneeded();

@@ -1,6 +1,7 @@
 //! The header object: what an image is, read as one and changed under its version.
 
 use super::ImageInfo;
+use super::families::Spread;
 use super::layout::{Layout, header_name};
 use super::metadata::{self, Metadata};
 use crate::{ErrorCode, Object, ObjectRequest, OpError, Pool, Result, SnapContext};
@@ -16,7 +17,7 @@ const SNAP_PREFIX: &str = "snap.";
 const FEATURE_CLONES: u64 = 1;
 const FEATURES_KNOWN: u64 = FEATURE_CLONES;
 /// Most snapshots of an image: a write to an object that has seen none of them carries them all.
-const SNAPSHOTS_MAX: usize = 4000;
+pub const SNAPSHOTS_MAX: usize = 4000;
 /// How often a change is tried again when others change the header at the same time.
 const UPDATE_ATTEMPTS: usize = 100;
 
@@ -71,6 +72,9 @@ pub(super) struct Fields {
     /// Not 0: writes wait, for a snapshot of several images. Names that attempt.
     #[prost(fixed64, tag = "17")]
     pub(super) hold: u64,
+    /// The snapshot that it was cloned from, if it is in another family than that. It only informs.
+    #[prost(message, optional, tag = "18")]
+    pub(super) origin: Option<Parent>,
 }
 
 impl Fields {
@@ -111,6 +115,9 @@ pub(super) struct SnapshotRecord {
     /// Writes keep it, but some writer may not know of it yet: nobody sees it.
     #[prost(bool, tag = "8")]
     pub(super) pending: bool,
+    /// From level 2, once it has had a clone. An older client may drop it, which loses no data.
+    #[prost(message, optional, tag = "9")]
+    pub(super) spread: Option<Spread>,
 }
 
 impl SnapshotRecord {
@@ -252,10 +259,7 @@ impl Header {
     }
 
     async fn write(&self, pool: &Pool, id: &str, before: &Header) -> Result<EVersion> {
-        if self.snaps.len() > SNAPSHOTS_MAX {
-            let text = format!("an image has at most {SNAPSHOTS_MAX} snapshots");
-            return Err(OpError::new(ErrorCode::TooLarge, text));
-        }
+        self.must_have_room(0)?;
         metadata::check(&self.fields.metadata)?;
         let changed = self.snaps.iter().filter(|(id, record)| before.snaps.get(id) != Some(record));
         let changed =
@@ -268,6 +272,15 @@ impl Header {
             .omap_set(changed.chain([(fields_key.to_string(), fields)]))
             .omap_remove(gone);
         Ok(pool.object(header_name(id)).run(request).await?.version())
+    }
+
+    /// `TooLarge` if so many more snapshots would pass the limit.
+    pub(super) fn must_have_room(&self, more: usize) -> Result<()> {
+        if self.snaps.len() + more <= SNAPSHOTS_MAX {
+            return Ok(());
+        }
+        let text = format!("an image has at most {SNAPSHOTS_MAX} snapshots: remove some first");
+        Err(OpError::new(ErrorCode::TooLarge, text))
     }
 
     /// Fails once the image's removal has begun.
@@ -348,7 +361,9 @@ impl Header {
         let mut needed: BTreeSet<u64> = self.fields.rollbacks.iter().map(|one| one.to).collect();
         // Rollbacks lead to older snapshots.
         for (id, record) in self.snaps.iter_mut().rev() {
-            record.removing |= record.removed && record.clones.is_empty() && !needed.contains(id);
+            let is_used =
+                !record.clones.is_empty() || (record.awaits_clones() && !self.fields.removing);
+            record.removing |= record.removed && !is_used && !needed.contains(id);
             if !record.removing {
                 needed.extend(record.rollbacks.iter().map(|one| one.to));
             }
@@ -369,7 +384,7 @@ impl Header {
             incomplete: self.fields.incomplete,
             removing: self.fields.removing,
             family: self.fields.family(id).into(),
-            parent: self.fields.parent.clone(),
+            parent: self.fields.origin.clone().or_else(|| self.fields.parent.clone()),
             metadata: self.fields.metadata.clone(),
         }
     }

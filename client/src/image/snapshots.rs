@@ -61,9 +61,11 @@ impl Image {
         self.check_writable()?;
         self.ready().await?;
         self.require(|header| header.must_lack_snapshot(name)).await?;
+        self.require(|header| header.must_have_room(1)).await?;
         let created_ms = self.inner.pool.cluster().wall_ms();
         let entered = self.change_numbered(|header, number| {
             header.must_lack_snapshot(name)?;
+            header.must_have_room(1)?;
             change(header)?;
             header
                 .drop_pending(|_, old| created_ms.saturating_sub(old.created_ms) > PENDING_MS_MAX);
@@ -175,7 +177,7 @@ impl Image {
 
     /// Changes the header between writes, under a number of the pool's snapshots that is newer than
     /// all the image has seen: an object tells by it whether it was written before or after.
-    async fn change_numbered(
+    pub(super) async fn change_numbered(
         &self,
         mut change: impl FnMut(&mut Header, u64) -> Result<()>,
     ) -> Result<u64> {
@@ -202,6 +204,11 @@ impl Image {
                 Ok(_) => None,
                 Err(error) => Some(error),
             };
+            // An OSD answers a resent request as it answered the first, so these were not stored.
+            let no_space = [ErrorCode::NoSpace, ErrorCode::QuotaExceeded];
+            refused |= failure.as_ref().is_some_and(|error| no_space.contains(&error.code))
+                && self.refresh().await.is_ok()
+                && self.inner.state.borrow().header.fields.snap_seq < number;
             if late || refused {
                 // Nobody will ever name it: let it be trimmed, as far as that works now.
                 let _ = clones::forget_snap(pool, number).await;

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 mod changes;
 mod clones;
+mod families;
 mod killed;
 mod migration;
 mod trash;

@@ -189,7 +189,15 @@ impl SnapCommand {
                     return Ok(snapshot_group(&cluster, &snapshots, "image snap create").await?);
                 };
                 let name = snapshot.snapshot()?;
-                let work = async |image: &Image| Ok(image.create_snapshot(name).await.map(drop)?);
+                let work = async |image: &Image| {
+                    image.create_snapshot(name).await?;
+                    let (count, most) =
+                        (image.snapshots().len(), nacre_client::image::SNAPSHOTS_MAX);
+                    if count * 5 >= most * 4 {
+                        eprintln!("warning: the image has {count} of at most {most} snapshots");
+                    }
+                    Ok(())
+                };
                 image_of(snapshot).with(&cluster, beside_others("image snap create"), work).await
             }),
             SnapCommand::Rm { snapshot } => context.with_cluster(async |cluster: Cluster| {
