@@ -114,9 +114,13 @@ impl Default for Tunables {
 }
 
 impl Tunables {
-    /// Those that can be set centrally.
-    pub const NAMES: [&str; 9] = [
-        "osd_scrub_auto_repair",
+    /// All that can be set centrally.
+    pub fn names() -> impl Iterator<Item = &'static str> {
+        Tunables::NAMES.into_iter().chain(["osd_scrub_auto_repair"])
+    }
+
+    /// The numbers among those that can be set centrally.
+    pub const NAMES: [&str; 8] = [
         "osd_heartbeat_interval_ms",
         "osd_heartbeat_grace_ms",
         "osd_stats_interval_ms",

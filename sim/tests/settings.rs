@@ -8,7 +8,7 @@ use nacre_osd::Tunables;
 fn every_setting_of_osds_does_something_and_has_the_default_it_tells() {
     let of_osds = || OPTIONS.iter().filter(|option| option.services.contains(&"osd"));
     let mut told: Vec<&str> = of_osds().map(|option| option.name).collect();
-    let mut known = Tunables::NAMES;
+    let mut known: Vec<_> = Tunables::names().collect();
     told.sort_unstable();
     known.sort_unstable();
     assert_eq!(told, known);

@@ -272,6 +272,7 @@ impl<S: ObjectStore> Osd<S> {
             "mon_heard_ms": millis(now.since(core.mon_heard)),
             "heartbeats": silent.collect::<Vec<_>>(),
             "store": {
+                "index_permille": core.shared.fullness.index_permille,
                 "total_bytes": usage.total_bytes,
                 "used_bytes": usage.used_bytes,
                 "oldest_request_ms": core.tokens.oldest_age(now).map(millis),

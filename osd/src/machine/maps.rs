@@ -135,7 +135,7 @@ impl<S: ObjectStore> Osd<S> {
         };
         core.config_epoch = config.epoch;
         let (me, mut tunables) = (EntityName::Osd(core.config.id), core.started_with.clone());
-        for name in Tunables::NAMES {
+        for name in Tunables::names() {
             if let Some(value) = config.get(&me, name)
                 && let Err(why) = tunables.set(name, value)
             {

@@ -59,6 +59,8 @@ impl Pg {
         let recovery = self.recovery_summary();
         let size = ctx.map.pool(self.id.pool).map_or(0, |pool| pool.size) as u64;
         let absent = size.saturating_sub(self.members.acting.len() as u64);
+        let omap_bytes =
+            ctx.map.pool(self.id.pool).map_or(0, |pool| ctx.store.omap_bytes(self.id, pool.pg_num));
         let counters = self.pipeline.counters;
         let ids = |osds: &[OsdId]| osds.iter().map(|osd| osd.0).collect();
         PgStat {
@@ -69,7 +71,7 @@ impl Pg {
             up: ids(&self.members.up),
             acting: ids(&self.members.acting),
             objects: self.info.objects,
-            bytes: self.info.bytes,
+            bytes: self.info.bytes.saturating_add(omap_bytes),
             degraded: recovery.degraded + absent * self.info.objects,
             misplaced: recovery.misplaced,
             unfound: recovery.unfound,

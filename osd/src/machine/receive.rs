@@ -7,7 +7,6 @@ use super::client::Asked;
 use super::dispatch::interval_of;
 use crate::OsdEffect;
 use crate::log::{Info, decode_version};
-use crate::pg::used_permille;
 use crate::pg::{Pg, PgContext, State};
 use nacre_store::ObjectStore;
 use nacre_types::{EntityKind, EntityName, Epoch, Instant, OsdId, Outbox, PgId, mutant};
@@ -138,7 +137,7 @@ impl<S: ObjectStore> Osd<S> {
         {
             return;
         }
-        let used_permille = used_permille(self.core.store.usage());
+        let used_permille = self.core.shared.fullness.own(self.core.store.usage());
         let pong =
             Pong { sent_ns: ping.sent_ns, from: id.0, from_instance: instance, used_permille };
         let packet = self.core.packet(pong);
@@ -282,7 +281,7 @@ impl<S: ObjectStore> Osd<S> {
             interval: interval.0,
             info: Some(Info::absent(id).encode()),
             store_since: self.core.birth.epoch.map_or(u64::MAX, |epoch| epoch.0),
-            used_permille: used_permille(self.core.store.usage()),
+            used_permille: self.core.shared.fullness.own(self.core.store.usage()),
             ..PgNotify::default()
         };
         let packet = self.core.packet(notify).on(id);

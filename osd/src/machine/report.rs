@@ -5,7 +5,6 @@ use super::Osd;
 use super::boot::Phase;
 use crate::OsdEffect;
 use crate::log::encode_version;
-use crate::pg::used_permille;
 use nacre_store::ObjectStore;
 use nacre_types::{EVersion, Epoch, Instant, OsdId, Outbox, PgId};
 use nacre_wire::Address;
@@ -37,6 +36,7 @@ pub(crate) struct Timers {
 impl<S: ObjectStore> Osd<S> {
     /// Sets what the OSD reports of its machine.
     pub fn set_host_state(&mut self, host: HostState) {
+        self.core.shared.fullness.index_permille = host.index_permille();
         self.core.host = Some(host);
     }
 
@@ -142,7 +142,7 @@ impl<S: ObjectStore> Osd<S> {
         }
         let mut acks = std::mem::take(&mut self.core.requests.acks).into_iter().peekable();
         let times = std::mem::take(&mut self.core.requests.times);
-        let used_permille = used_permille(self.core.store.usage());
+        let used_permille = self.core.shared.fullness.own(self.core.store.usage());
         while let Some(((primary, pg), promise)) = acks.next() {
             let ack = |pg: PgId, (interval, version): (Epoch, EVersion)| {
                 let of_pg = times.iter().filter(|(to, of, _)| (*to, *of) == (primary, pg));
@@ -214,6 +214,10 @@ impl<S: ObjectStore> Osd<S> {
         if now >= core.timers.reclaim {
             core.timers.reclaim = now + RECLAIM_INTERVAL;
             core.store.reclaim();
+            if core.shared.fullness.index_permille >= core.maps.current().ratios().nearfull_permille
+            {
+                core.store.checkpoint();
+            }
         }
         if prompt || now >= core.timers.stats {
             self.send_stats(now, out);

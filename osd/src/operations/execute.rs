@@ -6,7 +6,6 @@ use crate::objects::ops::{
 };
 use crate::pg::state::pipeline::{ClientOp, Stage};
 use crate::pg::state::writes::InFlight;
-use crate::pg::used_permille;
 use crate::pg::{Pg, PgContext, Readiness};
 use crate::stages::Part;
 use crate::token::PgPurpose;
@@ -88,7 +87,7 @@ impl Pg {
 
     /// An OSD of this PG that has reached a limit.
     fn full_member(&self, ctx: &PgContext<'_>, limit: u32) -> Option<(ErrorCode, String)> {
-        let own = (self.me, used_permille(ctx.store.usage()));
+        let own = (self.me, ctx.shared.fullness.own(ctx.store.usage()));
         let others = self.replicas().into_iter().map(|osd| (osd, ctx.shared.fullness.of(osd)));
         let (osd, _) = others.chain([own]).find(|(_, permille)| *permille >= limit)?;
         Some((ErrorCode::NoSpace, format!("{osd} is full: delete something or add OSDs")))

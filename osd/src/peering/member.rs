@@ -6,7 +6,6 @@ use crate::log::{
     merge_authoritative, persist,
 };
 use crate::pg::state::lease::{Promise, with_drift};
-use crate::pg::used_permille;
 use crate::pg::{Pg, PgContext, State};
 use crate::token::PgPurpose;
 use nacre_types::{Epoch, Instant, OsdId, mutant};
@@ -26,7 +25,7 @@ impl Pg {
             leases: told(ctx.now, self.lease.running(ctx.now)),
             past_known: self.past_known,
             store_since: ctx.store_since.0,
-            used_permille: used_permille(ctx.store.usage()),
+            used_permille: ctx.shared.fullness.own(ctx.store.usage()),
         }
     }
 

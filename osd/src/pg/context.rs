@@ -1,7 +1,7 @@
 //! What a PG sees of the world during one step, and how it acts on it: time, the map, the store,
 //! the outbox.
 
-use super::shared::{OsdShared, used_permille};
+use super::shared::OsdShared;
 use crate::stages::StageLog;
 use crate::token::{PgPurpose, Purpose, Tokens};
 use crate::{OsdConfig, OsdEffect};
@@ -148,7 +148,7 @@ impl PgContext<'_> {
         let nearly_all = u32::midpoint(ratios.full_permille, 1000);
         let limit = if grows { ratios.backfillfull_permille } else { nearly_all };
         let usage = self.store.usage();
-        usage.total_bytes > 0 && used_permille(usage) >= limit
+        usage.total_bytes > 0 && self.shared.fullness.own(usage) >= limit
     }
 
     /// Whether so many bytes more would take what is left for writes that are under way. What was
@@ -156,14 +156,18 @@ impl PgContext<'_> {
     pub(crate) fn lacks_room(&self, bytes: u64) -> bool {
         let usage = self.store.usage();
         let taken = usage.used_bytes.saturating_add(usage.freed_bytes);
-        usage.total_bytes > 0 && taken.saturating_add(bytes) > usage.total_bytes
+        let nearly_all = u32::midpoint(self.map.ratios().full_permille, 1000);
+        self.shared.fullness.index_permille >= nearly_all
+            || (usage.total_bytes > 0 && taken.saturating_add(bytes) > usage.total_bytes)
     }
 
     /// Whether an OSD (`None`: this one) is so full that it should not lead a PG of which it misses
     /// something.
     pub(crate) fn is_too_full_to_lead(&self, osd: Option<OsdId>) -> bool {
-        let used = osd
-            .map_or_else(|| used_permille(self.store.usage()), |osd| self.shared.fullness.of(osd));
+        let used = osd.map_or_else(
+            || self.shared.fullness.own(self.store.usage()),
+            |osd| self.shared.fullness.of(osd),
+        );
         used >= self.map.ratios().backfillfull_permille
     }
 }

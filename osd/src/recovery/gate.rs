@@ -55,11 +55,15 @@ impl Pg {
             return self.scrub_advance(ctx);
         };
         let flags = ctx.map.flags();
-        let held = match work {
-            Work::Recovery => flags.contains(Flag::NoRecover),
-            Work::Backfill => flags.contains(Flag::NoBackfill),
+        let size = ctx.map.pool(self.id.pool).map_or(0, |pool| pool.size as usize);
+        let holding: &[Flag] = match work {
+            Work::Recovery => &[Flag::NoRecover],
+            Work::Backfill if self.members.acting.len() < size => &[Flag::NoBackfill],
+            Work::Backfill => &[Flag::NoBackfill, Flag::NoRebalance],
         };
-        self.recovery.gate.hold(held);
+        let flag = holding.iter().copied().find(|&flag| flags.contains(flag));
+        self.recovery.gate.hold(flag);
+        let held = flag.is_some();
         if held {
             self.stop_draining(ctx);
             self.backfill_stop_draining(ctx);
@@ -146,7 +150,13 @@ impl Pg {
             return false;
         }
         let priority = if backfill { 1 } else { 2 };
-        gate.set_own(ctx.shared.request_local(self.id, priority));
+        // From -10 to 10. It orders pools, and never puts backfill before recovery.
+        let of_pool =
+            ctx.map.pool(self.id.pool).and_then(|pool| pool.options.get("recovery_priority"));
+        let of_pool = of_pool.and_then(|text| text.parse().ok()).unwrap_or(0_i32).clamp(-10, 10);
+        gate.set_own(
+            ctx.shared.request_local(self.id, u32::saturating_add_signed(priority * 32, of_pool)),
+        );
         if !gate.has_own() {
             return false;
         }
@@ -164,8 +174,7 @@ impl Pg {
         let gate = &self.recovery.gate;
         let needs = match gate.work() {
             _ if gate.too_full() => Needs::Space(gate.all_too_full()),
-            Some(Work::Recovery) if gate.is_held() => Needs::Flag(Flag::NoRecover.as_str().into()),
-            Some(Work::Backfill) if gate.is_held() => Needs::Flag(Flag::NoBackfill.as_str().into()),
+            Some(_) if let Some(flag) = gate.held_by() => Needs::Flag(flag.as_str().into()),
             Some(_) if !gate.has_own() => Needs::RecoverySlot(self.me),
             Some(work) => {
                 let filled = self.filled(work);

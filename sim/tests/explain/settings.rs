@@ -227,3 +227,17 @@ fn there_are_fewer_hosts_than_copies() {
     lab.run(8);
     lab.expect(Question::Pg(PG), Cause::TooFewOsds, POOL, "osd tree");
 }
+
+#[test]
+fn norebalance_holds_data_that_only_moves_and_not_a_missing_replica() {
+    let mut lab = backfill(|lab| set_flag(lab, "norebalance"));
+    lab.run(60);
+    lab.expect(Question::Pg(PG), Cause::Nothing, "active+clean", "");
+
+    let mut lab = Lab::with(Plan { osds: 4, log_entries: 12, ..Plan::default() });
+    (0..4).for_each(|_| lab.write(40, 80_000));
+    set_flag(&mut lab, "norebalance");
+    lab.command(osd::Out { ids: vec![lab.id(2).into()] });
+    lab.run(10);
+    lab.expect(Question::Pg(PG), Cause::Flag, "norebalance", "osd unset norebalance");
+}

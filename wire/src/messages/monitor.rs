@@ -234,7 +234,7 @@ pub struct OsdStats {
     pub host: Option<HostState>,
 }
 
-/// What a daemon sees on its own machine. It only informs health.
+/// What a daemon sees on its own machine.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct HostState {
     /// The daemon's directory, and the size and free space of the file system that contains it.
@@ -244,9 +244,46 @@ pub struct HostState {
     pub dir_total_bytes: u64,
     #[prost(uint64, tag = "3")]
     pub dir_free_bytes: u64,
-    /// Wall time at which the daemon's certificate or the CA's expires, whichever is first.
+    /// Wall time at which the daemon's certificate expires.
     #[prost(uint64, tag = "4")]
     pub certificate_end_ms: u64,
+    /// Of a monitor: the same for its clients and metadata servers whose certificates expire soon.
+    #[prost(btree_map = "string, uint64", tag = "5")]
+    pub expiring_peers: BTreeMap<String, u64>,
+    /// Of a monitor: daemons that do not accept its new connections, with the address it tries.
+    #[prost(btree_map = "string, string", tag = "6")]
+    pub unreachable: BTreeMap<String, String>,
+}
+
+impl HostState {
+    /// How full the directory's file system is for an OSD's index, in thousandths.
+    ///
+    /// It is 950, the default full ratio, when only the reserve for checkpoints and compaction is
+    /// left: 1.25 GiB, or half of a small file system. Only the last 20 GiB of a large one count,
+    /// because it may be a system disk with other contents.
+    pub fn index_permille(&self) -> u32 {
+        let total = self.dir_total_bytes.min(20 << 30);
+        let (reserve, free) = ((total / 2).min(1280 << 20), self.dir_free_bytes.min(total));
+        let permille = match free.checked_sub(reserve) {
+            _ if reserve == 0 => 0,
+            Some(usable) => 950 - (usable * 950).div_ceil(total - reserve),
+            None => 1000 - free * 50 / reserve,
+        };
+        permille as u32
+    }
+}
+
+impl OsdStats {
+    /// How full the data device is, in thousandths; 0 if its size is unknown.
+    pub fn data_permille(&self) -> u32 {
+        let permille = (u128::from(self.used_bytes) * 1000).checked_div(self.total_bytes.into());
+        permille.map_or(0, |permille| permille.min(1000) as u32)
+    }
+
+    /// The same for the device or the index, whichever is fuller.
+    pub fn used_permille(&self) -> u32 {
+        self.data_permille().max(self.host.as_ref().map_or(0, HostState::index_permille))
+    }
 }
 
 /// One PG as its primary sees it.

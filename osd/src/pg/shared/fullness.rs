@@ -18,9 +18,16 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub struct Fullness {
     permille: BTreeMap<OsdId, u32>,
+    /// How full the file system of this OSD's index is.
+    pub(crate) index_permille: u32,
 }
 
 impl Fullness {
+    /// How full this OSD is, in thousandths: its device or its index, whichever is fuller.
+    pub(crate) fn own(&self, usage: Usage) -> u32 {
+        used_permille(usage).max(self.index_permille)
+    }
+
     /// Notes how full an OSD says it is, in thousandths.
     pub fn heard(&mut self, osd: OsdId, used_permille: u32) {
         if used_permille > 0 {

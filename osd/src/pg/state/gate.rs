@@ -1,6 +1,7 @@
 //! What a primary has of the slots that recovery and backfill need, its own OSD's and those of the
 //! OSDs it fills.
 
+use nacre_maps::Flag;
 use nacre_types::{Instant, OsdId, mutant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -29,7 +30,7 @@ pub struct Gate {
     renewed: Instant,
     /// Until when they are left alone.
     too_full: BTreeMap<OsdId, Instant>,
-    held_by_flag: bool,
+    held_by_flag: Option<Flag>,
     /// Since when there is this work.
     since: Instant,
 }
@@ -37,7 +38,7 @@ pub struct Gate {
 impl Gate {
     /// Whether this OSD's own slot is there and no flag forbids the work. Others' slots may lack.
     pub fn is_open(&self) -> bool {
-        self.local && !self.held_by_flag
+        self.local && self.held_by_flag.is_none()
     }
 
     /// What the slots are wanted for; `None` while there is nothing to do.
@@ -63,12 +64,12 @@ impl Gate {
     }
 
     /// Whether one of the cluster's flags forbids the work.
-    pub fn is_held(&self) -> bool {
+    pub fn held_by(&self) -> Option<Flag> {
         self.held_by_flag
     }
 
     /// Notes whether one of the cluster's flags forbids the work.
-    pub fn hold(&mut self, held: bool) {
+    pub fn hold(&mut self, held: Option<Flag>) {
         self.held_by_flag = held;
     }
 
