@@ -95,3 +95,10 @@ pub struct Caps {
 pub struct Rm {
     pub entity: Word<EntityName>,
 }
+
+/// Signs a new certificate for the sender itself. Every entity may ask.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Renew {
+    /// A signing request, in PEM.
+    pub csr: String,
+}

@@ -138,3 +138,25 @@ impl Answer for Added {}
 pub struct Rm {
     pub name: String,
 }
+
+/// Asks for an encrypted copy of the monitors' state, from which they can be rebuilt. For OSDs.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct RecoveryCopy {
+    /// The tag of the copy that the sender has.
+    #[serde(default)]
+    pub have: String,
+}
+
+/// The copy itself is the reply's bulk output, unless the sender has it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct CopyTag {
+    pub tag: String,
+    /// When to ask again.
+    pub next_ms: u64,
+}
+
+impl Answer for CopyTag {
+    fn text(&self) -> String {
+        self.tag.clone()
+    }
+}

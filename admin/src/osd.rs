@@ -251,6 +251,9 @@ pub struct OsdSpace {
     pub objects: u64,
     pub commit_latency_us: u64,
     pub status: String,
+    /// How full the file system of its index is, in percent of what the index may use.
+    #[serde(default)]
+    pub index_utilization: f64,
 }
 
 /// The space of all OSDs together, in KiB; the average utilization is in percent.
@@ -264,8 +267,9 @@ pub struct Space {
 
 impl Answer for Fullness {
     fn text(&self) -> String {
-        let mut table =
-            Table::new(&["OSD", "CLASS", "SIZE", "USED", "FREE", "USE%", "PGS", "STATUS"]);
+        let mut table = Table::new(&[
+            "OSD", "CLASS", "SIZE", "USED", "FREE", "USE%", "INDEX%", "PGS", "STATUS",
+        ]);
         for osd in &self.nodes {
             table.row([
                 osd.name.clone(),
@@ -274,6 +278,7 @@ impl Answer for Fullness {
                 human_bytes(osd.kb_used * 1024),
                 human_bytes(osd.kb_avail * 1024),
                 format!("{:.1}", osd.utilization),
+                format!("{:.1}", osd.index_utilization),
                 osd.pgs.to_string(),
                 osd.status.clone(),
             ]);

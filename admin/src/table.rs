@@ -105,6 +105,7 @@ commands! {
         "quorum_status"                    READ  MUM QuorumStatus(mon::QuorumStatus) -> mon::Quorum;
         "mon stat"                         READ  MUM MonStat(mon::Stat) -> mon::Counts;
         "mon dump"                         READ  MUM MonDump(mon::Dump) -> mon::Mons;
+        "mon recovery-copy"                ALL   MUM RecoveryCopy(mon::RecoveryCopy) -> mon::CopyTag;
         "osd tree"                         READ  MUM OsdTree(osd::Tree) -> osd::Hierarchy;
         "osd df"                           READ  MUM OsdDf(osd::Df) -> osd::Fullness;
         "osd stat"                         READ  MUM OsdStat(osd::Stat) -> osd::Counts;
@@ -187,6 +188,7 @@ commands! {
         "auth get-or-create"               ALL   LOG AuthGetOrCreate(auth::GetOrCreate) -> auth::Issued;
         "auth caps"                        ALL   LOG AuthCaps(auth::Caps) -> ();
         "auth rm"                          ALL   LOG AuthRm(auth::Rm) -> ();
+        "auth renew"                       ALL   LOG AuthRenew(auth::Renew) -> auth::Issued;
         "host add"                         ALL   LOG HostAdd(host::Add) -> host::Added;
         "host withdraw"                    ALL   LOG HostWithdraw(host::Withdraw) -> ();
         "host join"                        ALL   LOG HostJoin(host::Join) -> host::Admitted;

@@ -123,10 +123,8 @@ impl OsdView {
     /// How full its store is, in thousandths; zero if the size is not told.
     pub fn used_permille(&self) -> u64 {
         let number = |name: &str| u128::from(self.0["store"][name].as_u64().unwrap_or(0));
-        match number("total_bytes") {
-            0 => 0,
-            total => (number("used_bytes") * 1000 / total) as u64,
-        }
+        let data = (number("used_bytes") * 1000).checked_div(number("total_bytes"));
+        data.unwrap_or(0).max(number("index_permille")) as u64
     }
 
     /// For how long it has not heard that peer, and whether nothing listens there; `None` if it

@@ -172,11 +172,8 @@ impl<'a> Walk<'a> {
     }
 
     fn start_step(&mut self, osd: OsdId) {
-        let text = format!(
-            "start {osd} on {} (its service; by hand as below, with its directory)",
-            self.host(osd)
-        );
-        self.start(text, osd.to_string(), "nacre daemon osd --dir /var/lib/nacre/osd".into());
+        let text = format!("start {osd} on {}", self.host(osd));
+        self.start(text, osd.to_string(), format!("nacre host start {osd}"));
     }
 
     fn wait_step(&mut self, for_what: &str, pg: Option<PgId>) {

@@ -153,6 +153,11 @@ impl Pool {
         snap
     }
 
+    /// Each named namespace that has snapshots, with their number.
+    pub fn snap_counts(&self) -> impl Iterator<Item = (&str, usize)> {
+        self.snap_owners.iter().map(|(namespace, snaps)| (namespace.as_str(), snaps.ids.len()))
+    }
+
     /// Whether a namespace may have one more snapshot.
     pub fn has_snap_room(&self, namespace: &str) -> bool {
         let listed: usize = self.snap_owners.values().map(|snaps| snaps.ids.len()).sum();

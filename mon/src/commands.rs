@@ -12,7 +12,7 @@ mod margin;
 mod mon;
 pub(crate) mod osd;
 mod pg;
-mod pool;
+pub(crate) mod pool;
 mod reply;
 mod status;
 pub(crate) mod upgrade;
@@ -110,6 +110,10 @@ pub(crate) fn look(
         Question::QuorumStatus(asked) => told(asked, &mon::quorum_status(state, view)),
         Question::MonStat(asked) => told(asked, &mon::stat(state, view)),
         Question::MonDump(asked) => told(asked, &mon::dump(state, view)),
+        Question::RecoveryCopy(asked) => {
+            let (tag, output) = crate::recovery::offer(state, context.wall_ms, asked);
+            Ok(Reply { output, ..told(asked, &tag)? })
+        }
         Question::OsdTree(asked) => told(asked, &osd::tree(map)),
         Question::OsdDf(asked) => told(asked, &osd::df(state, context)),
         Question::OsdStat(asked) => told(asked, &osd::stat(map)),
@@ -130,7 +134,7 @@ pub(crate) fn look(
         Question::Locate(asked) => told(asked, &pg::locate(map, asked)?),
         Question::CrushGet(asked) => {
             let reply = told(asked, &MapEpoch { epoch: map.epoch().0 })?;
-            Ok(Reply { output: map.crush().to_text(), ..reply })
+            Ok(Reply { output: map.crush().to_text().into(), ..reply })
         }
         Question::CrushRuleLs(asked) => told(asked, &crush::rule_ls(map.crush())),
         Question::CrushRuleDump(asked) => told(asked, &crush::rule_dump(map.crush(), asked)?),
@@ -213,6 +217,7 @@ pub(crate) fn change(
         Change::ConfigSet(order) => did(order, config::set(draft, order)),
         Change::ConfigRm(order) => did(order, config::rm(draft, order)),
         Change::AuthGetOrCreate(order) => did(order, auth::get_or_create(draft, context, order)),
+        Change::AuthRenew(order) => did(order, auth::renew(draft, context)),
         Change::AuthCaps(order) => did(order, auth::caps(draft, context, order)),
         Change::AuthRm(order) => did(order, auth::rm(draft, context, order)),
         Change::HostAdd(order) => did(order, host::add(draft, order)),
@@ -229,7 +234,8 @@ pub(crate) fn permit_question(
     question: &Question,
 ) -> Result<(), Failure> {
     let rules = question.rules();
-    if has_right(service, entity, rules)? { Ok(()) } else { Err(refused(entity, rules)) }
+    let is_own = matches!((question, entity), (Question::RecoveryCopy(_), EntityName::Osd(_)));
+    if has_right(service, entity, rules)? || is_own { Ok(()) } else { Err(refused(entity, rules)) }
 }
 
 /// Whether an entity may order a change.
@@ -252,6 +258,7 @@ pub(crate) fn permit_change(
         Change::SnapCreate(order) => Ok(may_write(&order.pool, &order.namespace)),
         Change::SnapRm(order) => Ok(may_write(&order.pool, &order.namespace)),
         Change::FenceAdd(order) => fence::permits(service, entity, order),
+        Change::AuthRenew(_) => Ok(true),
         _ => Ok(false),
     };
     if allowed || host::permits(service, entity, order) || as_client()? {

@@ -227,12 +227,8 @@ fn flags(state: &Service) -> Vec<SetFlag> {
 }
 
 fn fullest(memory: &Memory) -> Option<Fullest> {
-    let permille = |used: u64, total: u64| match total {
-        0 => 0,
-        total => (u128::from(used) * 1000 / u128::from(total)) as u64,
-    };
     let all = memory.osds.iter();
-    let worst = all.map(|(id, r)| (permille(r.stats.used_bytes, r.stats.total_bytes), id.0)).max();
+    let worst = all.map(|(id, r)| (u64::from(r.stats.used_permille()), id.0)).max();
     worst.map(|(used_permille, osd)| Fullest { osd, used_permille })
 }
 

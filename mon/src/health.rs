@@ -6,6 +6,7 @@ mod fences;
 mod files;
 mod hosts;
 mod levels;
+mod limits;
 mod risks;
 
 use crate::commands::Context;
@@ -68,7 +69,10 @@ pub(crate) fn checks(state: &Service, context: &Context<'_>) -> Vec<Check> {
     fences::blocklist(state, &mut found);
     levels::refused_daemons(state, context, &mut found);
     hosts::reported(state, context, &mut found);
+    hosts::unreachable(state, context, &mut found);
     hosts::bad_disks(state, context, &mut found);
+    limits::tables(state, &mut found);
+    limits::osdmaps(state, &mut found);
     risks::two_monitors(state, context, &mut found);
     risks::unplaced_osds(state, &mut found);
     risks::shared_hosts(state, &mut found);
@@ -170,12 +174,12 @@ fn fullness(state: &Service, context: &Context<'_>, found: &mut Found) {
     let ratios = map.ratios();
     let (mut near, mut backfill, mut full) = (Vec::new(), Vec::new(), Vec::new());
     for (id, report) in &context.memory.osds {
-        let (used, total) = (report.stats.used_bytes, report.stats.total_bytes);
-        if total == 0 || !map.is_in(*id) {
+        if report.stats.total_bytes == 0 || !map.is_in(*id) {
             continue;
         }
-        let permille = (u128::from(used) * 1000 / u128::from(total)) as u32;
-        let item = format!("{id} is at {}.{} %", permille / 10, permille % 10);
+        let permille = report.stats.used_permille();
+        let part = if permille > report.stats.data_permille() { "'s index" } else { "" };
+        let item = format!("{id}{part} is at {}.{} %", permille / 10, permille % 10);
         if permille >= ratios.full_permille {
             full.push(item);
         } else if permille >= ratios.backfillfull_permille {

@@ -184,6 +184,12 @@ impl Mon {
         &self.service.auth
     }
 
+    /// The CA's certificate and key, in PEM; `None` until this monitor has the cluster's state.
+    pub fn authority(&self) -> Option<(&str, &str)> {
+        let Service { ca_cert_pem, ca_key_pem, .. } = &self.service;
+        (!ca_key_pem.is_empty()).then_some((ca_cert_pem, ca_key_pem))
+    }
+
     /// Sets what the monitor reports of its machine.
     pub fn set_host_state(&mut self, host: HostState) {
         self.host = Some(host);

@@ -10,7 +10,7 @@ mod parse;
 pub(crate) use batch::{
     Answer, AuthChange, AuthChangeEntry, Batch, ConfigChange, JoinToken, TokenChange,
 };
-pub(crate) use history::History;
+pub(crate) use history::{History, longest_down};
 pub(crate) use parse::Unreadable;
 
 use bytes::Bytes;
@@ -88,6 +88,15 @@ impl Service {
         }
     }
 
+    /// The maps, the settings and the CA, without history, log, answers and tokens.
+    pub fn essentials(&self) -> Service {
+        let (key, cert) = (self.ca_key_pem.clone(), self.ca_cert_pem.clone());
+        let maps =
+            Service::new(self.osdmap.clone(), self.monmap.clone(), self.auth.clone(), key, cert);
+        let (config, fsmap) = (self.config.clone(), self.fsmap.clone());
+        Service { version: self.version, hash: self.hash, at_ms: self.at_ms, config, fsmap, ..maps }
+    }
+
     /// The id of the cluster.
     pub fn fsid(&self) -> &str {
         self.osdmap.fsid()
@@ -114,7 +123,7 @@ impl Service {
         self.hash = fnv1a64(&[&self.hash.to_le_bytes()[..], bytes].concat());
         self.at_ms = self.at_ms.max(batch.at_ms);
         if let Some((next, bytes)) = step {
-            self.history.push(bytes);
+            self.history.push(bytes, &next);
             self.osdmap = next;
         }
         if let Some(monmap) = monmap {

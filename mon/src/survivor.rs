@@ -13,6 +13,7 @@ use crate::error::OpenError;
 use crate::event::Write;
 use crate::quorum::{self, Checkpoint};
 use crate::records::{self, Identity};
+use crate::recovery::StateCopy;
 use crate::service::{History, Service};
 use nacre_admin::osd::Rm;
 use nacre_maps::{Incremental, MapError, OsdMap};
@@ -23,7 +24,7 @@ use raft::eraftpb::{ConfState, HardState};
 use raft::{GetEntriesContext, Storage as _};
 
 /// More changes than the survivor can have missed.
-const SKIP: u64 = 1 << 24;
+pub(crate) const SKIP: u64 = 1 << 24;
 
 /// A stopped monitor's state.
 pub struct Survivor {
@@ -66,6 +67,17 @@ impl Survivor {
         }
         let certain = certain.unwrap_or_else(|| (service.osdmap.clone(), service.history.clone()));
         Ok(Survivor { identity, service, certain, keys, last_index, term: storage.hard.term })
+    }
+
+    /// The monitor `name` of the copy's monmap, as it was when the copy was made.
+    pub fn from_copy(copy: StateCopy, name: &str) -> Result<Survivor, OpenError> {
+        let service = copy.0;
+        let Some(own) = service.monmap.mons.get(name) else {
+            return Err(OpenError::Config(format!("the cluster had no mon.{name}")));
+        };
+        let identity = Identity::new(service.fsid(), name, own.raft_id, service.monmap.encode());
+        let certain = (service.osdmap.clone(), service.history.clone());
+        Ok(Survivor { identity, service, certain, keys: Vec::new(), last_index: 0, term: 0 })
     }
 
     /// The newest osdmap that is certain.
@@ -114,7 +126,7 @@ impl Survivor {
             let step = Incremental::decode(bytes)?;
             if step.epoch == map.epoch().next() {
                 *map = map.apply(&step)?;
-                history.push(bytes.clone());
+                history.push(bytes.clone(), map);
             }
         }
         Ok(())
@@ -129,7 +141,9 @@ impl Survivor {
         }
         let service = &mut self.service;
         service.monmap.mons.retain(|name, _| !others.contains(name));
-        service.monmap.last_raft_id += SKIP;
+        if !others.is_empty() {
+            service.monmap.last_raft_id += SKIP;
+        }
         service.version += SKIP;
         // They may have been used in the changes that are lost.
         service.tokens.clear();

@@ -2,6 +2,7 @@
 
 mod answers;
 mod chaos;
+mod codes;
 mod crush;
 mod doors;
 mod fences;
@@ -12,6 +13,7 @@ mod levels;
 mod members;
 mod osds;
 mod quorum;
+mod recovery;
 mod risks;
 mod servers;
 mod words;

@@ -7,6 +7,8 @@ use nacre_types::OsdId;
 
 /// Without a leader for that long there is no quorum; elections are shorter.
 const LEADERLESS_MS: u64 = 2_000;
+const RENUMBER: &str =
+    "if machines have new addresses, run `nacre host renumber OLD=NEW` on every machine";
 
 impl Walk<'_> {
     pub(super) fn monitors_asked(&mut self) {
@@ -62,13 +64,18 @@ impl Walk<'_> {
                         mon.address(name)
                     ),
                     format!("mon.{name}"),
-                    format!("nacre daemon mon --dir /var/lib/nacre/mon.{name}"),
+                    format!("nacre host start mon.{name}"),
                 );
             }
             if silent.is_empty() {
                 self.wait_step("elections take a second or two", None);
             } else {
-                let text = "only if they are lost permanently: see `nacre mon force-quorum --help`";
+                self.step(RENUMBER, None);
+                let text = format!(
+                    "only if they are lost permanently: on the host of mon.{here}, run `nacre host \
+                     stop mon.{here}`, `nacre mon force-quorum --dir /var/lib/nacre/mon.{here}` and \
+                     `nacre host start`"
+                );
                 self.step(text, None);
             }
             return true;
@@ -115,7 +122,13 @@ impl Walk<'_> {
         self.leaf(Cause::NoMonitor, "the monitors", format!("no monitor answers{since}{why}"));
         self.step(
             "start the monitors; if they run, look at the network and the UDP port between here and them",
-            Some("nacre daemon mon --dir /var/lib/nacre/mon.NAME".into()),
+            Some("nacre host start".into()),
+        );
+        self.step(RENUMBER, None);
+        self.step(
+            "only if all monitors are lost permanently: on one of their hosts, run `nacre recover \
+             --from-osds`",
+            None,
         );
     }
 

@@ -10,7 +10,7 @@ use nacre_wire::ErrorCode;
 use std::collections::BTreeMap;
 
 const SERVICES: [&str; 3] = ["mon", "osd", "mds"];
-const ENTITIES_MAX: usize = 20_000;
+pub(crate) const ENTITIES_MAX: usize = 20_000;
 const CAP_BYTES_MAX: usize = 4_096;
 
 fn show(entity: &EntityName, entry: &AuthEntry) -> Entity {
@@ -101,14 +101,22 @@ pub(super) fn get_or_create(
             entry
         }
     };
-    let issued = Issued {
-        entity: show(entity, &entry),
+    Ok(issued(draft, context, show(entity, &entry)))
+}
+
+pub(super) fn renew(draft: &Draft<'_>, context: &Context<'_>) -> Result<Done<Issued>, Failure> {
+    let entry = draft.auth(context.entity).ok_or_else(|| no_entity(context.entity))?;
+    Ok(issued(draft, context, show(context.entity, entry)))
+}
+
+fn issued(draft: &Draft<'_>, context: &Context<'_>, entity: Entity) -> Done<Issued> {
+    Done::new("").with(Issued {
+        entity,
         fsid: draft.state.fsid().into(),
         ca: draft.state.ca_cert_pem.clone(),
         cert: context.cert_pem.map(String::from),
         mons: mons(draft.monmap()),
-    };
-    Ok(Done::new("").with(issued))
+    })
 }
 
 pub(super) fn caps(

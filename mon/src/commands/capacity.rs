@@ -14,6 +14,9 @@ pub(super) fn free_bytes(map: &OsdMap, memory: &Memory, pool: PoolId, pg_num: u3
     }
     let limit = |(osd, pgs): (OsdId, u128)| {
         let stats = &memory.osds.get(&osd)?.stats;
+        if stats.used_permille() >= map.ratios().full_permille {
+            return Some(0);
+        }
         let usable = u128::from(stats.total_bytes) * u128::from(map.ratios().full_permille) / 1000;
         Some(usable.saturating_sub(stats.used_bytes.into()) * u128::from(pg_num) / pgs)
     };

@@ -353,6 +353,9 @@ pub(super) fn df(state: &Service, context: &Context<'_>) -> Fullness {
             objects: stats.map_or(0, |stats| stats.objects),
             commit_latency_us: stats.map_or(0, |stats| stats.commit_latency_us),
             status: status_word(info).into(),
+            index_utilization: stats
+                .and_then(|stats| stats.host.as_ref())
+                .map_or(0.0, |host| f64::from(host.index_permille()) / 10.0),
         }
     };
     Fullness {

@@ -18,7 +18,7 @@ use nacre_wire::ErrorCode;
 const NAME_BYTES_MAX: usize = 128;
 const SIZE_MAX: u32 = 10;
 /// Pools of a cluster.
-const POOLS_MAX: usize = 1_000;
+pub(crate) const POOLS_MAX: usize = 1_000;
 /// PG copies per OSD that the default aims at.
 const PGS_PER_OSD: u64 = 100;
 const PG_NUM_DEFAULT_MIN: u64 = 32;
@@ -334,6 +334,11 @@ pub(super) fn set(
                     )));
                 }
             };
+            if other == "bulk" && value == "true" {
+                let text = "'bulk' is a hint for an autoscaler, and there is none: choose the \
+                            number of PGs with `nacre pool create --pg-num`";
+                return Err(Failure::new(ErrorCode::NotSupported, text));
+            }
             new.options.insert(other.into(), value);
         }
     }
@@ -363,6 +368,8 @@ pub(super) fn rename(draft: &mut Draft<'_>, order: &Rename) -> Result<Done, Fail
     let Rename { pool: name, to } = order;
     check_name(to)?;
     let id = find(draft, name)?;
+    // Its metadata server checks clients' capabilities against the name.
+    has_no_file_system(draft, id)?;
     if name != to && draft.pool_by_name(to).is_some() {
         return Err(Failure::new(
             ErrorCode::AlreadyExists,

@@ -51,7 +51,7 @@ impl Done {
 pub(crate) struct Reply {
     pub message: String,
     pub json: Option<Value>,
-    pub output: String,
+    pub output: Vec<u8>,
 }
 
 impl Reply {

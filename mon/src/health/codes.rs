@@ -40,14 +40,18 @@ codes! {
         "find out why clients keep failing (`nacre osd blocklist ls`); fences expire after 24 \
          hours, and `nacre osd blocklist rm` removes those of clients that are certainly dead";
     CERT_EXPIRES Warning "operations/maintenance.md#renew-certificates"
-        "The certificate of a monitor or OSD, or the CA's, expires within 90 days"
-        "Nothing can then connect to that daemon. Clients' files of the same age expire too"
-        "issue a new credential for each daemon with `nacre auth get ENTITY -o \
-         DIR/keyring.nacre`, and restart it";
+        "The certificate of a daemon or a connected client expires within 90 days. It has not \
+         renewed itself, usually because its file is read-only"
+        "That daemon or client can then no longer connect"
+        "replace its credential file with one from `nacre auth get ENTITY -o FILE`, and restart it";
     DAEMON_BELOW_LEVEL Warning "operations/upgrade.md"
         "A daemon tries to join with a release that is too old for the cluster"
         "It stays down"
         "install the release that the other daemons run, and restart the daemon";
+    DAEMON_UNREACHABLE Warning "operations/install.md#before-you-start"
+        "A daemon runs, but a monitor cannot open a new connection to it"
+        "New clients cannot use it"
+        "open the UDP port that `nacre health detail` names in the firewall of that host";
     FS_DATA_LOST Warning "operations/filesystem-clients.md#lost-data"
         "A mount lost buffered data within the last three days"
         "The named files are incomplete"
@@ -62,10 +66,15 @@ codes! {
         "Mounts wait"
         "fix the cause that `nacre health detail` names; the server keeps retrying, and mounts \
          wait";
+    LIMIT_NEAR_FULL Warning "reference/limits.md"
+        "The number of entities, pools or snapshots is at 80 % of a limit"
+        "At the limit, no more can be created"
+        "remove some of what `nacre health detail` names";
     MDS_ALL_DOWN Error "operations/install-manual.md#3-metadata-servers"
         "A file system has no metadata server"
         "Mounts wait"
-        "start a metadata server, or create one with `nacre mds create NAME`";
+        "start a metadata server with `nacre host start` on its host, or create one first with \
+         `nacre mds create NAME --dir /var/lib/nacre/mds.NAME --address IP:6900`";
     MDS_CLIENT_LATE_RELEASE Warning "operations/filesystem-clients.md#evict-a-client"
         "A client is not releasing its inode capabilities"
         "Other clients wait for those files"
@@ -79,7 +88,8 @@ codes! {
     MDS_INSUFFICIENT_STANDBY Warning ""
         "There are fewer standby metadata servers than `mon_mds_standby_wanted`"
         "If the active one fails, mounts wait until it is back"
-        "start another metadata server, or create one with `nacre mds create NAME`; to run \
+        "start another metadata server with `nacre host start` on its host, or create one first \
+         with `nacre mds create NAME --dir /var/lib/nacre/mds.NAME --address IP:6900`; to run \
          without a standby: `nacre config set mon mon_mds_standby_wanted 0`";
     MON_DISK_LOW Warning ""
         "The file system of a monitor's store has less than 20 % and less than 5 GiB free"
@@ -88,12 +98,13 @@ codes! {
     MON_DOWN Warning "operations/maintenance.md#replace-a-monitor"
         "A monitor is not responding, or has lost its log"
         "Without a majority of monitors, no failover happens and no new client connects"
-        "start the monitor or check its network; if its machine or its store is gone, `nacre \
-         mon rm NAME` and add another";
+        "check its network, or start it with `nacre host start` on its host; if its machine or \
+         its store is gone, run `nacre mon rm NAME`, then add another with `nacre host add` and \
+         `nacre join TOKEN`";
     MON_TOO_FEW Warning "operations/maintenance.md#replace-a-monitor"
-        "The cluster has several monitors, but fewer than three of them vote"
+        "The cluster has or has lost several monitors, and fewer than three vote"
         "It does not survive the failure of a voting monitor"
-        "add a third with `nacre host add` and `nacre join`; the machine needs no disk";
+        "add monitors with `nacre host add` and `nacre join TOKEN`; the machine needs no disk";
     OBJECT_MISPLACED Warning ""
         "Data is moving to other OSDs"
         "Client I/O can be slower"
@@ -106,30 +117,39 @@ codes! {
         "A flag such as `noout` is set"
         "The cluster does not do what the flag turns off"
         "run `nacre osd unset FLAG` after the maintenance";
+    OSDMAP_HISTORY_NEAR_FULL Warning "operations/maintenance.md#replace-a-disk"
+        "An OSD has been down for 8,000 osdmap epochs, or for 51 MiB of them"
+        "Beyond the limit, PGs that only such OSDs have wait for every OSD that is down"
+        "start the OSD with `nacre host start` on its host, or remove it with `nacre osd rm osd.N`";
     OSD_BACKFILLFULL Warning ""
-        "An OSD is 90 % full"
+        "An OSD's device or index is 90 % full"
         "It accepts no backfill"
         "delete data, add OSDs, or move PGs away with `nacre osd reweight`; deletes work even \
          when full";
     OSD_DOWN Warning "operations/maintenance.md#replace-a-disk"
         "An OSD is down but still `in`"
         "Its PGs have one replica fewer"
-        "run `nacre explain osd N`; start the OSD, or replace its disk if that has failed";
+        "run `nacre explain osd N`. If its disk has failed or was pulled, run `nacre device \
+         eject osd.N` on its host, and for a failed one `nacre osd rm osd.N`. Add a new \
+         disk, or one that was moved, with `nacre host add` and `nacre join TOKEN --disk DEVICE`";
     OSD_FULL Error ""
-        "An OSD is 95 % full"
+        "An OSD's device or index is 95 % full"
         "Writes that need space are refused in the whole cluster"
         "delete data, add OSDs, or move PGs away with `nacre osd reweight`; deletes work even \
          when full";
     OSD_HOST_DOWN Warning "operations/maintenance.md#remove-a-host"
         "All OSDs of a host are down"
         "Their PGs have one replica fewer"
-        "check the machine and its network";
+        "check the machine and its network, and run `nacre host start` there. If it was \
+         reinstalled, run `nacre host add` and `nacre join TOKEN --disk DEVICE`. If it has a new \
+         address, run `nacre host renumber OLD=NEW` there. If it is gone, run `nacre host rm HOST`";
     OSD_INDEX_DISK_LOW Warning "reference/hardware.md#system-disk"
-        "The file system of an OSD's index has less than 20 % and less than 5 GiB free"
-        "The OSD exits when it is full"
-        "free space on the file system that `nacre health detail` names";
+        "The file system of an OSD's index is 80 % of the way to full"
+        "When it is full, writes are refused in the whole cluster"
+        "delete small objects or files, or add OSDs; if the index is on the system disk, free \
+         space there";
     OSD_NEARFULL Warning ""
-        "An OSD is 85 % full"
+        "An OSD's device or index is 85 % full"
         "At 95 %, writes are refused"
         "delete data, add OSDs, or move PGs away with `nacre osd reweight`; deletes work even \
          when full";
@@ -144,7 +164,9 @@ codes! {
     OSD_TOO_MANY_REPAIRS Warning "operations/maintenance.md#replace-a-disk"
         "Reads of an OSD's disk have failed their checksums `mon_osd_warn_num_repaired` times"
         "The disk is probably failing"
-        "replace the disk; to keep it, reset its count with `nacre osd clear-errors osd.N`";
+        "replace the disk: `nacre osd out osd.N`, wait for `nacre osd safe-to-destroy osd.N`, \
+         `nacre device eject osd.N` on its host, `nacre osd rm osd.N`, then `nacre host add` and \
+         `nacre join TOKEN --disk DEVICE`. To keep it, run `nacre osd clear-errors osd.N`";
     OSD_UNPLACED Warning ""
         "An OSD is up and `in`, but in no bucket of the CRUSH map"
         "It stores nothing"

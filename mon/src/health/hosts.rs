@@ -7,19 +7,26 @@ use crate::service::Service;
 use nacre_admin::text::{human_bytes, printable, utc};
 use nacre_types::EntityName;
 use nacre_wire::messages::HostState;
+use std::collections::BTreeMap;
 
 /// A large file system is not low on space while this much is free.
 const FREE_BYTES_ENOUGH: u64 = 5 << 30;
+/// 80 % of the way to the default full ratio.
+const INDEX_LOW_PERMILLE: u32 = 760;
 const CERTIFICATE_NOTICE_MS: u64 = 90 * 86_400_000;
 const PATH_BYTES_MAX: usize = 200;
 
-fn low_space(who: &str, host: &HostState) -> Option<String> {
-    let HostState { dir, dir_total_bytes: total, dir_free_bytes: free, .. } = host;
-    (*free < (total / 5).min(FREE_BYTES_ENOUGH)).then(|| {
-        let (dir, free, total) =
-            (printable(dir, PATH_BYTES_MAX), human_bytes(*free), human_bytes(*total));
-        format!("{who} has {free} of {total} free space for {dir}")
-    })
+fn space(who: &str, host: &HostState) -> String {
+    let (free, total) = (human_bytes(host.dir_free_bytes), human_bytes(host.dir_total_bytes));
+    format!("{who} has {free} of {total} free space for {}", printable(&host.dir, PATH_BYTES_MAX))
+}
+
+fn is_store_low(host: &HostState) -> bool {
+    host.dir_free_bytes < (host.dir_total_bytes / 5).min(FREE_BYTES_ENOUGH)
+}
+
+fn is_index_low(host: &HostState) -> bool {
+    host.index_permille() >= INDEX_LOW_PERMILLE
 }
 
 pub(super) fn reported(state: &Service, context: &Context<'_>, found: &mut Found) {
@@ -32,21 +39,25 @@ pub(super) fn reported(state: &Service, context: &Context<'_>, found: &mut Found
         Some((format!("{id} on {machine}"), report.stats.host.as_ref()?))
     });
     let (mons, osds): (Vec<_>, Vec<_>) = (mons.collect(), osds.collect());
-    for (code, daemons) in [(&codes::MON_DISK_LOW, &mons), (&codes::OSD_INDEX_DISK_LOW, &osds)] {
-        let low: Vec<String> =
-            daemons.iter().filter_map(|(who, host)| low_space(who, host)).collect();
+    for (code, daemons, is_low) in [
+        (&codes::MON_DISK_LOW, &mons, is_store_low as fn(&HostState) -> bool),
+        (&codes::OSD_INDEX_DISK_LOW, &osds, is_index_low),
+    ] {
+        let low = daemons.iter().filter(|(_, host)| is_low(host));
+        let low: Vec<String> = low.map(|(who, host)| space(who, host)).collect();
         if !low.is_empty() {
             let count = plural(low.len(), "daemon is", "daemons are");
-            found.add(code, format!("{count} low on space on the system disk"), low);
+            found.add(code, format!("{count} low on space for metadata"), low);
         }
     }
     let soon = 1..context.wall_ms.saturating_add(CERTIFICATE_NOTICE_MS);
-    let expiring =
-        mons.iter().chain(&osds).filter(|(_, host)| soon.contains(&host.certificate_end_ms));
-    let item = |(who, host): &(String, &HostState)| {
-        format!("the certificate of {who} expires at {}", utc(host.certificate_end_ms))
+    let own = mons.iter().chain(&osds).map(|(who, host)| (who, &host.certificate_end_ms));
+    let peers = mons.iter().flat_map(|(_, host)| &host.expiring_peers);
+    let expiring: BTreeMap<_, _> = own.chain(peers).filter(|(_, end)| soon.contains(end)).collect();
+    let item = |(who, &end): (&String, &u64)| {
+        format!("the certificate of {} expires at {}", printable(who, PATH_BYTES_MAX), utc(end))
     };
-    let items: Vec<String> = expiring.map(item).collect();
+    let items: Vec<String> = expiring.into_iter().map(item).collect();
     if !items.is_empty() {
         let count = plural(items.len(), "certificate expires", "certificates expire");
         found.add(&codes::CERT_EXPIRES, format!("{count} within 90 days"), items);
@@ -65,5 +76,30 @@ pub(super) fn bad_disks(state: &Service, context: &Context<'_>, found: &mut Foun
     if !items.is_empty() {
         let count = plural(items.len(), "disk returns", "disks return");
         found.add(&codes::OSD_TOO_MANY_REPAIRS, format!("{count} bad data"), items);
+    }
+}
+
+/// Daemons that are down have their own codes.
+pub(super) fn unreachable(state: &Service, context: &Context<'_>, found: &mut Found) {
+    let is_heard = |name: &String| !context.quorum.silent.contains(name);
+    let runs = |daemon: &str| match daemon.parse() {
+        Ok(EntityName::Mon(name)) => state.monmap.mons.contains_key(&name) && is_heard(&name),
+        Ok(EntityName::Osd(id)) => state.osdmap.is_up(id),
+        Ok(EntityName::Mds(name)) => state.fsmap.servers.contains_key(&name),
+        _ => false,
+    };
+    let mut items = BTreeMap::new();
+    for (name, info) in state.monmap.mons.iter().filter(|(name, _)| is_heard(name)) {
+        let host = context.quorum.census.mons.get(&info.raft_id).and_then(|mon| mon.host.as_ref());
+        let failed = host.into_iter().flat_map(|host| &host.unreachable);
+        for (daemon, address) in failed.filter(|(daemon, _)| runs(daemon)) {
+            let address = printable(address, PATH_BYTES_MAX);
+            items.insert(daemon, format!("mon.{name} cannot connect to {daemon} at UDP {address}"));
+        }
+    }
+    if !items.is_empty() {
+        let count = plural(items.len(), "daemon runs but accepts", "daemons run but accept");
+        let summary = format!("{count} no new connections");
+        found.add(&codes::DAEMON_UNREACHABLE, summary, items.into_values().collect());
     }
 }

@@ -14,7 +14,8 @@ const SCRUB_OVERDUE_SECONDS_MIN: u64 = 86_400;
 pub(super) fn two_monitors(state: &Service, context: &Context<'_>, found: &mut Found) {
     let all = state.monmap.mons.len();
     let voters = all - context.quorum.learners.len();
-    if all > 1 && voters < 3 {
+    let was_forced = state.monmap.last_raft_id > crate::survivor::SKIP;
+    if (all > 1 || was_forced) && voters < 3 {
         let summary = format!("{voters} of {all} monitors vote: 3 are needed for any one to fail");
         found.add(&codes::MON_TOO_FEW, summary, Vec::new());
     }

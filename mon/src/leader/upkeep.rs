@@ -88,8 +88,7 @@ fn watch_full(draft: &mut Draft<'_>, memory: &Memory) {
     let full = u64::from(draft.ratios().full_permille);
     let permille = |id: &OsdId| {
         let stats = &memory.osds.get(id)?.stats;
-        (stats.total_bytes > 0)
-            .then(|| (u128::from(stats.used_bytes) * 1000 / u128::from(stats.total_bytes)) as u64)
+        (stats.total_bytes > 0).then(|| u64::from(stats.used_permille()))
     };
     let used = |(id, info): (OsdId, &OsdInfo)| {
         permille(&id).filter(|_| info.up && info.is_in()).map(|used| (used, id))

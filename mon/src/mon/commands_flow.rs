@@ -202,6 +202,7 @@ impl Mon {
             | Change::HostJoin(Join { entity, csr: Some(csr), .. }) => {
                 Some((entity.0.clone(), csr.clone()))
             }
+            Change::AuthRenew(order) => Some((entity.clone(), order.csr.clone())),
             _ => None,
         };
         let input = command.input.clone();
@@ -233,7 +234,13 @@ impl Mon {
             return self.answer(work.origin, reply_of(Err(failure)), out);
         }
         self.next_sign += 1;
-        let issue_number = self.service.issue_number();
+        let issue_number = match work.order {
+            // The lowest number that is valid: if the entity is being created anew, it is revoked.
+            Change::AuthRenew(_) => {
+                self.service.auth.first_issues.get(&entity).copied().unwrap_or(0)
+            }
+            _ => self.service.issue_number(),
+        };
         leader
             .signing
             .push((self.next_sign, CommandWork { issue_number: Some(issue_number), ..work }));

@@ -1,13 +1,28 @@
 //! The osdmap's past: a full map and every step since, bounded in number and bytes.
+//!
+//! An OSD derives its PGs' past intervals from every map since it last ran. So while an OSD is
+//! down, the maps of that time are kept, up to a higher bound.
 
 use bytes::Bytes;
 use nacre_maps::{Incremental, OsdMap};
-use nacre_types::Epoch;
+use nacre_types::{Epoch, OsdId};
 use std::collections::VecDeque;
 
 /// Steps kept. Older ones fold into the full map at the start.
 const EPOCHS_MAX: usize = 1_000;
 const BYTES_MAX: usize = 16 << 20;
+/// The same while an OSD that is down needs the oldest ones.
+const HELD_EPOCHS_MAX: usize = 10_000;
+const HELD_BYTES_MAX: usize = 64 << 20;
+/// Steps that one new step folds beyond those bounds, so that the end of a hold is no long pause.
+const FOLDS_MAX: usize = 8;
+
+/// The OSD that has been down for longest and may come back, and when it went down.
+pub(crate) fn longest_down(map: &OsdMap) -> Option<(Epoch, OsdId)> {
+    let away =
+        map.osds().filter(|(_, info)| info.booted && !info.up && info.lost_at() < info.down_at());
+    away.map(|(id, info)| (info.down_at(), id)).min()
+}
 
 #[derive(Clone, Debug)]
 pub(crate) struct History {
@@ -49,11 +64,27 @@ impl History {
         self.base.epoch()
     }
 
-    /// Adds an encoded step that has been applied to the newest map.
-    pub fn push(&mut self, step: Bytes) {
+    /// How much of the higher bounds is used, in percent.
+    pub fn held_percent(&self) -> usize {
+        (self.steps.len() * 100 / HELD_EPOCHS_MAX).max(self.bytes * 100 / HELD_BYTES_MAX)
+    }
+
+    /// Adds an encoded step, which has led to `newest`.
+    pub fn push(&mut self, step: Bytes, newest: &OsdMap) {
         self.bytes += step.len();
         self.steps.push_back(step);
-        while self.steps.len() > EPOCHS_MAX || (self.bytes > BYTES_MAX && self.steps.len() > 1) {
+        // An OSD stops following maps some time before it is marked down.
+        let needed =
+            longest_down(newest).map(|(since, _)| since.0.saturating_sub(EPOCHS_MAX as u64 / 2));
+        for folded in 0.. {
+            let is_held = needed.is_some_and(|needed| self.base.epoch().0 >= needed);
+            let (epochs, bytes) = match is_held || folded >= FOLDS_MAX {
+                true => (HELD_EPOCHS_MAX, HELD_BYTES_MAX),
+                false => (EPOCHS_MAX, BYTES_MAX),
+            };
+            if self.steps.len() <= epochs && (self.bytes <= bytes || self.steps.len() <= 1) {
+                break;
+            }
             let Some(step) = self.steps.pop_front() else { break };
             self.bytes -= step.len();
             let next = Incremental::decode(&step).and_then(|step| self.base.apply(&step));

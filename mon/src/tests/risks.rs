@@ -9,7 +9,7 @@ use std::time::Duration;
 
 const GIB: u64 = 1 << 30;
 
-fn world(hosts: &[&str]) -> World {
+pub(super) fn world(hosts: &[&str]) -> World {
     let mut world = World::new(1, 1);
     world.elect();
     for host in hosts {
@@ -19,14 +19,14 @@ fn world(hosts: &[&str]) -> World {
     world
 }
 
-fn report(world: &mut World, stats: OsdStats) {
+pub(super) fn report(world: &mut World, stats: OsdStats) {
     let session = world.connect(&format!("osd.{}", stats.osd), 0);
     world.send(session, Packet::new(Epoch(0), OsdStats { instance: 1, ..stats }));
     world.run(Duration::from_millis(200));
 }
 
 /// The details of a health check; empty if it is not raised.
-fn check(world: &mut World, code: &str) -> String {
+pub(super) fn check(world: &mut World, code: &str) -> String {
     let health = world.ok(json!({"prefix": "health", "detail": true}));
     health["checks"].get(code).map(|check| check["detail"].to_string()).unwrap_or_default()
 }
@@ -68,11 +68,16 @@ fn low_space_and_certificates_that_end_are_reported_with_their_daemon() {
         (100, 4, day(89), true),
         (100, 6, day(91), false),
         (10, 1, day(0), true),
-        (10, 3, 0, false),
+        (10, 4, 0, false),
     ] {
         let (dir_total_bytes, dir_free_bytes) = (total * GIB, free * GIB);
-        let host =
-            HostState { dir: "/d".into(), dir_total_bytes, dir_free_bytes, certificate_end_ms };
+        let host = HostState {
+            dir: "/d".into(),
+            dir_total_bytes,
+            dir_free_bytes,
+            certificate_end_ms,
+            ..HostState::default()
+        };
         world.mon_mut(0).set_host_state(host.clone());
         report(&mut world, OsdStats { host: Some(host), ..OsdStats::default() });
         world.run(Duration::from_secs(2));

@@ -1,0 +1,53 @@
+//! Fixed limits that are 80 % used.
+
+use super::{Found, codes, plural};
+use crate::commands::auth::ENTITIES_MAX;
+use crate::commands::pool::POOLS_MAX;
+use crate::service::{Service, longest_down};
+use nacre_admin::text::printable;
+use nacre_maps::{LISTED_SNAPS_MAX, OWNED_SNAPS_MAX, SNAP_OWNERS_MAX};
+use nacre_types::NAMESPACE_BYTES_MAX;
+
+const WARN_PERCENT: usize = 80;
+
+pub(super) fn tables(state: &Service, found: &mut Found) {
+    let mut items = Vec::new();
+    let mut check = |used: usize, most: usize, what: &dyn Fn() -> String| {
+        if used * 100 >= most * WARN_PERCENT {
+            items.push(format!("{used} of {most} {}", what()));
+        }
+    };
+    check(state.auth.entities.len(), ENTITIES_MAX, &|| "entities".into());
+    check(state.osdmap.pools().count(), POOLS_MAX, &|| "pools".into());
+    for (_, pool) in state.osdmap.pools() {
+        let (name, counts) = (&pool.name, || pool.snap_counts());
+        check(counts().count(), SNAP_OWNERS_MAX, &|| {
+            format!("namespaces with snapshots in pool '{name}'")
+        });
+        let listed = counts().map(|(_, count)| count).sum();
+        check(listed, LISTED_SNAPS_MAX, &|| {
+            format!("snapshots in the namespaces of pool '{name}'")
+        });
+        for (namespace, count) in counts() {
+            let what =
+                || format!("snapshots in '{name}/{}'", printable(namespace, NAMESPACE_BYTES_MAX));
+            check(count, OWNED_SNAPS_MAX, &what);
+        }
+    }
+    if !items.is_empty() {
+        let count = plural(items.len(), "limit is", "limits are");
+        found.add(&codes::LIMIT_NEAR_FULL, format!("{count} nearly reached"), items);
+    }
+}
+
+pub(super) fn osdmaps(state: &Service, found: &mut Found) {
+    let percent = state.history.held_percent();
+    // Once the maps of an OSD are gone, nothing more is lost by waiting.
+    let waiting = longest_down(&state.osdmap).filter(|(since, _)| *since >= state.history.oldest());
+    if let Some((since, id)) = waiting.filter(|_| percent >= WARN_PERCENT) {
+        let summary =
+            format!("the osdmaps kept for OSDs that are down are at {percent} % of their limit");
+        let item = format!("{id} has been down since epoch {since}");
+        found.add(&codes::OSDMAP_HISTORY_NEAR_FULL, summary, vec![item]);
+    }
+}

@@ -1,0 +1,194 @@
+//! Health codes that no other test of the monitors brings about: each comes, and goes again.
+
+use super::harness::World;
+use super::risks::{check, report, world};
+use crate::health_codes;
+use nacre_types::{Epoch, Level, OsdId, PgId, PoolId};
+use nacre_wire::Packet;
+use nacre_wire::messages::{HostState, OsdStats, PgStat, Subscribe};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+const MIB: u64 = 1 << 20;
+
+/// Reports as every OSD; `pg` is the state of all PGs.
+fn report_all(world: &mut World, stats: &OsdStats, pg: &PgStat) {
+    for osd in 0..3 {
+        let stat = |seed| PgStat { pg: PgId::new(PoolId(1), seed).as_u64(), ..pg.clone() };
+        report(world, OsdStats { osd, pgs: (0..16).map(stat).collect(), ..stats.clone() });
+    }
+    world.run(Duration::from_secs(1));
+}
+
+fn well() -> (OsdStats, PgStat) {
+    let stats = OsdStats { total_bytes: 1000, used_bytes: 10, ..OsdStats::default() };
+    let pg =
+        PgStat { state: "active+clean".into(), last_deep_scrub_ms: u64::MAX, ..PgStat::default() };
+    (stats, pg)
+}
+
+fn raised(world: &mut World) -> Vec<String> {
+    let health = world.ok(json!({"prefix": "health"}));
+    health["checks"].as_object().unwrap().keys().cloned().collect()
+}
+
+fn index(free_mib: u64) -> Option<HostState> {
+    Some(HostState {
+        dir_total_bytes: 1000 * MIB,
+        dir_free_bytes: free_mib * MIB,
+        ..HostState::default()
+    })
+}
+
+#[test]
+fn what_osds_report_raises_its_codes_and_no_others() {
+    type Change = fn(&mut OsdStats, &mut PgStat);
+    let cases: [(&[&str], Change); 15] = [
+        (&["OSD_NEARFULL"], |osd, _| osd.used_bytes = 850),
+        (&["OSD_BACKFILLFULL"], |osd, _| osd.used_bytes = 900),
+        (&["OSD_FULL"], |osd, _| osd.used_bytes = 950),
+        (&["OSD_INDEX_DISK_LOW"], |osd, _| osd.host = index(590)),
+        (&["OSD_FULL", "OSD_INDEX_DISK_LOW"], |osd, _| osd.host = index(500)),
+        (&["OSD_TOO_MANY_REPAIRS"], |osd, _| osd.checksum_errors = 10),
+        (&["SLOW_OPS"], |osd, _| osd.slow_ops = 1),
+        (&["OBJECT_MISPLACED"], |_, pg| pg.misplaced = 1),
+        (&["OBJECT_UNFOUND"], |_, pg| pg.unfound = 1),
+        (&["OSD_SCRUB_ERRORS"], |_, pg| pg.scrub_errors = 1),
+        (&["PG_DAMAGED"], |_, pg| pg.state = "active+inconsistent+clean".into()),
+        (&["PG_DEGRADED"], |_, pg| pg.state = "active+undersized+degraded".into()),
+        (&["POOL_APP_NOT_ENABLED"], |_, pg| pg.objects = 1),
+        (&["POOL_NEAR_FULL"], |_, pg| pg.bytes = 80),
+        (&["POOL_FULL"], |_, pg| pg.bytes = 100),
+    ];
+    let mut world = world(&["h1", "h2", "h3"]);
+    world.ok(json!({"prefix": "osd pool set", "pool": "p", "var": "quota_max_bytes", "val": 1600}));
+    for (codes, change) in cases {
+        let (mut stats, mut pg) = well();
+        change(&mut stats, &mut pg);
+        report_all(&mut world, &stats, &pg);
+        assert_eq!(raised(&mut world), codes);
+        report_all(&mut world, &well().0, &well().1);
+        assert_eq!(raised(&mut world), [""; 0], "after {codes:?}");
+    }
+}
+
+#[test]
+fn settings_that_leave_too_little_protection_raise_their_codes() {
+    let set = |var: &str, val: u32| json!({"prefix": "osd pool set", "pool": "p", "var": var, "val": val, "yes": true});
+    let cases: [(&str, Value, Value); 2] = [
+        ("POOL_NO_REDUNDANCY", set("min_size", 1), set("min_size", 2)),
+        ("TOO_FEW_OSDS", set("size", 4), set("size", 3)),
+    ];
+    let mut world = world(&["h1", "h2", "h3"]);
+    for (code, cause, cure) in cases {
+        world.ok(cause);
+        assert_ne!(check(&mut world, code), "", "{code}");
+        world.ok(cure);
+        assert_eq!(check(&mut world, code), "", "{code}");
+    }
+}
+
+#[test]
+fn a_device_without_an_osd_is_reported() {
+    let mut world = world(&["h1"]);
+    let map = world.command(json!({"prefix": "osd crush get"})).output;
+    let map =
+        String::from_utf8_lossy(&map).replace("device 0 osd.0", "device 7 osd.7\ndevice 0 osd.0");
+    let reply =
+        world.command_as("client.admin", 0, json!({"prefix": "osd crush set"}), map.as_bytes());
+    assert_eq!(reply.code, 0, "{}", reply.message);
+    assert!(check(&mut world, "OSD_ORPHAN").contains("osd.7"));
+    world.ok(json!({"prefix": "osd crush rm", "name": "osd.7"}));
+    assert_eq!(check(&mut world, "OSD_ORPHAN"), "");
+}
+
+#[test]
+fn an_osd_of_the_first_level_is_reported() {
+    let mut world = world(&["h1"]);
+    let session = world.connect("osd.0", 0);
+    world.send(
+        session,
+        Packet { level: Level::FIRST, ..Packet::new(Epoch(0), Subscribe::default()) },
+    );
+    world.run(Duration::from_secs(2));
+    assert!(check(&mut world, "DAEMON_BELOW_LEVEL").contains("osd.0"));
+}
+
+#[test]
+fn a_client_whose_certificate_ends_is_reported() {
+    let mut world = world(&["h1"]);
+    let expiring_peers = [("client.k8s".into(), world.wall_ms() + 86_400_000)].into();
+    world.mon_mut(0).set_host_state(HostState { expiring_peers, ..HostState::default() });
+    world.run(Duration::from_secs(2));
+    assert!(check(&mut world, "CERT_EXPIRES").contains("client.k8s"));
+}
+
+#[test]
+fn a_daemon_that_takes_no_connections_is_reported_while_it_is_up() {
+    let mut world = world(&["h1"]);
+    let unreachable = [("osd.0".into(), "10.1.0.0:7000".into())].into();
+    world.mon_mut(0).set_host_state(HostState { unreachable, ..HostState::default() });
+    world.run(Duration::from_secs(2));
+    assert!(check(&mut world, "DAEMON_UNREACHABLE").contains("osd.0 at UDP 10.1.0.0:7000"));
+    world.ok(json!({"prefix": "osd down", "ids": [0]}));
+    assert_eq!(check(&mut world, "DAEMON_UNREACHABLE"), "");
+}
+
+#[test]
+fn a_limit_is_reported_at_80_percent() {
+    let mut world = world(&["h1"]);
+    for namespace in 0..3277 {
+        if namespace == 3276 {
+            assert_eq!(check(&mut world, "LIMIT_NEAR_FULL"), "");
+        }
+        world.ok(json!({"prefix": "selfmanaged-snap create", "pool": "p", "namespace": format!("n{namespace}")}));
+    }
+    assert!(check(&mut world, "LIMIT_NEAR_FULL").contains("3277 of 4096 namespaces"));
+}
+
+#[test]
+fn osdmaps_are_kept_for_an_osd_that_is_down() {
+    let mut world = world(&["h1", "h2", "h3"]);
+    world.ok(json!({"prefix": "config set", "who": "global", "name": "mon_osd_report_timeout", "value": 3600}));
+    let epochs = |world: &mut World, count: u64| {
+        for _ in 0..count {
+            world.ok(json!({"prefix": "selfmanaged-snap create", "pool": "p"}));
+        }
+    };
+    let is_kept = |world: &mut World, epoch: Epoch| {
+        world.command(json!({"prefix": "osd dump", "epoch": epoch.0})).code == 0
+    };
+    let first = world.mon(0).osdmap().epoch();
+    epochs(&mut world, 1100);
+    assert!(!is_kept(&mut world, first));
+    world.ok(json!({"prefix": "osd down", "ids": [1]}));
+    let before = world.mon(0).osdmap().osd(OsdId(1)).unwrap().down_at().prev();
+    epochs(&mut world, 7400);
+    assert_eq!(check(&mut world, "OSDMAP_HISTORY_NEAR_FULL"), "");
+    epochs(&mut world, 200);
+    assert!(check(&mut world, "OSDMAP_HISTORY_NEAR_FULL").contains("osd.1"));
+    world.crash(0);
+    world.start(0);
+    assert!(is_kept(&mut world, before));
+    world.ok(json!({"prefix": "osd rm", "ids": [1]}));
+    assert_eq!(check(&mut world, "OSDMAP_HISTORY_NEAR_FULL"), "");
+    epochs(&mut world, 100);
+    assert!(!is_kept(&mut world, before));
+}
+
+#[test]
+fn every_code_is_named_by_a_test_that_raises_it() {
+    let tests = [
+        include_str!("codes.rs"),
+        include_str!("fences.rs"),
+        include_str!("file_health.rs"),
+        include_str!("members.rs"),
+        include_str!("osds.rs"),
+        include_str!("quorum.rs"),
+        include_str!("risks.rs"),
+        include_str!("servers.rs"),
+    ];
+    for code in health_codes::ALL {
+        assert!(tests.iter().any(|test| test.contains(code.name)), "no test raises {}", code.name);
+    }
+}

@@ -1,0 +1,72 @@
+//! The copy of the state that OSDs keep, and the monitor that is made of it.
+
+use super::harness::World;
+use super::risks::{check, report};
+use crate::{RecoveryKey, StateCopy, Survivor};
+use nacre_wire::ErrorCode;
+use nacre_wire::messages::{CommandReply, OsdStats};
+use serde_json::{Value, json};
+
+fn fetch(world: &mut World, entity: &str, have: &str) -> CommandReply {
+    let leader = world.elect();
+    world.command_as(entity, leader, json!({"prefix": "mon recovery-copy", "have": have}), b"")
+}
+
+fn tag(reply: &CommandReply) -> String {
+    serde_json::from_str::<Value>(&reply.json).unwrap()["tag"].as_str().unwrap().into()
+}
+
+#[test]
+fn a_copy_is_sent_when_rights_change_and_only_its_key_opens_it() {
+    let mut world = World::new(1, 1);
+    world.add_osd("h1");
+    let first = fetch(&mut world, "osd.0", "");
+    assert!(fetch(&mut world, "osd.0", &tag(&first)).output.is_empty());
+    world.ok(json!({"prefix": "auth get-or-create", "entity": "client.web", "caps": {"mon": "allow rw"}}));
+    let copy = fetch(&mut world, "osd.0", &tag(&first)).output;
+    assert!(copy.starts_with(b"NRC1") && !copy.windows(10).any(|part| part == b"client.web"));
+    assert_eq!(fetch(&mut world, "client.web", "").code, ErrorCode::NotPermitted as i32);
+
+    let key =
+        RecoveryKey::find(&format!("\u{feff}# saved\r\n{}\r\n", RecoveryKey::of("KEY"))).unwrap();
+    assert!(StateCopy::open(&copy, &key).is_ok());
+    assert!(StateCopy::open(&copy, &RecoveryKey::of("OTHER")).is_err());
+    for at in 0..copy.len() {
+        let mut damaged = copy.to_vec();
+        damaged[at] ^= 1;
+        assert!(
+            StateCopy::open(&damaged, &key).is_err() && StateCopy::open(&copy[..at], &key).is_err()
+        );
+    }
+}
+
+/// Keys that people have saved must go on opening copies.
+#[test]
+fn golden_key() {
+    assert_eq!(
+        RecoveryKey::of("KEY").to_string(),
+        "nacre-recovery-1.7028cdcfd47bbeb1c659730703a763bda6d95484005a064ab50dce2192752372"
+    );
+}
+
+#[test]
+fn a_monitor_from_a_copy_has_the_maps_and_asks_for_more_monitors() {
+    let mut world = World::new(3, 1);
+    world.add_osd("h1");
+    world.ok(json!({"prefix": "osd pool create", "pool": "p", "pg_num": 4}));
+    world
+        .ok(json!({"prefix": "config set", "who": "osd", "name": "osd_max_backfills", "value": 7}));
+    let copy = fetch(&mut world, "osd.0", "").output;
+    let copy = StateCopy::open(&copy, &RecoveryKey::of("KEY")).unwrap();
+    let writes = Survivor::from_copy(copy, "a").unwrap().into_writes(&[], world.wall_ms()).unwrap();
+
+    let mut world = World::new(1, 2);
+    world.crash(0);
+    world.put_back(0, writes.into_iter().filter_map(|one| Some((one.key, one.value?))).collect());
+    world.start(0);
+    assert_eq!(world.ok(json!({"prefix": "osd pool ls"})), json!(["p"]));
+    assert!(world.ok(json!({"prefix": "config dump"})).to_string().contains("osd_max_backfills"));
+    report(&mut world, OsdStats { total_bytes: 5, ..OsdStats::default() });
+    assert_eq!(world.ok(json!({"prefix": "df"}))["stats"]["total_bytes"], 5);
+    assert_ne!(check(&mut world, "MON_TOO_FEW"), "");
+}
