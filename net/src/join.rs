@@ -194,8 +194,10 @@ pub async fn serve<F>(
 where
     F: Future<Output = JoinAnswer> + 'static,
 {
-    let config = pinned::server_config(credentials).map_err(JoinError::Credentials)?;
-    let (acceptor, answer) = (TlsAcceptor::from(config), Rc::new(answer));
+    // For each connection, because the certificate may have been renewed.
+    let acceptor = || pinned::server_config(&credentials.current()).map(TlsAcceptor::from);
+    acceptor().map_err(JoinError::Credentials)?;
+    let answer = Rc::new(answer);
     // By host: one that holds connections open leaves places for others.
     let places = Rc::new(RefCell::new(Shares::<IpAddr>::new(PEERS_MAX)));
     loop {
@@ -207,7 +209,7 @@ where
             continue;
         }
         let places = places.clone();
-        let (acceptor, answer) = (acceptor.clone(), answer.clone());
+        let (acceptor, answer) = (acceptor().map_err(JoinError::Credentials)?, answer.clone());
         tokio::task::spawn_local(async move {
             let talk = async {
                 let mut stream = acceptor.accept(stream).await?;

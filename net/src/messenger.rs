@@ -26,6 +26,7 @@ mod follow;
 mod inbox;
 mod lane;
 mod log_limit;
+mod renewal;
 mod session;
 mod socket;
 mod stats;
@@ -34,6 +35,7 @@ mod udp;
 mod watch;
 
 pub use config::MessengerConfig;
+pub use renewal::EXPIRY_NOTICE_SECONDS;
 pub use stats::MessengerStats;
 
 use crate::tls::{Credentials, MonAddress};
@@ -112,7 +114,9 @@ pub struct Messenger {
 struct Inner {
     config: MessengerConfig,
     endpoint: quinn::Endpoint,
-    quic: Quic,
+    quic: RefCell<Quic>,
+    socket_buffer_bytes: usize,
+    renewal: renewal::Renewal,
     inbox: Inbox,
     /// What peers that connected here have not read, what of them has begun to arrive, and their
     /// sessions.
@@ -138,6 +142,7 @@ struct Inner {
 impl Messenger {
     /// Opens the endpoint. Must run inside a `LocalSet` of a `current_thread` runtime.
     pub fn bind(config: MessengerConfig) -> Result<Messenger, BindError> {
+        let config = MessengerConfig { credentials: config.credentials.current(), ..config };
         let (socket, buffer_bytes) = socket::bind(&config)?;
         let quic = Quic::new(&config, buffer_bytes).map_err(|reason| BindError::Credentials {
             entity: config.credentials.entity.clone(),
@@ -157,7 +162,9 @@ impl Messenger {
             begun: Budget::new(config.begun_bytes_max),
             accepted: Budget::new(config.sessions_max),
             endpoint,
-            quic,
+            quic: RefCell::new(quic),
+            socket_buffer_bytes: buffer_bytes,
+            renewal: renewal::Renewal::new(&config.credentials),
             counters: Counters::default(),
             log: LogLimit::default(),
             sessions: RefCell::default(),
@@ -176,6 +183,7 @@ impl Messenger {
             tokio::task::spawn_local(accept::run(inner.clone()));
         }
         tokio::task::spawn_local(watch::run(Rc::downgrade(&inner)));
+        tokio::task::spawn_local(renewal::run(Rc::downgrade(&inner)));
         Ok(Messenger { inner })
     }
 
@@ -236,6 +244,7 @@ impl Messenger {
     /// Sends what is queued, tells every peer, and closes the endpoint. Takes about a second at
     /// most.
     pub async fn shutdown(&self) {
+        self.finish_renewal().await;
         self.inner.stopping.set(true);
         let sessions: Vec<Rc<Session>> = self.inner.sessions.borrow().values().cloned().collect();
         let deadline = Instant::now() + FLUSH_TIMEOUT;

@@ -59,7 +59,7 @@ async fn accept(inner: Rc<Inner>, incoming: Incoming) {
                 );
             };
             if inner.accepted.of(entity.tag()) <= WIDE_MAX {
-                inner.quic.widen(&connection);
+                inner.quic.borrow().widen(&connection);
             }
             inner.counters.sessions_accepted.add(1);
             let session = inner.new_session(None);
@@ -71,8 +71,11 @@ async fn accept(inner: Rc<Inner>, incoming: Incoming) {
 
 async fn handshake(inner: &Inner, incoming: Incoming) -> Result<(Connection, EntityName), String> {
     let near = is_near(incoming.remote_address().ip(), incoming.local_ip());
-    let config = if near { &inner.quic.server_near } else { &inner.quic.server_far };
-    let connecting = incoming.accept_with(config.clone()).map_err(|e| explain::explain(&e))?;
+    let config = {
+        let quic = inner.quic.borrow();
+        if near { quic.server_near.clone() } else { quic.server_far.clone() }
+    };
+    let connecting = incoming.accept_with(config).map_err(|e| explain::explain(&e))?;
     let connection = timeout(HANDSHAKE_TIMEOUT, connecting)
         .await
         .map_err(|_| "the handshake takes too long")?

@@ -168,6 +168,14 @@ async fn dial_paced(
     result
 }
 
+impl super::Messenger {
+    /// Whether `expected` accepts a new connection at `address`. No message is sent.
+    pub async fn probe(&self, expected: &EntityName, address: &str) -> bool {
+        let dialed = dial(&self.inner, expected, address).await;
+        dialed.map(|dialed| dialed.connection.close(explain::CODE_NORMAL.into(), b"probed")).is_ok()
+    }
+}
+
 async fn dial(inner: &Inner, expected: &EntityName, address: &str) -> Result<Dialed, Failure> {
     let deadline = Instant::now() + inner.config.handshake_timeout;
     let fail = Failure::other;
@@ -205,11 +213,13 @@ async fn connect(
 ) -> Result<Dialed, Failure> {
     let fail = Failure::other;
     let local = inner.endpoint.local_addr().ok().map(|a| a.ip());
-    let config =
-        if is_near(target.ip(), local) { &inner.quic.client_near } else { &inner.quic.client_far };
+    let config = {
+        let quic = inner.quic.borrow();
+        if is_near(target.ip(), local) { quic.client_near.clone() } else { quic.client_far.clone() }
+    };
     let connection = inner
         .endpoint
-        .connect_with(config.clone(), target, SERVER_NAME)
+        .connect_with(config, target, SERVER_NAME)
         .map_err(|e| fail(e.to_string()))?
         .await
         .map_err(|e| Failure::of(&e))?;

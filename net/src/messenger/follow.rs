@@ -6,7 +6,7 @@ use crate::tls::{self, MonAddress, monitor_list};
 use nacre_maps::{AuthMap, MonMap};
 use nacre_types::{EntityName, Epoch};
 use nacre_wire::messages::Maps;
-use nacre_wire::{Message, SessionId};
+use nacre_wire::{Message, Peer, SessionId};
 use quinn::Connection;
 use rustls::pki_types::CertificateDer;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -57,6 +57,10 @@ impl Inner {
                 MessengerEvent::SessionClosed { session, .. } if is_revoked(*session) => {
                     self.following.borrow_mut().revoked.remove(session);
                 }
+                MessengerEvent::Received {
+                    from: Peer { entity: EntityName::Mon(_), .. },
+                    packet,
+                } if self.take_certificate(packet) => {}
                 MessengerEvent::Received { from, packet } => {
                     let (Message::Maps(maps), EntityName::Mon(_)) = (&packet.message, &from.entity)
                     else {

@@ -37,6 +37,8 @@ pub(super) struct Session {
     pub refused: Cell<bool>,
     /// Datagrams received when last looked, and how many looks ago that changed.
     pub heard: Cell<(u64, u32)>,
+    /// When the peer's certificate expires, once it was read.
+    pub peer_end: Cell<Option<i64>>,
 }
 
 impl Session {
@@ -56,6 +58,7 @@ impl Session {
             ended_notify: Notify::new(),
             refused: Cell::new(false),
             heard: Cell::new((0, 0)),
+            peer_end: Cell::new(None),
         }
     }
 

@@ -131,10 +131,10 @@ impl Credentials {
         Ok(())
     }
 
-    /// Unix seconds at which the certificate or the CA's expires, whichever is first.
+    /// Unix seconds at which the certificate expires. The CA is a trust anchor: its own dates are
+    /// never checked.
     pub fn expires_at(&self) -> Option<i64> {
-        let end = |pem: &str| certificate::not_after(&certificate::der_from_pem(pem).ok()?);
-        Some(end(&self.cert_pem)?.min(end(&self.ca_pem)?))
+        certificate::not_after(&certificate::der_from_pem(&self.cert_pem).ok()?)
     }
 
     /// The text of the credentials file, the private key included.

@@ -1,4 +1,4 @@
-//! Keeps the list of monitors in a credential file current.
+//! Keeps the list of monitors and the certificate in a credential file current.
 //!
 //! A process that loads a file with [`Credentials::load_and_follow`] rewrites the file's list
 //! whenever one of its messengers receives another monmap. Its later connections start from the
@@ -20,6 +20,8 @@ struct Followed {
     entity: EntityName,
     path: PathBuf,
     monitors: Vec<MonAddress>,
+    /// The key and its certificate, once this process has renewed that.
+    renewed: Option<(String, String)>,
 }
 
 impl Followed {
@@ -44,7 +46,7 @@ impl Credentials {
             Some(known) => credentials.monitors.clone_from(&known.monitors),
             None => {
                 let Credentials { fsid, entity, monitors, .. } = credentials.clone();
-                all.push(Followed { fsid, entity, path, monitors });
+                all.push(Followed { fsid, entity, path, monitors, renewed: None });
             }
         }
         Ok(credentials)
@@ -61,9 +63,49 @@ impl Credentials {
         let mut all = followed();
         let Some(one) = all.iter_mut().find(|one| one.is_for(self)) else { return };
         one.monitors = monitors.to_vec();
-        if let Err(error) = rewrite(&one.path, &self.fsid, monitors) {
+        let edit = |text: &str, stored: Credentials| {
+            let is_stale = stored.fsid == self.fsid && stored.monitors != monitors;
+            is_stale.then(|| {
+                with_monitors(text, &Credentials { monitors: monitors.to_vec(), ..stored })
+            })
+        };
+        if let Err(error) = rewrite(&one.path, edit) {
             tracing::warn!("cannot update the monitors in {}: {error}", one.path.display());
         }
+    }
+
+    /// These credentials with the newest certificate that this process has for them.
+    pub fn current(&self) -> Credentials {
+        let all = followed();
+        let renewed = all.iter().find(|one| one.is_for(self)).and_then(|one| one.renewed.as_ref());
+        let renewed = renewed.filter(|(key_pem, _)| *key_pem == self.key_pem);
+        let cert_pem = renewed.map_or(&self.cert_pem, |(_, cert_pem)| cert_pem).clone();
+        Credentials { cert_pem, ..self.clone() }
+    }
+
+    /// Whether this process follows a file of these credentials that it can replace.
+    pub fn is_renewable(&self) -> bool {
+        let all = followed();
+        all.iter().find(|one| one.is_for(self)).is_some_and(|one| {
+            let folder = one.path.parent().unwrap_or(Path::new("/"));
+            fs::metadata(&one.path).is_ok_and(|file| file.is_file() && file.mode() & 0o200 != 0)
+                && rustix::fs::access(folder, rustix::fs::Access::WRITE_OK).is_ok()
+        })
+    }
+
+    /// Writes a new certificate for the same key to the followed file, and uses it from now on.
+    pub(crate) fn record_certificate(&self, cert_pem: &str) -> io::Result<()> {
+        let mut all = followed();
+        let Some(one) = all.iter_mut().find(|one| one.is_for(self)) else { return Ok(()) };
+        rewrite(&one.path, |text, stored| {
+            let edited = text.replacen(stored.cert_pem.trim(), cert_pem.trim(), 1);
+            let is_intact = Credentials::from_toml(&edited)
+                .is_ok_and(|read| read.cert_pem.trim() == cert_pem.trim());
+            let whole = || Credentials { cert_pem: cert_pem.into(), ..stored.clone() }.to_toml();
+            (stored.key_pem == self.key_pem).then(|| if is_intact { edited } else { whole() })
+        })?;
+        one.renewed = Some((self.key_pem.clone(), cert_pem.into()));
+        Ok(())
     }
 }
 
@@ -83,8 +125,8 @@ pub(crate) fn merge(
     monmap.iter().flat_map(entries).collect()
 }
 
-/// Replaces the file, keeping its owner, its mode and the text before the list.
-fn rewrite(path: &Path, fsid: &str, monitors: &[MonAddress]) -> io::Result<()> {
+/// Replaces the file by what `edit` makes of it, if anything, keeping its owner and its mode.
+fn rewrite(path: &Path, edit: impl FnOnce(&str, Credentials) -> Option<String>) -> io::Result<()> {
     let (mut file, mut text) = (File::open(path)?, String::new());
     let metadata = file.metadata()?;
     if !metadata.is_file() || metadata.mode() & 0o200 == 0 {
@@ -92,10 +134,7 @@ fn rewrite(path: &Path, fsid: &str, monitors: &[MonAddress]) -> io::Result<()> {
     }
     file.read_to_string(&mut text)?;
     let stored = Credentials::from_toml(&text).map_err(io::Error::other)?;
-    if stored.fsid != fsid || stored.monitors == monitors {
-        return Ok(());
-    }
-    let text = with_monitors(&text, &Credentials { monitors: monitors.to_vec(), ..stored });
+    let Some(text) = edit(&text, stored) else { return Ok(()) };
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(format!(".{}.monitors", std::process::id()));
     let replace = || {

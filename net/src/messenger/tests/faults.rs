@@ -216,7 +216,7 @@ async fn refusal(cluster: &Cluster, server: &Messenger, bytes: &[u8]) -> String 
     let inner = &client.inner;
     let connecting = inner
         .endpoint
-        .connect_with(inner.quic.client_near.clone(), server.local_addr(), "nacre")
+        .connect_with(inner.quic.borrow().client_near.clone(), server.local_addr(), "nacre")
         .unwrap();
     let connection = connecting.await.unwrap();
     let mut stream = connection.open_uni().await.unwrap();

@@ -13,7 +13,7 @@ const MIB: usize = 1 << 20;
 /// A connection of an entity without anything that behaves on top of it.
 async fn raw(cluster: &Cluster, entity: &str, server: &Messenger) -> (Messenger, Connection) {
     let client = cluster.bind(entity);
-    let quic = client.inner.quic.client_near.clone();
+    let quic = client.inner.quic.borrow().client_near.clone();
     let connecting =
         client.inner.endpoint.connect_with(quic, server.local_addr(), "nacre").unwrap();
     let connection = connecting.await.unwrap();
