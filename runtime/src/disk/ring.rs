@@ -1,5 +1,5 @@
 //! A disk in use by a mounted store: [`DiskRequest`]s in, [`DiskDone`]s out, through one io_uring
-//! owned by one reactor.
+//! owned by one reactor. Where io_uring is blocked, threads make the same system calls.
 //!
 //! What it guarantees:
 //! - A flush covers every write emitted before it, and reports success only if `fdatasync` (or the
@@ -21,21 +21,25 @@
 #![allow(unsafe_code)]
 
 mod barrier;
+mod engine;
 mod operation;
+mod threads;
+
+pub use engine::io_uring_obstacle;
 
 use super::discard::{Discarded, Discarder};
 use super::error::disk_error;
 use super::{FileDisk, FlushPolicy};
 use barrier::Barrier;
 use bytes::Bytes;
-use io_uring::{IoUring, squeue, types};
+use engine::Engine;
 use nacre_store::{DiskDone, DiskError, DiskRequest};
 use nacre_types::checksum::{BLOCK, BLOCK_U64};
 use operation::{Kind, Operation};
 use std::collections::VecDeque;
 use std::io;
 use std::marker::PhantomData;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use tokio::io::Interest;
@@ -68,15 +72,13 @@ pub struct RingStats {
 
 /// Carries out a store's disk requests through io_uring, on the thread that started it.
 pub struct DiskRing {
-    ring: IoUring,
+    engine: Engine,
     disk: FileDisk,
     wake: AsyncFd<OwnedFd>,
     operations: Vec<Option<Operation>>,
     vacant: Vec<usize>,
     waiting: VecDeque<usize>,
     in_flight: usize,
-    /// Entries in the submission queue that the kernel has not been told of.
-    unsubmitted: bool,
     barrier: Barrier,
     /// From the first discard on.
     discarder: Option<Discarder>,
@@ -92,38 +94,24 @@ pub struct DiskRing {
 impl DiskRing {
     /// Takes the disk over. Must be called on the reactor's thread, inside its tokio runtime.
     pub fn start(disk: FileDisk) -> io::Result<DiskRing> {
-        let build = |modern: bool| {
-            let mut builder = IoUring::builder();
-            builder.setup_cqsize(4 * IN_FLIGHT_MAX as u32);
-            if modern {
-                // Completions are worked off when the reactor asks (6.1 and later), not by
-                // interrupting it.
-                builder.setup_single_issuer().setup_defer_taskrun().setup_taskrun_flag();
-            }
-            builder.build(IN_FLIGHT_MAX as u32)
-        };
         let durable_writes = disk.geometry.block_device && disk.geometry.direct;
-        let ring = build(true).or_else(|_| build(false))?;
-        // The file is not registered with the ring: the kernel takes registered files' references
-        // back at leisure after the ring has gone, and the lock with them.
         let event = rustix::event::eventfd(
             0,
             rustix::event::EventfdFlags::CLOEXEC | rustix::event::EventfdFlags::NONBLOCK,
         )?;
-        ring.submitter().register_eventfd(event.as_raw_fd())?;
+        let engine = Engine::start(&disk.file, &event)?;
         // SAFETY: the eventfd is owned by the `AsyncFd` alone and stays open for as long as that is
         // registered.
         let wake = unsafe { AsyncFd::register_with_interest(event, Interest::READABLE) }
             .map_err(io::Error::from)?;
         Ok(DiskRing {
-            ring,
+            engine,
             disk,
             wake,
             operations: Vec::new(),
             vacant: Vec::new(),
             waiting: VecDeque::new(),
             in_flight: 0,
-            unsubmitted: false,
             barrier: Barrier::new(),
             discarder: None,
             sync_in_flight: false,
@@ -208,10 +196,7 @@ impl DiskRing {
         loop {
             self.start_flushes();
             self.issue();
-            let deferred = self.ring.submission().taskrun();
-            if self.unsubmitted || deferred {
-                self.enter();
-            }
+            self.engine.submit();
             self.reap();
             // A flush whose writes have ended starts now, and so does a request to be continued or
             // repeated: no other completion may come to wake the reactor for it.
@@ -342,41 +327,12 @@ impl DiskRing {
                 *durable |=
                     durable_writes && operation.done == 0 && self.barrier.flushes_only(*group);
             }
-            let entry = operation
-                .entry(types::Fd(self.disk.file.as_raw_fd()), &self.disk.pool)
-                .user_data(index as u64);
+            let call = operation.call(&self.disk.pool);
             self.in_flight += 1;
-            self.queue_entry(&entry);
-        }
-    }
-
-    fn queue_entry(&mut self, entry: &squeue::Entry) {
-        // SAFETY: the entry's pointers lead into an `Operation` that stays in `self.operations`,
-        // unchanged, until its completion has been reaped; dropping the ring waits for that or
-        // leaks the operation.
-        while unsafe { self.ring.submission().push(entry) }.is_err() {
-            // Only if an earlier submission did not go through. The kernel takes entries unless it
-            // is short of memory.
-            self.enter();
-        }
-        self.unsubmitted = true;
-    }
-
-    /// One io_uring_enter: submits and lets the kernel post deferred completions.
-    fn enter(&mut self) {
-        const GETEVENTS: u32 = 1;
-        let count = self.ring.submission().len() as u32;
-        // SAFETY: no argument is passed that the kernel could write to.
-        match unsafe { self.ring.submitter().enter::<libc::sigset_t>(count, 0, GETEVENTS, None) } {
-            Ok(submitted) => self.unsubmitted = submitted < count as usize,
-            // Nothing was taken; the next call tries again. EBUSY: the completion queue must be
-            // emptied first.
-            Err(error)
-                if matches!(
-                    error.raw_os_error(),
-                    Some(libc::EINTR | libc::EAGAIN | libc::EBUSY)
-                ) => {}
-            Err(error) => panic!("io_uring_enter: {error}"),
+            // SAFETY: the call's pointers lead into an `Operation` that stays in `self.operations`,
+            // unchanged, until its completion has been reaped; dropping the ring waits for that or
+            // leaks the operation.
+            unsafe { self.engine.push(&self.disk.file, index, call) };
         }
     }
 
@@ -393,10 +349,9 @@ impl DiskRing {
             }
             self.done.push_back(DiskDone { token, result });
         }
-        loop {
-            let Some(completion) = self.ring.completion().next() else { return };
+        while let Some((index, result)) = self.engine.take() {
             self.in_flight -= 1;
-            self.completed(completion.user_data() as usize, completion.result());
+            self.completed(index, result);
         }
     }
 
@@ -485,17 +440,15 @@ impl Drop for DiskRing {
         }
         let deadline = Instant::now() + DROP_WAIT;
         while self.in_flight > 0 && Instant::now() < deadline {
-            let timeout = types::Timespec::new().nsec(100_000_000);
-            let arguments = types::SubmitArgs::new().timespec(&timeout);
-            // Errors (a timeout among them) lead to the next round or past the deadline.
-            let _ = self.ring.submitter().submit_with_args(1, &arguments);
-            while let Some(completion) = self.ring.completion().next() {
+            if let Some((index, _)) = self.engine.wait(Duration::from_millis(100)) {
                 self.in_flight -= 1;
-                self.operations[completion.user_data() as usize] = None;
+                self.operations[index] = None;
             }
         }
         if self.in_flight > 0 {
             self.operations.drain(..).flatten().for_each(Operation::leak);
+        } else {
+            self.engine.stop();
         }
     }
 }

@@ -7,7 +7,6 @@
 use super::barrier::GroupId;
 use crate::disk::{AlignedBuffer, BufferPool};
 use bytes::Bytes;
-use io_uring::{opcode, squeue, types};
 use std::time::Instant;
 
 /// The most one submission moves; longer requests are continued. Far below the 2 GiB at which the
@@ -29,6 +28,18 @@ pub(super) enum Kind {
         tokens: Vec<u64>,
     },
 }
+
+/// One system call on the disk's file. Its pointers lead into an [`Operation`].
+pub(super) enum Call {
+    Sync,
+    Read { start: *mut u8, length: usize, at: u64 },
+    Write { start: *const u8, length: usize, at: u64, flags: i32 },
+    Writev { iovecs: *const libc::iovec, count: usize, at: u64, flags: i32 },
+}
+
+// SAFETY: only the thread that makes the call uses its pointers, and the operation is not touched
+// until that thread has reported the result.
+unsafe impl Send for Call {}
 
 /// Where the bytes are.
 enum Memory {
@@ -86,13 +97,11 @@ impl Operation {
         Operation { kind, offset, length, done: 0, retries: 0, started: Instant::now(), memory }
     }
 
-    /// The entry that carries out what is left of the operation. Its pointers are good for as long
-    /// as `self` is neither dropped nor asked for another entry.
-    pub(super) fn entry(&mut self, file: types::Fd, pool: &BufferPool) -> squeue::Entry {
+    /// The call that carries out what is left of the operation. Its pointers are good for as long
+    /// as `self` is neither dropped nor asked for another call.
+    pub(super) fn call(&mut self, pool: &BufferPool) -> Call {
         match &self.kind {
-            Kind::Flush { .. } => {
-                return opcode::Fsync::new(file).flags(types::FsyncFlags::DATASYNC).build();
-            }
+            Kind::Flush { .. } => return Call::Sync,
             Kind::Read { .. } => {
                 if let Memory::None = self.memory {
                     self.memory = Memory::Buffer(pool.take(self.length));
@@ -113,23 +122,20 @@ impl Operation {
         match (&mut self.memory, &self.kind) {
             (Memory::Buffer(buffer), Kind::Read { .. }) => {
                 let start = buffer.as_mut_slice()[done..].as_mut_ptr();
-                opcode::Read::new(file, start, step as u32).offset(at).build()
+                Call::Read { start, length: step, at }
             }
             (Memory::Buffer(buffer), _) => {
                 let start = buffer.as_slice()[done..].as_ptr();
-                opcode::Write::new(file, start, step as u32).offset(at).rw_flags(flags).build()
+                Call::Write { start, length: step, at, flags }
             }
             (Memory::InPlace { segments, iovecs }, _) => {
                 fill_iovecs(iovecs, segments, done, step);
                 match iovecs.as_slice() {
-                    [one] => opcode::Write::new(file, one.iov_base.cast(), one.iov_len as u32)
-                        .offset(at)
-                        .rw_flags(flags)
-                        .build(),
-                    many => opcode::Writev::new(file, many.as_ptr(), many.len() as u32)
-                        .offset(at)
-                        .rw_flags(flags)
-                        .build(),
+                    [one] => {
+                        let start = one.iov_base.cast_const().cast();
+                        Call::Write { start, length: one.iov_len, at, flags }
+                    }
+                    many => Call::Writev { iovecs: many.as_ptr(), count: many.len(), at, flags },
                 }
             }
             (Memory::None | Memory::Scattered(_), _) => unreachable!("memory was provided above"),
