@@ -21,7 +21,9 @@ use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 /// A daemon that is not ready by then will not be.
-const READY_TIMEOUT: Duration = Duration::from_secs(60);
+pub const READY_TIMEOUT: Duration = Duration::from_secs(60);
+/// A start that takes longer is reported.
+pub const REPORT_AFTER: Duration = Duration::from_secs(5);
 /// How long an orderly stop may take before the process is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -112,12 +114,24 @@ pub fn running(folder: &Folder, daemon: &DaemonName) -> Option<u32> {
 
 /// Starts daemons side by side and waits until each takes part in the cluster.
 pub fn start(folder: &Folder, daemons: &[DaemonName]) -> anyhow::Result<()> {
+    start_until(folder, daemons, Until::Up)
+}
+
+/// How far a start is waited for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Until {
+    /// The daemon serves its port, which needs no quorum.
+    Listening,
+    Up,
+}
+
+pub fn start_until(folder: &Folder, daemons: &[DaemonName], until: Until) -> anyhow::Result<()> {
     let mut starting = Vec::new();
     for daemon in daemons {
         starting.push((daemon, spawn(folder, daemon)?));
     }
     for (daemon, mut started) in starting {
-        started.wait_ready(folder, daemon)?;
+        started.wait_ready(folder, daemon, until)?;
     }
     Ok(())
 }
@@ -173,10 +187,16 @@ fn spawn(folder: &Folder, daemon: &DaemonName) -> anyhow::Result<Started> {
 }
 
 impl Started {
-    fn wait_ready(&mut self, folder: &Folder, daemon: &DaemonName) -> anyhow::Result<()> {
+    fn wait_ready(
+        &mut self,
+        folder: &Folder,
+        daemon: &DaemonName,
+        until: Until,
+    ) -> anyhow::Result<()> {
         let deadline = Instant::now() + READY_TIMEOUT;
+        let mut report_at = Some(Instant::now() + REPORT_AFTER);
         let mut buffer = [0; 1024];
-        let up = format!("STATUS={UP}");
+        let up = if until == Until::Up { format!("STATUS={UP}") } else { "READY=1".into() };
         self.notify.socket.set_read_timeout(Some(Duration::from_millis(100)))?;
         loop {
             if let Ok(length) = self.notify.socket.recv(&mut buffer)
@@ -192,6 +212,9 @@ impl Started {
                     log.display(),
                     tail(&log)
                 );
+            }
+            if report_at.take_if(|at| Instant::now() >= *at).is_some() {
+                eprintln!("waiting for {daemon} to come up; its log is {}", log.display());
             }
             if Instant::now() >= deadline {
                 let seconds = READY_TIMEOUT.as_secs();

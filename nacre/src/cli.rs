@@ -45,10 +45,16 @@ enum Command {
     Init(host::InitArgs),
     /// Add this host, or more of its disks, to a cluster.
     ///
-    /// Starts one OSD for each disk. Also starts a monitor if the cluster has fewer than three and
-    /// the token allows it.
+    /// Starts one OSD for each disk. A disk that holds an OSD of this cluster is taken over with
+    /// its data. Also starts a monitor if the cluster has fewer than three and the token allows it.
     #[command(after_help = examples!("nacre join TOKEN --disk /dev/nvme1n1"))]
     Join(host::JoinArgs),
+    /// Check whether this host and its disks are fit for Nacre.
+    ///
+    /// Changes nothing, and works before and after `init` or `join`, whose options it takes. Each
+    /// line is good, doubtful or bad. The exit status is 1 if one is bad.
+    #[command(after_help = examples!("nacre check --disk /dev/nvme1n1"))]
+    Check(host::MachineArgs),
     /// Manage join tokens and this host's daemons.
     #[command(subcommand)]
     Host(host::HostCommand),
@@ -78,7 +84,7 @@ enum Command {
     /// Manage OSDs, the daemons that store data.
     #[command(subcommand)]
     Osd(admin::osd::OsdCommand),
-    /// List and wipe this host's disks.
+    /// List, wipe, eject and convert this host's disks.
     #[command(subcommand)]
     Device(admin::device::DeviceCommand),
     /// Manage pools.
@@ -159,6 +165,7 @@ impl Cli {
         match self.command {
             Command::Init(args) => host::init(&context, &args).map(done),
             Command::Join(args) => host::join(&context, &args).map(done),
+            Command::Check(args) => Ok(host::check::run(&context, &args)),
             Command::Host(command) => command.run(&context).map(done),
             Command::Dev(command) => command.run(&context).map(done),
             Command::Status => admin::status::status(&context).map(done),

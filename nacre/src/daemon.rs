@@ -1,6 +1,8 @@
 //! `nacre daemon`: runs one daemon in the foreground, logging to stderr, and says when it is ready
 //! in the way of sd_notify.
 
+mod boot;
+mod lineage;
 pub mod log;
 mod mds;
 mod mon;
@@ -14,9 +16,15 @@ use clap::{Args, Subcommand};
 use rustix::fs::Mode;
 use std::path::PathBuf;
 
+pub use boot::mark_moved;
+pub use lineage::Lineage;
 pub use nacre_runtime::host::host_name;
 pub use ready::UP;
 pub use settings::Settings;
+
+/// Follows the error of a daemon that cannot listen.
+const RENUMBER_HINT: &str =
+    "If this host has a new address, run `nacre host renumber OLD_IP=NEW_IP`";
 
 #[derive(Subcommand)]
 pub enum DaemonCommand {

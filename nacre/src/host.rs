@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! D = /var/lib/nacre
-//! D/mon.h1/ D/osd.0/    the daemons' directories
+//! D/mon.h1/ D/osd.0/    the daemons' directories; that of a whole disk is a mount point
 //! D/new/                what an interrupted command leaves; the next one begins anew
 //! D/joining.nacre       while the machine joins: the right to add its daemons
 //! ```
@@ -11,51 +11,67 @@
 //! other one makes its own keys and has them signed. A daemon's directory gets its name when it is
 //! complete.
 
+pub mod check;
+pub mod convert;
+mod disks;
 mod machine;
 mod membership;
+pub mod mounts;
+mod renumber;
 mod restart;
 mod services;
 mod turn;
 
-pub use machine::daemons;
+pub use machine::{choose_address, daemons};
 pub use services::FOLDER;
 
-use crate::admin::osd_local::{FormatSpec, format_osd};
 use crate::admin::{Context, mon, osd_removal};
 use crate::background::DaemonName;
 use crate::cli::examples;
-use crate::daemon::Settings;
 use crate::output::{self, Format};
+use crate::units::parse_size;
 use anyhow::{Context as _, ensure};
 use clap::{Args, Subcommand};
-use machine::{Disk, Machine};
+use disks::Plan;
+use machine::{Disk, IndexPlace, Machine, fresh, members};
 use nacre_admin::host::{Add, Joined, Ls, Withdraw};
 use nacre_admin::status::Fsid;
-use nacre_admin::text::human_bytes;
 use nacre_admin::{auth, osd};
 use nacre_client::{ErrorCode, OpError};
+use nacre_runtime::driver::{OpenOsdError, mount_osd, osd_identity};
 use nacre_runtime::join::{self, JoinToken};
 use nacre_runtime::tls::Credentials;
 use nacre_types::EntityName;
 use serde_json::json;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// Monitors beyond that are added by hand.
 const MONS_WANTED: usize = 3;
 const MON_PORT: u16 = 6789;
 /// The first OSD of a machine; the next one gets the next port.
 const OSD_PORT: u16 = 6800;
+/// For giving up the rights of an earlier attempt to join.
+const GIVE_UP_TIMEOUT: Duration = Duration::from_secs(5);
 pub const ADMIN: &str = "/etc/nacre/admin.nacre";
 
 #[derive(Args)]
 pub struct MachineArgs {
-    /// Whole disk to use for an OSD; repeat for more. A disk that contains data is refused, and the
-    /// error shows the DEVICE=WHAT that overwrites it. Without this option, a command run at a
-    /// terminal offers each free disk.
+    /// Disk to use for an OSD; repeat for more. A disk that holds an OSD of this cluster is taken
+    /// over. One with other data is refused, and the error shows the DEVICE=WHAT that overwrites
+    /// it. Without this option, `init` and `join` at a terminal offer each free disk.
     #[arg(long = "disk", value_name = "DEVICE[=WHAT]")]
     disks: Vec<Disk>,
+    /// Space on each new disk for its index, which also holds small S3 objects and file metadata,
+    /// such as 100G. Default: 4 % of the disk, and at least 256M.
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+    index_size: Option<u64>,
+    /// Keep each new OSD's index and keys in its directory instead of on its disk. This is faster
+    /// for spinning disks, but the OSD is lost with that directory.
+    #[arg(long, conflicts_with = "index_size")]
+    index_in_dir: bool,
     /// IP address at which other hosts reach this one. Default: the source address of its route to
     /// the monitors, or of its default route in a new cluster.
     #[arg(long, value_name = "IP")]
@@ -66,6 +82,12 @@ pub struct MachineArgs {
     /// Parent directory of the daemons' directories.
     #[arg(long, value_name = "D", default_value = services::FOLDER)]
     dir: PathBuf,
+}
+
+impl MachineArgs {
+    fn index(&self) -> IndexPlace {
+        if self.index_in_dir { IndexPlace::Directory } else { IndexPlace::Disk(self.index_size) }
+    }
 }
 
 #[derive(Args)]
@@ -121,10 +143,16 @@ pub enum HostCommand {
         #[command(flatten)]
         confirmed: osd_removal::Confirmation,
     },
-    /// Start this host's daemons, if systemd does not manage them.
-    Start(FolderArgs),
-    /// Stop this host's daemons, if systemd does not manage them.
-    Stop(FolderArgs),
+    /// Start this host's daemons.
+    Start(DaemonsArgs),
+    /// Stop this host's daemons, and unmount their disks.
+    Stop(DaemonsArgs),
+    /// Give this host's daemons new IP addresses, and tell them those of the monitors.
+    ///
+    /// Stops the daemons, rewrites their settings and credentials and this cluster's files in
+    /// /etc/nacre, and starts the daemons again. Run it with the same pairs on every host.
+    #[command(after_help = examples!("nacre host renumber 10.0.0.1=10.1.0.1 10.0.0.2=10.1.0.2"))]
+    Renumber(renumber::RenumberArgs),
     /// Restart this host's daemons without making data unavailable.
     ///
     /// Before each step, waits until the quorum and all PGs can do without the daemon. Afterwards,
@@ -140,6 +168,14 @@ pub struct FolderArgs {
     dir: PathBuf,
 }
 
+#[derive(Args)]
+pub struct DaemonsArgs {
+    /// Daemon names, such as osd.3, mon.h2 or mds.a. Default: all of this host.
+    daemons: Vec<DaemonName>,
+    #[command(flatten)]
+    folder: FolderArgs,
+}
+
 impl HostCommand {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
@@ -149,8 +185,11 @@ impl HostCommand {
             HostCommand::Ls => context.run(&Ls {}),
             HostCommand::Withdraw { id } => context.run(&Withdraw { id }),
             HostCommand::Rm { name, confirmed } => membership::remove(context, &name, &confirmed),
-            HostCommand::Start(args) => services::start_all(&args.dir),
-            HostCommand::Stop(args) => services::stop_all(&args.dir),
+            HostCommand::Start(args) => {
+                services::start_all(context, &args.folder.dir, &args.daemons)
+            }
+            HostCommand::Stop(args) => services::stop_all(&args.folder.dir, &args.daemons),
+            HostCommand::Renumber(args) => renumber::run(context, &args),
             HostCommand::Restart(args) => restart::run(context, &args),
         }
     }
@@ -180,21 +219,22 @@ fn add(context: &Context, minutes: u64, uses: u64, monitor: bool) -> anyhow::Res
 /// Makes a cluster of one monitor and the disks named.
 pub fn init(context: &Context, args: &InitArgs) -> anyhow::Result<()> {
     let machine = Machine::of(&args.machine, None)?;
-    if let Some((daemon, member)) = machine.members()?.into_iter().next() {
+    if let Some((daemon, fsid)) = members(&machine.folder)?.into_iter().next() {
         // An interrupted attempt goes on; what is complete is done.
         let admin = Credentials::load(&args.output);
         ensure!(
-            admin.is_ok_and(|admin| admin.fsid == member.fsid)
+            admin.is_ok_and(|admin| admin.fsid == fsid)
                 && daemon == DaemonName::Mon(machine.name.clone()),
-            "this machine has {daemon} of cluster {} already",
-            member.fsid
+            "this machine has {daemon} of cluster {fsid} already"
         );
-        services::start(&machine.folder, &machine::daemons(&machine.folder)?)?;
-        return finish_init(context, args, &machine, &member.fsid);
+        services::start(&machine.folder, std::slice::from_ref(&daemon))?;
+        return finish_init(context, args, &machine, &fsid);
     }
+    machine.check_disks_are_free()?;
+    check_monitor_port(&machine)?;
     // The administrator's file has its place before the monitor has: without it nobody could use
     // the cluster.
-    let new = machine.fresh("new")?;
+    let new = fresh(&machine.folder, "new")?;
     let begun = machine.folder.0.join("new.nacre");
     if args.output.exists() {
         let fsid = |path: &Path| Credentials::load(path).map(|credentials| credentials.fsid).ok();
@@ -234,7 +274,9 @@ fn finish_init(
         format: context.format,
         timeout: context.timeout,
     };
-    add_disks(&own, machine)?;
+    let plan = Plan::new(&own, machine)?;
+    resume(&own, machine, &plan)?;
+    plan.run(&own, machine)?;
     let mon = DaemonName::Mon(machine.name.clone());
     let osds: Vec<String> = machine::daemons(&machine.folder)?
         .iter()
@@ -262,11 +304,22 @@ pub fn join(context: &Context, args: &JoinArgs) -> anyhow::Result<()> {
     let token: JoinToken = args.token.parse().map_err(anyhow::Error::msg)?;
     let towards = token.monitors.iter().find_map(|address| address.parse().ok());
     let machine = Machine::of(&args.machine, towards)?;
+    let members = members(&machine.folder)?;
     let joining = machine.folder.0.join("joining.nacre");
     let own =
         Context { cluster: Some(joining.clone()), format: Format::Human, timeout: context.timeout };
     // Where the last attempt was interrupted, the token is used up; what it gave is not.
-    let begun = joining.exists() && own.ask(&Fsid {}).is_ok();
+    let prefix = format!("client.host-{}-", token.id());
+    let begun = match Credentials::load(&joining) {
+        Ok(last) if last.entity.to_string().starts_with(&prefix) => own.ask(&Fsid {}).is_ok(),
+        // Another token may be of another cluster. If this fails, the rights expire within a day.
+        Ok(_) => {
+            let brief = Context { timeout: GIVE_UP_TIMEOUT, cluster: Some(joining.clone()), ..own };
+            let _ = brief.ask(&Joined {});
+            false
+        }
+        Err(_) => false,
+    };
     let credentials = match begun {
         true => Credentials::load(&joining)?,
         false => {
@@ -280,33 +333,17 @@ pub fn join(context: &Context, args: &JoinArgs) -> anyhow::Result<()> {
             credentials
         }
     };
-    for (daemon, member) in machine.members()? {
+    for (daemon, fsid) in members {
         ensure!(
-            member.fsid == credentials.fsid,
-            "this machine has {daemon} of another cluster, {}: a machine can belong to only one",
-            member.fsid
+            fsid == credentials.fsid,
+            "this machine has {daemon} of another cluster, {fsid}: a machine can belong to only one"
         );
     }
+    let plan = Plan::new(&own, &machine)?;
     membership::check_name(&own, &machine)?;
-    let known = own.ask(&osd::Ls {})?.0;
-    for daemon in machine::daemons(&machine.folder)? {
-        if let DaemonName::Osd(id) = &daemon
-            && !known.contains(id)
-        {
-            services::disable(&machine.folder, &daemon)?;
-            machine.set_aside(&daemon)?;
-        }
-    }
-    let mons = own.ask(&nacre_admin::mon::Dump {})?.mons;
-    for daemon in machine::daemons(&machine.folder)? {
-        if matches!(&daemon, DaemonName::Mon(name) if mons.iter().all(|mon| mon.name != *name)) {
-            services::disable(&machine.folder, &daemon)?;
-            machine.set_aside(&daemon)?;
-        }
-    }
-    services::start(&machine.folder, &machine::daemons(&machine.folder)?)?;
+    resume(&own, &machine, &plan)?;
     let mon = add_monitor(&own, &machine, &credentials)?;
-    let osds = add_disks(&own, &machine)?;
+    let osds = plan.run(&own, &machine)?;
     if let Err(error) = own.ask(&Joined {}) {
         // The answer may be lost with the session, which ends with the entity. Asked again, the
         // monitors do not know it.
@@ -328,6 +365,47 @@ pub fn join(context: &Context, args: &JoinArgs) -> anyhow::Result<()> {
         )
     });
     Ok(())
+}
+
+/// Starts the daemons that this machine has, and retires those that the cluster has removed.
+fn resume(context: &Context, machine: &Machine, plan: &Plan) -> anyhow::Result<()> {
+    let folder = &machine.folder;
+    let osds = context.ask(&osd::Dump::default())?.osds;
+    let mons = context.ask(&nacre_admin::mon::Dump {})?.mons;
+    let mut wanted = Vec::new();
+    for daemon in machine::daemons(folder)? {
+        let dir = folder.dir(&daemon);
+        let is_member = match &daemon {
+            DaemonName::Mon(name) => mons.iter().any(|mon| mon.name == *name),
+            DaemonName::Osd(_) => {
+                let uuid = osd_identity(&dir)?.uuid;
+                osds.iter().any(|osd| osd.uuid == uuid)
+            }
+            DaemonName::Mds(_) => true,
+        };
+        match &daemon {
+            _ if !is_member => {
+                services::disable(folder, &daemon)?;
+                machine.set_aside(&daemon)?;
+            }
+            DaemonName::Osd(id) if plan.incoming().contains(id) => {}
+            DaemonName::Osd(_) => match mount_osd(&dir) {
+                Ok(_) => wanted.push(daemon),
+                // A failed disk must not keep its replacement out.
+                Err(error @ OpenOsdError::Directory(_)) => return Err(error.into()),
+                Err(error) => eprintln!("{daemon} is not started: {error}"),
+            },
+            _ => wanted.push(daemon),
+        }
+    }
+    services::start(folder, &wanted)
+}
+
+fn check_monitor_port(machine: &Machine) -> anyhow::Result<()> {
+    let address = SocketAddr::new(machine.address, MON_PORT);
+    UdpSocket::bind(address)
+        .map(drop)
+        .with_context(|| format!("a monitor cannot listen on {address}"))
 }
 
 /// A monitor here, if the token allows it and the cluster has too few.
@@ -357,42 +435,18 @@ fn add_monitor(
             "{mon} is running, but not from {}: give its --dir, or another --name",
             machine.folder.0.display()
         );
+    }
+    check_monitor_port(machine)?;
+    if is_replaced {
         // With an empty store under the old Raft ID, it could never vote.
         context.ask(&nacre_admin::mon::Rm { name: machine.name.clone() })?;
         eprintln!("{mon} had lost its store, and is replaced");
     }
-    let new = machine.fresh("new")?;
+    let new = fresh(&machine.folder, "new")?;
     mon::add_monitor(context, &machine.name, SocketAddr::new(machine.address, MON_PORT), &new)?;
     machine.keep(&new, &mon)?;
     services::start(&machine.folder, std::slice::from_ref(&mon))?;
     Ok(Some(mon.to_string()))
-}
-
-/// Formats the disks one after the other and starts their OSDs.
-fn add_disks(context: &Context, machine: &Machine) -> anyhow::Result<Vec<String>> {
-    let mut osds = Vec::new();
-    for disk in machine.disks()? {
-        let new = machine.fresh("new")?;
-        let listen = SocketAddr::new(machine.address, machine.free_port(OSD_PORT)?);
-        let settings = Settings { host: Some(machine.name.clone()), ..Settings::new(listen) };
-        let spec = FormatSpec {
-            device: Some(disk.device.clone()),
-            wipe: disk.holds.clone(),
-            size_bytes: None,
-            settings: Settings { device_class: Some(disk.class().into()), ..settings },
-        };
-        let id = format_osd(context, &new, &spec)?;
-        let osd = DaemonName::Osd(id.0);
-        machine.keep(&new, &osd)?;
-        services::start(&machine.folder, std::slice::from_ref(&osd))?;
-        eprintln!(
-            "{osd} keeps its data on {}, {}",
-            disk.device.display(),
-            human_bytes(disk.size_bytes())
-        );
-        osds.push(osd.to_string());
-    }
-    Ok(osds)
 }
 
 fn describe(mon: &str, osds: &[String]) -> String {

@@ -8,8 +8,9 @@ mod osd_dir;
 mod reactor;
 #[cfg(test)]
 mod tests;
+mod whole_disk;
 
-pub use directory::{DirLock, DirectoryError};
+pub use directory::{DirLock, DirectoryError, replace_file};
 pub use mon::{MonParts, run_mon};
 pub use nacre_net::client::{ConnectError, Connection, connect, connect_mds};
 pub use osd::{OsdParts, run_osd};
@@ -18,3 +19,7 @@ pub use osd_dir::{
     osd_identity,
 };
 pub use reactor::{Ended, block_on};
+pub use whole_disk::{
+    NewWholeDisk, create_mount_point, find_whole_disk, mount_osd, mount_points_of,
+    remove_mount_point, unmount_if_failed, unmount_osd,
+};

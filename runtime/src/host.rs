@@ -1,7 +1,15 @@
-//! The identity of this machine.
+//! The identity and the programs of this machine.
 
 /// The machine's name up to the first dot, as CRUSH knows it.
 pub fn host_name() -> String {
     let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
     name.split('.').next().unwrap_or("localhost").to_string()
+}
+
+/// A command for a program that may be in `/usr/sbin`, which ordinary users lack in their path.
+pub fn system_program(name: &str) -> std::process::Command {
+    let path = std::env::var("PATH").unwrap_or_default();
+    let mut command = std::process::Command::new(name);
+    command.env("PATH", format!("{path}:/usr/sbin:/sbin"));
+    command
 }

@@ -2,6 +2,7 @@
 //! the store's journal is one) and under a monitor ([`MonStore`], every write synced).
 
 mod flusher;
+mod handle;
 mod mon_store;
 mod options;
 mod rocks;

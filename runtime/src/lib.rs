@@ -5,5 +5,6 @@ pub mod disk;
 pub mod driver;
 pub mod host;
 pub mod kv;
+pub mod reserve;
 
 pub use nacre_net::{clock, join, messenger, private, tls};

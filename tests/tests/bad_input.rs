@@ -474,8 +474,8 @@ fn directories_that_are_not_what_they_should_be() -> anyhow::Result<()> {
     let identity = |change: &dyn Fn(&str) -> String| changed("osd.toml", change);
     refused(
         "osd",
-        &identity(&|t| t.replace("version = 1", "version = 2"))?,
-        &["newer version", "2"],
+        &identity(&|t| t.replace("version = 1", "version = 3"))?,
+        &["newer version", "3"],
     )?;
     refused("osd", &identity(&|t| t.replace("osd = 2", "osd = 1"))?, &["osd.1", "osd.2"])?;
     let uuid = identity(&|text| text.replace("uuid = \"", "uuid = \"f"))?;

@@ -1,11 +1,14 @@
-//! `nacre device`: the disks of this machine. Asks no cluster.
+//! `nacre device`: the disks of this machine. Only `convert` asks the cluster.
 
 use super::Context;
+use crate::cli::examples;
+use crate::host::{convert, mounts};
 use crate::output;
 use anyhow::Context as _;
 use clap::Subcommand;
 use nacre_admin::text::{Table, cell, human_bytes};
-use nacre_runtime::disk::{BlockDevice, Contents, FileDisk, OpenDiskError};
+use nacre_runtime::disk::{BlockDevice, Contents, FileDisk, Label, OpenDiskError};
+use nacre_runtime::driver::{mount_points_of, unmount_osd};
 use nacre_runtime::private::shell_word;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -28,6 +31,20 @@ pub enum DeviceCommand {
         /// to give.
         what: Option<String>,
     },
+    /// Stop the OSD of a whole disk and remove it from this host, with its data intact.
+    ///
+    /// Use it before you move a disk, or after one has failed. The OSD stays in the cluster.
+    #[command(after_help = examples!("nacre device eject /dev/nvme1n1", "nacre device eject osd.3"))]
+    Eject(mounts::EjectArgs),
+    /// Mount the directories of this host's whole disks.
+    ///
+    /// Needs no monitor. `nacre host stop` unmounts them.
+    Mount(mounts::MountArgs),
+    /// Move an OSD's index and keys onto its own disk, by draining it and creating it again.
+    ///
+    /// Waits until other OSDs have all its data. After an interruption, repeat the command.
+    #[command(after_help = examples!("nacre device convert /dev/nvme1n1"))]
+    Convert(convert::ConvertArgs),
 }
 
 impl DeviceCommand {
@@ -47,6 +64,9 @@ impl DeviceCommand {
                 Ok(())
             }
             DeviceCommand::Wipe { device, what } => wipe(context, &device, what.as_deref()),
+            DeviceCommand::Eject(args) => mounts::eject(context, &args),
+            DeviceCommand::Mount(args) => mounts::mount(context, &args),
+            DeviceCommand::Convert(args) => convert::run(context, &args),
         }
     }
 }
@@ -66,6 +86,17 @@ fn describe(disk: &BlockDevice) -> Value {
         (None, Ok(contents)) => format!("holds {}", contents.name()),
         (None, Err(error)) => error.to_string(),
     };
+    let (label, mounted_at) = (Label::of_ready(&path), mount_points_of(&path).into_iter().next());
+    let state = match (&label, &mounted_at) {
+        (Some(label), Some(dir)) => {
+            format!("{state}, whole disk of osd.{} at {}", label.osd, dir.display())
+        }
+        (Some(_), None) => format!("{state}, whole disk"),
+        (None, _) => state,
+    };
+    let whole_disk = label.map(|label| {
+        json!({"osd": label.osd, "fsid": label.fsid, "index_bytes": label.index_bytes, "mounted_at": mounted_at})
+    });
     let found = contents.iter().flat_map(|contents| &contents.found);
     json!({
         "path": path,
@@ -75,6 +106,7 @@ fn describe(disk: &BlockDevice) -> Value {
         "used_by": used_by,
         "holds": found.map(|content| content.about.as_str()).collect::<Vec<_>>(),
         "state": state,
+        "whole_disk": whole_disk,
     })
 }
 
@@ -90,7 +122,11 @@ fn table(disks: &Value) -> String {
 fn wipe(context: &Context, device: &Path, what: Option<&str>) -> anyhow::Result<()> {
     let mut disk = FileDisk::open(device)?;
     let contents = Contents::of(device)?;
-    disk.clear(what).map_err(|error| match error {
+    let refused = contents.check(what);
+    if refused.is_ok() {
+        mount_points_of(device).iter().try_for_each(|dir| unmount_osd(dir))?;
+    }
+    refused.and_then(|()| disk.clear(what)).map_err(|error| match error {
         OpenDiskError::Holds { contents, name, .. } => anyhow::anyhow!(
             "{} holds {contents}; nothing was changed. To wipe it, run: nacre device wipe {} \
              {name}",

@@ -2,22 +2,25 @@
 
 use super::{Context, auth};
 use crate::daemon::{Settings, host_name};
+use crate::host::choose_address;
 use crate::output;
 use crate::units::parse_size;
 use clap::Args;
 use nacre_admin::osd;
 use nacre_admin::text::human_bytes;
-use nacre_runtime::disk::{Contents, FileDisk};
+use nacre_runtime::disk::{Contents, FileDisk, Label};
 use nacre_runtime::driver::{
-    DirLock, FormatOsd, format_osd as format_directory, kv_dir, open_disk, osd_identity,
+    DirLock, FormatOsd, NewWholeDisk, format_osd as format_directory, kv_dir, mount_osd, open_disk,
+    osd_identity, unmount_osd,
 };
 use nacre_runtime::kv::{KvConfig, RocksKv};
+use nacre_runtime::tls::Credentials;
 use nacre_types::{EntityName, OsdId};
 use nacre_wire::op::KEYS_BYTES_MAX;
 use nacre_wire::transaction::DATA_BYTES_MAX;
 use serde_json::json;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -45,10 +48,11 @@ pub struct FormatArgs {
     /// in settings.toml.
     #[arg(long)]
     no_discard: bool,
-    /// IP:PORT to listen on; port 0 picks a free port. A wildcard IP, as in the default, needs
+    /// IP:PORT to listen on; port 0 picks a free port. A wildcard IP needs --advertise. Default:
+    /// port 0 at the source address of this host's route to the monitors, or 0.0.0.0:0 with
     /// --advertise.
-    #[arg(long, default_value = "0.0.0.0:0")]
-    address: SocketAddr,
+    #[arg(long)]
+    address: Option<SocketAddr>,
     /// Address at which peers and clients reach the OSD, if it differs from --address.
     #[arg(long, value_name = "IP:PORT")]
     advertise: Option<String>,
@@ -90,18 +94,27 @@ pub fn format(context: &Context, args: &FormatArgs) -> anyhow::Result<()> {
         "name a device, or give --size to create a file in {}",
         args.dir.display()
     );
+    let address = match (args.address, &args.advertise) {
+        (Some(address), _) => address,
+        (None, Some(_)) => SocketAddr::from(([0, 0, 0, 0], 0)),
+        (None, None) => {
+            let monitors = context.credentials()?.monitors;
+            let towards =
+                monitors.iter().find_map(|mon| mon.address.to_socket_addrs().ok()?.next());
+            SocketAddr::new(choose_address(None, towards)?, 0)
+        }
+    };
     let settings = Settings {
         advertise: args.advertise.clone(),
         host: Some(args.host.clone().unwrap_or_else(host_name)),
         device_class: Some(args.device_class.clone()),
         discard: args.no_discard.then_some(false),
-        ..Settings::new(args.address)
+        ..Settings::new(address)
     };
     anyhow::ensure!(
-        args.advertise.is_some() || !args.address.ip().is_unspecified(),
-        "{} is a wildcard address: give --address with an IP of this machine, for example \
-         --address 10.0.0.1:0",
-        args.address
+        args.advertise.is_some() || !address.ip().is_unspecified(),
+        "{address} is a wildcard address: give --address with an IP of this machine, for example \
+         --address 10.0.0.1:0"
     );
     let spec = FormatSpec {
         device: args.device.clone(),
@@ -122,6 +135,39 @@ pub fn format_osd(context: &Context, dir: &Path, spec: &FormatSpec) -> anyhow::R
     if let Ok(old) = osd_identity(dir) {
         anyhow::bail!("{} already holds osd.{} of cluster {}", dir.display(), old.osd, old.fsid);
     }
+    let registration = osd::New { uuid: uuid::Uuid::new_v4().to_string(), id: None };
+    register(context, spec, &registration, |format, credentials| {
+        format_directory(dir, format, &KvConfig::default())?;
+        spec.settings.save(dir)?;
+        credentials.save(&dir.join("keyring.nacre"))?;
+        Ok(format.osd)
+    })
+}
+
+/// Registers a new OSD with the cluster and formats its device as a whole disk, which is mounted at
+/// `staging` meanwhile.
+pub fn format_whole_disk(
+    context: &Context,
+    staging: &Path,
+    spec: &FormatSpec,
+    index_bytes: u64,
+    registration: &osd::New,
+) -> anyhow::Result<Label> {
+    register(context, spec, registration, |format, credentials| {
+        let new = NewWholeDisk::format(staging, format, index_bytes, &KvConfig::default())?;
+        spec.settings.save(staging)?;
+        credentials.save(&staging.join("keyring.nacre"))?;
+        Ok(new.finish()?)
+    })
+}
+
+/// Gets a number and a credential for `make`, and removes the OSD again if that fails.
+fn register<T>(
+    context: &Context,
+    spec: &FormatSpec,
+    registration: &osd::New,
+    make: impl FnOnce(&FormatOsd, &Credentials) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
     let bytes = match (&spec.device, spec.size_bytes) {
         (Some(device), _) => {
             let disk = FileDisk::open(device)?;
@@ -137,31 +183,24 @@ pub fn format_osd(context: &Context, dir: &Path, spec: &FormatSpec) -> anyhow::R
         check_host_name(context, host)?;
     }
     let fsid = context.credentials()?.fsid;
-    let uuid = uuid::Uuid::new_v4().to_string();
-    let id = OsdId(context.ask(&osd::New { uuid: uuid.clone(), id: None })?.osdid);
-    let made = make(
-        context,
-        dir,
-        spec,
-        &FormatOsd {
-            fsid,
-            osd: id,
-            uuid,
-            device: spec.device.clone(),
-            wipe: spec.wipe.clone(),
-            bytes,
-            discard: spec.settings.discard.unwrap_or(true),
-            journal_bytes: (bytes / JOURNAL_SHARE).clamp(JOURNAL_BYTES_MIN, JOURNAL_BYTES_MAX)
-                / 4096
-                * 4096,
-        },
-    );
-    if let Err(error) = made {
-        // The number was never used; without this every failed try would leave one in the map.
-        let _ = context.ask(&osd::Rm { ids: vec![id.into()], force: true });
-        return Err(error);
-    }
-    Ok(id)
+    let id = OsdId(context.ask(registration)?.osdid);
+    let format = FormatOsd {
+        fsid,
+        osd: id,
+        uuid: registration.uuid.clone(),
+        device: spec.device.clone(),
+        wipe: spec.wipe.clone(),
+        bytes,
+        discard: spec.settings.discard.unwrap_or(true),
+        journal_bytes: (bytes / JOURNAL_SHARE).clamp(JOURNAL_BYTES_MIN, JOURNAL_BYTES_MAX) / 4096
+            * 4096,
+    };
+    auth::issue(context, &EntityName::Osd(id), BTreeMap::new())
+        .and_then(|credentials| make(&format, &credentials))
+        .inspect_err(|_| {
+            // The number was never used; without this every failed try would leave one in the map.
+            let _ = context.ask(&osd::Rm { ids: vec![id.into()], force: true });
+        })
 }
 
 /// Refuses a host name that the CRUSH map has for something else: its OSDs could not be placed.
@@ -177,22 +216,17 @@ pub fn check_host_name(context: &Context, host: &str) -> anyhow::Result<()> {
     }
 }
 
-fn make(
-    context: &Context,
-    dir: &Path,
-    spec: &FormatSpec,
-    format: &FormatOsd,
-) -> anyhow::Result<()> {
-    let entity = EntityName::Osd(format.osd);
-    let credentials = auth::issue(context, &entity, BTreeMap::new())?;
-    format_directory(dir, format, &KvConfig::default())?;
-    spec.settings.save(dir)?;
-    credentials.save(&dir.join("keyring.nacre"))?;
-    Ok(())
-}
-
 /// Exit code 1 if anything is wrong with the store.
 pub fn fsck(context: &Context, args: &FsckArgs) -> anyhow::Result<ExitCode> {
+    let was_unmounted = mount_osd(&args.path)?;
+    let checked = check_store(context, args);
+    if was_unmounted {
+        unmount_osd(&args.path)?;
+    }
+    checked
+}
+
+fn check_store(context: &Context, args: &FsckArgs) -> anyhow::Result<ExitCode> {
     let identity = osd_identity(&args.path)?;
     let _lock = DirLock::take(&args.path)?;
     let mut disk = open_disk(&args.path, &identity)?;

@@ -1,23 +1,28 @@
 //! Starting an OSD: directory, store, messenger, machine, reactor.
 
+use super::boot::{self, WatchBoot};
 use super::ready::{MoreTime, WatchReady};
 use super::wrappers::WatchHost;
-use super::{Settings, random_u64, shutdown};
+use super::{Lineage, RENUMBER_HINT, Settings, random_u64, shutdown};
 use anyhow::Context as _;
 use nacre_osd::{Osd, OsdConfig, Tunables};
 use nacre_runtime::clock::Clock;
 use nacre_runtime::disk::DiskRing;
-use nacre_runtime::driver::{OsdParts, block_on, open_osd, osd_identity, run_osd};
+use nacre_runtime::driver::{OsdParts, block_on, mount_osd, open_osd, osd_identity, run_osd};
 use nacre_runtime::host::host_name;
 use nacre_runtime::kv::KvConfig;
 use nacre_runtime::messenger::{Messenger, MessengerConfig};
 use nacre_runtime::private::check_private;
+use nacre_runtime::reserve;
 use nacre_runtime::tls::Credentials;
 use nacre_store::StoreConfig;
 use nacre_types::{EntityName, OsdId};
 use std::path::{Path, PathBuf};
 
 pub fn run(dir: &Path) -> anyhow::Result<()> {
+    let more_time = MoreTime::to("looking for its disk");
+    mount_osd(dir)?;
+    drop(more_time);
     let identity = osd_identity(dir)?;
     super::old_directory::make_private(dir);
     check_private(dir)?;
@@ -57,30 +62,45 @@ async fn serve(
             replayed.stopped
         );
     }
-    let messenger = Messenger::bind(MessengerConfig::new(credentials, Some(settings.listen)))?;
+    let is_whole_disk = opened.identity.is_whole_disk();
+    let messenger = Messenger::bind(MessengerConfig::new(credentials, Some(settings.listen)))
+        .map_err(|error| match is_whole_disk {
+            true => anyhow::anyhow!(
+                "{error}. {RENUMBER_HINT}; if the disk comes from another host, `nacre join TOKEN --disk DEVICE`"
+            ),
+            false => anyhow::anyhow!("{error}. {RENUMBER_HINT}"),
+        })?;
     let address = settings.advertised(messenger.local_addr())?;
     let mut flushes = opened.flushes;
-    let mut disk = DiskRing::start(opened.disk).context("cannot set up io_uring")?;
+    let mut disk = DiskRing::start(opened.disk).context("cannot start disk I/O")?;
     tracing::info!("{id} listens on {address}; disk: {}", disk.describe());
     let clock = Clock::start();
+    let (instance, host) = (random_u64(), settings.host.clone().unwrap_or_else(host_name));
+    let mut lineage = is_whole_disk.then(|| Lineage::load(&dir)).transpose()?;
+    if let Some(lineage) = &mut lineage {
+        lineage.record_start(instance)?;
+    }
+    reserve::keep(dir.clone(), opened.superblock.journal_bytes)?;
     let config = OsdConfig {
         id,
         uuid: opened.identity.uuid.clone(),
         fsid,
-        instance: random_u64(),
+        instance,
         seed: random_u64(),
         address,
-        host: settings.host.clone().unwrap_or_else(host_name),
+        location: boot::location(&dir, &settings.location, &host),
+        host,
         device_class: settings.device_class.clone().unwrap_or_else(|| "ssd".into()),
         version: env!("CARGO_PKG_VERSION").into(),
-        location: settings.location.clone(),
         capacity_bytes: disk.capacity_bytes(),
         tunables: Tunables::default(),
     };
     let machine = Osd::open(config, opened.store, clock.now())?;
     drop(more_time);
-    let machine = WatchHost::new(machine, Osd::set_host_state, &dir, messenger.credentials())?;
-    let mut machine = WatchReady::new(machine, |osd| osd.machine.is_up());
+    let machine = WatchBoot::new(machine, &dir, lineage);
+    let machine =
+        WatchHost::new(machine, WatchBoot::set_host_state, &dir, messenger.credentials())?;
+    let mut machine = WatchReady::new(machine, |watched| watched.machine.osd.is_up());
     let parts = OsdParts { clock, messenger: &messenger, disk: &mut disk, flushes: &mut flushes };
     let ended = run_osd(&mut machine, parts, shutdown()).await;
     messenger.shutdown().await;

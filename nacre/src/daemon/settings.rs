@@ -2,6 +2,7 @@
 //! Everything else is central configuration.
 
 use anyhow::Context as _;
+use nacre_runtime::driver::replace_file;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -60,9 +61,7 @@ impl Settings {
     }
 
     pub fn save(&self, dir: &Path) -> anyhow::Result<()> {
-        let path = dir.join(FILE);
-        std::fs::write(&path, toml::to_string(self)?)
-            .with_context(|| format!("cannot write {}", path.display()))
+        Ok(replace_file(&dir.join(FILE), &toml::to_string(self)?)?)
     }
 
     /// What to tell others, given where the socket really is.

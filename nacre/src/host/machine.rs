@@ -1,12 +1,20 @@
 //! This machine: its name, address, disks, and the directories of its daemons.
 
 use super::MachineArgs;
+use super::disks::is_known;
 use crate::background::{DaemonName, Folder};
 use crate::daemon::{Settings, host_name};
 use crate::output;
 use anyhow::{Context as _, ensure};
 use nacre_admin::text::human_bytes;
-use nacre_runtime::disk::{BlockDevice, Contents, OpenDiskError};
+use nacre_runtime::disk::{
+    BlockDevice, Contents, FileDisk, INDEX_BYTES_MIN, LOOP_CONTROL, Label, OpenDiskError,
+    default_index_bytes,
+};
+use nacre_runtime::driver::{
+    OsdIdentity, osd_identity, remove_mount_point, unmount_if_failed, unmount_osd,
+};
+use nacre_runtime::host::system_program;
 use nacre_runtime::private::shell_word;
 use nacre_runtime::tls::Credentials;
 use rustix::fs::Mode;
@@ -47,9 +55,35 @@ impl FromStr for Disk {
 }
 
 impl Disk {
-    /// Refuses a disk that holds anything which was not named.
-    fn check(&self) -> anyhow::Result<()> {
+    /// Refuses a disk that cannot be formatted.
+    pub fn check(&self) -> anyhow::Result<()> {
+        self.check_contents()?;
+        self.check_unused()
+    }
+
+    pub fn check_unused(&self) -> anyhow::Result<()> {
+        let (name, device) = (self.device.display(), BlockDevice::at(&self.device));
+        ensure!(!device.as_ref().is_some_and(BlockDevice::is_read_only), "{name} is read-only");
+        Ok(FileDisk::open(&self.device).map(drop)?)
+    }
+
+    /// Whether the operator has named all that the disk holds, to have it overwritten.
+    pub fn is_to_be_wiped(&self) -> bool {
+        self.holds.is_some() && Contents::of(&self.device).ok().map(|all| all.name()) == self.holds
+    }
+
+    /// The OSD in the folder whose store is on this disk.
+    pub fn user_in(&self, folder: &Folder) -> anyhow::Result<Option<OsdIdentity>> {
+        let store = FileDisk::look(&self.device).ok();
+        let store = store.and_then(|mut disk| nacre_store::inspect(&mut disk).ok());
+        let own = store.filter(|store| is_known(folder, store.osd, &store.osd_uuid));
+        Ok(own.map(|store| osd_identity(&folder.dir(&DaemonName::Osd(store.osd)))).transpose()?)
+    }
+
+    /// Refuses a disk that is too small, or holds anything which was not named.
+    pub fn check_contents(&self) -> anyhow::Result<()> {
         let (name, size) = (self.device.display(), self.size_bytes());
+        ensure!(self.device.exists(), "there is no {name}: `nacre device ls` lists disks");
         ensure!(
             size >= BYTES_MIN,
             "{name} has {}: an OSD needs at least {}",
@@ -78,20 +112,118 @@ impl Disk {
     }
 }
 
-/// The disks that no OSD in the folder uses. An interrupted attempt may have formatted some.
-fn without_osd(folder: &Folder, disks: &[Disk]) -> anyhow::Result<Vec<Disk>> {
-    let own: Vec<PathBuf> = daemons(folder)?
-        .iter()
-        .filter_map(|daemon| folder.dir(daemon).join("data").canonicalize().ok())
-        .collect();
-    let is_own = |disk: &Disk| disk.device.canonicalize().is_ok_and(|path| own.contains(&path));
-    Ok(disks.iter().filter(|disk| !is_own(disk)).cloned().collect())
+/// Where new OSDs keep their index.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum IndexPlace {
+    /// On their own disk if that is a block device, with this size or the default.
+    Disk(Option<u64>),
+    Directory,
+}
+
+impl IndexPlace {
+    /// The size of the index on a disk; `None` if it is kept in the OSD's directory.
+    pub fn bytes_on(self, disk: &Disk) -> anyhow::Result<Option<u64>> {
+        let IndexPlace::Disk(given) = self else { return Ok(None) };
+        let (name, capacity) = (disk.device.display(), disk.size_bytes());
+        if BlockDevice::at(&disk.device).is_none() {
+            ensure!(given.is_none(), "--index-size needs a block device, and {name} is none");
+            return Ok(None);
+        }
+        let bytes = given.unwrap_or_else(|| default_index_bytes(capacity));
+        ensure!(
+            Label::divide(capacity, bytes).is_some(),
+            "an index of {} does not suit {name}: give an --index-size from {} to half of its {}",
+            human_bytes(bytes),
+            human_bytes(INDEX_BYTES_MIN),
+            human_bytes(capacity)
+        );
+        Ok(Some(bytes))
+    }
+}
+
+/// Fails if this machine cannot format and mount a whole disk.
+pub fn check_whole_disk_support() -> anyhow::Result<()> {
+    ensure!(rustix::process::geteuid().is_root(), "only root can mount the index of a disk");
+    File::open(LOOP_CONTROL).with_context(|| format!("cannot open {LOOP_CONTROL}"))?;
+    let mkfs = system_program("mkfs.ext4").arg("-V").output();
+    mkfs.map(drop).context("cannot run mkfs.ext4 of the package e2fsprogs")
+}
+
+pub fn check_name(name: &str) -> anyhow::Result<()> {
+    let is_valid = format!("mon.{name}").parse::<nacre_types::EntityName>().is_ok()
+        && format!("mon.{name}").parse::<DaemonName>().is_ok();
+    // Every CRUSH map has the root `default`, and calls its devices `osd.N`.
+    let is_reserved = matches!(name, "localhost" | "default") || name.starts_with("osd.");
+    ensure!(
+        is_valid && !is_reserved,
+        "'{name}' is not usable as a unique host name: give another --name, of letters, digits, \
+         '-', '_' and '.'"
+    );
+    Ok(())
+}
+
+/// The address that was given, else the one by which this machine reaches `towards`.
+pub fn choose_address(
+    given: Option<IpAddr>,
+    towards: Option<SocketAddr>,
+) -> anyhow::Result<IpAddr> {
+    let address = given.map_or_else(|| own_address(towards.unwrap_or(SOMEWHERE)), Ok)?;
+    ensure!(
+        !address.is_unspecified(),
+        "{address} is a wildcard: give an --address of this machine"
+    );
+    UdpSocket::bind((address, 0))
+        .with_context(|| format!("{address} is not an address of this machine"))?;
+    Ok(address)
+}
+
+/// Creates the folder if necessary, and keeps other commands out of it while the file is open.
+pub fn lock_folder(dir: &Path) -> anyhow::Result<(Folder, File)> {
+    // Keys lie below it.
+    rustix::process::umask(Mode::RWXG | Mode::RWXO);
+    std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
+    let dir = dir.canonicalize()?;
+    let lock = File::create(dir.join("lock"))
+        .with_context(|| format!("cannot write in {}", dir.display()))?;
+    lock.try_lock().with_context(|| format!("another nacre command is using {}", dir.display()))?;
+    // An interrupted format leaves its disk mounted there.
+    unmount_osd(&dir.join("new"))?;
+    Ok((Folder(dir), lock))
+}
+
+/// A path in the folder for a directory to be made; what was left there is removed.
+pub fn fresh(folder: &Folder, name: &str) -> anyhow::Result<PathBuf> {
+    let path = folder.0.join(name);
+    if path.exists() {
+        std::fs::remove_dir_all(&path)
+            .with_context(|| format!("cannot remove {}", path.display()))?;
+    }
+    Ok(path)
+}
+
+/// The daemons in the folder, each with the ID of its cluster. Fails if one's files are not valid.
+pub fn members(folder: &Folder) -> anyhow::Result<Vec<(DaemonName, String)>> {
+    let member = |daemon: DaemonName| {
+        let dir = folder.dir(&daemon);
+        if matches!(daemon, DaemonName::Osd(_)) {
+            unmount_if_failed(&dir)?;
+            let identity = osd_identity(&dir)?;
+            // The other files of a whole disk are out of reach while it is not mounted.
+            if identity.is_whole_disk() {
+                return Ok((daemon, identity.fsid));
+            }
+        }
+        Settings::load(&dir)?;
+        Ok((daemon, Credentials::load(&dir.join("keyring.nacre"))?.fsid))
+    };
+    daemons(folder)?.into_iter().map(member).collect()
 }
 
 pub struct Machine {
     pub name: String,
     pub address: IpAddr,
     pub folder: Folder,
+    pub index: IndexPlace,
     disks: Vec<Disk>,
     _lock: File,
 }
@@ -99,64 +231,51 @@ pub struct Machine {
 impl Machine {
     /// As the arguments say; `towards`: somebody it must be reached by.
     pub fn of(args: &MachineArgs, towards: Option<SocketAddr>) -> anyhow::Result<Machine> {
-        // Keys lie below it.
-        rustix::process::umask(Mode::RWXG | Mode::RWXO);
-        std::fs::create_dir_all(&args.dir)
-            .with_context(|| format!("cannot create {}", args.dir.display()))?;
-        let dir = args.dir.canonicalize()?;
-        let lock = File::create(dir.join("lock"))
-            .with_context(|| format!("cannot write in {}", dir.display()))?;
-        lock.try_lock()
-            .with_context(|| format!("another nacre command is using {}", dir.display()))?;
         let name = args.name.clone().unwrap_or_else(host_name);
-        ensure!(
-            name != "localhost" && format!("mon.{name}").parse::<nacre_types::EntityName>().is_ok(),
-            "'{name}' is not usable as a unique host name: give a --name of letters, digits, \
-             '-', '_' and '.'"
-        );
-        let address = match args.address {
-            Some(address) => address,
-            None => own_address(towards.unwrap_or(SOMEWHERE))?,
-        };
-        UdpSocket::bind((address, 0))
-            .with_context(|| format!("{address} is not an address of this machine"))?;
-        let folder = Folder(dir);
-        let disks = args.disks.clone();
-        for disk in without_osd(&folder, &disks)? {
+        check_name(&name)?;
+        let address = choose_address(args.address, towards)?;
+        let (folder, lock) = lock_folder(&args.dir)?;
+        let (disks, index) = (args.disks.clone(), args.index());
+        let machine = Machine { name, address, folder, index, disks, _lock: lock };
+        // Refused before anything is made: a machine without its disk is of no use.
+        for (at, disk) in machine.disks.iter().enumerate() {
+            let is_same =
+                |other: &Disk| other.device.canonicalize().ok() == disk.device.canonicalize().ok();
+            // Whether these are kept depends on what the cluster says.
+            if disk.user_in(&machine.folder)?.is_none() && Label::of_ready(&disk.device).is_none() {
+                disk.check()?;
+            }
             ensure!(
-                disk.device.exists(),
-                "there is no {}: `nacre device ls` lists disks",
+                !machine.disks[..at].iter().any(is_same),
+                "{} is named twice",
                 disk.device.display()
             );
-            // Refused before anything is made: a machine without its disk is of no use.
-            disk.check()?;
+            if index.bytes_on(disk)?.is_some() {
+                check_whole_disk_support().context(
+                    "cannot keep the index on the disk (--index-in-dir keeps it in the directory)",
+                )?;
+            }
         }
-        Ok(Machine { name, address, folder, disks, _lock: lock })
+        Ok(machine)
     }
 
-    /// The daemons there are here, with their credentials.
-    pub fn members(&self) -> anyhow::Result<Vec<(DaemonName, Credentials)>> {
-        let daemons = daemons(&self.folder)?.into_iter();
-        let member = |daemon: DaemonName| {
-            let credentials = Credentials::load(&self.folder.dir(&daemon).join("keyring.nacre"))?;
-            Ok((daemon, credentials))
-        };
-        daemons.map(member).collect()
+    /// Refuses disks that hold an OSD, which cannot belong to a new cluster.
+    pub fn check_disks_are_free(&self) -> anyhow::Result<()> {
+        self.disks.iter().try_for_each(Disk::check)
     }
 
-    /// A path in the folder for a directory to be made; what was left there is removed.
-    pub fn fresh(&self, name: &str) -> anyhow::Result<PathBuf> {
-        let path = self.folder.0.join(name);
-        if path.exists() {
-            std::fs::remove_dir_all(&path)
-                .with_context(|| format!("cannot remove {}", path.display()))?;
-        }
-        Ok(path)
+    /// The labels of the named disks that hold an OSD.
+    pub fn labels(&self) -> Vec<Label> {
+        self.disks.iter().filter_map(|disk| Label::of_ready(&disk.device)).collect()
     }
 
     /// Puts the directory of a daemon that the cluster has removed out of the way. Its data stays.
     pub fn set_aside(&self, daemon: &DaemonName) -> anyhow::Result<()> {
         let dir = self.folder.dir(daemon);
+        if osd_identity(&dir).is_ok_and(|identity| identity.is_whole_disk()) {
+            eprintln!("{daemon} was removed from the cluster: this machine no longer starts it");
+            return Ok(remove_mount_point(&dir)?);
+        }
         let seconds = std::time::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs());
         let aside = self.folder.0.join(format!("removed-{daemon}-{seconds}"));
         eprintln!(
@@ -176,7 +295,7 @@ impl Machine {
     /// The disks that were named; else those that are free, if the person at the terminal says so.
     pub fn disks(&self) -> anyhow::Result<Vec<Disk>> {
         if !self.disks.is_empty() || !std::io::stdin().is_terminal() {
-            return without_osd(&self.folder, &self.disks);
+            return Ok(self.disks.clone());
         }
         let free = |disk: &BlockDevice| {
             let empty = Contents::of(&disk.path()).is_ok_and(|contents| contents.is_empty());
@@ -193,18 +312,6 @@ impl Machine {
             }
         }
         Ok(disks)
-    }
-
-    /// The first port from `first` on that no daemon here has.
-    pub fn free_port(&self, first: u16) -> anyhow::Result<u16> {
-        let settings = daemons(&self.folder)?
-            .into_iter()
-            .map(|daemon| Settings::load(&self.folder.dir(&daemon)));
-        let taken: Vec<u16> =
-            settings.map(|settings| Ok(settings?.listen.port())).collect::<anyhow::Result<_>>()?;
-        let is_free =
-            |port: &u16| !taken.contains(port) && UdpSocket::bind((self.address, *port)).is_ok();
-        (first..first + 1000).find(is_free).context("no port is free")
     }
 }
 

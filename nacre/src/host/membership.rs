@@ -1,8 +1,10 @@
 //! Which machines the cluster has: checks for one that joins, and `nacre host rm`.
 
+use super::disks::is_known;
 use super::machine::{Machine, daemons};
 use crate::admin::osd_removal::{self, Confirmation};
 use crate::admin::{Context, monitor_host, osd_local};
+use crate::background::DaemonName;
 use crate::output;
 use anyhow::{bail, ensure};
 use nacre_admin::{auth, crush, mon, osd};
@@ -14,11 +16,24 @@ use std::net::SocketAddr;
 pub fn check_name(context: &Context, machine: &Machine) -> anyhow::Result<()> {
     let name = &machine.name;
     osd_local::check_host_name(context, name)?;
-    if !daemons(&machine.folder)?.is_empty() {
-        return Ok(());
-    }
     let (quorum, osds) =
         (context.ask(&mon::QuorumStatus {})?, context.ask(&osd::Dump::default())?.osds);
+    if let Some(own) = own_name(machine, &quorum, &osds)? {
+        ensure!(
+            own == *name,
+            "this machine has joined as '{own}', and under two names it would count as two failure \
+             domains. Nothing was added: repeat the command with --name {own}"
+        );
+        return Ok(());
+    }
+    // A reinstalled machine may have a new address. Its disks show who it is.
+    let labels = machine.labels();
+    let is_own = |osd: &&osd::Osd| osd.host == *name;
+    if osds.iter().filter(is_own).any(|osd| labels.iter().any(|label| label.uuid == osd.uuid))
+        && osds.iter().filter(is_own).all(|osd| osd.up == 0)
+    {
+        return Ok(());
+    }
     let mons = quorum.monmap.mons.iter().filter(|mon| mon.name == *name);
     let mons = mons.map(|mon| &mon.addr);
     let osds = osds.iter().filter(|osd| osd.host == *name).map(|osd| &osd.public_addr);
@@ -31,6 +46,31 @@ pub fn check_name(context: &Context, machine: &Machine) -> anyhow::Result<()> {
         );
     }
     Ok(())
+}
+
+/// The name that this machine's daemons have, if any is still in the cluster. Among several, the
+/// one that was asked for counts.
+fn own_name(
+    machine: &Machine,
+    quorum: &mon::Quorum,
+    osds: &[osd::Osd],
+) -> anyhow::Result<Option<String>> {
+    let name = |daemon: DaemonName| match daemon {
+        DaemonName::Mon(name) => {
+            quorum.monmap.mons.iter().any(|mon| mon.name == name).then_some(name)
+        }
+        DaemonName::Osd(id) => {
+            let own = osds
+                .iter()
+                .find(|osd| osd.osd == id && is_known(&machine.folder, id, &osd.uuid))?;
+            // It may have been moved to another machine since.
+            let address: SocketAddr = own.public_addr.parse().ok()?;
+            (address.ip() == machine.address || own.host == machine.name).then(|| own.host.clone())
+        }
+        DaemonName::Mds(_) => None,
+    };
+    let names: Vec<String> = daemons(&machine.folder)?.into_iter().filter_map(name).collect();
+    Ok(names.into_iter().max_by_key(|name| *name == machine.name))
 }
 
 /// Removes a stopped machine's OSDs, monitor, CRUSH bucket and administrator.

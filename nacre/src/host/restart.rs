@@ -3,11 +3,12 @@
 //! Each step waits until the cluster can do without the daemon, and afterwards until the daemon has
 //! caught up. It uses only commands that monitors of 0.1.0 know.
 
-use super::machine::daemons;
+use super::machine::{daemons, members};
 use super::services;
 use super::turn::Turn;
 use crate::admin::{Context, pg};
 use crate::background::{DaemonName, Folder};
+use crate::daemon::Settings;
 use crate::output;
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
@@ -15,7 +16,7 @@ use nacre_admin::pg::Pg;
 use nacre_admin::{fs, mon, osd};
 use nacre_client::{ErrorCode, OpError};
 use nacre_runtime::driver::{DirLock, DirectoryError};
-use nacre_runtime::tls::Credentials;
+use nacre_runtime::tls::{Credentials, MonAddress};
 use nacre_types::OsdId;
 use serde_json::json;
 use std::fs::File;
@@ -23,8 +24,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 const POLL_PERIOD: Duration = Duration::from_millis(250);
-/// For this long, the leader counts a monitor that has stopped as in the quorum.
-const QUORUM_MEMORY: Duration = Duration::from_secs(3);
+/// How long a restarted monitor gets for each attempt to pass a question on to the leader.
+const MONITOR_TIMEOUT: Duration = Duration::from_secs(2);
 /// A wait that takes longer is reported.
 const REPORT_AFTER: Duration = Duration::from_secs(3);
 
@@ -61,8 +62,7 @@ pub fn run(context: &Context, args: &RestartArgs) -> anyhow::Result<()> {
         File::create(folder.0.join("lock")).with_context(|| format!("cannot write in {shown}"))?;
     lock.try_lock().with_context(|| format!("another nacre command works on {shown}"))?;
     let fsid = context.credentials()?.fsid;
-    for daemon in &all {
-        let own = Credentials::load(&folder.dir(daemon).join("keyring.nacre"))?.fsid;
+    for (daemon, own) in members(&folder)? {
         ensure!(own == fsid, "{daemon} is of cluster {own}, and your credential of {fsid}");
     }
     let turn = Turn::new(context, label.to_string());
@@ -164,9 +164,21 @@ impl Restart<'_> {
             Ok((!is_safe).then(|| format!("the quorum needs mon.{name} while it lacks {absent}")))
         })?;
         self.restart(&[DaemonName::Mon(name.into())])?;
-        std::thread::sleep(QUORUM_MEMORY);
-        self.wait(|this| {
-            let quorum = this.context.ask(&mon::QuorumStatus {})?;
+        // The leader counts a stopped monitor as in the quorum for some seconds. A reply through
+        // the new process shows that it follows the leader.
+        let dir = self.folder.dir(&DaemonName::Mon(name.into()));
+        let mut own = Credentials::load(&dir.join("keyring.nacre"))?;
+        let listen = Settings::load(&dir)?.listen;
+        own.monitors.retain(|mon| mon.name == name);
+        if own.monitors.is_empty() || !listen.ip().is_unspecified() {
+            own.monitors = vec![MonAddress { name: name.into(), address: listen.to_string() }];
+        }
+        self.wait(|_| {
+            let quorum = match services::ask_as(own.clone(), &mon::QuorumStatus {}, MONITOR_TIMEOUT)
+            {
+                Ok(quorum) => quorum,
+                Err(error) => return Ok(Some(format!("mon.{name} does not serve yet: {error}"))),
+            };
             let is_in = quorum.outside_quorum.iter().all(|other| other != name);
             Ok((!is_in).then(|| format!("mon.{name} is not in the quorum")))
         })

@@ -6,7 +6,8 @@
 //! encrypted disk without a header looks like noise.
 
 use super::devices::{BlockDevice, loop_device_of, read_partitions_again};
-use super::{FileDisk, OpenDiskError};
+use super::{FileDisk, Label, OpenDiskError};
+use crate::host::system_program;
 use nacre_store::{OpenError, inspect};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -14,7 +15,6 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 /// What is wiped at each end: every signature that is known lies there.
 const WIPED_BYTES: u64 = 8 << 20;
@@ -104,7 +104,8 @@ impl FileDisk {
         }
         let contents = Contents::of(&path)?;
         contents.check(named)?;
-        if contents.is_empty() {
+        // An interrupted format leaves a label, and perhaps a store that was never used.
+        if contents.is_empty() && Label::read(self).is_none() {
             return Ok(());
         }
         let failed = |source| OpenDiskError::Open { path: path.clone(), source };
@@ -135,11 +136,9 @@ fn wipe_ends(path: &Path) -> io::Result<()> {
 /// What util-linux finds.
 fn signatures(path: &Path) -> Result<BTreeSet<Content>, OpenDiskError> {
     let failed = |reason: String| OpenDiskError::Look { path: path.into(), reason };
-    let output = Command::new("wipefs")
+    let output = system_program("wipefs")
         .args(["--noheadings", "--parsable", "--output", "TYPE,UUID,LABEL", "--"])
         .arg(path)
-        // Not on the path of ordinary users.
-        .env("PATH", format!("{}:/usr/sbin:/sbin", std::env::var("PATH").unwrap_or_default()))
         .env("LC_ALL", "C.UTF-8")
         .output()
         .map_err(|error| match error.kind() {
@@ -206,12 +205,18 @@ enum OwnStore {
 
 fn own_store(path: &Path) -> Result<OwnStore, OpenDiskError> {
     let whole = |name: String, about: String| Ok(OwnStore::Whole(Content { name, about }));
-    match inspect(&mut FileDisk::look(path)?) {
+    let mut disk = FileDisk::look(path)?;
+    let label = Label::read(&mut disk);
+    if label.as_ref().is_some_and(|label| !label.ready) {
+        return Ok(OwnStore::Unfinished);
+    }
+    match inspect(&mut disk) {
         Ok(store) => {
             let osd = store.osd_id();
+            let parts = if label.is_some() { "store, index and keys" } else { "store" };
             whole(
                 format!("nacre:{osd}"),
-                format!("the store of {osd} of the Nacre cluster {}", store.fsid),
+                format!("the {parts} of {osd} of the Nacre cluster {}", store.fsid),
             )
         }
         Err(OpenError::NotNacre { .. }) => Ok(OwnStore::None),

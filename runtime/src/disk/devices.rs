@@ -31,6 +31,22 @@ impl BlockDevice {
         (kind.is_block_device() && device.folder().exists()).then_some(device)
     }
 
+    pub(super) fn named(name: String) -> BlockDevice {
+        BlockDevice { name }
+    }
+
+    /// The one that has this device number.
+    pub(super) fn with_number(number: u64) -> Option<BlockDevice> {
+        let (major, minor) = (rustix::fs::major(number), rustix::fs::minor(number));
+        let folder = std::fs::read_link(format!("/sys/dev/block/{major}:{minor}")).ok()?;
+        Some(BlockDevice { name: folder.file_name()?.to_str()?.into() })
+    }
+
+    /// Whether the kernel refuses writes to it.
+    pub fn is_read_only(&self) -> bool {
+        self.attribute("ro").is_some_and(|value| value == "1")
+    }
+
     /// Its node under `/dev`.
     pub fn path(&self) -> PathBuf {
         Path::new("/dev").join(self.name.replace('!', "/"))
@@ -40,7 +56,7 @@ impl BlockDevice {
         Path::new(ALL).join(&self.name)
     }
 
-    fn attribute(&self, name: &str) -> Option<String> {
+    pub(super) fn attribute(&self, name: &str) -> Option<String> {
         let text = std::fs::read_to_string(self.folder().join(name)).ok()?;
         Some(text.trim().to_string()).filter(|text| !text.is_empty())
     }

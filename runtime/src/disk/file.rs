@@ -86,6 +86,11 @@ impl FileDisk {
         format!("{}: {}", self.path.display(), self.geometry.describe())
     }
 
+    /// Makes all requests beyond `capacity_bytes` fail.
+    pub(crate) fn limit(&mut self, capacity_bytes: u64) {
+        self.geometry.capacity_bytes = self.geometry.capacity_bytes.min(capacity_bytes);
+    }
+
     fn check_range(&self, offset: u64, length: usize) -> Result<(), DiskError> {
         let capacity = self.geometry.capacity_bytes;
         match offset.checked_add(length as u64) {

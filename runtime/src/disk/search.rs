@@ -3,6 +3,7 @@
 //! A read of a lost iSCSI path blocks. So does a read of a mapped image whose cluster waits for the
 //! OSD that is searching.
 
+use super::BlockDevice;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
@@ -13,9 +14,16 @@ const WAIT_FOR_FIRST: Duration = Duration::from_secs(20);
 /// How long the others get after a match, to show that they are a copy of it.
 const WAIT_FOR_MORE: Duration = Duration::from_secs(2);
 
+/// Searches all devices but those that another device is made of, such as one of several paths to
+/// the same disk.
+pub(crate) fn search_free(matches: impl Fn(&Path) -> bool + Send + Sync + 'static) -> Vec<PathBuf> {
+    let free = BlockDevice::all().into_iter().filter(|device| device.holders().is_empty());
+    search(free.map(|device| device.path()), matches)
+}
+
 /// The devices for which `matches` holds, sorted. Those that do not answer in time are logged and
 /// left out.
-pub(crate) fn search(
+fn search(
     devices: impl IntoIterator<Item = PathBuf>,
     matches: impl Fn(&Path) -> bool + Send + Sync + 'static,
 ) -> Vec<PathBuf> {

@@ -81,7 +81,7 @@ pub(super) fn is_empty(dir: &Path, except: &[&str]) -> Result<bool, DirectoryErr
 }
 
 /// Replaces a file durably: after a crash there is the old one or the new one.
-pub(super) fn replace_file(path: &Path, content: &str) -> Result<(), DirectoryError> {
+pub fn replace_file(path: &Path, content: &str) -> Result<(), DirectoryError> {
     let new = path.with_extension("new");
     let write = || {
         let mut file =

@@ -11,7 +11,8 @@
 //! ```
 
 use super::directory::{self, DirLock, DirectoryError};
-use crate::disk::{BlockDevice, FileDisk, OpenDiskError, create_file, search};
+use super::whole_disk;
+use crate::disk::{FileDisk, OpenDiskError, create_file, search_free};
 use crate::kv::{KvConfig, KvFlushes, RocksKv};
 use nacre_store::{FormatError, FormatOptions, KvError, OpenError, Store, StoreConfig, Superblock};
 use nacre_types::OsdId;
@@ -20,9 +21,11 @@ use std::io;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
-/// The layout this version makes, and the newest it opens.
+/// The layout of a directory that is apart from its disk.
 const VERSION: u32 = 1;
-const IDENTITY_FILE: &str = "osd.toml";
+/// The layout of a directory that is on its disk, and the newest that this version opens.
+pub(super) const WHOLE_DISK_VERSION: u32 = 2;
+pub(super) const IDENTITY_FILE: &str = "osd.toml";
 /// May be there before the OSD is.
 const KEYRING_FILE: &str = "keyring.nacre";
 const SETTINGS_FILE: &str = "settings.toml";
@@ -42,6 +45,13 @@ pub struct OsdIdentity {
     /// may have another name now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<PathBuf>,
+}
+
+impl OsdIdentity {
+    /// Whether the directory is a file system on the OSD's disk.
+    pub fn is_whole_disk(&self) -> bool {
+        self.version == WHOLE_DISK_VERSION
+    }
 }
 
 /// What a new OSD is to be.
@@ -74,7 +84,7 @@ pub enum OpenOsdError {
     #[error("{path} is half formatted: making it was interrupted; run `nacre osd format` again")]
     HalfFormatted { path: PathBuf },
     #[error(
-        "{path} has layout {found}, this version knows up to {VERSION}; start the newer version that wrote it"
+        "{path} has layout {found}, this version knows up to {WHOLE_DISK_VERSION}; start the newer version that wrote it"
     )]
     NewerFormat { path: PathBuf, found: u32 },
     #[error("{path}: {reason}")]
@@ -93,6 +103,10 @@ pub enum OpenOsdError {
         "{path}: the store {uuid} is on several disks: {found}; is one a copy? Take the others out of this machine"
     )]
     SeveralDisks { path: PathBuf, uuid: String, found: String },
+    #[error(
+        "no disk of this machine holds osd.{osd} ({uuid}): connect it. If it has failed or was moved, run `nacre device eject osd.{osd}`"
+    )]
+    DiskMissing { osd: u32, uuid: String },
     #[error("{path} already holds osd.{osd} of cluster {fsid}; choose an empty directory")]
     AlreadyFormatted { path: PathBuf, osd: u32, fsid: String },
     #[error("{path} is not empty; choose an empty directory")]
@@ -160,6 +174,27 @@ pub fn format_osd(
     if device.is_some() {
         disk.clear(options.wipe.as_deref())?;
     }
+    write_store(dir, &mut disk, options, kv)?;
+    let identity = OsdIdentity {
+        version: VERSION,
+        fsid: options.fsid.clone(),
+        osd: options.osd.0,
+        uuid: options.uuid.clone(),
+        device,
+    };
+    write_identity(dir, &identity)?;
+    std::fs::remove_file(dir.join(FORMATTING_FILE)).map_err(DirectoryError::io(dir))?;
+    directory::sync_dir(dir)?;
+    Ok(identity)
+}
+
+/// Writes an empty store to `disk`, with its index in `dir`.
+pub(super) fn write_store(
+    dir: &Path,
+    disk: &mut FileDisk,
+    options: &FormatOsd,
+    kv: &KvConfig,
+) -> Result<(), OpenOsdError> {
     let (mut index, _flushes) = RocksKv::create(&kv_dir(dir), kv)?;
     let store = FormatOptions {
         fsid: options.fsid.clone(),
@@ -168,23 +203,15 @@ pub fn format_osd(
         journal_bytes: options.journal_bytes,
         discard: options.discard,
     };
-    nacre_store::format(&mut disk, &mut index, store)
-        .map_err(|source| OpenOsdError::Format { path: data.clone(), source })?;
-    let identity = OsdIdentity {
-        version: VERSION,
-        fsid: options.fsid.clone(),
-        osd: options.osd.0,
-        uuid: options.uuid.clone(),
-        device,
-    };
-    let text = toml::to_string(&identity).map_err(|error| OpenOsdError::Invalid {
-        path: dir.join(IDENTITY_FILE),
-        reason: error.to_string(),
-    })?;
-    directory::replace_file(&dir.join(IDENTITY_FILE), &text)?;
-    std::fs::remove_file(dir.join(FORMATTING_FILE)).map_err(DirectoryError::io(dir))?;
-    directory::sync_dir(dir)?;
-    Ok(identity)
+    nacre_store::format(disk, &mut index, store)
+        .map_err(|source| OpenOsdError::Format { path: dir.join("data"), source })
+}
+
+pub(super) fn write_identity(dir: &Path, identity: &OsdIdentity) -> Result<(), OpenOsdError> {
+    let path = dir.join(IDENTITY_FILE);
+    let text = toml::to_string(identity)
+        .map_err(|error| OpenOsdError::Invalid { path: path.clone(), reason: error.to_string() })?;
+    Ok(directory::replace_file(&path, &text)?)
 }
 
 /// Locks the directory and mounts the store. `expected` is what the caller's credentials say:
@@ -238,27 +265,25 @@ pub fn osd_identity(dir: &Path) -> Result<OsdIdentity, OpenOsdError> {
 /// Opens the disk of an OSD. Devices change their names from one boot to the next: where `data`
 /// does not lead to the store, the device that has it is looked for, and linked.
 pub fn open_disk(dir: &Path, identity: &OsdIdentity) -> Result<FileDisk, OpenOsdError> {
+    if identity.is_whole_disk() {
+        return whole_disk::open_store(dir, identity);
+    }
     let data = dir.join("data");
     if identity.device.is_some() && !has_store(&data, identity) {
-        let devices = BlockDevice::all().into_iter();
-        // What another device is made of, one path of several to the same disk for example, is
-        // reached through that one.
-        let free = devices.filter(|device| device.holders().is_empty()).map(|device| device.path());
         let wanted = identity.clone();
-        let found = search(free, move |path| has_store(path, &wanted));
-        match found.as_slice() {
+        match search_free(move |path| has_store(path, &wanted)).as_slice() {
             // Opening it says what is wrong with the old name.
             [] => {}
             [device] => link_disk(dir, device)?,
-            several => {
-                let found =
-                    several.iter().map(|path| path.display().to_string()).collect::<Vec<_>>();
-                let (uuid, found) = (identity.uuid.clone(), found.join(", "));
-                return Err(OpenOsdError::SeveralDisks { path: data, uuid, found });
-            }
+            several => return Err(several_disks(data, &identity.uuid, several)),
         }
     }
     Ok(FileDisk::open(&data)?)
+}
+
+pub(super) fn several_disks(path: PathBuf, uuid: &str, disks: &[PathBuf]) -> OpenOsdError {
+    let found: Vec<String> = disks.iter().map(|path| path.display().to_string()).collect();
+    OpenOsdError::SeveralDisks { path, uuid: uuid.into(), found: found.join(", ") }
 }
 
 fn has_store(path: &Path, identity: &OsdIdentity) -> bool {
@@ -267,7 +292,7 @@ fn has_store(path: &Path, identity: &OsdIdentity) -> bool {
 }
 
 /// Leads `data` to another device; after a crash to the old one or the new one.
-fn link_disk(dir: &Path, device: &Path) -> Result<(), DirectoryError> {
+pub(super) fn link_disk(dir: &Path, device: &Path) -> Result<(), DirectoryError> {
     let (data, new) = (dir.join("data"), dir.join("data.new"));
     let _ = std::fs::remove_file(&new);
     symlink(device, &new)
@@ -310,7 +335,7 @@ fn read_identity(dir: &Path) -> Result<OsdIdentity, OpenOsdError> {
         reason: error.to_string(),
     };
     let Version { version } = toml::from_str(&text).map_err(invalid)?;
-    if version > VERSION {
+    if version > WHOLE_DISK_VERSION {
         return Err(OpenOsdError::NewerFormat { path: dir.into(), found: version });
     }
     toml::from_str(&text).map_err(invalid)

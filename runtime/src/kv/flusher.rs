@@ -3,13 +3,15 @@
 //! The reactor hands changes over as they are and goes on. Nothing else writes or flushes
 //! meanwhile, so a flush covers exactly what was handed over before. After a flush that failed
 //! every later one fails: RocksDB may try again by itself, and the store must not take a late
-//! success for what it asked.
+//! success for what it asked. A flush that finds the file system full is repeated first, on a
+//! database that was opened again.
 
+use super::handle::Handle;
 use nacre_store::{Changes, KvError};
 use rocksdb::{DB, FlushOptions, WriteBatch, WriteOptions, properties};
-use std::path::PathBuf;
 use std::sync::{Arc, mpsc};
 use std::thread;
+use std::time::Duration;
 use tokio::sync::mpsc as reactor;
 
 /// Ranges with more keys than this are deleted by one range tombstone, which slows down later reads
@@ -20,6 +22,15 @@ const DELETED_SINGLY_MAX: usize = 64;
 const PIECE_BYTES: usize = 128 << 10;
 
 const NICE: i32 = 10;
+
+/// How often a flush is repeated for lack of space, and how long it waits before.
+const SPACE_RETRIES: u32 = 5;
+const SPACE_PAUSE: Duration = Duration::from_secs(1);
+/// A flush needs this much beside twice the size of its changes.
+const FLUSH_OVERHEAD_BYTES: u64 = 4 << 20;
+/// A deletion frees space once compaction has carried it through RocksDB's levels.
+const LEVELS: u32 = 7;
+const COMPACTION_CHECK_PERIOD: Duration = Duration::from_secs(1);
 
 /// The end of one flush.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -66,7 +77,7 @@ pub(super) struct Flusher {
 }
 
 impl Flusher {
-    pub(super) fn start(db: Arc<DB>, path: PathBuf) -> std::io::Result<(Flusher, KvFlushes)> {
+    pub(super) fn start(db: Arc<Handle>) -> std::io::Result<(Flusher, KvFlushes)> {
         let (sender, jobs) = mpsc::channel::<Job>();
         // Unbounded, but the store has at most one flush under way.
         let (report, ended) = reactor::unbounded_channel();
@@ -74,8 +85,16 @@ impl Flusher {
             // Behind the reactors where processors are short. Without the right to do that it works
             // as well.
             let _ = rustix::process::setpriority_process(None, NICE);
-            let mut database = Database { db, path, failure: None };
-            for job in jobs {
+            let mut database = Database { db, failure: None, is_eager: None, pushes_left: LEVELS };
+            loop {
+                let job = match jobs.recv_timeout(COMPACTION_CHECK_PERIOD) {
+                    Ok(job) => job,
+                    Err(mpsc::RecvTimeoutError::Timeout) => {
+                        database.reclaim_space();
+                        continue;
+                    }
+                    Err(mpsc::RecvTimeoutError::Disconnected) => return,
+                };
                 match job {
                     Job::Flush { token, changes } => {
                         let result = database.flush(Some(&changes));
@@ -158,9 +177,12 @@ pub(super) fn delete_range(
 }
 
 struct Database {
-    db: Arc<DB>,
-    path: PathBuf,
+    db: Arc<Handle>,
     failure: Option<KvError>,
+    /// How compaction is set; `None` while it is off, from an opening until the next flush.
+    is_eager: Option<bool>,
+    /// Levels that the last deletions may still have to pass.
+    pushes_left: u32,
 }
 
 impl Database {
@@ -168,43 +190,107 @@ impl Database {
         if let Some(failure) = &self.failure {
             return Err(failure.clone());
         }
-        let failed = |reason: String| KvError(format!("{}: flush: {reason}", self.path.display()));
-        let written = changes.map_or(Ok(()), |changes| self.write(changes)).and_then(|()| {
-            let mut options = FlushOptions::default();
-            options.set_wait(true);
-            self.db.flush_opt(&options)
-        });
-        let errors = self.db.property_int_value(properties::BACKGROUND_ERRORS);
-        let result = match (written, errors) {
-            (Ok(()), Ok(Some(0))) => Ok(()),
-            (Ok(()), Ok(Some(_))) => {
-                Err(failed("a background error; see LOG in that directory".into()))
-            }
-            (Ok(()), Ok(None)) => Err(failed("RocksDB does not report its state".into())),
-            (Err(error), _) | (_, Err(error)) => Err(failed(error.into_string())),
-        };
+        let result = self.flush_with_retries(changes);
         self.failure = result.as_ref().err().cloned();
+        let has_deletions = |changes: &Changes| {
+            !changes.ranges().is_empty() || changes.keys().values().any(Option::is_none)
+        };
+        if changes.is_none_or(has_deletions) {
+            self.pushes_left = LEVELS;
+        }
+        if result.is_ok() {
+            self.adjust_compaction();
+        }
         result
     }
 
-    /// In the order of the keys: into an empty memtable that costs least. In pieces, which stay in
-    /// the processor's caches: only the flush makes them durable, and until then the store knows
-    /// what it handed over.
-    fn write(&self, changes: &Changes) -> Result<(), rocksdb::Error> {
-        let options = write_options();
-        let mut batch = WriteBatch::with_capacity_bytes(PIECE_BYTES + PIECE_BYTES / 2);
-        for (first, end) in changes.ranges().iter() {
-            delete_range(&self.db, &mut batch, first, end)?;
-        }
-        for (key, value) in changes.keys() {
-            match value {
-                Some(value) => batch.put(key, value),
-                None => batch.delete(key),
+    fn flush_with_retries(&mut self, changes: Option<&Changes>) -> Result<(), KvError> {
+        let count = |name| self.db.with("flush", |db| db.property_int_value(name));
+        let bytes = match changes {
+            Some(changes) => changes.bytes() as u64,
+            None => count(properties::CUR_SIZE_ACTIVE_MEM_TABLE)?.unwrap_or(0),
+        };
+        // Opening the database again would lose what was written to it directly.
+        let is_repeatable = changes.is_some()
+            && count(properties::NUM_ENTRIES_ACTIVE_MEM_TABLE)? == Some(0)
+            && count(properties::NUM_IMMUTABLE_MEM_TABLE)? == Some(0);
+        let mut retries = if is_repeatable { SPACE_RETRIES } else { 0 };
+        loop {
+            self.db.make_room(2 * bytes + FLUSH_OVERHEAD_BYTES);
+            let (error, is_for_space) = match self.flush_once(changes) {
+                Ok(true) => return Ok(()),
+                // A compaction has failed, and has removed its output since.
+                Ok(false) => {
+                    let path = self.db.path.display();
+                    let text =
+                        format!("{path}: flush: a background error; see LOG in that directory");
+                    (KvError(text), self.db.is_low_on_space())
+                }
+                Err(error) => {
+                    let is_for_space =
+                        ["No space left", "quota"].iter().any(|words| error.0.contains(words));
+                    (error, is_for_space)
+                }
+            };
+            if !is_for_space || retries == 0 {
+                return Err(error);
             }
-            if batch.size_in_bytes() > PIECE_BYTES {
-                self.db.write_opt(std::mem::take(&mut batch), &options)?;
-            }
+            retries -= 1;
+            tracing::warn!("{error}; the file system is short of space, and the flush is repeated");
+            thread::sleep(SPACE_PAUSE);
+            self.db.reopen()?;
+            self.is_eager = None;
         }
-        self.db.write_opt(batch, &options)
     }
+
+    /// Returns whether RocksDB is free of background errors as well.
+    fn flush_once(&self, changes: Option<&Changes>) -> Result<bool, KvError> {
+        self.db.with("flush", |db| {
+            changes.map_or(Ok(()), |changes| write(db, changes))?;
+            let mut options = FlushOptions::default();
+            options.set_wait(true);
+            db.flush_opt(&options)?;
+            Ok(db.property_int_value(properties::BACKGROUND_ERRORS)? == Some(0))
+        })
+    }
+
+    /// Compacts eagerly while space is low. Returns whether it is.
+    fn adjust_compaction(&mut self) -> bool {
+        let is_low = self.db.is_low_on_space();
+        if self.is_eager != Some(is_low) {
+            match self.db.set_compaction(is_low) {
+                Ok(()) => self.is_eager = Some(is_low),
+                Err(error) => tracing::debug!("{error}; this is repeated"),
+            }
+        }
+        is_low
+    }
+
+    /// While space is low, has deleted keys give theirs back.
+    fn reclaim_space(&mut self) {
+        if self.is_eager.is_some() && self.pushes_left > 0 && self.adjust_compaction() {
+            self.pushes_left -= u32::from(self.db.push_down());
+        }
+    }
+}
+
+/// In the order of the keys: into an empty memtable that costs least. In pieces, which stay in
+/// the processor's caches: only the flush makes them durable, and until then the store knows
+/// what it handed over.
+fn write(db: &DB, changes: &Changes) -> Result<(), rocksdb::Error> {
+    let options = write_options();
+    let mut batch = WriteBatch::with_capacity_bytes(PIECE_BYTES + PIECE_BYTES / 2);
+    for (first, end) in changes.ranges().iter() {
+        delete_range(db, &mut batch, first, end)?;
+    }
+    for (key, value) in changes.keys() {
+        match value {
+            Some(value) => batch.put(key, value),
+            None => batch.delete(key),
+        }
+        if batch.size_in_bytes() > PIECE_BYTES {
+            db.write_opt(std::mem::take(&mut batch), &options)?;
+        }
+    }
+    db.write_opt(batch, &options)
 }

@@ -45,7 +45,7 @@ const ARENA_BYTES: usize = 512 << 10;
 /// rewritten with them: the more meet, the less is written twice. A store makes one at each
 /// checkpoint; look-ups pass them by their filters.
 const L0_COMPACTION_FILES: i32 = 8;
-const STORE_L0_COMPACTION_FILES: i32 = 16;
+pub(super) const STORE_L0_COMPACTION_FILES: i32 = 16;
 /// Files at level 0 beyond which RocksDB slows down and stops writers, that is reactors. Compaction
 /// would have to fall this far behind.
 const L0_SLOWDOWN_FILES: i32 = 200;

@@ -4,12 +4,13 @@
 //! atomically, because only flushes that were asked for ever happen (see `options`). While a store
 //! runs nothing is written but by flushes.
 
+use super::KvConfig;
 use super::flusher::{self, Flusher, KvFlushes};
-use super::{KvConfig, options};
+use super::handle::Handle;
 use bytes::Bytes;
 use nacre_store::{Changes, Kv, KvError, KvOp};
-use rocksdb::{DB, ReadOptions, WriteBatch, properties};
-use std::path::{Path, PathBuf};
+use rocksdb::{ReadOptions, WriteBatch, properties};
+use std::path::Path;
 use std::sync::Arc;
 
 /// What a batch keeps of a change besides its bytes, at most.
@@ -19,8 +20,7 @@ const OP_BYTES: usize = 16;
 pub struct RocksKv {
     // Before `db`: its thread ends before the database closes.
     flusher: Flusher,
-    db: Arc<DB>,
-    path: PathBuf,
+    db: Arc<Handle>,
 }
 
 impl RocksKv {
@@ -42,47 +42,30 @@ impl RocksKv {
         config: &KvConfig,
         create: bool,
     ) -> Result<(RocksKv, KvFlushes), KvError> {
-        let failed = |reason: String| KvError(format!("{}: {reason}", path.display()));
-        let open = |config: &KvConfig| {
-            let mut options = options::store(config);
-            options.create_if_missing(create);
-            DB::open(&options, path)
-        };
-        let db = match open(config) {
-            // Some file systems know no O_DIRECT.
-            Err(error) if config.direct_io && error.to_string().contains("irect I/O") => {
-                open(&KvConfig { direct_io: false, ..config.clone() })
-            }
-            opened => opened,
-        };
-        let db = Arc::new(db.map_err(|error| failed(error.into_string()))?);
-        let (flusher, flushes) = Flusher::start(db.clone(), path.into())
-            .map_err(|error| failed(format!("no thread: {error}")))?;
-        Ok((RocksKv { flusher, db, path: path.into() }, flushes))
+        let db = Arc::new(Handle::open(path, config, create)?);
+        let (flusher, flushes) = Flusher::start(db.clone())
+            .map_err(|error| KvError(format!("{}: no thread: {error}", path.display())))?;
+        Ok((RocksKv { flusher, db }, flushes))
     }
 
     /// Memory of what has not been flushed. It grows until the store asks for a flush.
     pub fn unflushed_bytes(&self) -> u64 {
-        self.db.property_int_value(properties::SIZE_ALL_MEM_TABLES).ok().flatten().unwrap_or(0)
-    }
-
-    fn failed(&self, what: &str, error: rocksdb::Error) -> KvError {
-        KvError(format!("{}: {what}: {}", self.path.display(), error.into_string()))
+        let size =
+            self.db.with("size", |db| db.property_int_value(properties::SIZE_ALL_MEM_TABLES));
+        size.ok().flatten().unwrap_or(0)
     }
 }
 
 impl std::fmt::Debug for RocksKv {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("RocksKv").field("path", &self.path).finish_non_exhaustive()
+        f.debug_struct("RocksKv").field("path", &self.db.path).finish_non_exhaustive()
     }
 }
 
 impl Kv for RocksKv {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        match self.db.get_pinned(key) {
-            Ok(value) => Ok(value.map(|value| Bytes::copy_from_slice(&value))),
-            Err(error) => Err(self.failed("get", error)),
-        }
+        self.db
+            .with("get", |db| Ok(db.get_pinned(key)?.map(|value| Bytes::copy_from_slice(&value))))
     }
 
     fn scan(
@@ -94,17 +77,19 @@ impl Kv for RocksKv {
         if first >= end {
             return Ok(());
         }
-        let mut options = ReadOptions::default();
-        options.set_iterate_upper_bound(end);
-        let mut cursor = self.db.raw_iterator_opt(options);
-        cursor.seek(first);
-        while let Some((key, value)) = cursor.item() {
-            if !visit(key, value) {
-                return Ok(());
+        self.db.with("scan", |db| {
+            let mut options = ReadOptions::default();
+            options.set_iterate_upper_bound(end);
+            let mut cursor = db.raw_iterator_opt(options);
+            cursor.seek(first);
+            while let Some((key, value)) = cursor.item() {
+                if !visit(key, value) {
+                    return Ok(());
+                }
+                cursor.next();
             }
-            cursor.next();
-        }
-        cursor.status().map_err(|error| self.failed("scan", error))
+            cursor.status()
+        })
     }
 
     fn write(&mut self, ops: Vec<KvOp>) -> Result<(), KvError> {
@@ -120,8 +105,7 @@ impl Kv for RocksKv {
                 KvOp::Put { key, value } => batch.put(key, value),
                 KvOp::Delete { key } => batch.delete(key),
                 KvOp::DeleteRange { first, end } if first < end => {
-                    flusher::delete_range(&self.db, &mut batch, first, end)
-                        .map_err(|error| self.failed("scan", error))?;
+                    self.db.with("scan", |db| flusher::delete_range(db, &mut batch, first, end))?;
                     // What this very batch has put there before is not in the database yet.
                     for op in &ops[..index] {
                         match op {
@@ -133,9 +117,7 @@ impl Kv for RocksKv {
                 KvOp::DeleteRange { .. } => {}
             }
         }
-        self.db
-            .write_opt(batch, &flusher::write_options())
-            .map_err(|error| self.failed("write", error))
+        self.db.with("write", |db| db.write_opt(batch, &flusher::write_options()))
     }
 
     fn start_flush(&mut self, token: u64, changes: Arc<Changes>) {

@@ -1,0 +1,71 @@
+//! Keeps two copies of one whole disk from acting as the same OSD.
+//!
+//! Every start of an OSD has a random instance number, which the osdmap records at its boot. The
+//! disk records it too, before the start. If the osdmap shows a later boot by an instance that this
+//! disk never had, another copy has run since, and this one lacks writes that the OSD acknowledged.
+
+use anyhow::Context as _;
+use nacre_runtime::driver::replace_file;
+use serde::{Deserialize, Serialize};
+use std::path::{Path, PathBuf};
+
+const FILE: &str = "boots.json";
+
+#[derive(Serialize, Deserialize)]
+struct Boots {
+    /// The epoch of the last boot that this disk has seen succeed.
+    up_from: u64,
+    /// The instance of that boot, and all that have started since.
+    instances: Vec<u64>,
+}
+
+pub struct Lineage {
+    path: PathBuf,
+    /// `None` before the first boot, and after the operator has removed the file.
+    boots: Option<Boots>,
+}
+
+impl Lineage {
+    pub fn load(dir: &Path) -> anyhow::Result<Lineage> {
+        let path = dir.join(FILE);
+        let boots = match std::fs::read(&path) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
+            read => {
+                let text = read.with_context(|| format!("cannot read {}", path.display()))?;
+                let boots = serde_json::from_slice(&text);
+                Some(boots.with_context(|| format!("{} is not valid", path.display()))?)
+            }
+        };
+        Ok(Lineage { path, boots })
+    }
+
+    /// Fails if the OSD's last boot, as the osdmap has it, was by another copy of this disk.
+    pub fn check(&self, up_from: u64, instance: u64, host: &str) -> anyhow::Result<()> {
+        let is_foreign =
+            |boots: &Boots| up_from > boots.up_from && !boots.instances.contains(&instance);
+        anyhow::ensure!(
+            !self.boots.as_ref().is_some_and(is_foreign),
+            "this disk is an outdated copy: another copy of it ran on {host} from epoch {up_from}. \
+             Use that one, and wipe this one. If it is lost, replace the OSD as if its disk had \
+             failed"
+        );
+        Ok(())
+    }
+
+    /// Records an instance before it asks to boot.
+    pub fn record_start(&mut self, instance: u64) -> anyhow::Result<()> {
+        let Some(boots) = &mut self.boots else { return Ok(()) };
+        boots.instances.push(instance);
+        self.save()
+    }
+
+    /// Records that an instance is up, and forgets the earlier ones.
+    pub fn record_boot(&mut self, up_from: u64, instance: u64) -> anyhow::Result<()> {
+        self.boots = Some(Boots { up_from, instances: vec![instance] });
+        self.save()
+    }
+
+    fn save(&self) -> anyhow::Result<()> {
+        Ok(replace_file(&self.path, &serde_json::to_string(&self.boots)?)?)
+    }
+}

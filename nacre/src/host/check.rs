@@ -1,0 +1,145 @@
+//! `nacre check`: whether this machine and its disks are fit for Nacre. It changes nothing.
+
+mod daemons;
+mod system;
+
+use super::MachineArgs;
+use super::machine::{self, Disk, IndexPlace};
+use crate::admin::Context;
+use crate::background::Folder;
+use crate::daemon::host_name;
+use crate::output;
+use nacre_admin::text::human_bytes;
+use nacre_runtime::disk::{BlockDevice, FileDisk, Label};
+use serde::Serialize;
+use serde_json::json;
+use std::process::ExitCode;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Verdict {
+    Good,
+    /// Nacre works, but slower, less safely, or without one of its features.
+    Doubtful,
+    /// A daemon or a command would fail.
+    Bad,
+}
+
+#[derive(Serialize)]
+struct Line {
+    check: String,
+    verdict: Verdict,
+    finding: String,
+    fix: Option<String>,
+}
+
+#[derive(Default)]
+struct Report(Vec<Line>);
+
+impl Report {
+    fn add(&mut self, check: &str, verdict: Verdict, finding: String, fix: Option<&str>) {
+        self.0.push(Line { check: check.into(), verdict, finding, fix: fix.map(String::from) });
+    }
+
+    fn good(&mut self, check: &str, finding: impl Into<String>) {
+        self.add(check, Verdict::Good, finding.into(), None);
+    }
+
+    fn doubtful(&mut self, check: &str, finding: impl Into<String>, fix: &str) {
+        self.add(check, Verdict::Doubtful, finding.into(), Some(fix));
+    }
+
+    fn bad(&mut self, check: &str, finding: impl Into<String>, fix: &str) {
+        self.add(check, Verdict::Bad, finding.into(), Some(fix));
+    }
+
+    /// Good if `is_good`, else doubtful.
+    fn advise(&mut self, check: &str, is_good: bool, finding: impl Into<String>, fix: &str) {
+        if is_good { self.good(check, finding) } else { self.doubtful(check, finding, fix) }
+    }
+
+    /// Good with the result's text, or bad with its error.
+    fn require(&mut self, check: &str, result: anyhow::Result<String>, fix: &str) {
+        match result {
+            Ok(finding) => self.good(check, finding),
+            Err(error) => self.bad(check, crate::sentence(&error), fix),
+        }
+    }
+
+    fn text(&self) -> String {
+        let line = |line: &Line| {
+            let verdict = match line.verdict {
+                Verdict::Good => "good",
+                Verdict::Doubtful => "doubtful",
+                Verdict::Bad => "bad",
+            };
+            let fix = line.fix.as_ref().map(|fix| format!("{:10}fix: {fix}\n", ""));
+            format!("{verdict:10}{}: {}\n{}", line.check, line.finding, fix.unwrap_or_default())
+        };
+        self.0.iter().map(line).collect()
+    }
+}
+
+/// Exits with 1 if a line is bad. `init` and `join` make the same checks that can be bad.
+pub fn run(context: &Context, args: &MachineArgs) -> ExitCode {
+    let folder = Folder(args.dir.canonicalize().unwrap_or_else(|_| args.dir.clone()));
+    let own = machine::daemons(&folder).unwrap_or_default();
+    let mut report = Report::default();
+    let name = args.name.clone().unwrap_or_else(host_name);
+    let is_named = machine::check_name(&name).map(|()| name);
+    report.require("host name", is_named, "set it with `hostnamectl hostname NAME`");
+    if own.is_empty() || args.address.is_some() {
+        system::address(&mut report, args.address, own.is_empty());
+    }
+    let new_disks = args.disks.iter().filter(|disk| matches!(disk.user_in(&folder), Ok(None)));
+    let osds = own.iter().filter(|daemon| daemon.kind() == "osd").count() + new_disks.count();
+    system::all(&mut report, &folder, osds.max(1));
+    let needs_loop =
+        args.disks.iter().any(|disk| matches!(args.index().bytes_on(disk), Ok(Some(_))));
+    let fix = "run as root, install e2fsprogs, and load the module loop";
+    match machine::check_whole_disk_support() {
+        Ok(()) => report.good("whole disks", "loop devices and mkfs.ext4 are available"),
+        Err(error) if needs_loop => report.bad("whole disks", crate::sentence(&error), fix),
+        Err(error) => report.doubtful("whole disks", crate::sentence(&error), fix),
+    }
+    for disk in &args.disks {
+        check_disk(&mut report, &folder, disk, args.index());
+    }
+    daemons::all(&mut report, context, &folder, &own);
+    let worst = report.0.iter().map(|line| line.verdict).max().unwrap_or(Verdict::Good);
+    let json = json!({"verdict": worst, "checks": report.0});
+    output::print(context.format, &json, |_| report.text());
+    if worst == Verdict::Bad { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+}
+
+fn check_disk(report: &mut Report, folder: &Folder, disk: &Disk, index: IndexPlace) {
+    let check = format!("disk {}", disk.device.display());
+    if let Ok(Some(own)) = disk.user_in(folder) {
+        return report.good(&check, format!("used by osd.{} of this host", own.osd));
+    }
+    if let Some(label) = Label::of_ready(&disk.device).filter(|_| !disk.is_to_be_wiped()) {
+        let finding = format!("holds osd.{} of cluster {}", label.osd, label.fsid);
+        let fix = "`nacre join` with a token of that cluster takes it over; any other refuses it";
+        return report.doubtful(&check, finding, fix);
+    }
+    let usable = disk.check().and_then(|()| index.bytes_on(disk)).and_then(|index| {
+        let geometry = FileDisk::look(&disk.device)?.geometry().clone();
+        let index = index.map_or("in the OSD's directory".into(), human_bytes);
+        let cache = geometry.write_cache.as_deref().unwrap_or("unknown");
+        Ok(format!("{}, index {index}, cache: {cache}", human_bytes(geometry.capacity_bytes)))
+    });
+    let is_usable = usable.is_ok();
+    report.require(&check, usable, "`nacre device ls` lists the free disks");
+    match BlockDevice::at(&disk.device) {
+        None if is_usable => report.doubtful(
+            &check,
+            "it is a file, so the OSD depends on its directory",
+            "use a block device for data that matters",
+        ),
+        Some(device) if is_usable && device.is_rotational() && index != IndexPlace::Directory => {
+            let fix = "if the system disk is a reliable SSD, --index-in-dir is faster";
+            report.doubtful(&check, "it reports that it spins, and the index will be on it", fix);
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,287 @@
+//! The disks of `init` and `join`: each is formatted, or taken over with the OSD that it holds.
+
+use super::machine::{Disk, IndexPlace, Machine, daemons, fresh};
+use super::{OSD_PORT, services};
+use crate::admin::Context;
+use crate::admin::osd_local::{FormatSpec, format_osd, format_whole_disk};
+use crate::background::{DaemonName, Folder};
+use crate::daemon::{Lineage, Settings, mark_moved};
+use anyhow::{Context as _, bail, ensure};
+use nacre_admin::status::Versions;
+use nacre_admin::text::human_bytes;
+use nacre_admin::{mon, osd};
+use nacre_runtime::disk::{BlockDevice, Label};
+use nacre_runtime::driver::{
+    create_mount_point, find_whole_disk, mount_osd, mount_points_of, osd_identity,
+    remove_mount_point, unmount_osd,
+};
+use nacre_runtime::private::shell_word;
+use nacre_runtime::reserve::release_if_full;
+use nacre_runtime::tls::{Credentials, MonAddress};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+/// From this level on, no daemon goes back to a release that cannot start a whole disk.
+const WHOLE_DISK_LEVEL: u32 = 2;
+/// How long the cluster gets to notice that the previous host of a disk is gone.
+const DOWN_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_PERIOD: Duration = Duration::from_millis(250);
+
+/// What is to be done with each disk. Making the plan changes nothing.
+pub struct Plan {
+    format: Vec<Disk>,
+    take_over: Vec<(Disk, Label)>,
+    allows_whole_disks: bool,
+}
+
+pub fn allows_whole_disks(context: &Context) -> anyhow::Result<bool> {
+    Ok(context.ask(&Versions {})?.level >= WHOLE_DISK_LEVEL)
+}
+
+/// Whether this machine has a directory for the OSD with this store.
+pub fn is_known(folder: &Folder, osd: u32, uuid: &str) -> bool {
+    osd_identity(&folder.dir(&DaemonName::Osd(osd))).is_ok_and(|own| own.uuid == uuid)
+}
+
+impl Plan {
+    /// Refuses the whole command if one disk cannot be used.
+    pub fn new(context: &Context, machine: &Machine) -> anyhow::Result<Plan> {
+        let (fsid, osds) = (context.credentials()?.fsid, context.ask(&osd::Dump::default())?.osds);
+        let is_member = |uuid: &str| osds.iter().any(|osd| osd.uuid == uuid);
+        let allows_whole_disks = allows_whole_disks(context)?;
+        ensure!(
+            allows_whole_disks || !matches!(machine.index, IndexPlace::Disk(Some(_))),
+            "--index-size has no effect before `nacre upgrade finish`: until then, new OSDs keep \
+             their index in their directory"
+        );
+        let mut plan = Plan { format: Vec::new(), take_over: Vec::new(), allows_whole_disks };
+        for disk in machine.disks()? {
+            let own = disk.user_in(&machine.folder)?.filter(|own| is_member(&own.uuid));
+            let is_running = |osd| services::is_running(&machine.folder, &DaemonName::Osd(osd));
+            match (Label::of_ready(&disk.device), own) {
+                (None, Some(_)) => {}
+                (Some(label), Some(_)) if is_running(label.osd) => {}
+                (Some(label), own) if own.is_some() || !disk.is_to_be_wiped() => {
+                    check_takeover(context, &disk, &label, &fsid)?;
+                    plan.take_over.push((disk, label));
+                }
+                // The daemon of a removed OSD may still hold the disk; it is stopped first.
+                _ if disk.user_in(&machine.folder)?.is_some() => {
+                    disk.check_contents()?;
+                    plan.format.push(disk);
+                }
+                _ => {
+                    disk.check()?;
+                    plan.format.push(disk);
+                }
+            }
+        }
+        Ok(plan)
+    }
+
+    /// The OSDs that come with their disks.
+    pub fn incoming(&self) -> Vec<u32> {
+        self.take_over.iter().map(|(_, label)| label.osd).collect()
+    }
+
+    /// Takes over and formats the disks, one after the other, and starts their OSDs.
+    pub fn run(&self, context: &Context, machine: &Machine) -> anyhow::Result<Vec<String>> {
+        let mut osds = Vec::new();
+        for (disk, label) in &self.take_over {
+            let osd = take_over(context, machine, &disk.device, label)
+                .with_context(|| format!("cannot take over {}", disk.device.display()))?;
+            eprintln!("{osd} is taken over with its data on {}", disk.device.display());
+            osds.push(osd.to_string());
+        }
+        for disk in &self.format {
+            osds.push(self.format(context, machine, disk)?.to_string());
+        }
+        Ok(osds)
+    }
+
+    fn format(
+        &self,
+        context: &Context,
+        machine: &Machine,
+        disk: &Disk,
+    ) -> anyhow::Result<DaemonName> {
+        let new = fresh(&machine.folder, "new")?;
+        let osds = context.ask(&osd::Dump::default())?.osds;
+        let port = free_port(&machine.folder, machine.address, &osds, None)?;
+        let listen = SocketAddr::new(machine.address, port);
+        let settings = Settings { host: Some(machine.name.clone()), ..Settings::new(listen) };
+        let spec = FormatSpec {
+            device: Some(disk.device.clone()),
+            wipe: disk.holds.clone(),
+            size_bytes: None,
+            settings: Settings { device_class: Some(disk.class().into()), ..settings },
+        };
+        mount_points_of(&disk.device).iter().try_for_each(|dir| unmount_osd(dir))?;
+        let index_bytes = machine.index.bytes_on(disk)?;
+        let (osd, index) = match index_bytes.filter(|_| self.allows_whole_disks) {
+            Some(bytes) => {
+                let label = format_whole_disk(context, &new, &spec, bytes, &registration(disk))?;
+                let osd = DaemonName::Osd(label.osd);
+                create_mount_point(&machine.folder.dir(&osd), &disk.device, &label)?;
+                (osd, format!("including {} for its index", human_bytes(label.index_bytes)))
+            }
+            None => {
+                let osd = DaemonName::Osd(format_osd(context, &new, &spec)?.0);
+                machine.keep(&new, &osd)?;
+                let place = format!("and its index in {}", machine.folder.dir(&osd).display());
+                (osd, place)
+            }
+        };
+        services::start(&machine.folder, std::slice::from_ref(&osd))?;
+        let (device, size) = (disk.device.display(), human_bytes(disk.size_bytes()));
+        eprintln!("{osd} keeps its data on {device}, {size}, {index}");
+        if index_bytes.is_some() && !self.allows_whole_disks {
+            eprintln!(
+                "Release 0.1.0 cannot start a disk that holds its own index. After `nacre upgrade \
+                 finish`, run `nacre device convert {}`",
+                shell_word(&disk.device)
+            );
+        }
+        Ok(osd)
+    }
+}
+
+/// A format that was interrupted continues as the same OSD.
+fn registration(disk: &Disk) -> osd::New {
+    let begun = Label::of(&disk.device).ok().flatten().filter(|label| !label.ready);
+    let uuid = begun.map_or_else(|| uuid::Uuid::new_v4().to_string(), |label| label.uuid);
+    osd::New { uuid, id: None }
+}
+
+fn check_takeover(context: &Context, disk: &Disk, label: &Label, fsid: &str) -> anyhow::Result<()> {
+    let (device, osd) = (disk.device.display(), label.osd);
+    let wipe = format!(
+        "Nothing was changed. To overwrite it, repeat the command with --disk {}=nacre:osd.{osd}",
+        shell_word(&disk.device)
+    );
+    ensure!(
+        label.fsid == fsid,
+        "{device} holds osd.{osd} of another cluster, {}; this is cluster {fsid}. {wipe}",
+        label.fsid
+    );
+    let deadline = Instant::now() + DOWN_TIMEOUT;
+    loop {
+        let osds = context.ask(&osd::Dump::default())?.osds;
+        let Some(entry) = osds.iter().find(|entry| entry.uuid == label.uuid) else {
+            bail!("{device} holds osd.{osd}, which was removed from the cluster. {wipe}");
+        };
+        disk.check_unused()?;
+        find_whole_disk(osd, &label.uuid)?;
+        if entry.up == 0 {
+            return Ok(());
+        }
+        ensure!(
+            Instant::now() < deadline,
+            "{device} holds osd.{osd}, which is up on {} at {}: is this disk a copy? Nothing was \
+             changed. If that daemon has stopped, run `nacre osd down osd.{osd}` and repeat the \
+             command",
+            entry.host,
+            entry.public_addr
+        );
+        std::thread::sleep(POLL_PERIOD);
+    }
+}
+
+/// Gives the OSD of a whole disk this machine's name and address, and starts it.
+fn take_over(
+    context: &Context,
+    machine: &Machine,
+    device: &Path,
+    label: &Label,
+) -> anyhow::Result<DaemonName> {
+    let osd = DaemonName::Osd(label.osd);
+    let dir = machine.folder.dir(&osd);
+    let was_known = is_known(&machine.folder, label.osd, &label.uuid);
+    if was_known {
+        // systemd may be restarting it with its old address.
+        services::stop(&machine.folder, std::slice::from_ref(&osd))?;
+    } else {
+        create_mount_point(&dir, device, label)?;
+    }
+    if let Err(error) = configure(context, machine, &dir, label) {
+        if !was_known && let Err(left) = remove_mount_point(&dir) {
+            eprintln!("{left}");
+        }
+        return Err(error);
+    }
+    services::start(&machine.folder, std::slice::from_ref(&osd))?;
+    Ok(osd)
+}
+
+fn configure(
+    context: &Context,
+    machine: &Machine,
+    dir: &Path,
+    label: &Label,
+) -> anyhow::Result<()> {
+    mount_osd(dir)?;
+    let osds = context.ask(&osd::Dump::default())?.osds;
+    let entry = osds.iter().find(|entry| entry.uuid == label.uuid).context("it was removed")?;
+    let instance = u64::from_str_radix(&entry.instance, 16)?;
+    Lineage::load(dir)?.check(entry.up_from, instance, &entry.host)?;
+    let (settings, keyring) = (Settings::load(dir)?, dir.join("keyring.nacre"));
+    let credentials = Credentials::load(&keyring)?;
+    release_if_full(dir);
+    // The monitors may have been replaced while the disk was away.
+    let mons = context.ask(&mon::Dump {})?.mons.into_iter();
+    let monitors = mons.map(|mon| MonAddress { name: mon.name, address: mon.addr }).collect();
+    Credentials { monitors, ..credentials }.save(&keyring)?;
+    let port = free_port(&machine.folder, machine.address, &osds, Some(label.osd))?;
+    relocate(dir, settings, &machine.name, SocketAddr::new(machine.address, port))
+}
+
+/// Gives the OSD in `dir` a host and an address.
+pub fn relocate(
+    dir: &Path,
+    mut settings: Settings,
+    host: &str,
+    listen: SocketAddr,
+) -> anyhow::Result<()> {
+    let has_moved = settings.host.as_deref() != Some(host);
+    if has_moved {
+        mark_moved(dir)?;
+        settings.host = Some(host.into());
+        settings.location.clear();
+    }
+    if has_moved || settings.listen != listen {
+        settings.advertise = None;
+    }
+    settings.listen = listen;
+    settings.save(dir)
+}
+
+/// The first free port for a new OSD, or for the OSD `own`. The settings of a disk that is not
+/// mounted cannot be read, but `osds`, from the osdmap, has its last address.
+pub fn free_port(
+    folder: &Folder,
+    ip: IpAddr,
+    osds: &[osd::Osd],
+    own: Option<u32>,
+) -> anyhow::Result<u16> {
+    let others = osds.iter().filter(|osd| Some(osd.osd) != own);
+    let mut taken: Vec<SocketAddr> =
+        others.filter_map(|osd| osd.public_addr.parse().ok()).collect();
+    taken.retain(|address| address.ip() == ip);
+    for daemon in daemons(folder)? {
+        if own.is_none_or(|own| daemon != DaemonName::Osd(own)) {
+            taken.extend(Settings::load(&folder.dir(&daemon)).ok().map(|own| own.listen));
+        }
+    }
+    let is_free = |port: &u16| {
+        taken.iter().all(|address| address.port() != *port) && UdpSocket::bind((ip, *port)).is_ok()
+    };
+    (OSD_PORT..OSD_PORT + 1000).find(is_free).context("no port is free")
+}
+
+/// The whole disks among this machine's hardware, with their labels.
+pub fn whole_disks() -> Vec<(PathBuf, Label)> {
+    let disks = BlockDevice::all().into_iter();
+    let disks = disks.filter(|disk| disk.is_disk() && disk.holders().is_empty());
+    disks.filter_map(|disk| Some((disk.path(), Label::of_ready(&disk.path())?))).collect()
+}

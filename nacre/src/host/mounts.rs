@@ -1,0 +1,179 @@
+//! `nacre device mount` and `nacre device eject`: which whole disks a machine has. They ask no
+//! cluster.
+
+use super::disks::{free_port, is_known, relocate, whole_disks};
+use super::machine::{check_name, choose_address, daemons, lock_folder, members};
+use super::{FolderArgs, services};
+use crate::admin::Context;
+use crate::background::{DaemonName, Folder, Until};
+use crate::daemon::{Settings, host_name};
+use crate::output;
+use anyhow::{Context as _, ensure};
+use clap::Args;
+use nacre_runtime::disk::Label;
+use nacre_runtime::driver::{
+    OpenOsdError, create_mount_point, find_whole_disk, mount_osd, osd_identity, remove_mount_point,
+    unmount_if_failed,
+};
+use nacre_runtime::reserve::release_if_full;
+use nacre_types::OsdId;
+use serde_json::json;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::path::{Path, PathBuf};
+
+#[derive(Args)]
+pub struct MountArgs {
+    /// Whole disks to mount, in addition to those of this host's OSDs. Default: those that `nacre
+    /// device ls` shows.
+    devices: Vec<PathBuf>,
+    /// Also start the OSDs, without waiting for a monitor. While the cluster has a quorum, use
+    /// `nacre join` instead, which checks the disks against it.
+    #[arg(long)]
+    start: bool,
+    /// IP address for OSDs that come from another host or address. Default: the source address of
+    /// this host's default route.
+    #[arg(long, value_name = "IP", requires = "start")]
+    address: Option<IpAddr>,
+    /// Host name for those OSDs. Default: this host's name.
+    #[arg(long, requires = "start")]
+    name: Option<String>,
+    #[command(flatten)]
+    folder: FolderArgs,
+}
+
+#[derive(Args)]
+pub struct EjectArgs {
+    /// Block device, or the name of its OSD, such as osd.3.
+    disk: String,
+    #[command(flatten)]
+    folder: FolderArgs,
+}
+
+fn label_of(device: &Path) -> anyhow::Result<Label> {
+    Label::of(device)?.filter(|label| label.ready).with_context(|| {
+        format!("{} is not a whole disk: it does not hold an OSD with its index", device.display())
+    })
+}
+
+/// Makes the directories of this machine's OSDs available, without a monitor, and returns the OSDs.
+/// `devices` are whole disks that the folder may not know yet; by default, all of the hardware.
+/// An OSD whose disk is absent is reported and left out.
+pub fn mount_all(folder: &Folder, devices: &[PathBuf]) -> anyhow::Result<Vec<u32>> {
+    let named = devices.iter().map(|device| Ok((device.clone(), label_of(device)?)));
+    let mut disks = named.collect::<anyhow::Result<Vec<_>>>()?;
+    if devices.is_empty() {
+        disks = whole_disks();
+    }
+    disks.retain(|(_, label)| !is_known(folder, label.osd, &label.uuid));
+    let own = members(folder)?.into_iter().next().map(|(_, fsid)| fsid);
+    for (index, (device, label)) in disks.iter().enumerate() {
+        let (name, osd) = (device.display(), DaemonName::Osd(label.osd));
+        let fsid = own.as_ref().unwrap_or(&disks[0].1.fsid);
+        ensure!(
+            label.fsid == *fsid,
+            "{name} holds {osd} of cluster {}, and others here are of cluster {fsid}. Nothing was \
+             mounted: name the disks to mount",
+            label.fsid
+        );
+        find_whole_disk(label.osd, &label.uuid)?;
+        ensure!(
+            !folder.dir(&osd).exists()
+                && disks[..index].iter().all(|(_, one)| one.osd != label.osd),
+            "{name} holds an {osd}, and this machine has another {osd}. Nothing was mounted: name \
+             the disks to mount"
+        );
+    }
+    for (device, label) in &disks {
+        create_mount_point(&folder.dir(&DaemonName::Osd(label.osd)), device, label)?;
+    }
+    let mut osds = Vec::new();
+    for daemon in daemons(folder)? {
+        let DaemonName::Osd(id) = daemon else { continue };
+        match mount_osd(&folder.dir(&daemon)) {
+            Ok(_) => osds.push(id),
+            Err(missing @ OpenOsdError::DiskMissing { .. }) => eprintln!("{missing}"),
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(osds)
+}
+
+/// Starts OSDs whose directories are available, and waits only until they listen. One whose address
+/// this machine lacks gets the machine's `name` and `address`, or their defaults. If an `address` is
+/// given, so does every one that has another.
+pub fn start_without_monitors(
+    folder: &Folder,
+    osds: &[u32],
+    name: Option<&str>,
+    address: Option<IpAddr>,
+) -> anyhow::Result<()> {
+    let name = name.map_or_else(host_name, String::from);
+    for &id in osds.iter().filter(|&&id| !services::is_running(folder, &DaemonName::Osd(id))) {
+        let dir = folder.dir(&DaemonName::Osd(id));
+        let settings = Settings::load(&dir)?;
+        let old = settings.listen.ip();
+        if UdpSocket::bind((old, 0)).is_err() || address.is_some_and(|address| address != old) {
+            check_name(&name)?;
+            let ip = choose_address(address, None)?;
+            release_if_full(&dir);
+            relocate(
+                &dir,
+                settings,
+                &name,
+                SocketAddr::new(ip, free_port(folder, ip, &[], Some(id))?),
+            )?;
+        }
+    }
+    let daemons: Vec<DaemonName> = osds.iter().copied().map(DaemonName::Osd).collect();
+    services::start_until(folder, &daemons, Until::Listening)
+}
+
+pub fn mount(context: &Context, args: &MountArgs) -> anyhow::Result<()> {
+    let (folder, _lock) = lock_folder(&args.folder.dir)?;
+    let osds = mount_all(&folder, &args.devices)?;
+    ensure!(!osds.is_empty(), "this machine has no disk with an OSD: see `nacre device ls`");
+    if args.start {
+        start_without_monitors(&folder, &osds, args.name.as_deref(), args.address)?;
+    }
+    let dirs: Vec<PathBuf> = osds.iter().map(|&id| folder.dir(&DaemonName::Osd(id))).collect();
+    output::print(context.format, &json!({"directories": dirs}), |_| {
+        dirs.iter().map(|dir| format!("{}\n", dir.display())).collect()
+    });
+    Ok(())
+}
+
+pub fn eject(context: &Context, args: &EjectArgs) -> anyhow::Result<()> {
+    let (folder, _lock) = lock_folder(&args.folder.dir)?;
+    let (id, uuid) = match args.disk.parse::<OsdId>() {
+        Ok(id) => (id.0, None),
+        Err(_) => label_of(Path::new(&args.disk)).map(|label| (label.osd, Some(label.uuid)))?,
+    };
+    let osd = DaemonName::Osd(id);
+    let dir = folder.dir(&osd);
+    if unmount_if_failed(&dir).is_err() {
+        // Its OSD has not ended yet.
+        services::stop(&folder, std::slice::from_ref(&osd))?;
+        unmount_if_failed(&dir)?;
+    }
+    ensure!(
+        dir.exists() && uuid.is_none_or(|uuid| is_known(&folder, id, &uuid)),
+        "{} is not among the OSDs of {}",
+        args.disk,
+        folder.0.display()
+    );
+    ensure!(
+        osd_identity(&dir)?.is_whole_disk(),
+        "{osd} keeps its index in {}, so its disk is of no use elsewhere: run `nacre device convert` \
+         first. Nothing was changed",
+        dir.display()
+    );
+    services::disable(&folder, &osd)?;
+    remove_mount_point(&dir)?;
+    output::print(context.format, &json!({"ejected": osd.to_string()}), |_| {
+        format!(
+            "{osd} is stopped, and its disk can be unplugged. To start it on any host, run there: \
+             nacre join TOKEN --disk DEVICE"
+        )
+    });
+    Ok(())
+}

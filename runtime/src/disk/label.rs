@@ -1,0 +1,101 @@
+//! The label of a whole disk: a device that holds an OSD's index and keys as well as its store.
+//!
+//! ```text
+//! 0        16 KiB   64 KiB   80 KiB   128 KiB         index_offset
+//! super-   label    super-   label    journal, data   ext4: the OSD's    1 MiB
+//! block    copy 0   block    copy 1                   directory          unused
+//! ```
+//!
+//! The labels lie in gaps of the store's layout, at a fixed distance from the start, so a device may
+//! grow. The end stays unused, so that no stored bytes can look like a signature there.
+
+use super::{FileDisk, OpenDiskError};
+use nacre_store::{DiskError, DiskSync as _, OpenError, inspect};
+use nacre_types::checksum::BLOCK;
+use serde::{Deserialize, Serialize};
+use std::path::Path;
+
+const MAGIC: &[u8; 8] = b"NACREWD1";
+const COPIES: [u64; 2] = [16 << 10, 80 << 10];
+const MIB: u64 = 1 << 20;
+
+/// The smallest index file system. RocksDB needs room for a checkpoint and a compaction.
+pub const INDEX_BYTES_MIN: u64 = 256 * MIB;
+/// By default the index gets one part in so many. Extent maps take a thousandth of the data's size;
+/// the rest is for omap and compaction.
+const INDEX_SHARE: u64 = 25;
+
+/// The default size of the index file system on a device of this size.
+pub fn default_index_bytes(capacity_bytes: u64) -> u64 {
+    (capacity_bytes / INDEX_SHARE).max(INDEX_BYTES_MIN)
+}
+
+/// Says which OSD a whole disk holds, and where its index file system is.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Label {
+    pub fsid: String,
+    pub osd: u32,
+    pub uuid: String,
+    /// Also the end of the store.
+    pub index_offset: u64,
+    pub index_bytes: u64,
+    /// False while the disk is being formatted. Such a disk has never held data.
+    pub ready: bool,
+}
+
+impl Label {
+    /// Offset and size of an index of about `index_bytes`; `None` unless the store gets as much.
+    pub fn divide(capacity_bytes: u64, index_bytes: u64) -> Option<(u64, u64)> {
+        let index_bytes = index_bytes / MIB * MIB;
+        let offset = (capacity_bytes / MIB * MIB).checked_sub(index_bytes.checked_add(MIB)?)?;
+        (index_bytes >= INDEX_BYTES_MIN && offset + MIB >= index_bytes)
+            .then_some((offset, index_bytes))
+    }
+
+    /// Reads the label of a device, beside whoever uses it.
+    pub fn of(path: &Path) -> Result<Option<Label>, OpenDiskError> {
+        Ok(Label::read(&mut FileDisk::look(path)?))
+    }
+
+    /// The label of a device that can be read and is completely formatted.
+    pub fn of_ready(path: &Path) -> Option<Label> {
+        Label::of(path).ok().flatten().filter(|label| label.ready)
+    }
+
+    /// A label that an earlier use of the device has left beside another store does not count.
+    pub(crate) fn read(disk: &mut FileDisk) -> Option<Label> {
+        let copies = COPIES.map(|offset| Label::decode(&disk.read_at(offset, BLOCK).ok()?));
+        let label = copies.into_iter().flatten().max_by_key(|label| label.ready)?;
+        match inspect(disk) {
+            Ok(store) if store.osd_uuid != label.uuid => None,
+            Err(OpenError::NotNacre { .. }) if label.ready => None,
+            _ => Some(label),
+        }
+    }
+
+    /// Writes the copies that differ from this label, one after the other.
+    pub(crate) fn write(&self, disk: &mut FileDisk) -> Result<(), DiskError> {
+        let block = self.encode();
+        for offset in COPIES {
+            if !disk.read_at(offset, BLOCK).is_ok_and(|old| old == block) {
+                disk.write_at(offset, &block)?;
+                disk.flush()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Magic, CRC-32 of the rest of the block, JSON padded with spaces.
+    fn encode(&self) -> Vec<u8> {
+        let mut body = serde_json::to_vec(self).expect("a label has only strings and numbers");
+        assert!(body.len() <= BLOCK - 12, "a label fits into one block");
+        body.resize(BLOCK - 12, b' ');
+        [&MAGIC[..], &crc32fast::hash(&body).to_le_bytes(), &body].concat()
+    }
+
+    fn decode(block: &[u8]) -> Option<Label> {
+        let (crc, body) = block.strip_prefix(MAGIC)?.split_first_chunk::<4>()?;
+        let is_intact = crc32fast::hash(body) == u32::from_le_bytes(*crc);
+        serde_json::from_slice(body).ok().filter(|_| is_intact)
+    }
+}

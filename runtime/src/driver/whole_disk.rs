@@ -1,0 +1,252 @@
+//! OSDs whose directory is a file system on their own disk (see [`Label`]).
+//!
+//! The system disk keeps only the mount point, with a copy of `osd.toml` that says which disk to
+//! look for. Both copies have layout 2, which release 0.1.0 refuses.
+
+use super::directory::{self, DirLock, DirectoryError};
+use super::osd_dir::{self, FormatOsd, OpenOsdError, OsdIdentity, WHOLE_DISK_VERSION};
+use crate::disk::{FileDisk, INDEX_BYTES_MIN, Label, Region, search_free};
+use crate::host::system_program;
+use crate::kv::KvConfig;
+use nacre_store::DiskSync as _;
+use rustix::fs::StatVfsMountFlags;
+use rustix::io::Errno;
+use rustix::mount::{MountFlags, UnmountFlags};
+use std::fmt::Display;
+use std::fs::{DirBuilder, File, Permissions};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+/// How long a process that is ending may keep the file system busy.
+const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_PERIOD: Duration = Duration::from_millis(50);
+/// One inode for so many bytes of the index. RocksDB's files have up to 16 MiB.
+const BYTES_PER_INODE: u64 = 1 << 20;
+const INODES_MIN: u64 = 4096;
+
+fn failed<E: Display>(path: &Path, what: &str) -> impl FnOnce(E) -> OpenOsdError {
+    move |error| OpenOsdError::Invalid { path: path.into(), reason: format!("{what}: {error}") }
+}
+
+/// A whole disk that is being formatted. Until [`NewWholeDisk::finish`], it counts as empty.
+pub struct NewWholeDisk {
+    disk: FileDisk,
+    label: Label,
+    dir: PathBuf,
+}
+
+impl NewWholeDisk {
+    /// Formats the device of `options`, and mounts its file system at the new directory `dir`, for
+    /// the caller to add the credential and settings.
+    pub fn format(
+        dir: &Path,
+        options: &FormatOsd,
+        index_bytes: u64,
+        kv: &KvConfig,
+    ) -> Result<NewWholeDisk, OpenOsdError> {
+        let device = options.device.as_ref().ok_or("none was named");
+        let device = device.map_err(failed(dir, "a whole disk needs a block device"))?;
+        let device = device.canonicalize().map_err(DirectoryError::io(device))?;
+        let mut disk = FileDisk::open(&device)?;
+        let (index_offset, index_bytes) = Label::divide(disk.capacity_bytes(), index_bytes)
+            .ok_or(format!("it needs from {} MiB to half of the disk", INDEX_BYTES_MIN >> 20))
+            .map_err(failed(&device, "cannot place the index"))?;
+        disk.clear(options.wipe.as_deref())?;
+        let (fsid, osd, uuid) = (options.fsid.clone(), options.osd.0, options.uuid.clone());
+        let label = Label { fsid, osd, uuid, index_offset, index_bytes, ready: false };
+        label.write(&mut disk).map_err(failed(&device, "cannot write its label"))?;
+        let region = attach(&disk, &label)?;
+        make_file_system(&region.path(), &label)
+            .map_err(failed(&device, "cannot create the file system of its index"))?;
+        DirBuilder::new().mode(0o700).create(dir).map_err(DirectoryError::io(dir))?;
+        mount(&region, &device, dir)?;
+        drop(region);
+        disk.limit(index_offset);
+        let mut new = NewWholeDisk { disk, label, dir: dir.into() };
+        std::fs::set_permissions(dir, Permissions::from_mode(0o700))
+            .map_err(DirectoryError::io(dir))?;
+        osd_dir::link_disk(dir, &device)?;
+        osd_dir::write_store(dir, &mut new.disk, options, kv)?;
+        osd_dir::write_identity(dir, &identity(&new.label, &device))?;
+        Ok(new)
+    }
+
+    /// Makes the directory durable, marks the disk as complete, and unmounts it.
+    pub fn finish(mut self) -> Result<Label, OpenOsdError> {
+        let synced = File::open(&self.dir).and_then(|dir| Ok(rustix::fs::syncfs(dir)?));
+        synced.map_err(DirectoryError::io(&self.dir))?;
+        self.label.ready = true;
+        let written = self.label.write(&mut self.disk);
+        written.map_err(failed(self.disk.path(), "cannot write its label"))?;
+        Ok(self.label.clone())
+    }
+}
+
+impl Drop for NewWholeDisk {
+    fn drop(&mut self) {
+        // What fails here is done by the next command that needs the directory.
+        if unmount_osd(&self.dir).is_ok() {
+            let _ = std::fs::remove_dir(&self.dir);
+        }
+    }
+}
+
+fn identity(label: &Label, device: &Path) -> OsdIdentity {
+    OsdIdentity {
+        version: WHOLE_DISK_VERSION,
+        fsid: label.fsid.clone(),
+        osd: label.osd,
+        uuid: label.uuid.clone(),
+        device: Some(device.into()),
+    }
+}
+
+fn make_file_system(device: &Path, label: &Label) -> Result<(), String> {
+    let inodes = (label.index_bytes / BYTES_PER_INODE).max(INODES_MIN);
+    let output = system_program("mkfs.ext4")
+        .args(["-q", "-F", "-b", "4096", "-I", "256", "-m", "0", "-N", &inodes.to_string()])
+        .args(["-E", "nodiscard,lazy_itable_init=0,lazy_journal_init=0"])
+        .args(["-L", &format!("nacre-osd.{}", label.osd)])
+        .arg(device)
+        .output()
+        .map_err(|error| format!("cannot run mkfs.ext4 of the package e2fsprogs: {error}"))?;
+    let said = || String::from_utf8_lossy(&output.stderr).trim().to_string();
+    output.status.success().then_some(()).ok_or_else(said)
+}
+
+fn attach(disk: &FileDisk, label: &Label) -> Result<Region, OpenOsdError> {
+    let what = "cannot attach its index as a loop device, which needs root and Linux 5.8";
+    Region::attach(disk, label).map_err(failed(disk.path(), what))
+}
+
+fn mount(region: &Region, device: &Path, dir: &Path) -> Result<(), OpenOsdError> {
+    let flags = MountFlags::NOATIME | MountFlags::NODEV | MountFlags::NOSUID | MountFlags::NOEXEC;
+    let what = format!("cannot mount its index at {} (see `dmesg`)", dir.display());
+    rustix::mount::mount(region.path(), dir, "ext4", flags, c"errors=remount-ro")
+        .map_err(failed(device, &what))
+}
+
+/// Creates the mount point `dir` for a whole disk, completely or not at all.
+pub fn create_mount_point(dir: &Path, device: &Path, label: &Label) -> Result<(), OpenOsdError> {
+    let new = dir.with_added_extension("new");
+    DirBuilder::new().recursive(true).mode(0o700).create(&new).map_err(DirectoryError::io(&new))?;
+    osd_dir::write_identity(&new, &identity(label, device))?;
+    std::fs::rename(&new, dir).map_err(DirectoryError::io(dir))?;
+    Ok(directory::sync_dir(dir.parent().unwrap_or(Path::new(".")))?)
+}
+
+/// Unmounts a whole disk and removes its mount point. Nothing on the disk changes.
+pub fn remove_mount_point(dir: &Path) -> Result<(), OpenOsdError> {
+    unmount_osd(dir)?;
+    if !directory::is_empty(dir, &[osd_dir::IDENTITY_FILE])? {
+        return Err(failed(dir, "cannot remove it")("it has more files than a mount point has"));
+    }
+    let old = dir.with_added_extension("new");
+    let _ = std::fs::remove_dir_all(&old);
+    std::fs::rename(dir, &old).map_err(DirectoryError::io(dir))?;
+    directory::sync_dir(dir.parent().unwrap_or(Path::new(".")))?;
+    Ok(std::fs::remove_dir_all(&old).map_err(DirectoryError::io(&old))?)
+}
+
+/// The device of this machine that has the whole disk `uuid`. Fails if there are several.
+pub fn find_whole_disk(osd: u32, uuid: &str) -> Result<Option<PathBuf>, OpenOsdError> {
+    let wanted = uuid.to_string();
+    let mut found =
+        search_free(move |path| Label::of_ready(path).is_some_and(|label| label.uuid == wanted));
+    if found.len() > 1 {
+        return Err(osd_dir::several_disks(format!("osd.{osd}").into(), uuid, &found));
+    }
+    Ok(found.pop())
+}
+
+/// Makes an OSD's directory available: if it is the mount point of a whole disk, finds that disk
+/// under its present name and mounts it. Returns whether this call mounted it. Needs no monitor.
+pub fn mount_osd(dir: &Path) -> Result<bool, OpenOsdError> {
+    unmount_if_failed(dir)?;
+    let identity = osd_dir::osd_identity(dir)?;
+    if !identity.is_whole_disk() || Region::mounted_at(dir).is_some() {
+        return Ok(false);
+    }
+    let missing = || OpenOsdError::DiskMissing { osd: identity.osd, uuid: identity.uuid.clone() };
+    let device = find_whole_disk(identity.osd, &identity.uuid)?.ok_or_else(missing)?;
+    let mut disk = FileDisk::open(&device)?;
+    let label = Label::read(&mut disk).filter(|label| label.uuid == identity.uuid);
+    let label = label.ok_or_else(missing)?;
+    let (capacity, needed) =
+        (disk.capacity_bytes(), label.index_offset.saturating_add(label.index_bytes));
+    if needed > capacity {
+        let source = nacre_store::OpenError::DeviceShrank { capacity, needed };
+        return Err(OpenOsdError::Store { path: device, source });
+    }
+    if let Err(error) = label.write(&mut disk) {
+        tracing::warn!("{}: cannot repair a copy of its label: {error}", device.display());
+    }
+    // Another process may have mounted it during the search.
+    let is_mounted = Region::mounted_at(dir).is_some();
+    if !is_mounted {
+        mount(&attach(&disk, &label)?, &device, dir)?;
+    }
+    Ok(!is_mounted)
+}
+
+/// Unmounts a whole disk that was unplugged, or whose file system has stopped after an error.
+pub fn unmount_if_failed(dir: &Path) -> Result<(), OpenOsdError> {
+    match Region::mounted_at(dir).map(|region| works(dir, &region)) {
+        Some(false) => unmount_osd(dir),
+        _ => Ok(()),
+    }
+}
+
+fn works(dir: &Path, region: &Region) -> bool {
+    let is_writable =
+        rustix::fs::statvfs(dir).is_ok_and(|stat| !stat.f_flag.contains(StatVfsMountFlags::RDONLY));
+    is_writable
+        && region.disk().is_some_and(|disk| Label::of_ready(&disk.path()).is_some())
+        && directory::sync_dir(dir).is_ok()
+}
+
+/// Unmounts the whole disk at `dir`, if there is one. Fails while its OSD runs.
+pub fn unmount_osd(dir: &Path) -> Result<(), OpenOsdError> {
+    let Some(region) = Region::mounted_at(dir) else { return Ok(()) };
+    if let Err(in_use @ DirectoryError::InUse { .. }) = DirLock::take(dir) {
+        return Err(in_use.into());
+    }
+    let deadline = Instant::now() + UNMOUNT_TIMEOUT;
+    let unmounted = loop {
+        match rustix::mount::unmount(dir, UnmountFlags::empty()) {
+            Err(Errno::BUSY) if Instant::now() < deadline => std::thread::sleep(POLL_PERIOD),
+            Err(Errno::BUSY) if !works(dir, &region) => {
+                break rustix::mount::unmount(dir, UnmountFlags::DETACH);
+            }
+            result => break result,
+        }
+    };
+    unmounted.map_err(failed(dir, "cannot unmount it"))?;
+    region.release();
+    Ok(())
+}
+
+/// The directories at which the index of a whole disk is mounted.
+pub fn mount_points_of(device: &Path) -> Vec<PathBuf> {
+    let region = || {
+        let number = std::fs::metadata(device).ok()?.rdev();
+        Region::find(number, &Label::of(device).ok()??).ok()?
+    };
+    region().map(|region| region.mount_points()).unwrap_or_default()
+}
+
+/// Opens the store's part of the disk that is mounted at `dir`, and points `data` at that disk.
+pub(super) fn open_store(dir: &Path, identity: &OsdIdentity) -> Result<FileDisk, OpenOsdError> {
+    let missing = || OpenOsdError::DiskMissing { osd: identity.osd, uuid: identity.uuid.clone() };
+    let region = Region::mounted_at(dir).ok_or("it is not mounted");
+    let region = region.map_err(failed(dir, "cannot use the OSD's disk"))?;
+    let (device, data) = (region.disk().ok_or_else(missing)?.path(), dir.join("data"));
+    if !std::fs::read_link(&data).is_ok_and(|old| old == device) {
+        osd_dir::link_disk(dir, &device)?;
+    }
+    let mut disk = FileDisk::open(&data)?;
+    let label = Label::read(&mut disk).ok_or_else(missing)?;
+    disk.limit(label.index_offset);
+    Ok(disk)
+}

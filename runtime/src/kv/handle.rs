@@ -1,0 +1,121 @@
+//! A store's RocksDB, shared by the reactor and the flusher, and how it copes with little space.
+//!
+//! RocksDB stops after a write has failed for lack of space. Opening it again is the recovery: that
+//! drops what was not flushed, as a crash would, and the flusher still has those changes.
+#![allow(unsafe_code)]
+
+use super::{KvConfig, options};
+use crate::reserve;
+use nacre_store::KvError;
+use rocksdb::{AsRawPtr as _, DB, properties};
+use std::path::{Path, PathBuf};
+use std::sync::{PoisonError, RwLock, TryLockError};
+
+pub(super) struct Handle {
+    /// `None` after a failure to open it again.
+    db: RwLock<Option<DB>>,
+    pub(super) path: PathBuf,
+    config: KvConfig,
+}
+
+impl Handle {
+    pub(super) fn open(path: &Path, config: &KvConfig, create: bool) -> Result<Handle, KvError> {
+        let handle = Handle { db: RwLock::new(None), path: path.into(), config: config.clone() };
+        reserve::release_if_full(handle.osd_dir());
+        let db = handle.open_db(create)?;
+        Ok(Handle { db: RwLock::new(Some(db)), ..handle })
+    }
+
+    /// Compaction is off at first, so that it cannot take the space of the first flush.
+    fn open_db(&self, create: bool) -> Result<DB, KvError> {
+        let open = |config: &KvConfig| {
+            let mut options = options::store(config);
+            options.create_if_missing(create);
+            options.set_disable_auto_compactions(true);
+            DB::open(&options, &self.path)
+        };
+        let db = match open(&self.config) {
+            // Some file systems know no O_DIRECT.
+            Err(error) if self.config.direct_io && error.to_string().contains("irect I/O") => {
+                open(&KvConfig { direct_io: false, ..self.config.clone() })
+            }
+            opened => opened,
+        };
+        db.map_err(|error| KvError(format!("{}: {}", self.path.display(), error.into_string())))
+    }
+
+    fn osd_dir(&self) -> &Path {
+        self.path.parent().unwrap_or(&self.path)
+    }
+
+    /// Runs `work` on the database. `what` names it in an error.
+    pub(super) fn with<T>(
+        &self,
+        what: &str,
+        work: impl FnOnce(&DB) -> Result<T, rocksdb::Error>,
+    ) -> Result<T, KvError> {
+        let failed = |reason: String| KvError(format!("{}: {what}: {reason}", self.path.display()));
+        let db = self.db.read().unwrap_or_else(PoisonError::into_inner);
+        let db =
+            db.as_ref().ok_or_else(|| failed("the database is closed after an error".into()))?;
+        work(db).map_err(|error| failed(error.into_string()))
+    }
+
+    pub(super) fn is_low_on_space(&self) -> bool {
+        reserve::is_low(&self.path)
+    }
+
+    /// Releases the OSD's reserve unless `bytes` are free.
+    pub(super) fn make_room(&self, bytes: u64) {
+        reserve::release_for(self.osd_dir(), bytes);
+    }
+
+    /// Closes the database and opens it again. Reads wait meanwhile.
+    pub(super) fn reopen(&self) -> Result<(), KvError> {
+        self.with("close", |db| {
+            db.cancel_all_background_work(true);
+            Ok(())
+        })?;
+        // A writer that queued would block a lookup made from within a scan, and so itself.
+        let mut db = loop {
+            match self.db.try_write() {
+                Ok(db) => break db,
+                Err(TryLockError::Poisoned(poisoned)) => break poisoned.into_inner(),
+                Err(TryLockError::WouldBlock) => std::thread::yield_now(),
+            }
+        };
+        *db = None;
+        reserve::release_if_full(self.osd_dir());
+        *db = Some(self.open_db(false)?);
+        Ok(())
+    }
+
+    /// Turns compaction on. If `is_eager`, every new file is compacted at once.
+    pub(super) fn set_compaction(&self, is_eager: bool) -> Result<(), KvError> {
+        let files = if is_eager { 1 } else { options::STORE_L0_COMPACTION_FILES }.to_string();
+        let options =
+            [("disable_auto_compactions", "false"), ("level0_file_num_compaction_trigger", &files)];
+        self.with("set options", |db| db.set_options(&options))
+    }
+
+    /// Unless a compaction is under way, has all files move one level down, in the background.
+    /// Returns whether it did. A manual compaction would flush what no checkpoint has covered.
+    pub(super) fn push_down(&self) -> bool {
+        let push = |db: &DB| {
+            let counts = [properties::NUM_RUNNING_COMPACTIONS, properties::COMPACTION_PENDING];
+            if counts.into_iter().any(|name| db.property_int_value(name) != Ok(Some(0))) {
+                return Ok(false);
+            }
+            let (all, mut error) = (std::ptr::null(), std::ptr::null_mut());
+            // SAFETY: the database is open, null keys mean no bounds, and an error text is ours to
+            // free.
+            unsafe {
+                let db = db.as_raw_ptr();
+                librocksdb_sys::rocksdb_suggest_compact_range(db, all, 0, all, 0, &raw mut error);
+                librocksdb_sys::rocksdb_free(error.cast());
+            }
+            Ok(true)
+        };
+        self.with("compact", push).unwrap_or(false)
+    }
+}
