@@ -3,7 +3,12 @@
 use super::Context;
 use crate::cli::examples;
 use clap::{Args, Subcommand};
-use nacre_admin::pool::{Create, EnableApplication, Get, Ls, Rm, Set};
+use nacre_admin::pool::{Create, EnableApplication, Get, Ls, Rename, Rm, Set};
+use nacre_client::{Cluster, ErrorCode, OpError};
+use std::time::Duration;
+
+/// A pool that does not answer must still be removable.
+const USERS_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Subcommand)]
 pub enum PoolCommand {
@@ -27,10 +32,11 @@ pub enum PoolCommand {
         /// Pool name.
         pool: String,
         /// One of size, min_size, rule, quota_max_bytes, quota_max_objects, nodelete,
-        /// nosizechange, noscrub, nodeep-scrub, and, in seconds, scrub_min_interval,
+        /// nosizechange, noscrub, nodeep-scrub, recovery_priority (-10 to 10), and, in seconds, scrub_min_interval,
         /// scrub_max_interval and deep_scrub_interval.
         key: String,
         /// New value: a number (0 removes a quota), the name of a CRUSH rule, or true or false.
+        #[arg(allow_negative_numbers = true)]
         value: String,
         /// Allow a min_size below a majority of the replicas, which risks data loss, or a rule that
         /// maps PGs to fewer than min_size OSDs.
@@ -52,10 +58,20 @@ pub enum PoolCommand {
         /// Application name: rbd, cephfs, rgw or one of your own.
         app: String,
     },
-    /// Delete a pool and all its data, including images that are in use.
+    /// Rename a pool.
+    ///
+    /// Capabilities, gateways' options and storage classes name pools, and must be changed too.
+    /// Refused while the pool belongs to a file system or an image in it is open for writing.
+    Rename {
+        /// Pool name.
+        pool: String,
+        /// New name.
+        to: String,
+    },
+    /// Delete a pool and all its data.
     ///
     /// Refused unless the setting mon_allow_pool_delete is true, and while the pool belongs to a
-    /// file system or has nodelete set.
+    /// file system, has nodelete set, or has an image that is open for writing.
     #[command(after_help = examples!(
         "nacre config set mon mon_allow_pool_delete true",
         "nacre pool rm test test --yes-i-really-really-mean-it",
@@ -68,6 +84,9 @@ pub enum PoolCommand {
         /// Confirm the deletion. Required.
         #[arg(long)]
         yes_i_really_really_mean_it: bool,
+        /// Delete it although images in it are open for writing. Their users get I/O errors.
+        #[arg(long)]
+        force: bool,
     },
 }
 
@@ -111,9 +130,55 @@ impl PoolCommand {
             }
             PoolCommand::Get { pool, key } => context.run(&Get { pool, var: Some(key) }),
             PoolCommand::Application { pool, app } => context.run(&EnableApplication { pool, app }),
-            PoolCommand::Rm { pool, again: pool2, yes_i_really_really_mean_it: yes } => {
+            PoolCommand::Rename { pool, to } => {
+                refuse_if_used(context, &pool, "Close them first")?;
+                context.run(&Rename { pool, to })
+            }
+            PoolCommand::Rm { pool, again: pool2, yes_i_really_really_mean_it: yes, force } => {
+                if !force {
+                    refuse_if_used(context, &pool, "Close them first, or add --force")?;
+                }
                 context.run(&Rm { pool, pool2, yes })
             }
         }
     }
+}
+
+/// Fails if images of the pool are open for writing. Only warns if that cannot be found out.
+fn refuse_if_used(context: &Context, pool: &str, advice: &str) -> anyhow::Result<()> {
+    let users = context.with_cluster(async |cluster: Cluster| {
+        let mut users = Vec::new();
+        match tokio::time::timeout(USERS_TIMEOUT, find_users(&cluster, pool, &mut users)).await {
+            // The monitors report a pool that does not exist.
+            Ok(Err(error)) if error.code != ErrorCode::NotFound => {
+                eprintln!("warning: cannot check whether images are in use: {error}");
+            }
+            Err(_) => eprintln!("warning: not all images could be checked for users in time"),
+            Ok(_) => {}
+        }
+        Ok(users)
+    })?;
+    anyhow::ensure!(
+        users.is_empty(),
+        "pool '{pool}' has images in use: {}. {advice}",
+        users.join("; ")
+    );
+    Ok(())
+}
+
+async fn find_users(cluster: &Cluster, name: &str, users: &mut Vec<String>) -> Result<(), OpError> {
+    let pool = cluster.pool(name).await?;
+    for namespace in [String::new()].into_iter().chain(pool.image_namespaces().await?) {
+        let pool = pool.with_namespace(&namespace);
+        for image in pool.images().await? {
+            for owner in pool.image_owners(&image).await.unwrap_or_default() {
+                users.push(format!(
+                    "{}/{image} by {}",
+                    pool.path(),
+                    owner.sentence(cluster.wall_ms())
+                ));
+            }
+        }
+    }
+    Ok(())
 }

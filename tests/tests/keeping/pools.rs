@@ -1,0 +1,67 @@
+//! What pools count, and what is refused while they are in use.
+
+use crate::TIMEOUT;
+use anyhow::Result;
+use nacre_tests::cluster::{Cluster, alone, says, wait_for};
+use nacre_tests::node::Process;
+use std::process::{Command, Stdio};
+
+#[test]
+fn omap_values_count_in_df_and_against_the_quota() -> Result<()> {
+    let _alone = alone();
+    let mut cluster = Cluster::up(&["--size", "1G"])?;
+    cluster.nacre(&["pool", "create", "rbd", "--pg-num", "4"])?;
+    cluster.nacre(&["pool", "set", "rbd", "quota_max_bytes", "100000"])?;
+    let value = "v".repeat(59_999);
+    let stored = |cluster: &Cluster, bytes: u64| {
+        wait_for("df", TIMEOUT, || {
+            Ok(cluster.json(&["df"])?["pools"][0]["stats"]["stored"] == bytes)
+        })
+    };
+    for object in ["rbd/a", "rbd/b"] {
+        cluster.nacre(&["object", "omap", "set", object, "k", &value])?;
+    }
+    cluster.kill_everything()?;
+    cluster.dev_up(&[])?;
+    stored(&cluster, 120_000)?;
+    wait_for("the quota", TIMEOUT, || Ok(cluster.nacre(&["health"])?.contains("POOL_FULL")))?;
+    cluster.fails_saying(&["object", "omap", "set", "rbd/c", "k", &value], &["quota"])?;
+    cluster.nacre(&["object", "omap", "rm", "rbd/a", "k"])?;
+    stored(&cluster, 60_000)
+}
+
+#[test]
+fn a_pool_with_an_open_image_is_neither_renamed_nor_removed() -> Result<()> {
+    let _alone = alone();
+    let mut cluster = Cluster::up(&["--size", "1G"])?;
+    cluster.nacre(&["pool", "create", "old", "--pg-num", "4"])?;
+    cluster.serve_nbd()?;
+    let words = |line: &'static str| line.split(' ').collect::<Vec<_>>();
+    for line in [
+        "pool rename old rbd",
+        "image namespace create rbd/team",
+        "image create rbd/team/vm --size 8M",
+        "config set mon mon_allow_pool_delete true",
+    ] {
+        cluster.nacre(&words(line))?;
+    }
+    let mut guest = Command::new("qemu-io");
+    guest
+        .args(["-f", "raw", "-c", "write 0 4k", "-c", "sleep 600000", &cluster.uri("rbd/team/vm")])
+        .stdout(Stdio::null());
+    let _guest = Process(guest.spawn()?);
+    wait_for("the owner", TIMEOUT, || {
+        Ok(cluster.json(&words("image info rbd/team/vm"))?["owners"][0].is_object())
+    })?;
+    cluster.fails_saying(&words("pool rename rbd new"), &["rbd/team/vm by client.admin"])?;
+    cluster.fails_saying(
+        &words("pool rm rbd rbd --yes-i-really-really-mean-it"),
+        &["rbd/team/vm", "--force"],
+    )?;
+    cluster.fails_saying(&words("pool set rbd bulk true"), &["autoscaler"])?;
+    cluster.nacre(&words("pool set rbd recovery_priority -5"))?;
+    says(
+        &cluster.nacre(&words("pool rm rbd rbd --yes-i-really-really-mean-it --force"))?,
+        &["removed"],
+    )
+}
