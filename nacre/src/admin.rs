@@ -9,7 +9,7 @@ pub mod crush;
 mod crush_msr;
 pub mod device;
 pub mod explain;
-mod force_quorum;
+pub mod force_quorum;
 pub mod fs;
 pub mod image;
 pub mod image_args;

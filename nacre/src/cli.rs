@@ -49,6 +49,12 @@ enum Command {
     /// its data. Also starts a monitor if the cluster has fewer than three and the token allows it.
     #[command(after_help = examples!("nacre join TOKEN --disk /dev/nvme1n1"))]
     Join(host::JoinArgs),
+    /// Rebuild a monitor after all monitors are lost permanently.
+    ///
+    /// Run it as root on a machine that had a monitor and still has an OSD. It starts the machine's
+    /// OSDs, takes the monitors' state from the copy that they keep, and takes the newest osdmap
+    /// from all OSDs. Running clients and their credential files keep working.
+    Recover(host::recover::RecoverArgs),
     /// Check whether this host and its disks are fit for Nacre.
     ///
     /// Changes nothing, and works before and after `init` or `join`, whose options it takes. Each
@@ -164,6 +170,7 @@ impl Cli {
         let done = |()| ExitCode::SUCCESS;
         match self.command {
             Command::Init(args) => host::init(&context, &args).map(done),
+            Command::Recover(args) => host::recover::run(&context, &args).map(done),
             Command::Join(args) => host::join(&context, &args).map(done),
             Command::Check(args) => Ok(host::check::run(&context, &args)),
             Command::Host(command) => command.run(&context).map(done),

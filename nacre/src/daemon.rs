@@ -8,7 +8,9 @@ mod mds;
 mod mon;
 mod old_directory;
 mod osd;
+mod probes;
 mod ready;
+pub mod recovery_files;
 mod settings;
 mod wrappers;
 

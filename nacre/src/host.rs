@@ -17,6 +17,7 @@ mod disks;
 mod machine;
 mod membership;
 pub mod mounts;
+pub mod recover;
 mod renumber;
 mod restart;
 mod services;

@@ -42,7 +42,8 @@ pub enum AuthCommand {
     },
     /// Remove an entity, which revokes its credential files.
     ///
-    /// If you create an entity of the same name again, the old files work again.
+    /// They stay revoked if you create an entity of the same name again, except in an upgraded
+    /// cluster before `nacre upgrade finish`.
     Rm {
         /// Entity name, such as client.web.
         entity: EntityName,

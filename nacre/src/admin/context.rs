@@ -4,15 +4,19 @@
 use crate::output::{self, Format};
 use anyhow::Context as _;
 use bytes::Bytes;
+use nacre_admin::text::utc;
 use nacre_admin::{Answer as _, Command};
 use nacre_client::Cluster;
+use nacre_runtime::clock::Clock;
 use nacre_runtime::driver::{block_on, connect};
+use nacre_runtime::messenger::EXPIRY_NOTICE_SECONDS;
 use nacre_runtime::tls::Credentials;
 use nacre_types::OsdId;
 use nacre_wire::messages::CommandReply;
 use serde_json::Value;
 use std::future::Future;
 use std::path::PathBuf;
+use std::sync::Once;
 use std::time::Duration;
 
 pub struct Context {
@@ -23,7 +27,23 @@ pub struct Context {
 
 impl Context {
     pub fn credentials(&self) -> anyhow::Result<Credentials> {
-        Ok(Credentials::load_and_follow(&self.credential_file()?)?)
+        let path = self.credential_file()?;
+        let credentials = Credentials::load_and_follow(&path)?;
+        let end = credentials.expires_at().unwrap_or(i64::MAX);
+        let left = end.saturating_sub((Clock::start().wall_ms() / 1000).cast_signed());
+        if left < EXPIRY_NOTICE_SECONDS && !credentials.is_renewable() {
+            static WARNING: Once = Once::new();
+            WARNING.call_once(|| {
+                eprintln!(
+                    "warning: the certificate in {} expires at {}, and the file is read-only. \
+                     Replace it with one from `nacre auth get {} -o FILE`",
+                    path.display(),
+                    utc(end.unsigned_abs() * 1000),
+                    credentials.entity
+                );
+            });
+        }
+        Ok(credentials)
     }
 
     /// The file that was named, else the first there is in the usual places.

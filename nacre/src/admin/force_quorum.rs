@@ -54,18 +54,9 @@ pub fn run(context: &Context, args: &ForceQuorumArgs) -> anyhow::Result<()> {
     let mut survivor = Survivor::open(MonStore::open(&folder)?.scan_all()?)?;
     let removed = survivor.others();
     ensure!(!removed.is_empty(), "{} is the only monitor already: start it", own.entity);
-    let credentials = as_client(&own, &survivor)?;
-    let answered = block_on(catch_up(&mut survivor, credentials))??;
-    let map = survivor.osdmap();
-    let booted = map.osds().filter(|(id, info)| info.booted && !answered.contains(id));
-    let silent_ids: Vec<OsdId> = booted.map(|(id, _)| id).collect();
+    let silent_ids = ask_osds(&mut survivor, &own)?;
     let silent: Vec<String> = silent_ids.iter().map(OsdId::to_string).collect();
-    ensure!(
-        !answered.is_empty() || silent.is_empty(),
-        "no OSD answers, so the newest osdmap is unknown. Start the OSDs, which need no monitor for \
-         that, and repeat the command"
-    );
-    let (epoch, is_behind) = (map.epoch().0, survivor.is_behind());
+    let (epoch, is_behind) = (survivor.osdmap().epoch().0, survivor.is_behind());
     let plan = plan(&own.entity, &removed, is_behind, &silent);
     if !args.destroy_last_copy {
         ensure!(
@@ -86,7 +77,11 @@ pub fn run(context: &Context, args: &ForceQuorumArgs) -> anyhow::Result<()> {
         "copy": copy,
     });
     output::print(context.format, &json, |_| {
-        format!("{plan}\nDone: start {}. Its former store is in {}.", own.entity, copy.display())
+        format!(
+            "{plan}\nDone: start {} with `nacre host start`. Its former store is in {}.",
+            own.entity,
+            copy.display()
+        )
     });
     Ok(())
 }
@@ -108,6 +103,21 @@ fn plan(own: &EntityName, removed: &[String], is_behind: bool, silent: &[String]
         );
     }
     text
+}
+
+/// Takes the newest osdmap from the OSDs, and returns those that do not answer.
+pub fn ask_osds(survivor: &mut Survivor, own: &Credentials) -> anyhow::Result<Vec<OsdId>> {
+    let credentials = as_client(own, survivor)?;
+    let answered = block_on(catch_up(survivor, credentials))??;
+    let booted =
+        survivor.osdmap().osds().filter(|(id, info)| info.booted && !answered.contains(id));
+    let silent: Vec<OsdId> = booted.map(|(id, _)| id).collect();
+    ensure!(
+        !answered.is_empty() || silent.is_empty(),
+        "no OSD answers, so the newest osdmap is unknown. Start the OSDs, which need no monitor for \
+         that, and repeat the command"
+    );
+    Ok(silent)
 }
 
 /// A short-lived certificate that OSDs give their maps to.

@@ -71,7 +71,7 @@ pub fn create(
     settings.save(dir)?;
     // Last: a directory with credentials is complete.
     credentials.save(&dir.join("keyring.nacre"))?;
-    Ok(())
+    Ok(std::fs::File::open(dir.join(".."))?.sync_all()?)
 }
 
 /// It reads and writes the pools of whatever file system it is given. That it may send beacons and

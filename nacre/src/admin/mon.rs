@@ -198,7 +198,7 @@ pub fn all_caps() -> BTreeMap<String, String> {
     ["mon", "osd", "mds"].map(|service| (service.to_string(), "allow *".to_string())).into()
 }
 
-fn make_mon_dir(
+pub fn make_mon_dir(
     dir: &Path,
     credentials: &Credentials,
     listen: SocketAddr,
@@ -213,7 +213,7 @@ fn make_mon_dir(
     store.write(writes.into_iter().map(|write| (write.key, write.value)), true)?;
     // Last: a directory with credentials is complete.
     credentials.save(&dir.join("keyring.nacre"))?;
-    Ok(())
+    Ok(std::fs::File::open(dir.join(".."))?.sync_all()?)
 }
 
 fn now_ms() -> u64 {

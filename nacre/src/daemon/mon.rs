@@ -67,11 +67,14 @@ async fn serve(
     let messenger =
         Messenger::bind(MessengerConfig::new(credentials.clone(), Some(settings.listen)))?;
     tracing::info!("mon.{name} in {} listens on {}", dir.display(), messenger.local_addr());
+    let mon = ShareMaps::new(mon, &messenger, dir);
+    let probing = tokio::task::spawn_local(mon.probes.clone().run(credentials.clone()));
     let joining = tokio::task::spawn_local(let_join(settings.listen, credentials));
-    let mut machine = WatchReady::new(ShareMaps { mon, messenger: &messenger }, |_| true);
+    let mut machine = WatchReady::new(mon, |_| true);
     let parts = MonParts { clock, messenger: &messenger, store: &mut store };
     let ended = run_mon(&mut machine, parts, shutdown()).await;
     joining.abort();
+    probing.abort();
     messenger.shutdown().await;
     anyhow::ensure!(!ended.failed, "mon.{name} stopped: {}", ended.reason);
     tracing::info!("mon.{name} stopped: {}", ended.reason);

@@ -2,6 +2,7 @@
 
 use super::boot::{self, WatchBoot};
 use super::ready::{MoreTime, WatchReady};
+use super::recovery_files::KeepCopy;
 use super::wrappers::WatchHost;
 use super::{Lineage, RENUMBER_HINT, Settings, random_u64, shutdown};
 use anyhow::Context as _;
@@ -100,7 +101,8 @@ async fn serve(
     let machine = WatchBoot::new(machine, &dir, lineage);
     let machine =
         WatchHost::new(machine, WatchBoot::set_host_state, &dir, messenger.credentials())?;
-    let mut machine = WatchReady::new(machine, |watched| watched.machine.osd.is_up());
+    let machine = WatchReady::new(machine, |watched| watched.machine.osd.is_up());
+    let mut machine = KeepCopy::new(machine, &dir)?;
     let parts = OsdParts { clock, messenger: &messenger, disk: &mut disk, flushes: &mut flushes };
     let ended = run_osd(&mut machine, parts, shutdown()).await;
     messenger.shutdown().await;

@@ -1,15 +1,23 @@
 //! Gives a monitor or an OSD what it cannot find out itself, because it does no I/O.
 
-use nacre_mon::{Mon, MonEffect, MonEvent};
+use super::probes::Probes;
+use super::recovery_files::save_key;
+use nacre_mon::{Mon, MonEffect, MonEvent, RecoveryKey};
 use nacre_runtime::messenger::Messenger;
-use nacre_runtime::tls::{Credentials, MonAddress};
+use nacre_runtime::tls::{ClusterCa, Credentials, MonAddress, Validity};
 use nacre_types::{Instant, Machine, Outbox};
 use nacre_wire::messages::HostState;
 use std::path::Path;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
 
-const SAMPLE_PERIOD: Duration = Duration::from_secs(2);
+const SAMPLE_PERIOD: Duration = Duration::from_millis(250);
+/// How often a monitor looks after certificates, probes and its recovery key.
+const UPKEEP_PERIOD: Duration = Duration::from_secs(2);
+
+fn millis(seconds: i64) -> u64 {
+    seconds.unsigned_abs() * 1000
+}
 
 /// Passes everything through to a machine, and hands it each new state of its host.
 pub struct WatchHost<M> {
@@ -17,6 +25,8 @@ pub struct WatchHost<M> {
     set: fn(&mut M, HostState),
     samples: Receiver<HostState>,
     next_look: Instant,
+    /// What a monitor adds to each sample.
+    seen: HostState,
 }
 
 impl<M> WatchHost<M> {
@@ -28,7 +38,7 @@ impl<M> WatchHost<M> {
         credentials: &Credentials,
     ) -> std::io::Result<WatchHost<M>> {
         let dir = dir.canonicalize()?;
-        let end_seconds = credentials.expires_at().unwrap_or(0).unsigned_abs();
+        let credentials = credentials.clone();
         let (sender, samples) = sync_channel(0);
         let sample = move || {
             // While this fails, the size is 0, which health does not report.
@@ -40,7 +50,8 @@ impl<M> WatchHost<M> {
                 dir: dir.display().to_string(),
                 dir_total_bytes: total,
                 dir_free_bytes: free,
-                certificate_end_ms: end_seconds * 1000,
+                certificate_end_ms: millis(credentials.current().expires_at().unwrap_or(0)),
+                ..HostState::default()
             }
         };
         std::thread::Builder::new().name("host-state".into()).spawn(move || {
@@ -48,7 +59,13 @@ impl<M> WatchHost<M> {
                 std::thread::sleep(SAMPLE_PERIOD);
             }
         })?;
-        Ok(WatchHost { machine, set, samples, next_look: Instant::ZERO })
+        Ok(WatchHost {
+            machine,
+            set,
+            samples,
+            next_look: Instant::ZERO,
+            seen: HostState::default(),
+        })
     }
 }
 
@@ -60,7 +77,8 @@ impl<M: Machine> Machine for WatchHost<M> {
         if now >= self.next_look {
             self.next_look = now + SAMPLE_PERIOD / 4;
             if let Ok(host) = self.samples.try_recv() {
-                (self.set)(&mut self.machine, host);
+                let HostState { expiring_peers, unreachable, .. } = self.seen.clone();
+                (self.set)(&mut self.machine, HostState { expiring_peers, unreachable, ..host });
             }
         }
         self.machine.step(now, event, out);
@@ -77,8 +95,43 @@ impl<M: Machine> Machine for WatchHost<M> {
 
 /// Passes everything through to a monitor, and tells its messenger the maps that it has applied.
 pub struct ShareMaps<'a> {
-    pub mon: WatchHost<Mon>,
-    pub messenger: &'a Messenger,
+    mon: WatchHost<Mon>,
+    messenger: &'a Messenger,
+    /// The monitor's directory, until the recovery key is in it.
+    keyless_dir: Option<&'a Path>,
+    next_upkeep: Instant,
+    pub probes: Probes,
+}
+
+impl<'a> ShareMaps<'a> {
+    pub fn new(mon: WatchHost<Mon>, messenger: &'a Messenger, dir: &'a Path) -> ShareMaps<'a> {
+        ShareMaps {
+            mon,
+            messenger,
+            keyless_dir: Some(dir),
+            next_upkeep: Instant::ZERO,
+            probes: Probes::default(),
+        }
+    }
+
+    fn upkeep(&mut self) {
+        let peers = self.messenger.expiring_peers().into_iter();
+        self.probes.follow(&self.mon.machine);
+        self.mon.seen.unreachable = self.probes.unreachable();
+        self.mon.seen.expiring_peers =
+            peers.map(|(peer, end)| (peer.to_string(), millis(end))).collect();
+        let Some((certificate, key)) = self.mon.machine.authority() else { return };
+        // A full disk shows in health, and the next turn tries again.
+        self.keyless_dir =
+            self.keyless_dir.filter(|dir| save_key(dir, &RecoveryKey::of(key)).is_err());
+        let (entity, auth) = (&self.messenger.credentials().entity, self.mon.machine.authmap());
+        self.messenger.renew_certificate(|csr| {
+            let number = auth.first_issues.get(entity).copied().unwrap_or(0);
+            ClusterCa::from_pem(certificate, key)
+                .and_then(|ca| ca.sign_numbered(csr, entity, Validity::default(), number))
+                .map_err(|error| error.to_string())
+        });
+    }
 }
 
 impl Machine for ShareMaps<'_> {
@@ -94,6 +147,10 @@ impl Machine for ShareMaps<'_> {
             let monitors: Vec<_> =
                 monitors.map(|(name, address)| MonAddress { name, address }).collect();
             self.messenger.learn_monitors(&monitors);
+        }
+        if now >= self.next_upkeep {
+            self.next_upkeep = now + UPKEEP_PERIOD;
+            self.upkeep();
         }
     }
 

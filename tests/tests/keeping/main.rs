@@ -1,9 +1,12 @@
 //! What happens to a cluster over the years, and what the manual and the messages say to do.
 
+mod certificates;
 mod credentials;
 mod disks;
 mod machines;
 mod monitors;
+mod pools;
+mod recovery;
 mod tuning;
 
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(120);
