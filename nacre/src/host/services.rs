@@ -8,8 +8,10 @@ use crate::daemon::UP;
 use anyhow::{Context as _, ensure};
 use nacre_admin::status::Fsid;
 use nacre_client::{ErrorCode, OpError};
-use nacre_runtime::driver::{block_on, connect, mount_osd, unmount_osd};
+use nacre_runtime::driver::{block_on, connect, mount_osd, replace_file, unmount_osd};
 use nacre_runtime::tls::Credentials;
+use std::fs::{File, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -25,9 +27,8 @@ fn has_systemd(folder: &Folder) -> bool {
     Path::new(SYSTEMD).exists() && folder.0 == Path::new(FOLDER)
 }
 
-fn unit(kind: &str, folder: &Folder) -> anyhow::Result<String> {
-    let program = std::env::current_exe()?;
-    Ok(format!(
+fn unit(kind: &str, program: &str) -> String {
+    format!(
         "[Unit]\n\
          Description=Nacre {kind} %i\n\
          After=network-online.target\n\
@@ -37,15 +38,39 @@ fn unit(kind: &str, folder: &Folder) -> anyhow::Result<String> {
          StartLimitIntervalSec=0\n\n\
          [Service]\n\
          Type=notify\n\
-         ExecStart={} daemon {kind} --dir {}/{kind}.%i\n\
+         ExecStart={program} daemon {kind} --dir {FOLDER}/{kind}.%i\n\
          Restart=on-failure\n\
          RestartSec=5\n\
          LimitNOFILE=65536\n\n\
          [Install]\n\
-         WantedBy=multi-user.target\n",
-        program.display(),
-        folder.0.display()
-    ))
+         WantedBy=multi-user.target\n"
+    )
+}
+
+/// The unit as release 0.1.0 wrote it. It gives up after five quick failures.
+fn old_unit(kind: &str, program: &str) -> String {
+    let added = ["Before=", "RequiresMountsFor=", "StartLimitIntervalSec=", "RestartSec="];
+    let unit = unit(kind, program).replace(" remote-fs-pre.target", "");
+    let is_old = |line: &&str| !added.iter().any(|key| line.starts_with(key));
+    unit.split_inclusive('\n').filter(is_old).collect()
+}
+
+/// Writes the unit for a kind of daemon if there is none, or only an unedited one of release 0.1.0.
+fn install_unit(kind: &str) -> anyhow::Result<()> {
+    let path = Path::new(UNITS).join(format!("nacre-{kind}@.service"));
+    let program = if path.exists() {
+        let text = std::fs::read_to_string(&path).unwrap_or_default();
+        let command = text.lines().find_map(|line| line.strip_prefix("ExecStart="));
+        match command.and_then(|command| command.split_once(" daemon ")) {
+            Some((program, _)) if text == old_unit(kind, program) => program.to_string(),
+            _ => return Ok(()),
+        }
+    } else {
+        std::env::current_exe()?.display().to_string()
+    };
+    replace_file(&path, &unit(kind, &program))?;
+    std::fs::set_permissions(&path, Permissions::from_mode(0o644))?;
+    systemctl(&["daemon-reload"]).map(drop)
 }
 
 /// Starts daemons and waits until they serve.
@@ -63,15 +88,11 @@ pub fn start_until(folder: &Folder, wanted: &[DaemonName], until: Until) -> anyh
         return background::start_until(folder, &stopped, until);
     }
     for daemon in wanted {
-        let kind = daemon.kind();
-        let path = Path::new(UNITS).join(format!("nacre-{kind}@.service"));
-        if !path.exists() {
-            std::fs::write(&path, unit(kind, folder)?)
-                .with_context(|| format!("cannot write {}", path.display()))?;
-            systemctl(&["daemon-reload"])?;
-        }
+        install_unit(daemon.kind())?;
         systemctl(&["enable", "--now", &unit_name(daemon)])?;
     }
+    // systemctl does not make the links durable that enable a unit.
+    rustix::fs::syncfs(File::open(UNITS)?)?;
     wanted.iter().filter(|_| until == Until::Up).try_for_each(wait_up)
 }
 
@@ -143,6 +164,7 @@ pub fn restart(folder: &Folder, daemons: &[DaemonName]) -> anyhow::Result<()> {
         background::stop_all(folder, daemons)?;
         return background::start(folder, daemons);
     }
+    daemons.iter().try_for_each(|daemon| install_unit(daemon.kind()))?;
     let units: Vec<String> = daemons.iter().map(unit_name).collect();
     let args: Vec<&str> = ["restart"].into_iter().chain(units.iter().map(String::as_str)).collect();
     systemctl(&args).map(drop)
