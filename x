@@ -145,12 +145,16 @@ up() {
     [ "$(id -u)" = 0 ] || need fuse3
     build
     say "starting a cluster in $DEV_DIR"
+    if [ ! -e "$DEV_DIR/dev.json" ] && [ $# = 0 ]; then
+        say "its three OSDs reserve 4.6 GB of disk and store about 1.2 GiB; './x up --size 10G' makes larger ones"
+    fi
+    [ -e "$DEV_DIR/dev.json" ] || [[ " $*" == *' --size'* ]] || set -- --size 1400M "$@"
     "$NACRE" dev up --dir "$DEV_DIR" --fs "$@"
     export NACRE_CLUSTER="$DEV_DIR/admin.nacre"
     local pool image=rbd/demo socket="$DEV_DIR/nbd.sock"
     pool=$("$NACRE" pool ls --json)
     grep -q '"rbd"' <<<"$pool" || "$NACRE" pool create rbd
-    "$NACRE" image info "$image" >/dev/null 2>&1 || "$NACRE" image create "$image" --size 4G
+    "$NACRE" image info "$image" >/dev/null 2>&1 || "$NACRE" image create "$image" --size 1G
     if ! nbdinfo --size "nbd+unix:///$image?socket=$socket" >/dev/null 2>&1; then
         rm -f "$socket"
         background nbd serve --unix "$socket"

@@ -24,7 +24,7 @@ impl Demo {
         let dir: PathBuf = cluster.dir();
         let mut demo: Demo = Demo { cluster, gateways: Vec::new() };
         demo.cluster.nacre(&["pool", "create", "rbd"])?;
-        demo.cluster.nacre(&["image", "create", "rbd/demo", "--size", "4G"])?;
+        demo.cluster.nacre(&["image", "create", "rbd/demo", "--size", "1G"])?;
 
         let socket: PathBuf = dir.join("nbd.sock");
         demo.start_gateway(&["nbd", "serve", "--unix", &socket.to_string_lossy()])?;
