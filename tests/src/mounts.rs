@@ -4,6 +4,7 @@
 use crate::cluster::wait_for;
 use crate::tool::{installed, run};
 use anyhow::Context as _;
+use std::os::fd::AsRawFd as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -91,7 +92,22 @@ impl LoopDevice {
 impl Drop for LoopDevice {
     fn drop(&mut self) {
         quietly(Command::new("losetup").arg("--detach").arg(&self.0));
+        let number = self.0.to_str().and_then(|name| name.strip_prefix("/dev/loop")?.parse().ok());
+        if let Some(number @ 200..) = number {
+            remove_loop_device(number);
+        }
     }
+}
+
+/// A free device that exists is handed to anybody once all lower ones are taken.
+#[allow(unsafe_code)]
+fn remove_loop_device(number: libc::c_ulong) {
+    const LOOP_CTL_REMOVE: libc::Ioctl = 0x4c81;
+    let Ok(control) = std::fs::File::open("/dev/loop-control") else { return };
+    let _ = wait_for("a loop device to be closed", Duration::from_secs(5), || {
+        // SAFETY: the request takes a number, and touches no memory.
+        Ok(unsafe { libc::ioctl(control.as_raw_fd(), LOOP_CTL_REMOVE, number) } == 0)
+    });
 }
 
 /// A mounted file system.

@@ -94,12 +94,9 @@ pub fn run(context: &Context, args: &MachineArgs) -> ExitCode {
     let new_disks = args.disks.iter().filter(|disk| matches!(disk.user_in(&folder), Ok(None)));
     let osds = own.iter().filter(|daemon| daemon.kind() == "osd").count() + new_disks.count();
     system::all(&mut report, &folder, osds.max(1));
-    let needs_loop =
-        args.disks.iter().any(|disk| matches!(args.index().bytes_on(disk), Ok(Some(_))));
     let fix = "run as root, install e2fsprogs, and load the module loop";
     match machine::check_whole_disk_support() {
         Ok(()) => report.good("whole disks", "loop devices and mkfs.ext4 are available"),
-        Err(error) if needs_loop => report.bad("whole disks", crate::sentence(&error), fix),
         Err(error) => report.doubtful("whole disks", crate::sentence(&error), fix),
     }
     for disk in &args.disks {
@@ -136,7 +133,11 @@ fn check_disk(report: &mut Report, folder: &Folder, disk: &Disk, index: IndexPla
             "it is a file, so the OSD depends on its directory",
             "use a block device for data that matters",
         ),
-        Some(device) if is_usable && device.is_rotational() && index != IndexPlace::Directory => {
+        Some(device)
+            if is_usable
+                && device.is_rotational()
+                && matches!(index.bytes_on(disk), Ok(Some(_))) =>
+        {
             let fix = "if the system disk is a reliable SSD, --index-in-dir is faster";
             report.doubtful(&check, "it reports that it spins, and the index will be on it", fix);
         }

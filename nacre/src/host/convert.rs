@@ -68,10 +68,10 @@ pub fn run(context: &Context, args: &ConvertArgs) -> anyhow::Result<()> {
         (Disk { device: args.device.clone(), holds: None }, folder.0.join(STATE_FILE));
     let store = nacre_store::inspect(&mut FileDisk::look(&disk.device)?).ok();
     let uuid = Label::of(&disk.device)?.map(|label| label.uuid).or(store.map(|one| one.osd_uuid));
+    check_whole_disk_support()?;
     let index_bytes = IndexPlace::Disk(args.index_size).bytes_on(&disk)?;
     let index_bytes =
         index_bytes.with_context(|| format!("{} is not a block device", disk.device.display()))?;
-    check_whole_disk_support()?;
     let begun = load(&state)?;
     let is_resumed = begun.is_some();
     let conversion = match begun {
@@ -211,14 +211,16 @@ fn check_copies(context: &Context, id: OsdId, reduce_redundancy: bool) -> anyhow
 /// Waits until the cluster can do without the OSD, stops it and removes it.
 fn remove(context: &Context, folder: &Folder, id: OsdId, in_place: bool) -> anyhow::Result<()> {
     let daemon = [DaemonName::Osd(id.0)];
-    // An interrupted attempt may have stopped it.
-    services::start(folder, &daemon)?;
     if !in_place {
         context.ask(&osd::Out { ids: vec![id.into()] })?;
         eprintln!("{id} is out, and its data is moving to other OSDs");
     }
     let mut report_at = Instant::now() + POLL_PERIOD * 10;
     let own = loop {
+        // An interrupted attempt may have stopped it.
+        if !services::is_running(folder, &daemon[0]) {
+            services::start(folder, &daemon)?;
+        }
         let pgs = pg::list(context, None)?;
         let holds = |pg: &&Pg| pg.acting.contains(&id.0);
         let is_ready = |pg: &&Pg| pg.is("clean") && is_sound(pg) && (in_place || !holds(pg));

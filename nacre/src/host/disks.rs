@@ -1,6 +1,6 @@
 //! The disks of `init` and `join`: each is formatted, or taken over with the OSD that it holds.
 
-use super::machine::{Disk, IndexPlace, Machine, daemons, fresh};
+use super::machine::{Disk, IndexPlace, Machine, check_whole_disk_support, daemons, fresh};
 use super::{OSD_PORT, services};
 use crate::admin::Context;
 use crate::admin::osd_local::{FormatSpec, format_osd, format_whole_disk};
@@ -136,7 +136,12 @@ impl Plan {
         services::start(&machine.folder, std::slice::from_ref(&osd))?;
         let (device, size) = (disk.device.display(), human_bytes(disk.size_bytes()));
         eprintln!("{osd} keeps its data on {device}, {size}, {index}");
-        if index_bytes.is_some() && !self.allows_whole_disks {
+        if machine.index != IndexPlace::Directory
+            && BlockDevice::at(&disk.device).is_some()
+            && let Err(error) = check_whole_disk_support()
+        {
+            eprintln!("{osd} is lost if that directory is. It is not a whole disk: {error:#}");
+        } else if index_bytes.is_some() && !self.allows_whole_disks {
             eprintln!(
                 "Release 0.1.0 cannot start a disk that holds its own index. After `nacre upgrade \
                  finish`, run `nacre device convert {}`",

@@ -12,7 +12,7 @@ use nacre_runtime::disk::{
     default_index_bytes,
 };
 use nacre_runtime::driver::{
-    OsdIdentity, osd_identity, remove_mount_point, unmount_if_failed, unmount_osd,
+    OsdIdentity, kv_dir, osd_identity, remove_mount_point, unmount_if_failed, unmount_osd,
 };
 use nacre_runtime::host::system_program;
 use nacre_runtime::private::shell_word;
@@ -129,6 +129,9 @@ impl IndexPlace {
             ensure!(given.is_none(), "--index-size needs a block device, and {name} is none");
             return Ok(None);
         }
+        if let Err(error) = check_whole_disk_support() {
+            return given.map_or(Ok(None), |_| Err(error.context("--index-size cannot be used")));
+        }
         let bytes = given.unwrap_or_else(|| default_index_bytes(capacity));
         ensure!(
             Label::divide(capacity, bytes).is_some(),
@@ -143,7 +146,14 @@ impl IndexPlace {
 
 /// Fails if this machine cannot format and mount a whole disk.
 pub fn check_whole_disk_support() -> anyhow::Result<()> {
-    ensure!(rustix::process::geteuid().is_root(), "only root can mount the index of a disk");
+    const CAP_SYS_ADMIN: u64 = 1 << 21;
+    let status = std::fs::read_to_string("/proc/self/status")?;
+    let mask = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
+    let capabilities = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    ensure!(
+        capabilities.unwrap_or(0) & CAP_SYS_ADMIN != 0,
+        "mounting the index of a disk needs root with CAP_SYS_ADMIN"
+    );
     File::open(LOOP_CONTROL).with_context(|| format!("cannot open {LOOP_CONTROL}"))?;
     let mkfs = system_program("mkfs.ext4").arg("-V").output();
     mkfs.map(drop).context("cannot run mkfs.ext4 of the package e2fsprogs")
@@ -209,7 +219,7 @@ pub fn members(folder: &Folder) -> anyhow::Result<Vec<(DaemonName, String)>> {
             unmount_if_failed(&dir)?;
             let identity = osd_identity(&dir)?;
             // The other files of a whole disk are out of reach while it is not mounted.
-            if identity.is_whole_disk() {
+            if identity.is_whole_disk() && !kv_dir(&dir).exists() {
                 return Ok((daemon, identity.fsid));
             }
         }
@@ -241,20 +251,18 @@ impl Machine {
         for (at, disk) in machine.disks.iter().enumerate() {
             let is_same =
                 |other: &Disk| other.device.canonicalize().ok() == disk.device.canonicalize().ok();
-            // Whether these are kept depends on what the cluster says.
-            if disk.user_in(&machine.folder)?.is_none() && Label::of_ready(&disk.device).is_none() {
-                disk.check()?;
+            // Whether an OSD on the disk is kept depends on what the cluster says.
+            match (disk.user_in(&machine.folder)?, Label::of_ready(&disk.device)) {
+                (Some(_), _) => {}
+                (None, Some(_)) => disk.check_unused()?,
+                (None, None) => disk.check()?,
             }
             ensure!(
                 !machine.disks[..at].iter().any(is_same),
                 "{} is named twice",
                 disk.device.display()
             );
-            if index.bytes_on(disk)?.is_some() {
-                check_whole_disk_support().context(
-                    "cannot keep the index on the disk (--index-in-dir keeps it in the directory)",
-                )?;
-            }
+            index.bytes_on(disk)?;
         }
         Ok(machine)
     }

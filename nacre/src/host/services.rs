@@ -27,13 +27,21 @@ fn has_systemd(folder: &Folder) -> bool {
     Path::new(SYSTEMD).exists() && folder.0 == Path::new(FOLDER)
 }
 
+/// Orders the units, so that at a shutdown the other daemons can still tell this host's monitor.
+const MON_TARGET: &str = "nacre-mon.target";
+
 fn unit(kind: &str, program: &str) -> String {
+    let order = match kind {
+        "mon" => format!("Wants={MON_TARGET}\nBefore={MON_TARGET}"),
+        _ => format!("After={MON_TARGET}"),
+    };
     format!(
         "[Unit]\n\
          Description=Nacre {kind} %i\n\
          After=network-online.target\n\
          Wants=network-online.target remote-fs-pre.target\n\
          Before=remote-fs-pre.target\n\
+         {order}\n\
          RequiresMountsFor={FOLDER}\n\
          StartLimitIntervalSec=0\n\n\
          [Service]\n\
@@ -51,7 +59,8 @@ fn unit(kind: &str, program: &str) -> String {
 fn old_unit(kind: &str, program: &str) -> String {
     let added = ["Before=", "RequiresMountsFor=", "StartLimitIntervalSec=", "RestartSec="];
     let unit = unit(kind, program).replace(" remote-fs-pre.target", "");
-    let is_old = |line: &&str| !added.iter().any(|key| line.starts_with(key));
+    let is_old =
+        |line: &&str| !line.contains(MON_TARGET) && !added.iter().any(|key| line.starts_with(key));
     unit.split_inclusive('\n').filter(is_old).collect()
 }
 
@@ -68,8 +77,11 @@ fn install_unit(kind: &str) -> anyhow::Result<()> {
     } else {
         std::env::current_exe()?.display().to_string()
     };
-    replace_file(&path, &unit(kind, &program))?;
-    std::fs::set_permissions(&path, Permissions::from_mode(0o644))?;
+    let target = (Path::new(UNITS).join(MON_TARGET), "[Unit]\nDescription=Nacre monitors\n".into());
+    for (path, text) in [target, (path, unit(kind, &program))] {
+        replace_file(&path, &text)?;
+        std::fs::set_permissions(&path, Permissions::from_mode(0o644))?;
+    }
     systemctl(&["daemon-reload"]).map(drop)
 }
 
