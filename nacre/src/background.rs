@@ -103,7 +103,9 @@ pub enum Stop {
 /// The process id of a daemon of this cluster, if it runs. A recycled id of some other process does
 /// not count.
 pub fn running(folder: &Folder, daemon: &DaemonName) -> Option<u32> {
-    let pid: u32 = std::fs::read_to_string(folder.pid(daemon)).ok()?.trim().parse().ok()?;
+    let path = folder.pid(daemon);
+    let link = std::fs::read_link(&path).map(|target| target.display().to_string());
+    let pid: u32 = link.or_else(|_| std::fs::read_to_string(&path)).ok()?.trim().parse().ok()?;
     let command = std::fs::read(format!("/proc/{pid}/cmdline")).ok()?;
     let dir = folder.dir(daemon);
     let own = command
@@ -181,9 +183,18 @@ fn spawn(folder: &Folder, daemon: &DaemonName) -> anyhow::Result<Started> {
         .spawn()
         .with_context(|| format!("cannot start {daemon}"))?;
     let pid_path = folder.pid(daemon);
-    std::fs::write(&pid_path, format!("{}\n", child.id()))
+    record_pid(&pid_path, child.id())
         .with_context(|| format!("cannot write {}", pid_path.display()))?;
     Ok(Started { child, notify })
+}
+
+/// On a full file system, the number goes into a symbolic link, which takes no block.
+fn record_pid(path: &Path, pid: u32) -> std::io::Result<()> {
+    let _ = std::fs::remove_file(path);
+    std::fs::write(path, format!("{pid}\n")).or_else(|_| {
+        let _ = std::fs::remove_file(path);
+        std::os::unix::fs::symlink(pid.to_string(), path)
+    })
 }
 
 impl Started {
@@ -230,7 +241,8 @@ impl Started {
 
 fn tail(log: &Path) -> String {
     let text = std::fs::read(log).unwrap_or_default();
-    let text = String::from_utf8_lossy(&text);
+    // A power cut leaves zeroes where the last lines were.
+    let text = String::from_utf8_lossy(&text).replace('\0', "");
     let lines: Vec<&str> = text.lines().collect();
     lines[lines.len().saturating_sub(8)..].iter().map(|line| format!("    {line}\n")).collect()
 }

@@ -11,10 +11,13 @@ mod osd;
 mod probes;
 mod ready;
 pub mod recovery_files;
+mod save_settings;
 mod settings;
 mod wrappers;
 
 use clap::{Args, Subcommand};
+use nacre_runtime::messenger::BindError;
+use nacre_runtime::reserve;
 use rustix::fs::Mode;
 use std::path::PathBuf;
 
@@ -26,7 +29,10 @@ pub use settings::Settings;
 
 /// Follows the error of a daemon that cannot listen.
 const RENUMBER_HINT: &str =
-    "If this host has a new address, run `nacre host renumber OLD_IP=NEW_IP`";
+    "If this host has a new address, run `nacre host renumber OLD=NEW`";
+
+/// Lets a monitor start on a full file system, and work for a while.
+const MON_RESERVE_BYTES: u64 = 64 << 20;
 
 #[derive(Subcommand)]
 pub enum DaemonCommand {
@@ -52,7 +58,16 @@ impl DaemonCommand {
         // it.
         rustix::process::umask(Mode::RWXG | Mode::RWXO);
         match self {
-            DaemonCommand::Mon(args) => mon::run(&args.dir),
+            DaemonCommand::Mon(args) => {
+                if args.dir.join("store").is_dir() {
+                    reserve::release_if_full(&args.dir);
+                    reserve::keep(args.dir.clone(), MON_RESERVE_BYTES)?;
+                }
+                mon::run(&args.dir).map_err(|error| match error.downcast_ref() {
+                    Some(BindError::Socket { .. }) => anyhow::anyhow!("{error}. {RENUMBER_HINT}"),
+                    _ => error,
+                })
+            }
             DaemonCommand::Osd(args) => osd::run(&args.dir),
             DaemonCommand::Mds(args) => mds::run(&args.dir),
         }

@@ -1,6 +1,6 @@
-//! A file that keeps space in an OSD's directory, so that the OSD can work on a full file system.
+//! A file that keeps space in a daemon's directory, so that it can work on a full file system.
 //!
-//! A start writes to the index, and so does every deletion. The file is released when the index
+//! A start writes to RocksDB, and so does every deletion. The file is released when the database
 //! needs its space, and created again once there is plenty.
 
 use crate::disk::create_file;
@@ -27,7 +27,7 @@ pub(crate) fn is_low(dir: &Path) -> bool {
     space(dir).is_some_and(|(total, free)| free < LOW_BYTES.min(total / 5 * 3))
 }
 
-/// Removes the reserve of an OSD's directory if less than its size is free.
+/// Removes the reserve of a directory if less than its size is free.
 pub fn release_if_full(dir: &Path) {
     let size = std::fs::metadata(dir.join(FILE)).map_or(0, |reserve| reserve.len());
     release_for(dir, size);
@@ -40,19 +40,17 @@ pub(crate) fn release_for(dir: &Path, bytes: u64) {
         // Freed blocks become usable when the file system has committed the removal.
         let _ = std::fs::File::open(dir).and_then(|dir| dir.sync_all());
         tracing::warn!(
-            "the file system of {} is full, and its reserve is released: delete objects or free \
-             space now",
+            "the file system of {} is full, and its reserve is released: free space there now",
             dir.display()
         );
     }
 }
 
-/// From now on, creates the reserve whenever it is missing and there is room. A replay of the
-/// journal writes about as much to the index as the journal holds.
-pub fn keep(dir: PathBuf, journal_bytes: u64) -> std::io::Result<()> {
+/// From now on, creates a reserve of up to `wanted_bytes` whenever it is missing and there is room.
+pub fn keep(dir: PathBuf, wanted_bytes: u64) -> std::io::Result<()> {
     let create = move || {
         let Some((total, free)) = space(&dir) else { return };
-        let (path, bytes) = (dir.join(FILE), journal_bytes.min(total / SHARE));
+        let (path, bytes) = (dir.join(FILE), wanted_bytes.min(total / SHARE));
         // A crash can leave an empty one.
         let exists = std::fs::metadata(&path).is_ok_and(|file| file.len() > 0);
         if !exists && free >= HEADROOM * bytes {

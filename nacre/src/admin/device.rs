@@ -31,9 +31,9 @@ pub enum DeviceCommand {
         /// to give.
         what: Option<String>,
     },
-    /// Stop the OSD of a whole disk and remove it from this host, with its data intact.
+    /// Stop the OSD of a disk and remove it from this host, with its data intact.
     ///
-    /// Use it before you move a disk, or after one has failed. The OSD stays in the cluster.
+    /// Use it before you move a whole disk, or after any disk has failed. The OSD stays in the cluster.
     #[command(after_help = examples!("nacre device eject /dev/nvme1n1", "nacre device eject osd.3"))]
     Eject(mounts::EjectArgs),
     /// Mount the directories of this host's whole disks.

@@ -81,6 +81,7 @@ async fn serve(
     if let Some(lineage) = &mut lineage {
         lineage.record_start(instance)?;
     }
+    // A replay writes about as much to the index as the journal holds.
     reserve::keep(dir.clone(), opened.superblock.journal_bytes)?;
     let config = OsdConfig {
         id,

@@ -2,7 +2,6 @@
 //! Everything else is central configuration.
 
 use anyhow::Context as _;
-use nacre_runtime::driver::replace_file;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -34,7 +33,7 @@ pub struct Settings {
     pub discard: Option<bool>,
 }
 
-const FILE: &str = "settings.toml";
+pub(super) const FILE: &str = "settings.toml";
 
 impl Settings {
     pub fn new(listen: SocketAddr) -> Settings {
@@ -60,10 +59,6 @@ impl Settings {
         toml::from_str(text)
     }
 
-    pub fn save(&self, dir: &Path) -> anyhow::Result<()> {
-        Ok(replace_file(&dir.join(FILE), &toml::to_string(self)?)?)
-    }
-
     /// What to tell others, given where the socket really is.
     pub fn advertised(&self, bound: SocketAddr) -> anyhow::Result<String> {
         match &self.advertise {
@@ -74,24 +69,5 @@ impl Settings {
             ),
             None => Ok(bound.to_string()),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn settings_round_trip_and_unknown_keys_are_errors() {
-        let dir = std::env::temp_dir().join(format!("nacre-settings-{}", std::process::id()));
-        std::fs::create_dir_all(&dir).unwrap();
-        let settings =
-            Settings { host: Some("h".into()), ..Settings::new("127.0.0.1:0".parse().unwrap()) };
-        settings.save(&dir).unwrap();
-        assert_eq!(Settings::load(&dir).unwrap(), settings);
-        std::fs::write(dir.join(FILE), "listen = \"127.0.0.1:0\"\nlisten_port = 3\n").unwrap();
-        let error = format!("{:#}", Settings::load(&dir).unwrap_err());
-        assert!(error.contains("listen_port") && error.contains(FILE), "{error}");
-        std::fs::remove_dir_all(&dir).unwrap();
     }
 }

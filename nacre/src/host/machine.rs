@@ -211,6 +211,15 @@ pub fn fresh(folder: &Folder, name: &str) -> anyhow::Result<PathBuf> {
     Ok(path)
 }
 
+/// Renames a daemon's directory, so that the daemon is no longer started. Returns the new path.
+pub fn move_aside(folder: &Folder, daemon: &DaemonName, prefix: &str) -> anyhow::Result<PathBuf> {
+    let seconds = std::time::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs());
+    let (dir, aside) = (folder.dir(daemon), folder.0.join(format!("{prefix}-{daemon}-{seconds}")));
+    std::fs::rename(&dir, &aside).with_context(|| format!("cannot rename {}", dir.display()))?;
+    File::open(&folder.0)?.sync_all()?;
+    Ok(aside)
+}
+
 /// The daemons in the folder, each with the ID of its cluster. Fails if one's files are not valid.
 pub fn members(folder: &Folder) -> anyhow::Result<Vec<(DaemonName, String)>> {
     let member = |daemon: DaemonName| {
@@ -284,13 +293,12 @@ impl Machine {
             eprintln!("{daemon} was removed from the cluster: this machine no longer starts it");
             return Ok(remove_mount_point(&dir)?);
         }
-        let seconds = std::time::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs());
-        let aside = self.folder.0.join(format!("removed-{daemon}-{seconds}"));
+        let aside = move_aside(&self.folder, daemon, "removed")?;
         eprintln!(
             "{daemon} was removed from the cluster: its directory is {} now",
             aside.display()
         );
-        std::fs::rename(&dir, &aside).with_context(|| format!("cannot rename {}", dir.display()))
+        Ok(())
     }
 
     /// A directory is complete: it gets its daemon's name.

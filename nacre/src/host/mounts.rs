@@ -2,7 +2,7 @@
 //! cluster.
 
 use super::disks::{free_port, is_known, relocate, whole_disks};
-use super::machine::{check_name, choose_address, daemons, lock_folder, members};
+use super::machine::{check_name, choose_address, daemons, lock_folder, members, move_aside};
 use super::{FolderArgs, services};
 use crate::admin::Context;
 use crate::background::{DaemonName, Folder, Until};
@@ -10,11 +10,12 @@ use crate::daemon::{Settings, host_name};
 use crate::output;
 use anyhow::{Context as _, ensure};
 use clap::Args;
-use nacre_runtime::disk::Label;
+use nacre_runtime::disk::{FileDisk, Label};
 use nacre_runtime::driver::{
     OpenOsdError, create_mount_point, find_whole_disk, mount_osd, osd_identity, remove_mount_point,
     unmount_if_failed,
 };
+use nacre_runtime::private::shell_word;
 use nacre_runtime::reserve::release_if_full;
 use nacre_types::OsdId;
 use serde_json::json;
@@ -146,7 +147,11 @@ pub fn eject(context: &Context, args: &EjectArgs) -> anyhow::Result<()> {
     let (folder, _lock) = lock_folder(&args.folder.dir)?;
     let (id, uuid) = match args.disk.parse::<OsdId>() {
         Ok(id) => (id.0, None),
-        Err(_) => label_of(Path::new(&args.disk)).map(|label| (label.osd, Some(label.uuid)))?,
+        Err(_) => {
+            let store = nacre_store::inspect(&mut FileDisk::look(Path::new(&args.disk))?);
+            let store = store.with_context(|| format!("name the OSD instead of {}", args.disk))?;
+            (store.osd, Some(store.osd_uuid))
+        }
     };
     let osd = DaemonName::Osd(id);
     let dir = folder.dir(&osd);
@@ -161,19 +166,24 @@ pub fn eject(context: &Context, args: &EjectArgs) -> anyhow::Result<()> {
         args.disk,
         folder.0.display()
     );
-    ensure!(
-        osd_identity(&dir)?.is_whole_disk(),
-        "{osd} keeps its index in {}, so its disk is of no use elsewhere: run `nacre device convert` \
-         first. Nothing was changed",
-        dir.display()
-    );
+    let is_whole_disk = osd_identity(&dir)?.is_whole_disk();
     services::disable(&folder, &osd)?;
-    remove_mount_point(&dir)?;
-    output::print(context.format, &json!({"ejected": osd.to_string()}), |_| {
-        format!(
-            "{osd} is stopped, and its disk can be unplugged. To start it on any host, run there: \
-             nacre join TOKEN --disk DEVICE"
-        )
+    let kept = match is_whole_disk {
+        true => remove_mount_point(&dir).map(|()| None)?,
+        false => Some(move_aside(&folder, &osd, "ejected")?),
+    };
+    output::print(context.format, &json!({"ejected": osd.to_string(), "directory": kept}), |_| {
+        let next = match &kept {
+            None => "To start it on any host, run there: nacre join TOKEN --disk DEVICE".into(),
+            Some(kept) => format!(
+                "It is not a whole disk, so its data cannot move with the disk: its index is in {0}. \
+                 To start it here again, run: mv {0} {1} && nacre host start {osd} --dir {2}",
+                shell_word(kept),
+                shell_word(&dir),
+                shell_word(&folder.0)
+            ),
+        };
+        format!("{osd} is stopped, and its disk can be unplugged. {next}")
     });
     Ok(())
 }

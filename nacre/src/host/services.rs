@@ -104,7 +104,11 @@ pub fn start_until(folder: &Folder, wanted: &[DaemonName], until: Until) -> anyh
         systemctl(&["enable", "--now", &unit_name(daemon)])?;
     }
     // systemctl does not make the links durable that enable a unit.
-    rustix::fs::syncfs(File::open(UNITS)?)?;
+    for dir in [Path::new(UNITS).join("multi-user.target.wants"), UNITS.into()] {
+        if let Ok(dir) = File::open(dir) {
+            dir.sync_all()?;
+        }
+    }
     wanted.iter().filter(|_| until == Until::Up).try_for_each(wait_up)
 }
 

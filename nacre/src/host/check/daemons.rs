@@ -88,9 +88,10 @@ fn leftovers(report: &mut Report, folder: &Folder) {
             }
             "converting" => ("a conversion was not finished", "repeat `nacre device convert`"),
             "new" | "new.nacre" => ("a command was interrupted", "repeat it"),
-            name if name.starts_with("removed-") => {
-                ("the directory of a removed daemon", "delete it once the cluster is healthy")
-            }
+            name if name.starts_with("removed-") || name.starts_with("ejected-") => (
+                "the directory of a former daemon",
+                "delete it once the cluster is healthy without it",
+            ),
             _ => continue,
         };
         report.doubtful(&format!("leftover {}", folder.0.join(name).display()), finding, fix);
