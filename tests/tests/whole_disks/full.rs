@@ -1,0 +1,84 @@
+//! An index file system without free space.
+
+use crate::{Site, TIMEOUT};
+use anyhow::{Result, ensure};
+use nacre_tests::cluster::{alone, fails, says, wait_for};
+use nacre_tests::mounts::Mount;
+use nacre_tests::sample::noise;
+
+const FILL: &str = "cat /dev/zero >>h1/osd.0/filler || sync -f h1/osd.0";
+
+fn one_osd(subnet: &str) -> Result<Option<Site>> {
+    let Some(site) = Site::new(subnet, &["a"])? else { return Ok(None) };
+    site.run("1", "nacre init --disk $a")?;
+    site.fill("--size 1 --min-size 1")?;
+    Ok(Some(site))
+}
+
+#[test]
+fn an_osd_starts_and_deletes_on_a_full_file_system() -> Result<()> {
+    let _alone = alone();
+    let Some(site) = one_osd("127.0.25")? else { return Ok(()) };
+    let reserve = site.path("h1/osd.0/reserve");
+    site.run("1", "nacre object put p/spare sample")?;
+    ensure!(reserve.exists());
+    site.cut_power("1")?;
+    site.run("1", &format!("nacre device mount $a --dir h1; {FILL}; nacre host start --dir h1"))?;
+    ensure!(!reserve.exists());
+    site.run("1", "nacre object rm p/spare")?;
+    site.verify()?;
+    site.run("1", "rm h1/osd.0/filler")?;
+    wait_for("the reserve", TIMEOUT, || Ok(reserve.exists()))?;
+
+    // A running OSD takes its reserve as well.
+    let pid = site.run("1", "cat h1/pids/osd.0")?;
+    site.run("1", FILL)?;
+    site.run("1", "nacre object omap rm p/o key")?;
+    wait_for("a checkpoint", TIMEOUT, || Ok(!reserve.exists()))?;
+    site.run("1", &format!("nacre object get p/o - | cmp - sample && kill -0 {pid}")).map(drop)
+}
+
+#[test]
+fn an_index_that_omap_has_filled_takes_writes_again_after_deletions() -> Result<()> {
+    let _alone = alone();
+    let Some(site) = one_osd("127.0.26")? else { return Ok(()) };
+    let pid = site.run("1", "cat h1/pids/osd.0")?;
+    let set = |number: u32| {
+        std::fs::write(site.path("value"), noise(number.into(), 1 << 20))?;
+        Ok::<_, anyhow::Error>(format!("nacre object omap set p/{number} key --file value"))
+    };
+    let mut count = 0;
+    while site.run("1", &set(count)?).is_ok() {
+        count += 1;
+        ensure!(count < 256, "an index of 256 MiB has taken as much");
+    }
+    says(&fails(&mut site.shell("1", &set(count)?))?, &["full"])?;
+    site.run("1", &format!("for n in $(seq 0 {}); do nacre object rm p/$n; done", count - 1))?;
+    wait_for("space", TIMEOUT, || site.run("1", &set(0)?).map(|_| true))?;
+    wait_for("compaction", TIMEOUT, || {
+        let stat = rustix::fs::statvfs(site.path("h1/osd.0"))?;
+        Ok(stat.f_bavail * 2 > stat.f_blocks)
+    })?;
+    site.run("1", &format!("kill -0 {pid}"))?;
+    site.verify()
+}
+
+#[test]
+fn a_machine_starts_with_a_full_system_disk() -> Result<()> {
+    let _alone = alone();
+    let Some(site) = Site::new("127.0.30", &["a"])? else { return Ok(()) };
+    let _system_disk = Mount::tmpfs(&site.path("h1"), 256)?;
+    let checked = || {
+        site.run("1", "nacre init --disk $a")?;
+        site.fill("--size 1 --min-size 1")?;
+        site.cut_power("1")?;
+        site.run("1", "rm -f h1/pids/* h1/log/*; cat /dev/zero >>h1/filler || true")?;
+        // Without space for a log or a process ID, and without a monitor at first.
+        site.run("1", "nacre device mount $a --start --dir h1")?;
+        site.run("1", "nacre host start --dir h1 && nacre object put p/new sample")?;
+        site.verify()
+    };
+    let result = checked();
+    site.run("1", "nacre host stop --dir h1 && test ! -e h1/osd.0/kv")?;
+    result
+}
