@@ -21,7 +21,7 @@ fn kill_at(site: &Site, host: &str, line: &str, path: &str) -> Result<()> {
 #[test]
 fn an_osd_is_converted_without_risk_and_through_kills() -> Result<()> {
     let _alone = alone();
-    let Some(mut site) = Site::new("127.0.24", &["a", "b", "c", "d"])? else { return Ok(()) };
+    let Some(mut site) = Site::new("127.0.44", &["a", "b", "c", "d"])? else { return Ok(()) };
     site.run("1", "nacre init --disk $a --index-in-dir")?;
     site.join("2", "--disk $b --index-in-dir")?;
     site.join("3", "--disk $c --index-in-dir")?;
@@ -57,7 +57,10 @@ fn an_osd_is_converted_without_risk_and_through_kills() -> Result<()> {
     site.new_token()?;
     kill_at(&site, "2", "nacre join TOKEN --disk $d", "h2/new/osd.toml")?;
     site.join("2", "--disk $d")?;
-    says(&site.run("2", "nacre device convert $b --dir h2")?, &["osd.1 is a whole disk"])?;
+    let page = include_str!("../../../docs/operations/disks.md");
+    let line = page.lines().find(|line| line.starts_with("nacre device convert"));
+    let line = line.context("the page has no such line")?.replace("/dev/nvme1n1", "$b");
+    says(&site.run("2", &format!("{line} --dir h2"))?, &["osd.1 is a whole disk"])?;
     site.wait_clean()?;
     says(&site.run("1", "nacre osd dump --json | grep -c '\"uuid\"'")?, &["4"])?;
 

@@ -2,7 +2,7 @@
 
 use crate::{Site, TIMEOUT};
 use anyhow::{Result, ensure};
-use nacre_tests::cluster::{alone, fails, says, wait_for};
+use nacre_tests::cluster::{alone, says, wait_for};
 use nacre_tests::mounts::Mount;
 use nacre_tests::sample::noise;
 
@@ -18,7 +18,7 @@ fn one_osd(subnet: &str) -> Result<Option<Site>> {
 #[test]
 fn an_osd_starts_and_deletes_on_a_full_file_system() -> Result<()> {
     let _alone = alone();
-    let Some(site) = one_osd("127.0.25")? else { return Ok(()) };
+    let Some(site) = one_osd("127.0.45")? else { return Ok(()) };
     let reserve = site.path("h1/osd.0/reserve");
     site.run("1", "nacre object put p/spare sample")?;
     ensure!(reserve.exists());
@@ -41,18 +41,21 @@ fn an_osd_starts_and_deletes_on_a_full_file_system() -> Result<()> {
 #[test]
 fn an_index_that_omap_has_filled_takes_writes_again_after_deletions() -> Result<()> {
     let _alone = alone();
-    let Some(site) = one_osd("127.0.26")? else { return Ok(()) };
+    let Some(site) = one_osd("127.0.46")? else { return Ok(()) };
     let pid = site.run("1", "cat h1/pids/osd.0")?;
     let set = |number: u32| {
         std::fs::write(site.path("value"), noise(number.into(), 1 << 20))?;
         Ok::<_, anyhow::Error>(format!("nacre object omap set p/{number} key --file value"))
     };
     let mut count = 0;
-    while site.run("1", &set(count)?).is_ok() {
-        count += 1;
+    let refusal = loop {
+        match site.run("1", &set(count)?) {
+            Ok(_) => count += 1,
+            Err(refusal) => break refusal,
+        }
         ensure!(count < 256, "an index of 256 MiB has taken as much");
-    }
-    says(&fails(&mut site.shell("1", &set(count)?))?, &["full"])?;
+    };
+    says(&refusal.to_string(), &["is full"])?;
     site.run("1", &format!("for n in $(seq 0 {}); do nacre object rm p/$n; done", count - 1))?;
     wait_for("space", TIMEOUT, || site.run("1", &set(0)?).map(|_| true))?;
     wait_for("compaction", TIMEOUT, || {
@@ -66,7 +69,7 @@ fn an_index_that_omap_has_filled_takes_writes_again_after_deletions() -> Result<
 #[test]
 fn a_machine_starts_with_a_full_system_disk() -> Result<()> {
     let _alone = alone();
-    let Some(site) = Site::new("127.0.30", &["a"])? else { return Ok(()) };
+    let Some(site) = Site::new("127.0.47", &["a"])? else { return Ok(()) };
     let _system_disk = Mount::tmpfs(&site.path("h1"), 256)?;
     let checked = || {
         site.run("1", "nacre init --disk $a")?;

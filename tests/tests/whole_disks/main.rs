@@ -10,11 +10,31 @@ use nacre_tests::machines::Machines;
 use nacre_tests::mounts::{LoopDevice, can_mount};
 use nacre_tests::sample::noise;
 use nacre_tests::tool::{nacre, run};
+use std::env::temp_dir;
 use std::fs::File;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(180);
+
+/// Gives this thread and what it starts a mount namespace of their own. Otherwise a namespace that
+/// another test program creates would keep copies of the mounts here, and with them their disks.
+#[allow(unsafe_code)]
+fn isolate_mounts() -> Result<()> {
+    // SAFETY: no memory is involved, and the file descriptors stay shared.
+    ensure!(unsafe { libc::unshare(libc::CLONE_NEWNS) } == 0, std::io::Error::last_os_error());
+    run(Command::new("mount").args(["--make-rprivate", "/"]))?;
+    // Nor does this namespace keep the mounts of others. One that is gone with its parent fails.
+    let (table, temporary) = (std::fs::read_to_string("/proc/thread-self/mounts")?, temp_dir());
+    for point in table.lines().rev().filter_map(|line| line.split(' ').nth(1).map(Path::new)) {
+        if point.starts_with(&temporary) && point != temporary {
+            let mut umount = Command::new("umount");
+            umount.args(["--lazy", "--no-canonicalize", "--internal-only"]).arg(point).output()?;
+        }
+    }
+    Ok(())
+}
 
 /// Three machines with loop devices. `$a` in a line is the device of the file `a`.
 struct Site {
@@ -29,6 +49,7 @@ impl Site {
         if !can_mount() {
             return Ok(None);
         }
+        isolate_mounts()?;
         let mut site = Site { machines: Machines::new(&nacre(), subnet)?, devices: Vec::new() };
         for name in disks {
             File::create(site.path(name))?.set_len(1 << 30)?;
@@ -55,7 +76,7 @@ impl Site {
         })
     }
 
-    fn shell(&self, host: &str, line: &str) -> std::process::Command {
+    fn shell(&self, host: &str, line: &str) -> Command {
         let mut shell = self.machines.shell(host, line);
         shell.envs(self.devices.iter().map(|(name, device)| (name, device.path())));
         shell

@@ -34,7 +34,7 @@ fn shut_down_file_system(dir: &std::path::Path) -> Result<()> {
 #[test]
 fn a_disk_survives_power_cuts_its_system_disk_and_a_move() -> Result<()> {
     let _alone = alone();
-    let Some(mut site) = one_disk("127.0.21", &["a"])? else { return Ok(()) };
+    let Some(mut site) = one_disk("127.0.41", &["a"])? else { return Ok(()) };
     says(&site.run("2", "nacre device ls $a")?, &["used by", "whole disk of osd.0", "h2/osd.0"])?;
     site.refuses("2", "nacre device wipe $a nacre:osd.0", &["in use"])?;
 
@@ -84,14 +84,14 @@ fn a_disk_survives_power_cuts_its_system_disk_and_a_move() -> Result<()> {
     let place: serde_json::Value =
         serde_json::from_str(&site.run("1", "nacre osd find 0 --json")?)?;
     ensure!(
-        place["crush_location"]["host"] == "h1" && place["addrs"] == "127.0.21.1:6800",
+        place["crush_location"]["host"] == "h1" && place["addrs"] == "127.0.41.1:6800",
         "{place}"
     );
 
     // Without any monitor, on yet another machine.
     site.run("1", "nacre host stop --dir h1 && nacre host stop --dir h2")?;
-    site.run("3", "nacre device mount $a --dir h3 --start --name h3 --address 127.0.21.3")?;
-    says(&site.run("3", "cat h3/osd.0/settings.toml")?, &["127.0.21.3:6800", "h3"])?;
+    site.run("3", "nacre device mount $a --dir h3 --start --name h3 --address 127.0.41.3")?;
+    says(&site.run("3", "cat h3/osd.0/settings.toml")?, &["127.0.41.3:6800", "h3"])?;
     site.run("1", "nacre host start mon.h1 --dir h1")?;
     site.verify()?;
 
@@ -105,7 +105,7 @@ fn a_disk_survives_power_cuts_its_system_disk_and_a_move() -> Result<()> {
 #[test]
 fn foreign_removed_and_copied_disks_are_refused() -> Result<()> {
     let _alone = alone();
-    let Some(mut site) = one_disk("127.0.22", &["a", "b"])? else { return Ok(()) };
+    let Some(mut site) = one_disk("127.0.42", &["a", "b"])? else { return Ok(()) };
     let join = |disk: &str| format!("nacre join TOKEN --disk ${disk}");
     site.new_token()?;
     site.refuses("3", "nacre join TOKEN --disk $b --disk $b", &["named twice"])?;
@@ -154,7 +154,7 @@ fn foreign_removed_and_copied_disks_are_refused() -> Result<()> {
 fn the_release_before_refuses_a_whole_disk_and_its_clusters_get_none() -> Result<()> {
     let _alone = alone();
     let Some(release) = releases::of_level(1) else { return Ok(()) };
-    let Some(mut site) = one_disk("127.0.23", &["a", "b"])? else { return Ok(()) };
+    let Some(mut site) = one_disk("127.0.43", &["a", "b"])? else { return Ok(()) };
     let old = release.program.display();
     site.machines.power_off("2")?;
     for unmount in ["true", "nacre host stop --dir h2"] {
@@ -162,7 +162,7 @@ fn the_release_before_refuses_a_whole_disk_and_its_clusters_get_none() -> Result
         site.refuses("2", &format!("{old} daemon osd --dir h2/osd.0"), &["layout 2", "newer"])?;
         site.refuses("2", &format!("{old} osd fsck h2/osd.0"), &["layout 2"])?;
     }
-    let own = "--name h3 --address 127.0.23.3 --dir h3 --output admin3.nacre";
+    let own = "--name h3 --address 127.0.43.3 --dir h3 --output admin3.nacre";
     site.refuses("3", &format!("{old} init {own} --disk $a"), &["holds", "nothing was changed"])?;
 
     site.run("3", &format!("{old} init {own} && nacre host stop --dir h3"))?;
