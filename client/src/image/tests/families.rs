@@ -89,7 +89,7 @@ fn clones_spread_from_level_2_also_if_each_is_flattened() {
 fn clones_that_are_made_at_once_spread_too() {
     let (mut fake, pool, model) = golden(Level::NEWEST);
     let (pool_ref, model) = (&pool, &model);
-    let one = |at| async move { Ok(clone(pool_ref, &format!("c{at}"), model).await) };
+    let one = |at| async move { Ok::<_, OpError>(clone(pool_ref, &format!("c{at}"), model).await) };
     let families = fake.run(concurrent::all(0..64, 64, one)).unwrap();
     assert_eq!(families.into_iter().collect::<BTreeSet<_>>().len(), 4);
     remove_all(&mut fake, &pool);
