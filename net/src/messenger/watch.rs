@@ -5,7 +5,7 @@
 //! connected UDP socket reports as a refusal. So a throwaway socket sends one byte (which a living
 //! endpoint ignores) while dialing, and to peers that have been silent.
 
-use super::{Inner, explain};
+use super::{Inner, Route, explain};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -16,6 +16,9 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 const PERIOD: Duration = Duration::from_millis(500);
 /// A living peer answers keep-alives every second: three looks without a datagram are suspicious.
 const SILENT_LOOKS: u32 = 3;
+/// A monitor that is silent for this many is left for another, long before the idle timeout. Until
+/// then an OSD can report no failure and get no map.
+const LEAVE_MONITOR_LOOKS: u32 = 5;
 
 /// Resolves if, and only if, the host at `target` says that nobody listens on that port.
 pub(super) async fn port_closed(target: SocketAddr) {
@@ -58,6 +61,12 @@ fn look(inner: &Rc<Inner>) {
         let (before, looks) = session.heard.get();
         let looks = if datagrams == before { looks + 1 } else { 0 };
         session.heard.set((datagrams, looks));
+        let has_choice =
+            session.route() == Some(&Route::AnyMon) && inner.monitors.borrow().len() > 1;
+        if has_choice && looks == LEAVE_MONITOR_LOOKS {
+            inner.forget_route(session);
+            session.end(explain::CODE_NORMAL, "the monitor is silent");
+        }
         if looks == 0 || looks % SILENT_LOOKS != 0 {
             continue;
         }
