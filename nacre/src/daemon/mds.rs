@@ -14,11 +14,14 @@ use super::{Settings, host_name, shutdown};
 use anyhow::ensure;
 use nacre_client::{Beacons, OpError};
 use nacre_mds::{Ended, attend};
-use nacre_runtime::driver::{DirLock, block_on, connect_mds};
+use nacre_runtime::driver::{ConnectError, Connection, DirLock, block_on, connect_mds};
+use nacre_runtime::messenger::BindError;
 use nacre_runtime::private::check_private;
 use nacre_runtime::tls::Credentials;
 use nacre_types::EntityName;
 use nacre_wire::messages::LogLevel;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::pin::pin;
 use std::rc::Rc;
@@ -30,6 +33,8 @@ const CACHE_BYTES_MAX: usize = 512 << 20;
 /// costs a fence, and two servers would otherwise pass a damaged file system back and forth.
 const STEP_DOWN_PAUSE_MIN: Duration = Duration::from_secs(5);
 const STEP_DOWN_PAUSE_MAX: Duration = Duration::from_secs(300);
+/// The socket of the former instance stays open until its connections have drained.
+const PORT_WAIT: Duration = Duration::from_secs(60);
 const WAITING: &str = "serves its port and waits for an answer of the monitors";
 
 pub fn run(dir: &Path) -> anyhow::Result<()> {
@@ -52,6 +57,25 @@ pub fn run(dir: &Path) -> anyhow::Result<()> {
     block_on(async { tokio::task::spawn_local(serve(settings, credentials)).await })??
 }
 
+async fn bind(
+    credentials: &Credentials,
+    listen: SocketAddr,
+    wait: Duration,
+) -> anyhow::Result<Connection> {
+    let deadline = tokio::time::Instant::now() + wait;
+    loop {
+        match connect_mds(credentials.clone(), listen).await {
+            Err(ConnectError::Bind(BindError::Socket { source, .. }))
+                if source.kind() == ErrorKind::AddrInUse
+                    && tokio::time::Instant::now() < deadline =>
+            {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+            connected => return Ok(connected?),
+        }
+    }
+}
+
 async fn serve(settings: Settings, credentials: Credentials) -> anyhow::Result<()> {
     let me = credentials.entity.clone();
     let host = settings.host.clone().unwrap_or_else(host_name);
@@ -59,8 +83,10 @@ async fn serve(settings: Settings, credentials: Credentials) -> anyhow::Result<(
     let mut told = Told::default();
     let mut listen = settings.listen;
     let mut pause = STEP_DOWN_PAUSE_MIN;
+    let mut port_wait = Duration::ZERO;
     loop {
-        let connection = connect_mds(credentials.clone(), listen).await?;
+        let connection = bind(&credentials, listen, port_wait).await?;
+        port_wait = PORT_WAIT;
         listen = connection.messenger().local_addr();
         let address = settings.advertised(listen)?;
         let cluster = connection.cluster();
