@@ -372,12 +372,17 @@ fn options(bug: Mutant, seed: u64) -> Options {
         CloneNotMade | TrimTakesClone | CloneUncounted => {
             Options { faults: faults("crash"), images: true, ..busy }
         }
-        SourceNotAwaited | RollbackIgnored | DiscardedRemoved | FamilyBaseEmpty
-        | SeriesNotEntered => Options {
+        SourceNotAwaited | RollbackIgnored | DiscardedRemoved | SeriesNotEntered => Options {
             faults: faults("crash"),
             images: true,
             work: Work { registers: false, clones: true, discards: true, ..Work::REGISTERS },
             ..refilling
+        },
+        FamilyBaseEmpty => Options {
+            faults: faults("crash,buggify"),
+            images: true,
+            work: Work { registers: false, clones: true, ..Work::REGISTERS },
+            ..busy
         },
         CommitBeforeFlush | CheckpointUnflushed | ReplayStopsEarly | ReplayUnchecked => Options {
             faults: faults("power,blackout"),

@@ -98,7 +98,8 @@ codes! {
     MON_DOWN Warning "operations/maintenance.md#replace-a-monitor"
         "A monitor is not responding, or has lost its log"
         "Without a majority of monitors, no failover happens and no new client connects"
-        "check its network, or start it with `nacre host start` on its host; if its machine or \
+        "check its network, or start it with `nacre host start` on its host. If it has a new \
+         address, run `nacre host renumber OLD=NEW` there. If its machine or \
          its store is gone, run `nacre mon rm NAME`, then add another with `nacre host add` and \
          `nacre join TOKEN`";
     MON_TOO_FEW Warning "operations/maintenance.md#replace-a-monitor"
