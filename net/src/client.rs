@@ -1,6 +1,8 @@
 //! Drives a client: one local task per cluster carries packets and time in and packets out, while
 //! the program's own tasks await what they have asked of the [`Cluster`].
 
+pub mod process;
+
 use super::reactor::{Alarm, log};
 use crate::clock::Clock;
 use crate::messenger::{BindError, Messenger, MessengerConfig, MessengerEvent};
