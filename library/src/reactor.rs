@@ -1,0 +1,216 @@
+//! The thread that owns a connection, and the hand-off of calls to it.
+//!
+//! The protocol client is single-threaded. A call sends it a closure, which runs there as a task
+//! of its own, to its end, whether or not the caller still waits. Tasks start in the order of
+//! submission. Data crosses as `Bytes`, without a copy, and a thread that is already awake is not
+//! signalled again, so one wake-up serves a whole batch of requests or replies.
+
+use crate::window::{CALL_BYTES_MIN, Window};
+use crate::{Error, ErrorKind, Result};
+use nacre_client::Cluster;
+use nacre_net::tls::Credentials;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, PoisonError, mpsc as blocking};
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::task::JoinSet;
+
+/// Data of all running calls: as much as the protocol client puts on the wire. More calls wait.
+pub(crate) const BUDGET_BYTES: usize = 128 << 20;
+
+/// What lives on a connection's thread.
+pub(crate) trait State: 'static {
+    /// Runs after the last call has ended, before the connection closes.
+    async fn finish(&self) -> Result<()>;
+}
+
+type Job<S> = Box<dyn FnOnce(Rc<S>, &mut JoinSet<()>) + Send>;
+
+enum Message<S> {
+    Run(Job<S>),
+    Stop,
+}
+
+/// Submits work without backpressure, and does not keep the connection open.
+pub(crate) struct Sender<S>(mpsc::UnboundedSender<Message<S>>);
+
+impl<S> Clone for Sender<S> {
+    fn clone(&self) -> Sender<S> {
+        Sender(self.0.clone())
+    }
+}
+
+impl<S: 'static> Sender<S> {
+    pub fn submit<T: Send + 'static>(
+        &self,
+        work: impl AsyncFnOnce(Rc<S>) -> Result<T> + Send + 'static,
+    ) -> Result<Reply<T>> {
+        let (reply, receiver) = oneshot::channel();
+        let job: Job<S> = Box::new(move |state, tasks| {
+            tasks.spawn_local(async move {
+                // Without a caller the result is dropped, which closes whatever it has opened.
+                let _ = reply.send(work(state).await);
+            });
+        });
+        self.0.send(Message::Run(job)).map_err(|_| Error::closed("connection"))?;
+        Ok(Reply(receiver))
+    }
+}
+
+/// The result of submitted work.
+pub(crate) struct Reply<T>(oneshot::Receiver<Result<T>>);
+
+impl<T> Future for Reply<T> {
+    type Output = Result<T>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<T>> {
+        Pin::new(&mut self.0).poll(cx).map(|reply| reply.unwrap_or_else(|_| Err(panicked())))
+    }
+}
+
+fn panicked() -> Error {
+    Error::new(ErrorKind::Internal, "the connection's thread panicked: see standard error")
+}
+
+/// A connection with its thread. Dropping it stops both.
+pub(crate) struct Reactor<S> {
+    pub sender: Sender<S>,
+    pub window: Arc<Window>,
+    pub credentials: Credentials,
+    pub timeout: Duration,
+    budget: Arc<Semaphore>,
+    /// The result of [`State::finish`].
+    finished: Mutex<blocking::Receiver<Result<()>>>,
+    /// The same, once the connection is closed as well.
+    stopped: watch::Receiver<Option<Result<()>>>,
+    /// A caller has received it.
+    is_reported: AtomicBool,
+}
+
+impl<S: State> Reactor<S> {
+    /// Starts a thread, which loads the credentials, connects and runs `setup`.
+    pub async fn start(
+        credentials: impl FnOnce() -> Result<Credentials> + Send + 'static,
+        timeout: Duration,
+        setup: impl AsyncFnOnce(Cluster) -> Result<S> + Send + 'static,
+    ) -> Result<Reactor<S>> {
+        let (sender, messages) = mpsc::unbounded_channel();
+        let (report_start, mut started) = mpsc::unbounded_channel();
+        let (report_finish, finished) = blocking::channel();
+        let (report_stop, stopped) = watch::channel(None);
+        let thread = move || {
+            let run = async {
+                let credentials = credentials()?;
+                let connection = nacre_net::client::connect(credentials.clone(), timeout).await?;
+                let state = Rc::new(setup(connection.cluster()).await?);
+                let _ = report_start.send(Ok(credentials));
+                serve(&state, messages).await;
+                let result = state.finish().await;
+                let _ = report_finish.send(result.clone());
+                connection.shutdown().await;
+                report_stop.send_replace(Some(result));
+                Ok(())
+            };
+            if let Err(error) = nacre_net::reactor::block_on(run).map_err(no_thread).flatten() {
+                let _ = report_start.send(Err(error));
+            }
+        };
+        std::thread::Builder::new().name("nacre-client".into()).spawn(thread).map_err(no_thread)?;
+        let credentials = started.recv().await.ok_or_else(panicked)??;
+        Ok(Reactor {
+            sender: Sender(sender),
+            window: Arc::default(),
+            credentials,
+            timeout,
+            budget: Arc::new(Semaphore::new(BUDGET_BYTES)),
+            finished: Mutex::new(finished),
+            stopped,
+            is_reported: AtomicBool::new(false),
+        })
+    }
+
+    /// Runs `work`, which reads or writes `bytes`, once the budget has room for it.
+    pub async fn call<T: Send + 'static>(
+        &self,
+        bytes: usize,
+        work: impl AsyncFnOnce(Rc<S>) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let cost = bytes.clamp(CALL_BYTES_MIN, BUDGET_BYTES) as u32;
+        let permit = self.budget.clone().acquire_many_owned(cost).await;
+        let permit = permit.map_err(|_| Error::closed("connection"))?;
+        let reply = self.sender.submit(async move |state| {
+            // Held here, so that a call whose future was dropped still counts.
+            let _permit = permit;
+            work(state).await
+        })?;
+        reply.await
+    }
+
+    /// Refuses new calls, waits for the running ones, and disconnects.
+    pub async fn close(&self) -> Result<()> {
+        self.stop();
+        let mut stopped = self.stopped.clone();
+        let result = stopped.wait_for(Option::is_some).await.ok().and_then(|one| one.clone());
+        self.is_reported.store(true, SeqCst);
+        result.unwrap_or_else(|| Err(panicked()))
+    }
+}
+
+impl<S> Reactor<S> {
+    pub fn is_closed(&self) -> bool {
+        self.budget.is_closed()
+    }
+
+    pub fn stop(&self) {
+        self.budget.close();
+        // The thread may have ended already.
+        let _ = self.sender.0.send(Message::Stop);
+    }
+}
+
+impl<S> Drop for Reactor<S> {
+    /// Blocks, because the process may exit next, and would lose writes that were accepted.
+    fn drop(&mut self) {
+        self.stop();
+        let finished = self.finished.get_mut().unwrap_or_else(PoisonError::into_inner);
+        match finished.recv_timeout(self.timeout) {
+            Ok(Err(error)) if !*self.is_reported.get_mut() => {
+                tracing::error!("closing a dropped connection failed: {error}");
+            }
+            Err(blocking::RecvTimeoutError::Timeout) => {
+                tracing::error!(
+                    "a dropped connection has unfinished calls: exiting now loses them"
+                );
+            }
+            _ => {}
+        }
+    }
+}
+
+fn no_thread(error: std::io::Error) -> Error {
+    Error::new(ErrorKind::Io, format!("cannot start the connection's thread: {error}"))
+}
+
+async fn serve<S>(state: &Rc<S>, mut messages: mpsc::UnboundedReceiver<Message<S>>) {
+    let mut tasks = JoinSet::new();
+    let mut is_stopping = false;
+    loop {
+        // Not earlier: a running task may still submit the closing of what it has opened.
+        if is_stopping && tasks.is_empty() {
+            messages.close();
+        }
+        tokio::select! {
+            biased;
+            Some(_) = tasks.join_next() => {}
+            message = messages.recv() => match message {
+                Some(Message::Run(job)) => job(state.clone(), &mut tasks),
+                Some(Message::Stop) => is_stopping = true,
+                None => break,
+            },
+        }
+    }
+    while tasks.join_next().await.is_some() {}
+}
