@@ -7,6 +7,7 @@ mod clones;
 mod endpoint;
 mod files;
 mod keys;
+mod library;
 mod meter;
 mod monitors;
 mod recovery;
@@ -33,6 +34,8 @@ usage:
       objects put, read and listed, also at another endpoint
   cargo xtask perf keys     [--keys N]
       lists of 1,000 keys in a bucket of ten thousand, and in one of N, ten million unless given
+  cargo xtask perf library  [--seconds S] [--size 1G] [--rounds N]
+      4 KiB random reads and writes through the Rust library, in turns with `nacre image bench`
   cargo xtask perf versus   --peer PROGRAM [--seconds S] [--size 1G] [--rounds N]
       the same loads on this build and on another one
   --set KEY=VALUE   a setting of our OSDs, as `nacre config set osd` takes it";
@@ -96,6 +99,7 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
         "monitors" => monitors::run(&args),
         "files" => files::run_all(&args),
         "keys" => keys::run(&args),
+        "library" => library::run(&args),
         "versus" => versus::run(&args),
         "s3" => buckets::run(&args),
         _ => bail!("there is no measurement '{what}'\n{USAGE}"),

@@ -4,7 +4,7 @@
 
 use super::Args;
 use super::ageing::LOADS;
-use super::side::{Nacre, Side as _};
+use super::side::{Load, Nacre, Side as _};
 use anyhow::Context as _;
 use std::path::Path;
 
@@ -30,13 +30,18 @@ pub fn run(args: &Args) -> anyhow::Result<()> {
         args.rounds, args.seconds
     );
     for (load, pairs) in LOADS.iter().zip(rates) {
-        let count = pairs.len() as f64;
-        let mean = |of: &dyn Fn(&[f64; 2]) -> f64| pairs.iter().map(of).sum::<f64>() / count;
-        let log_ratio = |pair: &[f64; 2]| (pair[0] / pair[1]).ln();
-        let middle = mean(&log_ratio);
-        let error = (mean(&|pair| (log_ratio(pair) - middle).powi(2)) / (count - 1.0)).sqrt();
-        let (this, other, ratio) = (mean(&|pair| pair[0]), mean(&|pair| pair[1]), middle.exp());
-        println!("{:30} {this:7.0}/s {other:7.0}/s  {ratio:.3} +- {error:.3}", load.name());
+        print_ratio(load, &pairs);
     }
     Ok(())
+}
+
+/// Prints the mean rates of two sides, and the geometric mean of their ratios.
+pub fn print_ratio(load: &Load, pairs: &[[f64; 2]]) {
+    let count = pairs.len() as f64;
+    let mean = |of: &dyn Fn(&[f64; 2]) -> f64| pairs.iter().map(of).sum::<f64>() / count;
+    let log_ratio = |pair: &[f64; 2]| (pair[0] / pair[1]).ln();
+    let middle = mean(&log_ratio);
+    let error = (mean(&|pair| (log_ratio(pair) - middle).powi(2)) / (count - 1.0)).sqrt();
+    let (this, other, ratio) = (mean(&|pair| pair[0]), mean(&|pair| pair[1]), middle.exp());
+    println!("{:30} {this:7.0}/s {other:7.0}/s  {ratio:.3} +- {error:.3}", load.name());
 }
