@@ -1,6 +1,7 @@
 //! Development chores: `cargo xtask sim` runs seeds, `cargo xtask tidy` checks what the compiler
 //! does not.
 
+mod doc_blocks;
 mod fuzz;
 mod image;
 mod links;
@@ -31,6 +32,7 @@ usage:
   cargo xtask plot FILE... [--out DIR]                   pictures and a table of what the side-by-side kit measured
   cargo xtask image OUT.tar [--name NAME:TAG]            the container image, made without Docker
   cargo xtask test ARTIFACTS [NAME=COMMAND]...           run test programs side by side, as ./x test does
+  cargo xtask doc-blocks                                 command blocks of the manual that no test runs
   cargo xtask tidy                                       architecture and style rules";
 
 fn main() -> ExitCode {
@@ -44,6 +46,7 @@ fn main() -> ExitCode {
         Some((&"test", rest)) => test_run::main(rest),
         Some((&"thrash", rest)) => thrash::main(rest),
         Some((&"image", rest)) => image::main(rest),
+        Some((&"doc-blocks", [])) => doc_blocks::main(),
         Some((&"tidy", [])) => tidy::main(),
         _ => Err(anyhow::anyhow!(USAGE)),
     };

@@ -1,0 +1,121 @@
+//! `cargo xtask doc-blocks`: lists the command blocks of the quick start, the guides and the
+//! operations pages that no test runs.
+
+use crate::tidy::root;
+use anyhow::{Context as _, ensure};
+use pulldown_cmark::{CodeBlockKind, Event, Parser, Tag};
+use std::process::ExitCode;
+
+/// Which fenced blocks of a page a test runs.
+enum Runs {
+    /// Those without a language.
+    Plain,
+    Language(&'static str),
+    /// Those that start with a prompt such as `h1# `.
+    HostPrompts,
+    /// By position among the fenced blocks, from 1.
+    Numbers(&'static [usize]),
+}
+
+/// Pages below `docs/`, with the tests that read them.
+const TESTS: &[(&str, &str, Runs)] = &[
+    ("quickstart.md", "tests/tests/quickstart.rs", Runs::Plain),
+    ("guide/block.md", "tests/tests/devices.rs", Runs::Plain),
+    ("guide/docker.md", "tests/docker/page", Runs::Numbers(&[1, 2, 3])),
+    ("guide/filesystem.md", "tests/tests/files.rs", Runs::Plain),
+    ("guide/kubernetes.md", "tests/kubernetes/life", Runs::Numbers(&[1, 2, 3, 4])),
+    ("guide/rust.md", "tests/outside-crate", Runs::Numbers(&[1, 2, 3])),
+    ("guide/rust.md", "tests/tests/library/examples.rs", Runs::Language("rust")),
+    ("guide/s3.md", "tests/tests/s3.rs", Runs::Plain),
+    ("operations/install.md", "tests/tests/hosts.rs", Runs::HostPrompts),
+    ("operations/upgrade.md", "tests/tests/upgrade/rolling.rs", Runs::HostPrompts),
+];
+/// Languages of blocks that show output or the content of a file.
+const NOT_COMMANDS: &[&str] = &["text", "ini", "json", "toml", "yaml"];
+
+struct Block {
+    line: usize,
+    /// The position and language of a fenced block. No test runs an indented one.
+    fence: Option<(usize, String)>,
+    first_line: String,
+}
+
+impl Runs {
+    fn covers(&self, block: &Block) -> bool {
+        let Some((number, language)) = &block.fence else { return false };
+        match self {
+            Runs::Plain => language.is_empty(),
+            Runs::Language(wanted) => language == wanted,
+            Runs::HostPrompts => nacre_tests::machines::lines_of(&block.first_line).count() > 0,
+            Runs::Numbers(numbers) => numbers.contains(number),
+        }
+    }
+}
+
+fn command_blocks(text: &str) -> Vec<Block> {
+    let (mut blocks, mut fences) = (Vec::new(), 0);
+    for (event, range) in Parser::new(text).into_offset_iter() {
+        let Event::Start(Tag::CodeBlock(kind)) = event else { continue };
+        let fence = match kind {
+            CodeBlockKind::Indented => None,
+            CodeBlockKind::Fenced(language) => {
+                fences += 1;
+                Some((fences, language.into_string()))
+            }
+        };
+        if fence.as_ref().is_some_and(|(_, language)| NOT_COMMANDS.contains(&language.as_str())) {
+            continue;
+        }
+        let line = text[..range.start].matches('\n').count() + 1;
+        let first_line = text[range].lines().nth(fence.is_some().into()).unwrap_or_default().into();
+        blocks.push(Block { line, fence, first_line });
+    }
+    blocks
+}
+
+fn read(path: &str) -> anyhow::Result<String> {
+    std::fs::read_to_string(root().join(path)).with_context(|| format!("cannot read {path}"))
+}
+
+/// The blocks that no test runs, each with its page.
+fn untested() -> anyhow::Result<Vec<(String, Block)>> {
+    let mut pages = vec!["quickstart.md".to_owned()];
+    for folder in ["guide", "operations"] {
+        for entry in std::fs::read_dir(root().join("docs").join(folder))? {
+            pages.push(format!("{folder}/{}", entry?.file_name().display()));
+        }
+    }
+    pages.retain(|page| page.ends_with(".md"));
+    pages.sort();
+    let mut untested = Vec::new();
+    for page in pages {
+        let mut blocks = command_blocks(&read(&format!("docs/{page}"))?);
+        for (_, test, runs) in TESTS.iter().filter(|(tested, ..)| *tested == page) {
+            ensure!(read(test)?.contains(&page), "{test} no longer reads docs/{page}");
+            blocks.retain(|block| !runs.covers(block));
+        }
+        untested.extend(blocks.into_iter().map(|block| (page.clone(), block)));
+    }
+    Ok(untested)
+}
+
+pub fn main() -> anyhow::Result<ExitCode> {
+    let untested = untested()?;
+    for (page, Block { line, first_line, .. }) in &untested {
+        println!("docs/{page}:{line}: {first_line}");
+    }
+    println!("{} command blocks are not run by a test", untested.len());
+    Ok(ExitCode::SUCCESS)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn every_fenced_block_of_the_quick_start_and_the_guides_has_a_test() {
+        for (page, block) in super::untested().unwrap() {
+            let is_known_gap = page.starts_with("operations/") || block.fence.is_none();
+            assert!(is_known_gap, "no test runs docs/{page}:{}", block.line);
+            println!("not run by a test: docs/{page}:{}: {}", block.line, block.first_line);
+        }
+    }
+}
