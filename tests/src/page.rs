@@ -6,7 +6,13 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
-/// Runs all code blocks of a page in one shell, and answers what they printed. The cluster stands
+/// The contents of a page's fenced blocks that have this language, which may be none.
+pub fn blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
+    let fenced = page.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'));
+    fenced.filter(|(named, _)| *named == language).map(|(_, content)| content).collect()
+}
+
+/// Runs the code blocks of a page that have no language in one shell, and answers what they printed. The cluster stands
 /// where `./x up` would have made one, and that line is left out.
 pub fn type_page(cluster: &Cluster, page: &str) -> anyhow::Result<String> {
     let programs = cluster.path(".cache/nacre/target/release");
@@ -14,7 +20,7 @@ pub fn type_page(cluster: &Cluster, page: &str) -> anyhow::Result<String> {
     symlink(nacre(), programs.join("nacre"))?;
     fs::create_dir_all(cluster.path(".local/state/nacre"))?;
     symlink(cluster.dir(), cluster.path(".local/state/nacre/dev"))?;
-    let lines: String = page.split("```\n").skip(1).step_by(2).collect();
+    let lines: String = blocks(page, "").concat();
     let script = format!("trap 'jobs -p | xargs -r kill' EXIT\n{}", lines.replace("./x up\n", ""));
     run(Command::new("bash")
         .args(["-exo", "pipefail", "-c", &script])
