@@ -22,6 +22,7 @@ const QUICK: &[&str] = &[
     "source-not-awaited",
     "rollback-ignored",
     "discarded-removed",
+    "family-base-empty",
     "hold-ignored",
     "snapshot-untold",
     "clone-not-made",

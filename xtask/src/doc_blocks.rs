@@ -21,12 +21,19 @@ enum Runs {
 const TESTS: &[(&str, &str, Runs)] = &[
     ("quickstart.md", "tests/tests/quickstart.rs", Runs::Plain),
     ("guide/block.md", "tests/tests/devices.rs", Runs::Plain),
+    ("guide/block.md", "tests/systemd", Runs::Language("sh")),
     ("guide/docker.md", "tests/docker/page", Runs::Numbers(&[1, 2, 3])),
     ("guide/filesystem.md", "tests/tests/files.rs", Runs::Plain),
     ("guide/kubernetes.md", "tests/kubernetes/life", Runs::Numbers(&[1, 2, 3, 4])),
     ("guide/rust.md", "tests/outside-crate", Runs::Numbers(&[1, 2, 3])),
     ("guide/rust.md", "tests/tests/library/examples.rs", Runs::Language("rust")),
     ("guide/s3.md", "tests/tests/s3.rs", Runs::Plain),
+    ("operations/disks.md", "tests/tests/whole_disks/converting.rs", Runs::Plain),
+    ("operations/filesystem-clients.md", "tests/tests/manual.rs", Runs::Language("console")),
+    ("operations/images.md", "tests/tests/manual.rs", Runs::Plain),
+    ("operations/install-manual.md", "tests/tests/manual.rs", Runs::Plain),
+    ("operations/maintenance.md", "tests/tests/manual.rs", Runs::Plain),
+    ("operations/troubleshooting.md", "tests/tests/manual.rs", Runs::Plain),
     ("operations/install.md", "tests/tests/hosts.rs", Runs::HostPrompts),
     ("operations/upgrade.md", "tests/tests/upgrade/rolling.rs", Runs::HostPrompts),
 ];
@@ -111,11 +118,10 @@ pub fn main() -> anyhow::Result<ExitCode> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn every_fenced_block_of_the_quick_start_and_the_guides_has_a_test() {
-        for (page, block) in super::untested().unwrap() {
-            let is_known_gap = page.starts_with("operations/") || block.fence.is_none();
-            assert!(is_known_gap, "no test runs docs/{page}:{}", block.line);
-            println!("not run by a test: docs/{page}:{}: {}", block.line, block.first_line);
-        }
+    fn every_command_block_has_a_test() {
+        let untested = super::untested().unwrap().into_iter();
+        let places: Vec<_> =
+            untested.map(|(page, block)| format!("{page}:{}", block.line)).collect();
+        assert!(places.is_empty(), "no test runs {places:?}");
     }
 }
