@@ -3,7 +3,8 @@
 use crate::error::check_size;
 use crate::opening::{Backend, Device, Ticket};
 use crate::order::Access;
-use crate::reactor::{BUDGET_BYTES, Reactor, Reply};
+use crate::reactor::{BUDGET_BYTES, Reactor};
+use crate::reply::Reply;
 use crate::{Error, Result};
 use bytes::Bytes;
 use std::rc::Rc;

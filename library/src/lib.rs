@@ -47,6 +47,7 @@ mod opening;
 mod order;
 mod pool;
 mod reactor;
+mod reply;
 mod stream;
 mod window;
 

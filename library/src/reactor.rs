@@ -2,20 +2,18 @@
 //!
 //! The protocol client is single-threaded. A call sends it a closure, which runs there as a task
 //! of its own, to its end, whether or not the caller still waits. Tasks start in the order of
-//! submission. Data crosses as `Bytes`, without a copy, and a thread that is already awake is not
-//! signalled again, so one wake-up serves a whole batch of requests or replies.
+//! submission. Data crosses as `Bytes`, without a copy.
 
+use crate::reply::{Relay, Reply, panicked};
 use crate::window::{CALL_BYTES_MIN, Window};
 use crate::{Error, ErrorKind, Result};
 use nacre_client::Cluster;
 use nacre_net::tls::Credentials;
-use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, PoisonError, mpsc as blocking};
-use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 
 /// Data of all running calls: as much as the protocol client puts on the wire. More calls wait.
@@ -35,11 +33,14 @@ enum Message<S> {
 }
 
 /// Submits work without backpressure, and does not keep the connection open.
-pub(crate) struct Sender<S>(mpsc::UnboundedSender<Message<S>>);
+pub(crate) struct Sender<S> {
+    messages: mpsc::UnboundedSender<Message<S>>,
+    relay: Arc<Relay>,
+}
 
 impl<S> Clone for Sender<S> {
     fn clone(&self) -> Sender<S> {
-        Sender(self.0.clone())
+        Sender { messages: self.messages.clone(), relay: self.relay.clone() }
     }
 }
 
@@ -48,31 +49,13 @@ impl<S: 'static> Sender<S> {
         &self,
         work: impl AsyncFnOnce(Rc<S>) -> Result<T> + Send + 'static,
     ) -> Result<Reply<T>> {
-        let (reply, receiver) = oneshot::channel();
+        let (responder, reply) = self.relay.channel();
         let job: Job<S> = Box::new(move |state, tasks| {
-            tasks.spawn_local(async move {
-                // Without a caller the result is dropped, which closes whatever it has opened.
-                let _ = reply.send(work(state).await);
-            });
+            tasks.spawn_local(async move { responder.send(work(state).await) });
         });
-        self.0.send(Message::Run(job)).map_err(|_| Error::closed("connection"))?;
-        Ok(Reply(receiver))
+        self.messages.send(Message::Run(job)).map_err(|_| Error::closed("connection"))?;
+        Ok(reply)
     }
-}
-
-/// The result of submitted work.
-pub(crate) struct Reply<T>(oneshot::Receiver<Result<T>>);
-
-impl<T> Future for Reply<T> {
-    type Output = Result<T>;
-
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<T>> {
-        Pin::new(&mut self.0).poll(cx).map(|reply| reply.unwrap_or_else(|_| Err(panicked())))
-    }
-}
-
-fn panicked() -> Error {
-    Error::new(ErrorKind::Internal, "the connection's thread panicked: see standard error")
 }
 
 /// A connection with its thread. Dropping it stops both.
@@ -98,6 +81,8 @@ impl<S: State> Reactor<S> {
         setup: impl AsyncFnOnce(Cluster) -> Result<S> + Send + 'static,
     ) -> Result<Reactor<S>> {
         let (sender, messages) = mpsc::unbounded_channel();
+        let relay = Arc::new(Relay::default());
+        let sender = Sender { messages: sender, relay: relay.clone() };
         let (report_start, mut started) = mpsc::unbounded_channel();
         let (report_finish, finished) = blocking::channel();
         let (report_stop, stopped) = watch::channel(None);
@@ -107,6 +92,8 @@ impl<S: State> Reactor<S> {
                 let connection = nacre_net::client::connect(credentials.clone(), timeout).await?;
                 let state = Rc::new(setup(connection.cluster()).await?);
                 let _ = report_start.send(Ok(credentials));
+                let running = relay.clone();
+                tokio::task::spawn_local(async move { running.run().await });
                 serve(&state, messages).await;
                 let result = state.finish().await;
                 let _ = report_finish.send(result.clone());
@@ -117,11 +104,12 @@ impl<S: State> Reactor<S> {
             if let Err(error) = nacre_net::reactor::block_on(run).map_err(no_thread).flatten() {
                 let _ = report_start.send(Err(error));
             }
+            relay.wake_all();
         };
         std::thread::Builder::new().name("nacre-client".into()).spawn(thread).map_err(no_thread)?;
         let credentials = started.recv().await.ok_or_else(panicked)??;
         Ok(Reactor {
-            sender: Sender(sender),
+            sender,
             window: Arc::default(),
             credentials,
             timeout,
@@ -167,7 +155,7 @@ impl<S> Reactor<S> {
     pub fn stop(&self) {
         self.budget.close();
         // The thread may have ended already.
-        let _ = self.sender.0.send(Message::Stop);
+        let _ = self.sender.messages.send(Message::Stop);
     }
 }
 

@@ -6,7 +6,7 @@
 use crate::handle::Handle;
 use crate::opening::{Backend, Device};
 use crate::order::Access;
-use crate::reactor::Reply;
+use crate::reply::Reply;
 use crate::{Error, ErrorKind, Result};
 use bytes::Bytes;
 use std::io::SeekFrom;

@@ -102,6 +102,16 @@ async fn many_tasks(pool: Pool) -> anyhow::Result<()> {
     listed.sort();
     assert_eq!(listed, names);
 
+    // A call that is never polled again must not keep the replies of others from arriving.
+    let objects: Vec<_> = names[..200].iter().map(|name| pool.object(name)).collect();
+    let mut parked = Vec::new();
+    for object in &objects {
+        parked.push(Box::pin(object.stat()));
+        cancel(0, parked.last_mut().expect("just pushed")).await;
+        object.stat().await?;
+    }
+    drop(parked);
+
     let object = pool.object("0000");
     for round in 0..20 {
         cancel(round % 4, object.write(noise(round, MIB))).await;

@@ -1,0 +1,141 @@
+//! Returns results from the connection's thread to the callers, a batch at a time.
+//!
+//! Waking each caller directly costs about one context switch per reply, because the woken thread
+//! preempts the connection's thread or falls asleep again before the next reply. So the wakers of a
+//! batch are queued, and only one is woken. That caller wakes the others from its own thread, where
+//! it needs no system call. If it does not run soon, the connection's thread wakes them.
+
+use crate::{Error, ErrorKind, Result};
+use futures_util::future::OptionFuture;
+use std::collections::VecDeque;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+use tokio::sync::Notify;
+
+/// How long a batch waits for the caller that was woken first.
+const RELAY_TIMEOUT: Duration = Duration::from_millis(1);
+
+/// The callers of one connection whose results are ready.
+#[derive(Default)]
+pub(crate) struct Relay {
+    wakers: Mutex<VecDeque<Waker>>,
+    has_new: Notify,
+}
+
+impl Relay {
+    /// Hands batches over, on the connection's thread. Never ends.
+    pub async fn run(&self) {
+        let mut timeout = None;
+        loop {
+            tokio::select! {
+                biased;
+                Some(()) = OptionFuture::from(timeout.as_mut()) => {
+                    timeout = None;
+                    self.wake_all();
+                }
+                () = self.has_new.notified() => {
+                    // The other calls that can complete now join the batch.
+                    tokio::task::yield_now().await;
+                    if self.wake_first() && timeout.is_none() {
+                        timeout = Some(Box::pin(tokio::time::sleep(RELAY_TIMEOUT)));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Returns whether others depend on the one that was woken.
+    fn wake_first(&self) -> bool {
+        let mut wakers = lock(&self.wakers);
+        let (first, has_more) = (wakers.pop_front(), !wakers.is_empty());
+        drop(wakers);
+        first.into_iter().for_each(Waker::wake);
+        has_more
+    }
+
+    pub fn wake_all(&self) {
+        let wakers = std::mem::take(&mut *lock(&self.wakers));
+        wakers.into_iter().for_each(Waker::wake);
+    }
+
+    pub fn channel<T>(self: &Arc<Relay>) -> (Responder<T>, Reply<T>) {
+        let state = Mutex::new(SlotState { result: None, waker: None });
+        let slot = Arc::new(Slot { state, relay: self.clone() });
+        (Responder(Some(slot.clone())), Reply(slot))
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+struct Slot<T> {
+    state: Mutex<SlotState<T>>,
+    relay: Arc<Relay>,
+}
+
+struct SlotState<T> {
+    result: Option<Result<T>>,
+    waker: Option<Waker>,
+}
+
+impl<T> Slot<T> {
+    fn fill(&self, result: Result<T>) -> Option<Waker> {
+        let mut state = lock(&self.state);
+        state.result = Some(result);
+        state.waker.take()
+    }
+}
+
+/// The side of the connection's thread.
+pub(crate) struct Responder<T>(Option<Arc<Slot<T>>>);
+
+impl<T> Responder<T> {
+    /// Without a caller the result is dropped, which closes whatever it has opened.
+    pub fn send(mut self, result: Result<T>) {
+        if let Some(slot) = self.0.take()
+            && let Some(waker) = slot.fill(result)
+        {
+            lock(&slot.relay.wakers).push_back(waker);
+            slot.relay.has_new.notify_one();
+        }
+    }
+}
+
+impl<T> Drop for Responder<T> {
+    fn drop(&mut self) {
+        let waker = self.0.take().and_then(|slot| slot.fill(Err(panicked())));
+        waker.into_iter().for_each(Waker::wake);
+    }
+}
+
+pub(crate) fn panicked() -> Error {
+    Error::new(ErrorKind::Internal, "the connection's thread panicked: see standard error")
+}
+
+/// The result of submitted work.
+pub(crate) struct Reply<T>(Arc<Slot<T>>);
+
+impl<T> Future for Reply<T> {
+    type Output = Result<T>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<T>> {
+        let mut state = lock(&self.0.state);
+        let Some(result) = state.result.take() else {
+            state.waker = Some(cx.waker().clone());
+            return Poll::Pending;
+        };
+        Poll::Ready(result)
+    }
+}
+
+impl<T> Drop for Reply<T> {
+    /// Runs after the result was taken, and also if the caller has given up.
+    fn drop(&mut self) {
+        let waker = lock(&self.0.state).waker.take();
+        drop(waker);
+        self.0.relay.wake_all();
+    }
+}
