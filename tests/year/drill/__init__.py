@@ -1,0 +1,1 @@
+"""The first-year drill. docs/internals/testing.md describes it."""

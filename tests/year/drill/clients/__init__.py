@@ -1,0 +1,1 @@
+"""Block, file and S3 clients that record and verify what was acknowledged."""

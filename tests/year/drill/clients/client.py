@@ -1,0 +1,72 @@
+"""What the three kinds of client have in common."""
+
+import subprocess
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Collection
+from pathlib import Path
+
+from ..host import Host
+from ..process import spawn, wait_for
+from ..report import Failure
+from ..sandbox import MANUAL, ROOT
+
+
+class RequestFailed(Exception):
+    """The product returned an error to the application."""
+
+
+class Client(ABC):
+    """An application on the workstation, with the credential that the manual gives its kind."""
+
+    name: str
+    # The beginning of its row under "Common clients" on the capabilities page.
+    manual_row: str
+    # The size of a key's value is the one at the key's index, modulo their number.
+    sizes_bytes: tuple[int, ...]
+
+    def __init__(self, admin: Host) -> None:
+        self.credential = ROOT / f"{self.name}.nacre"
+        admin.type(f"nacre auth get client.{self.name} --cap 'mon=allow r'"
+                   f" --cap 'osd={self._osd_cap()}' -o {self.credential}").check()
+
+    def _osd_cap(self) -> str:
+        for line in (MANUAL / "reference/capabilities.md").read_text().splitlines():
+            if line.startswith(f"| {self.manual_row}"):
+                return line.split("|")[2].split("`")[1].replace("NAME", "files")
+        raise Failure(f"the capabilities page has no row '{self.manual_row}'")
+
+    def serve(self, role: str, is_ready: Callable[[], bool],
+              *words: str | Path) -> subprocess.Popen[bytes]:
+        """Start a gateway or mount with this client's credential."""
+        log = ROOT / "logs" / f"{self.name}-{role}.log"
+        process = spawn(log, "nacre", "--cluster", self.credential, *words)
+        wait_for(f"the {self.name} {role}", lambda: process.poll() is not None or is_ready(), 0.05)
+        if process.poll() is not None:
+            raise Failure(f"the {self.name} {role} cannot start:\n{log.read_text()[-1000:]}")
+        return process
+
+    @abstractmethod
+    def connect(self) -> None:
+        """Start the long-running gateway or mount that `write` uses."""
+
+    @abstractmethod
+    def disconnect(self) -> None:
+        """Stop it in order."""
+
+    @abstractmethod
+    def write(self, key: int, data: bytes) -> None:
+        """Return once the product has promised that the data is durable."""
+
+    @abstractmethod
+    def drop(self, key: int) -> None:
+        """Remove a key's data, for the self-test."""
+
+    @abstractmethod
+    def read_back(self, keys: Collection[int]) -> dict[int, bytes]:
+        """Read through a new gateway or mount, which has no cache and must find the monitors."""
+
+
+def end(process: subprocess.Popen[bytes]) -> None:
+    """Stop a gateway."""
+    process.terminate()
+    wait_for("a gateway to stop", lambda: process.poll() is not None, 0.05)

@@ -1,0 +1,99 @@
+"""Events that strike whole machines."""
+
+import errno
+import os
+from pathlib import Path
+
+from ..host import Host
+from ..report import Failure, say
+from .scene import Scene, word
+
+
+def reboot_host(scene: Scene) -> None:
+    """Any host loses power, and comes back."""
+    host = scene.any_host()
+    host.power_off()
+    scene.observe(word(host.name))
+    for started in scene.site.boot([host]):
+        started.check()
+
+
+def lose_host(scene: Scene) -> None:
+    """Any host is lost for good, and a new machine takes its place."""
+    replace_host(scene, scene.any_host())
+
+
+def replace_host(scene: Scene, host: Host) -> None:
+    host.power_off()
+    scene.observe(word(host.name))
+    scene.operator.type(scene.site.console(), "nacre host rm HOST", HOST=host.name, NAME=host.name)
+    scene.site.scrap(host)
+    new = scene.site.new_host()
+    scene.join(new, *new.disks)
+    scene.restore_metadata_servers()
+
+
+def reinstall_host(scene: Scene) -> None:
+    """Any host loses its system disk, and joins again with the data on its other disks."""
+    host = scene.any_host()
+    osds = {daemon: host.device_of(daemon) for daemon in host.running() if "osd." in daemon}
+    host.power_off()
+    host.reinstall()
+    scene.observe(word(host.name))
+    host.power_on()
+    for device in sorted(osds.values()) or [None]:
+        scene.join(host, device)
+    if host.installed("osd") != sorted(osds):
+        raise Failure(f"{host.name} had {sorted(osds)}, and now has {host.installed('osd')}")
+    scene.restore_metadata_servers()
+
+
+def fill_system_disk(scene: Scene) -> None:
+    """Logs fill any host's system disk. Health must warn before it is full."""
+    host = scene.any_host()
+    daemons, log = host.running().keys(), host.system.path / "syslog"
+    space = os.statvfs(host.system.path)
+    _grow(log, (space.f_bavail - space.f_blocks // 10) * space.f_frsize)
+    say(f"the system disk of {host.name} is 90 % full")
+    scene.health.expect_problem(scene.event, rf"{word(host.name)}.* (free|full)")
+    _grow(log, space.f_blocks * space.f_frsize)
+    say(f"the system disk of {host.name} is full")
+    scene.applications.wait_for_writes()
+    scene.observe(word(host.name))
+    log.unlink()
+    say(f"the system disk of {host.name} has room again")
+    if host.running().keys() != daemons:
+        scene.start_daemons(host)
+
+
+def _grow(file: Path, size_bytes: int) -> None:
+    """Allocate this much more, or as much as fits."""
+    with file.open("ab") as log:
+        step = 64 << 20
+        while step >= 4096:
+            try:
+                if step > size_bytes:
+                    step //= 2
+                    continue
+                os.posix_fallocate(log.fileno(), os.fstat(log.fileno()).st_size, step)
+                size_bytes -= step
+            except OSError as error:
+                if error.errno != errno.ENOSPC:
+                    raise
+                step //= 2
+
+
+def cut_all_power(scene: Scene) -> None:
+    """All hosts lose power in the middle of writes. One comes back later than the others."""
+    scene.keeps_majority = False
+    hosts, late = scene.site.hosts, scene.any_host()
+    for host in hosts:
+        host.disconnect()
+    for host in hosts:
+        host.power_off()
+    for started in scene.site.boot([host for host in hosts if host is not late]):
+        started.check()
+    scene.observe(word(late.name))
+    scene.applications.verify()
+    for started in scene.site.boot([late]):
+        started.check()

@@ -1,0 +1,51 @@
+"""Events that strike monitors."""
+
+import time
+
+from ..report import say
+from .hosts import replace_host
+from .scene import Scene, word
+
+
+def replace_monitors(scene: Scene) -> None:
+    """The three monitors are lost one after the other. No old address has one afterwards."""
+    old = scene.site.having("mon")
+    spare = [host for host in scene.site.hosts if host not in old]
+    scene.random.shuffle(old)
+    for host, successor in zip(old, spare):
+        scene.destroy_monitor(host)
+        scene.observe(word(f"mon.{host.name}"))
+        scene.operator.type(scene.site.console(), "nacre mon rm NAME", NAME=host.name)
+        scene.join(successor)
+        scene.health.expect_ok(scene.event)
+    replace_host(scene, old[-1])
+
+
+def lose_monitor_majority(scene: Scene) -> None:
+    """Two of the three monitors are lost for good."""
+    scene.keeps_majority = False
+    survivor, *lost = scene.random.sample(scene.site.having("mon"), 3)
+    for host in lost:
+        scene.destroy_monitor(host)
+    scene.observe("CRITICAL")
+    survivor.stop(f"mon.{survivor.name}")
+    scene.operator.type(
+        survivor, "nacre mon force-quorum --dir /var/lib/nacre/mon.NAME", NAME=survivor.name)
+    scene.start_daemons(survivor)
+    scene.applications.verify()
+    scene.restore_monitors()
+
+
+def lose_all_monitors(scene: Scene) -> None:
+    """All three monitors are lost for good. What they knew comes back from the OSDs."""
+    scene.keeps_majority = False
+    lost = scene.site.having("mon")
+    for host in lost:
+        scene.destroy_monitor(host)
+    scene.observe("CRITICAL")
+    began = time.monotonic()
+    host = scene.random.choice([host for host in lost if host.disks])
+    scene.operator.type(host, "nacre recover --from-osds")
+    say(f"the recovery took {time.monotonic() - began:.0f} s")
+    scene.applications.verify()
+    scene.restore_monitors()

@@ -1,0 +1,68 @@
+"""Events that change the network."""
+
+import re
+import tomllib
+from concurrent.futures import ThreadPoolExecutor
+
+from ..host import Host
+from ..report import say
+from .scene import Scene, word
+
+ADDRESS = re.compile(r"\d+\.\d+\.\d+\.\d+")
+
+
+def block_port(scene: Scene) -> None:
+    """A firewall rule drops what is sent to the port of any daemon."""
+    host = scene.any_host()
+    daemon = scene.random.choice(sorted(host.running()))
+    settings = tomllib.loads((host.state / daemon / "settings.toml").read_text())
+    port = settings["listen"].rpartition(":")[2]
+    say(f"{host.name} blocks UDP port {port}, that of {daemon}")
+    host.run("nft 'add table inet drill;"
+             " add chain inet drill input { type filter hook input priority 0; };"
+             f" add rule inet drill input udp dport {port} drop'")
+    scene.observe("MDS_" if daemon.startswith("mds.") else word(daemon))
+    host.run("nft delete table inet drill")
+    say(f"{host.name} opens the port again")
+
+
+def renumber_host(scene: Scene) -> None:
+    """Any host comes back from a reboot with another address."""
+    host = scene.any_host()
+    moves = _move(scene, [host])
+    scene.observe(word(host.name))
+    _renumber(scene, [host], moves)
+
+
+def renumber_all(scene: Scene) -> None:
+    """The rack moves, and all hosts get new addresses."""
+    scene.keeps_majority = False
+    with scene.applications.stopped():
+        moves = _move(scene, scene.site.hosts)
+        scene.observe("CRITICAL")
+        _renumber(scene, scene.site.hosts, moves)
+        # Nothing can tell a client where all monitors went, so the manual has its file edited.
+        for workload in scene.applications.workloads:
+            file = workload.client.credential
+            file.write_text(ADDRESS.sub(lambda old: moves.get(old[0], old[0]), file.read_text()))
+
+
+def _move(scene: Scene, hosts: list[Host]) -> dict[str, str]:
+    """Reboot hosts with new addresses, on which their daemons cannot start yet."""
+    moves = {}
+    for host in hosts:
+        host.power_off()
+        old, host.address = host.address, scene.site.new_address()
+        moves[old] = host.address
+        say(f"{host.name} moves from {old} to {host.address}")
+    scene.site.boot(hosts)
+    return moves
+
+
+def _renumber(scene: Scene, hosts: list[Host], moves: dict[str, str]) -> None:
+    pairs = {"OLD=NEW": " ".join(f"{old}={new}" for old, new in moves.items())}
+    members = [host for host in hosts if host.installed()]
+    for host in members:
+        scene.operator.type(host, "nacre host renumber OLD=NEW", **pairs)
+    with ThreadPoolExecutor(len(members)) as pool:
+        list(pool.map(scene.start_daemons, members))

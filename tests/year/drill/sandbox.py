@@ -1,0 +1,61 @@
+"""The namespaces of one run. Its processes, mounts and loop devices end with it."""
+
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from .process import attempt, run
+
+# The run's directory, as seen from inside. The path is short enough for sockets.
+ROOT = Path("/run/year")
+MANUAL = Path(__file__).resolve().parents[3] / "docs"
+SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
+# The first process of a PID namespace must reap orphans, which a waiting shell does.
+REAPER = ["sh", "-c", '"$@"; exit $?', "init"]
+
+
+def launch(directory: Path, binary: Path, arguments: list[str]) -> int:
+    """Run this program again in new namespaces, and return its exit status."""
+    (directory / "bin").mkdir()
+    # A copy, so that a build during the run does not replace it.
+    shutil.copy(binary, directory / "bin/nacre")
+    environment = {
+        "PATH": f"{ROOT}/bin:{SYSTEM_PATH}",
+        "HOME": str(ROOT),
+        "AWS_EC2_METADATA_DISABLED": "true",
+        "PYTHONDONTWRITEBYTECODE": "1",
+    }
+    command = [
+        "setpriv", "--pdeathsig", "KILL",
+        "unshare", "--net", "--mount", "--pid", "--mount-proc", "--kill-child",
+        *REAPER, sys.executable, os.path.abspath(sys.argv[0]),
+        *arguments, "--inside", str(directory),
+    ]
+    try:
+        return subprocess.run(command, env=environment, stdin=subprocess.DEVNULL).returncode
+    finally:
+        shutil.rmtree(directory / "bin")
+
+
+def prepare(directory: Path) -> None:
+    """Set up the new mount namespace."""
+    _release_foreign_mounts([directory, MANUAL, Path(sys.executable).resolve()])
+    os.chdir(directory)
+    run("mount", "-t", "tmpfs", "year", "/run")
+    ROOT.mkdir()
+    run("mount", "--no-canonicalize", "--bind", ".", ROOT)
+    # Hosts follow these mounts, so that a disk unmounted here is unmounted everywhere.
+    run("mount", "--make-rshared", "/run")
+    os.chdir(ROOT)
+
+
+def _release_foreign_mounts(needed: list[Path]) -> None:
+    """Drop this namespace's copies of mounts that would keep other tests' devices busy."""
+    for line in reversed(Path("/proc/self/mounts").read_text().splitlines()):
+        source, target, kind = line.split()[:3]
+        is_device = source.startswith(("/dev/loop", "/dev/nbd", "/dev/ublk", "/dev/nacre"))
+        is_needed = any(path.is_relative_to(target) for path in needed)
+        if (is_device or kind.startswith(("fuse.", "fuseblk"))) and not is_needed:
+            attempt("umount", "--lazy", "--no-canonicalize", "--internal-only", target)

@@ -1,0 +1,71 @@
+"""The machine room: a switch, the hosts on it, and new hardware."""
+
+import itertools
+import json
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+from .disks import DataDisk
+from .host import PREFIX_LENGTH, WORKSTATION, Host
+from .process import Result, run
+from .sandbox import ROOT
+
+
+class Site:
+    """The hosts that belong to the cluster. No name or address is used twice."""
+
+    def __init__(self) -> None:
+        self.hosts: list[Host] = []
+        self._host_numbers = itertools.count(1)
+        self._disk_numbers = itertools.count(1)
+        self._address_numbers = itertools.count()
+        (ROOT / "logs").mkdir()
+        run("ip", "link", "set", "lo", "up")
+        run("ip", "link", "add", "switch", "address", "02:00:00:00:00:fe", "up", "type", "bridge")
+        run("ip", "address", "add", f"{WORKSTATION}/{PREFIX_LENGTH}", "dev", "switch")
+
+    def new_address(self) -> str:
+        high, low = divmod(next(self._address_numbers), 250)
+        return f"10.9.{high}.{low + 1}"
+
+    def new_disk(self) -> DataDisk:
+        return DataDisk(ROOT / "disks" / f"data-{next(self._disk_numbers)}")
+
+    def new_host(self) -> Host:
+        """Add a running machine with one empty disk."""
+        host = Host(f"h{next(self._host_numbers)}", self.new_address())
+        host.plug(self.new_disk())
+        host.power_on()
+        self.hosts.append(host)
+        return host
+
+    def scrap(self, host: Host) -> None:
+        """Throw away a host that is off, with its disks."""
+        self.hosts.remove(host)
+        host.system.discard()
+        for disk in host.disks.values():
+            disk.discard()
+
+    def having(self, kind: str) -> list[Host]:
+        """The running hosts that have a daemon of this kind installed."""
+        return [host for host in self.hosts if host.is_on and host.installed(kind)]
+
+    def console(self) -> Host:
+        """Where the operator types: a host with a monitor, or else with a credential file."""
+        monitors = self.having("mon")
+        running = [host for host in monitors if f"mon.{host.name}" in host.running()]
+        with_file = [host for host in self.hosts
+                     if (host.system.path / "etc/nacre/admin.nacre").exists()]
+        return (running + monitors + with_file)[0]
+
+    def query(self, command: str) -> Any:
+        """The JSON reply to a command that changes nothing."""
+        return json.loads(self.console().run(f"nacre --json --timeout 120 {command}"))
+
+    def boot(self, hosts: list[Host]) -> list[Result]:
+        """Power hosts on, and start their daemons as the manual does without systemd."""
+        for host in hosts:
+            host.power_on()
+        members = [host for host in hosts if host.installed()]
+        with ThreadPoolExecutor(len(hosts)) as pool:
+            return list(pool.map(lambda host: host.type("nacre host start"), members))

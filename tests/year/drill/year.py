@@ -1,0 +1,48 @@
+"""One seed's year: the installation, then its events."""
+
+import os
+from random import Random
+
+from . import selftest
+from .advice import Operator
+from .clients.applications import Applications
+from .events import EVENTS
+from .events.scene import Scene
+from .health import METADATA_SERVERS, Health
+from .install import add_services, install
+from .report import say
+from .site import Site
+
+
+def draw(seed: int, names: list[str], count: int) -> list[str]:
+    """Draw events. None comes again before all others have come."""
+    random, drawn = Random(seed), list[str]()
+    while len(drawn) < count:
+        drawn += random.sample(names, len(names))
+    return drawn[:count]
+
+
+def live(site: Site, seed: int, events: list[str], limit_s: float | None, self_test: bool) -> None:
+    """Install a cluster and take it through the events."""
+    install(site)
+    add_services(Random(seed).sample(site.having("mon"), METADATA_SERVERS))
+    applications, health = Applications(site.console(), seed), Health(site, limit_s)
+    health.expect_ok("install")
+    applications.verify()
+    if self_test:
+        selftest.run(site, applications)
+    applications.judge_disruption("install", None)
+    longest_s = 0.0
+    for index, event in enumerate(events):
+        say(f"=== event {index + 1} of {len(events)}: {event}")
+        random = Random(f"{seed} {index}")
+        scene = Scene(event, random, site, health, applications, Operator(site, event))
+        EVENTS[event](scene)
+        health.expect_ok(event)
+        applications.verify()
+        pause_s = applications.judge_disruption(event, limit_s if scene.keeps_majority else None)
+        say(f"load average: {os.getloadavg()[0]:.1f} on {os.cpu_count()} CPUs")
+        health.expect_ok(event)
+        if scene.keeps_majority:
+            longest_s = max(longest_s, pause_s)
+    say(f"longest pause while a majority remained: {longest_s:.1f} s")
