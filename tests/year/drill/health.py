@@ -4,7 +4,8 @@ import re
 import time
 
 from .process import POLL_S, TIMEOUT_S
-from .report import Failure, fault, say
+from .report import Failure, elapsed_s, fault, say
+from .sandbox import ROOT
 from .site import Site
 
 MONITORS = 3
@@ -20,12 +21,19 @@ class Health:
         self._site = site
         # How long health may take to notice a problem. Without a limit it must do so eventually.
         self._notice_s = TIMEOUT_S if limit_s is None else 2 * limit_s
+        self._last_summary = ""
 
     def read(self) -> tuple[bool, str]:
         """Whether health is OK, and its text."""
         result = self._site.console().attempt("nacre --timeout 10 health detail --check")
         if result.status not in UNHEALTHY:
             result.check()
+        summary = _summary(result.stdout)
+        if summary != self._last_summary:
+            say(f"health: {summary}")
+            with (ROOT / "logs/health.log").open("a") as log:
+                log.write(f"--- {elapsed_s():.1f}\n{result.text}")
+        self._last_summary = summary
         return result.status == 0, result.stdout
 
     def expect_problem(self, event: str, culprit: str) -> None:
@@ -35,7 +43,7 @@ class Health:
             is_ok, text = self.read()
             findings = "\n".join(line for line in text.splitlines() if "fix:" not in line)
             if not is_ok and re.search(culprit, findings):
-                say(f"health after {time.monotonic() - began:.0f} s: {_summary(text)}")
+                say(f"health names it after {time.monotonic() - began:.0f} s")
                 return
             if time.monotonic() - began > self._notice_s:
                 fault(f"{event}: health does not name /{culprit}/", text)
@@ -56,7 +64,6 @@ class Health:
             defects = self._defects() if is_ok else []
             now = time.monotonic()
             if is_ok and not defects:
-                say(f"HEALTH_OK after {now - began:.0f} s")
                 return
             if not is_ok:
                 wrongly_ok_since = None

@@ -13,10 +13,14 @@ class Failure(Exception):
     """The drill cannot go on."""
 
 
+def elapsed_s() -> float:
+    return time.monotonic() - _BEGAN
+
+
 def say(text: str) -> None:
     """Log text with the seconds since the start."""
     lines = text.rstrip().replace("\n", "\n" + " " * 10)
-    print(f"{time.monotonic() - _BEGAN:7.1f} {lines}", flush=True)
+    print(f"{elapsed_s():7.1f} {lines}", flush=True)
 
 
 def fault(summary: str, evidence: str = "") -> None:

@@ -2,9 +2,11 @@
 
 import errno
 import os
+import shutil
 from pathlib import Path
 
 from ..host import Host
+from ..process import wait_for
 from ..report import Failure, say
 from .scene import Scene, word
 
@@ -57,30 +59,34 @@ def fill_system_disk(scene: Scene) -> None:
     say(f"the system disk of {host.name} is 90 % full")
     scene.health.expect_problem(scene.event, rf"{word(host.name)}.* (free|full)")
     _grow(log, space.f_blocks * space.f_frsize)
-    say(f"the system disk of {host.name} is full")
+    say(f"the system disk of {host.name} has {shutil.disk_usage(log).free} bytes free")
+    # Daemons can live for long on what they have preallocated, but not across a restart.
+    if scene.random.random() < 0.5:
+        host.power_off()
+        scene.site.boot([host])
     scene.applications.wait_for_writes()
     scene.observe(word(host.name))
     log.unlink()
     say(f"the system disk of {host.name} has room again")
-    if host.running().keys() != daemons:
-        scene.start_daemons(host)
+
+    def is_repaired() -> bool:
+        if host.running().keys() != daemons:
+            scene.start_daemons(host)
+        return scene.health.read()[0]
+
+    wait_for("health to be OK with room on the system disk", is_repaired)
 
 
 def _grow(file: Path, size_bytes: int) -> None:
-    """Allocate this much more, or as much as fits."""
+    """Allocate this much more, or as much as fits, and make that durable."""
     with file.open("ab") as log:
-        step = 64 << 20
-        while step >= 4096:
-            try:
-                if step > size_bytes:
-                    step //= 2
-                    continue
-                os.posix_fallocate(log.fileno(), os.fstat(log.fileno()).st_size, step)
-                size_bytes -= step
-            except OSError as error:
-                if error.errno != errno.ENOSPC:
-                    raise
-                step //= 2
+        try:
+            os.posix_fallocate(log.fileno(), log.tell(), size_bytes)
+        except OSError as error:
+            # ext4 keeps what it could allocate.
+            if error.errno != errno.ENOSPC:
+                raise
+        os.fsync(log.fileno())
 
 
 def cut_all_power(scene: Scene) -> None:
