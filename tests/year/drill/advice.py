@@ -1,8 +1,7 @@
 """The operator, who types only commands that the product has printed."""
 
 import re
-import shlex
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from .host import Host
 from .process import Result
@@ -10,8 +9,9 @@ from .report import fault
 from .site import Site
 
 PLACEHOLDER = re.compile(r"\b[A-Z]+(?:=[A-Z]+)?\b")
-# Never --destroy-last-copy: no event justifies losing data.
 CONFIRMATION = "--yes-i-really-mean-it"
+# Never typed: no event justifies losing data.
+DATA_LOSS = "--destroy-last-copy"
 
 
 def commands_in(text: str) -> list[str]:
@@ -26,14 +26,13 @@ def fill(command: str, values: Mapping[str, str]) -> str:
     return PLACEHOLDER.sub(lambda word: values.get(word.group(), word.group()), command)
 
 
-def choose(text: str, wanted: str, values: Mapping[str, str]) -> str | None:
-    """The shortest command in `text` that begins as `wanted` does, with no placeholder left."""
-    beginning = shlex.split(fill(wanted, values))
-    complete = [
-        fill(command, values) for command in commands_in(text)
-        if set(PLACEHOLDER.findall(command)) <= values.keys()
-    ]
-    fitting = [command for command in complete if command.split()[:len(beginning)] == beginning]
+def choose(text: str, wanted: Sequence[str], values: Mapping[str, str]) -> str | None:
+    """The shortest command in `text` that is a wanted one, perhaps with further options."""
+    patterns = "|".join(re.escape(fill(one, values)) for one in wanted)
+    complete = [fill(command, values) for command in commands_in(text)
+                if set(PLACEHOLDER.findall(command)) <= values.keys()]
+    fitting = [command for command in complete
+               if re.fullmatch(f"({patterns})( --.*)?", command) and DATA_LOSS not in command]
     return min(fitting, key=len, default=None)
 
 
@@ -63,25 +62,24 @@ class Operator:
             if not PLACEHOLDER.search(question):
                 self._read += f"$ {question}\n{console.attempt(question).text}"
 
-    def attempt(self, host: Host, wanted: str, **values: str) -> Result:
-        """Type the printed command that begins as `wanted`, and confirm if it asks for that.
+    def attempt(self, host: Host, *wanted: str, **values: str) -> Result:
+        """Type a wanted command as it was printed, and confirm it if it asks for that.
 
-        If none was printed, that is a fault, and `wanted` itself is typed so that the drill can
-        go on.
+        If none was printed, that is a fault. The first is then typed, so that the drill can go on.
         """
         if choose(self._read, wanted, values) is None:
             self.consult()
         command = choose(self._read, wanted, values)
         if command is None:
-            fault(f"{self._event}: neither health nor explain prints `{wanted}`", self._read)
-            command = fill(wanted, values)
-            self._read += f"\n`{wanted}`\n"
+            fault(f"{self._event}: neither health nor explain prints `{wanted[0]}`", self._read)
+            command = fill(wanted[0], values)
+            self._read += f"\n`{wanted[0]}`\n"
         result = host.type(command)
         if result.status != 0 and f"repeat with {CONFIRMATION}" in result.text:
             result = host.type(f"{command} {CONFIRMATION}")
         self._read += result.text
         return result
 
-    def type(self, host: Host, wanted: str, **values: str) -> str:
+    def type(self, host: Host, *wanted: str, **values: str) -> str:
         """Like `attempt`, for a command that must succeed."""
-        return self.attempt(host, wanted, **values).check()
+        return self.attempt(host, *wanted, **values).check()

@@ -103,4 +103,4 @@ class Health:
 
 
 def _summary(text: str) -> str:
-    return " ".join([*text.splitlines()[:1], *re.findall(r"^\[\w+\] (\w+)", text, re.M)])
+    return " ".join([*text.split()[:1], *re.findall(r"^\[\w+\] (\w+)", text, re.M)])

@@ -4,10 +4,10 @@ import os
 import re
 import shutil
 import signal
-import stat
 import subprocess
 from pathlib import Path
 
+from .devices import Devices
 from .disks import DataDisk, Volume
 from .process import Result, attempt, run, spawn, wait_for
 from .report import Failure, say
@@ -39,7 +39,6 @@ class Host:
         # By the name of the device, such as /dev/nvme1n1.
         self.disks: dict[str, DataDisk] = {}
         self.system = self._install_system()
-        self._dev = Path("/run/dev") / name
         self._unshare: subprocess.Popen[bytes] | None = None
         self._init = 0
 
@@ -70,17 +69,15 @@ class Host:
     def power_on(self) -> None:
         """Start the operating system, but no daemon."""
         self.system.mount()
-        (self._dev / "shm").mkdir(parents=True)
-        for name in ("null", "zero", "random", "urandom"):
-            os.mknod(self._dev / name, stat.S_IFCHR | 0o666, os.stat(f"/dev/{name}").st_rdev)
-        for device in self.disks:
-            self._attach(device)
+        self._dev = Devices(self.name)
+        for device, disk in self.disks.items():
+            self._dev.add_disk(device, disk.power_on())
         self._unshare = spawn(
             ROOT / "logs" / f"{self.name}.log",
             "unshare", "--net", "--uts", "--mount", "--propagation", "slave", "--pid",
             "--mount-proc", "--kill-child", *REAPER,
-            "sh", "-ec", STARTUP, "startup", self.name, self._dev, self.system.path)
-        wait_for(f"{self.name} to start", (self._dev / "ready").exists, 0.02)
+            "sh", "-ec", STARTUP, "startup", self.name, self._dev.path, self.system.path)
+        wait_for(f"{self.name} to start", (self._dev.path / "ready").exists, 0.02)
         pid = self._unshare.pid
         self._init = int(Path(f"/proc/{pid}/task/{pid}/children").read_text())
         run("ip", "link", "add", self.name, "master", "switch", "up", "type", "veth",
@@ -103,16 +100,19 @@ class Host:
         say(f"{self.name} loses power")
         self.save_logs()
         run("ip", "link", "delete", self.name)
-        os.kill(self._init, signal.SIGKILL)
-        self.system.shut_down()
-        for disk in self.disks.values():
-            disk.fail()
-        self._unshare.wait()
+        # The end of the mount namespace unmounts, which would flush. It must come last.
+        with open(f"/proc/{self._init}/ns/mnt", "rb"):
+            os.kill(self._init, signal.SIGKILL)
+            self._unshare.wait()
+            self.system.shut_down()
+            for disk in self.disks.values():
+                disk.fail()
         self._unshare = None
-        for disk in self.disks.values():
+        for device, disk in self.disks.items():
             disk.power_off()
+            self._dev.remove_disk(device)
         self.system.unmount()
-        shutil.rmtree(self._dev)
+        self._dev.remove()
 
     def plug(self, disk: DataDisk) -> str:
         """Put a disk into the first free slot, and return its device."""
@@ -120,23 +120,14 @@ class Host:
         device = next(slot for slot in slots if slot not in self.disks)
         self.disks[device] = disk
         if self.is_on:
-            self._attach(device)
+            self._dev.add_disk(device, disk.power_on())
         return device
 
-    def _attach(self, device: str) -> None:
-        loop = self.disks[device].power_on()
-        # Under the kernel's name too, which is how programs find a device from /sys.
-        os.mknod(self._dev / loop.name, stat.S_IFBLK | 0o600, loop.stat().st_rdev)
-        (self._dev / Path(device).name).symlink_to(loop.name)
-
     def unplug(self, device: str) -> DataDisk:
-        """Take out a disk that no process has open."""
+        """Take a disk out of the running host. Nothing may have it open."""
         disk = self.disks.pop(device)
-        if self.is_on:
-            link = self._dev / Path(device).name
-            link.resolve().unlink()
-            link.unlink()
-            disk.power_off()
+        disk.power_off()
+        self._dev.remove_disk(device)
         return disk
 
     def _shell(self, line: str) -> list[str]:
@@ -160,9 +151,9 @@ class Host:
         return result
 
     def installed(self, kind: str = "") -> list[str]:
-        """The daemons that have a directory here, such as `osd.3`."""
+        """The daemons that have a directory here, such as `osd.3`, in the order of starting."""
         kinds = [kind] if kind else ["mon", "osd", "mds"]
-        return sorted(path.name for one in kinds for path in self.state.glob(f"{one}.*"))
+        return [path.name for one in kinds for path in sorted(self.state.glob(f"{one}.*"))]
 
     def running(self) -> dict[str, int]:
         """The daemons that run here, with their process IDs as the drill sees them."""
@@ -177,13 +168,11 @@ class Host:
                 continue
         return daemons
 
-    def stop(self, daemon: str, how: signal.Signals = signal.SIGTERM) -> None:
-        """End one daemon if it runs, by default as `systemctl stop` does."""
-        pid = self.running().get(daemon)
-        if pid is not None:
-            say(f"{self.name}: {how.name} to {daemon}")
-            os.kill(pid, how)
-            wait_for(f"{daemon} to end", lambda: not Path(f"/proc/{pid}").exists(), 0.1)
+    def crash(self, daemon: str) -> None:
+        """Kill a running daemon."""
+        pid = self.running()[daemon]
+        os.kill(pid, signal.SIGKILL)
+        wait_for(f"{daemon} to end", lambda: not Path(f"/proc/{pid}").exists(), 0.1)
 
     def device_of(self, osd: str) -> str:
         """The disk that a running OSD has open."""
@@ -194,7 +183,7 @@ class Host:
             except FileNotFoundError:
                 continue
         for device in self.disks:
-            if (self._dev / Path(device).name).stat().st_rdev in numbers:
+            if self._dev.number_of(device) in numbers:
                 return device
         raise Failure(f"{osd} has none of the disks of {self.name} open")
 

@@ -31,10 +31,11 @@ class Site:
     def new_disk(self) -> DataDisk:
         return DataDisk(ROOT / "disks" / f"data-{next(self._disk_numbers)}")
 
-    def new_host(self) -> Host:
-        """Add a running machine with one empty disk."""
+    def new_host(self, disks: int = 1) -> Host:
+        """Add a running machine with empty disks."""
         host = Host(f"h{next(self._host_numbers)}", self.new_address())
-        host.plug(self.new_disk())
+        for _ in range(disks):
+            host.plug(self.new_disk())
         host.power_on()
         self.hosts.append(host)
         return host

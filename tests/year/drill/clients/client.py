@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 
 from ..host import Host
-from ..process import spawn, wait_for
+from ..process import TIMEOUT_S, spawn, wait_for
 from ..report import Failure
 from ..sandbox import MANUAL, ROOT
 
@@ -39,7 +39,9 @@ class Client(ABC):
               *words: str | Path) -> subprocess.Popen[bytes]:
         """Start a gateway or mount with this client's credential."""
         log = ROOT / "logs" / f"{self.name}-{role}.log"
-        process = spawn(log, "nacre", "--cluster", self.credential, *words)
+        # A slow reader has lost nothing. The writers, whose pauses count, keep the default.
+        timeout = ["--timeout", str(int(TIMEOUT_S))] if role == "reader" else []
+        process = spawn(log, "nacre", "--cluster", self.credential, *timeout, *words)
         wait_for(f"the {self.name} {role}", lambda: process.poll() is not None or is_ready(), 0.05)
         if process.poll() is not None:
             raise Failure(f"the {self.name} {role} cannot start:\n{log.read_text()[-1000:]}")

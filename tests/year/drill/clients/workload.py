@@ -11,7 +11,7 @@ from ..report import Failure, say
 from .client import Client, RequestFailed
 from .ledger import Ledger, payload
 
-WRITE_PERIOD_S = 0.5
+WRITE_PERIOD_S = 0.3
 
 
 class Workload:

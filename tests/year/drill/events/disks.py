@@ -28,8 +28,13 @@ def replace_disk(scene: Scene) -> None:
     _swap(scene, host, osd, device)
 
 
+def _eject(scene: Scene, host: Host, osd: str, device: str) -> None:
+    scene.operator.type(host, "nacre device eject osd.N", "nacre device eject DEVICE",
+                        N=osd.removeprefix("osd."), DEVICE=device)
+
+
 def _swap(scene: Scene, host: Host, osd: str, device: str) -> None:
-    host.stop(osd)
+    _eject(scene, host, osd, device)
     scene.operator.type(scene.site.console(), "nacre osd rm osd.N", N=osd.removeprefix("osd."))
     host.unplug(device).discard()
     scene.join(host, host.plug(scene.site.new_disk()))
@@ -45,7 +50,7 @@ def move_disk(scene: Scene) -> None:
     say(f"{device} of {source.name}, the disk of {osd}, is pulled")
     source.disks[device].fail()
     scene.observe(word(osd))
-    source.stop(osd)
+    _eject(scene, source, osd, device)
     scene.join(target, target.plug(source.unplug(device)))
     if osd not in target.running():
         raise Failure(f"{osd} does not run on {target.name}, which has its disk")

@@ -28,25 +28,24 @@ def lose_host(scene: Scene) -> None:
 def replace_host(scene: Scene, host: Host) -> None:
     host.power_off()
     scene.observe(word(host.name))
-    scene.operator.type(scene.site.console(), "nacre host rm HOST", HOST=host.name, NAME=host.name)
+    removals = ["nacre host rm HOST"] + ([] if host.disks else ["nacre mon rm NAME"])
+    scene.operator.type(scene.site.console(), *removals, HOST=host.name, NAME=host.name)
     scene.site.scrap(host)
-    new = scene.site.new_host()
-    scene.join(new, *new.disks)
+    scene.join_with_disks(scene.site.new_host(len(host.disks)))
     scene.restore_metadata_servers()
 
 
 def reinstall_host(scene: Scene) -> None:
     """Any host loses its system disk, and joins again with the data on its other disks."""
     host = scene.any_host()
-    osds = {daemon: host.device_of(daemon) for daemon in host.running() if "osd." in daemon}
+    osds = host.installed("osd")
     host.power_off()
     host.reinstall()
     scene.observe(word(host.name))
     host.power_on()
-    for device in sorted(osds.values()) or [None]:
-        scene.join(host, device)
-    if host.installed("osd") != sorted(osds):
-        raise Failure(f"{host.name} had {sorted(osds)}, and now has {host.installed('osd')}")
+    scene.join_with_disks(host)
+    if host.installed("osd") != osds:
+        raise Failure(f"{host.name} had {osds}, and now has {host.installed('osd')}")
     scene.restore_metadata_servers()
 
 
@@ -101,5 +100,6 @@ def cut_all_power(scene: Scene) -> None:
         started.check()
     scene.observe(word(late.name))
     scene.applications.verify()
+    scene.health.expect_still_wrong(scene.event)
     for started in scene.site.boot([late]):
         started.check()

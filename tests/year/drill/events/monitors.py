@@ -28,7 +28,7 @@ def lose_monitor_majority(scene: Scene) -> None:
     for host in lost:
         scene.destroy_monitor(host)
     scene.observe("CRITICAL")
-    survivor.stop(f"mon.{survivor.name}")
+    scene.operator.type(survivor, "nacre host stop mon.NAME", NAME=survivor.name)
     scene.operator.type(
         survivor, "nacre mon force-quorum --dir /var/lib/nacre/mon.NAME", NAME=survivor.name)
     scene.start_daemons(survivor)

@@ -2,7 +2,6 @@
 
 import re
 import tomllib
-from concurrent.futures import ThreadPoolExecutor
 
 from ..host import Host
 from ..report import say
@@ -13,9 +12,9 @@ ADDRESS = re.compile(r"\d+\.\d+\.\d+\.\d+")
 
 def block_port(scene: Scene) -> None:
     """A firewall rule drops what is sent to the port of any daemon."""
-    host = scene.any_host()
-    daemon = scene.random.choice(sorted(host.running()))
-    settings = tomllib.loads((host.state / daemon / "settings.toml").read_text())
+    host, daemon = scene.random.choice(
+        [(host, daemon) for host in scene.site.hosts for daemon in host.installed()])
+    settings = tomllib.loads(host.run(f"cat /var/lib/nacre/{daemon}/settings.toml"))
     port = settings["listen"].rpartition(":")[2]
     say(f"{host.name} blocks UDP port {port}, that of {daemon}")
     host.run("nft 'add table inet drill;"
@@ -61,8 +60,8 @@ def _move(scene: Scene, hosts: list[Host]) -> dict[str, str]:
 
 def _renumber(scene: Scene, hosts: list[Host], moves: dict[str, str]) -> None:
     pairs = {"OLD=NEW": " ".join(f"{old}={new}" for old, new in moves.items())}
-    members = [host for host in hosts if host.installed()]
+    members = [host for host in hosts if host.state.exists()]
     for host in members:
         scene.operator.type(host, "nacre host renumber OLD=NEW", **pairs)
-    with ThreadPoolExecutor(len(members)) as pool:
-        list(pool.map(scene.start_daemons, members))
+    for host in members:
+        scene.start_daemons(host)

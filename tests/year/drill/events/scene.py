@@ -2,7 +2,6 @@
 
 import re
 import shutil
-import signal
 from dataclasses import dataclass
 from random import Random
 
@@ -34,7 +33,9 @@ class Scene:
     keeps_majority: bool = True
 
     def any_host(self) -> Host:
-        return self.random.choice([host for host in self.site.hosts if host.running()])
+        """A host with a monitor or an OSD."""
+        return self.random.choice([host for host in self.site.hosts
+                                   if host.installed("mon") or host.installed("osd")])
 
     def any_osd(self, hosts: list[Host]) -> tuple[Host, str]:
         """A running OSD of one of these hosts."""
@@ -47,14 +48,14 @@ class Scene:
         self.health.expect_problem(self.event, culprit)
         if self.keeps_majority:
             self.applications.verify()
-        self.health.expect_still_wrong(self.event)
+            self.health.expect_still_wrong(self.event)
         self.operator.consult()
 
     def destroy_monitor(self, host: Host) -> None:
         """A monitor dies with its store. The rest of its host goes on."""
-        host.stop(f"mon.{host.name}", signal.SIGKILL)
+        host.crash(f"mon.{host.name}")
         shutil.rmtree(host.state / f"mon.{host.name}")
-        say(f"the directory of mon.{host.name} is gone")
+        say(f"mon.{host.name} is dead, and its directory is gone")
 
     def join(self, host: Host, device: str | None = None) -> None:
         """Join a host, or one more of its disks, with a new token."""
@@ -65,10 +66,21 @@ class Scene:
             self.operator.type(host, "nacre join TOKEN", TOKEN=token.group())
         else:
             self.operator.type(host, "nacre join TOKEN --disk DEVICE",
-                               TOKEN=token.group(), DEVICE=device, DEV=device)
+                               TOKEN=token.group(), DEVICE=device)
+
+    def join_with_disks(self, host: Host) -> None:
+        for device in sorted(host.disks):
+            self.join(host, device)
+        if not host.disks:
+            self.join(host)
 
     def start_daemons(self, host: Host) -> None:
-        self.operator.type(host, "nacre host start")
+        """Start the daemons of a host that do not run."""
+        for daemon in host.installed():
+            if daemon not in host.running():
+                kind, name = daemon.split(".")
+                self.operator.type(host, f"nacre host start {daemon}", "nacre host start",
+                                   DAEMON=daemon, **{"N" if kind == "osd" else "NAME": name})
 
     def restore_monitors(self) -> None:
         """Add monitors until there are three."""
