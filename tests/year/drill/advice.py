@@ -33,7 +33,7 @@ def choose(text: str, wanted: Sequence[str], values: Mapping[str, str]) -> str |
                 if set(PLACEHOLDER.findall(command)) <= values.keys()]
     fitting = [command for command in complete
                if re.fullmatch(f"({patterns})( --.*)?", command) and DATA_LOSS not in command]
-    return min(fitting, key=len, default=None)
+    return min(fitting, key=len) if fitting else None
 
 
 class Operator:

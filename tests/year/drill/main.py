@@ -3,6 +3,7 @@
 import argparse
 import os
 import shutil
+import signal
 import sys
 import tempfile
 import traceback
@@ -88,6 +89,8 @@ def main() -> int:
         parser.error("there is no binary to test: set NACRE_BIN")
     if os.geteuid() != 0:
         parser.error("namespaces and loop devices need root")
+    # So that the disks are removed.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     failed = []
     for seed in range(options.seed, options.seed + options.seeds):
         directory = Path(tempfile.mkdtemp(prefix=f"nacre-year-{seed}-"))

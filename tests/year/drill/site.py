@@ -69,4 +69,5 @@ class Site:
             host.power_on()
         members = [host for host in hosts if host.installed()]
         with ThreadPoolExecutor(len(hosts)) as pool:
-            return list(pool.map(lambda host: host.type("nacre host start"), members))
+            starts = [pool.submit(host.type, "nacre host start") for host in members]
+        return [start.result() for start in starts]

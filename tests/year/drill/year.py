@@ -40,9 +40,9 @@ def live(site: Site, seed: int, events: list[str], limit_s: float | None, self_t
         EVENTS[event](scene)
         health.expect_ok(event)
         applications.verify()
-        pause_s = applications.judge_disruption(event, limit_s if scene.keeps_majority else None)
+        pause_s = applications.judge_disruption(event, limit_s if scene.clients_go_on else None)
         say(f"load average: {os.getloadavg()[0]:.1f} on {os.cpu_count()} CPUs")
         health.expect_ok(event)
-        if scene.keeps_majority:
+        if scene.clients_go_on:
             longest_s = max(longest_s, pause_s)
     say(f"longest pause while a majority remained: {longest_s:.1f} s")

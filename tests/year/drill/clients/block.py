@@ -22,7 +22,7 @@ def _offset(key: int) -> int:
     return (group * OBJECTS + column) * OBJECT_BYTES + slot * SLOT_BYTES
 
 
-def _complete(handle: nbd.NBD, submit: Callable[[], int]) -> None:
+def _complete(handle: nbd.NBD, submit: Callable[[], object]) -> None:
     """Wait for a request. libnbd's blocking calls would stop all other Python threads."""
     try:
         cookie = submit()

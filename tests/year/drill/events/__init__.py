@@ -15,6 +15,7 @@ EVENTS: dict[str, Callable[[Scene], None]] = {
     "move-disk": disks.move_disk,
     "rot-disk": disks.rot_disk,
     "block-port": network.block_port,
+    "block-new-connections": network.block_new_connections,
     "renumber-host": network.renumber_host,
     "renumber-all": network.renumber_all,
     "replace-monitors": monitors.replace_monitors,

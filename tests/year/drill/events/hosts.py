@@ -90,7 +90,7 @@ def _grow(file: Path, size_bytes: int) -> None:
 
 def cut_all_power(scene: Scene) -> None:
     """All hosts lose power in the middle of writes. One comes back later than the others."""
-    scene.keeps_majority = False
+    scene.clients_go_on = False
     hosts, late = scene.site.hosts, scene.any_host()
     for host in hosts:
         host.disconnect()

@@ -23,7 +23,7 @@ def replace_monitors(scene: Scene) -> None:
 
 def lose_monitor_majority(scene: Scene) -> None:
     """Two of the three monitors are lost for good."""
-    scene.keeps_majority = False
+    scene.clients_go_on = False
     survivor, *lost = scene.random.sample(scene.site.having("mon"), 3)
     for host in lost:
         scene.destroy_monitor(host)
@@ -38,7 +38,7 @@ def lose_monitor_majority(scene: Scene) -> None:
 
 def lose_all_monitors(scene: Scene) -> None:
     """All three monitors are lost for good. What they knew comes back from the OSDs."""
-    scene.keeps_majority = False
+    scene.clients_go_on = False
     lost = scene.site.having("mon")
     for host in lost:
         scene.destroy_monitor(host)

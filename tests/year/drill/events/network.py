@@ -2,7 +2,10 @@
 
 import re
 import tomllib
+from collections.abc import Iterator
+from contextlib import contextmanager
 
+from ..health import Health
 from ..host import Host
 from ..report import say
 from .scene import Scene, word
@@ -11,18 +14,45 @@ ADDRESS = re.compile(r"\d+\.\d+\.\d+\.\d+")
 
 
 def block_port(scene: Scene) -> None:
-    """A firewall rule drops what is sent to the port of any daemon."""
-    host, daemon = scene.random.choice(
+    """A firewall rule drops everything that is sent to the port of any daemon."""
+    host, daemon = _any_daemon(scene)
+    with _firewall(host):
+        _drop(host, daemon)
+        scene.observe("MDS_" if daemon.startswith("mds.") else word(daemon))
+
+
+def block_new_connections(scene: Scene) -> None:
+    """A stateful firewall lets a daemon's heartbeats pass, but no new client."""
+    # The daemon stays up, so clients that have no connection to it wait for the repair.
+    scene.clients_go_on = False
+    host, daemon = _any_daemon(scene)
+    with _firewall(host):
+        host.run("nft add rule inet drill input ct state established accept")
+        scene.applications.wait_for_writes()
+        _drop(host, daemon)
+        # Monitors find this only by occasional probes.
+        Health(scene.site, limit_s=None).expect_problem(scene.event, word(daemon))
+
+
+def _any_daemon(scene: Scene) -> tuple[Host, str]:
+    return scene.random.choice(
         [(host, daemon) for host in scene.site.hosts for daemon in host.installed()])
-    settings = tomllib.loads(host.run(f"cat /var/lib/nacre/{daemon}/settings.toml"))
-    port = settings["listen"].rpartition(":")[2]
-    say(f"{host.name} blocks UDP port {port}, that of {daemon}")
+
+
+@contextmanager
+def _firewall(host: Host) -> Iterator[None]:
     host.run("nft 'add table inet drill;"
-             " add chain inet drill input { type filter hook input priority 0; };"
-             f" add rule inet drill input udp dport {port} drop'")
-    scene.observe("MDS_" if daemon.startswith("mds.") else word(daemon))
+             " add chain inet drill input { type filter hook input priority 0; }'")
+    yield
     host.run("nft delete table inet drill")
     say(f"{host.name} opens the port again")
+
+
+def _drop(host: Host, daemon: str) -> None:
+    settings = tomllib.loads(host.run(f"cat /var/lib/nacre/{daemon}/settings.toml"))
+    port = settings["listen"].rpartition(":")[2]
+    host.run(f"nft add rule inet drill input udp dport {port} drop")
+    say(f"{host.name} blocks UDP port {port}, that of {daemon}")
 
 
 def renumber_host(scene: Scene) -> None:
@@ -35,7 +65,7 @@ def renumber_host(scene: Scene) -> None:
 
 def renumber_all(scene: Scene) -> None:
     """The rack moves, and all hosts get new addresses."""
-    scene.keeps_majority = False
+    scene.clients_go_on = False
     with scene.applications.stopped():
         moves = _move(scene, scene.site.hosts)
         scene.observe("CRITICAL")

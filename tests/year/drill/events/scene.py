@@ -29,8 +29,8 @@ class Scene:
     health: Health
     applications: Applications
     operator: Operator
-    # Whether a majority of monitors and of each PG's replicas stays reachable throughout.
-    keeps_majority: bool = True
+    # False if the event leaves no majority, or otherwise stops clients until its repair.
+    clients_go_on: bool = True
 
     def any_host(self) -> Host:
         """A host with a monitor or an OSD."""
@@ -46,7 +46,7 @@ class Scene:
     def observe(self, culprit: str) -> None:
         """While the damage lasts: health names the culprit, and the clients lose nothing."""
         self.health.expect_problem(self.event, culprit)
-        if self.keeps_majority:
+        if self.clients_go_on:
             self.applications.verify()
             self.health.expect_still_wrong(self.event)
         self.operator.consult()
