@@ -1,0 +1,105 @@
+"""Events that strike whole machines."""
+
+import errno
+import os
+import shutil
+from pathlib import Path
+
+from ..host import Host
+from ..process import wait_for
+from ..report import Failure, say
+from .scene import Scene, word
+
+
+def reboot_host(scene: Scene) -> None:
+    """Any host loses power, and comes back."""
+    host = scene.any_host()
+    host.power_off()
+    scene.observe(word(host.name))
+    for started in scene.site.boot([host]):
+        started.check()
+
+
+def lose_host(scene: Scene) -> None:
+    """Any host is lost for good, and a new machine takes its place."""
+    replace_host(scene, scene.any_host())
+
+
+def replace_host(scene: Scene, host: Host) -> None:
+    host.power_off()
+    scene.observe(word(host.name))
+    removals = ["nacre host rm HOST"] + ([] if host.disks else ["nacre mon rm NAME"])
+    scene.operator.type(scene.site.console(), *removals, HOST=host.name, NAME=host.name)
+    scene.site.scrap(host)
+    scene.join_with_disks(scene.site.new_host(len(host.disks)))
+    scene.restore_metadata_servers()
+
+
+def reinstall_host(scene: Scene) -> None:
+    """Any host loses its system disk, and joins again with the data on its other disks."""
+    host = scene.any_host()
+    osds = host.installed("osd")
+    host.power_off()
+    host.reinstall()
+    scene.observe(word(host.name))
+    host.power_on()
+    scene.join_with_disks(host)
+    if host.installed("osd") != osds:
+        raise Failure(f"{host.name} had {osds}, and now has {host.installed('osd')}")
+    scene.restore_metadata_servers()
+
+
+def fill_system_disk(scene: Scene) -> None:
+    """Logs fill any host's system disk. Health must warn before it is full."""
+    host = scene.any_host()
+    daemons, log = host.running().keys(), host.system.path / "syslog"
+    space = os.statvfs(host.system.path)
+    _grow(log, (space.f_bavail - space.f_blocks // 10) * space.f_frsize)
+    say(f"the system disk of {host.name} is 90 % full")
+    scene.health.expect_problem(scene.event, rf"{word(host.name)}.* (free|full)")
+    _grow(log, space.f_blocks * space.f_frsize)
+    say(f"the system disk of {host.name} has {shutil.disk_usage(log).free} bytes free")
+    # Daemons can live for long on what they have preallocated, but not across a restart.
+    if scene.random.random() < 0.5:
+        host.power_off()
+        scene.site.boot([host])
+    scene.applications.wait_for_writes()
+    scene.observe(word(host.name))
+    log.unlink()
+    say(f"the system disk of {host.name} has room again")
+
+    def is_repaired() -> bool:
+        if host.running().keys() != daemons:
+            scene.start_daemons(host)
+        return scene.health.read()[0]
+
+    wait_for("health to be OK with room on the system disk", is_repaired)
+
+
+def _grow(file: Path, size_bytes: int) -> None:
+    """Allocate this much more, or as much as fits, and make that durable."""
+    with file.open("ab") as log:
+        try:
+            os.posix_fallocate(log.fileno(), log.tell(), size_bytes)
+        except OSError as error:
+            # ext4 keeps what it could allocate.
+            if error.errno != errno.ENOSPC:
+                raise
+        os.fsync(log.fileno())
+
+
+def cut_all_power(scene: Scene) -> None:
+    """All hosts lose power in the middle of writes. One comes back later than the others."""
+    scene.clients_go_on = False
+    hosts, late = scene.site.hosts, scene.any_host()
+    for host in hosts:
+        host.disconnect()
+    for host in hosts:
+        host.power_off()
+    for started in scene.site.boot([host for host in hosts if host is not late]):
+        started.check()
+    scene.observe(word(late.name))
+    scene.applications.verify()
+    scene.health.expect_still_wrong(scene.event)
+    for started in scene.site.boot([late]):
+        started.check()
