@@ -105,7 +105,11 @@ fn osds(state: &Service, context: &Context<'_>, found: &mut Found) {
     let down: Vec<String> = map
         .osds()
         .filter(|(_, info)| !info.up && info.is_in())
-        .map(|(id, info)| format!("{id} (host={}) is down", info.host))
+        .map(|(id, info)| {
+            let refused = context.memory.boots.get(&id).and_then(|boot| boot.refused.as_ref());
+            let why = refused.map(|why| format!(": {why}")).unwrap_or_default();
+            format!("{id} (host={}) is down{why}", info.host)
+        })
         .collect();
     let down_count = down.len();
     if !down.is_empty() {

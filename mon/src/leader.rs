@@ -15,6 +15,7 @@ mod mds_reports;
 pub(crate) mod mds_work;
 mod memory;
 mod osd_work;
+mod system_disks;
 mod upkeep;
 
 pub(crate) use memory::{BootAsked, Memory, PoolUse};
@@ -419,7 +420,10 @@ impl Leader {
     ) {
         match work {
             Work::Boot(boot) => {
-                let booted = osd_work::boot(draft, boot);
+                let booted = match system_disks::refusal(draft, &self.memory, boot) {
+                    Some(why) => osd_work::Booted::Refused(why),
+                    None => osd_work::boot(draft, boot),
+                };
                 if booted == osd_work::Booted::GoesDownFirst {
                     flight.again.push(work.clone());
                 }

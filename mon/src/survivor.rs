@@ -136,6 +136,8 @@ impl Survivor {
     /// `silent` OSDs are removed.
     pub fn into_writes(mut self, silent: &[OsdId], wall_ms: u64) -> Result<Vec<Write>, OpenError> {
         let others = self.others();
+        let known: Vec<String> =
+            self.service.osdmap.osds().map(|(_, info)| info.uuid.clone()).collect();
         if self.is_behind() {
             (self.service.osdmap, self.service.history) = self.certain;
         }
@@ -158,7 +160,7 @@ impl Survivor {
         others.iter().for_each(|name| draft.set_auth(EntityName::Mon(name.clone()), None));
         // OSDs that were created in the changes that are lost keep their certificates.
         draft.issue_number = 0;
-        for (id, _) in service.osdmap.osds() {
+        for (id, _) in service.osdmap.osds().filter(|(_, info)| !known.contains(&info.uuid)) {
             osd::create_entity(&mut draft, id);
         }
         let known = silent.iter().filter(|&&id| service.osdmap.osd(id).is_some());

@@ -146,7 +146,8 @@ codes! {
          address, run `nacre host renumber OLD=NEW` there. If it is gone, run `nacre host rm HOST`";
     OSD_INDEX_DISK_LOW Warning "reference/hardware.md#system-disk"
         "The file system of an OSD's index is 80 % of the way to full"
-        "When it is full, writes are refused in the whole cluster"
+        "When it is full, writes are refused in the whole cluster. If only one host's system disk is \
+         full, its OSDs are kept down instead"
         "delete small objects or files, or add OSDs; if the index is on the system disk, free \
          space there";
     OSD_NEARFULL Warning ""

@@ -11,8 +11,6 @@ use std::collections::BTreeMap;
 
 /// A large file system is not low on space while this much is free.
 const FREE_BYTES_ENOUGH: u64 = 5 << 30;
-/// 80 % of the way to the default full ratio.
-const INDEX_LOW_PERMILLE: u32 = 760;
 const CERTIFICATE_NOTICE_MS: u64 = 90 * 86_400_000;
 const PATH_BYTES_MAX: usize = 200;
 
@@ -23,10 +21,6 @@ fn space(who: &str, host: &HostState) -> String {
 
 fn is_store_low(host: &HostState) -> bool {
     host.dir_free_bytes < (host.dir_total_bytes / 5).min(FREE_BYTES_ENOUGH)
-}
-
-fn is_index_low(host: &HostState) -> bool {
-    host.index_permille() >= INDEX_LOW_PERMILLE
 }
 
 pub(super) fn reported(state: &Service, context: &Context<'_>, found: &mut Found) {
@@ -41,7 +35,7 @@ pub(super) fn reported(state: &Service, context: &Context<'_>, found: &mut Found
     let (mons, osds): (Vec<_>, Vec<_>) = (mons.collect(), osds.collect());
     for (code, daemons, is_low) in [
         (&codes::MON_DISK_LOW, &mons, is_store_low as fn(&HostState) -> bool),
-        (&codes::OSD_INDEX_DISK_LOW, &osds, is_index_low),
+        (&codes::OSD_INDEX_DISK_LOW, &osds, HostState::is_index_low),
     ] {
         let low = daemons.iter().filter(|(_, host)| is_low(host));
         let low: Vec<String> = low.map(|(who, host)| space(who, host)).collect();

@@ -44,7 +44,7 @@ pub(crate) fn boot(draft: &mut Draft<'_>, boot: &OsdBoot) -> Booted {
     if known < level && !mutant!(LevelUnchecked) {
         return Booted::Refused(level.refusal(&EntityName::Osd(id), known, "the cluster"));
     }
-    // So a copy of a disk always sees that another one has run since it was made.
+    // So a copy of a disk sees that another one has started since it was made.
     if info.instance != boot.instance && (1..info.up_from().0).contains(&boot.newest_map) {
         return Booted::Refused("it does not have the osdmap of its last start yet".into());
     }

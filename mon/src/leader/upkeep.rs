@@ -2,7 +2,7 @@
 //! down who went silent, watch fullness and quotas, let blocklist entries run out, look after
 //! metadata servers.
 
-use super::{Frame, Memory, mds_work};
+use super::{Frame, Memory, mds_work, system_disks};
 use crate::draft::Draft;
 use crate::options::{mon_number, mon_text};
 use crate::placement;
@@ -17,6 +17,7 @@ const HYSTERESIS_PERMILLE: u64 = 10;
 pub(crate) fn look_after(draft: &mut Draft<'_>, memory: &mut Memory, frame: &Frame<'_>) {
     mark_out(draft, memory, frame);
     mark_silent_down(draft, memory, frame);
+    system_disks::look_after(draft, memory, frame);
     watch_full(draft, memory);
     watch_quotas(draft, memory);
     watch_starts(draft, memory);

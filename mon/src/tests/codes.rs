@@ -5,7 +5,7 @@ use super::risks::{check, report, world};
 use crate::health_codes;
 use nacre_types::{Epoch, Level, OsdId, PgId, PoolId};
 use nacre_wire::Packet;
-use nacre_wire::messages::{HostState, OsdStats, PgStat, Subscribe};
+use nacre_wire::messages::{HostState, OsdBoot, OsdStats, PgStat, Subscribe};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -70,6 +70,43 @@ fn what_osds_report_raises_its_codes_and_no_others() {
         report_all(&mut world, &well().0, &well().1);
         assert_eq!(raised(&mut world), [""; 0], "after {codes:?}");
     }
+}
+
+#[test]
+fn one_full_system_disk_costs_a_replica_and_two_stop_writes() {
+    let mut world = world(&["h1", "h2", "h3"]);
+    let host = index(5).map(|host| HostState { is_dir_shared: true, dir: "/d".into(), ..host });
+    let full = |osd| OsdStats { osd, host: host.clone(), ..well().0 };
+    let boot = |world: &mut World| {
+        let info = world.mon(0).osdmap().osd(OsdId(2)).unwrap().clone();
+        let metadata = [(OsdBoot::FULL_DIR.into(), "/d".into())].into();
+        let (uuid, address, version, host) = (info.uuid, info.address, info.version, info.host);
+        let boot = OsdBoot {
+            osd: 2,
+            instance: 1,
+            uuid,
+            address,
+            version,
+            host,
+            metadata,
+            ..OsdBoot::default()
+        };
+        let session = world.connect("osd.2", 0);
+        world.send(session, Packet::new(Epoch(0), boot));
+        world.run(Duration::from_millis(200));
+        world.mon(0).osdmap().is_up(OsdId(2))
+    };
+    report_all(&mut world, &well().0, &well().1);
+    report(&mut world, full(2));
+    world.run(Duration::from_secs(1));
+    assert!(!boot(&mut world));
+    assert!(check(&mut world, "OSD_DOWN").contains("the file system of /d is full"));
+    assert_eq!(check(&mut world, "OSD_FULL"), "");
+
+    report(&mut world, full(1));
+    world.run(Duration::from_secs(1));
+    assert!(check(&mut world, "OSD_FULL").contains("osd.1's index"));
+    assert!(world.mon(0).osdmap().is_up(OsdId(1)) && boot(&mut world));
 }
 
 #[test]

@@ -56,6 +56,8 @@ fn a_monitor_from_a_copy_has_the_maps_and_asks_for_more_monitors() {
     world.ok(json!({"prefix": "osd pool create", "pool": "p", "pg_num": 4}));
     world
         .ok(json!({"prefix": "config set", "who": "osd", "name": "osd_max_backfills", "value": 7}));
+    world.add_osd("h2");
+    world.ok(json!({"prefix": "auth rm", "entity": "osd.1"}));
     let copy = fetch(&mut world, "osd.0", "").output;
     let copy = StateCopy::open(&copy, &RecoveryKey::of("KEY")).unwrap();
     let writes = Survivor::from_copy(copy, "a").unwrap().into_writes(&[], world.wall_ms()).unwrap();
@@ -66,6 +68,7 @@ fn a_monitor_from_a_copy_has_the_maps_and_asks_for_more_monitors() {
     world.start(0);
     assert_eq!(world.ok(json!({"prefix": "osd pool ls"})), json!(["p"]));
     assert!(world.ok(json!({"prefix": "config dump"})).to_string().contains("osd_max_backfills"));
+    assert!(!world.ok(json!({"prefix": "auth ls"})).to_string().contains("osd.1"));
     report(&mut world, OsdStats { total_bytes: 5, ..OsdStats::default() });
     assert_eq!(world.ok(json!({"prefix": "df"}))["stats"]["total_bytes"], 5);
     assert_ne!(check(&mut world, "MON_TOO_FEW"), "");

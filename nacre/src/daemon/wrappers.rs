@@ -7,6 +7,7 @@ use nacre_runtime::messenger::Messenger;
 use nacre_runtime::tls::{ClusterCa, Credentials, MonAddress, Validity};
 use nacre_types::{Instant, Machine, Outbox};
 use nacre_wire::messages::HostState;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
@@ -38,6 +39,7 @@ impl<M> WatchHost<M> {
         credentials: &Credentials,
     ) -> std::io::Result<WatchHost<M>> {
         let dir = dir.canonicalize()?;
+        let is_dir_shared = dir.metadata()?.dev() == dir.join("..").metadata()?.dev();
         let credentials = credentials.clone();
         let (sender, samples) = sync_channel(0);
         let sample = move || {
@@ -51,6 +53,7 @@ impl<M> WatchHost<M> {
                 dir_total_bytes: total,
                 dir_free_bytes: free,
                 certificate_end_ms: millis(credentials.current().expires_at().unwrap_or(0)),
+                is_dir_shared,
                 ..HostState::default()
             }
         };

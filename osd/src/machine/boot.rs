@@ -106,6 +106,9 @@ impl<S: ObjectStore> Osd<S> {
         let core = &mut self.core;
         core.timers.boot = now + core.config.tunables.resend_interval;
         let config = &core.config;
+        let nearly = core.maps.current().ratios().backfillfull_permille;
+        let full =
+            core.host.iter().filter(|host| host.is_dir_shared && host.index_permille() >= nearly);
         let message = OsdBoot {
             osd: config.id.0,
             uuid: config.uuid.clone(),
@@ -118,7 +121,7 @@ impl<S: ObjectStore> Osd<S> {
             newest_map: core.maps.epoch().0,
             oldest_map: core.maps.oldest().0,
             version: Level::NEWEST.tag_version(&config.version),
-            metadata: Default::default(),
+            metadata: full.map(|host| (OsdBoot::FULL_DIR.into(), host.dir.clone())).collect(),
         };
         core.send_mon(out, message);
     }

@@ -253,6 +253,9 @@ pub struct HostState {
     /// Of a monitor: daemons that do not accept its new connections, with the address it tries.
     #[prost(btree_map = "string, string", tag = "6")]
     pub unreachable: BTreeMap<String, String>,
+    /// The directory is not a file system of its own.
+    #[prost(bool, tag = "7")]
+    pub is_dir_shared: bool,
 }
 
 impl HostState {
@@ -271,6 +274,17 @@ impl HostState {
         };
         permille as u32
     }
+
+    /// Whether that is 80 % of the way to the default full ratio.
+    pub fn is_index_low(&self) -> bool {
+        self.index_permille() >= 760
+    }
+}
+
+impl OsdBoot {
+    /// The key in `metadata` of the OSD's directory, if that is on a shared and nearly full file
+    /// system.
+    pub const FULL_DIR: &str = "full_dir";
 }
 
 impl OsdStats {
