@@ -28,8 +28,7 @@ pub use ready::UP;
 pub use settings::Settings;
 
 /// Follows the error of a daemon that cannot listen.
-const RENUMBER_HINT: &str =
-    "If this host has a new address, run `nacre host renumber OLD=NEW`";
+const RENUMBER_HINT: &str = "If this host has a new address, run `nacre host renumber OLD=NEW`";
 
 /// Lets a monitor start on a full file system, and work for a while.
 const MON_RESERVE_BYTES: u64 = 64 << 20;

@@ -23,6 +23,8 @@ pub const COPY_FILE: &str = "recovery";
 pub const KEY_FILE: &str = "recovery.key";
 /// Until the next request if there is no answer, or a refusal, as from monitors of 0.1.0.
 const RETRY_PERIOD: Duration = Duration::from_secs(10);
+/// Monitors can be lost one after the other, so the key outlasts this host's by some time.
+const KEY_LINGER: Duration = Duration::from_secs(86_400);
 
 fn replace(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
     let new = dir.join(format!("{name}.new"));
@@ -49,21 +51,24 @@ pub fn save_key(dir: &Path, key: &RecoveryKey) -> io::Result<()> {
     replace(dir, KEY_FILE, text.as_bytes())
 }
 
-/// Takes the key from a monitor beside the OSD. Drops it once the disk is in a host without one.
-fn update_key(dir: &Path) -> io::Result<()> {
+/// Takes the key from a monitor beside the OSD. Drops it once the disk is in another host, or the
+/// monitors have gone on for a while without one here. `shared_at` is when there last was one.
+fn update_key(dir: &Path, shared_at: &mut std::time::Instant) -> io::Result<()> {
     let own = fs::read_to_string(dir.join(KEY_FILE)).ok();
-    if own.as_ref().is_some_and(|text| text.contains(&host_line())) {
-        return Ok(());
-    }
+    let own_key = own.as_deref().and_then(RecoveryKey::find);
     let beside = fs::read_dir(dir.join("..")).into_iter().flatten().flatten();
     let monitors = beside.filter(|entry| entry.file_name().as_encoded_bytes().starts_with(b"mon."));
     let texts = monitors.filter_map(|entry| fs::read_to_string(entry.path().join(KEY_FILE)).ok());
     for key in texts.filter_map(|text| RecoveryKey::find(&text)) {
-        if StateCopy::open(&fs::read(dir.join(COPY_FILE))?, &key).is_ok() {
+        if own_key.as_ref() == Some(&key)
+            || StateCopy::open(&fs::read(dir.join(COPY_FILE))?, &key).is_ok()
+        {
+            *shared_at = std::time::Instant::now();
             return save_key(dir, &key);
         }
     }
-    own.map_or(Ok(()), |_| fs::remove_file(dir.join(KEY_FILE)))
+    let is_due = |text: &String| !text.contains(&host_line()) || shared_at.elapsed() > KEY_LINGER;
+    own.filter(is_due).map_or(Ok(()), |_| fs::remove_file(dir.join(KEY_FILE)))
 }
 
 /// Passes everything through to an OSD, and keeps the copy in its directory current.
@@ -84,10 +89,12 @@ impl<M> KeepCopy<M> {
         let (answers, inbox) = sync_channel::<(String, Bytes)>(1);
         let (done, written) = std::sync::mpsc::channel();
         std::thread::Builder::new().name("recovery-copy".into()).spawn(move || {
-            let mut has_warned = false;
+            let (mut has_warned, mut shared_at) = (false, std::time::Instant::now());
             for (tag, copy) in inbox {
                 let saved = if copy.is_empty() { Ok(()) } else { replace(&dir, COPY_FILE, &copy) };
-                let saved = saved.map(|()| drop(done.send(tag))).and_then(|()| update_key(&dir));
+                let saved = saved
+                    .map(|()| drop(done.send(tag)))
+                    .and_then(|()| update_key(&dir, &mut shared_at));
                 if let (Err(error), false) = (&saved, has_warned) {
                     tracing::warn!("cannot save the monitors' state in {}: {error}", dir.display());
                 }

@@ -1,6 +1,6 @@
 //! `nacre recover --from-osds`: rebuilds a monitor after all of them are lost.
 
-use super::machine::lock_folder;
+use super::machine::{fresh, lock_folder};
 use super::{mounts, services};
 use crate::admin::{Context, force_quorum, mon};
 use crate::background::{DaemonName, Folder, Until};
@@ -10,10 +10,10 @@ use crate::output;
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use nacre_admin::text::utc;
-use nacre_maps::MonMap;
+use nacre_maps::{MonMap, OsdInfo, OsdMap};
 use nacre_mon::{RecoveryKey, StateCopy, Survivor};
 use nacre_runtime::clock::Clock;
-use nacre_runtime::driver::{DirLock, block_on};
+use nacre_runtime::driver::{DirLock, block_on, osd_identity};
 use nacre_runtime::kv::MonStore;
 use nacre_runtime::messenger::{Messenger, MessengerConfig, MessengerEvent};
 use nacre_runtime::tls::{ClusterCa, Credentials, Identity, MonAddress, Validity};
@@ -27,6 +27,8 @@ use std::path::{Path, PathBuf};
 
 /// An OSD that runs has a copy that is at most a minute behind the osdmap.
 const OLD_COPY_MS: u64 = 300_000;
+/// OSDs that were stopped together are marked down within this time.
+const STOPPED_TOGETHER_MS: u64 = 10_000;
 
 #[derive(Args)]
 #[command(after_help = examples!("nacre recover --from-osds"))]
@@ -54,7 +56,7 @@ pub struct RecoverArgs {
     /// are lost.
     #[arg(long)]
     destroy_last_copy: bool,
-    /// Use a copy that is older than the osdmap. Later credentials, revocations, settings and file
+    /// Use a copy although the cluster ran on without this machine. Later credentials, revocations, settings and file
     /// systems are lost.
     #[arg(long)]
     accept_old_copy: bool,
@@ -176,7 +178,9 @@ async fn refuse_if_one_runs(monmap: &MonMap, credentials: Credentials) -> anyhow
 }
 
 fn refuse_if_a_store_is_intact(folder: &Path) -> anyhow::Result<()> {
-    for dir in directories(folder, "mon.").into_iter().filter(|dir| dir.is_dir()) {
+    for dir in
+        directories(folder, "mon.").into_iter().filter(|dir| dir.join("keyring.nacre").exists())
+    {
         let _lock = DirLock::take(&dir).context("a monitor runs, so nothing was changed")?;
         let records =
             MonStore::open(&dir.join("store")).ok().and_then(|store| store.scan_all().ok());
@@ -188,6 +192,16 @@ fn refuse_if_a_store_is_intact(folder: &Path) -> anyhow::Result<()> {
         );
     }
     Ok(())
+}
+
+/// Whether the cluster ran on after all of this machine's OSDs were down. A revocation of that time
+/// is in no osdmap, so the epochs cannot tell.
+fn was_outlived(folder: &Path, map: &OsdMap) -> bool {
+    let until = |info: &OsdInfo| if info.up { u64::MAX } else { info.down_since_ms };
+    let own = directories(folder, "osd").into_iter().filter(|dir| dir.join(COPY_FILE).exists());
+    let own = own.filter_map(|dir| map.osd(OsdId(osd_identity(&dir).ok()?.osd)));
+    let last = map.osds().map(|(_, info)| until(info)).max().unwrap_or(0);
+    own.map(until).max().unwrap_or(0).saturating_add(STOPPED_TOGETHER_MS) < last
 }
 
 /// Only a running OSD gives out its osdmaps.
@@ -223,12 +237,14 @@ pub fn run(context: &Context, args: &RecoverArgs) -> anyhow::Result<()> {
          monitor from an old directory again.",
         utc(copied_ms)
     );
+    let is_old = mapped_ms > copied_ms.saturating_add(OLD_COPY_MS)
+        || was_outlived(&args.dir, survivor.osdmap());
     ensure!(
-        args.accept_old_copy || mapped_ms <= copied_ms.saturating_add(OLD_COPY_MS),
-        "this machine's copy is of {}, but the cluster ran until {} at least. Nothing was changed. \
-         Run the command on another machine, or add --accept-old-copy",
-        utc(copied_ms),
-        utc(mapped_ms)
+        args.accept_old_copy || !is_old,
+        "this machine's copy is of {}, and the cluster ran on without it. Nothing was changed. Run \
+         the command on a machine whose OSDs were up until the end. If there is none, add \
+         --accept-old-copy, and repeat all later revocations",
+        utc(copied_ms)
     );
     if !args.destroy_last_copy {
         ensure!(
@@ -244,10 +260,13 @@ pub fn run(context: &Context, args: &RecoverArgs) -> anyhow::Result<()> {
 
     let (dir, wall_ms) = (args.dir.join(format!("mon.{name}")), Clock::start().wall_ms());
     let writes = survivor.into_writes(&silent_ids, wall_ms)?;
+    let new = fresh(&folder, "new")?;
+    mon::make_mon_dir(&new, &own, address, writes)?;
     if dir.exists() {
         fs::rename(&dir, args.dir.join(format!("lost-{}-mon.{name}", wall_ms / 1000)))?;
     }
-    mon::make_mon_dir(&dir, &own, address, writes)?;
+    fs::rename(&new, &dir)?;
+    fs::File::open(&args.dir)?.sync_all()?;
     services::start_until(&folder, &[DaemonName::Mon(name.clone())], Until::Listening)?;
     let json = json!({"mon": name, "dir": dir, "osdmap_epoch": epoch, "copied_ms": copied_ms, "silent_osds": silent});
     output::print(context.format, &json, |_| {

@@ -56,6 +56,17 @@ fn a_monitor_is_rebuilt_from_the_osds_and_clients_go_on() -> Result<()> {
     cluster.signal("osd.2", libc::SIGCONT)?;
     refused(&format!("{recover} --key saved"), &["mon.a", "--yes-i-really-mean-it"])?;
 
+    // A machine whose OSD was down at the end: its copy may lack revocations.
+    fs::create_dir_all(cluster.path("stale/osd-gone"))?;
+    for file in ["recovery", "recovery.key"] {
+        fs::copy(
+            cluster.dir().join("osd.0").join(file),
+            cluster.path("stale/osd-gone").join(file),
+        )?;
+    }
+    refused("recover --from-osds --dir stale --yes-i-really-mean-it", &["--accept-old-copy"])?;
+    // An emptied directory is no obstacle.
+    fs::create_dir(cluster.dir().join("mon.b"))?;
     typed(&really)?;
     cluster.wait_clean(TIMEOUT)?;
     typed("image snap create late/disk@second")?;
