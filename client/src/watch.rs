@@ -37,7 +37,11 @@ impl WatchStream {
         poll_fn(|cx| match self.try_next() {
             Some(notice) => Poll::Ready(notice),
             None => {
-                *self.handle.shared.waker.borrow_mut() = Some(cx.waker().clone());
+                // An image's snapshot waits here beside the task that follows the image.
+                let mut wakers = self.handle.shared.wakers.borrow_mut();
+                if !wakers.iter().any(|known| known.will_wake(cx.waker())) {
+                    wakers.push(cx.waker().clone());
+                }
                 Poll::Pending
             }
         })

@@ -246,7 +246,9 @@ pub(super) fn release_parent<'a>(
         let Some(parent) = &fields.parent else { return Ok(()) };
         let released = Header::update(pool, &parent.image, |header| {
             if let Some(record) = header.snaps.get_mut(&parent.snapshot) {
-                let leaves = fields.removing && record.clones.iter().any(|clone| clone == id);
+                let leaves = fields.removing
+                    && !record.is_base()
+                    && record.clones.iter().any(|clone| clone == id);
                 if let Some(spread) = record.spread.as_mut().filter(|_| leaves) {
                     spread.members = spread.members.saturating_sub(1);
                 }

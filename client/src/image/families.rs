@@ -12,6 +12,7 @@ use super::data::Data;
 use super::header::{Fields, Header, Parent, SnapshotRecord};
 use super::{CreateOptions, Image, ImageInfo, Metadata, OpenOptions};
 use crate::{ErrorCode, OpError, Pool, Result, concurrent};
+use nacre_admin::status::Df;
 use nacre_types::{Level, buggify, mutant};
 use prost::Message;
 use std::time::Duration;
@@ -28,7 +29,8 @@ const COPY_WINDOW: usize = 8;
 /// Where the clones of a snapshot go.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(super) struct Spread {
-    /// Clones made directly from it and not removed. A flattened one stays in the family.
+    /// Clones made directly from it. A flattened one stays in the family. A base never counts
+    /// down, so that it is not kept for clones that will not come.
     #[prost(uint32, tag = "1")]
     pub(super) members: u32,
     /// How many there may be; 0 until [`PLACES_MIN`] is reached.
@@ -45,6 +47,11 @@ pub(super) struct Spread {
 }
 
 impl Spread {
+    /// Puts off the next copy by half a family.
+    fn admit_more(&mut self) {
+        (self.members, self.copying) = (self.places / 2, String::new());
+    }
+
     fn has_room(&self) -> bool {
         self.members < if self.places == 0 { PLACES_MIN } else { self.places }
     }
@@ -117,7 +124,8 @@ pub(super) async fn place(pool: &Pool, origin: &Parent, name: &str) -> Result<Pl
         };
         let mut next = seen.clone();
         if seen.places == 0 {
-            next.places = places(pool, origin).await?;
+            let places = stored_bytes(pool, origin).await? / COPIED_BYTES_PER_CLONE;
+            next.places = u32::try_from(places).unwrap_or(u32::MAX).max(PLACES_MIN);
         } else if seen.copying != name && is_copying(pool, &seen).await? {
             pool.cluster().sleep(POLL_PERIOD).await;
             continue;
@@ -132,9 +140,9 @@ pub(super) async fn place(pool: &Pool, origin: &Parent, name: &str) -> Result<Pl
                     Err(error) => return Err(error),
                 },
             };
-            if is_removed {
-                // Otherwise each short-lived clone beyond a full family would be a copy.
-                (next.members, next.copying) = (next.places / 2, String::new());
+            // After a removed one, each short-lived clone beyond a full family would be a copy.
+            if is_removed || !has_space(pool, origin).await? {
+                next.admit_more();
             } else {
                 (next.copying, next.copying_since_ms) = (name.into(), pool.cluster().wall_ms());
             }
@@ -146,11 +154,39 @@ pub(super) async fn place(pool: &Pool, origin: &Parent, name: &str) -> Result<Pl
     }
 }
 
-async fn places(pool: &Pool, origin: &Parent) -> Result<u32> {
+/// At least what a copy takes.
+async fn stored_bytes(pool: &Pool, origin: &Parent) -> Result<u64> {
     let header = Header::read(pool, &origin.image).await?;
     let objects = Data::of(pool, &origin.image, &header)?.all_stored().await?.len();
-    let bytes = objects.saturating_mul(header.layout()?.object_bytes());
-    Ok(u32::try_from(bytes / COPIED_BYTES_PER_CLONE).unwrap_or(u32::MAX).max(PLACES_MIN))
+    Ok(objects.saturating_mul(header.layout()?.object_bytes()))
+}
+
+/// Whether a copy takes at most a quarter of the pool's free space and quota: nobody has asked for
+/// it, so it must not stop other writers. True if this client may not ask.
+async fn has_space(pool: &Pool, origin: &Parent) -> Result<bool> {
+    let Ok(space) = pool.cluster().ask(&Df {}).await else { return Ok(true) };
+    let Some(own) = space.pools.iter().find(|one| one.id == pool.id().0) else { return Ok(true) };
+    let stats = &own.stats;
+    let quota = if stats.quota_bytes == 0 {
+        u64::MAX
+    } else {
+        stats.quota_bytes.saturating_sub(stats.stored)
+    };
+    Ok(stored_bytes(pool, origin).await? <= stats.max_avail.min(quota) / 4)
+}
+
+/// Lets the newest base of a snapshot that was removed go with its last clone.
+pub(super) async fn close_base(pool: &Pool, spread: Option<Spread>) -> Result<()> {
+    let Some(base) = spread.and_then(|spread| spread.base) else { return Ok(()) };
+    Header::update(pool, &base.image, |header| {
+        if let Some(record) = header.snaps.get_mut(&base.snapshot) {
+            record.spread = None;
+        }
+        header.drop_unneeded();
+        Ok(())
+    })
+    .await?;
+    super::clones::finish_removals(pool, &base.image).await.map(drop)
 }
 
 async fn is_gone(pool: &Pool, base: &Parent) -> Result<bool> {
@@ -213,10 +249,14 @@ impl Pool {
             self.finish_clone(image, name, filled).await
         };
         let made = made.await;
-        if made.is_err() {
+        if let Err(error) = &made {
             // If this fails too, the claim expires.
-            let release =
-                |spread: &mut Spread| (spread.copying == name).then(|| spread.copying.clear());
+            let lacked_space = matches!(error.code, ErrorCode::NoSpace | ErrorCode::QuotaExceeded);
+            let release = |spread: &mut Spread| match spread.copying == name {
+                true if lacked_space => spread.admit_more(),
+                true => spread.copying.clear(),
+                false => {}
+            };
             let _ = update(self, origin, release).await;
         }
         made

@@ -11,7 +11,7 @@
 //! were at the snapshot.
 
 use super::header::{Header, SnapshotRecord};
-use super::{Image, Snapshot, check_name, clones};
+use super::{Image, Snapshot, check_name, clones, families};
 use crate::{ErrorCode, OpError, Result};
 use nacre_types::mutant;
 use nacre_wire::op::{ROLLBACKS_MAX, Rollback};
@@ -128,6 +128,7 @@ impl Image {
         self.check_writable()?;
         self.ready().await?;
         let (pool, image) = (&self.inner.pool, &self.inner.id);
+        let mut spread = None;
         let marked = Header::update(pool, image, |header| {
             // One whose removal was cut short is found too.
             let named = |record: &&mut SnapshotRecord| record.name == name;
@@ -138,10 +139,13 @@ impl Image {
                 return Err(OpError::new(ErrorCode::NotFound, text));
             };
             record.removed = true;
+            spread = record.spread.clone();
             header.drop_unneeded();
             Ok(())
         });
         self.set_header(marked.await?)?;
+        // If this fails, the base goes with its image.
+        let _ = families::close_base(pool, spread).await;
         self.set_header(clones::finish_removals(pool, image).await?)?;
         self.tell_others().await
     }

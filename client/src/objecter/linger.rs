@@ -25,7 +25,7 @@ const UNDO_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(crate) struct LingerShared {
     pub(crate) notices: RefCell<VecDeque<Notice>>,
-    pub(crate) waker: RefCell<Option<Waker>>,
+    pub(crate) wakers: RefCell<Vec<Waker>>,
     /// Until when the last renewal holds, by the machine's clock.
     pub(crate) valid_until: Cell<Instant>,
     /// It is over, and why.
@@ -161,7 +161,7 @@ impl Objecter {
                 linger.shared.push(Notice::Ended(error));
             }
         }
-        self.to_wake.extend(self.lingers[&id].shared.waker.take());
+        self.to_wake.extend(self.lingers[&id].shared.wakers.take());
         self.resume_leased(now, id, out);
     }
 
@@ -213,7 +213,7 @@ impl Objecter {
             linger
                 .shared
                 .push(Notice::Notified { notify_id: event.notify_id, payload: event.payload });
-            self.to_wake.extend(linger.shared.waker.take());
+            self.to_wake.extend(linger.shared.wakers.take());
         }
     }
 

@@ -65,3 +65,29 @@ fn a_pool_with_an_open_image_is_neither_renamed_nor_removed() -> Result<()> {
         &["removed"],
     )
 }
+
+#[test]
+fn clones_of_one_snapshot_spread_unless_a_copy_would_strain_the_quota() -> Result<()> {
+    let _alone = alone();
+    let cluster = Cluster::up(&["--size", "1G"])?;
+    cluster.nacre(&["pool", "create", "rbd", "--pg-num", "8"])?;
+    cluster.nacre(&["pool", "set", "rbd", "quota_max_bytes", "10000000"])?;
+    cluster.nacre(&["image", "import", "/etc/passwd", "rbd/gold"])?;
+    cluster.nacre(&["image", "snap", "create", "rbd/gold@s"])?;
+    let mut families = std::collections::BTreeSet::new();
+    for at in 0..28 {
+        if at == 20 {
+            assert_eq!(families.len(), 1);
+            cluster.nacre(&["pool", "set", "rbd", "quota_max_bytes", "0"])?;
+        }
+        let name = format!("rbd/c{at}");
+        cluster.nacre(&["image", "clone", "rbd/gold@s", &name])?;
+        let info = cluster.json(&["image", "info", &name])?;
+        assert_eq!(info["parent"]["snapshot"], "s");
+        families.insert(info["block_name_prefix"].to_string());
+    }
+    assert_eq!(families.len(), 2);
+    cluster.nacre(&["image", "export", "rbd/c27", "copy"])?;
+    assert!(std::fs::read(cluster.path("copy"))?.starts_with(&std::fs::read("/etc/passwd")?));
+    Ok(())
+}

@@ -110,6 +110,20 @@ fn short_lived_clones_beside_a_full_family_are_not_all_copies() {
 }
 
 #[test]
+fn a_base_without_clones_goes_with_the_snapshot_that_it_copies() {
+    let (mut fake, pool, model) = golden(Level::NEWEST);
+    fake.run(async {
+        let mut family = String::new();
+        for at in 0..17 {
+            family = clone(&pool, &format!("c{at}"), &model).await;
+        }
+        assert_eq!(Header::read(&pool, &family).await.unwrap().snaps.len(), 1);
+        with(&pool, "gold", async |image| image.remove_snapshot("s").await.unwrap()).await;
+        assert_eq!(Header::read(&pool, &family).await.unwrap().snaps.len(), 0);
+    });
+}
+
+#[test]
 fn a_copy_that_is_killed_at_any_step_is_made_again() {
     for steps in 0.. {
         let (mut fake, pool, model) = golden(Level::NEWEST);
