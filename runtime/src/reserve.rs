@@ -13,9 +13,9 @@ const SHARE: u64 = 16;
 /// The reserve is created while so many times its size is free.
 const HEADROOM: u64 = 4;
 const CHECK_PERIOD: Duration = Duration::from_secs(5);
-/// A file system is low on space with less free than this, or than half of its size. It is a little
-/// more than the amount at which an OSD refuses writes.
-const LOW_BYTES: u64 = 1536 << 20;
+/// A file system is low on space with less free than this, or than 60 % of its size. An OSD refuses
+/// writes only with less.
+const LOW_BYTES: u64 = 5 << 30;
 
 /// Total and free bytes.
 fn space(dir: &Path) -> Option<(u64, u64)> {

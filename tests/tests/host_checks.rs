@@ -160,10 +160,12 @@ fn renumbering_gives_all_machines_new_addresses() -> Result<()> {
     says(&fails(&mut machines.shell("1", swap))?, &["both an old and a new"])?;
     ["1", "2", "3"].iter().try_for_each(|host| machines.power_off(host))?;
     let pairs = [1, 2, 3].map(|host| format!("127.0.28.{host}=127.0.29.{host}")).join(" ");
+    machines.types("1", "chmod 400 admin1.nacre")?;
     // One after the other, without a quorum at first, and one of them twice.
     for host in ["1", "1", "2", "3"] {
         machines.types(host, &format!("nacre host renumber {pairs} --dir h{host}"))?;
     }
+    machines.types("1", "test $(stat -c %a admin1.nacre) = 400; grep 127.0.29.1 admin1.nacre")?;
     wait_for("the new addresses", TIMEOUT, || {
         let maps = machines.types("1", "nacre mon dump && nacre osd dump")?;
         Ok(!maps.contains("127.0.28."))

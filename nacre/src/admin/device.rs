@@ -122,13 +122,19 @@ fn table(disks: &Value) -> String {
 fn wipe(context: &Context, device: &Path, what: Option<&str>) -> anyhow::Result<()> {
     let mut disk = FileDisk::open(device)?;
     let contents = Contents::of(device)?;
+    let warning = match contents.name().contains("nacre:") {
+        true => {
+            " If `nacre osd tree` still lists that OSD, the disk may have the last copy of data."
+        }
+        false => "",
+    };
     let refused = contents.check(what);
     if refused.is_ok() {
         mount_points_of(device).iter().try_for_each(|dir| unmount_osd(dir))?;
     }
     refused.and_then(|()| disk.clear(what)).map_err(|error| match error {
         OpenDiskError::Holds { contents, name, .. } => anyhow::anyhow!(
-            "{} holds {contents}; nothing was changed. To wipe it, run: nacre device wipe {} \
+            "{} holds {contents}; nothing was changed.{warning} To wipe it, run: nacre device wipe {} \
              {name}",
             device.display(),
             shell_word(device)

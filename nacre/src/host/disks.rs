@@ -66,6 +66,14 @@ impl Plan {
                     check_takeover(context, &disk, &label, &fsid)?;
                     plan.take_over.push((disk, label));
                 }
+                // Numbers are reused, so the confirmation may have been meant for an earlier OSD.
+                (Some(label), _) if is_member(&label.uuid) => bail!(
+                    "{0} holds osd.{1}, which is a member of this cluster and may have the last copy \
+                     of data. Nothing was changed. To take it over, give --disk {0}. To overwrite \
+                     it, run `nacre osd rm osd.{1}` first",
+                    shell_word(&disk.device),
+                    label.osd
+                ),
                 // The daemon of a removed OSD may still hold the disk; it is stopped first.
                 _ if disk.user_in(&machine.folder)?.is_some() => {
                     disk.check_contents()?;
@@ -177,7 +185,7 @@ fn check_takeover(context: &Context, disk: &Disk, label: &Label, fsid: &str) -> 
             bail!("{device} holds osd.{osd}, which was removed from the cluster. {wipe}");
         };
         disk.check_unused()?;
-        find_whole_disk(osd, &label.uuid)?;
+        find_whole_disk(osd, &label.uuid, Some(&disk.device))?;
         if entry.up == 0 {
             return Ok(());
         }

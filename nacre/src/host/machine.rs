@@ -3,6 +3,7 @@
 use super::MachineArgs;
 use super::disks::is_known;
 use crate::background::{DaemonName, Folder};
+use crate::daemon::recovery_files::KEY_FILE as RECOVERY_KEY_FILE;
 use crate::daemon::{Settings, host_name};
 use crate::output;
 use anyhow::{Context as _, ensure};
@@ -12,7 +13,8 @@ use nacre_runtime::disk::{
     default_index_bytes,
 };
 use nacre_runtime::driver::{
-    OsdIdentity, kv_dir, osd_identity, remove_mount_point, unmount_if_failed, unmount_osd,
+    OsdIdentity, kv_dir, mount_osd, osd_identity, remove_mount_point, unmount_if_failed,
+    unmount_osd,
 };
 use nacre_runtime::host::system_program;
 use nacre_runtime::private::shell_word;
@@ -211,6 +213,26 @@ pub fn fresh(folder: &Folder, name: &str) -> anyhow::Result<PathBuf> {
     Ok(path)
 }
 
+/// Removes the key that opens the monitors' sealed state from an OSD that leaves this machine. The
+/// disk may have failed, so an error is only reported.
+pub fn remove_recovery_key(dir: &Path) {
+    let remove = || {
+        mount_osd(dir)?;
+        match std::fs::remove_file(dir.join(RECOVERY_KEY_FILE)) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+            removed => removed.and_then(|()| File::open(dir)?.sync_all())?,
+        }
+        anyhow::Ok(())
+    };
+    if remove().is_err() {
+        eprintln!(
+            "warning: {} is out of reach, and may hold the cluster's recovery key: erase or destroy \
+             the disk before it leaves your control",
+            dir.display()
+        );
+    }
+}
+
 /// Renames a daemon's directory, so that the daemon is no longer started. Returns the new path.
 pub fn move_aside(folder: &Folder, daemon: &DaemonName, prefix: &str) -> anyhow::Result<PathBuf> {
     let seconds = std::time::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs());
@@ -289,6 +311,9 @@ impl Machine {
     /// Puts the directory of a daemon that the cluster has removed out of the way. Its data stays.
     pub fn set_aside(&self, daemon: &DaemonName) -> anyhow::Result<()> {
         let dir = self.folder.dir(daemon);
+        if matches!(daemon, DaemonName::Osd(_)) {
+            remove_recovery_key(&dir);
+        }
         if osd_identity(&dir).is_ok_and(|identity| identity.is_whole_disk()) {
             eprintln!("{daemon} was removed from the cluster: this machine no longer starts it");
             return Ok(remove_mount_point(&dir)?);

@@ -2,7 +2,9 @@
 //! cluster.
 
 use super::disks::{free_port, is_known, relocate, whole_disks};
-use super::machine::{check_name, choose_address, daemons, lock_folder, members, move_aside};
+use super::machine::{
+    check_name, choose_address, daemons, lock_folder, move_aside, remove_recovery_key,
+};
 use super::{FolderArgs, services};
 use crate::admin::Context;
 use crate::background::{DaemonName, Folder, Until};
@@ -12,7 +14,7 @@ use anyhow::{Context as _, ensure};
 use clap::Args;
 use nacre_runtime::disk::{FileDisk, Label};
 use nacre_runtime::driver::{
-    OpenOsdError, create_mount_point, find_whole_disk, mount_osd, osd_identity, remove_mount_point,
+    create_mount_point, find_whole_disk, mount_osd, osd_identity, remove_mount_point,
     unmount_if_failed,
 };
 use nacre_runtime::private::shell_word;
@@ -58,7 +60,7 @@ fn label_of(device: &Path) -> anyhow::Result<Label> {
 
 /// Makes the directories of this machine's OSDs available, without a monitor, and returns the OSDs.
 /// `devices` are whole disks that the folder may not know yet; by default, all of the hardware.
-/// An OSD whose disk is absent is reported and left out.
+/// An OSD whose disk cannot be mounted is reported and left out.
 pub fn mount_all(folder: &Folder, devices: &[PathBuf]) -> anyhow::Result<Vec<u32>> {
     let named = devices.iter().map(|device| Ok((device.clone(), label_of(device)?)));
     let mut disks = named.collect::<anyhow::Result<Vec<_>>>()?;
@@ -66,7 +68,9 @@ pub fn mount_all(folder: &Folder, devices: &[PathBuf]) -> anyhow::Result<Vec<u32
         disks = whole_disks();
     }
     disks.retain(|(_, label)| !is_known(folder, label.osd, &label.uuid));
-    let own = members(folder)?.into_iter().next().map(|(_, fsid)| fsid);
+    // A monitor's directory may be damaged.
+    let known = daemons(folder)?.into_iter().find_map(|one| osd_identity(&folder.dir(&one)).ok());
+    let own = known.map(|identity| identity.fsid);
     for (index, (device, label)) in disks.iter().enumerate() {
         let (name, osd) = (device.display(), DaemonName::Osd(label.osd));
         let fsid = own.as_ref().unwrap_or(&disks[0].1.fsid);
@@ -76,7 +80,7 @@ pub fn mount_all(folder: &Folder, devices: &[PathBuf]) -> anyhow::Result<Vec<u32
              mounted: name the disks to mount",
             label.fsid
         );
-        find_whole_disk(label.osd, &label.uuid)?;
+        find_whole_disk(label.osd, &label.uuid, Some(device))?;
         ensure!(
             !folder.dir(&osd).exists()
                 && disks[..index].iter().all(|(_, one)| one.osd != label.osd),
@@ -92,8 +96,7 @@ pub fn mount_all(folder: &Folder, devices: &[PathBuf]) -> anyhow::Result<Vec<u32
         let DaemonName::Osd(id) = daemon else { continue };
         match mount_osd(&folder.dir(&daemon)) {
             Ok(_) => osds.push(id),
-            Err(missing @ OpenOsdError::DiskMissing { .. }) => eprintln!("{missing}"),
-            Err(error) => return Err(error.into()),
+            Err(error) => eprintln!("warning: {daemon} is not mounted: {error}"),
         }
     }
     Ok(osds)
@@ -132,7 +135,7 @@ pub fn start_without_monitors(
 pub fn mount(context: &Context, args: &MountArgs) -> anyhow::Result<()> {
     let (folder, _lock) = lock_folder(&args.folder.dir)?;
     let osds = mount_all(&folder, &args.devices)?;
-    ensure!(!osds.is_empty(), "this machine has no disk with an OSD: see `nacre device ls`");
+    ensure!(!osds.is_empty(), "no disk with an OSD could be mounted: see `nacre device ls`");
     if args.start {
         start_without_monitors(&folder, &osds, args.name.as_deref(), args.address)?;
     }
@@ -168,6 +171,7 @@ pub fn eject(context: &Context, args: &EjectArgs) -> anyhow::Result<()> {
     );
     let is_whole_disk = osd_identity(&dir)?.is_whole_disk();
     services::disable(&folder, &osd)?;
+    remove_recovery_key(&dir);
     let kept = match is_whole_disk {
         true => remove_mount_point(&dir).map(|()| None)?,
         false => Some(move_aside(&folder, &osd, "ejected")?),

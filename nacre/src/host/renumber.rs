@@ -11,6 +11,7 @@ use clap::Args;
 use nacre_runtime::driver::{OpenOsdError, mount_osd, replace_file};
 use nacre_runtime::tls::Credentials;
 use serde_json::json;
+use std::fs::File;
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
@@ -107,7 +108,10 @@ fn credential_files(context: &Context, fsid: &str) -> Vec<PathBuf> {
     let files = entries.into_iter().flatten().flatten().map(|entry| entry.path());
     let files = files.chain(context.cluster.clone()).filter_map(|file| file.canonicalize().ok());
     let is_own = |file: &PathBuf| Credentials::load(file).is_ok_and(|own| own.fsid == fsid);
-    files.filter(|file| file.is_file()).filter(is_own).collect()
+    // An interrupted attempt may have left these, which the next rewrite replaces.
+    let is_left =
+        |file: &PathBuf| file.extension().is_some_and(|end| end == "renumbered" || end == "new");
+    files.filter(|file| file.is_file() && !is_left(file)).filter(is_own).collect()
 }
 
 /// Keeps the file's owner and mode. Returns whether it had an old address.
@@ -115,9 +119,13 @@ fn rewrite(args: &RenumberArgs, file: &Path) -> anyhow::Result<bool> {
     let (old, metadata) = (std::fs::read_to_string(file)?, std::fs::metadata(file)?);
     let new = args.new_text(&old);
     if new != old {
-        replace_file(file, &new)?;
-        chown(file, Some(metadata.uid()), Some(metadata.gid()))?;
-        std::fs::set_permissions(file, metadata.permissions())?;
+        let temporary = file.with_added_extension("renumbered");
+        replace_file(&temporary, &new)?;
+        chown(&temporary, Some(metadata.uid()), Some(metadata.gid()))?;
+        std::fs::set_permissions(&temporary, metadata.permissions())?;
+        File::open(&temporary)?.sync_all()?;
+        std::fs::rename(&temporary, file)?;
+        File::open(file.parent().unwrap_or(file))?.sync_all()?;
     }
     Ok(new != old)
 }

@@ -92,6 +92,20 @@ impl BlockDevice {
         parts.filter(BlockDevice::is_partition).collect()
     }
 
+    /// Whether it may be a mapped image, a file in a Nacre file system, or made of one. Clients
+    /// choose what such a device contains.
+    pub(super) fn may_be_image(&self) -> bool {
+        let whole = || {
+            let folder = self.folder().canonicalize().ok().filter(|_| self.is_partition())?;
+            Some(folder.parent()?.file_name()?.to_str()?.to_string())
+        };
+        let mut below = names(&self.folder().join("slaves")).into_iter().chain(whole());
+        let backing = self.attribute("loop/backing_file").map(PathBuf::from);
+        ["nbd", "ublkb"].iter().any(|driver| self.name.starts_with(driver))
+            || backing.is_some_and(|file| is_on_nacre(&file))
+            || below.any(|name| BlockDevice { name }.may_be_image())
+    }
+
     /// Devices made of this one: volumes, arrays, encrypted disks.
     pub fn holders(&self) -> Vec<String> {
         let named = |name: String| match (BlockDevice { name: name.clone() }).attribute("dm/name") {
@@ -140,6 +154,22 @@ impl BlockDevice {
         let holders = self.holders();
         (!holders.is_empty()).then(|| holders.join(", "))
     }
+}
+
+/// Judges by the table of mounts, because a look at the file could wait for the cluster.
+fn is_on_nacre(file: &Path) -> bool {
+    let table = std::fs::read_to_string("/proc/mounts").unwrap_or_default();
+    table.lines().any(|line| {
+        let mut fields = line.split(' ').skip(1);
+        let point = fields.next().map(unescape_mount_point);
+        point.is_some_and(|point| file.starts_with(point)) && fields.next() == Some("fuse.nacre")
+    })
+}
+
+/// Undoes the escapes of the kernel's tables of mounts.
+pub(super) fn unescape_mount_point(point: &str) -> PathBuf {
+    let escapes = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
+    escapes.into_iter().fold(point.to_string(), |text, (from, to)| text.replace(from, to)).into()
 }
 
 /// The loop device that a file lies under, if any does.

@@ -4,6 +4,7 @@
 //! its last user is gone, so a killed process leaves nothing behind.
 #![allow(unsafe_code)]
 
+use super::devices::unescape_mount_point;
 use super::{BlockDevice, FileDisk, Label};
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -168,9 +169,7 @@ impl Region {
         let point = |line: &str| {
             let mut fields = line.split(' ').skip(2);
             let point = (fields.next() == own.as_deref()).then(|| fields.nth(1))??;
-            let escapes = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
-            let unescape = |text: String, (from, to): (&str, &str)| text.replace(from, to);
-            Some(escapes.into_iter().fold(point.to_string(), unescape).into())
+            Some(unescape_mount_point(point))
         };
         table.lines().filter_map(point).collect()
     }

@@ -15,9 +15,14 @@ const WAIT_FOR_FIRST: Duration = Duration::from_secs(20);
 const WAIT_FOR_MORE: Duration = Duration::from_secs(2);
 
 /// Searches all devices but those that another device is made of, such as one of several paths to
-/// the same disk.
-pub(crate) fn search_free(matches: impl Fn(&Path) -> bool + Send + Sync + 'static) -> Vec<PathBuf> {
+/// the same disk. Of the devices that may be images, only `named` is searched.
+pub(crate) fn search_free(
+    named: Option<&Path>,
+    matches: impl Fn(&Path) -> bool + Send + Sync + 'static,
+) -> Vec<PathBuf> {
     let free = BlockDevice::all().into_iter().filter(|device| device.holders().is_empty());
+    let named = named.and_then(BlockDevice::at);
+    let free = free.filter(|device| Some(device) == named.as_ref() || !device.may_be_image());
     search(free.map(|device| device.path()), matches)
 }
 

@@ -271,7 +271,9 @@ pub fn open_disk(dir: &Path, identity: &OsdIdentity) -> Result<FileDisk, OpenOsd
     let data = dir.join("data");
     if identity.device.is_some() && !has_store(&data, identity) {
         let wanted = identity.clone();
-        match search_free(move |path| has_store(path, &wanted)).as_slice() {
+        match search_free(identity.device.as_deref(), move |path| has_store(path, &wanted))
+            .as_slice()
+        {
             // Opening it says what is wrong with the old name.
             [] => {}
             [device] => link_disk(dir, device)?,

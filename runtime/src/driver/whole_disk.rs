@@ -150,10 +150,16 @@ pub fn remove_mount_point(dir: &Path) -> Result<(), OpenOsdError> {
 }
 
 /// The device of this machine that has the whole disk `uuid`. Fails if there are several.
-pub fn find_whole_disk(osd: u32, uuid: &str) -> Result<Option<PathBuf>, OpenOsdError> {
+/// A mapped image is not considered, unless it is the device that was `named`.
+pub fn find_whole_disk(
+    osd: u32,
+    uuid: &str,
+    named: Option<&Path>,
+) -> Result<Option<PathBuf>, OpenOsdError> {
     let wanted = uuid.to_string();
-    let mut found =
-        search_free(move |path| Label::of_ready(path).is_some_and(|label| label.uuid == wanted));
+    let mut found = search_free(named, move |path| {
+        Label::of_ready(path).is_some_and(|label| label.uuid == wanted)
+    });
     if found.len() > 1 {
         return Err(osd_dir::several_disks(format!("osd.{osd}").into(), uuid, &found));
     }
@@ -169,7 +175,8 @@ pub fn mount_osd(dir: &Path) -> Result<bool, OpenOsdError> {
         return Ok(false);
     }
     let missing = || OpenOsdError::DiskMissing { osd: identity.osd, uuid: identity.uuid.clone() };
-    let device = find_whole_disk(identity.osd, &identity.uuid)?.ok_or_else(missing)?;
+    let device = find_whole_disk(identity.osd, &identity.uuid, identity.device.as_deref())?
+        .ok_or_else(missing)?;
     let mut disk = FileDisk::open(&device)?;
     let label = Label::read(&mut disk).filter(|label| label.uuid == identity.uuid);
     let label = label.ok_or_else(missing)?;

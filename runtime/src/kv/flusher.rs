@@ -18,9 +18,6 @@ use tokio::sync::mpsc as reactor;
 /// of its neighbourhood; smaller ones key by key.
 const DELETED_SINGLY_MAX: usize = 64;
 
-/// Changes are written in pieces of this size.
-const PIECE_BYTES: usize = 128 << 10;
-
 const NICE: i32 = 10;
 
 /// How often a flush is repeated for lack of space, and how long it waits before.
@@ -217,14 +214,15 @@ impl Database {
         let mut retries = if is_repeatable { SPACE_RETRIES } else { 0 };
         loop {
             self.db.make_room(2 * bytes + FLUSH_OVERHEAD_BYTES);
-            let (error, is_for_space) = match self.flush_once(changes) {
+            let (error, may_pass) = match self.flush_once(changes) {
                 Ok(true) => return Ok(()),
-                // A compaction has failed, and has removed its output since.
+                // A compaction has failed at some time, perhaps for space that is free again. Only
+                // opening the database resets that count, and damage would fail the flush itself.
                 Ok(false) => {
                     let path = self.db.path.display();
                     let text =
                         format!("{path}: flush: a background error; see LOG in that directory");
-                    (KvError(text), self.db.is_low_on_space())
+                    (KvError(text), true)
                 }
                 Err(error) => {
                     let is_for_space =
@@ -232,11 +230,11 @@ impl Database {
                     (error, is_for_space)
                 }
             };
-            if !is_for_space || retries == 0 {
+            if !may_pass || retries == 0 {
                 return Err(error);
             }
             retries -= 1;
-            tracing::warn!("{error}; the file system is short of space, and the flush is repeated");
+            tracing::warn!("{error}; opening the database again, and repeating the flush");
             thread::sleep(SPACE_PAUSE);
             self.db.reopen()?;
             self.is_eager = None;
@@ -274,12 +272,10 @@ impl Database {
     }
 }
 
-/// In the order of the keys: into an empty memtable that costs least. In pieces, which stay in
-/// the processor's caches: only the flush makes them durable, and until then the store knows
-/// what it handed over.
+/// In the order of the keys: into an empty memtable that costs least. As one batch: after an error,
+/// RocksDB may flush its memtable by itself, and that must not hold a part of a checkpoint.
 fn write(db: &DB, changes: &Changes) -> Result<(), rocksdb::Error> {
-    let options = write_options();
-    let mut batch = WriteBatch::with_capacity_bytes(PIECE_BYTES + PIECE_BYTES / 2);
+    let mut batch = WriteBatch::with_capacity_bytes(changes.bytes());
     for (first, end) in changes.ranges().iter() {
         delete_range(db, &mut batch, first, end)?;
     }
@@ -288,9 +284,6 @@ fn write(db: &DB, changes: &Changes) -> Result<(), rocksdb::Error> {
             Some(value) => batch.put(key, value),
             None => batch.delete(key),
         }
-        if batch.size_in_bytes() > PIECE_BYTES {
-            db.write_opt(std::mem::take(&mut batch), &options)?;
-        }
     }
-    db.write_opt(batch, &options)
+    db.write_opt(batch, &write_options())
 }

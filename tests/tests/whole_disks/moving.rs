@@ -74,11 +74,21 @@ fn a_disk_survives_power_cuts_its_system_disk_and_a_move() -> Result<()> {
     wait_for("mon.h2 to be missed", TIMEOUT, || {
         Ok(site.run("1", "nacre health")?.contains("MON_DOWN"))
     })?;
-    says(&site.join("2", "--disk $a")?, &["mon.h2 and osd.0"])?;
+    site.new_token()?;
+    site.refuses("2", "nacre join TOKEN --disk $a=nacre:osd.0", &["is a member", "nacre osd rm"])?;
+    says(&site.run("2", "nacre join TOKEN --disk $a")?, &["mon.h2 and osd.0"])?;
     site.verify()?;
 
     // The disk moves to a machine that has joined already.
-    site.run("2", "nacre device eject $a --dir h2 && test ! -e h2/osd.0")?;
+    site.run("2", "nacre host stop osd.0 --dir h2 && nacre device mount $a --dir h2")?;
+    site.run(
+        "2",
+        "touch h2/osd.0/recovery.key; nacre device eject $a --dir h2; test ! -e h2/osd.0",
+    )?;
+    // An emptied monitor's directory does not keep a disk from being mounted.
+    site.run("3", "mkdir -p h3/mon.h3; nacre device mount $a --dir h3; rmdir h3/mon.h3")?;
+    site.run("3", "test -e h3/osd.0/kv; test ! -e h3/osd.0/recovery.key")?;
+    site.run("3", "nacre device eject osd.0 --dir h3")?;
     site.join("1", "--disk $a")?;
     site.verify()?;
     let place: serde_json::Value =

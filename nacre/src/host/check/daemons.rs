@@ -56,7 +56,9 @@ fn files(daemon: &DaemonName, dir: &Path) -> anyhow::Result<()> {
     {
         // Its files are on its disk, which is not mounted.
         let missing = OpenOsdError::DiskMissing { osd: osd.osd, uuid: osd.uuid.clone() };
-        return find_whole_disk(osd.osd, &osd.uuid)?.map(drop).ok_or_else(|| missing.into());
+        return find_whole_disk(osd.osd, &osd.uuid, osd.device.as_deref())?
+            .map(drop)
+            .ok_or_else(|| missing.into());
     }
     check_private(dir)?;
     let (settings, keyring) =
