@@ -5,7 +5,7 @@ use crate::fs::{FileSystem, Mount};
 use crate::image::OpenImage;
 use crate::opening::{Backend, Openings};
 use crate::order::Order;
-use crate::reactor::{Reactor, State};
+use crate::reactor::{Reactor, State, Stopped, result_of};
 use crate::{Error, ErrorKind, Pool, Result};
 use bytes::Bytes;
 use nacre_admin::Command;
@@ -145,8 +145,11 @@ impl Backend for Session {
 #[derive(Clone)]
 pub struct Client {
     reactor: Arc<Reactor<Session>>,
-    mounts: Arc<Mutex<Vec<Weak<Reactor<Mount>>>>>,
+    mounts: Arc<Mutex<Vec<Mounted>>>,
 }
+
+/// A file system that has not ended well yet. It may have been dropped.
+type Mounted = (Weak<Reactor<Mount>>, Stopped);
 
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -177,12 +180,12 @@ impl Client {
         let mount = Mount::start(&self.reactor, name).await?;
         let mut mounts = self.mounts();
         check_open()?;
-        mounts.retain(|mount| mount.strong_count() > 0);
-        mounts.push(Arc::downgrade(&mount));
+        mounts.retain(|(_, stopped)| !matches!(*stopped.borrow(), Some(Ok(()))));
+        mounts.push((Arc::downgrade(&mount), mount.stopped.clone()));
         Ok(FileSystem::new(mount))
     }
 
-    fn mounts(&self) -> MutexGuard<'_, Vec<Weak<Reactor<Mount>>>> {
+    fn mounts(&self) -> MutexGuard<'_, Vec<Mounted>> {
         self.mounts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -222,15 +225,18 @@ impl Client {
     /// Waits for running calls, closes this client's images and file systems, and disconnects.
     /// Later calls on any clone fail with [`ErrorKind::Closed`].
     ///
-    /// Fails if closing fails, or failed earlier for a dropped image, or for a dropped file of a
-    /// file system that is still open.
+    /// Fails if closing fails, or failed earlier for a file system or for a dropped image or file.
     pub async fn close(&self) -> Result<()> {
         self.reactor.stop();
-        let mounts: Vec<_> = self.mounts().iter().filter_map(Weak::upgrade).collect();
-        mounts.iter().for_each(|mount| mount.stop());
+        let mounts = self.mounts().clone();
+        let open: Vec<_> = mounts.iter().filter_map(|(mount, _)| mount.upgrade()).collect();
+        open.iter().for_each(|mount| mount.stop());
         let mut result = self.reactor.close().await;
-        for mount in mounts {
+        for mount in &open {
             result = result.and(mount.close().await);
+        }
+        for (_, stopped) in mounts {
+            result = result.and(result_of(stopped).await);
         }
         result
     }

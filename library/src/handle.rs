@@ -64,6 +64,10 @@ impl<S: Backend> Handle<S> {
         }
         let share = ready!(self.reactor.window.poll_take(cx, bytes));
         let work = prepare();
+        let is_refused = self.ticket.status.refuses_streams();
+        if *is_refused {
+            return Poll::Ready(Err(Error::closed(<S::Device as Device>::NOUN)));
+        }
         Poll::Ready(self.reactor.sender.submit(async move |state| {
             let _share = share;
             let opening = state.openings().get(&status)?;
@@ -94,6 +98,7 @@ impl<S: Backend> Handle<S> {
     }
 
     pub async fn close(&self) -> Result<()> {
+        *self.ticket.status.refuses_streams() = true;
         let status = self.ticket.status.clone();
         let close =
             self.reactor.sender.submit(async move |state| state.openings().close(&status).await);

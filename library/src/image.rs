@@ -13,15 +13,10 @@ use crate::reactor::BUDGET_BYTES;
 use crate::stream::{Stream, impl_async_io};
 use crate::{Error, ErrorKind, ImageInfo, Result, Snapshot};
 use bytes::Bytes;
-use futures_util::future::select;
 use std::cell::Cell;
 use std::fmt;
-use std::future::poll_fn;
-use std::pin::pin;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Notify;
 use tokio::task::{JoinHandle, spawn_local};
 
 /// How long a change waits for other clients to close the image.
@@ -30,7 +25,7 @@ const OTHERS_WAIT: Duration = Duration::from_secs(5);
 /// An open block image, from [`Pool::open_image`](crate::Pool::open_image).
 ///
 /// The positional calls take `&self`, so any number can be in flight. Calls on overlapping ranges
-/// take effect in the order in which they start.
+/// do not interleave, but only awaiting one orders it before another.
 ///
 /// ```no_run
 /// # async fn example(pool: nacre_sdk::Pool) -> nacre_sdk::Result<()> {
@@ -44,7 +39,8 @@ const OTHERS_WAIT: Duration = Duration::from_secs(5);
 /// An image also implements `AsyncRead`, `AsyncWrite` and `AsyncSeek`, and each clone has its own
 /// position. Those writes return before they are durable: [`flush`](Image::flush) waits for them.
 /// If one fails, so does every later `AsyncWrite` call, flush and close. Each read or write is one
-/// request, so put a `BufReader` or `BufWriter` around small ones.
+/// request, so put a `BufReader` or `BufWriter` around small ones. Flush a `BufWriter` before you
+/// drop it: it discards its buffer.
 ///
 /// ```no_run
 /// # async fn example(mut image: nacre_sdk::Image) -> std::io::Result<()> {
@@ -77,7 +73,7 @@ impl Image {
         access: Access,
         work: impl AsyncFnOnce(nacre_client::Image) -> nacre_client::Result<T> + Send + 'static,
     ) -> Result<T> {
-        let handle = &self.stream.handle;
+        let handle = self.stream.changing();
         handle.call(0, access, async move |open| open.manage(work(open.image.clone())).await).await
     }
 
@@ -110,7 +106,7 @@ impl Image {
     /// Writes up to 128 MiB. The data is durable when this returns.
     pub async fn write_at(&self, offset: u64, data: impl Into<Bytes>) -> Result<()> {
         let data = data.into();
-        self.stream.handle.write_at(offset, data).await
+        self.stream.changing().write_at(offset, data).await
     }
 
     /// Makes a range read as zeroes, and frees its space.
@@ -191,32 +187,20 @@ pub(crate) struct OpenImage {
     image: nacre_client::Image,
     /// Acknowledges the snapshots and resizes of other clients while no I/O runs.
     follower: Cell<Option<JoinHandle<()>>>,
-    /// Has the follower poll the image's watch again.
-    poll_again: Rc<Notify>,
 }
 
 impl OpenImage {
     fn new(image: nacre_client::Image) -> OpenImage {
-        let poll_again = Rc::new(Notify::new());
-        let (followed, again) = (image.clone(), poll_again.clone());
+        let followed = image.clone();
         let follower = spawn_local(async move {
-            let mut follow = pin!(followed.follow());
-            loop {
-                select(follow.as_mut(), pin!(again.notified())).await;
-            }
+            followed.follow().await;
         });
-        OpenImage { image, follower: Cell::new(Some(follower)), poll_again }
+        OpenImage { image, follower: Cell::new(Some(follower)) }
     }
 
-    /// Runs a call that may notify the image's watchers. Such a call polls the watch itself, and a
-    /// watch wakes only the task that polled it last, which has to be the follower.
+    /// Runs a call that may notify the image's watchers, and so polls the watch itself.
     async fn manage<T>(&self, call: impl Future<Output = nacre_client::Result<T>>) -> Result<T> {
-        let mut call = pin!(call);
-        let result = poll_fn(|cx| {
-            self.poll_again.notify_one();
-            call.as_mut().poll(cx)
-        })
-        .await;
+        let result = call.await;
         // Acknowledges what the call has taken from the watch. An error recurs at the next call.
         let _ = self.image.read(0, 0).await;
         Ok(result?)
@@ -225,6 +209,7 @@ impl OpenImage {
 
 impl Device for OpenImage {
     const NOUN: &'static str = "image";
+    const GROWS: bool = false;
 
     async fn read(&self, offset: u64, length: usize) -> Result<Bytes> {
         let size = self.image.size();

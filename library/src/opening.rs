@@ -12,13 +12,15 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio::sync::SetOnce;
 
 /// An open image or file.
 pub(crate) trait Device: 'static {
     /// "image" or "file", for messages.
     const NOUN: &'static str;
+    /// A write past the end extends it.
+    const GROWS: bool;
 
     /// Returns fewer bytes only at the end.
     async fn read(&self, offset: u64, length: usize) -> Result<Bytes>;
@@ -49,6 +51,7 @@ pub(crate) struct Status {
     /// A caller has received that result.
     pub is_reported: AtomicBool,
     is_closing: AtomicBool,
+    refuses_streams: Mutex<bool>,
     is_dropped: AtomicBool,
 }
 
@@ -56,6 +59,12 @@ impl Status {
     /// Fails if an accepted write was lost.
     pub fn check_writes(&self) -> Result<()> {
         self.failure.get().cloned().map_or(Ok(()), Err)
+    }
+
+    /// Set before a close is submitted. Streams submit under this lock, so nothing that they have
+    /// accepted comes after the close.
+    pub fn refuses_streams(&self) -> MutexGuard<'_, bool> {
+        self.refuses_streams.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn is_closing(&self) -> bool {
@@ -96,14 +105,14 @@ pub(crate) struct Openings<D> {
     next_id: Cell<u64>,
     by_id: RefCell<BTreeMap<u64, Rc<Opening<D>>>>,
     by_name: RefCell<BTreeMap<String, Vec<Rc<Opening<D>>>>>,
-    /// The first error of closing that no caller received.
-    unreported: RefCell<Option<Error>>,
+    /// Openings whose close has failed, each with its name while the loss still affects that.
+    failed: RefCell<Vec<(Option<String>, Arc<Status>)>>,
 }
 
 impl<D> Default for Openings<D> {
     fn default() -> Openings<D> {
-        let (next_id, by_id, by_name, unreported) = Default::default();
-        Openings { next_id, by_id, by_name, unreported }
+        let (next_id, by_id, by_name, failed) = Default::default();
+        Openings { next_id, by_id, by_name, failed }
     }
 }
 
@@ -147,7 +156,31 @@ impl<D: Device> Openings<D> {
             opening.order.enter(Access::AfterWrites).await;
             opening.status.check_writes()?;
         }
-        self.unreported.borrow().clone().map_or(Ok(()), Err)
+        self.check_closed(None)
+    }
+
+    /// Waits for the writes to `name`, and fails if one was lost that no caller knows of by a close.
+    pub async fn check_writes(&self, name: &str) -> Result<()> {
+        self.wait_for_closing(name).await;
+        self.wait_for_writes(name).await;
+        let openings = self.by_name.borrow().get(name).cloned().unwrap_or_default();
+        openings.iter().try_for_each(|opening| opening.status.check_writes())?;
+        self.check_closed(Some(name))
+    }
+
+    /// `name` has been emptied or opened anew. Its losses are still reported at the end.
+    pub fn start_afresh(&self, name: &str) {
+        for (named, _) in self.failed.borrow_mut().iter_mut() {
+            named.take_if(|named| named == name);
+        }
+    }
+
+    /// The first error of closing that no caller received, of `name` or of any opening.
+    fn check_closed(&self, name: Option<&str>) -> Result<()> {
+        let mut failed = self.failed.borrow_mut();
+        failed.retain(|(_, status)| !status.is_reported.load(SeqCst));
+        let found = failed.iter().find(|(of, _)| name.is_none() || name == of.as_deref());
+        found.and_then(|(_, status)| status.closed.get().cloned()).unwrap_or(Ok(()))
     }
 
     /// Waits until the openings of `name` that were dropped, or are closing, have closed.
@@ -168,7 +201,11 @@ impl<D: Device> Openings<D> {
             opening.order.enter(Access::AfterAll).await;
             let closed = opening.device.close().await;
             self.forget_name(&opening);
-            let _ = status.closed.set(status.check_writes().and(closed));
+            let result = status.check_writes().and(closed);
+            if result.is_err() {
+                self.failed.borrow_mut().push((Some(opening.name.clone()), opening.status.clone()));
+            }
+            let _ = status.closed.set(result);
         }
         status.closed.wait().await.clone()
     }
@@ -185,7 +222,6 @@ impl<D: Device> Openings<D> {
     async fn close_unattended(&self, status: &Status) {
         if let Err(error) = self.close(status).await {
             tracing::error!("closing the {} failed: {error}", D::NOUN);
-            self.unreported.borrow_mut().get_or_insert(error);
         }
     }
 
@@ -193,6 +229,6 @@ impl<D: Device> Openings<D> {
     pub async fn close_all(&self) -> Result<()> {
         let open: Vec<_> = self.by_id.borrow().values().cloned().collect();
         join_all(open.iter().map(|opening| self.close_unattended(&opening.status))).await;
-        self.unreported.take().map_or(Ok(()), Err)
+        self.check_closed(None)
     }
 }

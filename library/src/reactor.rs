@@ -12,6 +12,7 @@ use nacre_net::tls::Credentials;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, PoisonError, mpsc as blocking};
+use std::thread::ThreadId;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
@@ -58,6 +59,14 @@ impl<S: 'static> Sender<S> {
     }
 }
 
+/// Has the result of closing a connection, once it is closed.
+pub(crate) type Stopped = watch::Receiver<Option<Result<()>>>;
+
+pub(crate) async fn result_of(mut stopped: Stopped) -> Result<()> {
+    let result = stopped.wait_for(Option::is_some).await.ok().and_then(|one| one.clone());
+    result.unwrap_or_else(|| Err(panicked()))
+}
+
 /// A connection with its thread. Dropping it stops both.
 pub(crate) struct Reactor<S> {
     pub sender: Sender<S>,
@@ -68,7 +77,8 @@ pub(crate) struct Reactor<S> {
     /// The result of [`State::finish`].
     finished: Mutex<blocking::Receiver<Result<()>>>,
     /// The same, once the connection is closed as well.
-    stopped: watch::Receiver<Option<Result<()>>>,
+    pub stopped: Stopped,
+    thread: ThreadId,
     /// A caller has received it.
     is_reported: AtomicBool,
 }
@@ -90,7 +100,13 @@ impl<S: State> Reactor<S> {
             let run = async {
                 let credentials = credentials()?;
                 let connection = nacre_net::client::connect(credentials.clone(), timeout).await?;
-                let state = Rc::new(setup(connection.cluster()).await?);
+                let state = tokio::select! {
+                    state = setup(connection.cluster()) => Rc::new(state?),
+                    () = report_start.closed() => {
+                        connection.shutdown().await;
+                        return Ok(());
+                    }
+                };
                 let _ = report_start.send(Ok(credentials));
                 let running = relay.clone();
                 tokio::task::spawn_local(async move { running.run().await });
@@ -106,7 +122,8 @@ impl<S: State> Reactor<S> {
             }
             relay.wake_all();
         };
-        std::thread::Builder::new().name("nacre-client".into()).spawn(thread).map_err(no_thread)?;
+        let thread = std::thread::Builder::new().name("nacre-client".into()).spawn(thread);
+        let thread = thread.map_err(no_thread)?.thread().id();
         let credentials = started.recv().await.ok_or_else(panicked)??;
         Ok(Reactor {
             sender,
@@ -116,6 +133,7 @@ impl<S: State> Reactor<S> {
             budget: Arc::new(Semaphore::new(BUDGET_BYTES)),
             finished: Mutex::new(finished),
             stopped,
+            thread,
             is_reported: AtomicBool::new(false),
         })
     }
@@ -140,10 +158,9 @@ impl<S: State> Reactor<S> {
     /// Refuses new calls, waits for the running ones, and disconnects.
     pub async fn close(&self) -> Result<()> {
         self.stop();
-        let mut stopped = self.stopped.clone();
-        let result = stopped.wait_for(Option::is_some).await.ok().and_then(|one| one.clone());
+        let result = result_of(self.stopped.clone()).await;
         self.is_reported.store(true, SeqCst);
-        result.unwrap_or_else(|| Err(panicked()))
+        result
     }
 }
 
@@ -163,6 +180,10 @@ impl<S> Drop for Reactor<S> {
     /// Blocks, because the process may exit next, and would lose writes that were accepted.
     fn drop(&mut self) {
         self.stop();
+        // The data of a call may own the last handle.
+        if std::thread::current().id() == self.thread {
+            return;
+        }
         let finished = self.finished.get_mut().unwrap_or_else(PoisonError::into_inner);
         match finished.recv_timeout(self.timeout) {
             Ok(Err(error)) if !*self.is_reported.get_mut() => {

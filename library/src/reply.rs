@@ -135,7 +135,8 @@ impl<T> Drop for Reply<T> {
     /// Runs after the result was taken, and also if the caller has given up.
     fn drop(&mut self) {
         let waker = lock(&self.0.state).waker.take();
-        drop(waker);
+        // With a split stream, one half discards the requests of the other, which asks again.
+        waker.into_iter().for_each(Waker::wake);
         self.0.relay.wake_all();
     }
 }

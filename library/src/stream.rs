@@ -12,6 +12,7 @@ use bytes::Bytes;
 use std::io::SeekFrom;
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::task::{Context, Poll, ready};
 use tokio::io::ReadBuf;
 
@@ -26,6 +27,8 @@ pub(crate) struct Stream<S: Backend> {
     /// The device's write limit when it was last requested.
     limit: u64,
     pending: Pending,
+    /// The device was changed after the requests in `pending` were cancelled.
+    is_outdated: AtomicBool,
 }
 
 /// Requests that an earlier poll submitted. They are discarded when the position changes.
@@ -62,7 +65,26 @@ fn poll_call<S: Backend, T: Send + 'static>(
 
 impl<S: Backend> Stream<S> {
     pub fn new(handle: Handle<S>) -> Stream<S> {
-        Stream { handle, position: Some(0), seek: None, limit: 0, pending: Pending::default() }
+        Stream {
+            handle,
+            position: Some(0),
+            seek: None,
+            limit: 0,
+            pending: Pending::default(),
+            is_outdated: AtomicBool::new(false),
+        }
+    }
+
+    /// The handle, for a call that may change the device.
+    pub fn changing(&self) -> &Handle<S> {
+        self.is_outdated.store(true, SeqCst);
+        &self.handle
+    }
+
+    fn discard_outdated(&mut self) {
+        if std::mem::take(self.is_outdated.get_mut()) {
+            (self.pending, self.limit) = (Pending::default(), 0);
+        }
     }
 
     fn move_to(&mut self, position: Option<u64>) {
@@ -75,6 +97,7 @@ impl<S: Backend> Stream<S> {
 
     /// Completes a seek, if one was started, and returns the position.
     pub fn poll_position(&mut self, cx: &mut Context<'_>) -> Poll<Result<u64>> {
+        self.discard_outdated();
         let (base, distance) = match (self.seek, self.position) {
             (None, Some(position)) => return Poll::Ready(Ok(position)),
             (Some(SeekFrom::Start(offset)), _) => (Some(offset), 0),
@@ -126,7 +149,10 @@ impl<S: Backend> Stream<S> {
         }
         let offset = if self.handle.appends { 0 } else { ready!(self.poll_position(cx))? };
         let length = ready!(self.poll_fit(cx, offset, buf.len().min(CHUNK_BYTES)))?;
-        let access = self.handle.write_access(offset, length);
+        // With the byte before it, a write waits for the one that it follows, and leaves no hole.
+        let before = u8::from(<S::Device as Device>::GROWS && offset > 0);
+        let access =
+            self.handle.write_access(offset - u64::from(before), length + usize::from(before));
         let prepare = || {
             let data = Bytes::copy_from_slice(&buf[..length]);
             async move |device: Rc<S::Device>| {
@@ -165,6 +191,7 @@ impl<S: Backend> Stream<S> {
     }
 
     pub fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<Result<()>> {
+        self.discard_outdated();
         let (slot, request) = (&mut self.pending.flush, (0, Access::AfterWrites));
         let flushed = ready!(poll_call(&self.handle, slot, cx, request, async |device| {
             device.flush().await

@@ -82,7 +82,7 @@ impl OpenOptions {
         OpenOptions { mode: Some(mode), ..self }
     }
 
-    fn writes(&self) -> bool {
+    pub(super) fn writes(&self) -> bool {
         self.write || self.append
     }
 
@@ -153,12 +153,12 @@ impl File {
     /// on Linux.
     pub async fn write_at(&self, offset: u64, data: impl Into<Bytes>) -> Result<()> {
         let data = data.into();
-        self.stream.handle.write_at(offset, data).await
+        self.stream.changing().write_at(offset, data).await
     }
 
     /// Truncates the file, or extends it with a hole.
     pub async fn set_len(&self, size: u64) -> Result<()> {
-        let truncate = self.stream.handle.call(0, Access::WRITE_ALL, async move |file| {
+        let truncate = self.stream.changing().call(0, Access::WRITE_ALL, async move |file| {
             file.write_limit()?;
             file.checked("truncate", file.files.truncate(file.ino, size).await).map(drop)
         });
@@ -228,9 +228,12 @@ impl OpenFile {
         let file = OpenFile { files: files.clone(), ino, path: path.into(), options, losses };
         // Once the call is cancelled, a truncation could erase writes that were started after it.
         if options.truncate && !is_new && caller.strong_count() > 0 {
-            let order = mount.open_files.order_of(&ino.to_string()).unwrap_or_default();
+            let name = ino.to_string();
+            mount.open_files.wait_for_closing(&name).await;
+            let order = mount.open_files.order_of(&name).unwrap_or_default();
             let _turn = order.enter(Access::WRITE_ALL).await;
             files.truncate(ino, 0).await.inspect_err(|_| files.release(ino))?;
+            mount.open_files.start_afresh(&name);
         }
         Ok(file)
     }
@@ -255,6 +258,7 @@ impl OpenFile {
 
 impl Device for OpenFile {
     const NOUN: &'static str = "file";
+    const GROWS: bool = true;
 
     async fn read(&self, offset: u64, length: usize) -> Result<Bytes> {
         self.require(self.options.read, "reading")?;

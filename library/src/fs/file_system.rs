@@ -11,7 +11,7 @@ use crate::{Error, ErrorKind, Result};
 use bytes::Bytes;
 use nacre_client::fs::layout::{SYMLINK, is_directory};
 use nacre_client::fs::{Answer, Changes, Errno, NewNode};
-use nacre_wire::errno::{EINVAL, EISDIR, ENOTDIR, EPERM, ESTALE};
+use nacre_wire::errno::{EINVAL, EIO, EISDIR, ENOTDIR, EPERM, ESTALE};
 use std::ffi::OsStr;
 use std::fmt;
 use std::os::unix::ffi::OsStrExt as _;
@@ -44,9 +44,20 @@ impl FileSystem {
         FileSystem { reactor }
     }
 
-    /// Runs `work` on a path, after the calls on paths that were cancelled.
+    /// Runs `work`, which changes something, on a path.
     async fn call<T: Send + 'static>(
         &self,
+        verb: impl Into<String>,
+        path: &Path,
+        work: impl AsyncFnOnce(Rc<Mount>, PathBuf) -> Answer<T> + Clone + Send + 'static,
+    ) -> Result<T> {
+        self.run(true, verb, path, work).await
+    }
+
+    /// Runs `work` on a path, after the cancelled calls that change something.
+    async fn run<T: Send + 'static>(
+        &self,
+        changes: bool,
         verb: impl Into<String>,
         path: &Path,
         work: impl AsyncFnOnce(Rc<Mount>, PathBuf) -> Answer<T> + Clone + Send + 'static,
@@ -54,7 +65,10 @@ impl FileSystem {
         let waiting = Arc::new(());
         let access = Access::Name { name: String::new(), caller: Arc::downgrade(&waiting) };
         let (verb, path): (String, PathBuf) = (verb.into(), path.into());
+        // While the job holds this, the call does not count as cancelled.
+        let harmless = (!changes).then(|| waiting.clone());
         let call = self.reactor.call(0, async move |mount| {
+            let _harmless = harmless;
             let _turn = mount.path_calls.enter(access).await;
             let mut attempts = 1;
             loop {
@@ -87,7 +101,7 @@ impl FileSystem {
         let (path, sender) = (path.as_ref(), self.reactor.sender.clone());
         let waiting = Arc::new(());
         let caller = Arc::downgrade(&waiting);
-        let ticket = self.call("open", path, async move |mount, path| {
+        let ticket = self.run(options.writes(), "open", path, async move |mount, path| {
             let file = OpenFile::open(&mount, &path, options, &caller).await?;
             Ok(mount.open_files.insert(file.ino.to_string(), file, sender))
         });
@@ -149,7 +163,7 @@ impl FileSystem {
     }
 
     async fn stat(&self, path: &Path, last: Last) -> Result<Metadata> {
-        let stat = self.call("stat", path, async move |mount, path| {
+        let stat = self.run(false, "stat", path, async move |mount, path| {
             let ino = resolve(&mount.files, &path, last).await?.existing()?.ino;
             mount.wait_for_writes(ino).await;
             mount.files.attributes(ino).await.map(Metadata)
@@ -179,7 +193,7 @@ impl FileSystem {
     /// Lists a directory.
     pub async fn read_dir(&self, path: impl AsRef<Path>) -> Result<ReadDir> {
         let path = path.as_ref();
-        let ino = self.call("list", path, async |mount, path| {
+        let ino = self.run(false, "list", path, async |mount, path| {
             let found = resolve(&mount.files, &path, Last::Follow).await?;
             let inode = found.existing()?;
             if is_directory(inode) { Ok(inode.ino) } else { Err(Errno(ENOTDIR)) }
@@ -234,7 +248,8 @@ impl FileSystem {
         remove.await
     }
 
-    /// Renames a file or directory atomically, replacing `to` if it exists.
+    /// Renames a file or directory atomically, replacing `to` if it exists. Fails if a write to the
+    /// file was lost after `AsyncWrite` had accepted it, and no `close` has returned that error.
     pub async fn rename(&self, from: impl AsRef<Path>, to: impl AsRef<Path>) -> Result<()> {
         let from = from.as_ref().to_owned();
         let verb = format!("rename {} to", from.display());
@@ -245,7 +260,8 @@ impl FileSystem {
             if to.must_be_directory && !is_directory(inode) {
                 return Err(Errno(ENOTDIR));
             }
-            mount.wait_for_writes(inode.ino).await;
+            let written = mount.open_files.check_writes(&inode.ino.to_string()).await;
+            written.map_err(|error| Errno(error.raw_os_error().map_or(EIO, i32::unsigned_abs)))?;
             mount.files.rename(from.entry()?, to.entry()?, 0).await
         });
         rename.await
@@ -287,7 +303,7 @@ impl FileSystem {
 
     /// The target of a symbolic link.
     pub async fn read_link(&self, path: impl AsRef<Path>) -> Result<PathBuf> {
-        let read = self.call("read the link", path.as_ref(), async |mount, path| {
+        let read = self.run(false, "read the link", path.as_ref(), async |mount, path| {
             let found = resolve(&mount.files, &path, Last::Keep).await?;
             let link = Some(found.existing()?).filter(|inode| is_symlink(inode));
             Ok(PathBuf::from(OsStr::from_bytes(&link.ok_or(Errno(EINVAL))?.target)))
@@ -295,7 +311,8 @@ impl FileSystem {
         read.await
     }
 
-    /// Makes all changes of this session durable.
+    /// Makes all changes of this session durable. Once a dropped file has lost a write, this fails
+    /// for the rest of the session.
     pub async fn sync_all(&self) -> Result<()> {
         let sync = self.reactor.call(0, async |mount| {
             let written = mount.open_files.wait_for_all_writes().await;

@@ -4,13 +4,13 @@ use super::{Image, OTHERS_WAIT, OpenImage, check_not_empty};
 use crate::client::{Session, program_and_host};
 use crate::handle::Handle;
 use crate::order::Access;
-use crate::{ImageInfo, Pool, Result, Snapshot};
+use crate::{ErrorKind, ImageInfo, Pool, Result, Snapshot};
 use nacre_client::OpenOptions;
 use nacre_client::image::{CreateOptions, Ownership};
 use nacre_net::client::process;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How [`Pool::open_image_with`] opens an image. The default is for writing, as its only owner.
 ///
@@ -132,9 +132,26 @@ impl Pool {
 
     /// Opens an image or one of its snapshots.
     pub async fn open_image_with(&self, name: &str, options: ImageOptions) -> Result<Image> {
+        // In steps, because a request goes on after its call is cancelled.
+        let mut left = options.wait.unwrap_or(OTHERS_WAIT);
+        loop {
+            let (step, started) = (left.min(OTHERS_WAIT), Instant::now());
+            left -= step;
+            let opened = self.open_once(name, options.clone().wait(step)).await;
+            let is_busy = opened.as_ref().is_err_and(|error| error.kind() == ErrorKind::Busy);
+            if !is_busy || left.is_zero() || started.elapsed() < step {
+                return opened;
+            }
+        }
+    }
+
+    async fn open_once(&self, name: &str, options: ImageOptions) -> Result<Image> {
         let sender = self.reactor.sender.clone();
         let ticket = self.call_on_image(name, async move |image| {
             let open = image.pool.open_image(&image.name, options.into_client_options()).await?;
+            if !open.read_only() {
+                image.session.images.start_afresh(&image.key);
+            }
             Ok(image.session.images.insert(image.key, OpenImage::new(open), sender))
         });
         Ok(Image::new(Handle::new(ticket.await?, self.reactor.clone(), false), name))
@@ -158,6 +175,7 @@ impl Pool {
     pub async fn create_snapshot(&self, image: &str, snapshot: &str) -> Result<Snapshot> {
         let snapshot = snapshot.to_owned();
         let create = self.call_on_image(image, async move |image| {
+            image.session.images.check_writes(&image.key).await?;
             image.beside_owner(async move |open| open.create_snapshot(&snapshot).await).await
         });
         create.await

@@ -4,6 +4,7 @@ mod dependencies;
 mod examples;
 mod files;
 mod images;
+mod losses;
 mod objects;
 mod setup;
 
