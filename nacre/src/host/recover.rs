@@ -5,6 +5,7 @@ use super::{mounts, services};
 use crate::admin::{Context, force_quorum, mon};
 use crate::background::{DaemonName, Folder, Until};
 use crate::cli::examples;
+use crate::daemon::Settings;
 use crate::daemon::recovery_files::{COPY_FILE, KEY_FILE};
 use crate::output;
 use anyhow::{Context as _, bail, ensure};
@@ -22,7 +23,7 @@ use nacre_wire::messages::MapRequest;
 use nacre_wire::{Address, Packet};
 use serde_json::json;
 use std::fs;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 
 /// An OSD that runs has a copy that is at most a minute behind the osdmap.
@@ -46,7 +47,8 @@ pub struct RecoverArgs {
     /// A saved recovery.key of a monitor. Default: the one that this machine's OSDs keep.
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
-    /// Monitor to rebuild, such as `h1`. Default: the one whose address this machine has.
+    /// Monitor to rebuild, such as `h1`. This machine must have its address. Give it on one machine
+    /// only. Default: the first monitor, by name, whose machine has a running OSD.
     #[arg(long, value_name = "NAME")]
     mon: Option<String>,
     /// Create the monitor. Without this option, the command only shows what it would do.
@@ -119,11 +121,16 @@ fn newest_copy(args: &RecoverArgs) -> anyhow::Result<StateCopy> {
 }
 
 /// The new monitor has the name and address of a lost one, which all credential files list.
-fn choose(monmap: &MonMap, wanted: Option<&str>) -> anyhow::Result<(String, SocketAddr)> {
+fn choose(monmap: &MonMap, args: &RecoverArgs) -> anyhow::Result<(String, SocketAddr)> {
+    let wanted = args.mon.as_deref();
     let named = monmap.mons.iter().filter(|(name, _)| wanted.is_none_or(|wanted| wanted == *name));
-    let mut all = named
+    let all = named
         .filter_map(|(name, mon)| Some((name.clone(), mon.address.parse::<SocketAddr>().ok()?)));
-    all.find(|(_, address)| UdpSocket::bind((address.ip(), 0)).is_ok()).with_context(|| {
+    let osds =
+        directories(&args.dir, "osd").into_iter().filter_map(|dir| Settings::load(&dir).ok());
+    let own: Vec<IpAddr> = osds.map(|settings| settings.listen.ip()).collect();
+    let usable = all.filter(|(_, address)| UdpSocket::bind((address.ip(), 0)).is_ok());
+    usable.min_by_key(|(_, address)| !own.contains(&address.ip())).with_context(|| {
         let all = monmap.mons.iter().map(|(name, mon)| format!("mon.{name} at {}", mon.address));
         format!(
             "this machine does not have the address of {}. The cluster had {}: run the command \
@@ -204,6 +211,16 @@ fn was_outlived(folder: &Path, map: &OsdMap) -> bool {
     own.map(until).max().unwrap_or(0).saturating_add(STOPPED_TOGETHER_MS) < last
 }
 
+/// The one monitor that is rebuilt unless another is named: the first whose machine has an OSD that
+/// answers. So the command can run on all machines at once without making two clusters.
+fn default_monitor<'a>(monmap: &'a MonMap, map: &OsdMap, silent: &[OsdId]) -> Option<&'a String> {
+    let ip = |address: &str| address.parse::<SocketAddr>().ok().map(|address| address.ip());
+    let answering = || map.osds().filter(|(id, _)| !silent.contains(id));
+    let has_osd = |address: &str| answering().any(|(_, osd)| ip(&osd.address) == ip(address));
+    let first = monmap.mons.iter().find(|(_, mon)| has_osd(&mon.address));
+    first.or(monmap.mons.first_key_value()).map(|(name, _)| name)
+}
+
 /// Only a running OSD gives out its osdmaps.
 fn start_osds(folder: &Folder, disks: &[PathBuf]) -> anyhow::Result<()> {
     let mut osds = mounts::mount_all(folder, disks)?;
@@ -223,7 +240,7 @@ pub fn run(context: &Context, args: &RecoverArgs) -> anyhow::Result<()> {
     start_osds(&folder, &args.disks)?;
     let copy = newest_copy(args)?;
     let (monmap, copied_ms) = (copy.monmap().clone(), copy.changed_ms());
-    let (name, address) = choose(&monmap, args.mon.as_deref())?;
+    let (name, address) = choose(&monmap, args)?;
     let mut survivor = Survivor::from_copy(copy, &name)?;
     let own =
         credentials(&survivor, MonAddress { name: name.clone(), address: address.to_string() })?;
@@ -237,6 +254,14 @@ pub fn run(context: &Context, args: &RecoverArgs) -> anyhow::Result<()> {
          monitor from an old directory again.",
         utc(copied_ms)
     );
+    if let Some(first) = default_monitor(&monmap, survivor.osdmap(), &silent_ids) {
+        ensure!(
+            args.mon.is_some() || *first == name,
+            "only one monitor may be rebuilt, and by default that is mon.{first}. This machine's \
+             OSDs run: now run `nacre recover --from-osds` on the machine of mon.{first}. If that \
+             is refused there, run `nacre recover --from-osds --mon {name}` here, and nowhere else"
+        );
+    }
     let is_old = mapped_ms > copied_ms.saturating_add(OLD_COPY_MS)
         || was_outlived(&args.dir, survivor.osdmap());
     ensure!(

@@ -1,6 +1,7 @@
 //! All monitors are lost for good.
 
 use crate::TIMEOUT;
+use crate::machines::{READ, installed};
 use anyhow::Result;
 use nacre_tests::cluster::{Cluster, alone, says, wait_for};
 use nacre_tests::files::Mounted;
@@ -79,4 +80,24 @@ fn a_monitor_is_rebuilt_from_the_osds_and_clients_go_on() -> Result<()> {
     assert_eq!(fs::read_to_string(Mounted::new(&cluster, "again")?.path("file"))?, "before");
     says(&typed("health detail")?, &["MON_TOO_FEW"])?;
     cluster.assert_no_panic()
+}
+
+#[test]
+fn recovery_on_all_machines_at_once_makes_one_monitor() -> Result<()> {
+    let _alone = alone();
+    let mut machines = installed("127.0.22")?;
+    let keys =
+        ["h1/osd.0", "h2/osd.1", "h3/osd.2"].map(|dir| machines.path(dir).join("recovery.key"));
+    wait_for("the keys", TIMEOUT, || Ok(keys.iter().all(|key| key.exists())))?;
+    let hosts = ["1", "2", "3"];
+    hosts.iter().try_for_each(|host| machines.power_off(host))?;
+    machines.types("1", "rm -r h?/mon.*")?;
+    let recover = |host| format!("nacre recover --from-osds --dir h{host}");
+    for host in hosts {
+        assert!(machines.types(host, &recover(host)).is_err());
+    }
+    let start = |host| machines.shell(host, &(recover(host) + " --yes-i-really-mean-it")).spawn();
+    let all = hosts.map(start).map(|child| child.and_then(|mut child| child.wait()));
+    assert_eq!(all.map(|status| status.is_ok_and(|status| status.success())), [true, false, false]);
+    machines.types("1", READ).map(drop)
 }
