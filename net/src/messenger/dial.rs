@@ -4,6 +4,7 @@ use super::config::is_near;
 use super::session::{self, Session};
 use super::{Inner, MessengerEvent, Route, accept, explain, watch};
 use crate::tls::MonAddress;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use nacre_types::EntityName;
 use nacre_wire::Address;
 use quinn::{Connection, ConnectionError, RecvStream};
@@ -11,10 +12,12 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 /// Certificates name entities, not hosts; this only fills the protocol's field.
 const SERVER_NAME: &str = "nacre";
+/// How long one monitor is dialed alone.
+const STAGGER: Duration = Duration::from_millis(400);
 /// Addresses whose failures are remembered at most.
 const BACKOFF_ENTRIES_MAX: usize = 4096;
 
@@ -125,29 +128,41 @@ async fn dial_route(inner: &Inner, route: &Route, address: &str) -> Result<Diale
     }
 }
 
-/// One round over the monitors, from where the last one ended.
+/// One round over the monitors, from where the last one ended. The next is dialed when one fails,
+/// or after [`STAGGER`], so a host that is off does not cost a whole handshake timeout.
 async fn dial_any_mon(inner: &Inner) -> Result<Dialed, Failure> {
     let monitors: Vec<MonAddress> = inner.monitors.borrow().clone();
     if monitors.is_empty() {
         return Err(Failure::other("no monitors are known".into()));
     }
+    let (first, count) = (inner.monitor_at.get(), monitors.len());
+    let mut turns = (0..count).map(|turn| (first % count + turn) % count);
+    let attempt = |at: usize| {
+        let MonAddress { name, address } = &monitors[at];
+        async move { (at, dial_paced(inner, &EntityName::Mon(name.clone()), address).await) }
+    };
     let mut failure = Failure { refused: true, rejected: true, reason: String::new() };
-    for _ in 0..monitors.len() {
-        let MonAddress { name, address } = &monitors[inner.monitor_at.get() % monitors.len()];
-        match dial_paced(inner, &EntityName::Mon(name.clone()), address).await {
-            Ok(dialed) => return Ok(dialed),
-            Err(Failure { refused, rejected, reason }) => {
-                inner.monitor_at.set(inner.monitor_at.get().wrapping_add(1));
+    let mut attempts = FuturesUnordered::new();
+    loop {
+        attempts.extend(turns.next().map(attempt));
+        match timeout(STAGGER, attempts.next()).await {
+            Err(_) => {}
+            Ok(None) => return Err(failure),
+            Ok(Some((at, Ok(dialed)))) => {
+                inner.monitor_at.set(at);
+                return Ok(dialed);
+            }
+            Ok(Some((at, Err(Failure { refused, rejected, reason })))) => {
                 failure.refused &= refused;
                 failure.rejected &= rejected;
                 if !failure.reason.is_empty() {
                     failure.reason.push_str("; ");
                 }
+                let MonAddress { name, address } = &monitors[at];
                 failure.reason.push_str(&format!("mon.{name} at {address}: {reason}"));
             }
         }
     }
-    Err(failure)
 }
 
 async fn dial_paced(
