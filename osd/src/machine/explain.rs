@@ -314,12 +314,12 @@ impl<S: ObjectStore> Osd<S> {
             Some(pg) => {
                 pgs.get(&pg).into_iter().map(|pg| pg.explain(&ctx, head.as_ref())).collect()
             }
-            None => pgs
-                .values()
-                .filter(is_stuck)
-                .take(PGS_MAX)
-                .map(|pg| pg.explain(&ctx, None))
-                .collect(),
+            None => {
+                let mut stuck: Vec<&Pg> = pgs.values().filter(is_stuck).collect();
+                // An operation that waits must not be hidden by PGs that only recover.
+                stuck.sort_by_key(|pg| pg.operations(None).next().is_none());
+                stuck.into_iter().take(PGS_MAX).map(|pg| pg.explain(&ctx, None)).collect()
+            }
         };
         json["pgs"] = told.into();
         json.to_string()
