@@ -123,8 +123,13 @@ impl MountArgs {
         let (credentials, timeout) = (context.credentials()?, context.timeout);
         block_on(async move {
             let mut session = self.attach(&credentials, timeout).await?;
-            let device = mount_with_syncfs(&self.dir, &self.options(&session.files))
-                .with_context(|| format!("cannot mount on {}", self.dir.display()))?;
+            let mounted = mount_with_syncfs(&self.dir, &self.options(&session.files));
+            if mounted.is_err() {
+                // A session that is left open would be reported as a client that lost writes.
+                let _ = tokio::time::timeout(timeout, session.files.unmount()).await;
+            }
+            let device =
+                mounted.with_context(|| format!("cannot mount on {}", self.dir.display()))?;
             let pages = Rc::new(Pages(Notifier::new(device.as_fd())?));
             session.files.set_page_cache(pages.clone());
             tell_mounted()?;
