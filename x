@@ -18,7 +18,7 @@ BUILD_PACKAGES=(build-essential pkg-config protobuf-compiler libclang-dev)
 UP_PACKAGES=(libnbd-bin qemu-utils)
 LINT_PACKAGES=(git pycodestyle pyflakes3 shellcheck)
 TEST_PACKAGES=(acl attr ceph-base fio git libnbd-bin openssl qemu-utils fuse3 e2fsprogs xfsprogs btrfs-progs mount
-    python3 python3-boto3 rclone restic rsync s3cmd sqlite3)
+    iproute2 nftables python3 python3-boto3 python3-libnbd rclone restic rsync s3cmd sqlite3)
 
 say() { printf '\033[1m==> %s\033[0m\n' "$*" >&2; }
 die() { printf 'x: %s\n' "$*" >&2; exit 1; }
@@ -41,6 +41,9 @@ provided() {
         xfsprogs) has mkfs.xfs ;;
         btrfs-progs) has mkfs.btrfs ;;
         mount) has mount && has losetup ;;
+        iproute2) has ip ;;
+        nftables) has nft ;;
+        python3-libnbd) /usr/bin/python3 -c 'import nbd' 2>/dev/null ;;
         # The tests of the manual run with only /usr/bin in their PATH.
         awscli) [ -x /usr/bin/aws ] ;;
         python3-*) /usr/bin/python3 -c "import ${1#python3-}" 2>/dev/null ;;
