@@ -322,7 +322,7 @@ impl Answer for Space {
                 if stats.quota_bytes == 0 { "-".into() } else { human_bytes(stats.quota_bytes) },
             ]);
         }
-        format!("all OSDs:\n{}\npools, without their copies:\n{}", raw.render(), pools.render())
+        format!("all OSDs:\n{}\npools, before replication:\n{}", raw.render(), pools.render())
     }
 }
 

@@ -41,11 +41,11 @@ const ROOT_TYPE: u32 = 11;
 /// Why an edit was refused. The map is unchanged.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum EditError {
-    #[error("there is no item '{name}': look it up in 'osd tree'")]
+    #[error("there is no item '{name}': see `nacre osd tree`")]
     NoItem { name: String },
     #[error("there is no device osd.{osd}: add it first")]
     NoDevice { osd: u32 },
-    #[error("there is no rule '{name}': look it up in 'osd crush rule ls'")]
+    #[error("there is no rule '{name}': see `nacre osd crush rule ls`")]
     NoRule { name: String },
     #[error("there is no type '{name}': use one of {known}")]
     NoType { name: String, known: String },

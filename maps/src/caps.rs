@@ -108,7 +108,7 @@ impl FromStr for Caps {
                     'w' => access.write = true,
                     'x' => access.execute = true,
                     '*' => access = Access::ALL,
-                    other => return Err(error(format!("'{other}' is none of r, w, x, *"))),
+                    other => return Err(error(format!("'{other}' is not one of r, w, x, *"))),
                 }
             }
             let mut grant = Grant { access, pool: None, namespace: None };

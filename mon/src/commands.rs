@@ -272,7 +272,7 @@ pub(crate) fn permit_change(
 fn has_right(service: &Service, entity: &EntityName, rules: Rules) -> Result<bool, Failure> {
     if !service.auth.contains(entity) {
         let text =
-            format!("{entity} is not known to this cluster: its entry was removed or never made");
+            format!("{entity} is not known to this cluster: it was removed, or was never created");
         return Err(Failure::new(ErrorCode::NotPermitted, text));
     }
     Ok(service.auth.caps(entity, "mon").is_some_and(|caps| caps.allow_anywhere(rules.access)))

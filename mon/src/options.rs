@@ -125,8 +125,9 @@ pub fn find(name: &str) -> Option<&'static ConfigOption> {
 impl ConfigOption {
     /// The value in its one spelling, or why it is none.
     pub fn parse(&self, text: &str) -> Result<String, String> {
-        let wrong =
-            |wanted: String| format!("'{text}' is no value for {}: give {wanted}", self.name);
+        let wrong = |wanted: String| {
+            format!("'{text}' is not a valid value for {}: give {wanted}", self.name)
+        };
         match self.kind {
             Kind::Number { min, max } => match text.parse::<u64>() {
                 Ok(value) if (min..=max).contains(&value) => Ok(value.to_string()),

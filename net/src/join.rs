@@ -147,7 +147,8 @@ impl FromStr for JoinToken {
 
     fn from_str(text: &str) -> Result<JoinToken, String> {
         let refuse = || {
-            "this is no join token: copy all of the line that `nacre host add` printed".to_string()
+            "this is not a join token: copy the whole line that `nacre host add` printed"
+                .to_string()
         };
         let (monitors, rest) = text
             .trim()

@@ -431,8 +431,9 @@ impl Options {
     pub fn set(&mut self, setting: &str) -> Result<(), String> {
         let (key, value) =
             setting.split_once('=').ok_or(format!("'{setting}' is not KEY=VALUE"))?;
-        let number =
-            || value.parse::<u64>().map_err(|_| format!("'{value}' is no value for {key}"));
+        let number = || {
+            value.parse::<u64>().map_err(|_| format!("'{value}' is not a valid value for {key}"))
+        };
         match key {
             "faults" => self.faults = Faults::parse(value)?,
             "work" => self.work = Work::parse(value)?,

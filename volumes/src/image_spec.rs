@@ -17,7 +17,7 @@ impl FromStr for ImageSpec {
     type Err = String;
 
     fn from_str(text: &str) -> Result<ImageSpec, String> {
-        let bad = || format!("'{text}' names no image: write POOL/IMAGE or POOL/IMAGE@SNAP");
+        let bad = || format!("'{text}' is not an image name: write POOL/IMAGE or POOL/IMAGE@SNAP");
         let (pool, rest) = text.rsplit_once('/').ok_or_else(bad)?;
         let (image, snapshot) = match rest.split_once('@') {
             Some((image, snapshot)) => (image, Some(snapshot.to_string())),

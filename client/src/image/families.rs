@@ -164,7 +164,7 @@ async fn stored_bytes(pool: &Pool, origin: &Parent) -> Result<u64> {
 /// Whether a copy takes at most a quarter of the pool's free space and quota: nobody has asked for
 /// it, so it must not stop other writers. True if this client may not ask.
 async fn has_space(pool: &Pool, origin: &Parent) -> Result<bool> {
-    let Ok(space) = pool.cluster().ask(&Df {}).await else { return Ok(true) };
+    let Ok(space) = pool.cluster().ask(&Df::default()).await else { return Ok(true) };
     let Some(own) = space.pools.iter().find(|one| one.id == pool.id().0) else { return Ok(true) };
     let stats = &own.stats;
     let quota = if stats.quota_bytes == 0 {

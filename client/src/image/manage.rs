@@ -279,7 +279,7 @@ pub(super) async fn nobody_has_it_open(object: &Object, name: &str, wait: Durati
         }
         if cluster.now() >= until {
             let text = format!(
-                "image '{name}' is open: {}. End that first; a client that is dead is forgotten after {} s",
+                "image '{name}' is open: {}. Close or unmap it first; a dead client expires after {} s",
                 who.join(", "),
                 owner::OWNER_LEASE.as_secs()
             );

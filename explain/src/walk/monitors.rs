@@ -19,7 +19,7 @@ impl Walk<'_> {
             self.leaf(
                 Cause::Nothing,
                 "the monitors",
-                format!("nothing holds commands up: mon.{leader} leads and answers"),
+                format!("nothing blocks commands: mon.{leader} leads and answers"),
             );
         }
     }
@@ -60,7 +60,7 @@ impl Walk<'_> {
             for name in silent {
                 self.start(
                     format!(
-                        "start mon.{name} on the host of {}, or mend its network",
+                        "start mon.{name} on the host of {}, or fix its network",
                         mon.address(name)
                     ),
                     format!("mon.{name}"),

@@ -330,9 +330,9 @@ impl Walk<'_> {
             _ => self.missing_members(pg, view),
         }
         self.unsafe_step(
-            "only if that cannot be mended soon: serve with fewer copies for a while, and set it back afterwards",
+            "only if that cannot be fixed soon: serve with fewer copies for a while, and set it back afterwards",
             format!("nacre pool set {name} min_size {}", have.max(1)),
-            format!("if what is left fails too, writes that only {have} of {min_size} copies have"),
+            format!("new writes, if the remaining OSDs fail too: they have only {have} of {min_size} copies"),
         );
     }
 

@@ -107,7 +107,7 @@ impl Walk<'_> {
                 Cause::PoolQuota,
                 format!("pool '{}'", op.pool),
                 format!(
-                    "pool '{}' has reached its quota: writes are refused, deletes pass",
+                    "pool '{}' has reached its quota: writes are refused, and deletes are allowed",
                     op.pool
                 ),
             );
@@ -202,7 +202,7 @@ impl Walk<'_> {
         self.leaf(
             Cause::Full,
             on,
-            format!("the cluster is full: {who}; writes that need space are refused, deletes pass"),
+            format!("the cluster is full: {who}; writes that need space are refused, and deletes are allowed"),
         );
         self.step(
             "delete what is not needed, snapshots too; that always works",
@@ -213,16 +213,24 @@ impl Walk<'_> {
 
     fn no_caps(&mut self, op: &Operation, what: &str) {
         let Some(entity) = &op.entity else { return };
-        let caps = [&self.evidence.leader, &self.evidence.mon]
+        let monitors = [&self.evidence.leader, &self.evidence.mon];
+        let of = |service| monitors.into_iter().flatten().find_map(|mon| mon.entity_caps(service));
+        // The command replaces all caps, so it repeats the present ones.
+        let kept = ["mon", "mds"]
             .into_iter()
-            .flatten()
-            .find_map(|mon| mon.entity_caps("osd"));
-        let caps =
-            caps.map_or("it has no osd caps".into(), |caps| format!("its osd caps are '{caps}'"));
+            .filter_map(|service| of(service).map(|caps| format!(" --cap '{service}={caps}'")));
+        let present = of("osd").map(|caps| format!("{caps}, ")).unwrap_or_default();
+        let command = format!(
+            "nacre auth caps {entity}{} --cap 'osd={present}allow rw pool={}'",
+            kept.collect::<String>(),
+            op.pool
+        );
+        let caps = of("osd")
+            .map_or("it has no osd caps".into(), |caps| format!("its osd caps are '{caps}'"));
         self.leaf(Cause::NoCaps, entity, format!("{entity} {what} in pool '{}': {caps}", op.pool));
         self.step(
-            "grant what it needs, if it is to have it; that takes effect at once",
-            Some(format!("nacre auth caps {entity} osd 'allow rw pool={}'", op.pool)),
+            "if it should have this access, grant it; the change applies at once",
+            Some(command),
         );
     }
 

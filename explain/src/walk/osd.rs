@@ -30,7 +30,7 @@ impl<'a> Walk<'a> {
                 id,
                 format!("the cluster has no {id}: it was never made, or removed ({known})"),
             );
-            self.step("see which there are", Some("nacre osd tree".into()));
+            self.step("list the OSDs", Some("nacre osd tree".into()));
             return;
         };
         if !info.up {
@@ -113,7 +113,7 @@ impl<'a> Walk<'a> {
         let (ago, text) = (self.ago(down.at_ms), down.text.trim_end_matches('.').to_string());
         match down.kind.as_str() {
             "stopped" => {
-                self.leaf(Cause::OsdStopped, id, format!("{place} was stopped in order{ago}"));
+                self.leaf(Cause::OsdStopped, id, format!("{place} was shut down cleanly{ago}"));
                 self.start_step(id);
             }
             "refused" => {

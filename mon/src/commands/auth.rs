@@ -160,8 +160,10 @@ pub(super) fn rm(
             format!("{entity} is a monitor of this cluster: `nacre mon rm {name}`"),
         ));
     }
-    if draft.auth(entity).is_some() {
-        draft.set_auth(entity.clone(), None);
+    if draft.auth(entity).is_none() {
+        let text = format!("{entity} does not exist, so nothing was revoked: see `nacre auth ls`");
+        return Ok(Done::new(text));
     }
-    Ok(Done::new(format!("{entity} is removed: its certificate opens nothing any more")))
+    draft.set_auth(entity.clone(), None);
+    Ok(Done::new(format!("{entity} is removed, and its certificates are revoked")))
 }

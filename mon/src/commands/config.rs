@@ -16,7 +16,7 @@ fn section(who: &str) -> Result<&str, Failure> {
     }
     let shown: String = who.chars().take(60).collect();
     Err(Failure::invalid(format!(
-        "'{shown}' is nobody: give global, one of {}, or a daemon like osd.3",
+        "'{shown}' is not a valid target: give global, one of {}, or a daemon like osd.3",
         KINDS.join(", ")
     )))
 }
@@ -34,7 +34,7 @@ pub(super) fn set(draft: &mut Draft<'_>, order: &Set) -> Result<Done, Failure> {
     if who != "global" && !option.services.contains(&kind) {
         let readers = option.services.join(", ");
         return Err(Failure::invalid(format!(
-            "{} is read by {readers} only: set for {who} it would do nothing",
+            "{} is read by {readers} only, so it cannot be set for {who}",
             option.name
         )));
     }

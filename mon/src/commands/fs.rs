@@ -129,7 +129,7 @@ pub(super) fn rm(draft: &mut Draft<'_>, order: &Rm) -> Result<Done, Failure> {
     let Some((id, fs)) = draft.fsmap().by_name(name) else { return Err(no_file_system(name)) };
     if !order.yes {
         let text = format!(
-            "this destroys all files of '{name}'. If that is meant: `nacre fs rm {name} --yes-i-really-mean-it`"
+            "this destroys all files of '{name}'. To confirm, run `nacre fs rm {name} --yes-i-really-mean-it`"
         );
         return Err(Failure::new(ErrorCode::NotPermitted, text));
     }

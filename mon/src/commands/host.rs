@@ -26,7 +26,7 @@ const UNKNOWN: &str = "this cluster does not know the token, or it was withdrawn
 
 fn check_hex(name: &str, text: &str, digits: usize) -> Result<(), Failure> {
     let legal = text.len() == digits && text.chars().all(|c| matches!(c, '0'..='9' | 'a'..='f'));
-    let refused = || Failure::invalid(format!("{name} has {digits} hexadecimal digits"));
+    let refused = || Failure::invalid(format!("{name} must have {digits} hexadecimal digits"));
     legal.then_some(()).ok_or_else(refused)
 }
 
@@ -89,7 +89,7 @@ pub(super) fn withdraw(draft: &mut Draft<'_>, order: &Withdraw) -> Result<Done, 
     let joining: Vec<EntityName> =
         draft.state.auth.entities.keys().filter(|entity| made_by(entity, id)).cloned().collect();
     joining.into_iter().for_each(|entity| draft.set_auth(entity, None));
-    Ok(Done::new(format!("the token {id} opens nothing any more")))
+    Ok(Done::new(format!("the token {id} is revoked")))
 }
 
 /// Whether an entity is that of a machine which joined by that token.

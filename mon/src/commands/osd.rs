@@ -119,7 +119,7 @@ pub(super) fn mark_out(draft: &mut Draft<'_>, ids: &[Word<OsdId>]) -> Result<Don
             info.auto_out = false;
         }
     })?;
-    Ok(Done::new(format!("{names} out: their data moves elsewhere")))
+    Ok(Done::new(format!("{names} out: data moves to the other OSDs")))
 }
 
 pub(crate) fn mark_down(draft: &mut Draft<'_>, ids: &[Word<OsdId>]) -> Result<Done, Failure> {
@@ -491,7 +491,7 @@ pub(super) fn ok_to_stop(state: &Service, ids: &[Word<OsdId>]) -> Result<Stoppab
     if stopped.is_empty() {
         return Ok(Stoppable { ok_to_stop: true, bad_become_inactive: Vec::new() });
     }
-    let text = format!("no: {} PGs would stop: {}", stopped.len(), some(&stopped));
+    let text = format!("no: {} PGs would stop serving I/O: {}", stopped.len(), some(&stopped));
     Err(Failure::new(ErrorCode::Busy, text))
 }
 

@@ -257,8 +257,9 @@ pub(super) fn set(
     let pool = draft.pool(id).cloned().ok_or_else(|| no_pool(name))?;
     let (var, val) = (order.var.as_str(), &order.val.0);
     let number = || {
-        val.parse::<u32>()
-            .map_err(|_| Failure::invalid(format!("'{val}' is no value for {var}: give a number")))
+        val.parse::<u32>().map_err(|_| {
+            Failure::invalid(format!("'{val}' is not a valid value for {var}: give a number"))
+        })
     };
     let mut new = pool.clone();
     match var {
@@ -297,18 +298,24 @@ pub(super) fn set(
             return Err(Failure::new(
                 ErrorCode::NotSupported,
                 format!(
-                    "the PGs of '{name}' cannot be split or merged yet: make a pool with {wanted} and copy"
+                    "the PGs of '{name}' cannot be split or merged: create a pool with {wanted} PGs, and copy the data to it"
                 ),
             ));
         }
         "crush_rule" | "rule" => new.rule = rule_id(draft, val)?,
         "target_max_bytes" | "quota_max_bytes" => {
-            new.quota_bytes_max =
-                val.parse().map_err(|_| Failure::invalid("give a number of bytes"))?;
+            new.quota_bytes_max = val.parse().map_err(|_| {
+                Failure::invalid(format!(
+                    "'{val}' is not a valid quota: give a number of bytes, or 0 for no limit"
+                ))
+            })?;
         }
         "quota_max_objects" => {
-            new.quota_objects_max =
-                val.parse().map_err(|_| Failure::invalid("give a number of objects"))?;
+            new.quota_objects_max = val.parse().map_err(|_| {
+                Failure::invalid(format!(
+                    "'{val}' is not a valid quota: give a number of objects, or 0 for no limit"
+                ))
+            })?;
         }
         other => {
             let Some((_, kind)) = FREE_OPTIONS.iter().find(|(known, _)| *known == other) else {
@@ -330,7 +337,7 @@ pub(super) fn set(
                 }
                 _ => {
                     return Err(Failure::invalid(format!(
-                        "'{val}' is no value for {other}: give {kind}"
+                        "'{val}' is not a valid value for {other}: give {kind}"
                     )));
                 }
             };
@@ -394,7 +401,7 @@ pub(super) fn rm(
         return Err(Failure::new(
             ErrorCode::NotPermitted,
             format!(
-                "this destroys all data of pool '{name}'. If that is meant: \
+                "this destroys all data of pool '{name}'. To confirm, run \
                  `nacre pool rm {name} {name} --yes-i-really-really-mean-it`"
             ),
         ));
@@ -402,7 +409,7 @@ pub(super) fn rm(
     if mon_number(&draft.state.config, &mon_entity(context), "mon_allow_pool_delete") != 1 {
         return Err(Failure::new(
             ErrorCode::NotPermitted,
-            "pools may not be deleted here; first `nacre config set global mon_allow_pool_delete true`",
+            "pool deletion is disabled: first run `nacre config set global mon_allow_pool_delete true`",
         ));
     }
     if draft.pool(id).is_some_and(|pool| pool.options.get("nodelete").is_some_and(|v| v == "true"))

@@ -89,7 +89,7 @@ impl Mon {
 
     fn refuse_unknown(&mut self, now: Instant, from: &Peer, packet: &Packet, out: Out<'_>) {
         let text = format!(
-            "{} is not known to this cluster: its entry was removed or never made",
+            "{} is not known to this cluster: it was removed, or was never created",
             from.entity
         );
         if self.service.version == 0 && self.quorum.applied() == 0 {

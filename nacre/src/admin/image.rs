@@ -347,7 +347,7 @@ fn info(context: &Context, spec: &ImageSpec) -> anyhow::Result<()> {
 fn origin(parent: &Value) -> String {
     let id = match parent["id"].as_str() {
         Some(id) => id,
-        None => return "nothing, or nothing that it still needs".into(),
+        None => return "none".into(),
     };
     let pool = parent["pool"].as_str().unwrap_or_default();
     match (parent["image"].as_str(), parent["snapshot"].as_str()) {
