@@ -50,21 +50,27 @@ def reinstall_host(scene: Scene) -> None:
 
 
 def fill_system_disk(scene: Scene) -> None:
-    """Logs fill any host's system disk. Health must warn before it is full."""
+    """Logs fill any host's system disk. Of the daemons, only a monitor needs room there."""
     host = scene.any_host()
     daemons, log = host.running().keys(), host.system.path / "syslog"
-    space = os.statvfs(host.system.path)
-    _grow(log, (space.f_bavail - space.f_blocks // 10) * space.f_frsize)
+    has_monitor = bool(host.installed("mon"))
+    space = shutil.disk_usage(host.system.path)
+    _grow(log, space.free - space.total // 10)
     say(f"the system disk of {host.name} is 90 % full")
-    scene.health.expect_problem(scene.event, rf"{word(host.name)}.* (free|full)")
-    _grow(log, space.f_blocks * space.f_frsize)
+    if has_monitor:
+        scene.health.expect_problem(scene.event, rf"{word(host.name)}.* (free|full)")
+    _grow(log, space.total)
     say(f"the system disk of {host.name} has {shutil.disk_usage(log).free} bytes free")
-    # Daemons can live for long on what they have preallocated, but not across a restart.
+    # A daemon can live for long on what it has preallocated, but not across a restart.
     if scene.random.random() < 0.5:
         host.power_off()
         scene.site.boot([host])
     scene.applications.wait_for_writes()
-    scene.observe(word(host.name))
+    if has_monitor:
+        scene.observe(word(host.name))
+    else:
+        scene.health.expect_ok(scene.event)
+        scene.applications.verify()
     log.unlink()
     say(f"the system disk of {host.name} has room again")
 
