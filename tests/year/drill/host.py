@@ -174,6 +174,11 @@ class Host:
         os.kill(pid, signal.SIGKILL)
         wait_for(f"{daemon} to end", lambda: not Path(f"/proc/{pid}").exists(), 0.1)
 
+    def delete(self, path: Path) -> None:
+        """Remove a file or directory from the system disk, so that no power cut brings it back."""
+        run("rm", "-r", path)
+        run("sync", path.parent)
+
     def device_of(self, osd: str) -> str:
         """The disk that a running OSD has open."""
         numbers = set()

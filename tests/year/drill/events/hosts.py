@@ -7,7 +7,7 @@ from pathlib import Path
 
 from ..host import Host
 from ..process import wait_for
-from ..report import Failure, say
+from ..report import Failure, fault, say
 from .scene import Scene, word
 
 
@@ -64,14 +64,16 @@ def fill_system_disk(scene: Scene) -> None:
     # A daemon can live for long on what it has preallocated, but not across a restart.
     if scene.random.random() < 0.5:
         host.power_off()
-        scene.site.boot([host])
+        (started,) = scene.site.boot([host])
+        if started.status != 0 and not has_monitor:
+            fault(f"{scene.event}: `{started.command}` fails on a host without a monitor")
     scene.applications.wait_for_writes()
     if has_monitor:
         scene.observe(word(host.name))
     else:
         scene.health.expect_ok(scene.event)
         scene.applications.verify()
-    log.unlink()
+    host.delete(log)
     say(f"the system disk of {host.name} has room again")
 
     def is_repaired() -> bool:

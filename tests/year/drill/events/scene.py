@@ -1,7 +1,6 @@
 """What an event works with, and the repairs that several events share."""
 
 import re
-import shutil
 from dataclasses import dataclass
 from random import Random
 
@@ -54,7 +53,7 @@ class Scene:
     def destroy_monitor(self, host: Host) -> None:
         """A monitor dies with its store. The rest of its host goes on."""
         host.crash(f"mon.{host.name}")
-        shutil.rmtree(host.state / f"mon.{host.name}")
+        host.delete(host.state / f"mon.{host.name}")
         say(f"mon.{host.name} is dead, and its directory is gone")
 
     def join(self, host: Host, device: str | None = None) -> None:
