@@ -338,3 +338,21 @@ fn leaving_a_monitor_leads_to_another() {
         }
     });
 }
+
+#[test]
+fn silent_monitors_do_not_hide_one_that_answers() {
+    run(async {
+        let cluster = Cluster::new("f");
+        let handshake_timeout = Duration::from_secs(3600);
+        let config = MessengerConfig { handshake_timeout, ..cluster.config("client.x") };
+        let (client, alive) = (Messenger::bind(config).unwrap(), cluster.bind("mon.c"));
+        let silent =
+            ["a", "b"].map(|name| (name, std::net::UdpSocket::bind("127.0.0.1:0").unwrap()));
+        let addresses = silent
+            .iter()
+            .map(|(name, socket)| (name.to_string(), socket.local_addr().unwrap().to_string()));
+        client.set_monitors(addresses.chain([("c".into(), mon("c", &alive).address)]).collect());
+        client.send(Address::AnyMon, ping(1));
+        assert_eq!(received(&alive).await.1.request.seq, 1);
+    });
+}
