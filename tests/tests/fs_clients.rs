@@ -110,7 +110,10 @@ fn an_administrator_finds_the_holder_of_a_lock_and_evicts_it() -> Result<()> {
     let mut data = File::create(one.dir.join("db/data"))?;
     data.write_all(b"buffered")?;
 
+    // A refused mount leaves no session.
+    cluster.fails_saying(&["fs", "mount", "files", "one"], &["already"])?;
     let listed = list(&cluster)?;
+    assert_eq!(listed.clients.len(), 2);
     let (holder, other) = (one.listed(&listed)?, two.listed(&listed)?);
     assert_eq!((holder.entity.as_str(), holder.read_only), ("client.web", false));
     assert!(holder.writing.iter().any(|file| file.path.as_deref() == Some("/db/data")));
