@@ -4,7 +4,7 @@ use super::probes::Probes;
 use super::recovery_files::save_key;
 use nacre_mon::{Mon, MonEffect, MonEvent, RecoveryKey};
 use nacre_runtime::messenger::Messenger;
-use nacre_runtime::tls::{ClusterCa, Credentials, MonAddress, Validity};
+use nacre_runtime::tls::{ClusterCa, Credentials, MonAddress};
 use nacre_types::{Instant, Machine, Outbox};
 use nacre_wire::messages::HostState;
 use std::os::unix::fs::MetadataExt as _;
@@ -131,7 +131,7 @@ impl<'a> ShareMaps<'a> {
         self.messenger.renew_certificate(|csr| {
             let number = auth.first_issues.get(entity).copied().unwrap_or(0);
             ClusterCa::from_pem(certificate, key)
-                .and_then(|ca| ca.sign_numbered(csr, entity, Validity::default(), number))
+                .and_then(|ca| ca.sign_numbered(csr, entity, ca.entity_validity(), number))
                 .map_err(|error| error.to_string())
         });
     }

@@ -17,7 +17,7 @@ use nacre_runtime::clock::Clock;
 use nacre_runtime::driver::{DirLock, block_on, osd_identity};
 use nacre_runtime::kv::MonStore;
 use nacre_runtime::messenger::{Messenger, MessengerConfig, MessengerEvent};
-use nacre_runtime::tls::{ClusterCa, Credentials, Identity, MonAddress, Validity};
+use nacre_runtime::tls::{ClusterCa, Credentials, Identity, MonAddress};
 use nacre_types::{EntityName, Epoch, OsdId};
 use nacre_wire::messages::MapRequest;
 use nacre_wire::{Address, Packet};
@@ -146,7 +146,7 @@ fn credentials(survivor: &Survivor, own: MonAddress) -> anyhow::Result<Credentia
     let (ca, entity) = (ClusterCa::from_pem(certificate, key)?, EntityName::Mon(own.name.clone()));
     let request = identity.signing_request(&entity)?;
     Ok(Credentials {
-        cert_pem: ca.sign_numbered(&request, &entity, Validity::default(), number)?,
+        cert_pem: ca.sign_numbered(&request, &entity, ca.entity_validity(), number)?,
         fsid: ca.fsid().into(),
         entity,
         monitors: vec![own],

@@ -109,6 +109,15 @@ impl ClusterCa {
         &self.key_pem
     }
 
+    /// The default validity, but from the CA's own start. A certificate that is signed while the
+    /// clocks are far ahead then still works after they are corrected.
+    pub fn entity_validity(&self) -> Validity {
+        let default = Validity::default();
+        let start = super::certificate::not_before(&self.certificate_pem);
+        let not_before = start.map_or(default.not_before, |start| start.min(default.not_before));
+        Validity { not_before, ..default }
+    }
+
     /// A certificate (PEM) for `entity` with the public key of the request. Nothing else in the
     /// request counts, and its signature proves that the requester holds the key.
     pub fn sign(

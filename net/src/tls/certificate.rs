@@ -80,6 +80,11 @@ pub(super) fn not_after(der: &[u8]) -> Option<i64> {
     Some(parse(der).ok()?.validity().not_after.timestamp())
 }
 
+/// The start of any certificate's validity.
+pub(super) fn not_before(pem: &str) -> Option<time::OffsetDateTime> {
+    Some(parse(&der_from_pem(pem).ok()?).ok()?.validity().not_before.to_datetime())
+}
+
 /// The issue number in a certificate's subject; 0 if it has none.
 pub(crate) fn issue_number(der: &[u8]) -> u64 {
     let Ok(certificate) = parse(der) else { return 0 };

@@ -5,7 +5,7 @@ use super::reactor::{Alarm, Ended, Rejections, TURNS_IN_A_ROW_MAX, log};
 use crate::clock::Clock;
 use crate::kv::{MonStore, Persisted};
 use crate::messenger::{Messenger, MessengerEvent};
-use crate::tls::{ClusterCa, Validity};
+use crate::tls::ClusterCa;
 use nacre_mon::{MonEffect, MonEvent};
 use nacre_types::{Machine, Outbox};
 use std::collections::VecDeque;
@@ -149,7 +149,7 @@ impl<M: Machine<Event = MonEvent, Effect = MonEffect>> Driver<'_, M> {
                     issue_number,
                 } => {
                     let signed = ClusterCa::from_pem(&ca_cert_pem, &ca_key_pem).and_then(|ca| {
-                        ca.sign_numbered(&csr_pem, &entity, Validity::default(), issue_number)
+                        ca.sign_numbered(&csr_pem, &entity, ca.entity_validity(), issue_number)
                     });
                     let result = signed.map_err(|error| error.to_string());
                     self.signed.push_back(MonEvent::Signed { token, result });

@@ -86,6 +86,10 @@ fn certificates_renew_themselves_and_a_read_only_one_is_announced() -> Result<()
             says(&fails(&mut later("--cluster secret --timeout 5 pool ls"))?, &["expired"])?;
         }
     }
+    // The clocks were wrong, and are corrected.
+    cluster.kill_everything()?;
+    cluster.nacre(&["dev", "up", "--dir", "cluster"])?;
+    cluster.nacre(&["--cluster", "web", "object", "get", "rbd/o", "copy"])?;
     assert!(fs::read_to_string(cluster.path("web"))?.starts_with("# Ours."));
     cluster.assert_no_panic()
 }
