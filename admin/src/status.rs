@@ -448,7 +448,7 @@ impl FromStr for Level {
             "error" => Ok(Level::Error),
             other => {
                 let shown: String = other.chars().take(40).collect();
-                Err(format!("'{shown}' is no level: give debug, info, warn or error"))
+                Err(format!("'{shown}' is not a log level: use debug, info, warn or error"))
             }
         }
     }

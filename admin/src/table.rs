@@ -33,7 +33,7 @@ pub trait Command: Serialize + DeserializeOwned + 'static {
     /// Reads what the monitors answered; an empty text where there is nothing to tell.
     fn answer(json: &str) -> Result<Self::Answer, Misread> {
         let json = if json.is_empty() { "null" } else { json };
-        let misread = |e| Misread(format!("the answer to '{}' does not read: {e}", Self::WORDS));
+        let misread = |e| Misread(format!("cannot parse the reply to '{}': {e}", Self::WORDS));
         serde_json::from_str(json).map_err(misread)
     }
 }

@@ -61,7 +61,7 @@ impl Bucket {
         match &got.version.blob {
             None => {
                 let part = got.bytes.get(range.start as usize..range.end as usize);
-                let part = part.ok_or_else(|| Error::Gone("the range reaches too far".into()))?;
+                let part = part.ok_or_else(|| Error::Gone("the range is beyond the end of the object".into()))?;
                 content.ready = got.bytes.slice_ref(part);
             }
             Some(blob) if blob.list > 0 => {
@@ -154,13 +154,13 @@ async fn read(object: nacre_client::Object, offset: u64, length: u64) -> Result<
 /// The upload that an object was put together in goes together with the object.
 fn without_upload(error: Error) -> Error {
     match error.reason() {
-        Some(reason) => Error::Gone(format!("parts of an upload are not there: {reason:?}")),
+        Some(reason) => Error::Gone(format!("parts of an upload are missing: {reason:?}")),
         None => error,
     }
 }
 
 async fn read_part(parts: Option<Tree>, get: Get, range: Range<u64>) -> Result<Bytes> {
-    let gone = || Error::Gone("a part of an upload is not there".into());
+    let gone = || Error::Gone("a part of an upload is missing".into());
     let got = parts.ok_or_else(gone)?.ask(&get.key.clone(), get).await.map_err(without_upload)?;
     let part = got.bytes.get(range.start as usize..range.end as usize).ok_or_else(gone)?;
     Ok(got.bytes.slice_ref(part))

@@ -8,25 +8,25 @@ use nacre_index::{Reason, Refused};
 pub enum Error {
     #[error("there is no bucket '{0}'")]
     NoBucket(String),
-    #[error("there is a bucket '{name}' already; it is {owner}'s")]
+    #[error("bucket '{name}' already exists, and is owned by {owner}")]
     BucketExists { name: String, owner: String },
     #[error("bucket '{0}' is not empty")]
     BucketNotEmpty(String),
     #[error("there is no user '{0}'")]
     NoUser(String),
-    #[error("there is a user '{0}' already")]
+    #[error("user '{0}' already exists")]
     UserExists(String),
     #[error("user '{user}' still owns bucket '{bucket}'")]
     UserHasBucket { user: String, bucket: String },
     #[error("there is no access key '{0}'")]
     NoKey(String),
-    #[error("there is an access key '{0}' already")]
+    #[error("access key '{0}' already exists")]
     KeyExists(String),
     /// A range said no, for a reason that belongs to the protocol.
     #[error("refused: {:?}{}", reason(.0), if .0.part > 0 { format!(", part {}", .0.part) } else { String::new() })]
     Refused(Refused),
     /// What was written is not as long as was announced.
-    #[error("{found} bytes came, {announced} were announced")]
+    #[error("received {found} bytes, but {announced} were announced")]
     Length { announced: u64, found: u64 },
     /// Content that should be there is not: it was removed long ago, or is damaged.
     #[error("the content is gone: {0}")]
@@ -53,7 +53,7 @@ impl Error {
     }
 
     pub(crate) fn busy(what: &str) -> Error {
-        OpError::new(ErrorCode::Busy, format!("{what} changes too fast, gave up")).into()
+        OpError::new(ErrorCode::Busy, format!("{what} is being changed concurrently: try again")).into()
     }
 }
 

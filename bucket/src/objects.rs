@@ -99,7 +99,7 @@ impl Bucket {
                 match Deletion::try_from(outcome) {
                     Ok(Deletion::Elsewhere | Deletion::Later) => later.push(*at),
                     Ok(outcome) => results[*at] = Deleted { outcome, order },
-                    Err(_) => return Err(Error::busy("an outcome that nobody knows")),
+                    Err(_) => return Err(Error::busy("an unknown outcome")),
                 }
             }
             // The first one was the range's own: each call gets further.

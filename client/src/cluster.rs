@@ -483,7 +483,7 @@ impl Cluster {
 }
 
 pub(crate) fn mixed_up() -> OpError {
-    OpError::new(ErrorCode::Internal, "the answer is of another kind than the request")
+    OpError::new(ErrorCode::Internal, "the reply does not match the request")
 }
 
 /// Waits for one call. Dropping it forgets the call: what was sent may or may not take effect,

@@ -40,7 +40,7 @@ fn reply(response: &Response, at: usize) -> Result<Reply> {
 
 fn typed<R: Request>(reply: &Reply) -> Result<std::result::Result<R::Answer, Refused>> {
     reply.to::<R>().ok_or_else(|| {
-        let text = "the OSD's answer is none to this call, or it does not know it any more";
+        let text = "the OSD's reply does not match this call, or has expired";
         OpError::new(ErrorCode::Internal, text)
     })
 }

@@ -108,7 +108,7 @@ impl Pool {
         let Reply::Operation { reply, epoch, .. } = reply else {
             return Err(OpError::new(
                 ErrorCode::Internal,
-                "the answer is of another kind than the request",
+                "the reply does not match the request",
             ));
         };
         let code = ErrorCode::from_raw(reply.code);

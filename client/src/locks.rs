@@ -63,7 +63,7 @@ impl Lease {
             return Err(OpError::new(ErrorCode::Fenced, error.message.clone()));
         }
         if self.handle.shared.valid_until.get() <= self.handle.cluster.now() {
-            let text = format!("the lease of lock '{}' has run out", self.request.name);
+            let text = format!("the lease of lock '{}' has expired", self.request.name);
             return Err(OpError::new(ErrorCode::Fenced, text));
         }
         Ok(())
@@ -83,7 +83,7 @@ impl Lease {
     /// Gives the lock back.
     pub async fn unlock(self) -> Result<()> {
         let Lease { handle, object, request } = self;
-        let over = OpError::new(ErrorCode::Fenced, "the lock was given back");
+        let over = OpError::new(ErrorCode::Fenced, "the lock was released");
         *handle.shared.lost.borrow_mut() = Some(over);
         drop(handle);
         object.unlock(&request.name, &request.cookie).await

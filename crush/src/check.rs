@@ -12,10 +12,10 @@ use crate::map::{
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CheckError {
     #[error(
-        "'{name}' is not a name: use letters, digits, '-', '_' and '.', at most {NAME_BYTES_MAX} of them"
+        "'{name}' is not a valid name: use letters, digits, '-', '_' and '.', at most {NAME_BYTES_MAX} of them"
     )]
     BadName { name: String },
-    #[error("the name '{name}' is taken twice: rename one of the two")]
+    #[error("the name '{name}' is used twice: rename one of the two")]
     NameTaken { name: String },
     #[error("{what} {id} is outside {low}..={high}: choose another id")]
     IdOutOfRange { what: &'static str, id: i64, low: i64, high: i64 },
@@ -25,18 +25,18 @@ pub enum CheckError {
     TooMany { what: &'static str, max: usize },
     #[error("bucket '{bucket}' has the unknown type {type_id}: declare it, or use a type above 0")]
     UnknownType { bucket: String, type_id: u32 },
-    #[error("bucket '{bucket}' holds item {item}, which does not exist: add it or take it out")]
+    #[error("bucket '{bucket}' holds item {item}, which does not exist: add it or remove it from the bucket")]
     UnknownItem { bucket: String, item: i32 },
-    #[error("bucket '{bucket}' holds '{item}' twice: take one out")]
+    #[error("bucket '{bucket}' holds '{item}' twice: remove one")]
     ItemTwice { bucket: String, item: String },
-    #[error("bucket '{bucket}' contains itself: take it out of what it holds")]
+    #[error("bucket '{bucket}' contains itself: remove the cycle")]
     Cycle { bucket: String },
     #[error(
         "more than {DEPTH_MAX} buckets lie between '{bucket}' and its devices: flatten the hierarchy"
     )]
     TooDeep { bucket: String },
     #[error(
-        "'{item}' in bucket '{bucket}' is heavier than 32767: weights are meant as TiB, scale them down"
+        "'{item}' in bucket '{bucket}' is heavier than 32767: weights are in TiB, scale them down"
     )]
     TooHeavy { bucket: String, item: String },
     #[error(
@@ -49,7 +49,7 @@ pub enum CheckError {
     NotUniform { bucket: String },
     #[error("{what} is {value}, more than {max}: lower it")]
     TooHigh { what: String, value: u64, max: u64 },
-    #[error("choose_args are given for bucket {bucket}, which does not exist: take them out")]
+    #[error("choose_args are given for bucket {bucket}, which does not exist: remove them")]
     ChooseArgsBucket { bucket: i32 },
     #[error("choose_args of bucket {bucket} have a weight above 32767: scale it down")]
     ChooseArgsHeavy { bucket: i32 },
@@ -57,7 +57,7 @@ pub enum CheckError {
         "rule '{rule}' takes item {item}, which does not exist: change the rule or add the item"
     )]
     RuleItem { rule: String, item: i32 },
-    #[error("rule '{rule}' takes class '{class}' of '{item}', which is no bucket: take a bucket")]
+    #[error("rule '{rule}' takes class '{class}' of '{item}', which is not a bucket: take a bucket")]
     RuleClass { rule: String, item: String, class: String },
     #[error("rule '{rule}' chooses the unknown type {type_id}: declare it")]
     RuleType { rule: String, type_id: u32 },

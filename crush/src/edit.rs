@@ -53,11 +53,11 @@ pub enum EditError {
         "no device under '{root}' has class '{class}': set the class of some first, or leave it out"
     )]
     NoClass { root: String, class: String },
-    #[error("'{name}' exists already: choose another name or remove it first")]
+    #[error("'{name}' already exists: choose another name or remove it first")]
     Exists { name: String },
-    #[error("'{name}' is no bucket: name one")]
+    #[error("'{name}' is not a bucket")]
     NotBucket { name: String },
-    #[error("'{name}' is a bucket and weighs what it holds: reweight its devices")]
+    #[error("'{name}' is a bucket, whose weight is the sum of its items: reweight its devices")]
     NotDevice { name: String },
     #[error("bucket '{name}' still holds {items} items: move or remove them first")]
     NotEmpty { name: String, items: usize },
@@ -71,9 +71,9 @@ pub enum EditError {
         "the location says {type_name} '{bucket}', but that is a {found}: correct the location"
     )]
     WrongType { type_name: String, bucket: String, found: String },
-    #[error("'{bucket}' lies inside '{name}': move it out first")]
+    #[error("'{bucket}' is inside '{name}': move it out first")]
     Inside { name: String, bucket: String },
-    #[error("weight {weight} of '{name}' is not between 0 and 32767: weights are meant as TiB")]
+    #[error("weight {weight} of '{name}' is not between 0 and 32767: weights are in TiB")]
     BadWeight { name: String, weight: String },
     #[error("no {what} id is free: remove some first")]
     NoIdFree { what: &'static str },

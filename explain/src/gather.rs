@@ -206,7 +206,7 @@ async fn ask_osd(
     match cluster.osd_admin_at(osd, &address, "explain", &asked, ANSWER_WAIT).await {
         Ok(reply) => match serde_json::from_str::<Value>(&reply.json) {
             Ok(json) => OsdAnswer::Told(OsdView(json)),
-            Err(error) => OsdAnswer::Refused(format!("its answer does not read: {error}")),
+            Err(error) => OsdAnswer::Refused(format!("cannot parse its reply: {error}")),
         },
         Err(error) if error.code == ErrorCode::TimedOut => OsdAnswer::Silent,
         Err(error) => OsdAnswer::Refused(error.message),

@@ -26,10 +26,10 @@ pub enum FenceError {
     #[error(transparent)]
     Entity(#[from] EntityNameError),
     #[error(
-        "'{0}' is not the hexadecimal number of a client's run: expected client.NAME or client.NAME:NUMBER"
+        "'{0}' is not the hexadecimal number of a client instance: expected client.NAME or client.NAME:NUMBER"
     )]
     Run(String),
-    #[error("'{0}' is no series of objects: expected 1 to {SERIES_BYTES_MAX} printable characters")]
+    #[error("'{0}' is not a valid object group: expected 1 to {SERIES_BYTES_MAX} printable characters")]
     Series(String),
 }
 

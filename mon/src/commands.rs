@@ -310,7 +310,7 @@ pub(crate) fn reply_of(result: Result<Reply, Failure>) -> CommandReply {
                 length => reply_of(Err(Failure::new(
                     ErrorCode::TooLarge,
                     format!(
-                        "the answer has {length} bytes, and {ANSWER_BYTES_MAX} fit into a message: ask for less"
+                        "the answer has {length} bytes, and {ANSWER_BYTES_MAX} fit into a message: narrow the request"
                     ),
                 ))),
             }

@@ -67,7 +67,7 @@ impl MonConfig {
         let bad = |reason: String| Err(OpenError::Config(reason));
         if entity.parse::<nacre_types::EntityName>().is_err() {
             return bad(format!(
-                "'{}' cannot be a monitor's name: use letters, digits, '-', '_'",
+                "'{}' is not a valid monitor name: use letters, digits, '-', '_'",
                 self.name
             ));
         }

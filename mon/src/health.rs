@@ -92,7 +92,7 @@ fn monitors(state: &Service, context: &Context<'_>, found: &mut Found) {
                 true => format!(
                     "mon.{name} ({address}) runs, but has lost its log and must be replaced"
                 ),
-                false => format!("mon.{name} ({address}) is not heard"),
+                false => format!("mon.{name} ({address}) does not respond"),
             }
         });
         let summary = format!("{down}/{all} mons down, quorum {}", view.in_quorum.join(","));

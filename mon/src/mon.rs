@@ -287,12 +287,11 @@ impl Mon {
     fn tick(&mut self, now: Instant, out: Out<'_>) {
         self.next_tick = now + TICK;
         if self.quorum.tick() {
-            let text = "this monitor's disk has not finished a write for seconds: another monitor is to lead";
+            let text = "this monitor's disk has not completed a write for several seconds: stepping down as leader";
             self.log(out, LogLevel::Error, text);
         }
         if self.quorum.has_forgotten() {
-            let text = "this monitor has lost log entries it had promised to keep (was its store wiped or put back?): it \
-                        takes no part; remove it, wipe its store and add it again";
+            let text = "this monitor has lost log entries that it had acknowledged (was its store wiped or restored?), and cannot take part; remove it, wipe its store and add it again";
             self.log_sometimes(now, out, "forgotten", text.into());
         }
         if self.quorum.leader().is_some() {

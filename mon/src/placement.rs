@@ -58,7 +58,7 @@ pub(crate) fn keep_writable(draft: &Draft<'_>, meant: bool) -> Result<(), Failur
     let Some(first) = lost.next() else { return Ok(()) };
     let text = format!(
         "{} PGs, {first} for example, would map to fewer OSDs than their pool's min_size and take no more writes: see \
-         whether the rule finds enough buckets below its root, or repeat with --yes-i-really-mean-it if that is meant",
+         whether the rule finds enough buckets below its root, or repeat with --yes-i-really-mean-it to confirm",
         lost.count() + 1
     );
     Err(Failure::new(ErrorCode::NotPermitted, text))

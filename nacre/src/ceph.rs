@@ -39,7 +39,7 @@ pub fn hint(args: &[OsString]) -> Option<String> {
     let begins =
         |words: &str| words.split(' ').eq(typed.iter().copied().take(words.split(' ').count()));
     let (ceph, ours) = WORDS.iter().find(|(ceph, _)| begins(ceph))?;
-    Some(format!("what Ceph calls '{ceph}' is 'nacre {ours}' here"))
+    Some(format!("the equivalent of Ceph's '{ceph}' is 'nacre {ours}'"))
 }
 
 #[cfg(test)]

@@ -62,7 +62,7 @@ pub enum JoinError {
     /// A monitor said so.
     #[error("{0}")]
     Refused(String),
-    #[error("no monitor of the token can be asked: {0}")]
+    #[error("no monitor in the token is reachable: {0}")]
     Unreachable(String),
 }
 
@@ -260,7 +260,7 @@ pub async fn join(
                 continue;
             }
             Err(_) => {
-                why.push(format!("{address} does not answer: is TCP let through to that port?"));
+                why.push(format!("{address} does not answer: check that the firewall allows TCP to that port"));
                 continue;
             }
         };

@@ -328,7 +328,7 @@ impl Inner {
             return;
         }
         let message =
-            format!("the answer is too large to be sent ({error}): ask for less at a time");
+            format!("the answer is too large to be sent ({error}): request less at a time");
         let refused = Refused {
             code: ErrorCode::TooLarge as i32,
             message,

@@ -30,7 +30,7 @@ pub struct FormatOptions {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum FormatError {
     #[error(
-        "the device already holds the store of {osd} in cluster {fsid}; wipe it first if that is to go"
+        "the device already holds the store of {osd} in cluster {fsid}; wipe it first to reuse it"
     )]
     AlreadyFormatted { osd: OsdId, fsid: String },
     #[error("the index is not empty; give the store an empty directory")]

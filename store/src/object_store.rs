@@ -40,7 +40,7 @@ pub enum StoreError {
     #[error("{object} does not exist")]
     NotFound { object: String },
     #[error(
-        "the device is full, and its reserve too; add OSDs, or delete data before it gets this far"
+        "the device is full, and its reserve too; add OSDs, or delete data"
     )]
     NoSpace,
 }

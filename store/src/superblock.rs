@@ -73,11 +73,11 @@ pub enum OpenError {
     )]
     UnknownFeatures { unknown: u64 },
     #[error(
-        "the device is smaller than its store: {capacity} bytes, {needed} needed; is it the right device, or was it cut?"
+        "the device is smaller than its store: {capacity} bytes, {needed} needed; is it the right device, or was it truncated?"
     )]
     DeviceShrank { capacity: u64, needed: u64 },
     #[error(
-        "the index belongs to OSD {found:?}, the device to OSD {expected:?}; put them together again"
+        "the index belongs to OSD {found:?}, the device to OSD {expected:?}; use the index and the device of the same OSD"
     )]
     ForeignIndex { found: String, expected: String },
     #[error(

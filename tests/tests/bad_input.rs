@@ -384,7 +384,7 @@ fn names_and_sizes_that_cannot_be() -> anyhow::Result<()> {
     let long = format!("rbd/{}", "x".repeat(4096));
     for (name, words) in [
         ("rbd/a/b", &["no namespace 'a'"][..]),
-        ("rbd/a/b/c", &["'a/b' names no namespace"]),
+        ("rbd/a/b/c", &["'a/b' is not a valid namespace"]),
         ("rbd/", &["POOL/IMAGE"]),
         ("", &["POOL/IMAGE"]),
         ("/", &["POOL/IMAGE"]),
@@ -399,7 +399,7 @@ fn names_and_sizes_that_cannot_be() -> anyhow::Result<()> {
         cluster.fails_saying(&["image", "create", name, "--size", "1M"], words)?;
     }
     for (size, words) in [
-        ("0", &["0 bytes"][..]),
+        ("0", &["must not be 0"][..]),
         ("9223372036854775808", &["at most"]),
         ("8E", &["at most"]),
         ("18446744073709551615", &["at most"]),
@@ -501,7 +501,7 @@ fn directories_that_are_not_what_they_should_be() -> anyhow::Result<()> {
     fs::create_dir(&half)?;
     fs::write(half.join("formatting"), "")?;
     fs::write(half.join("data"), noise(1, 100_000))?;
-    refused("osd", &half, &["half formatted", "osd format"])?;
+    refused("osd", &half, &["partly formatted", "osd format"])?;
     run(&mut format("half"))?;
     run(&mut cluster.command(&["osd", "rm", "osd.3", "--yes-i-really-mean-it"]))?;
     // Of another cluster.

@@ -225,7 +225,7 @@ fn an_osd_is_ready_without_a_quorum_and_says_what_it_waits_for() -> anyhow::Resu
         Ok::<_, anyhow::Error>(told.clone())
     };
     let told = wait_told("READY=1")?;
-    says(&told, &["EXTEND_TIMEOUT_USEC=", "STATUS=serves its port and waits"])?;
+    says(&told, &["EXTEND_TIMEOUT_USEC=", "STATUS=listening, and waiting"])?;
     ensure!(!told.contains("STATUS=up"), "without a monitor: {told}");
     cluster.dev("start", "mon.a")?;
     wait_told("STATUS=up")?;

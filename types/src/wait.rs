@@ -354,9 +354,9 @@ impl fmt::Display for Needs {
         use Needs::*;
         match self {
             MarkedUp => f.write_str("its OSD to be marked up"),
-            InfoOf(osds) => write!(f, "what {} have of it", list(osds)),
+            InfoOf(osds) => write!(f, "its state from {}", list(osds)),
             PastMember { any_of, first, last } => {
-                write!(f, "{}: only they may know what was written in epochs {first} to {last}", list(any_of))
+                write!(f, "{}: only they may have the writes of epochs {first} to {last}", list(any_of))
             }
             LogOf(osds) => write!(f, "the log of {}", list(osds)),
             ActingSet(osds) => write!(f, "the monitors to make {} its acting set", list(osds)),
@@ -364,7 +364,7 @@ impl fmt::Display for Needs {
                 write!(f, "a complete copy of what was served up to epoch {started}: none is reachable")
             }
             AnyCopy => f.write_str("a copy of it: every OSD that could have one has none"),
-            MatchingLog(osd) => write!(f, "a log that meets the one here: that of {osd} does not"),
+            MatchingLog(osd) => write!(f, "a log that overlaps the local one: that of {osd} does not"),
             UpThru => f.write_str("the monitors to record that its primary is alive"),
             Activation(osds) => write!(f, "{} to record the start", list(osds)),
             Primary(Some(osd)) => write!(f, "its primary {osd} to need it or to let it go"),
@@ -377,7 +377,7 @@ impl fmt::Display for Needs {
             EarlierLease { left_ms } => {
                 write!(f, "a read lease of an earlier interval to end: it runs for {left_ms} ms more")
             }
-            Lease(osds) => write!(f, "the read lease, which has run out: no answer from {}", list(osds)),
+            Lease(osds) => write!(f, "the read lease, which has expired: no answer from {}", list(osds)),
             Flag(flag) => write!(f, "the cluster flag {flag} to be cleared (nacre osd unset {flag})"),
             Turn => f.write_str("its turn"),
             EarlierOperations => f.write_str("operations on the object before it"),
@@ -386,7 +386,7 @@ impl fmt::Display for Needs {
             ObjectBackfill => f.write_str("its object to be backfilled"),
             ObjectScrub => f.write_str("its object to be scrubbed"),
             Unfound { objects: 1, unseen: 1 } => f.write_str(
-                "an unfound object: no good copy is reachable, but nobody has seen its last version: revert it",
+                "an unfound object: no good copy is reachable, but no client has seen its last version: revert it",
             ),
             Unfound { objects: 1, .. } => f.write_str(
                 "an unfound object: no good copy is reachable; an OSD that has one must come back",
@@ -402,11 +402,11 @@ impl fmt::Display for Needs {
             RecoverySlot(osd) => write!(f, "a recovery slot of {osd}"),
             Space(osds) => write!(
                 f,
-                "space on {}: too full to be filled; add OSDs or raise the backfillfull ratio",
+                "space on {}: too full for backfill; add OSDs or raise the backfillfull ratio",
                 list(osds)
             ),
-            Throttle => f.write_str("less load by clients: recovery keeps out of their way"),
-            Transfers(osds) => write!(f, "objects on their way between its primary and {}", list(osds)),
+            Throttle => f.write_str("less client load: recovery is throttled"),
+            Transfers(osds) => write!(f, "objects in transit between its primary and {}", list(osds)),
             Places { have, size } => {
                 write!(f, "more OSDs to keep copies on: it has {have} of {size}")
             }
@@ -424,7 +424,7 @@ impl fmt::Display for Needs {
             OsdUp { osd, pg: Some(pg) } => write!(f, "PG {pg} waits for {osd}, which is down"),
             OsdUp { osd, pg: None } => write!(f, "{osd} is down"),
             AnyOsdUp { pg, down } if down.is_empty() => {
-                write!(f, "PG {pg} is mapped to no OSD: is there any in the tree its rule takes?")
+                write!(f, "PG {pg} is mapped to no OSD: check that the CRUSH tree of its rule has OSDs")
             }
             AnyOsdUp { pg, down } => {
                 write!(f, "PG {pg} is down: none of its OSDs is up (down: {})", list(down))
@@ -436,7 +436,7 @@ impl fmt::Display for Needs {
             EarlierCall => f.write_str("an earlier operation on the same object has not ended"),
             ClientLease(text) => f.write_str(text),
             Connection => f.write_str("the connection broke and will be tried again"),
-            Time => f.write_str("only its time to come"),
+            Time => f.write_str("its timer to expire"),
         }
     }
 }

@@ -41,7 +41,7 @@ impl Open {
     pub async fn failed(&mut self) -> anyhow::Error {
         match (&mut self.ended).await {
             Ok(Err(error)) => error,
-            _ => anyhow::anyhow!("the thread of the doors has ended"),
+            _ => anyhow::anyhow!("the front-end thread has exited"),
         }
     }
 

@@ -36,16 +36,16 @@ impl Membership {
         loop {
             match self.enter().await {
                 Ok((roster, lease)) => {
-                    tracing::info!(node = self.name, "the cluster knows this machine");
+                    tracing::info!(node = self.name, "this node is registered with the cluster");
                     said = false;
                     self.stay(&roster, &lease, &is_shut_out).await;
-                    tracing::warn!(node = self.name, "the cluster has lost sight of this machine");
+                    tracing::warn!(node = self.name, "the cluster has lost contact with this node");
                 }
                 Err(error) if !said => {
                     said = true;
                     tracing::warn!(
                         node = self.name,
-                        "cannot be entered among the machines yet: {error}"
+                        "cannot register this node yet: {error}"
                     );
                 }
                 Err(_) => {}
@@ -90,14 +90,14 @@ impl Membership {
             let back = async {
                 if roster.is_lost(&self.name).await? {
                     roster.is_back(&self.name).await?;
-                    tracing::info!(node = self.name, "is back: nothing here is shut out any more");
+                    tracing::info!(node = self.name, "is back, and no longer fenced");
                 }
                 Ok(())
             };
             if let Err::<(), nacre_client::OpError>(error) = back.await {
                 tracing::warn!(
                     node = self.name,
-                    "cannot say that this machine is in order: {error}"
+                    "cannot report this node as healthy: {error}"
                 );
             }
         }
@@ -108,7 +108,7 @@ impl Membership {
     pub async fn opens(&self, run: &Fence, image: &str) {
         let noted = async { self.roster().await?.add_run(&self.name, run, image).await };
         if let Err(error) = noted.await {
-            tracing::warn!(node = self.name, "cannot note that it writes to {image}: {error}");
+            tracing::warn!(node = self.name, "cannot record that it writes to {image}: {error}");
         }
     }
 

@@ -309,7 +309,7 @@ impl Roster {
                 done => return done.map(drop).map_err(refusal),
             }
         }
-        let text = format!("what is noted of node {name} changes too fast: try again");
+        let text = format!("the record of node {name} is being changed concurrently: try again");
         Err(Refusal::new(Kind::Unavailable, text))
     }
 

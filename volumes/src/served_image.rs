@@ -133,7 +133,7 @@ impl Open {
             // Somebody else has it already.
             Ok(Err(error)) if error.code == ErrorCode::Fenced => {}
             _ => tracing::warn!(
-                "cannot give image {} back now: it is free when its lease ends",
+                "cannot release image {} now: it is released when its lease expires",
                 self.image.name()
             ),
         }
@@ -239,7 +239,7 @@ impl ServedImage {
         if image.id() != self.image().id() {
             let _ = image.close().await;
             connection.shutdown().await;
-            let text = format!("{} is another image by now", self.spec);
+            let text = format!("{} was replaced by another image", self.spec);
             return Err(OpError::new(ErrorCode::Fenced, text));
         }
         self.image.replace(image.clone());
@@ -254,7 +254,7 @@ impl ServedImage {
 
     /// From now on every request fails.
     pub fn lose(&self, reason: String) {
-        tracing::error!("{} is lost until its users connect anew: {reason}", self.spec);
+        tracing::error!("{} is lost until its users reconnect: {reason}", self.spec);
         self.lost.borrow_mut().get_or_insert(reason);
     }
 

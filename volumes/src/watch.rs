@@ -75,7 +75,7 @@ impl Watcher {
                 Err(_) => format!("no answer for {} s", LOOK_MAX.as_secs()),
             };
             if trouble != said && !trouble.is_empty() {
-                tracing::warn!("nobody watches for lost machines now: {trouble}");
+                tracing::warn!("lost nodes are not being detected: {trouble}");
             }
             said = trouble;
             sleep(LOOK_PERIOD).await;
@@ -108,7 +108,7 @@ impl Watcher {
             match roster.fence(name).await {
                 Ok(runs) => {
                     machine.lost_ms = Some(cluster.wall_ms());
-                    let text = format!("node {name} is lost: it is shut out of {runs} images");
+                    let text = format!("node {name} is lost: it is fenced from {runs} images");
                     report(cluster, &text).await;
                 }
                 Err(error) => tracing::error!("cannot fence the silent node {name}: {error}"),
@@ -183,7 +183,7 @@ async fn reconcile(kubernetes: &Kubernetes, roster: &Roster, machine: &Machine) 
     if is_lost {
         let pods = kubernetes.move_pods(name).await?;
         if !pods.is_empty() {
-            tracing::warn!("pods of lost node {name} begin anew elsewhere: {}", pods.join(", "));
+            tracing::warn!("pods of lost node {name} restart on other nodes: {}", pods.join(", "));
         }
     }
     if machine.lease_left.is_zero()

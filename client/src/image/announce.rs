@@ -69,8 +69,7 @@ impl Image {
             };
             if cluster.now() >= until {
                 let text = format!(
-                    "image '{}' is open for writing by {}, who does not answer: try again; if that \
-                     client is dead, take the image over first",
+                    "image '{}' is open for writing by {}, which does not respond: try again; if that client is dead, take the image over first",
                     self.name(),
                     living.sentence(cluster.wall_ms())
                 );

@@ -90,7 +90,7 @@ pub(super) async fn must_be_free(pool: &Pool, name: &str, found: Option<&str>) -
     match migrate::exists(pool, other).await? {
         false => Ok(()),
         true => {
-            let text = format!("there is an image '{name}' in pool '{}' already", pool.path());
+            let text = format!("image '{name}' already exists in pool '{}'", pool.path());
             Err(OpError::new(ErrorCode::AlreadyExists, text))
         }
     }
@@ -163,6 +163,6 @@ pub(super) async fn change(
             result => return result.map(drop),
         }
     }
-    let text = format!("the image directory of pool '{}' changes too fast, gave up", pool.path());
+    let text = format!("the image directory of pool '{}' is being changed concurrently: try again", pool.path());
     Err(OpError::new(ErrorCode::Busy, text))
 }

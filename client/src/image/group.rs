@@ -35,7 +35,7 @@ const LOOK_PERIOD: Duration = Duration::from_millis(100);
 pub async fn snapshot_together(members: &[(Image, String)]) -> Result<Vec<Snapshot>> {
     let distinct: BTreeSet<&str> = members.iter().map(|(image, _)| image.id()).collect();
     if distinct.len() != members.len() || !(1..=GROUP_IMAGES_MAX).contains(&members.len()) {
-        let text = format!("a group has 1 to {GROUP_IMAGES_MAX} images, each of them once");
+        let text = format!("a group must have 1 to {GROUP_IMAGES_MAX} different images");
         return Err(OpError::new(ErrorCode::InvalidArgument, text));
     }
     let hold = members[0].0.pool().cluster().random().max(1);
@@ -69,7 +69,7 @@ impl Image {
             return Ok(());
         }
         let text =
-            format!("somebody has image {} open and does not answer: try again", self.name());
+            format!("a client has image {} open and does not respond: try again", self.name());
         Err(OpError::new(ErrorCode::TryAgain, text))
     }
 

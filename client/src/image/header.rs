@@ -254,7 +254,7 @@ impl Header {
                 Ok(version) => return Ok(Header { version, ..after }),
             }
         }
-        let text = format!("the header of image id {id} changes too fast, gave up");
+        let text = format!("the header of image id {id} is being changed concurrently: try again");
         Err(OpError::new(ErrorCode::Busy, text))
     }
 
@@ -289,7 +289,7 @@ impl Header {
             return Ok(());
         }
         let text =
-            format!("image '{}' is half removed: remove it again to finish", self.fields.name);
+            format!("image '{}' is partly removed: remove it again to finish", self.fields.name);
         Err(OpError::new(ErrorCode::Busy, text))
     }
 

@@ -197,7 +197,7 @@ impl Pool {
         let (id, header) = directory::find(self, name).await?;
         let may_go = |header: &Header| match incomplete {
             Some(meant) if id != meant || !header.fields.incomplete => {
-                let text = format!("image '{name}' is complete, or another one by now");
+                let text = format!("image '{name}' is already complete, or was replaced");
                 Err(OpError::new(ErrorCode::AlreadyExists, text))
             }
             _ => match header.snapshots().len() {
@@ -272,7 +272,7 @@ pub(super) async fn nobody_has_it_open(object: &Object, name: &str, wait: Durati
         let reply = object.notify("who", WHO_TIMEOUT).await?;
         let told = reply.acks.iter().map(|ack| printable(&String::from_utf8_lossy(&ack.reply)));
         let silent =
-            reply.missed.iter().map(|client| format!("run {client:x} of a client (no answer)"));
+            reply.missed.iter().map(|client| format!("client instance {client:x} (not responding)"));
         let who: Vec<String> = told.chain(silent).collect();
         if who.is_empty() {
             return Ok(());

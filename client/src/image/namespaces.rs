@@ -59,7 +59,7 @@ impl Pool {
             return Ok(self.with_namespace(name));
         }
         let text = format!(
-            "'{}' names no namespace: use 1 to {NAME_BYTES_MAX} letters, digits, '-' and '_'",
+            "'{}' is not a valid namespace name: use 1 to {NAME_BYTES_MAX} letters, digits, '-' and '_'",
             super::shortened(name)
         );
         Err(OpError::new(ErrorCode::InvalidArgument, text))
@@ -88,7 +88,7 @@ impl Pool {
             }
             Ok(_) => {
                 let text =
-                    format!("{} has images, or some in its trash: remove them", inner.path());
+                    format!("{} still has images, or images in its trash: remove them first", inner.path());
                 return Err(OpError::new(ErrorCode::NotEmpty, text));
             }
             Err(error) if error.code != ErrorCode::NotFound => return Err(error),

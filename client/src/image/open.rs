@@ -57,8 +57,7 @@ impl Pool {
         header.must_stay()?;
         if header.fields.incomplete {
             let text = format!(
-                "image '{name}' is not complete: it is being imported, or its import was cut short; \
-                 then import it again or remove it"
+                "image '{name}' is not complete: it is being imported, or its import was interrupted; in that case, import it again or remove it"
             );
             return Err(OpError::new(ErrorCode::Busy, text));
         }

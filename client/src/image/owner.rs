@@ -139,7 +139,7 @@ pub(super) async fn acquire(
         if !succeeds {
             let owners = holders.iter().map(ImageOwner::of).collect::<Result<Vec<_>>>()?;
             if !owners.iter().any(|owner| is_former(owner, options)) {
-                let text = format!("image '{image}' has had another owner since");
+                let text = format!("image '{image}' was taken over by another client");
                 return Err(OpError::new(ErrorCode::Fenced, text));
             }
             succeeds = true;
@@ -160,7 +160,7 @@ pub(super) async fn acquire(
                 _ => {
                     fence(object, &owner.who, is_silent).await.map_err(|error| {
                         let text = format!(
-                            "image '{image}' is to be taken over from {owner}, who must be shut out first: {}",
+                            "image '{image}' cannot be taken over until {owner} is fenced: {}",
                             error.message
                         );
                         OpError::new(error.code, text)

@@ -164,7 +164,7 @@ impl Image {
             let snapshot = header.snapshot(name)?;
             let fields = &mut header.fields;
             if fields.rollbacks.len() >= ROLLBACKS_MAX {
-                let text = "somebody else rolls the image back too: try again";
+                let text = "another client is rolling the image back: try again";
                 return Err(OpError::new(ErrorCode::Busy, text));
             }
             fields.unsettled_bytes = fields.unsettled_bytes.max(fields.size).max(snapshot.size);

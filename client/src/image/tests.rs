@@ -507,7 +507,7 @@ fn what_somebody_reads_is_not_removed() {
         );
         // One that answers nothing is somebody too.
         let error = remove(&pool_two, "i").await.unwrap_err();
-        assert!(error.message.contains("no answer"), "{error}");
+        assert!(error.message.contains("not responding"), "{error}");
         assert_eq!(reader.read(0, 1).await.unwrap(), "\0");
         reader.close().await.unwrap();
         let last = Cell::new(0.0);

@@ -184,13 +184,13 @@ impl Objecter {
     ) -> Result<(), Result<Needs, OpError>> {
         let Some(id) = lease else { return Ok(()) };
         let fenced = |reason: &str| Err(Err(OpError::new(ErrorCode::Fenced, reason)));
-        let Some(linger) = self.lingers.get(&id) else { return fenced("the lease was given back") };
+        let Some(linger) = self.lingers.get(&id) else { return fenced("the lease was released") };
         if let Some(error) = &*linger.shared.lost.borrow() {
             return fenced(&format!("the lease on {} is lost: {}", linger.object, error.message));
         }
         if linger.shared.valid_until.get() <= now {
             let text =
-                format!("the lease on {} has run out and must be renewed first", linger.object);
+                format!("the lease on {} has expired and must be renewed first", linger.object);
             return Err(Ok(Needs::ClientLease(text)));
         }
         Ok(())

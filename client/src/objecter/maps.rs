@@ -204,7 +204,7 @@ impl Objecter {
             match base.apply(&step) {
                 Ok(next) => map = Some(Rc::new(next)),
                 Err(error) => {
-                    log(out, format!("asks for a whole osdmap: {error}"));
+                    log(out, format!("requesting a full osdmap: {error}"));
                     self.following.need_full = true;
                     self.following.next_subscribe = now;
                     break;

@@ -122,7 +122,7 @@ impl Objecter {
             return;
         }
         if code == ErrorCode::Ok && is_incomplete(&call.ask, &reply, &data) {
-            let text = "the change took effect, but what was read with it is not kept for requests sent twice: read again";
+            let text = "the change took effect, but the results of its reads were lost when the request was resent: read again";
             return self.finish(now, seq, Err(OpError::new(ErrorCode::Io, text)), out);
         }
         if let Err(error) = verify(&reply, &data) {

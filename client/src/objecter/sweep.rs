@@ -82,7 +82,7 @@ impl Objecter {
             Some(heard) => {
                 let silence = self.now.since(heard).as_secs();
                 Needs::Quorum(format!(
-                    "the monitors give no answer (last heard {silence} s ago): have they a quorum?"
+                    "the monitors do not respond (last contact {silence} s ago): they may have no quorum"
                 ))
             }
         };

@@ -65,5 +65,5 @@ async fn ask_osd(
         ErrorCode::TimedOut => "it does not answer".to_string(),
         _ => error.message,
     })?;
-    serde_json::from_str(&reply.json).map_err(|error| format!("its answer does not read: {error}"))
+    serde_json::from_str(&reply.json).map_err(|error| format!("cannot parse its reply: {error}"))
 }

@@ -11,11 +11,11 @@ fn compared(stage: &str) -> Option<(Of, &'static str)> {
         "journal_queue" | "journal_write" | "journal_flush" | "replica_queue" | "replica_write"
         | "replica_flush" => Some((Of::Disk, "its journal takes")),
         "replica_network" => {
-            Some((Of::Link, "the way between it and other OSDs, there and back, takes"))
+            Some((Of::Link, "the round trip between it and other OSDs takes"))
         }
         "read" => Some((Of::Reads, "its disk takes")),
         "network" => {
-            Some((Of::ClientLink, "the way between it and clients, there and back, takes"))
+            Some((Of::ClientLink, "the round trip between it and clients takes"))
         }
         _ => None,
     }
@@ -46,7 +46,7 @@ pub(super) fn blame(write: bool, total: &Spread, stages: &[Stage], peers: &Peers
             let (ns, peers_ns) = (time(ns), time(peers_ns));
             says += &match osds[..] {
                 [a, b] => format!(
-                    " It is the link between {a} and {b}: there and back takes {ns}, elsewhere {peers_ns}."
+                    " It is the link between {a} and {b}: the round trip takes {ns}, elsewhere {peers_ns}."
                 ),
                 _ => format!(" It is {}: {takes} {ns}, its peers' {peers_ns}.", osds[0]),
             };
@@ -87,13 +87,11 @@ impl Slowness {
         let seconds = self.window.as_secs();
         vec![match self.untold {
             0 => format!(
-                "Nothing on {} was measured in the last {seconds} s. Clients measure one operation in 64, and at least one \
-                 in a tenth of a second in which they do anything: let one work, and ask again.",
+                "Nothing on {} was measured in the last {seconds} s. Clients measure one operation in 64, and at least one per 100 ms of activity. Run a workload, and try again.",
                 self.of
             ),
             untold => format!(
-                "{untold} operations on {} were measured in the last {seconds} s, but their clients have not told yet what \
-                 they saw: they do so with their next operations. Ask again.",
+                "{untold} operations on {} were measured in the last {seconds} s, but their clients have not reported them yet: they do so with their next operations. Try again.",
                 self.of
             ),
         }]

@@ -131,7 +131,7 @@ fn without_records_it_says_how_to_get_some() {
     untold.as_object_mut().expect("an object").remove("total_ns");
     let slowness = add_up([(0, vec![untold])]);
     assert_eq!(slowness.untold, 1);
-    assert!(slowness.to_string().contains("have not told yet"), "{slowness}");
+    assert!(slowness.to_string().contains("have not reported them yet"), "{slowness}");
 }
 
 #[test]

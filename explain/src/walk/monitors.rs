@@ -12,7 +12,7 @@ const RENUMBER: &str =
 
 impl Walk<'_> {
     pub(super) fn monitors_asked(&mut self) {
-        self.link("commands", "commands need the leading monitor and a majority behind it");
+        self.link("commands", "commands need the leading monitor and a quorum");
         if !self.monitors() {
             let leader = self.evidence.leader.as_ref().and_then(|mon| mon.leader()).unwrap_or("?");
             self.chain.clear();
@@ -45,14 +45,14 @@ impl Walk<'_> {
             let here = mon.name();
             let says = match who.len() {
                 0 => format!(
-                    "the {all} monitors have no leader yet: mon.{here} hears all of them, an election is on"
+                    "the {all} monitors have no leader yet: mon.{here} reaches all of them, and an election is in progress"
                 ),
                 1 => format!(
-                    "the monitors have no quorum: mon.{here} does not hear {}, and {heard} of {all} are no majority",
+                    "the monitors have no quorum: mon.{here} does not hear {}, and {heard} of {all} are not a majority",
                     who[0]
                 ),
                 _ => format!(
-                    "the monitors have no quorum: mon.{here} hears none of {}, and {heard} of {all} are no majority",
+                    "the monitors have no quorum: mon.{here} hears none of {}, and {heard} of {all} are not a majority",
                     who.join(", ")
                 ),
             };
@@ -88,7 +88,7 @@ impl Walk<'_> {
         );
         self.step(
             format!(
-                "look at the log and the disk of mon.{leader}; another one leads once it is stopped"
+                "look at the log and the disk of mon.{leader}; if you stop it, another monitor becomes the leader"
             ),
             Some("nacre mon stat".into()),
         );
@@ -142,7 +142,7 @@ impl Walk<'_> {
         self.leaf(
             Cause::InProgress,
             "the monitors",
-            "the monitors have a quorum and will do so presently",
+            "the monitors have a quorum and will do so shortly",
         );
         self.wait_step("that takes a second", None);
     }
@@ -178,7 +178,7 @@ impl Walk<'_> {
         self.leaf(
             Cause::MonitorLink,
             osd,
-            format!("{says}: the network between them is cut, or a firewall is in the way"),
+            format!("{says}: the network between them is down, or a firewall blocks it"),
         );
         let host = self.host(osd);
         self.step(

@@ -14,7 +14,7 @@ impl Walk<'_> {
         match needs {
             Needs::PastMember { any_of, first, last } => {
                 let says = format!(
-                    "of {} one must come back: only they may hold what was written in epochs {first} to {last}",
+                    "one of {} must come back: only they may have the writes of epochs {first} to {last}",
                     names(any_of)
                 );
                 self.link(format!("PG {pg}"), says);
@@ -22,7 +22,7 @@ impl Walk<'_> {
                 let lost: Vec<String> = any_of.iter().map(ToString::to_string).collect();
                 let rest = if lost.len() > 1 { " (and the others likewise)" } else { "" };
                 self.unsafe_step(
-                    format!("only if its disk is gone for ever: give up what it alone has{rest}"),
+                    format!("only if its disk is lost permanently: discard the data that only it has{rest}"),
                     format!(
                         "nacre osd lost {} --yes-i-really-mean-it",
                         lost.first().cloned().unwrap_or_default()
@@ -31,18 +31,18 @@ impl Walk<'_> {
                 );
             }
             Needs::InfoOf(osds) | Needs::LogOf(osds) | Needs::Activation(osds) => {
-                self.peers(pg, primary, osds, "answer in its peering");
+                self.peers(pg, primary, osds, "respond to peering");
             }
             Needs::Lease(osds) => self.peers(pg, primary, osds, "renew the read lease"),
             Needs::CommitsOf(osds) => self.peers(pg, primary, osds, "commit the write"),
             Needs::ScrubMaps(osds) => self.peers(pg, primary, osds, "describe their objects"),
-            Needs::Transfers(osds) => self.peers(pg, primary, osds, "take or give objects"),
+            Needs::Transfers(osds) => self.peers(pg, primary, osds, "send or receive objects"),
             Needs::MatchingLog(osd) => {
                 self.leaf(
                     Cause::Incomplete,
                     format!("PG {pg}"),
                     format!(
-                        "the log of {osd} does not meet that of {primary}: another copy is needed"
+                        "the log of {osd} does not overlap that of {primary}: another copy is needed"
                     ),
                 );
                 self.bring_back(view);
@@ -55,7 +55,7 @@ impl Walk<'_> {
                         format!("PG {pg}"),
                         format!("no OSD that is up has a whole copy of what PG {pg} served up to epoch {started}, and none that had one is down"),
                     );
-                    self.step("see what each copy says", Some(format!("nacre pg query {pg}")));
+                    self.step("show the state of each replica", Some(format!("nacre pg query {pg}")));
                 } else {
                     self.any_down(&down);
                 }
@@ -66,9 +66,9 @@ impl Walk<'_> {
                     format!("PG {pg}"),
                     format!("PG {pg} was in use, and every OSD that could have a copy of it says that it has none: their disks were wiped or replaced"),
                 );
-                self.step("if one of those disks is still somewhere, start its OSD with it", None);
+                self.step("if one of those disks still exists, start its OSD", None);
                 self.unsafe_step(
-                    "only if every copy is gone for ever: begin it anew, empty",
+                    "only if every copy is lost permanently: recreate the PG, empty",
                     format!("nacre pg force-create {pg} --yes-i-really-mean-it"),
                     format!("everything that was in PG {pg}"),
                 );
@@ -89,10 +89,10 @@ impl Walk<'_> {
                 );
             }
             Needs::Map(epoch) => {
-                self.monitors_for(primary, &format!("{primary} has not got osdmap {epoch}"))
+                self.monitors_for(primary, &format!("{primary} has not received osdmap {epoch}"))
             }
             Needs::AuthMap => {
-                self.monitors_for(primary, &format!("{primary} knows nobody's rights yet"))
+                self.monitors_for(primary, &format!("{primary} has not received the authmap yet"))
             }
             Needs::Primary(Some(osd)) if *osd != primary => {
                 self.peers(pg, primary, &[*osd], "use or release this copy")
@@ -115,9 +115,9 @@ impl Walk<'_> {
             Needs::Flag(flag) => {
                 let effect = match flag.as_str() {
                     "pause" => "clients neither read nor write",
-                    "norecover" => "missing copies are not made",
-                    "nobackfill" => "OSDs are not filled",
-                    "noscrub" | "nodeep-scrub" => "no scrub starts by itself",
+                    "norecover" => "missing replicas are not recovered",
+                    "nobackfill" => "backfill is paused",
+                    "noscrub" | "nodeep-scrub" => "no scheduled scrub starts",
                     _ => "that stops it",
                 };
                 self.flag(flag, effect);
@@ -127,7 +127,7 @@ impl Walk<'_> {
                 self.leaf(
                     Cause::BackfillFull,
                     osds.first().map_or("the target".into(), ToString::to_string),
-                    format!("{} are too full to be filled further", names(osds)),
+                    format!("{} are too full for backfill", names(osds)),
                 );
                 self.step("see how full the OSDs are", Some("nacre osd df".into()));
                 self.step(
@@ -140,9 +140,9 @@ impl Walk<'_> {
                 self.leaf(
                     Cause::Throttle,
                     primary,
-                    format!("{primary} holds recovery back so that clients do not suffer"),
+                    format!("{primary} throttles recovery to protect client I/O"),
                 );
-                self.wait_step("it goes on as the load allows", Some(pg));
+                self.wait_step("recovery continues as the load allows", Some(pg));
             }
             Needs::Clean => {
                 let behind = view.waits().into_iter().find(|other| {
@@ -155,7 +155,7 @@ impl Walk<'_> {
                     Some(other) => self.needs(pg, primary, view, &other),
                     None => {
                         self.leaf(Cause::InProgress, format!("PG {pg}"), "it is about to be clean");
-                        self.wait_step("it goes on by itself", Some(pg));
+                        self.wait_step("it continues automatically", Some(pg));
                     }
                 }
             }
@@ -164,9 +164,9 @@ impl Walk<'_> {
                 self.leaf(
                     Cause::ScrubTurn,
                     primary,
-                    format!("{primary} scrubs one PG at a time, and {who} is it now"),
+                    format!("{primary} scrubs one PG at a time, and is scrubbing {who} now"),
                 );
-                self.wait_step("the scrubs take turns", Some(pg));
+                self.wait_step("the scrubs run one after another", Some(pg));
             }
             Needs::EarlierOperations | Needs::EarlierWrites | Needs::Version(_) => {
                 let ahead = view.waits().into_iter().filter(Wait::is_operation).find(|other| {
@@ -219,7 +219,7 @@ impl Walk<'_> {
                     ),
                 );
                 self.wait_step(
-                    "clients that are gone stop counting when their watch runs out (30 s)",
+                    "the watch of a dead client expires (30 s)",
                     Some(pg),
                 );
             }
@@ -238,8 +238,8 @@ impl Walk<'_> {
         {
             return;
         }
-        self.leaf(Cause::InProgress, primary, format!("{primary} works on it"));
-        self.wait_step("nothing holds it up", Some(pg));
+        self.leaf(Cause::InProgress, primary, format!("{primary} is processing it"));
+        self.wait_step("nothing blocks it", Some(pg));
     }
 
     /// Members that are to do something for the primary: the first with something wrong is the
@@ -303,7 +303,7 @@ impl Walk<'_> {
             format!("PG {pg}"),
             format!("{} have to {what}: all are up, answer, and hear each other", names(osds)),
         );
-        self.wait_step("it goes on by itself", Some(pg));
+        self.wait_step("it continues automatically", Some(pg));
     }
 
     fn below_min_size(
@@ -323,7 +323,7 @@ impl Walk<'_> {
             Some(wait) if self.down_members(view).is_empty() && view.is_backfilling() => {
                 self.link(
                     format!("PG {pg}"),
-                    format!("another copy is being filled, which needs {}", wait.text),
+                    format!("another replica is being backfilled, which needs {}", wait.text),
                 );
                 self.needs(pg, primary, view, &wait);
             }
@@ -366,7 +366,7 @@ impl Walk<'_> {
             );
             self.step("see which objects", Some(list));
             self.step(
-                "go back to the versions before: a write that was never acknowledged is given up, nothing else",
+                "revert to the previous versions: only writes that were never acknowledged are discarded",
                 Some(format!("nacre pg mark-unfound-lost {pg} revert")),
             );
             return;
@@ -378,7 +378,7 @@ impl Walk<'_> {
         }
         let give_up = format!("nacre pg mark-unfound-lost {pg} revert --yes-i-really-mean-it");
         let loses =
-            "the newest writes to these objects; 'delete' instead of 'revert' gives up all of them";
+            "the newest writes to these objects; 'delete' instead of 'revert' discards the objects entirely";
         if down.is_empty() {
             self.leaf(
                 Cause::Unfound,
@@ -387,7 +387,7 @@ impl Walk<'_> {
             );
             self.step("see which objects", Some(list));
             self.unsafe_step(
-                "only if no disk with a copy can come back: give them up",
+                "only if no disk with a copy can come back: mark them lost",
                 give_up,
                 loses,
             );
@@ -398,7 +398,7 @@ impl Walk<'_> {
             format!("{} may have a good copy, and are down", names(&down)),
         );
         self.any_down(&down);
-        self.unsafe_step("only if no disk with a copy can come back: give them up", give_up, loses);
+        self.unsafe_step("only if no disk with a copy can come back: mark them lost", give_up, loses);
     }
 
     fn bring_back(&mut self, view: PgView<'_>) {
@@ -411,13 +411,13 @@ impl Walk<'_> {
         let Some(map) = self.map() else { return };
         if osd != primary {
             if !map.is_up(osd) {
-                self.link(osd, format!("{osd} has to give a slot, and is down"));
+                self.link(osd, format!("{osd} must grant a recovery slot, and is down"));
                 return self.why_down(osd);
             }
             let own = self.view(primary);
             match self.told(osd) {
                 Some(OsdAnswer::Silent) => {
-                    self.link(osd, format!("{osd} has to give a slot, and does not answer"));
+                    self.link(osd, format!("{osd} must grant a recovery slot, and does not answer"));
                     return self.silent(osd);
                 }
                 Some(OsdAnswer::Told(_))
@@ -441,7 +441,7 @@ impl Walk<'_> {
             Cause::RecoverySlots,
             osd,
             format!(
-                "{osd} recovers a few PGs at a time, and PGs {} are before it",
+                "{osd} recovers a few PGs at a time, and PGs {} are queued first",
                 holders.join(", ")
             ),
         );

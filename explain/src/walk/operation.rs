@@ -20,7 +20,7 @@ impl Walk<'_> {
         }
         let Some(map) = self.map() else {
             if own.is_none() {
-                self.link(&on, "where the object lies nobody says: there is no osdmap");
+                self.link(&on, "the object's location is unknown: no osdmap is available");
             }
             self.monitors();
             return;
@@ -36,17 +36,17 @@ impl Walk<'_> {
                 Cause::Blocklisted,
                 client.to_string(),
                 format!(
-                    "{client} is shut out for {left} more: somebody took over what it had open"
+                    "{client} is blocklisted for another {left}: another client took over what it had open"
                 ),
             );
             self.step(
-                "restart that client: it comes back under a new number, without what it held",
+                "restart that client: it reconnects as a new instance, without its locks",
                 None,
             );
             self.unsafe_step(
-                "only if nobody else has opened what it had: let it in again",
+                "only if no other client has opened what it had open: remove it from the blocklist",
                 format!("nacre osd blocklist rm {client}"),
-                "writes it still has queued may land on what a new owner wrote",
+                "its queued writes may overwrite those of a new owner",
             );
             return;
         }
@@ -56,7 +56,7 @@ impl Walk<'_> {
                 format!("pool '{}'", op.pool),
                 format!("there is no pool '{}'", op.pool),
             );
-            self.step("see which pools there are", Some("nacre pool ls".into()));
+            self.step("list the pools", Some("nacre pool ls".into()));
             return;
         };
         if let Some(entity) = &op.entity {
@@ -69,11 +69,11 @@ impl Walk<'_> {
                     Cause::EntityUnknown,
                     entity,
                     format!(
-                        "{entity} is not known to the cluster: it was never made, or its entry was removed"
+                        "{entity} is not known to the cluster: it was never created, or was removed"
                     ),
                 );
                 self.step(
-                    "make it, with the rights it needs",
+                    "create it with the capabilities that it needs",
                     Some("nacre auth get NAME -o NAME.nacre".into()),
                 );
                 return;
@@ -83,7 +83,7 @@ impl Walk<'_> {
             return self.flag("pause", "clients neither read nor write");
         }
         let Ok(object) = ObjectId::new(pool, &op.namespace, &op.object) else {
-            self.leaf(Cause::Unknown, &on, "the name is longer than names may be");
+            self.leaf(Cause::Unknown, &on, "the name is too long");
             return;
         };
         let Some(pg) = map.object_pg(&object) else { return };
@@ -145,7 +145,7 @@ impl Walk<'_> {
                 "every copy of the object is damaged: reads get an error, a whole rewrite or a delete works",
             );
             self.step("see which disks return bad data", Some(format!("nacre pg query {pg}")));
-            self.step("write the object anew from a backup, or delete it", None);
+            self.step("restore the object from a backup, or delete it", None);
             return true;
         }
         // The one in front, not those behind it.
@@ -258,7 +258,7 @@ impl Walk<'_> {
                     self.leaf(
                         Cause::ClientRoom,
                         "this client",
-                        "this client has as much under way as it may",
+                        "this client has reached its limit of operations in flight",
                     );
                     self.wait_step("answers make room", None);
                     return true;
@@ -266,7 +266,7 @@ impl Walk<'_> {
                 self.link(
                     "this client",
                     format!(
-                        "what is under way does not end: {} waits for {}",
+                        "the operations in flight do not complete: {} waits for {}",
                         first.what, first.needs
                     ),
                 );
@@ -320,7 +320,7 @@ impl Walk<'_> {
     /// A request by its id, or whatever has waited longest on any OSD.
     pub(super) fn request(&mut self, id: Option<&str>) {
         let Some(map) = self.map() else {
-            self.link("operations", "which OSDs there are nobody says: there is no osdmap");
+            self.link("operations", "the OSDs are unknown: no osdmap is available");
             self.monitors();
             return;
         };

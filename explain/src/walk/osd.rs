@@ -13,7 +13,7 @@ const BOOT_RECENT_MS: u64 = 10_000;
 impl<'a> Walk<'a> {
     pub(super) fn osd(&mut self, id: OsdId) {
         let Some(map) = self.map() else {
-            self.link(id, format!("where {id} is nobody says"));
+            self.link(id, format!("the location of {id} is unknown"));
             self.monitors();
             return;
         };
@@ -28,7 +28,7 @@ impl<'a> Walk<'a> {
             self.leaf(
                 Cause::OsdUnknown,
                 id,
-                format!("the cluster has no {id}: it was never made, or removed ({known})"),
+                format!("the cluster has no {id}: it was never created, or was removed ({known})"),
             );
             self.step("list the OSDs", Some("nacre osd tree".into()));
             return;
@@ -43,7 +43,7 @@ impl<'a> Walk<'a> {
             Some(OsdAnswer::Silent) => {
                 self.link(
                     id,
-                    format!("{} is up by the osdmap, but does not answer", self.place(id)),
+                    format!("{} is up in the osdmap, but does not answer", self.place(id)),
                 );
                 self.silent(id);
             }
@@ -125,19 +125,19 @@ impl<'a> Walk<'a> {
                     ),
                 );
                 self.start_step(id);
-                self.step("its log says how it ended", None);
+                self.step("its log shows why it exited", None);
             }
             "silent" | "no_report" => {
                 self.leaf(
                     Cause::OsdUnreachable,
                     id,
                     format!(
-                        "nothing comes back from {place} (cluster log: {text}){ago}: the host is off, its network is cut, or the process hangs"
+                        "no response from {place} (cluster log: {text}){ago}: the host is off, its network is down, or the process hangs"
                     ),
                 );
                 let host = self.host(id);
                 self.step(
-                    format!("look at {host}: is it on, does its network reach the others?"),
+                    format!("check that {host} is powered on and can reach the other hosts"),
                     Some(format!("ping {host}")),
                 );
                 self.start_step(id);
@@ -159,7 +159,7 @@ impl<'a> Walk<'a> {
                 );
                 self.start_step(id);
                 self.step(
-                    "if the disk is dead, see first that nothing exists only there",
+                    "if the disk is dead, first check that it has no last copies",
                     Some(format!("nacre osd safe-to-destroy {id}")),
                 );
             }
@@ -167,9 +167,9 @@ impl<'a> Walk<'a> {
                 self.leaf(
                     Cause::OsdEnded,
                     id,
-                    format!("{place} ended by itself (cluster log: {text}){ago}"),
+                    format!("{place} exited (cluster log: {text}){ago}"),
                 );
-                self.step("do what it says, then start it", None);
+                self.step("fix the reported problem, then start it", None);
                 self.start_step(id);
             }
             "restarted" => {
@@ -227,7 +227,7 @@ impl<'a> Walk<'a> {
         }
         self.leaf(Cause::OsdRefused, id, format!("the monitors refuse to mark it up: {why}"));
         self.step(
-            "give the number its own disk back; a new disk gets a new number by formatting it",
+            "attach the OSD's original disk; a new disk must be formatted, and gets a new ID",
             Some("nacre osd tree".into()),
         );
     }
@@ -264,7 +264,7 @@ impl<'a> Walk<'a> {
                 Cause::LinkCut,
                 id,
                 format!(
-                    "{by} heard {place} {} ago: it runs, but does not reach whoever asks here",
+                    "{by} heard {place} {} ago: it runs, but is not reachable from this client",
                     span(ms)
                 ),
             );
@@ -286,7 +286,7 @@ impl<'a> Walk<'a> {
         if !reports.is_empty() {
             let by: Vec<OsdId> = reports.iter().map(|(by, _)| *by).collect();
             self.step(
-                format!("only {} told the monitors, who wait for a second report; a living OSD comes back by itself", names(&by)),
+                format!("only {} reported it, and the monitors wait for a second report; a running OSD rejoins automatically", names(&by)),
                 Some(format!("nacre osd down {id}")),
             );
         }
@@ -303,11 +303,11 @@ impl<'a> Walk<'a> {
             self.leaf(
                 Cause::OsdUnreachable,
                 id,
-                format!("nothing comes back from {place}{by}: the host is off, its network is cut, or the process hangs"),
+                format!("no response from {place}{by}: the host is off, its network is down, or the process hangs"),
             );
             let host = self.host(id);
             self.step(
-                format!("look at {host}: is it on, does its network reach the others?"),
+                format!("check that {host} is powered on and can reach the other hosts"),
                 Some(format!("ping {host}")),
             );
         }
@@ -409,7 +409,7 @@ impl<'a> Walk<'a> {
                 format!("the disk of {place} returned bad data {errors} times since it started; other copies were served"),
             );
             self.step(
-                "look at the disk, and replace it if that goes on",
+                "look at the disk, and replace it if the errors continue",
                 Some(format!("nacre osd safe-to-destroy {id}")),
             );
             return;
@@ -422,7 +422,7 @@ impl<'a> Walk<'a> {
                 id,
                 format!("{} is up, but out: placement does not use it{by}", self.place(id)),
             );
-            self.step("let placement use it again", Some(format!("nacre osd in {id}")));
+            self.step("mark it in", Some(format!("nacre osd in {id}")));
             return;
         }
         if let Some(wait) = view.waits().into_iter().find(|wait| wait.age_ms > SILENT_MS)
@@ -444,7 +444,7 @@ impl<'a> Walk<'a> {
             Cause::LinkCut,
             format!("{a} and {b}"),
             format!(
-                "{a} and {b} run, but the network between {host_a} and {host_b} does not carry what they send"
+                "{a} and {b} run, but the network between {host_a} and {host_b} drops their packets"
             ),
         );
         self.step(

@@ -23,7 +23,7 @@ impl Walk<'_> {
                 None => {
                     self.link(
                         format!("PG {pg}"),
-                        format!("{primary} is to serve PG {pg} and does not have it yet"),
+                        format!("{primary} should serve PG {pg}, but does not have it yet"),
                     );
                     if !self.ailing(primary, view) {
                         self.monitors_for(
@@ -41,7 +41,7 @@ impl Walk<'_> {
         let Some(map) = self.map() else {
             self.link(
                 format!("PG {pg}"),
-                format!("where PG {pg} lies nobody says: there is no osdmap"),
+                format!("the location of PG {pg} is unknown: no osdmap is available"),
             );
             self.monitors();
             return None;
@@ -54,7 +54,7 @@ impl Walk<'_> {
                 format!("pool {}", pg.pool),
                 format!("PG {pg} does not exist: its pool {says}"),
             );
-            self.step("see which pools there are", Some("nacre pool ls".into()));
+            self.step("list the pools", Some("nacre pool ls".into()));
             return None;
         };
         if !map.pg_exists(pg) {
@@ -68,7 +68,7 @@ impl Walk<'_> {
                     count.saturating_sub(1)
                 ),
             );
-            self.step("see which PGs there are", Some(format!("nacre pg ls --pool {}", pool.name)));
+            self.step("list the PGs", Some(format!("nacre pg ls --pool {}", pool.name)));
             return None;
         }
         let place = map.pg(pg)?;
@@ -122,7 +122,7 @@ impl Walk<'_> {
                 ),
             );
             for osd in out {
-                self.step("let placement use it again", Some(format!("nacre osd in {osd}")));
+                self.step("mark it in", Some(format!("nacre osd in {osd}")));
             }
             return;
         }
@@ -201,7 +201,7 @@ impl Walk<'_> {
             ),
         );
         self.step(
-            "replace the bad copies by ones whose checksums hold",
+            "replace the bad replicas with ones whose checksums match",
             Some(format!("nacre pg repair {pg}")),
         );
     }

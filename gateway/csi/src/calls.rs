@@ -79,11 +79,11 @@ impl<S> Call<'_, S> {
         let (calls, method) = (self.calls, self.method);
         let answer = match calls.0.try_acquire() {
             Err(_) => {
-                let text = format!("{CALLS_MAX} calls wait for their answers: ask again later");
+                let text = format!("{CALLS_MAX} calls are pending: try again later");
                 Err(Refused::new(Code::ResourceExhausted, text))
             }
             Ok(_place) => timeout(ANSWER_MAX, self.quick(function)).await.unwrap_or_else(|_| {
-                let text = format!("nobody has answered {method} for 10 s: ask again");
+                let text = format!("{method} did not complete within 10 s: try again");
                 Err(Refused::new(Code::Unavailable, text))
             }),
         };

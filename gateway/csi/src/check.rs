@@ -38,7 +38,7 @@ pub(crate) fn path(field: &str, value: &str) -> Result<PathBuf, Refused> {
     bounded(field, value, PATH_BYTES_MAX)?;
     let path = Path::new(value);
     if !path.is_absolute() || value.contains('\0') || value.split('/').any(|part| part == "..") {
-        return Err(Refused::invalid(format!("{field} is no absolute path: {value:?}")));
+        return Err(Refused::invalid(format!("{field} is not an absolute path: {value:?}")));
     }
     Ok(path.to_owned())
 }
@@ -56,7 +56,7 @@ pub(crate) fn map(field: &str, value: &Map) -> Result<(), Refused> {
 /// for what does not matter.
 pub(crate) fn sizes(range: Option<&CapacityRange>) -> Result<(u64, Option<u64>), Refused> {
     let Some(range) = range else { return Ok((0, None)) };
-    let negative = |_| Refused::invalid("capacity_range has a negative size in it");
+    let negative = |_| Refused::invalid("capacity_range contains a negative size");
     let required = u64::try_from(range.required_bytes).map_err(negative)?;
     let limit = u64::try_from(range.limit_bytes).map_err(negative)?;
     if limit != 0 && required > limit {

@@ -60,7 +60,7 @@ impl Controller {
             let (place, work) =
                 (self.places.clone().try_acquire_owned(), work(self.volumes.clone()));
             async move {
-                let text = format!("{CHANGES_MAX} changes are under way: ask again later");
+                let text = format!("{CHANGES_MAX} changes are in progress: try again later");
                 let _place = place.map_err(|_| Refusal::new(Kind::Unavailable, text))?;
                 work.await
             }

@@ -150,8 +150,7 @@ impl Kubernetes {
         let now = now.format(&Rfc3339).unwrap_or_default();
         let namespace = pod["metadata"]["namespace"].as_str().unwrap_or_default();
         let message = format!(
-            "node {node} is lost: it answers neither the storage nor Kubernetes. It can write to its \
-             volumes no more, and the pod begins anew elsewhere"
+            "node {node} is lost: it responds to neither Nacre nor Kubernetes. It is fenced from its volumes, and the pod restarts on another node"
         );
         let event = json!({
             "metadata": {"generateName": "nacre-", "namespace": namespace},

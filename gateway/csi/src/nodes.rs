@@ -31,7 +31,7 @@ pub fn may_publish(
             Err(Refusal::new(Kind::Exists, text))
         }
         None if published.len() >= volumes_max => {
-            let text = format!("node {node} has {volumes_max} volumes already, as many as it can");
+            let text = format!("node {node} has {volumes_max} volumes already, which is its limit");
             Err(Refusal::new(Kind::Full, text))
         }
         None => Ok(()),

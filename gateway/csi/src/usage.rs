@@ -46,7 +46,7 @@ impl Usage {
             Some(AccessType::Block(_)) => Access::Block,
             Some(AccessType::Mount(mount)) => Access::Mount(mounted(mount)?),
             None => {
-                let text = "volume_capability says neither block nor mount";
+                let text = "volume_capability must specify block or mount";
                 return Err(Refused::invalid(text));
             }
         };
@@ -61,14 +61,12 @@ impl Usage {
             Mode::MultiNodeMultiWriter if block => (false, true),
             Mode::MultiNodeMultiWriter => {
                 return Err(Refused::invalid(
-                    "a file system that several nodes write (ReadWriteMany) is not offered: use \
-                     ReadWriteOnce, or a raw device (volumeMode: Block)",
+                    "a file system that several nodes write (ReadWriteMany) is not supported: use ReadWriteOnce, or a raw device (volumeMode: Block)",
                 ));
             }
             Mode::MultiNodeSingleWriter => {
                 return Err(Refused::invalid(
-                    "one node that writes while others read is not offered: readers would see half \
-                     of what is written",
+                    "one node that writes while others read is not supported: readers would see partial writes",
                 ));
             }
         };

@@ -97,7 +97,7 @@ impl Driver {
             Ok(asked) => asked,
             Err(error) => {
                 let message =
-                    format!("'{call}' came with something that is not understood: {error}");
+                    format!("'{call}' has an invalid request body: {error}");
                 return Some(Err(Refusal::new(Kind::Invalid, message)));
             }
         };
@@ -142,7 +142,7 @@ impl Driver {
                 }
             }
             if let Some(origin) = wishes.from {
-                step.is("looking for what it is made from");
+                step.is("looking up its source");
                 wishes.volume.source = Some(driver.source(&origin).await?);
             }
             step.is("asking the cluster");
@@ -191,7 +191,7 @@ impl Driver {
     async fn mount(self: &Arc<Driver>, name: &str, id: &str) -> Result<Value, Refusal> {
         check_name(name)?;
         if id.is_empty() || id.len() > USE_BYTES_MAX {
-            let message = format!("a mount comes with an ID of 1 to {USE_BYTES_MAX} bytes");
+            let message = format!("a mount request needs an ID of 1 to {USE_BYTES_MAX} bytes");
             return Err(Refusal::new(Kind::Invalid, message));
         }
         // Noted first: whoever unmounts the volume meanwhile sees that it is wanted.
@@ -230,7 +230,7 @@ impl Driver {
         if self.mounted(name).await?.is_some_and(|device| !lost(&device)) {
             return Ok(());
         }
-        step.is("asking the cluster for it");
+        step.is("looking it up in the cluster");
         let volume = self.find(name).await?;
         self.ledger.identify(name, &volume.id).await?;
         let wanted = Stage {
@@ -248,7 +248,7 @@ impl Driver {
         if self.ledger.remove(name, id).await?
             && let Err(refusal) = self.release(name).await
         {
-            tracing::warn!("volume '{name}' is no longer in use, but stays: {refusal}");
+            tracing::warn!("volume '{name}' is no longer in use, but remains attached: {refusal}");
         }
         Ok(json!({}))
     }
@@ -372,7 +372,7 @@ fn check_name(name: &str) -> Result<(), Refusal> {
     };
     if name.is_empty() || name.len() > NAME_BYTES_MAX || !name.char_indices().all(fits) {
         let message = format!(
-            "'{}' is no name for a volume: letters, digits, '_', '.' and '-', at most \
+            "'{}' is not a valid volume name: use letters, digits, '_', '.' and '-', at most \
              {NAME_BYTES_MAX}",
             name.escape_debug().take(NAME_BYTES_MAX).collect::<String>()
         );

@@ -72,11 +72,11 @@ impl Ledger {
         self.change(move |entries| {
             let full = |what| Refusal::new(Kind::OutOfRange, format!("this machine has {what}"));
             if !entries.contains_key(&name) && entries.len() >= VOLUMES_MAX {
-                return Err(full(format!("{VOLUMES_MAX} volumes in use, and takes no more")));
+                return Err(full(format!("{VOLUMES_MAX} volumes in use, which is the limit")));
             }
             let uses = &mut entries.entry(name.clone()).or_default().uses;
             if !uses.contains_key(&what) && uses.len() >= USES_MAX {
-                return Err(full(format!("{USES_MAX} uses of '{name}', and takes no more")));
+                return Err(full(format!("{USES_MAX} uses of '{name}', which is the limit")));
             }
             // A use that begins anew is young again.
             Ok(uses.insert(what, seconds_since_boot()).is_none())
@@ -150,7 +150,7 @@ impl Ledger {
             }
             Ok(answer)
         });
-        changed.await.map_err(|error| Refusal::internal("a change of uses broke off", error))?
+        changed.await.map_err(|error| Refusal::internal("an update of the volume's uses was interrupted", error))?
     }
 }
 

@@ -34,7 +34,7 @@ pub fn parse(name: &str, options: BTreeMap<String, String>) -> Result<Wishes, Re
             "size" => {
                 let bytes = parse_size(&value).map_err(invalid)?;
                 if bytes == 0 {
-                    return Err(invalid("a volume of size 0 would hold nothing".to_owned()));
+                    return Err(invalid("the size of a volume must not be 0".to_owned()));
                 }
                 // Another size than that of a volume which is there is another wish.
                 volume.bytes_min = bytes;
@@ -73,7 +73,7 @@ fn unknown(option: &str) -> String {
         Some((distance, known)) if distance <= TYPOS_MAX => {
             format!("there is no option '{option}': did you mean '{known}'?")
         }
-        _ => format!("there is no option '{option}', but {}", KNOWN.join(", ")),
+        _ => format!("there is no option '{option}'; the options are {}", KNOWN.join(", ")),
     }
 }
 

@@ -144,7 +144,7 @@ async fn answer(
             );
             return Err(HangUp);
         }
-        let said = format!("'{call}' takes long: ask again");
+        let said = format!("'{call}' is still in progress: try again");
         Ok((StatusCode::INTERNAL_SERVER_ERROR, refused(&said)))
     })?;
     tracing::debug!("{call}: {status} after {} ms: {answer}", begun.elapsed().as_millis());

@@ -43,7 +43,7 @@ impl Driver {
                 let driver = self.clone();
                 releases.spawn(async move {
                     if let Err(refusal) = driver.release(&name).await {
-                        tracing::warn!("volume '{name}' is not in use, but stays: {refusal}");
+                        tracing::warn!("volume '{name}' is not in use, but remains attached: {refusal}");
                     }
                 });
             }
@@ -63,7 +63,7 @@ impl Driver {
             let device = devices.iter().find(|device| mount.shows(device.number));
             match device {
                 Some(device) => self.ledger.identify(name, &device.volume).await?,
-                None => tracing::warn!("{} shows no volume of ours", mount.target.display()),
+                None => tracing::warn!("{} is not a mount of a Nacre volume", mount.target.display()),
             }
         }
         Ok(())
@@ -79,7 +79,7 @@ impl Driver {
         }
         let shown = self.shown_elsewhere(&entries).await?;
         for name in entries.keys().filter(|name| !shown.contains_key(*name)) {
-            tracing::info!("volume '{name}' has uses that no container shows: they are dropped");
+            tracing::info!("volume '{name}' has recorded uses without a container: dropping them");
             self.ledger.remove_older(name, age).await?;
         }
         Ok(())

@@ -91,7 +91,7 @@ fn mount_as(path: &Path, options: &MountOptions, on_device: bool) -> io::Result<
         tracing::warn!(
             path = %path.display(),
             source = former.source,
-            "a mount was there whose server had died: it was taken down"
+            "unmounted a stale mount whose server had died"
         );
     }
     if !geteuid().is_root() {

@@ -89,7 +89,7 @@ pub async fn serve<F: FileSystem>(
     let connection = Connection::new(device)?;
     if options.taken_over && connection.resend().is_err() {
         tracing::warn!(
-            "this kernel sends nothing again: who waited for the former server still does"
+            "this kernel does not resend requests: those sent to the previous server remain blocked"
         );
     }
     let server = Rc::new(Server {
@@ -259,7 +259,7 @@ impl<F: FileSystem> Server<F> {
             Err(errno) => self.connection.refuse(unique, errno.code()),
         };
         if let Err(error) = sent {
-            tracing::error!(unique, %error, "the kernel does not take an answer");
+            tracing::error!(unique, %error, "the kernel rejected a reply");
         }
     }
 
@@ -355,7 +355,7 @@ impl<F: FileSystem> Drop for AnswerPanic<'_, F> {
 fn agree(init: Init, features: Features) -> Answer<InitReply> {
     if (init.major, init.minor) < (MAJOR, MINOR_LEAST) {
         let version = format_args!("{}.{}", init.major, init.minor);
-        tracing::error!(%version, "this kernel's FUSE is too old: it takes Linux 5.4");
+        tracing::error!(%version, "this kernel's FUSE is too old: Linux 5.4 or later is required");
         return Err(Errno::PROTO);
     }
     let mut flags = ASYNC_READ

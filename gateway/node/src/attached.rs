@@ -88,7 +88,7 @@ pub(crate) async fn follow_size(disk: Rc<dyn Disk>, device: BlockDevice, file: P
             && device.bytes() != bytes
             && let Err(refusal) = device.grow(file.clone(), bytes).await
         {
-            tracing::warn!(volume = disk.name(), "its device does not follow its size: {refusal}");
+            tracing::warn!(volume = disk.name(), "cannot resize its device: {refusal}");
         }
         resized.await;
     }

@@ -43,7 +43,7 @@ pub fn ask(path: &Path, ask: &Ask) -> io::Result<Answer> {
     let mut answer = String::new();
     BufReader::new(stream).read_line(&mut answer)?;
     if answer.is_empty() {
-        return Err(io::Error::other("the node daemon ended before it answered"));
+        return Err(io::Error::other("the node daemon exited before it replied"));
     }
     Ok(serde_json::from_str(&answer)?)
 }

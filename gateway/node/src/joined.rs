@@ -132,11 +132,11 @@ impl Joined {
     fn still(&self, key: &str, wanted: &str) -> Refusal {
         let works = lock(&self.works);
         let Some(Work { what, since, step, .. }) = works.get(key) else {
-            return Refusal::new(Kind::Unavailable, format!("{wanted} takes long: ask again"));
+            return Refusal::new(Kind::Unavailable, format!("{wanted} is still in progress: try again"));
         };
         let (step, seconds) = (lock(&step.0), since.elapsed().as_secs());
         let step = if step.is_empty() { String::new() } else { format!(" ({step})") };
-        let message = format!("still {what}{step}, for {seconds} s: it goes on, ask again");
+        let message = format!("still {what}{step}, for {seconds} s: it is still in progress, try again");
         Refusal::new(Kind::Unavailable, message)
     }
 }
@@ -150,7 +150,7 @@ async fn finish<T: Send + Sync + 'static>(
 ) {
     let answer: Answer = match going.await {
         Ok(answer) => answer.map(|answer| Arc::new(answer) as _),
-        Err(error) => Err(Refusal::internal("a work on a volume broke off", error)),
+        Err(error) => Err(Refusal::internal("a volume operation was interrupted", error)),
     };
     let mut works = lock(&works);
     // The registry itself has one receiver.

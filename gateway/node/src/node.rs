@@ -105,7 +105,7 @@ impl Node {
         };
         let Some(device) = device else {
             // Nobody was told of a device.
-            tracing::info!(volume = record.name, "what is left of an attempt to attach it goes");
+            tracing::info!(volume = record.name, "cleaning up after an interrupted attach");
             drop(descriptor);
             return self.remove_rest(&place);
         };
@@ -273,7 +273,7 @@ impl Node {
             }
             Err(refusal) => {
                 if let Err(error) = self.remove_rest(&place) {
-                    tracing::warn!(volume, %error, "something is left of an attempt to attach it");
+                    tracing::warn!(volume, %error, "an earlier attach was interrupted");
                 }
                 disk.close().await;
                 Err(refusal)
@@ -289,7 +289,7 @@ impl Node {
     ) -> Result<Attached, Refusal> {
         // Of an attempt that was cut short: nobody serves it.
         unmount_file(&place.file()).map_err(failed("the volume's file is mounted and in use"))?;
-        place.write(&record).map_err(failed("cannot note the device"))?;
+        place.write(&record).map_err(failed("cannot record the device"))?;
         let mut made = Err(Refusal::new(Kind::Unsupported, "there is no driver for devices"));
         for driver in Driver::candidates(self.config.driver).await {
             made = match driver {
@@ -308,7 +308,7 @@ impl Node {
             Ok(number) => number,
             Err(error) => {
                 device.end().await?;
-                return Err(failed("cannot note the device")(error));
+                return Err(failed("cannot record the device")(error));
             }
         };
         self.release_name(&record.name, &record.volume);
@@ -410,7 +410,7 @@ impl Node {
             attached.place.clone()
         };
         self.remove_rest(&place)
-            .map_err(|error| Refusal::internal("cannot take the volume's file away", error))?;
+            .map_err(|error| Refusal::internal("cannot remove the volume's file", error))?;
         let attached = slot.device.take();
         if let Some(Attached { stage: Stage::Served(mut served), .. }) = attached {
             served.resizes.abort();
@@ -486,7 +486,7 @@ impl Node {
             }
         };
         if timeout(DRAIN_TIMEOUT, drained).await.is_err() {
-            tracing::warn!("requests are still under way: the next daemon does them again");
+            tracing::warn!("requests are still in flight: the next daemon retries them");
         }
     }
 }

@@ -81,7 +81,7 @@ impl Mds {
                 return refuse(
                     out,
                     ESTALE,
-                    "this client was shut out: the log of the metadata server says why",
+                    "this client was evicted: see the log of the metadata server",
                 );
             }
         };

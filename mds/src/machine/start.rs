@@ -102,7 +102,7 @@ impl Mds {
         };
         let head = HeadRecord::decode(bytes).map_err(|e| format!("the head is damaged: {e}"))?;
         if !is_known(&head) {
-            return Err(format!("format {} is of a newer version: upgrade this one", head.format));
+            return Err(format!("format {} is from a newer release: upgrade this metadata server", head.format));
         }
         if head.journals.iter().any(|journal| journal.run >= self.config.run) {
             return Err("a later server has this file system".into());
@@ -205,7 +205,7 @@ impl Mds {
         // Put in place at once: else the journals of servers that die early would pile up.
         self.growing_since = self.table.has_changes().then_some(Instant::ZERO);
         let text = format!(
-            "serves file system {} as its run {}; {} clients had it mounted",
+            "serving file system {} as instance {}; {} clients had it mounted",
             self.config.fs,
             self.config.run,
             self.sessions.len()

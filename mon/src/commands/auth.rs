@@ -37,7 +37,7 @@ fn read_caps(given: &BTreeMap<String, String>) -> Result<BTreeMap<String, Caps>,
         if !SERVICES.contains(&service.as_str()) {
             let shown: String = service.chars().take(40).collect();
             return Err(Failure::invalid(format!(
-                "'{shown}' checks no caps: give {}",
+                "'{shown}' is not a service with caps: use {}",
                 SERVICES.join(", ")
             )));
         }
@@ -93,7 +93,7 @@ pub(super) fn get_or_create(
                 && draft.osd(*id).is_none()
             {
                 return Err(Failure::not_found(format!(
-                    "there is no {id}: `nacre osd format` makes it and its entity"
+                    "there is no {id}: `nacre osd format` creates it and its entity"
                 )));
             }
             let entry = AuthEntry { caps: caps.unwrap_or_default(), created_ms: draft.at_ms };

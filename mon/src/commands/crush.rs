@@ -118,7 +118,7 @@ pub(super) fn add(draft: &mut Draft<'_>, order: &Add) -> Result<Done, Failure> {
     let (osd, weight) = (id.0, *weight);
     if draft.osd(osd).is_none() {
         return Err(Failure::not_found(format!(
-            "there is no {osd}: make it with `nacre osd format` first"
+            "there is no {osd}: create it with `nacre osd format` first"
         )));
     }
     placement::edit(draft, |crush| {

@@ -132,7 +132,7 @@ pub(super) fn permits(
     let runs = fences.keys().filter(is_alike).count();
     if runs >= RUNS_MAX && !fences.contains_key(who) {
         return refuse(format!(
-            "{runs} runs of {} are blocked already: an administrator removes some with `nacre osd blocklist rm`",
+            "{runs} instances of {} are already blocklisted: an administrator removes some with `nacre osd blocklist rm`",
             who.entity
         ));
     }

@@ -23,7 +23,7 @@ fn check_name(name: &str) -> Result<(), Failure> {
     if name.is_empty() || name.len() > NAME_BYTES_MAX || !name.chars().all(legal) {
         let shown: String = name.chars().take(80).collect();
         let text = format!(
-            "'{shown}' cannot be a file system's name: use 1 to {NAME_BYTES_MAX} letters, digits, '.', '_', '-'"
+            "'{shown}' is not a valid file system name: use 1 to {NAME_BYTES_MAX} letters, digits, '.', '_', '-'"
         );
         return Err(Failure::invalid(text));
     }
@@ -84,7 +84,7 @@ pub(super) fn create(
     let mut message =
         format!("file system '{name}' created in pools '{metadata_pool}' and '{data_pool}'");
     if draft.fsmap().server_of(id).is_none() {
-        message += "; nobody serves it yet. Make a metadata server: `nacre mds create`";
+        message += "; no metadata server is running. Create one: `nacre mds create`";
     }
     Ok(Done::new(message).with(Created { id, metadata_pool, data_pool }))
 }

@@ -40,7 +40,7 @@ pub(super) fn add(draft: &mut Draft<'_>, order: &Add) -> Result<Done<Added>, Fai
     check_token(id, proof)?;
     let (seconds, uses) = (order.seconds.unwrap_or(SECONDS_DEFAULT), order.uses.unwrap_or(1));
     if !(1..=SECONDS_MAX).contains(&seconds) || !(1..=USES_MAX).contains(&uses) {
-        let text = format!("a token is good for 1 to {SECONDS_MAX} s and 1 to {USES_MAX} machines");
+        let text = format!("a token is valid for 1 to {SECONDS_MAX} s and 1 to {USES_MAX} machines");
         return Err(Failure::invalid(text));
     }
     for (old, token) in draft.state.tokens.clone() {
@@ -62,7 +62,7 @@ pub(super) fn add(draft: &mut Draft<'_>, order: &Add) -> Result<Done<Added>, Fai
         JoinToken { proof: proof.clone(), until_ms, uses, monitor: *monitor, used_by: Vec::new() };
     draft.set_token(id.clone(), Some(token));
     let mons = draft.monmap().mons.values().map(|info| info.address.clone()).collect();
-    Ok(Done::new("the token is made").with(Added { until_ms, mons }))
+    Ok(Done::new("the token was created").with(Added { until_ms, mons }))
 }
 
 pub(super) fn ls(state: &Service) -> Tokens {
@@ -105,7 +105,7 @@ pub(super) fn knows(service: &Service, order: &Join) -> Result<(), Failure> {
         Some(token) if token.proof == order.proof => Ok(()),
         _ => Err(Failure::new(
             ErrorCode::NotPermitted,
-            format!("{UNKNOWN}: `nacre host add` makes another"),
+            format!("{UNKNOWN}: `nacre host add` creates another"),
         )),
     }
 }
@@ -130,7 +130,7 @@ pub(super) fn join(
         ));
     }
     let refused = |text: String| {
-        let text = format!("{text}: `nacre host add` makes another");
+        let text = format!("{text}: `nacre host add` creates another");
         Err(Failure::new(ErrorCode::NotPermitted, text))
     };
     let Some(mut token) = draft.token(id).filter(|token| token.proof == *proof).cloned() else {
@@ -141,7 +141,7 @@ pub(super) fn join(
     }
     if token.until_ms < draft.at_ms {
         return refused(format!(
-            "the token ran out {} s ago",
+            "the token expired {} s ago",
             (draft.at_ms - token.until_ms) / 1000
         ));
     }
@@ -170,7 +170,7 @@ pub(super) fn join(
 pub(super) fn joined(draft: &mut Draft<'_>, context: &Context<'_>) -> Result<Done, Failure> {
     let caps = draft.auth(context.entity).map(|entry| &entry.caps);
     if !caps.is_some_and(|caps| caps.contains_key(CAP)) {
-        return Err(Failure::invalid(format!("{} is no joining machine", context.entity)));
+        return Err(Failure::invalid(format!("{} is not a joining machine", context.entity)));
     }
     draft.set_auth(context.entity.clone(), None);
     Ok(Done::new("this machine has joined"))

@@ -72,7 +72,7 @@ pub(super) fn add(
     if address.parse::<std::net::SocketAddr>().is_err() {
         let shown: String = address.chars().take(80).collect();
         return Err(Failure::invalid(format!(
-            "'{shown}' is no address: give IP:PORT, as 10.0.0.4:6789 or [::1]:6789"
+            "'{shown}' is not a valid address: use IP:PORT, such as 10.0.0.4:6789 or [::1]:6789"
         )));
     }
     let monmap = draft.monmap();
@@ -94,7 +94,7 @@ pub(super) fn add(
     }
     if monmap.mons.len() >= MONS_MAX {
         return Err(Failure::invalid(format!(
-            "there are {MONS_MAX} monitors already: more make nothing safer"
+            "there are {MONS_MAX} monitors already, which is the limit"
         )));
     }
     let view = &context.quorum;

@@ -138,7 +138,7 @@ pub(super) fn lost(draft: &mut Draft<'_>, order: &Lost) -> Result<Done, Failure>
     let id = order.id.0;
     let info = draft.osd(id).ok_or_else(|| no_osd(id))?;
     if info.up {
-        return Err(Failure::new(ErrorCode::Busy, format!("{id} is up: what it has is not lost")));
+        return Err(Failure::new(ErrorCode::Busy, format!("{id} is up, so it cannot be marked lost")));
     }
     if !order.yes {
         let text = format!(
@@ -212,7 +212,7 @@ fn flag(key: &str) -> Result<Flag, Failure> {
     let flag: Flag = key.parse().map_err(Failure::invalid)?;
     if flag == Flag::Full {
         return Err(Failure::invalid(
-            "'full' follows from how full the OSDs are: free space, or raise the full ratio",
+            "the 'full' flag is set automatically: free space, or raise the full ratio",
         ));
     }
     Ok(flag)

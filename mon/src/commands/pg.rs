@@ -158,7 +158,7 @@ pub(super) fn force_create(
     let pg = order.pgid.0;
     let pool = draft.pool(pg.pool).filter(|pool| pg.seed < pool.pg_num).ok_or_else(|| no_pg(pg))?;
     if pool.may_begin(pg.seed) {
-        return Ok(Done::new(format!("PG {pg} may be made already")));
+        return Ok(Done::new(format!("PG {pg} is already marked for re-creation")));
     }
     let state = context.memory.pg_state(context.now, &draft.state.osdmap, pg);
     if !state.split('+').any(|word| word == "incomplete" || word == "down") {
@@ -181,10 +181,10 @@ pub(super) fn force_create(
     draft.log(
         LogLevel::Warning,
         "mon",
-        format!("PG {pg} is to be made anew if nobody has a copy of it"),
+        format!("PG {pg} will be recreated if no OSD has a copy of it"),
     );
     Ok(Done::new(format!(
-        "PG {pg} is made anew once every OSD that could have a copy is up or lost"
+        "PG {pg} will be recreated once every OSD that could have a copy is up or lost"
     )))
 }
 
@@ -195,7 +195,7 @@ fn usable(draft: &Draft<'_>, osds: &[OsdId]) -> Result<(), Failure> {
     for &id in osds {
         let info = draft.osd(id).ok_or_else(|| Failure::not_found(format!("there is no {id}")))?;
         if !info.is_in() {
-            return Err(Failure::invalid(format!("{id} is out: a pin to it would have no effect")));
+            return Err(Failure::invalid(format!("{id} is out: an upmap to it would have no effect")));
         }
     }
     Ok(())
@@ -206,7 +206,7 @@ pub(super) fn upmap(draft: &mut Draft<'_>, order: &Upmap) -> Result<Done, Failur
     let pool = draft.pool(pg.pool).filter(|pool| pg.seed < pool.pg_num).ok_or_else(|| no_pg(pg))?;
     let unique: std::collections::BTreeSet<OsdId> = osds.iter().copied().collect();
     if osds.len() != pool.size as usize || unique.len() != osds.len() {
-        return Err(Failure::invalid(format!("a pin of {pg} names {} different OSDs", pool.size)));
+        return Err(Failure::invalid(format!("an upmap of {pg} must name {} different OSDs", pool.size)));
     }
     usable(draft, &osds)?;
     draft.step.pg_upmap_items.insert(pg, Vec::new());
@@ -232,17 +232,17 @@ pub(super) fn upmap_items(draft: &mut Draft<'_>, order: &UpmapItems) -> Result<D
     }
     if osds.len() % 2 != 0 || osds.len() > 32 {
         return Err(Failure::invalid(
-            "pins are pairs: from which OSD to which, at most 16 of them",
+            "upmap items are pairs of a source and a target OSD, at most 16 pairs",
         ));
     }
     let pairs: Vec<(OsdId, OsdId)> = osds.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect();
     if let Some((same, _)) = pairs.iter().find(|(from, to)| from == to) {
-        return Err(Failure::invalid(format!("a pin from {same} to itself has no effect")));
+        return Err(Failure::invalid(format!("an upmap from {same} to itself has no effect")));
     }
     let to: Vec<OsdId> = pairs.iter().map(|pair| pair.1).collect();
     usable(draft, &to)?;
     draft.step.pg_upmap_items.insert(pg, pairs);
-    Ok(Done::new(format!("{pg} has its pins")))
+    Ok(Done::new(format!("set the upmap items of {pg}")))
 }
 
 pub(super) fn rm_upmap_items(draft: &mut Draft<'_>, order: &RmUpmapItems) -> Result<Done, Failure> {
@@ -252,5 +252,5 @@ pub(super) fn rm_upmap_items(draft: &mut Draft<'_>, order: &RmUpmapItems) -> Res
     {
         draft.step.pg_upmap_items.insert(pg, Vec::new());
     }
-    Ok(Done::new(format!("{pg} has no pins")))
+    Ok(Done::new(format!("{pg} has no upmap items")))
 }

@@ -63,7 +63,7 @@ fn check_name(name: &str) -> Result<(), Failure> {
     if name.is_empty() || name.len() > NAME_BYTES_MAX || !name.chars().all(legal) {
         let shown: String = name.chars().take(80).collect();
         let text = format!(
-            "'{shown}' cannot be a pool's name: use 1 to {NAME_BYTES_MAX} letters, digits, '.', '_', '-'"
+            "'{shown}' is not a valid pool name: use 1 to {NAME_BYTES_MAX} letters, digits, '.', '_', '-'"
         );
         return Err(Failure::invalid(text));
     }
@@ -110,7 +110,7 @@ fn check_sizes(
     if size == 1 && !allowed {
         return Err(Failure::new(
             ErrorCode::NotPermitted,
-            "a pool of size 1 loses data with the first failed disk; if that is meant: \
+            "a pool of size 1 loses data with the first failed disk; to allow it, run \
              `nacre config set global mon_allow_pool_size_one true`",
         ));
     }
@@ -149,7 +149,7 @@ pub(super) fn create(
         Some(rule) => rule_id(draft, rule)?,
         None => match draft.crush().rules().next() {
             Some(rule) => rule.id,
-            None => return Err(Failure::not_found("the CRUSH map has no rule: make one first")),
+            None => return Err(Failure::not_found("the CRUSH map has no rule: create one first")),
         },
     };
     let pg_num = match order.pg_num.unwrap_or(0) {
@@ -284,7 +284,7 @@ pub(super) fn set(
                     ErrorCode::NotPermitted,
                     format!(
                         "with min_size {} of {} a write may exist only once, and be lost with that disk; \
-                         repeat with --yes-i-really-mean-it if that is meant",
+                         repeat with --yes-i-really-mean-it to confirm",
                         new.min_size, new.size
                     ),
                 ));
@@ -380,7 +380,7 @@ pub(super) fn rename(draft: &mut Draft<'_>, order: &Rename) -> Result<Done, Fail
     if name != to && draft.pool_by_name(to).is_some() {
         return Err(Failure::new(
             ErrorCode::AlreadyExists,
-            format!("there is a pool '{to}' already"),
+            format!("pool '{to}' already exists"),
         ));
     }
     if let Some(pool) = draft.pool_mut(id) {

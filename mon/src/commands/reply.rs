@@ -58,7 +58,7 @@ impl Reply {
     /// A reply that holds the answer as JSON, or no JSON where that would be null.
     pub fn of<A: Answer>(answer: &A) -> Result<Reply, Failure> {
         let json = serde_json::to_value(answer).map_err(|error| {
-            Failure::new(ErrorCode::Internal, format!("the answer is no JSON: {error}"))
+            Failure::new(ErrorCode::Internal, format!("the reply is not JSON: {error}"))
         })?;
         debug_assert!(
             serde_json::from_value::<A>(json.clone()).is_ok(),

@@ -17,7 +17,7 @@ pub(super) fn file_systems(state: &Service, context: &Context<'_>, found: &mut F
     let (mut offline, mut degraded) = (Vec::new(), Vec::new());
     for (&id, fs) in &map.file_systems {
         let Some((name, info)) = map.server_of(id) else {
-            offline.push(format!("nobody serves file system '{}'", fs.name));
+            offline.push(format!("no metadata server serves file system '{}'", fs.name));
             continue;
         };
         let heard = memory.servers.heard(name, info.instance).unwrap_or(memory.since);
@@ -25,14 +25,14 @@ pub(super) fn file_systems(state: &Service, context: &Context<'_>, found: &mut F
         if silent > LIVELY {
             let ms = silent.as_millis();
             degraded
-                .push(format!("no word from mds.{name}, which serves '{}', for {ms} ms", fs.name));
+                .push(format!("no beacon from mds.{name}, which serves '{}', for {ms} ms", fs.name));
         }
     }
     let count = |items: &Vec<String>| plural(items.len(), "file system", "file systems");
     if !offline.is_empty() {
         found.add(
             &codes::MDS_ALL_DOWN,
-            format!("{} offline: no metadata server is there", count(&offline)),
+            format!("{} offline: no metadata server is available", count(&offline)),
             offline,
         );
     }

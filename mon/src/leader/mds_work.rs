@@ -78,7 +78,7 @@ impl Servers {
         beacon: &Beacon,
     ) -> Result<bool, Failure> {
         let EntityName::Mds(name) = entity else {
-            let text = format!("{entity} is no metadata server");
+            let text = format!("{entity} is not a metadata server");
             return Err(Failure::new(ErrorCode::NotPermitted, text));
         };
         let instance = beacon.instance;
@@ -86,12 +86,12 @@ impl Servers {
         if state.osdmap.is_blocklisted(entity, client)
             || self.over.contains(&(name.clone(), instance))
         {
-            let text = format!("{entity}:{client} is shut out: only a new run of it can serve");
+            let text = format!("{entity}:{client} is blocklisted: restart it");
             return Err(Failure::new(ErrorCode::Fenced, text));
         }
         let info = read(beacon)?;
         if let Some(later) = self.later(now, state, name, instance) {
-            let text = format!("a later run of {entity} is at work, {entity}:{later:x}");
+            let text = format!("a later instance of {entity} is running, {entity}:{later:x}");
             return Err(Failure::new(ErrorCode::Busy, text));
         }
         let known = self.heard.get(name).filter(|heard| heard.info.instance == instance);
@@ -124,7 +124,7 @@ impl Servers {
         let runs = fence::runs(&state.osdmap, entity);
         if runs >= fence::RUNS_MAX {
             return refuse(format!(
-                "{runs} runs of {entity} were shut out within a day: see why it does not last, then let it in with \
+                "{runs} instances of {entity} were blocklisted within a day: find out why it fails, then run \
                  `nacre osd blocklist rm`"
             ));
         }
@@ -135,7 +135,7 @@ impl Servers {
     fn end(&self, draft: &Draft<'_>, now: Instant, name: &str, info: &MdsInfo) -> Option<String> {
         let entity = EntityName::Mds(name.into());
         if draft.state.osdmap.is_blocklisted(&entity, ClientId::of(&entity, info.instance)) {
-            return Some("it was shut out".into());
+            return Some("it was blocklisted".into());
         }
         if self.over.contains(&(name.into(), info.instance)) {
             return Some("it was given up".into());
@@ -149,7 +149,7 @@ impl Servers {
             return Some(IN_ORDER.into());
         }
         let silent = now.since(own.map_or(self.leads, |heard| heard.at));
-        (silent > SILENT).then(|| format!("no word from it for {} ms", silent.as_millis()))
+        (silent > SILENT).then(|| format!("no beacon from it for {} ms", silent.as_millis()))
     }
 
     /// A run that could take another file system.
@@ -190,7 +190,7 @@ fn read(beacon: &Beacon) -> Result<MdsInfo, Failure> {
     let usable = |at: &SocketAddr| at.port() != 0 && !at.ip().is_unspecified();
     let Some(address) = address.filter(usable) else {
         let shown: String = beacon.address.chars().take(60).collect();
-        return Err(Failure::invalid(format!("'{shown}' is no address that clients could reach")));
+        return Err(Failure::invalid(format!("'{shown}' is not an address that clients can reach")));
     };
     let host = &beacon.host;
     if host.is_empty() || host.len() > HOST_BYTES_MAX || host.contains(char::is_control) {
@@ -217,7 +217,7 @@ pub(crate) fn look_after(draft: &mut Draft<'_>, memory: &mut Memory, now: Instan
             && !servers.over.contains(&(name.clone(), heard.info.instance));
         if is_there && draft.fsmap().servers.get(name) != Some(&heard.info) {
             let MdsInfo { address, host, .. } = &heard.info;
-            draft.log(LogLevel::Info, "mon", format!("mds.{name} is there at {address} on {host}"));
+            draft.log(LogLevel::Info, "mon", format!("mds.{name} is up at {address} on {host}"));
             draft.fsmap_mut().servers.insert(name.clone(), heard.info.clone());
         }
     }

@@ -25,14 +25,14 @@ pub(crate) fn boot(draft: &mut Draft<'_>, boot: &OsdBoot) -> Booted {
     let id = OsdId(boot.osd);
     let Some(info) = draft.osd(id) else {
         let text = format!(
-            "{id} wants to boot but was never made or is purged: run `nacre osd format` for its disk"
+            "{id} wants to boot but was never created or was purged: run `nacre osd format` for its disk"
         );
         draft.log(LogLevel::Warning, "mon", text.clone());
         return Booted::Refused(text);
     };
     if info.uuid != boot.uuid {
         let text = format!(
-            "{id} wants to boot with disk {}, but {id} is disk {}: was the disk formatted anew?",
+            "{id} wants to boot with disk {}, but {id} is disk {}: was the disk reformatted?",
             short(&boot.uuid),
             info.uuid
         );

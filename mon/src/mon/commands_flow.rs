@@ -38,7 +38,7 @@ impl Mon {
             return refuse(self, ErrorCode::TooLarge, text, out);
         }
         if self.forward.len() >= self.config.commands.outstanding_max {
-            let text = "this monitor has too many commands to do: try again later";
+            let text = "this monitor has too many pending commands: try again later";
             return refuse(self, ErrorCode::TryAgain, text.into(), out);
         }
         if let Some(reply) = self.explain_here(now, from, &command) {
@@ -49,7 +49,7 @@ impl Mon {
         let entity = (from.entity.to_string(), self.first_issue(&from.entity));
         if !self.forward.add(from.session, entity, packet.request, command, deadline) {
             let text = format!(
-                "{} has too many commands under way at this monitor: try again later",
+                "{} has too many pending commands at this monitor: try again later",
                 from.entity
             );
             refuse(self, ErrorCode::TryAgain, text, out);
@@ -165,7 +165,7 @@ impl Mon {
         if leader.queued() >= self.config.batch.queued_max {
             let failure = Failure::new(
                 ErrorCode::TryAgain,
-                "the monitors have too much to do: try again later",
+                "the monitors are overloaded: try again later",
             );
             return self.answer(origin, reply_of(Err(failure)), out);
         }
@@ -229,7 +229,7 @@ impl Mon {
         if leader.signing.len() >= SIGNING_MAX {
             let failure = Failure::new(
                 ErrorCode::TryAgain,
-                "too many certificates are being made: try again later",
+                "too many certificates are being signed: try again later",
             );
             return self.answer(work.origin, reply_of(Err(failure)), out);
         }
@@ -314,8 +314,7 @@ impl Mon {
         let failure = if led_lately {
             let leader = view.leader.unwrap_or_default();
             let text = format!(
-                "mon.{leader} leads but did not finish within {seconds} s; the command may still take effect: look \
-                 before you repeat it"
+                "mon.{leader} leads but did not finish within {seconds} s; the command may still take effect: check before you repeat it"
             );
             Failure::new(ErrorCode::TimedOut, text)
         } else {

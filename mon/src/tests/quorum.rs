@@ -281,7 +281,7 @@ fn a_monitor_whose_store_was_put_back_takes_no_part() {
     world.put_back(wiped, old);
     world.start(wiped);
     world.run(Duration::from_secs(3));
-    assert!(world.logs.iter().any(|line| line.contains("takes no part")), "{:#?}", world.logs);
+    assert!(world.logs.iter().any(|line| line.contains("cannot take part")), "{:#?}", world.logs);
     world.run(Duration::from_secs(4));
     let health = world.command_at(leader, json!({"prefix": "health", "detail": true})).json;
     assert!(health.contains("MON_DOWN") && health.contains("has lost its log"), "{health}");

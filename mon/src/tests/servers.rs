@@ -343,7 +343,7 @@ fn file_systems_have_their_pools_and_numbers_for_themselves() {
         world.ok(json!({"prefix": "osd pool create", "pool": pool}));
     }
     let create = |name: &str, metadata: &str, data: &str| json!({"prefix": "fs create", "name": name, "metadata_pool": metadata, "data_pool": data});
-    told(&mut world, create("a b", "m", "d"), ErrorCode::InvalidArgument, "cannot be");
+    told(&mut world, create("a b", "m", "d"), ErrorCode::InvalidArgument, "not a valid");
     told(&mut world, create("x", "rbd", "d"), ErrorCode::Busy, "is for rbd");
     told(&mut world, create("x", "m", "m"), ErrorCode::InvalidArgument, "a pool each");
     told(&mut world, create("x", "m", "none"), ErrorCode::NotFound, "no pool 'none'");

@@ -27,7 +27,7 @@ fn bad_input_gets_a_clear_error() {
         (
             json!({"prefix": "osd pool create", "pool": "a b"}),
             ErrorCode::InvalidArgument,
-            "cannot be a pool's name",
+            "is not a valid pool name",
         ),
         (
             json!({"prefix": "osd pool create", "pool": "q", "colour": 1}),
@@ -135,7 +135,7 @@ fn bad_input_gets_a_clear_error() {
         (
             json!({"prefix": "mon add", "name": "b", "address": "here"}),
             ErrorCode::InvalidArgument,
-            "no address",
+            "not a valid address",
         ),
         (json!({"prefix": "mon rm", "name": "a"}), ErrorCode::Busy, "last monitor"),
         (json!({"prefix": "pg map", "pgid": "9.0"}), ErrorCode::NotFound, "no PG"),
@@ -465,7 +465,7 @@ fn a_client_may_fence_one_run_of_its_equals() {
     let order = json!({"prefix": "osd blocklist add", "client": "client.a:ffff"});
     let reply = world.command_as("client.a", 0, order, b"");
     assert!(
-        reply.code == refused && reply.message.contains("blocked already"),
+        reply.code == refused && reply.message.contains("already blocklisted"),
         "{}",
         reply.message
     );
@@ -528,7 +528,7 @@ fn a_machine_joins_once_and_may_add_its_daemons_alone() {
     );
     world.ok(json!({"prefix": "host add", "id": "00000002", "proof": proof, "seconds": 1}));
     world.run(std::time::Duration::from_secs(3));
-    refused(&mut world, "client.admin", join("h6", "00000002", &proof), "ran out");
+    refused(&mut world, "client.admin", join("h6", "00000002", &proof), "expired");
     let state = crate::service::Service::decode(world.mon(0).state_bytes()).unwrap();
     assert_eq!(state.tokens["0123abcd"].used_by, ["h4"]);
 }

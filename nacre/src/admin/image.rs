@@ -60,7 +60,7 @@ impl NamedImage for ImageSpec {
                     pool.image_owners(&self.image).await.is_ok_and(|owners| !owners.is_empty());
                 let is_whole =
                     pool.image_info(&self.image).await.is_ok_and(|info| !info.incomplete);
-                let hint = format!(". `nacre image take-over {self}` shuts that client out");
+                let hint = format!(". `nacre image take-over {self}` fences that client");
                 anyhow::bail!("{error}{}", if is_owned && is_whole { &hint } else { "" })
             }
             result => Ok(result?),
@@ -84,7 +84,7 @@ impl NamedImage for ImageSpec {
     fn snapshot(&self) -> anyhow::Result<&str> {
         self.snapshot
             .as_deref()
-            .with_context(|| format!("{self} names no snapshot: write POOL/IMAGE@SNAP"))
+            .with_context(|| format!("{self} is not a snapshot name: write POOL/IMAGE@SNAP"))
     }
 }
 
@@ -92,7 +92,7 @@ impl ImageCommand {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
             ImageCommand::Create { image, size } => {
-                anyhow::ensure!(size > 0, "an image of 0 bytes holds nothing: give a --size such as 10G");
+                anyhow::ensure!(size > 0, "the size of an image must not be 0: give a --size such as 10G");
                 context.with_cluster(async |cluster: Cluster| {
                     let pool = image.pool(&cluster).await?;
                     Ok(pool.create_image(&image.image, CreateOptions::new(size)).await?)
@@ -109,7 +109,7 @@ impl ImageCommand {
             ImageCommand::Rm { image, yes } => remove(context, &image, yes),
             ImageCommand::TakeOver { image, yes } => take_over(context, &image, yes),
             ImageCommand::Resize { image, size, allow_shrink } => {
-                anyhow::ensure!(size > 0, "an image of 0 bytes holds nothing: to be rid of it, remove it");
+                anyhow::ensure!(size > 0, "the size of an image must not be 0: to delete it, use `nacre image rm`");
                 context.with_cluster(async |cluster: Cluster| {
                     let before = image.pool(&cluster).await?.image_info(&image.image).await?.size;
                     let options = match size < before {
@@ -118,11 +118,11 @@ impl ImageCommand {
                     };
                     anyhow::ensure!(
                         size >= before || allow_shrink,
-                        "{image} has {before} bytes; shrinking it to {size} cuts off data: repeat with --allow-shrink"
+                        "{image} has {before} bytes; shrinking it to {size} discards data: repeat with --allow-shrink"
                     );
                     let resize = async |open: &Image| {
                         let now = open.size();
-                        anyhow::ensure!(now == before, "somebody else resizes {image}: look and try again");
+                        anyhow::ensure!(now == before, "another client resized {image}: check its size, and try again");
                         if size >= before {
                             return Ok(open.resize(size).await?);
                         }
@@ -154,7 +154,7 @@ impl ImageCommand {
             ImageCommand::Clone { snapshot, image } => context.with_cluster(async |cluster: Cluster| {
                 anyhow::ensure!(
                     snapshot.pool == image.pool,
-                    "a clone lies in its parent's pool: to copy into another one, export and import it"
+                    "a clone must be in its parent's pool: to copy into another one, export and import it"
                 );
                 let pool = image.pool(&cluster).await?;
                 pool.clone_image(&snapshot.image, snapshot.snapshot()?, &image.image).await?;
@@ -330,7 +330,7 @@ fn info(context: &Context, spec: &ImageSpec) -> anyhow::Result<()> {
         let or_none = |text: String| if text.is_empty() { "none".into() } else { text };
         format!(
             "image {spec}{}\n    size: {} in {} objects of {}\n    id: {}\n    cloned from: {}\n    snapshots: {}\n    open for writing by: {}",
-            if info.incomplete { " (incomplete: nobody can open it)" } else { "" },
+            if info.incomplete { " (incomplete: it cannot be opened)" } else { "" },
             human_bytes(info.size),
             info.objects,
             human_bytes(info.object_bytes),
@@ -391,10 +391,10 @@ fn take_over(context: &Context, spec: &ImageSpec, yes: bool) -> anyhow::Result<(
         let owners = spec.pool(&cluster).await?.image_owners(&spec.image).await?;
         Ok((owners, cluster.wall_ms()))
     })?;
-    anyhow::ensure!(!owners.is_empty(), "nobody has {spec} open for writing");
+    anyhow::ensure!(!owners.is_empty(), "no client has {spec} open for writing");
     let who = sentences(&owners, now_ms);
     confirm(
-        &format!("{spec} is open for writing by {who}. Whatever uses it there loses it. Go on?"),
+        &format!("{spec} is open for writing by {who}. That client will lose access. Continue?"),
         yes,
     )?;
     context.with_cluster(async |cluster: Cluster| {

@@ -107,7 +107,7 @@ fn uncounted(objects: u64) -> String {
     match objects {
         0 => String::new(),
         _ => {
-            format!("{objects} objects are being recovered and are not counted: look again later\n")
+            format!("{objects} objects are being recovered and are not counted: try again later\n")
         }
     }
 }

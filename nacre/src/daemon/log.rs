@@ -37,7 +37,7 @@ impl Write for Lines {
         let dropped = DROPPED.load(Ordering::Relaxed);
         let gap = match dropped {
             0 => String::new(),
-            _ => format!("({dropped} lines are missing here: nobody read them)\n"),
+            _ => format!("({dropped} log lines were dropped because the reader was too slow)\n"),
         };
         let patience = if dropped == 0 { PATIENCE } else { Duration::ZERO };
         if send(&mut stderr, gap.as_bytes(), patience) && send(&mut stderr, line, patience) {

@@ -35,7 +35,7 @@ const STEP_DOWN_PAUSE_MIN: Duration = Duration::from_secs(5);
 const STEP_DOWN_PAUSE_MAX: Duration = Duration::from_secs(300);
 /// The socket of the former instance stays open until its connections have drained.
 const PORT_WAIT: Duration = Duration::from_secs(60);
-const WAITING: &str = "serves its port and waits for an answer of the monitors";
+const WAITING: &str = "listening, and waiting for the monitors";
 
 pub fn run(dir: &Path) -> anyhow::Result<()> {
     ensure!(

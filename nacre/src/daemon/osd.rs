@@ -58,8 +58,7 @@ async fn serve(
     tracing::info!("{id} in {}: {replayed:?}", dir.display());
     if replayed.dropped {
         tracing::warn!(
-            "the last record of the journal cannot be used and is dropped ({}). After a crash that is usual: it was never \
-             acknowledged. Otherwise the disk returned wrong data, and what was in it comes from other copies",
+            "the last record of the journal cannot be used and is dropped ({}). This is normal after a crash: it was never acknowledged. Otherwise the disk returned wrong data, and the record's writes are recovered from other replicas",
             replayed.stopped
         );
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 /// The status of a daemon that takes part in its cluster.
 pub const UP: &str = "up";
 const OSD_WAITS: &str =
-    "serves its port and waits until the monitors mark it up; 'nacre explain osd N' says why";
+    "listening, and waiting for the monitors to mark it up; 'nacre explain osd N' says why";
 
 /// How much more time is asked for at once, and how often.
 const MORE_TIME: Duration = Duration::from_secs(60);

@@ -83,7 +83,7 @@ impl ServerCertVerifier for PinnedVerifier {
     ) -> Result<ServerCertVerified, Error> {
         let ca = intermediates.iter().find(|certificate| pin_of(certificate) == self.pin);
         let ca =
-            ca.ok_or_else(|| refuse("what answers there is no monitor of the token's cluster"))?;
+            ca.ok_or_else(|| refuse("the server there is not a monitor of the token's cluster"))?;
         let mut roots = RootCertStore::empty();
         roots.add(ca.clone().into_owned())?;
         let parsed = ParsedCertificate::try_from(end_entity)?;
@@ -94,7 +94,7 @@ impl ServerCertVerifier for PinnedVerifier {
             Ok(info) if info.entity.kind() == EntityKind::Mon => {
                 Ok(ServerCertVerified::assertion())
             }
-            Ok(info) => Err(refuse(&format!("{} answers there, which is no monitor", info.entity))),
+            Ok(info) => Err(refuse(&format!("{} answers there, which is not a monitor", info.entity))),
             Err(error) => Err(refuse(&error.to_string())),
         }
     }
@@ -105,7 +105,7 @@ impl ServerCertVerifier for PinnedVerifier {
         _certificate: &CertificateDer<'_>,
         _signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        Err(Error::General("TLS 1.2 is not spoken here".into()))
+        Err(Error::General("TLS 1.2 is not supported".into()))
     }
 
     fn verify_tls13_signature(

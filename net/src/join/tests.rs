@@ -47,7 +47,7 @@ fn a_machine_gets_a_certificate_of_the_tokens_cluster_alone() {
     let joined = try_to_join(&ours, "mon.a", &ours).unwrap();
     assert_eq!(joined.entity.to_string(), "client.host-h2");
     let refused = |server, who| try_to_join(server, who, &ours).unwrap_err().to_string();
-    assert!(refused(&theirs, "mon.a").contains("no monitor of the token's cluster"));
+    assert!(refused(&theirs, "mon.a").contains("not a monitor of the token's cluster"));
     let impostor = refused(&ours, "client.x");
     assert!(impostor.contains("client.x answers there"), "{impostor}");
 }

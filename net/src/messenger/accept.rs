@@ -86,15 +86,15 @@ async fn handshake(inner: &Inner, incoming: Incoming) -> Result<(Connection, Ent
 
 fn turned_away(inner: &Inner, address: SocketAddr, reason: &str) {
     inner.counters.handshakes_failed.add(1);
-    inner.log.warn(|| format!("turned away a connection from {address}: {reason}"));
+    inner.log.warn(|| format!("rejected a connection from {address}: {reason}"));
 }
 
 /// Whom the peer's certificate, which TLS has verified, names.
 pub(super) fn peer_entity(connection: &Connection) -> Result<EntityName, String> {
-    let identity = connection.peer_identity().ok_or("the peer shows no certificate")?;
+    let identity = connection.peer_identity().ok_or("the peer presents no certificate")?;
     let chain = identity
         .downcast::<Vec<CertificateDer<'static>>>()
-        .map_err(|_| "the peer's identity is no certificate")?;
-    let certificate = chain.first().ok_or("the peer shows no certificate")?;
+        .map_err(|_| "the peer's identity is not a certificate")?;
+    let certificate = chain.first().ok_or("the peer presents no certificate")?;
     CertificateInfo::from_der(certificate).map(|info| info.entity).map_err(|e| e.to_string())
 }

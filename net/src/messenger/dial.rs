@@ -205,7 +205,7 @@ async fn dial(inner: &Inner, expected: &EntityName, address: &str) -> Result<Dia
         () = watch::port_closed(target) => {
             Err(Failure {
                 refused: true,
-                ..Failure::other("connection refused: nobody listens there".into())
+                ..Failure::other("connection refused: nothing listens there".into())
             })
         }
     }

@@ -36,7 +36,7 @@ pub(super) fn explain(error: &ConnectionError) -> String {
         ConnectionError::ApplicationClosed(close) => {
             format!("closed by the peer: {}", String::from_utf8_lossy(&close.reason))
         }
-        ConnectionError::TimedOut => "no sign of life from the peer".into(),
+        ConnectionError::TimedOut => "the peer stopped responding".into(),
         ConnectionError::LocallyClosed => "closed here".into(),
         ConnectionError::Reset => "the peer has forgotten the session (it restarted)".into(),
         ConnectionError::VersionMismatch => "the peer speaks another version of QUIC".into(),

@@ -25,7 +25,7 @@ pub enum CaError {
     Certificate(String),
     #[error("the certificate signing request of {entity} is not usable: {reason}")]
     Request { entity: EntityName, reason: String },
-    #[error("cannot make a key pair: {0}")]
+    #[error("cannot generate a key pair: {0}")]
     Generate(rcgen::Error),
     #[error("cannot sign a certificate for {entity}: {reason}")]
     Sign { entity: EntityName, reason: String },

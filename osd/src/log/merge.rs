@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum MergeError {
     #[error(
-        "the log {own_tail}..{own_head} does not meet the authoritative one {auth_tail}..{auth_head}"
+        "the log {own_tail}..{own_head} does not overlap the authoritative one {auth_tail}..{auth_head}"
     )]
     NoOverlap { own_tail: EVersion, own_head: EVersion, auth_tail: EVersion, auth_head: EVersion },
 }

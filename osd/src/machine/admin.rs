@@ -193,6 +193,6 @@ fn named_pg(json: &str) -> Result<PgId, (ErrorCode, String)> {
     let bad = |reason: String| (ErrorCode::InvalidArgument, reason);
     let value: serde_json::Value = serde_json::from_str(json).map_err(|e| bad(e.to_string()))?;
     let text = value.get("pgid").and_then(|pgid| pgid.as_str());
-    let text = text.ok_or_else(|| bad("which PG? give pgid, like 1.2f".into()))?;
+    let text = text.ok_or_else(|| bad("the argument 'pgid' is required, such as 1.2f".into()))?;
     text.parse().map_err(|e: nacre_types::IdParseError| bad(e.to_string()))
 }

@@ -62,7 +62,7 @@ impl<S: ObjectStore> Osd<S> {
         match &self.core.auth {
             None => {
                 let text =
-                    format!("{} has not heard from a monitor who may do what", self.core.config.id);
+                    format!("{} has not yet received the authmap from a monitor", self.core.config.id);
                 return self.refuse_op(Asked::of(&from, &packet), ErrorCode::TryAgain, text, out);
             }
             Some(auth) if !rights::has_any(auth, &from.entity) => {

@@ -28,7 +28,7 @@ impl<S: ObjectStore> Osd<S> {
         out: &mut Outbox<OsdEffect>,
     ) {
         if maps.fsid != self.core.config.fsid {
-            let text = format!("{} speaks of another cluster: {}", from.entity, maps.fsid);
+            let text = format!("{} belongs to another cluster: {}", from.entity, maps.fsid);
             return self.core.log(out, LogLevel::Error, text);
         }
         let from_mon = matches!(from.entity, EntityName::Mon(_));

@@ -39,7 +39,7 @@ pub enum OpenError {
     #[error("bad configuration: {0}")]
     Config(String),
     #[error(
-        "the disk belongs to {found}, but was to be started as {expected}: check which disk goes with which OSD"
+        "the disk belongs to {found}, but was started as {expected}: check which disk goes with which OSD"
     )]
     WrongDisk { expected: String, found: String },
     #[error("the disk's superblock is damaged: {0}")]

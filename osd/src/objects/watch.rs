@@ -173,7 +173,7 @@ impl Registry {
             return Ok(());
         }
         if !self.notify_shares.take(&request.client.entity, 1) {
-            let text = format!("{} notifications are under way in this PG", self.notifies.len());
+            let text = format!("{} notifications are in progress in this PG", self.notifies.len());
             return Err(OpError::new(ErrorCode::Busy, text));
         }
         let notify_id = self.next_notify;

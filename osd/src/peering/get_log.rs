@@ -160,7 +160,7 @@ impl Pg {
             }
             Err(error) => {
                 let text = format!(
-                    "PG {}: the log of {from} does not meet the one here: {error}",
+                    "PG {}: the log of {from} does not overlap the local one: {error}",
                     self.id
                 );
                 ctx.log(LogLevel::Error, text);

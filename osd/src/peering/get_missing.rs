@@ -110,7 +110,7 @@ impl Pg {
             Err(_) if !self.replicas().contains(&osd) => true,
             Err(error) => {
                 let text = format!(
-                    "PG {}: {osd} cannot follow by log, it is to be filled anew: {error}",
+                    "PG {}: {osd} cannot be recovered from the log, and will be backfilled: {error}",
                     self.id
                 );
                 if self.peering.full_log_wanted

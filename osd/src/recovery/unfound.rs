@@ -34,10 +34,10 @@ impl GiveUp {
             Some("revert") => GiveUp::Revert,
             Some("delete") => GiveUp::Delete,
             Some(other) => {
-                return Err(bad(format!("mode '{other}' is not known: say revert or delete")));
+                return Err(bad(format!("mode '{other}' is unknown: use revert or delete")));
             }
             None => {
-                return Err(bad("say what is to be done with them: mode revert or delete".into()));
+                return Err(bad("a mode is required: revert or delete".into()));
             }
         };
         Ok((mode, value.get("yes").and_then(Value::as_bool).unwrap_or(false)))
@@ -176,7 +176,7 @@ impl Pg {
             .and_then(|peer| peer.missing.get(object))
             .is_some_and(|one| one.unread)
         {
-            "its disk does not give it"
+            "its disk cannot read it"
         } else if self.peers.contains_key(&osd) {
             "already probed"
         } else {
@@ -197,7 +197,7 @@ impl Pg {
         match mode {
             GiveUp::Revert => self.revert_unfound(ctx, sure),
             GiveUp::Delete if !sure => {
-                let text = "this deletes the objects on all OSDs for ever: repeat it with --yes-i-really-mean-it";
+                let text = "this deletes the objects on all OSDs permanently: repeat it with --yes-i-really-mean-it";
                 Err((ErrorCode::InvalidArgument, text.into()))
             }
             GiveUp::Delete => self.delete_unfound(ctx),
@@ -217,7 +217,7 @@ impl Pg {
             match outlook {
                 Ok(Outlook { to, harmless: false, .. }) if !sure => {
                     let why = format!(
-                        "going back to {to} loses what clients were told is done, or have read"
+                        "reverting to {to} loses writes that clients saw acknowledged, or have read"
                     );
                     left.push(json!({"object": object.to_string(), "why": why}));
                 }
@@ -254,7 +254,7 @@ impl Pg {
             let mut t = Transaction::new(self.id);
             remove_object(ctx.store, &mut t, object)
                 .map_err(|error| self.store_refusal(ctx, &error))?;
-            let text = format!("PG {}: {object} at {} is given up as lost", self.id, missing.need);
+            let text = format!("PG {}: {object} at {} is marked lost", self.id, missing.need);
             ctx.log(LogLevel::Error, text);
             let entry =
                 Entry::new(LogKind::Lost, object.clone(), self.next_version(ctx), missing.need);

@@ -14,10 +14,10 @@ pub enum OpenDiskError {
     #[error("{path} is in use by {holder}; stop it first")]
     InUse { path: PathBuf, holder: String },
     #[error(
-        "{path} holds {contents}; nothing was changed. If all of that may go, repeat the command with --wipe {name}"
+        "{path} holds {contents}; nothing was changed. To erase it, repeat the command with --wipe {name}"
     )]
     Holds { path: PathBuf, contents: String, name: String },
-    #[error("cannot find out what {path} holds, so it is left alone: {reason}")]
+    #[error("cannot determine what {path} contains, so it was not changed: {reason}")]
     Look { path: PathBuf, reason: String },
     #[error("{path} has sectors of {sector_bytes} bytes; at most 4096 can be used")]
     SectorSize { path: PathBuf, sector_bytes: u32 },

@@ -78,10 +78,10 @@ pub enum OpenOsdError {
     #[error(transparent)]
     Directory(#[from] DirectoryError),
     #[error(
-        "{path} holds no OSD: there is no {IDENTITY_FILE}; check the path, or make one with `nacre osd format`"
+        "{path} holds no OSD: there is no {IDENTITY_FILE}; check the path, or create one with `nacre osd format`"
     )]
     NotAnOsd { path: PathBuf },
-    #[error("{path} is half formatted: making it was interrupted; run `nacre osd format` again")]
+    #[error("{path} is partly formatted: formatting was interrupted; run `nacre osd format` again")]
     HalfFormatted { path: PathBuf },
     #[error(
         "{path} has layout {found}, this version knows up to {WHOLE_DISK_VERSION}; start the newer version that wrote it"

@@ -155,7 +155,7 @@ fn a_client_is_blocklisted() {
     lab.expect(
         Question::Operation(operation),
         Cause::Blocklisted,
-        "shut out",
+        "is blocklisted",
         "restart that client",
     );
 }

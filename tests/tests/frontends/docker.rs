@@ -225,12 +225,12 @@ async fn what_is_wrong_is_refused_and_said() {
         ("Create", json!({ "Name": "a", "Opts": { "sise": "1G" } }), "did you mean 'size'"),
         ("Create", json!({ "Name": "a", "Opts": { "from": "b" } }), "no volume 'b'"),
         ("Create", json!({ "Name": "a", "Opts": { "from": "db@x" } }), "no snapshot 'x'"),
-        ("Create", json!({ "Name": "../a" }), "no name for a volume"),
-        ("Create", json!({ "Name": "" }), "no name for a volume"),
-        ("Mount", json!({ "Name": "db" }), "comes with an ID"),
+        ("Create", json!({ "Name": "../a" }), "not a valid volume name"),
+        ("Create", json!({ "Name": "" }), "not a valid volume name"),
+        ("Mount", json!({ "Name": "db" }), "needs an ID"),
         ("Mount", json!({ "Name": "a", "ID": "x" }), "no volume 'a'"),
         ("Get", json!({ "Name": "a" }), "no volume 'a'"),
-        ("Get", json!({ "Name": 7 }), "not understood"),
+        ("Get", json!({ "Name": 7 }), "invalid request body"),
     ] {
         let refusal = plugin.ask(call, asked.clone()).await.unwrap_err();
         assert!(refusal.contains(said), "{call} {asked}: {refusal}");

@@ -86,7 +86,7 @@ impl Catalogue {
     pub(super) async fn pool_of(&self, parameters: &BTreeMap<String, String>) -> Result<Pool> {
         let known = |name: &str| PARAMETERS.contains(&name) || name == FILE_SYSTEM;
         if let Some(unknown) = parameters.keys().find(|name| !known(name)) {
-            return invalid(format!("'{unknown}' is no parameter of a volume: there is '{POOL}'"));
+            return invalid(format!("'{unknown}' is not a volume parameter: the only one is '{POOL}'"));
         }
         let name = parameters.get(POOL).unwrap_or(&self.pool);
         self.cluster.image_pool(name).await.map_err(refusal)

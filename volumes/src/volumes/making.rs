@@ -88,7 +88,7 @@ impl Catalogue {
                 Err(error) => return Err(refusal(error)),
             }
         }
-        let text = format!("'{}' is made and removed by others all the time", wanted.name);
+        let text = format!("'{}' is being created and removed concurrently", wanted.name);
         Err(Refusal::new(Kind::Unavailable, text))
     }
 
@@ -155,12 +155,12 @@ impl Catalogue {
             Err(Refusal::new(Kind::Exists, text))
         };
         if found.note(KIND) != Some(VOLUME) {
-            return differs("it is an image that was made by hand: choose another name".into());
+            return differs("it is an image that was created manually: choose another name".into());
         }
         if found.source() != wanted.source {
             return differs(match found.source() {
                 Some(source) => format!("it was made from {}", source_text(&source)),
-                None => "it was made from nothing".into(),
+                None => "it was created empty".into(),
             });
         }
         if found.parameters() != wanted.parameters {

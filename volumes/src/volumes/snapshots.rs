@@ -75,7 +75,7 @@ impl Catalogue {
         let found = self.locate(id).await?;
         let Some(name) = parts(id).1 else {
             if found.note(KIND) != Some(SNAPSHOT) {
-                return Err(Refusal::new(Kind::NotFound, format!("{id} is a volume, no snapshot")));
+                return Err(Refusal::new(Kind::NotFound, format!("{id} is a volume, not a snapshot")));
             }
             return Ok(self.snapshot(found));
         };
@@ -98,7 +98,7 @@ impl Catalogue {
             found => found?,
         };
         if parts(id).1.is_some() || found.note(KIND) != Some(SNAPSHOT) {
-            return invalid(format!("{id} is no snapshot that was taken through this driver"));
+            return invalid(format!("{id} is not a snapshot taken by this driver"));
         }
         if let Some(group) = found.note(GROUP) {
             return invalid(format!("{id} is a part of {group}: remove that as a whole"));

@@ -32,8 +32,8 @@ impl Controller {
         {
             if *read_only {
                 return Err(Refused::invalid(
-                    "a volume that is only ever read needs content: name a snapshot or a volume as \
-                     its source, or put an access mode that writes first",
+                    "a read-only volume needs content: name a snapshot or a volume as \
+                     its source, or list a writable access mode first",
                 ));
             }
             let kind: FileSystem = mounted.file_system.unwrap_or_default();
@@ -176,7 +176,7 @@ impl Controller {
 /// All that a new volume is to be, as part of a sentence.
 fn making(wanted: &NewVolume) -> String {
     let NewVolume { name, bytes_min, bytes_max, source, parameters, changeable } = wanted;
-    let mut what = format!("making volume {name} of {bytes_min} bytes");
+    let mut what = format!("creating volume {name} of {bytes_min} bytes");
     if let Some(max) = bytes_max {
         what += &format!(" to {max}");
     }

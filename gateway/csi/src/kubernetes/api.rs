@@ -71,7 +71,7 @@ fn path(parts: &[&str]) -> Result<String> {
             let part: String = part.chars().take(100).collect();
             Err(Refusal::new(
                 Kind::NotFound,
-                format!("Kubernetes has nothing that is called {part:?}"),
+                format!("{part:?} is not a valid Kubernetes name"),
             ))
         }
         None => Ok(format!("/{}", parts.join("/"))),
@@ -85,12 +85,12 @@ impl Api {
         let uri: Uri = account
             .url
             .parse()
-            .map_err(|error| invalid(format!("'{}' is no address: {error}", account.url)))?;
+            .map_err(|error| invalid(format!("'{}' is not a valid address: {error}", account.url)))?;
         let host = uri.host().filter(|_| uri.scheme_str() == Some("https"));
-        let host = host.ok_or_else(|| invalid(format!("'{}' is no https address", account.url)))?;
+        let host = host.ok_or_else(|| invalid(format!("'{}' is not an HTTPS address", account.url)))?;
         let host = host.trim_matches(['[', ']']).to_owned();
         let name = ServerName::try_from(host.clone())
-            .map_err(|error| invalid(format!("'{host}' is no server's name: {error}")))?;
+            .map_err(|error| invalid(format!("'{host}' is not a valid server name: {error}")))?;
         let file = account.folder.join("ca.crt");
         let unread =
             |error: &dyn std::fmt::Display| invalid(format!("{}: {error}", file.display()));

@@ -40,7 +40,7 @@ impl Node {
         let wanted = Wanted { volume: request.volume_id, staged, target, usage, read_only };
         if wanted.usage.alone {
             // One after the other, so that of two at once the second sees the first.
-            let what = format!("showing volume {} at {}", wanted.volume, wanted.target.display());
+            let what = format!("publishing volume {} at {}", wanted.volume, wanted.target.display());
             let (node, volume) = (self.clone(), wanted.volume.clone());
             let show = async move {
                 node.nowhere_else(&wanted).await?;
@@ -72,7 +72,7 @@ impl Node {
         }
         let nothing = || {
             let path: String = path.chars().take(200).collect();
-            Refused::new(Code::NotFound, format!("{path:?} does not show volume {volume}"))
+            Refused::new(Code::NotFound, format!("{path:?} is not a mount of volume {volume}"))
         };
         let path = check::path("volume_path", path).map_err(|_| nothing())?;
         self.mounts.view(volume, &path).await?.ok_or_else(nothing)
@@ -115,7 +115,7 @@ impl Node {
         };
         let other = other.path.display();
         let message = format!(
-            "the volume is for one pod alone (ReadWriteOncePod), and is at {other} already"
+            "the volume is ReadWriteOncePod, and is already published at {other}"
         );
         Err(Refusal::new(Kind::InUse, message))
     }

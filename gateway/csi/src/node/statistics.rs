@@ -82,8 +82,7 @@ fn trouble(
         (Condition::Good, Some(Ok(filled)))
             if filled.read_only && !view.read_only && !device.read_only =>
         {
-            let text = "the file system met an error and takes no more writes: the node's kernel \
-                        log says which; staging the volume anew checks it";
+            let text = "the file system hit an error and is read-only: see the node's kernel log; staging the volume again checks it";
             Some(text.into())
         }
         (Condition::Good, _) => None,
@@ -122,7 +121,7 @@ mod tests {
         assert_eq!(seen(Condition::Good, Some(Ok(statistics(false)))), None);
         assert_eq!(seen(Condition::Good, None), None);
         let stopped = seen(Condition::Good, Some(Ok(statistics(true)))).unwrap();
-        assert!(stopped.contains("no more writes"), "{stopped}");
+        assert!(stopped.contains("is read-only"), "{stopped}");
         let hung = Refusal::new(Kind::Unavailable, "still asking how full /a is");
         assert_eq!(seen(Condition::Good, Some(Err(hung))).unwrap(), "still asking how full /a is");
         let waiting = Condition::Waiting { reason: "PG 3.1 is down".into(), since_ms: 0 };

@@ -114,6 +114,6 @@ impl Shared {
 fn unexpected(answer: Option<String>) -> io::Error {
     io::Error::other(match answer {
         Some(answer) => format!("the keeper says: {answer}"),
-        None => "the keeper ended before it answered".into(),
+        None => "the keeper exited before it replied".into(),
     })
 }

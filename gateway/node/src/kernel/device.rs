@@ -108,7 +108,7 @@ impl BlockDevice {
         let text = fs::read_to_string(self.system("dev"))?;
         let numbers = text.trim().split_once(':');
         let numbers = numbers.and_then(|(a, b)| Some((a.parse().ok()?, b.parse().ok()?)));
-        numbers.ok_or_else(|| io::Error::other(format!("'{text}' is no device number")))
+        numbers.ok_or_else(|| io::Error::other(format!("'{text}' is not a device number")))
     }
 
     /// Its size; 0 if it is gone.
@@ -191,7 +191,7 @@ impl BlockDevice {
         tokio::time::timeout(GONE_TIMEOUT, gone).await.map_err(|_| {
             let path = self.path();
             let text =
-                format!("{} goes as soon as it is closed: somebody has it open", path.display());
+                format!("{} is still open, and will be removed when it is closed", path.display());
             Refusal::new(Kind::InUse, text)
         })
     }

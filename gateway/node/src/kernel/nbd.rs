@@ -95,7 +95,7 @@ pub async fn make(
         let made = netlink::call(c"nbd", CONNECT, &all)?;
         Ok((u32::from_ne_bytes(netlink::find(&made, INDEX)?), ours))
     };
-    let (index, socket) = blocking("cannot make an NBD device", connect).await?;
+    let (index, socket) = blocking("cannot create an NBD device", connect).await?;
     let device = BlockDevice::now(&format!("nbd{index}"));
     Ok((device.clone(), spawn_local(serve(device, file, Some(socket), export, stop))))
 }

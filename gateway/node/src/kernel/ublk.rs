@@ -30,7 +30,7 @@ pub async fn make(
     export: Rc<dyn Export>,
     stop: watch::Receiver<bool>,
 ) -> Result<(BlockDevice, JoinHandle<()>), Refusal> {
-    const FAILED: &str = "cannot make a ublk device";
+    const FAILED: &str = "cannot create a ublk device";
     let (bytes, read_only) = (export.size(), export.read_only());
     let index = blocking(FAILED, move || control::add(&file, bytes, read_only)).await?;
     let queue = Queue::open(index).map_err(|error| Refusal::internal(FAILED, error))?;

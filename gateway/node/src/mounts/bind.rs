@@ -30,10 +30,10 @@ pub(super) async fn device(node: &Path, target: &Path, step: &Step) -> Result<()
 async fn show(source: &Path, target: &Path, read_only: bool, step: &Step) -> Result<(), Refusal> {
     let table = Table::read()?;
     let refuse = |why| {
-        let message = format!("cannot show {} at {}: {why}", source.display(), target.display());
+        let message = format!("cannot bind {} to {}: {why}", source.display(), target.display());
         Err(Refusal::new(Kind::Internal, message))
     };
-    let Some(on) = table.containing(source) else { return refuse("it lies on no mount") };
+    let Some(on) = table.containing(source) else { return refuse("it is not on any mount") };
     let below = source.strip_prefix(&on.target).unwrap_or(source);
     let root = if below.as_os_str().is_empty() { on.root.clone() } else { on.root.join(below) };
     let same = |mount: &Mount| {
@@ -57,5 +57,5 @@ async fn show(source: &Path, target: &Path, read_only: bool, step: &Step) -> Res
         return Ok(());
     }
     unmount(target, step).await?;
-    refuse("the table of mounts shows something else")
+    refuse("the mount table shows something else")
 }

@@ -88,7 +88,7 @@ impl FromStr for FileSystem {
 
     fn from_str(name: &str) -> Result<FileSystem, Refusal> {
         FileSystem::ALL.into_iter().find(|kind| kind.name() == name).ok_or_else(|| {
-            let message = format!("'{name}' is no file system for volumes: ext4, xfs or btrfs");
+            let message = format!("'{name}' is not a supported file system: use ext4, xfs or btrfs");
             Refusal::new(Kind::Invalid, message)
         })
     }
@@ -187,13 +187,13 @@ pub(super) async fn check(kind: FileSystem, device: &Path) -> Result<(), Refusal
         0 => Ok(()),
         // 1: mended. 2: mended, and to be mounted anew, as it will be.
         1..4 => {
-            tracing::warn!("'{}' mended the file system: {}", output.line, output.out.trim());
+            tracing::warn!("'{}' repaired the file system: {}", output.line, output.out.trim());
             Ok(())
         }
         code if code & 4 != 0 => Err(Refusal::new(
             Kind::Internal,
             format!(
-                "the file system on {} is damaged, and needs a person: take a snapshot of the \
+                "the file system on {} is damaged, and needs manual repair: take a snapshot of the \
                  volume, then run 'e2fsck {0}'. It said: {}",
                 device.display(),
                 output.out.trim().replace('\n', " ")

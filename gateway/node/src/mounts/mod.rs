@@ -146,7 +146,7 @@ impl Mounts {
             if let Some(target) = resolve(&target).await? {
                 stage::unmount(&target, &step).await?;
             }
-            step.is("giving its device back");
+            step.is("detaching its device");
             if let Some(device) = stage::attached(&*devices, &id).await? {
                 read_only::remove(&device).await?;
             }
@@ -234,7 +234,7 @@ impl Mounts {
     /// How full the file system on a path is. One that does not answer within a second is
     /// `Unavailable`.
     pub async fn statistics(&self, path: &Path) -> Result<Statistics, Refusal> {
-        let what = format!("asking how full {} is", path.display());
+        let what = format!("reading the usage of {}", path.display());
         let key = path.to_string_lossy();
         let path = path.to_owned();
         let ask = async move |_| aside(move || statistics::of(&path)).await;
@@ -276,7 +276,7 @@ fn check_options(options: &[String]) -> Result<(), Refusal> {
         let word = option.split('=').next().unwrap_or_default();
         let odd = |c: char| c.is_control() || c.is_whitespace();
         if word.is_empty() || option.contains(odd) || OPTIONS_REFUSED.contains(&word) {
-            let message = format!("'{option}' is no option to mount a volume with");
+            let message = format!("'{option}' is not a supported mount option");
             return Err(Refusal::new(Kind::Invalid, message));
         }
     }
@@ -288,7 +288,7 @@ fn check_options(options: &[String]) -> Result<(), Refusal> {
 async fn resolve(path: &Path) -> Result<Option<PathBuf>, Refusal> {
     let (Some(folder), Some(name), true) = (path.parent(), path.file_name(), path.is_absolute())
     else {
-        let message = format!("'{}' is no absolute path to mount a volume on", path.display());
+        let message = format!("'{}' is not an absolute path", path.display());
         return Err(Refusal::new(Kind::Invalid, message));
     };
     let (folder, name) = (folder.to_owned(), name.to_owned());
@@ -310,7 +310,7 @@ enum Place {
 /// Resolves a path and, if nothing is mounted there, makes what is missing.
 async fn place(path: &Path, kind: Place) -> Result<PathBuf, Refusal> {
     let Some(path) = resolve(path).await? else {
-        let message = format!("the folder that {} lies in is missing: make it", path.display());
+        let message = format!("the parent directory of {} does not exist: create it", path.display());
         return Err(Refusal::new(Kind::NotFound, message));
     };
     if Table::read()?.top(&path).is_some() {
@@ -333,7 +333,7 @@ async fn place(path: &Path, kind: Place) -> Result<PathBuf, Refusal> {
             Place::File => (there.is_ok_and(|there| there.is_file()), "plain file"),
         };
         if !fits {
-            let message = format!("{} is there, and is no {wanted}: remove it", path.display());
+            let message = format!("{} exists and is not a {wanted}: remove it", path.display());
             return Err(Refusal::new(Kind::Invalid, message));
         }
         Ok(path)
@@ -351,7 +351,7 @@ fn remove_empty(path: &Path) -> Result<(), Refusal> {
     };
     match removed {
         Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => {
-            tracing::warn!("{} stays: something is in it that is no volume's", path.display());
+            tracing::warn!("{} was not removed: it contains other files", path.display());
             Ok(())
         }
         Err(error) if error.kind() != io::ErrorKind::NotFound => {

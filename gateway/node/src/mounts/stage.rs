@@ -84,7 +84,7 @@ async fn release(
     if Table::read()?.layers(target).any(|mount| mount.shows(device.number)) {
         unmount(target, step).await?;
     }
-    step.is("giving its device back");
+    step.is("detaching its device");
     devices.detach(volume).await
 }
 
@@ -194,7 +194,7 @@ async fn prepare(
         (Content::Blank | Content::Formatting, _) => {
             let kind = wanted.file_system.unwrap_or_default();
             kind.check_size(device.bytes)?;
-            step.is(format!("making {kind} on it"));
+            step.is(format!("creating {kind} on it"));
             expect_unused(device).await?;
             volumes.note_formatting(&device.volume, false).await?;
             let made = file_system::make(kind, &device.path, content == Content::Blank).await;
@@ -230,8 +230,7 @@ fn expect(device: &Device, wanted: Option<FileSystem>, found: FileSystem) -> Res
         Some(wanted) if wanted != found => Err(Refusal::new(
             Kind::Exists,
             format!(
-                "volume '{}' holds {found}, not {wanted}: ask for {found}, or for none in \
-                 particular",
+                "volume '{}' holds {found}, not {wanted}: request {found}, or leave the type unset",
                 device.name
             ),
         )),

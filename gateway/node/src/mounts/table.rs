@@ -76,7 +76,7 @@ impl Table {
     /// The mounts that this process sees.
     pub fn read() -> Result<Table, Refusal> {
         let text = fs::read("/proc/self/mountinfo")
-            .map_err(|error| Refusal::internal("cannot read the table of mounts", error))?;
+            .map_err(|error| Refusal::internal("cannot read the mount table", error))?;
         Table::parse(&text).map_err(|error| Refusal::internal("/proc/self/mountinfo", error))
     }
 

@@ -87,7 +87,7 @@ fn named(processes: &[Process], device: (u32, u32)) -> Vec<String> {
 pub fn listed(users: &[String]) -> String {
     let named = users[..users.len().min(NAMED_MAX)].join(", ");
     match users.len().saturating_sub(NAMED_MAX) {
-        0 if users.is_empty() => "nobody that can be seen, such as a swap file".to_owned(),
+        0 if users.is_empty() => "an unknown user, such as a swap file".to_owned(),
         0 => named,
         more => format!("{named} and {more} more"),
     }
@@ -120,7 +120,7 @@ async fn patiently<T: Send + 'static>(
         look().map_err(|error| Refusal::internal("cannot see who uses a volume", error))
     });
     tokio::time::timeout(PATIENCE, look).await.unwrap_or_else(|_| {
-        let message = "reading /proc takes long, so it cannot be said who uses the volume";
+        let message = "reading /proc timed out, so the volume's users are unknown";
         Err(Refusal::new(Kind::Unavailable, message))
     })
 }

@@ -254,7 +254,7 @@ impl Executor<'_> {
                         let text = format!(
                             "the answers to one request have at most {ANSWERS_BYTES_MAX} bytes"
                         );
-                        fail(ErrorCode::TooLarge, text + ": ask for less at once")?;
+                        fail(ErrorCode::TooLarge, text + ": request less at a time")?;
                     }
                     result.answer = bytes;
                 }

@@ -116,7 +116,7 @@ fn what_may_have_been_seen_is_reverted_only_on_demand() {
     let told = order(&mut c, "list_unfound", json!({})).unwrap();
     assert_eq!(told["objects"][0]["revert"]["loses_nothing"], false, "{told}");
     let refused = order(&mut c, "mark_unfound_lost", json!({"mode": "revert"})).unwrap_err();
-    assert!(refused.contains("loses what clients"), "{refused}");
+    assert!(refused.contains("loses writes that clients"), "{refused}");
     for bad in [json!({}), json!({"mode": "both"}), json!({"mode": "delete"})] {
         assert!(order(&mut c, "mark_unfound_lost", bad.clone()).is_err(), "{bad}");
     }

@@ -148,7 +148,7 @@ impl Executor<'_> {
     pub(super) fn create(&mut self, exclusive: bool) -> Result<Answer, Stop> {
         if self.view.exists {
             if exclusive {
-                fail(ErrorCode::AlreadyExists, "the object exists already")?;
+                fail(ErrorCode::AlreadyExists, "the object already exists")?;
             }
             return Ok(Answer::Nothing);
         }

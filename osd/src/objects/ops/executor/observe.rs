@@ -295,6 +295,6 @@ fn check_answer(bytes: usize) -> Result<(), OpError> {
     }
     fail(
         ErrorCode::TooLarge,
-        format!("the answer would have more than {ANSWER_BYTES_MAX} bytes: ask for less"),
+        format!("the answer would have more than {ANSWER_BYTES_MAX} bytes: request less"),
     )
 }
