@@ -61,7 +61,9 @@ impl Bucket {
         match &got.version.blob {
             None => {
                 let part = got.bytes.get(range.start as usize..range.end as usize);
-                let part = part.ok_or_else(|| Error::Gone("the range is beyond the end of the object".into()))?;
+                let part = part.ok_or_else(|| {
+                    Error::Gone("the range is beyond the end of the object".into())
+                })?;
                 content.ready = got.bytes.slice_ref(part);
             }
             Some(blob) if blob.list > 0 => {

@@ -53,7 +53,8 @@ impl Error {
     }
 
     pub(crate) fn busy(what: &str) -> Error {
-        OpError::new(ErrorCode::Busy, format!("{what} is being changed concurrently: try again")).into()
+        OpError::new(ErrorCode::Busy, format!("{what} is being changed concurrently: try again"))
+            .into()
     }
 }
 

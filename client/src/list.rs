@@ -106,10 +106,7 @@ impl Pool {
         let op = Box::new(OsdOp { list: Some(list), ..OsdOp::default() });
         let reply = self.cluster().call(Ask::Pg { pg, op }, self.timeout()).await?;
         let Reply::Operation { reply, epoch, .. } = reply else {
-            return Err(OpError::new(
-                ErrorCode::Internal,
-                "the reply does not match the request",
-            ));
+            return Err(OpError::new(ErrorCode::Internal, "the reply does not match the request"));
         };
         let code = ErrorCode::from_raw(reply.code);
         if code != ErrorCode::Ok {

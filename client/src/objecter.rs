@@ -343,7 +343,8 @@ impl Objecter {
             Ok(()) => match self.following.osdmap.clone() {
                 None => State::Unroutable(Needs::Map(Epoch::ZERO)),
                 Some(map) if map.is_blocklisted(&self.config.entity, self.config.client_id) => {
-                    let text = "this client is blocklisted: another client took over what it had open";
+                    let text =
+                        "this client is blocklisted: another client took over what it had open";
                     return self.finish(now, seq, Err(OpError::new(ErrorCode::Fenced, text)), out);
                 }
                 Some(map) => match route(&map, &call.ask) {

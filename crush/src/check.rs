@@ -25,7 +25,9 @@ pub enum CheckError {
     TooMany { what: &'static str, max: usize },
     #[error("bucket '{bucket}' has the unknown type {type_id}: declare it, or use a type above 0")]
     UnknownType { bucket: String, type_id: u32 },
-    #[error("bucket '{bucket}' holds item {item}, which does not exist: add it or remove it from the bucket")]
+    #[error(
+        "bucket '{bucket}' holds item {item}, which does not exist: add it or remove it from the bucket"
+    )]
     UnknownItem { bucket: String, item: i32 },
     #[error("bucket '{bucket}' holds '{item}' twice: remove one")]
     ItemTwice { bucket: String, item: String },
@@ -57,7 +59,9 @@ pub enum CheckError {
         "rule '{rule}' takes item {item}, which does not exist: change the rule or add the item"
     )]
     RuleItem { rule: String, item: i32 },
-    #[error("rule '{rule}' takes class '{class}' of '{item}', which is not a bucket: take a bucket")]
+    #[error(
+        "rule '{rule}' takes class '{class}' of '{item}', which is not a bucket: take a bucket"
+    )]
     RuleClass { rule: String, item: String, class: String },
     #[error("rule '{rule}' chooses the unknown type {type_id}: declare it")]
     RuleType { rule: String, type_id: u32 },

@@ -178,7 +178,10 @@ impl<'a> Walk<'a> {
 
     fn wait_step(&mut self, for_what: &str, pg: Option<PgId>) {
         let command = pg.map_or("nacre status".to_string(), |pg| format!("nacre explain pg {pg}"));
-        self.step(format!("wait: {for_what}; if it takes long, run this command again"), Some(command));
+        self.step(
+            format!("wait: {for_what}; if it takes long, run this command again"),
+            Some(command),
+        );
     }
 }
 

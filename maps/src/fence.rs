@@ -29,7 +29,9 @@ pub enum FenceError {
         "'{0}' is not the hexadecimal number of a client instance: expected client.NAME or client.NAME:NUMBER"
     )]
     Run(String),
-    #[error("'{0}' is not a valid object group: expected 1 to {SERIES_BYTES_MAX} printable characters")]
+    #[error(
+        "'{0}' is not a valid object group: expected 1 to {SERIES_BYTES_MAX} printable characters"
+    )]
     Series(String),
 }
 

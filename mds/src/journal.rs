@@ -157,7 +157,9 @@ impl Replay {
                 return Ok((batches, false));
             };
             let batch = decode(bytes.slice(HEADER_BYTES..length)).ok_or_else(|| {
-                format!("journal batch {number} is from a newer release: upgrade this metadata server")
+                format!(
+                    "journal batch {number} is from a newer release: upgrade this metadata server"
+                )
             })?;
             self.last = Some((number, crc));
             batches.push(batch);

@@ -260,7 +260,9 @@ pub async fn join(
                 continue;
             }
             Err(_) => {
-                why.push(format!("{address} does not answer: check that the firewall allows TCP to that port"));
+                why.push(format!(
+                    "{address} does not answer: check that the firewall allows TCP to that port"
+                ));
                 continue;
             }
         };

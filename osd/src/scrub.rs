@@ -92,8 +92,7 @@ impl Pg {
         };
         if ctx.now.since(chunk.began) > CHUNK_TIME_MAX {
             let whom: Vec<String> = chunk.waiting.iter().map(OsdId::to_string).collect();
-            let text =
-                format!("PG {}: scrub aborted, no reply from {}", self.id, whom.join(", "));
+            let text = format!("PG {}: scrub aborted, no reply from {}", self.id, whom.join(", "));
             ctx.log(LogLevel::Warning, text);
             self.scrub.give_up();
             self.scrub_reset(ctx);

@@ -39,9 +39,7 @@ pub enum StoreError {
     Corrupt(String),
     #[error("{object} does not exist")]
     NotFound { object: String },
-    #[error(
-        "the device is full, and its reserve too; add OSDs, or delete data"
-    )]
+    #[error("the device is full, and its reserve too; add OSDs, or delete data")]
     NoSpace,
 }
 

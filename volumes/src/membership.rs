@@ -43,10 +43,7 @@ impl Membership {
                 }
                 Err(error) if !said => {
                     said = true;
-                    tracing::warn!(
-                        node = self.name,
-                        "cannot register this node yet: {error}"
-                    );
+                    tracing::warn!(node = self.name, "cannot register this node yet: {error}");
                 }
                 Err(_) => {}
             }
@@ -95,10 +92,7 @@ impl Membership {
                 Ok(())
             };
             if let Err::<(), nacre_client::OpError>(error) = back.await {
-                tracing::warn!(
-                    node = self.name,
-                    "cannot report this node as healthy: {error}"
-                );
+                tracing::warn!(node = self.name, "cannot report this node as healthy: {error}");
             }
         }
     }

@@ -163,6 +163,9 @@ pub(super) async fn change(
             result => return result.map(drop),
         }
     }
-    let text = format!("the image directory of pool '{}' is being changed concurrently: try again", pool.path());
+    let text = format!(
+        "the image directory of pool '{}' is being changed concurrently: try again",
+        pool.path()
+    );
     Err(OpError::new(ErrorCode::Busy, text))
 }

@@ -271,8 +271,10 @@ pub(super) async fn nobody_has_it_open(object: &Object, name: &str, wait: Durati
     loop {
         let reply = object.notify("who", WHO_TIMEOUT).await?;
         let told = reply.acks.iter().map(|ack| printable(&String::from_utf8_lossy(&ack.reply)));
-        let silent =
-            reply.missed.iter().map(|client| format!("client instance {client:x} (not responding)"));
+        let silent = reply
+            .missed
+            .iter()
+            .map(|client| format!("client instance {client:x} (not responding)"));
         let who: Vec<String> = told.chain(silent).collect();
         if who.is_empty() {
             return Ok(());

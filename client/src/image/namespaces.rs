@@ -87,8 +87,10 @@ impl Pool {
                 own.run(ObjectRequest::new().assert_version(found.version()).remove()).await?;
             }
             Ok(_) => {
-                let text =
-                    format!("{} still has images, or images in its trash: remove them first", inner.path());
+                let text = format!(
+                    "{} still has images, or images in its trash: remove them first",
+                    inner.path()
+                );
                 return Err(OpError::new(ErrorCode::NotEmpty, text));
             }
             Err(error) if error.code != ErrorCode::NotFound => return Err(error),

@@ -181,7 +181,8 @@ impl Pool {
                 None => return Err(absent(self, id)),
             };
             if entry.removing {
-                let text = format!("image '{}' is partly removed and cannot be restored", entry.name);
+                let text =
+                    format!("image '{}' is partly removed and cannot be restored", entry.name);
                 return Err(OpError::new(ErrorCode::Busy, text));
             }
             directory::must_be_free(self, name, other.as_deref()).await?;

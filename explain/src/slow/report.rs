@@ -10,13 +10,9 @@ fn compared(stage: &str) -> Option<(Of, &'static str)> {
     match stage {
         "journal_queue" | "journal_write" | "journal_flush" | "replica_queue" | "replica_write"
         | "replica_flush" => Some((Of::Disk, "its journal takes")),
-        "replica_network" => {
-            Some((Of::Link, "the round trip between it and other OSDs takes"))
-        }
+        "replica_network" => Some((Of::Link, "the round trip between it and other OSDs takes")),
         "read" => Some((Of::Reads, "its disk takes")),
-        "network" => {
-            Some((Of::ClientLink, "the round trip between it and clients takes"))
-        }
+        "network" => Some((Of::ClientLink, "the round trip between it and clients takes")),
         _ => None,
     }
 }

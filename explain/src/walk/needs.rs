@@ -55,7 +55,10 @@ impl Walk<'_> {
                         format!("PG {pg}"),
                         format!("no OSD that is up has a whole copy of what PG {pg} served up to epoch {started}, and none that had one is down"),
                     );
-                    self.step("show the state of each replica", Some(format!("nacre pg query {pg}")));
+                    self.step(
+                        "show the state of each replica",
+                        Some(format!("nacre pg query {pg}")),
+                    );
                 } else {
                     self.any_down(&down);
                 }
@@ -218,10 +221,7 @@ impl Walk<'_> {
                         "{clients} clients that watch the object have not answered the notification"
                     ),
                 );
-                self.wait_step(
-                    "the watch of a dead client expires (30 s)",
-                    Some(pg),
-                );
+                self.wait_step("the watch of a dead client expires (30 s)", Some(pg));
             }
             _ => self.in_progress(pg, primary),
         }
@@ -377,8 +377,7 @@ impl Walk<'_> {
                 map.osds().filter(|(_, info)| !info.up && info.booted).map(|(id, _)| id).collect();
         }
         let give_up = format!("nacre pg mark-unfound-lost {pg} revert --yes-i-really-mean-it");
-        let loses =
-            "the newest writes to these objects; 'delete' instead of 'revert' discards the objects entirely";
+        let loses = "the newest writes to these objects; 'delete' instead of 'revert' discards the objects entirely";
         if down.is_empty() {
             self.leaf(
                 Cause::Unfound,
@@ -398,7 +397,11 @@ impl Walk<'_> {
             format!("{} may have a good copy, and are down", names(&down)),
         );
         self.any_down(&down);
-        self.unsafe_step("only if no disk with a copy can come back: mark them lost", give_up, loses);
+        self.unsafe_step(
+            "only if no disk with a copy can come back: mark them lost",
+            give_up,
+            loses,
+        );
     }
 
     fn bring_back(&mut self, view: PgView<'_>) {
@@ -417,7 +420,10 @@ impl Walk<'_> {
             let own = self.view(primary);
             match self.told(osd) {
                 Some(OsdAnswer::Silent) => {
-                    self.link(osd, format!("{osd} must grant a recovery slot, and does not answer"));
+                    self.link(
+                        osd,
+                        format!("{osd} must grant a recovery slot, and does not answer"),
+                    );
                     return self.silent(osd);
                 }
                 Some(OsdAnswer::Told(_))

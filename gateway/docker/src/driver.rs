@@ -96,8 +96,7 @@ impl Driver {
         let asked = match asked {
             Ok(asked) => asked,
             Err(error) => {
-                let message =
-                    format!("'{call}' has an invalid request body: {error}");
+                let message = format!("'{call}' has an invalid request body: {error}");
                 return Some(Err(Refusal::new(Kind::Invalid, message)));
             }
         };

@@ -150,7 +150,9 @@ impl Ledger {
             }
             Ok(answer)
         });
-        changed.await.map_err(|error| Refusal::internal("an update of the volume's uses was interrupted", error))?
+        changed.await.map_err(|error| {
+            Refusal::internal("an update of the volume's uses was interrupted", error)
+        })?
     }
 }
 

@@ -43,7 +43,9 @@ impl Driver {
                 let driver = self.clone();
                 releases.spawn(async move {
                     if let Err(refusal) = driver.release(&name).await {
-                        tracing::warn!("volume '{name}' is not in use, but remains attached: {refusal}");
+                        tracing::warn!(
+                            "volume '{name}' is not in use, but remains attached: {refusal}"
+                        );
                     }
                 });
             }
@@ -63,7 +65,9 @@ impl Driver {
             let device = devices.iter().find(|device| mount.shows(device.number));
             match device {
                 Some(device) => self.ledger.identify(name, &device.volume).await?,
-                None => tracing::warn!("{} is not a mount of a Nacre volume", mount.target.display()),
+                None => {
+                    tracing::warn!("{} is not a mount of a Nacre volume", mount.target.display())
+                }
             }
         }
         Ok(())

@@ -15,5 +15,7 @@ pub async fn aside<T: Send + 'static>(
         // Nobody may be left to hear it.
         .spawn(move || drop(answer.send(call())))
         .map_err(|error| Refusal::internal("cannot start a thread", error))?;
-    answered.await.map_err(|error| Refusal::internal("a volume operation was interrupted", error))?
+    answered
+        .await
+        .map_err(|error| Refusal::internal("a volume operation was interrupted", error))?
 }

@@ -132,11 +132,15 @@ impl Joined {
     fn still(&self, key: &str, wanted: &str) -> Refusal {
         let works = lock(&self.works);
         let Some(Work { what, since, step, .. }) = works.get(key) else {
-            return Refusal::new(Kind::Unavailable, format!("{wanted} is still in progress: try again"));
+            return Refusal::new(
+                Kind::Unavailable,
+                format!("{wanted} is still in progress: try again"),
+            );
         };
         let (step, seconds) = (lock(&step.0), since.elapsed().as_secs());
         let step = if step.is_empty() { String::new() } else { format!(" ({step})") };
-        let message = format!("still {what}{step}, for {seconds} s: it is still in progress, try again");
+        let message =
+            format!("still {what}{step}, for {seconds} s: it is still in progress, try again");
         Refusal::new(Kind::Unavailable, message)
     }
 }

@@ -102,7 +102,10 @@ impl Mds {
         };
         let head = HeadRecord::decode(bytes).map_err(|e| format!("the head is damaged: {e}"))?;
         if !is_known(&head) {
-            return Err(format!("format {} is from a newer release: upgrade this metadata server", head.format));
+            return Err(format!(
+                "format {} is from a newer release: upgrade this metadata server",
+                head.format
+            ));
         }
         if head.journals.iter().any(|journal| journal.run >= self.config.run) {
             return Err("a later server has this file system".into());

@@ -40,7 +40,8 @@ pub(super) fn add(draft: &mut Draft<'_>, order: &Add) -> Result<Done<Added>, Fai
     check_token(id, proof)?;
     let (seconds, uses) = (order.seconds.unwrap_or(SECONDS_DEFAULT), order.uses.unwrap_or(1));
     if !(1..=SECONDS_MAX).contains(&seconds) || !(1..=USES_MAX).contains(&uses) {
-        let text = format!("a token is valid for 1 to {SECONDS_MAX} s and 1 to {USES_MAX} machines");
+        let text =
+            format!("a token is valid for 1 to {SECONDS_MAX} s and 1 to {USES_MAX} machines");
         return Err(Failure::invalid(text));
     }
     for (old, token) in draft.state.tokens.clone() {

@@ -138,7 +138,10 @@ pub(super) fn lost(draft: &mut Draft<'_>, order: &Lost) -> Result<Done, Failure>
     let id = order.id.0;
     let info = draft.osd(id).ok_or_else(|| no_osd(id))?;
     if info.up {
-        return Err(Failure::new(ErrorCode::Busy, format!("{id} is up, so it cannot be marked lost")));
+        return Err(Failure::new(
+            ErrorCode::Busy,
+            format!("{id} is up, so it cannot be marked lost"),
+        ));
     }
     if !order.yes {
         let text = format!(

@@ -195,7 +195,9 @@ fn usable(draft: &Draft<'_>, osds: &[OsdId]) -> Result<(), Failure> {
     for &id in osds {
         let info = draft.osd(id).ok_or_else(|| Failure::not_found(format!("there is no {id}")))?;
         if !info.is_in() {
-            return Err(Failure::invalid(format!("{id} is out: an upmap to it would have no effect")));
+            return Err(Failure::invalid(format!(
+                "{id} is out: an upmap to it would have no effect"
+            )));
         }
     }
     Ok(())
@@ -206,7 +208,10 @@ pub(super) fn upmap(draft: &mut Draft<'_>, order: &Upmap) -> Result<Done, Failur
     let pool = draft.pool(pg.pool).filter(|pool| pg.seed < pool.pg_num).ok_or_else(|| no_pg(pg))?;
     let unique: std::collections::BTreeSet<OsdId> = osds.iter().copied().collect();
     if osds.len() != pool.size as usize || unique.len() != osds.len() {
-        return Err(Failure::invalid(format!("an upmap of {pg} must name {} different OSDs", pool.size)));
+        return Err(Failure::invalid(format!(
+            "an upmap of {pg} must name {} different OSDs",
+            pool.size
+        )));
     }
     usable(draft, &osds)?;
     draft.step.pg_upmap_items.insert(pg, Vec::new());

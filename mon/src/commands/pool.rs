@@ -378,10 +378,7 @@ pub(super) fn rename(draft: &mut Draft<'_>, order: &Rename) -> Result<Done, Fail
     // Its metadata server checks clients' capabilities against the name.
     has_no_file_system(draft, id)?;
     if name != to && draft.pool_by_name(to).is_some() {
-        return Err(Failure::new(
-            ErrorCode::AlreadyExists,
-            format!("pool '{to}' already exists"),
-        ));
+        return Err(Failure::new(ErrorCode::AlreadyExists, format!("pool '{to}' already exists")));
     }
     if let Some(pool) = draft.pool_mut(id) {
         pool.name = to.clone();

@@ -24,8 +24,10 @@ pub(super) fn file_systems(state: &Service, context: &Context<'_>, found: &mut F
         let silent = context.now.since(heard.max(memory.since));
         if silent > LIVELY {
             let ms = silent.as_millis();
-            degraded
-                .push(format!("no beacon from mds.{name}, which serves '{}', for {ms} ms", fs.name));
+            degraded.push(format!(
+                "no beacon from mds.{name}, which serves '{}', for {ms} ms",
+                fs.name
+            ));
         }
     }
     let count = |items: &Vec<String>| plural(items.len(), "file system", "file systems");

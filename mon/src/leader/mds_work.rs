@@ -190,7 +190,9 @@ fn read(beacon: &Beacon) -> Result<MdsInfo, Failure> {
     let usable = |at: &SocketAddr| at.port() != 0 && !at.ip().is_unspecified();
     let Some(address) = address.filter(usable) else {
         let shown: String = beacon.address.chars().take(60).collect();
-        return Err(Failure::invalid(format!("'{shown}' is not an address that clients can reach")));
+        return Err(Failure::invalid(format!(
+            "'{shown}' is not an address that clients can reach"
+        )));
     };
     let host = &beacon.host;
     if host.is_empty() || host.len() > HOST_BYTES_MAX || host.contains(char::is_control) {

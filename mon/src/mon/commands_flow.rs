@@ -163,10 +163,8 @@ impl Mon {
             Err(failure) => return self.answer(origin, reply_of(Err(failure)), out),
         };
         if leader.queued() >= self.config.batch.queued_max {
-            let failure = Failure::new(
-                ErrorCode::TryAgain,
-                "the monitors are overloaded: try again later",
-            );
+            let failure =
+                Failure::new(ErrorCode::TryAgain, "the monitors are overloaded: try again later");
             return self.answer(origin, reply_of(Err(failure)), out);
         }
         let order = match given {

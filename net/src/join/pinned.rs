@@ -94,7 +94,9 @@ impl ServerCertVerifier for PinnedVerifier {
             Ok(info) if info.entity.kind() == EntityKind::Mon => {
                 Ok(ServerCertVerified::assertion())
             }
-            Ok(info) => Err(refuse(&format!("{} answers there, which is not a monitor", info.entity))),
+            Ok(info) => {
+                Err(refuse(&format!("{} answers there, which is not a monitor", info.entity)))
+            }
             Err(error) => Err(refuse(&error.to_string())),
         }
     }

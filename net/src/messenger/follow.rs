@@ -97,10 +97,15 @@ impl Inner {
             return;
         }
         self.following.borrow_mut().monmap_epoch = map.epoch;
-        let connection = self.sessions.borrow().get(&session).and_then(|one| one.connection());
+        let session = self.sessions.borrow().get(&session).cloned();
+        let connection = session.as_ref().and_then(|one| one.connection());
+        let peer = session.and_then(|one| one.peer());
         let plain = |address: SocketAddr| (address.ip().to_canonical(), address.port());
         let dialed = connection.map(|connection| plain(connection.remote_address()));
-        let mut addresses = map.mons.values().filter_map(|mon| mon.address.parse().ok());
+        // Its own entry counts: while addresses are swapped, another monitor may still have this one.
+        let own =
+            map.mons.iter().filter(|(name, _)| peer == Some(EntityName::Mon((*name).clone())));
+        let mut addresses = own.filter_map(|(_, mon)| mon.address.parse().ok());
         let is_translated = !addresses.any(|address| Some(plain(address)) == dialed);
         let entry = |(name, mon): (&String, &nacre_maps::MonInfo)| MonAddress {
             name: name.clone(),

@@ -61,8 +61,10 @@ impl<S: ObjectStore> Osd<S> {
         // Nothing is kept for somebody who may do nothing here.
         match &self.core.auth {
             None => {
-                let text =
-                    format!("{} has not yet received the authmap from a monitor", self.core.config.id);
+                let text = format!(
+                    "{} has not yet received the authmap from a monitor",
+                    self.core.config.id
+                );
                 return self.refuse_op(Asked::of(&from, &packet), ErrorCode::TryAgain, text, out);
             }
             Some(auth) if !rights::has_any(auth, &from.entity) => {

@@ -140,7 +140,10 @@ impl Pg {
         if let Some(&next) = others.find(has_all) {
             let rest = self.members.acting.iter().copied().filter(|&osd| osd != next);
             let want: Vec<OsdId> = [next].into_iter().chain(rest).collect();
-            ctx.log(LogLevel::Info, format!("PG {}: too full to be primary, handing over to {next}", self.id));
+            ctx.log(
+                LogLevel::Info,
+                format!("PG {}: too full to be primary, handing over to {next}", self.id),
+            );
             self.want_acting(ctx, want);
         }
     }

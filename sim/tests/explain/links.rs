@@ -38,7 +38,12 @@ fn an_osd_is_cut_off_from_everybody() {
     let mut lab = Lab::new();
     lab.isolate(lab.node(1));
     lab.run(12);
-    lab.expect(Question::Osd(lab.id(1)), Cause::OsdUnreachable, &lab.osd(1), "can reach the other hosts");
+    lab.expect(
+        Question::Osd(lab.id(1)),
+        Cause::OsdUnreachable,
+        &lab.osd(1),
+        "can reach the other hosts",
+    );
 }
 
 #[test]

@@ -86,7 +86,9 @@ impl Catalogue {
     pub(super) async fn pool_of(&self, parameters: &BTreeMap<String, String>) -> Result<Pool> {
         let known = |name: &str| PARAMETERS.contains(&name) || name == FILE_SYSTEM;
         if let Some(unknown) = parameters.keys().find(|name| !known(name)) {
-            return invalid(format!("'{unknown}' is not a volume parameter: the only one is '{POOL}'"));
+            return invalid(format!(
+                "'{unknown}' is not a volume parameter: the only one is '{POOL}'"
+            ));
         }
         let name = parameters.get(POOL).unwrap_or(&self.pool);
         self.cluster.image_pool(name).await.map_err(refusal)

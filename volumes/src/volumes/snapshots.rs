@@ -75,7 +75,10 @@ impl Catalogue {
         let found = self.locate(id).await?;
         let Some(name) = parts(id).1 else {
             if found.note(KIND) != Some(SNAPSHOT) {
-                return Err(Refusal::new(Kind::NotFound, format!("{id} is a volume, not a snapshot")));
+                return Err(Refusal::new(
+                    Kind::NotFound,
+                    format!("{id} is a volume, not a snapshot"),
+                ));
             }
             return Ok(self.snapshot(found));
         };

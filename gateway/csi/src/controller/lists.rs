@@ -86,7 +86,8 @@ async fn page<T, F: Future<Output = Result<Page<T>, Refusal>>>(
         Ok(0) => ENTRIES_MAX,
         Ok(wanted) => wanted.min(ENTRIES_MAX),
     };
-    let lost = || Refused::new(Code::Aborted, "starting_token is not valid: list again without one");
+    let lost =
+        || Refused::new(Code::Aborted, "starting_token is not valid: list again without one");
     let mut after = match token {
         "" => None,
         token if token.len() > TOKEN_BYTES_MAX => return Err(lost()),

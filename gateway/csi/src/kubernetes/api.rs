@@ -69,10 +69,7 @@ fn path(parts: &[&str]) -> Result<String> {
     {
         Some(part) => {
             let part: String = part.chars().take(100).collect();
-            Err(Refusal::new(
-                Kind::NotFound,
-                format!("{part:?} is not a valid Kubernetes name"),
-            ))
+            Err(Refusal::new(Kind::NotFound, format!("{part:?} is not a valid Kubernetes name")))
         }
         None => Ok(format!("/{}", parts.join("/"))),
     }
@@ -82,12 +79,12 @@ impl Api {
     /// Reads the account's address and `ca.crt`, without connecting yet. Only `https` is taken.
     pub fn open(account: &Account) -> Result<Api> {
         let invalid = |text: String| Refusal::new(Kind::Invalid, text);
-        let uri: Uri = account
-            .url
-            .parse()
-            .map_err(|error| invalid(format!("'{}' is not a valid address: {error}", account.url)))?;
+        let uri: Uri = account.url.parse().map_err(|error| {
+            invalid(format!("'{}' is not a valid address: {error}", account.url))
+        })?;
         let host = uri.host().filter(|_| uri.scheme_str() == Some("https"));
-        let host = host.ok_or_else(|| invalid(format!("'{}' is not an HTTPS address", account.url)))?;
+        let host =
+            host.ok_or_else(|| invalid(format!("'{}' is not an HTTPS address", account.url)))?;
         let host = host.trim_matches(['[', ']']).to_owned();
         let name = ServerName::try_from(host.clone())
             .map_err(|error| invalid(format!("'{host}' is not a valid server name: {error}")))?;

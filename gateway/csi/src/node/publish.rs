@@ -40,7 +40,8 @@ impl Node {
         let wanted = Wanted { volume: request.volume_id, staged, target, usage, read_only };
         if wanted.usage.alone {
             // One after the other, so that of two at once the second sees the first.
-            let what = format!("publishing volume {} at {}", wanted.volume, wanted.target.display());
+            let what =
+                format!("publishing volume {} at {}", wanted.volume, wanted.target.display());
             let (node, volume) = (self.clone(), wanted.volume.clone());
             let show = async move {
                 node.nowhere_else(&wanted).await?;
@@ -114,9 +115,8 @@ impl Node {
             return Ok(());
         };
         let other = other.path.display();
-        let message = format!(
-            "the volume is ReadWriteOncePod, and is already published at {other}"
-        );
+        let message =
+            format!("the volume is ReadWriteOncePod, and is already published at {other}");
         Err(Refusal::new(Kind::InUse, message))
     }
 }

@@ -88,7 +88,8 @@ impl FromStr for FileSystem {
 
     fn from_str(name: &str) -> Result<FileSystem, Refusal> {
         FileSystem::ALL.into_iter().find(|kind| kind.name() == name).ok_or_else(|| {
-            let message = format!("'{name}' is not a supported file system: use ext4, xfs or btrfs");
+            let message =
+                format!("'{name}' is not a supported file system: use ext4, xfs or btrfs");
             Refusal::new(Kind::Invalid, message)
         })
     }

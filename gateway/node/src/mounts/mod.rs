@@ -310,7 +310,8 @@ enum Place {
 /// Resolves a path and, if nothing is mounted there, makes what is missing.
 async fn place(path: &Path, kind: Place) -> Result<PathBuf, Refusal> {
     let Some(path) = resolve(path).await? else {
-        let message = format!("the parent directory of {} does not exist: create it", path.display());
+        let message =
+            format!("the parent directory of {} does not exist: create it", path.display());
         return Err(Refusal::new(Kind::NotFound, message));
     };
     if Table::read()?.top(&path).is_some() {
