@@ -51,7 +51,8 @@ pub struct RecoverArgs {
     /// only. Default: the first monitor, by name, whose machine has a running OSD.
     #[arg(long, value_name = "NAME")]
     mon: Option<String>,
-    /// Create the monitor. Without this option, the command only shows what it would do.
+    /// Create the monitor. Without this option or --destroy-last-copy, the command only starts this
+    /// machine's OSDs and shows what it would do.
     #[arg(long)]
     yes_i_really_mean_it: bool,
     /// Create it although OSDs do not answer. They are removed, and writes that only they have

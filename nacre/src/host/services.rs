@@ -8,6 +8,7 @@ use crate::daemon::UP;
 use anyhow::{Context as _, ensure};
 use nacre_admin::status::Fsid;
 use nacre_client::{ErrorCode, OpError};
+use nacre_runtime::clock::Clock;
 use nacre_runtime::driver::{block_on, connect, mount_osd, replace_file, unmount_osd};
 use nacre_runtime::tls::Credentials;
 use std::fs::{File, Permissions};
@@ -246,6 +247,17 @@ fn check_start(
     }
     // The daemon reports a damaged file, and repairs the modes that an old release has left.
     let Ok(mut own) = Credentials::load(&dir.join("keyring.nacre")) else { return Ok(()) };
+    let now = (Clock::start().wall_ms() / 1000).cast_signed();
+    if own.expires_at().is_some_and(|end| end < now) {
+        // A monitor renews its own.
+        ensure!(
+            matches!(daemon, DaemonName::Mon(_)),
+            "its certificate has expired. If this host's clock is right, run `nacre auth get \
+             {daemon} -o {daemon}.nacre`, move that file to {}, and start it again",
+            dir.join("keyring.nacre").display()
+        );
+        return Ok(());
+    }
     own.monitors.retain(|mon| *daemon != DaemonName::Mon(mon.name.clone()));
     if !*can_ask || own.monitors.is_empty() {
         return Ok(());
