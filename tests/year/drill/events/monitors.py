@@ -1,10 +1,13 @@
 """Events that strike monitors."""
 
+import re
 import time
 
 from ..report import say
 from .hosts import replace_host
 from .scene import Scene, word
+
+RECOVER = "nacre recover --from-osds"
 
 
 def replace_monitors(scene: Scene) -> None:
@@ -45,7 +48,11 @@ def lose_all_monitors(scene: Scene) -> None:
     scene.observe("CRITICAL")
     began = time.monotonic()
     host = scene.random.choice([host for host in lost if host.disks])
-    scene.operator.type(host, "nacre recover --from-osds")
+    result = scene.operator.attempt(host, RECOVER)
+    # Only one monitor may be rebuilt. The other hosts say which.
+    if named := re.search(rf"run `{RECOVER}` on the machine of mon\.(\w+)", result.text):
+        result = scene.operator.attempt(next(h for h in lost if h.name == named[1]), RECOVER)
+    result.check()
     say(f"the recovery took {time.monotonic() - began:.0f} s")
     scene.applications.verify()
     scene.restore_monitors()
