@@ -148,7 +148,11 @@ impl From<OpError> for Error {
             ErrorCode::Io => ErrorKind::Io,
             ErrorCode::Ok | ErrorCode::Internal | ErrorCode::SnapsWanted => ErrorKind::Internal,
         };
-        Error::new(kind, error.message)
+        let advice = match kind {
+            ErrorKind::Fenced => ". This connection was fenced: connect again to regain access",
+            _ => "",
+        };
+        Error::new(kind, error.message + advice)
     }
 }
 

@@ -76,13 +76,20 @@ impl<S: Backend> Handle<S> {
         }))
     }
 
+    pub fn read_access(offset: u64, length: usize) -> Access {
+        match Access::read(offset, length) {
+            Access::Read(range) if <S::Device as Device>::GROWS => Access::ReadGrowing(range),
+            access => access,
+        }
+    }
+
     pub fn write_access(&self, offset: u64, length: usize) -> Access {
         if self.appends { Access::WRITE_ALL } else { Access::write(offset, length as u64) }
     }
 
     pub async fn read_at(&self, offset: u64, length: usize) -> Result<Bytes> {
         check_size("a read", length, BUDGET_BYTES)?;
-        let access = Access::read(offset, length);
+        let access = Self::read_access(offset, length);
         self.call(length, access, async move |device| device.read(offset, length).await).await
     }
 

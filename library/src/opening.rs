@@ -89,15 +89,16 @@ pub(crate) struct Ticket<S: Backend> {
 impl<S: Backend> Drop for Ticket<S> {
     fn drop(&mut self) {
         let status = self.status.clone();
-        status.is_dropped.store(true, SeqCst);
         if status.is_reported.load(SeqCst) {
             return;
         }
         // If the connection has ended, it has closed everything.
-        let _ = self.sender.submit(async move |state| {
+        let queued = self.sender.submit(async move |state| {
             state.openings().close_unattended(&status).await;
             Ok(())
         });
+        // Calls wait for the close of a dropped opening, so it must be certain to run before the end.
+        self.status.is_dropped.store(queued.is_ok(), SeqCst);
     }
 }
 
@@ -153,8 +154,11 @@ impl<D: Device> Openings<D> {
     pub async fn wait_for_all_writes(&self) -> Result<()> {
         let all: Vec<_> = self.by_name.borrow().values().flatten().cloned().collect();
         for opening in all {
+            self.wait_for_closing(&opening.name).await;
             opening.order.enter(Access::AfterWrites).await;
-            opening.status.check_writes()?;
+            if !opening.status.is_reported.load(SeqCst) {
+                opening.status.check_writes()?;
+            }
         }
         self.check_closed(None)
     }
@@ -164,7 +168,15 @@ impl<D: Device> Openings<D> {
         self.wait_for_closing(name).await;
         self.wait_for_writes(name).await;
         let openings = self.by_name.borrow().get(name).cloned().unwrap_or_default();
-        openings.iter().try_for_each(|opening| opening.status.check_writes())?;
+        for opening in openings {
+            opening.status.check_writes()?;
+            // Only a flush shows whether buffered data can be stored.
+            if D::GROWS && !opening.status.is_closing() && opening.device.write_limit().is_ok() {
+                let _turn = opening.order.enter(Access::AfterWrites).await;
+                opening.device.flush().await?;
+            }
+        }
+        self.wait_for_closing(name).await;
         self.check_closed(Some(name))
     }
 
@@ -176,7 +188,7 @@ impl<D: Device> Openings<D> {
     }
 
     /// The first error of closing that no caller received, of `name` or of any opening.
-    fn check_closed(&self, name: Option<&str>) -> Result<()> {
+    pub fn check_closed(&self, name: Option<&str>) -> Result<()> {
         let mut failed = self.failed.borrow_mut();
         failed.retain(|(_, status)| !status.is_reported.load(SeqCst));
         let found = failed.iter().find(|(of, _)| name.is_none() || name == of.as_deref());

@@ -14,6 +14,8 @@ use std::task::{Poll, Waker};
 /// What a call touches.
 pub(crate) enum Access {
     Read(Range<u64>),
+    /// A read of a file, where a write beyond the range can move the end past it.
+    ReadGrowing(Range<u64>),
     Write(Range<u64>),
     /// Waits for earlier writes, and delays no later I/O.
     AfterWrites,
@@ -39,10 +41,11 @@ impl Access {
     }
 
     fn must_follow(&self, earlier: &Access) -> bool {
-        use Access::{AfterAll, AfterWrites, Name, Read, Write};
+        use Access::{AfterAll, AfterWrites, Name, Read, ReadGrowing, Write};
         match (self, earlier) {
             (AfterAll, _) | (AfterWrites, Write(_)) => true,
-            (Read(a) | Write(a), Write(b)) | (Write(a), Read(b)) => {
+            (ReadGrowing(a), Write(b)) => a.start < b.end,
+            (Read(a) | Write(a), Write(b)) | (Write(a), Read(b) | ReadGrowing(b)) => {
                 a.start < b.end && b.start < a.end
             }
             (Name { name, .. }, Name { name: other, caller }) => {

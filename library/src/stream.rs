@@ -130,7 +130,8 @@ impl<S: Backend> Stream<S> {
         if length == 0 {
             return Poll::Ready(Ok(()));
         }
-        let (slot, request) = (&mut self.pending.read, (length, Access::read(offset, length)));
+        let (slot, request) =
+            (&mut self.pending.read, (length, Handle::<S>::read_access(offset, length)));
         let data = ready!(poll_call(&self.handle, slot, cx, request, async move |device| {
             device.read(offset, length).await
         }))?;

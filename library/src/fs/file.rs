@@ -224,18 +224,19 @@ impl OpenFile {
                 }
             }
         };
-        let losses = files.losses(ino);
-        let file = OpenFile { files: files.clone(), ino, path: path.into(), options, losses };
-        // Once the call is cancelled, a truncation could erase writes that were started after it.
-        if options.truncate && !is_new && caller.strong_count() > 0 {
-            let name = ino.to_string();
+        let (name, truncates) = (ino.to_string(), options.truncate && !is_new);
+        if truncates {
             mount.open_files.wait_for_closing(&name).await;
+        }
+        // Once the call is cancelled, a truncation could erase writes that were started after it.
+        if truncates && caller.strong_count() > 0 {
             let order = mount.open_files.order_of(&name).unwrap_or_default();
             let _turn = order.enter(Access::WRITE_ALL).await;
             files.truncate(ino, 0).await.inspect_err(|_| files.release(ino))?;
             mount.open_files.start_afresh(&name);
         }
-        Ok(file)
+        let losses = files.losses(ino);
+        Ok(OpenFile { files: files.clone(), ino, path: path.into(), options, losses })
     }
 
     fn checked<T>(&self, verb: &str, answer: Answer<T>) -> Result<T> {
@@ -267,6 +268,7 @@ impl Device for OpenFile {
 
     async fn write(&self, offset: u64, data: Bytes) -> Result<()> {
         self.write_limit()?;
+        self.checked("write", self.files.check_losses(self.ino, self.losses))?;
         let append = self.options.append;
         let mode = WriteMode { source: WriteSource::Direct, append, may_continue: false };
         let offset = if append { 0 } else { offset };

@@ -248,8 +248,10 @@ impl FileSystem {
         remove.await
     }
 
-    /// Renames a file or directory atomically, replacing `to` if it exists. Fails if a write to the
-    /// file was lost after `AsyncWrite` had accepted it, and no `close` has returned that error.
+    /// Renames a file or directory atomically, replacing `to` if it exists. A file that is open for
+    /// writing is flushed first. Fails if a write to the file was lost and no `close` has returned
+    /// that error. The files in a directory are not checked: call [`sync_all`](FileSystem::sync_all)
+    /// before you rename one.
     pub async fn rename(&self, from: impl AsRef<Path>, to: impl AsRef<Path>) -> Result<()> {
         let from = from.as_ref().to_owned();
         let verb = format!("rename {} to", from.display());
@@ -260,14 +262,14 @@ impl FileSystem {
             if to.must_be_directory && !is_directory(inode) {
                 return Err(Errno(ENOTDIR));
             }
-            let written = mount.open_files.check_writes(&inode.ino.to_string()).await;
-            written.map_err(|error| Errno(error.raw_os_error().map_or(EIO, i32::unsigned_abs)))?;
+            check_complete(&mount, inode.ino).await?;
             mount.files.rename(from.entry()?, to.entry()?, 0).await
         });
         rename.await
     }
 
-    /// Creates `link` as another name of `original`.
+    /// Creates `link` as another name of `original`. Fails for a lost write as
+    /// [`rename`](FileSystem::rename) does.
     pub async fn hard_link(
         &self,
         original: impl AsRef<Path>,
@@ -283,6 +285,7 @@ impl FileSystem {
             if is_directory(inode) {
                 return Err(Errno(EPERM));
             }
+            check_complete(&mount, inode.ino).await?;
             mount.files.link(inode.ino, parent, name).await.map(drop)
         });
         create.await
@@ -317,7 +320,9 @@ impl FileSystem {
         let sync = self.reactor.call(0, async |mount| {
             let written = mount.open_files.wait_for_all_writes().await;
             let synced = mount.files.sync_all().await;
-            written.and(synced.map_err(|errno| failure(&mount.files, "sync", errno)))
+            // A file that closed meanwhile has taken its error with it.
+            let closed = mount.open_files.check_closed(None);
+            written.and(closed).and(synced.map_err(|errno| failure(&mount.files, "sync", errno)))
         });
         sync.await
     }
@@ -328,4 +333,10 @@ impl FileSystem {
     pub async fn close(&self) -> Result<()> {
         self.reactor.close().await
     }
+}
+
+/// Keeps a file that has lost a write from getting a new name.
+async fn check_complete(mount: &Mount, ino: u64) -> std::result::Result<(), Errno> {
+    let written = mount.open_files.check_writes(&ino.to_string()).await;
+    written.map_err(|error| Errno(error.raw_os_error().map_or(EIO, i32::unsigned_abs)))
 }

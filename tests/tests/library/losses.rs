@@ -1,8 +1,10 @@
 //! A write that `AsyncWrite` has accepted is either stored or reported.
 
 use crate::setup::{FILES, IMAGES, LIMIT, cancel, connect, with_cluster};
+use nacre_sdk::fs::OpenOptions;
 use nacre_tests::cluster::{Cluster, wait_for};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use std::io::SeekFrom;
+use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _, AsyncWriteExt as _};
 
 fn exhaust_quota(cluster: &Cluster, pool: &str) -> anyhow::Result<()> {
     cluster.nacre(&["pool", "set", pool, "quota_max_bytes", "1"])?;
@@ -65,11 +67,22 @@ async fn refused_file_writes(cluster: &Cluster) -> anyhow::Result<()> {
     let client = connect(cluster, "files", FILES).await?;
     let files = client.file_system("files").await?;
     files.write("/report", "good").await?;
+    files.write("/sparse", "").await?;
+    let options = OpenOptions::new().read(true).write(true);
+    let mut sparse = files.open_with("/sparse", options).await?;
+    sparse.seek(SeekFrom::Start(4096)).await?;
+    sparse.write_all(b"x").await?;
+    assert_eq!(sparse.read_at(0, 100).await?, [0; 100][..], "the accepted write moved the end");
+    sparse.close().await?;
+
     let mut new = files.create("/report.tmp").await?;
     exhaust_quota(cluster, "files.data")?;
     new.write_all(b"lost").await?;
+    assert!(files.rename("/report.tmp", "/report").await.is_err(), "while it is open");
     drop(new);
+    assert!(files.sync_all().await.is_err());
     assert!(files.rename("/report.tmp", "/report").await.is_err());
+    assert!(files.hard_link("/report.tmp", "/linked").await.is_err());
     assert_eq!(files.read_to_string("/report").await?, "good");
     cluster.nacre(&["pool", "set", "files.data", "quota_max_bytes", "0"])?;
     drop(files);
