@@ -103,7 +103,7 @@ fn the_monitors_do_not_hear_each_other() {
     lab.cut(NodeId::Mon(0), NodeId::Mon(2));
     lab.cut(NodeId::Mon(1), NodeId::Mon(2));
     lab.run(25);
-    lab.expect(Question::Monitors, Cause::NoQuorum, "have no quorum", "mend its network");
+    lab.expect(Question::Monitors, Cause::NoQuorum, "have no quorum", "fix its network");
 }
 
 #[test]
