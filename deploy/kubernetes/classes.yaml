@@ -6,7 +6,7 @@ metadata:
 provisioner: csi.nacre.io
 parameters:
   pool: rbd
-  deletion: trash # removed volumes can be had back for a day; or: now
+  deletion: trash # removed volumes can be restored for a day; or: now
   csi.storage.k8s.io/fstype: ext4 # or xfs, btrfs
 allowVolumeExpansion: true
 reclaimPolicy: Delete

@@ -61,7 +61,7 @@ fn the_operations_page_makes_a_cluster_of_three_machines() -> anyhow::Result<()>
     says(&machines.types("3", "nacre join TOKEN --disk spare")?, &["osd.2"])?;
     says(
         &fails(&mut machines.shell("2", "nacre join nacre1.nonsense"))?,
-        &["copy all of the line"],
+        &["copy the whole line"],
     )?;
     says(
         &fails(

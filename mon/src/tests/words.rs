@@ -110,7 +110,7 @@ fn bad_input_gets_a_clear_error() {
         (
             json!({"prefix": "config set", "who": "client", "name": "osd_max_backfills", "value": 1}),
             ErrorCode::InvalidArgument,
-            "do nothing",
+            "cannot be set for",
         ),
         (
             json!({"prefix": "config set", "who": "us", "name": "osd_max_backfills", "value": 1}),

@@ -65,7 +65,7 @@ fn damaged_tokens_say_what_to_do() {
         ["", "nacre1.", &text[..text.len() - 1], &text[1..], &text.replace("[::1]:5", "here")]
     {
         assert!(
-            damaged.parse::<JoinToken>().unwrap_err().contains("copy all of the line"),
+            damaged.parse::<JoinToken>().unwrap_err().contains("copy the whole line"),
             "{damaged}"
         );
     }

@@ -70,7 +70,7 @@ async fn a_cluster_that_does_not_answer_keeps_nobody_for_long() {
     );
     assert!(began.elapsed() < Duration::from_secs(15), "callers give up after 15 s");
     let message = refused(made, Code::Unavailable);
-    assert!(message.contains("making volume pvc-1"), "{message}");
+    assert!(message.contains("creating volume pvc-1"), "{message}");
     refused(listed, Code::Unavailable);
     assert_eq!(probed.unwrap().ready, Some(true));
     driver.silence(false);
