@@ -9,6 +9,7 @@ use super::super::Context;
 use crate::daemon::{host_name, log, shutdown};
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
+use futures_util::future::{FutureExt as _, maybe_done};
 use nacre_client::fs::{Errno, FileSystem, layout::ROOT};
 use nacre_files::{Pages, Served};
 use nacre_fuse::{
@@ -123,6 +124,9 @@ impl MountArgs {
         let (credentials, timeout) = (context.credentials()?, context.timeout);
         block_on(async move {
             let mut session = self.attach(&credentials, timeout).await?;
+            // The first poll installs the handlers. Without them, a signal would leave a dead mount.
+            let mut stop = Box::pin(maybe_done(shutdown()));
+            let _ = stop.as_mut().now_or_never();
             let mounted = mount_with_syncfs(&self.dir, &self.options(&session.files));
             if mounted.is_err() {
                 // A session that is left open would be reported as a client that lost writes.
@@ -135,7 +139,7 @@ impl MountArgs {
             tell_mounted()?;
             let dir = self.dir.clone();
             spawn_local(async move {
-                shutdown().await;
+                stop.await;
                 // Whoever has files open may go on until they are closed.
                 // The kernel may wait for this thread to serve the end of the mount.
                 spawn_blocking(move || {
