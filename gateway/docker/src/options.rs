@@ -111,7 +111,7 @@ mod tests {
             ("fs-type", "xfs", "did you mean 'fstype'?"),
             ("colour", "red", "size, fstype, pool, from, encrypted"),
             ("size", "much", "'much' is not a size"),
-            ("size", "0", "hold nothing"),
+            ("size", "0", "must not be 0"),
             ("fstype", "ntfs", "ext4, xfs or btrfs"),
         ] {
             let Err(message) = of(&[(option, value)]) else { panic!("{option}={value} is taken") };

@@ -47,7 +47,11 @@ fn a_survivor_that_was_behind_becomes_the_only_monitor_and_nothing_stored_is_los
     assert!(fs::read(cluster.path("copy"))?.starts_with(&fs::read("/etc/passwd")?));
     fs::write(mount.path("after"), "after")?;
     assert_eq!(fs::read_to_string(Mounted::new(&cluster, "again")?.path("file"))?, "before");
-    wait_for("health", TIMEOUT, || says(&typed("health detail")?, &["HEALTH_OK"]).map(|()| true))?;
+    wait_for("the single monitor to be the only finding", TIMEOUT, || {
+        let health = typed("health detail")?;
+        says(&health, &["[WRN] MON_TOO_FEW"])?;
+        Ok(health.lines().filter(|line| line.starts_with('[')).count() == 1)
+    })?;
     typed("mon add d=127.0.0.1:1 --dir new")?;
     cluster.assert_no_panic()
 }
