@@ -116,7 +116,7 @@ impl Walk<'_> {
                 Some(format!("nacre object ls {}", op.pool)),
             );
             self.step(
-                "or raise the quota",
+                "or raise the quota; `nacre pool get` shows whether it is quota_max_bytes or quota_max_objects",
                 Some(format!("nacre pool set {} quota_max_bytes N", op.pool)),
             );
             return;
@@ -220,16 +220,22 @@ impl Walk<'_> {
             .into_iter()
             .filter_map(|service| of(service).map(|caps| format!(" --cap '{service}={caps}'")));
         let present = of("osd").map(|caps| format!("{caps}, ")).unwrap_or_default();
+        let namespace = match op.namespace.as_str() {
+            "" => String::new(),
+            name => format!(" namespace={name}"),
+        };
         let command = format!(
-            "nacre auth caps {entity}{} --cap 'osd={present}allow rw pool={}'",
+            "nacre auth caps {entity}{} --cap 'osd={present}allow rw pool={}{namespace}'",
             kept.collect::<String>(),
             op.pool
         );
         let caps = of("osd")
             .map_or("it has no osd caps".into(), |caps| format!("its osd caps are '{caps}'"));
         self.leaf(Cause::NoCaps, entity, format!("{entity} {what} in pool '{}': {caps}", op.pool));
+        let scope =
+            if namespace.is_empty() { "every namespace of the pool" } else { "this namespace" };
         self.step(
-            "if it should have this access, grant it; the change applies at once",
+            format!("only if it should read and write {scope}, grant that; for images, write rwx instead of rw"),
             Some(command),
         );
     }

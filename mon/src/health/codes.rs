@@ -49,9 +49,9 @@ codes! {
         "It stays down"
         "install the release that the other daemons run, and restart the daemon";
     DAEMON_UNREACHABLE Warning "operations/install.md#before-you-start"
-        "A daemon runs, but a monitor cannot open a new connection to it"
+        "A daemon is marked up, but a monitor cannot open a new connection to it"
         "New clients cannot use it"
-        "open the UDP port that `nacre health detail` names in the firewall of that host";
+        "if the daemon is not running, run `nacre host start` on its host. Otherwise open the UDP port that `nacre health detail` names in that host's firewall";
     FS_DATA_LOST Warning "operations/filesystem-clients.md#lost-data"
         "A mount lost buffered data within the last three days"
         "The named files are incomplete"
@@ -199,11 +199,11 @@ codes! {
     POOL_FULL Warning ""
         "A pool has reached its quota"
         "Writes to it are refused"
-        "delete data, or raise the quota with `nacre pool set POOL quota_max_bytes N`";
+        "delete data, or raise the quota with `nacre pool set POOL quota_max_bytes N` or `quota_max_objects N`";
     POOL_NEAR_FULL Warning ""
         "A pool is at 80 % of its quota"
         "At 100 %, writes to it are refused"
-        "delete data, or raise the quota with `nacre pool set POOL quota_max_bytes N`";
+        "delete data, or raise the quota with `nacre pool set POOL quota_max_bytes N` or `quota_max_objects N`";
     POOL_NO_REDUNDANCY Warning "operations/maintenance.md#manage-pools"
         "A pool's `size` or `min_size` is 1"
         "One failed disk can lose acknowledged writes"

@@ -92,7 +92,11 @@ pub(super) fn unreachable(state: &Service, context: &Context<'_>, found: &mut Fo
         }
     }
     if !items.is_empty() {
-        let count = plural(items.len(), "daemon runs but accepts", "daemons run but accept");
+        let count = plural(
+            items.len(),
+            "daemon is marked up but accepts",
+            "daemons are marked up but accept",
+        );
         let summary = format!("{count} no new connections");
         found.add(&codes::DAEMON_UNREACHABLE, summary, items.into_values().collect());
     }

@@ -59,8 +59,14 @@ pub(crate) fn check(
     if allowed || mutant!(RightsUnchecked) {
         return Ok(());
     }
-    let text =
-        format!("{entity} may not do that in pool {}: its osd caps do not allow it", info.name);
+    let Access { read, write, execute } = access(op);
+    let letters = [(read, 'r'), (write, 'w'), (execute, 'x')].into_iter();
+    let needed: String =
+        letters.filter_map(|(is_needed, letter)| is_needed.then_some(letter)).collect();
+    let text = format!(
+        "{entity} may not do that in pool {}: its osd caps do not allow it (the request needs '{needed}')",
+        info.name
+    );
     Err((ErrorCode::NotPermitted, text))
 }
 
