@@ -42,9 +42,10 @@ impl Drop for Mount {
     }
 }
 
-/// Follows the install page with the old release.
+/// Follows the install page with the old release, which has no `nacre check`.
 fn install(machines: &mut Machines) -> Result<()> {
-    for (host, line) in lines_of(include_str!("../../../docs/operations/install.md")) {
+    let lines = lines_of(include_str!("../../../docs/operations/install.md"));
+    for (host, line) in lines.filter(|(_, line)| !line.starts_with("nacre check")) {
         machines.types(host, line)?;
     }
     machines.types("1", SERVERS_AND_CLIENTS)?;
