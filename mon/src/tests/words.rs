@@ -115,7 +115,7 @@ fn bad_input_gets_a_clear_error() {
         (
             json!({"prefix": "config set", "who": "us", "name": "osd_max_backfills", "value": 1}),
             ErrorCode::InvalidArgument,
-            "nobody",
+            "not a valid target",
         ),
         (
             json!({"prefix": "auth caps", "entity": "client.admin", "caps": {"mon": "allow r"}}),
