@@ -4,7 +4,7 @@ use super::{Context, Done, Failure};
 use crate::draft::Draft;
 use crate::service::Service;
 use nacre_admin::auth::{Caps as SetCaps, Entities, Entity, Get, GetOrCreate, Issued, Mon, Rm};
-use nacre_maps::{AuthEntry, Caps, MonMap};
+use nacre_maps::{Access, AuthEntry, Caps, MonMap};
 use nacre_types::EntityName;
 use nacre_wire::ErrorCode;
 use std::collections::BTreeMap;
@@ -49,6 +49,15 @@ fn read_caps(given: &BTreeMap<String, String>) -> Result<BTreeMap<String, Caps>,
         let cap =
             text.parse().map_err(|e: nacre_maps::CapsError| Failure::invalid(e.to_string()))?;
         caps.insert(service.clone(), cap);
+    }
+    // In Ceph this makes a mount read-only. Here it would leave it writable.
+    if caps.get("mds").is_some_and(|mds| !mds.allow_somewhere(Access::WRITE))
+        && caps.get("osd").is_some_and(|osd| osd.allow_somewhere(Access::WRITE))
+    {
+        return Err(Failure::invalid(
+            "mds caps do not restrict a client, so this one could still write. For a read-only \
+             mount, give 'osd=allow r pool=NAME.data'; otherwise leave the mds cap out",
+        ));
     }
     Ok(caps)
 }

@@ -128,6 +128,11 @@ fn bad_input_gets_a_clear_error() {
             "not a cap",
         ),
         (
+            json!({"prefix": "auth get-or-create", "entity": "client.x", "caps": {"mds": "allow r", "osd": "allow rw"}}),
+            ErrorCode::InvalidArgument,
+            "could still write",
+        ),
+        (
             json!({"prefix": "auth get-or-create", "entity": "osd.9"}),
             ErrorCode::NotFound,
             "osd format",
