@@ -232,6 +232,14 @@ impl Walk<'_> {
         let caps = of("osd")
             .map_or("it has no osd caps".into(), |caps| format!("its osd caps are '{caps}'"));
         self.leaf(Cause::NoCaps, entity, format!("{entity} {what} in pool '{}': {caps}", op.pool));
+        if namespace.is_empty() && present.contains("namespace=") {
+            // A grant on the default namespace is one on all, which would open other tenants' data.
+            self.step(
+                "this is the default namespace; to ask about another, add --namespace NAME",
+                None,
+            );
+            return;
+        }
         let scope =
             if namespace.is_empty() { "every namespace of the pool" } else { "this namespace" };
         self.step(

@@ -154,7 +154,7 @@ impl ImageCommand {
             ImageCommand::Clone { snapshot, image } => context.with_cluster(async |cluster: Cluster| {
                 anyhow::ensure!(
                     snapshot.pool == image.pool,
-                    "a clone must be in its parent's pool: to copy into another one, export and import it"
+                    "a clone must be in its parent's pool and namespace: to copy into another one, export and import it"
                 );
                 let pool = image.pool(&cluster).await?;
                 pool.clone_image(&snapshot.image, snapshot.snapshot()?, &image.image).await?;

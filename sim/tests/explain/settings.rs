@@ -205,6 +205,14 @@ fn an_entity_has_rights_elsewhere() {
 }
 
 #[test]
+fn a_tenant_is_not_offered_the_whole_pool() {
+    let mut lab = Lab::new();
+    make(&mut lab, "client.web", "allow rwx namespace=web");
+    lab.run(1);
+    lab.expect(asked_by("client.web"), Cause::NoCaps, "neither read nor write", "--namespace NAME");
+}
+
+#[test]
 fn an_entity_does_not_exist() {
     let mut lab = Lab::new();
     lab.expect(asked_by("client.nobody"), Cause::EntityUnknown, "client.nobody", "auth get");
