@@ -32,7 +32,7 @@ fn no_entity(entity: &EntityName) -> Failure {
 }
 
 fn read_caps(given: &BTreeMap<String, String>) -> Result<BTreeMap<String, Caps>, Failure> {
-    let mut caps = BTreeMap::new();
+    let mut caps: BTreeMap<String, Caps> = BTreeMap::new();
     for (service, text) in given {
         if !SERVICES.contains(&service.as_str()) {
             let shown: String = service.chars().take(40).collect();
