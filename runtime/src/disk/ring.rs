@@ -54,6 +54,9 @@ const RETRIES_MAX: u32 = 1000;
 /// flight.
 const DROP_WAIT: Duration = Duration::from_secs(10);
 
+/// How soon to look again for completions that the kernel has announced but not posted.
+const DEFERRED_POLL: Duration = Duration::from_millis(1);
+
 /// Counters since the start.
 #[derive(Clone, Copy, Default, Debug, PartialEq, Eq)]
 pub struct RingStats {
@@ -228,7 +231,13 @@ impl DiskRing {
             if let Some(done) = self.try_done() {
                 return done;
             }
-            match self.wake.readable().await {
+            let must_poll = self.in_flight > 0 && self.engine.has_deferred();
+            let woken = tokio::select! {
+                biased;
+                woken = self.wake.readable() => woken,
+                () = async { tokio::time::sleep(DEFERRED_POLL).await }, if must_poll => continue,
+            };
+            match woken {
                 // Each completion signals anew, so the counter need not be read back to zero.
                 Ok(mut guard) => guard.clear_ready(),
                 Err(error) => panic!("the reactor's runtime has ended under its disk: {error}"),

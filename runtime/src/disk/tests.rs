@@ -163,6 +163,26 @@ fn a_flush_comes_after_its_writes_and_in_order() {
 }
 
 #[test]
+fn many_completions_at_once_all_arrive() {
+    let (_dir, path) = scratch();
+    create_file(&path, 4 << 20).unwrap();
+    on_reactor(async || {
+        let mut ring = DiskRing::start(FileDisk::open(&path).unwrap()).unwrap();
+        for token in 0..200 {
+            let segments = vec![Bytes::from(vec![1; BLOCK])];
+            ring.push(DiskRequest::Write { token, offset: token * BLOCK as u64, segments });
+        }
+        ring.submit();
+        // Lets the completions pile up in the kernel.
+        std::thread::sleep(std::time::Duration::from_millis(500));
+        for _ in 0..200 {
+            let done = tokio::time::timeout(std::time::Duration::from_secs(120), ring.next_done());
+            done.await.expect("a completion was left in the kernel").result.unwrap();
+        }
+    });
+}
+
+#[test]
 fn a_lone_write_and_its_flush_are_one_durable_write() {
     let (_dir, path) = scratch();
     create_file(&path, 1 << 20).unwrap();

@@ -11,6 +11,9 @@ use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::time::Duration;
 
 const GETEVENTS: u32 = 1;
+/// Recent kernels post deferred completions in batches of this size, and do not signal the eventfd
+/// for those that they leave. Unless the call is repeated, these wait for the next request.
+const DEFERRED_BATCH: usize = 20;
 
 pub(super) enum Engine {
     Uring {
@@ -99,10 +102,23 @@ impl Engine {
 
     /// Starts what is queued, and lets the kernel post deferred completions.
     pub(super) fn submit(&mut self) {
-        if let Engine::Uring { ring, unsubmitted } = self
-            && (*unsubmitted || ring.submission().taskrun())
-        {
+        let Engine::Uring { ring, unsubmitted } = self else { return };
+        let mut is_due = *unsubmitted || ring.submission().taskrun();
+        while is_due {
+            let before = ring.completion().len();
             enter(ring, unsubmitted);
+            let posted = ring.completion().len() - before;
+            // The flag can stay set with nothing deferred, so it counts only after progress.
+            is_due = posted >= DEFERRED_BATCH || (posted > 0 && ring.submission().taskrun());
+        }
+    }
+
+    /// Whether the kernel still claims deferred completions. It may not signal the eventfd for
+    /// them, so the caller must look again soon.
+    pub(super) fn has_deferred(&mut self) -> bool {
+        match self {
+            Engine::Uring { ring, .. } => ring.submission().taskrun(),
+            Engine::Threads(_) => false,
         }
     }
 
