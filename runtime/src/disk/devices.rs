@@ -162,7 +162,8 @@ fn is_on_nacre(file: &Path) -> bool {
     table.lines().any(|line| {
         let mut fields = line.split(' ').skip(1);
         let point = fields.next().map(unescape_mount_point);
-        point.is_some_and(|point| file.starts_with(point)) && fields.next() == Some("fuse.nacre")
+        point.is_some_and(|point| file.starts_with(point))
+            && matches!(fields.next(), Some("fuse.nacre" | "fuseblk.nacre"))
     })
 }
 
