@@ -171,7 +171,16 @@ async fn find_users(cluster: &Cluster, name: &str, users: &mut Vec<String>) -> R
     for namespace in [String::new()].into_iter().chain(pool.image_namespaces().await?) {
         let pool = pool.with_namespace(&namespace);
         for image in pool.images().await? {
-            for owner in pool.image_owners(&image).await.unwrap_or_default() {
+            let owners = pool.image_owners(&image).await.unwrap_or_else(|error| {
+                if error.code != ErrorCode::NotFound {
+                    eprintln!(
+                        "warning: cannot check whether {}/{image} is in use: {error}",
+                        pool.path()
+                    );
+                }
+                Vec::new()
+            });
+            for owner in owners {
                 users.push(format!(
                     "{}/{image} by {}",
                     pool.path(),
