@@ -5,7 +5,9 @@ use crate::check::Invalid;
 use crate::moves::{source, target};
 use crate::rows::Rows;
 use crate::table::{Result, Stop, Table};
-use crate::{amend, delete, garbage, get, intents, list, parts, put, range, uploads};
+use crate::{
+    amend, delete, expire, garbage, get, intents, list, parts, put, quota, range, uploads,
+};
 use bytes::Bytes;
 use prost::Message;
 
@@ -70,7 +72,7 @@ fn run(table: &mut Table<'_>, call: &Call) -> Result<Bytes> {
         Ask::StatRange(_) => encoded(table.header.clone()),
         Ask::CloseRange(ask) => encoded(range::close(table, ask)?),
         Ask::Get(ask) => encoded(get::get(table, ask)?),
-        Ask::Put(ask) => encoded(put::put(table, ask)?),
+        Ask::Put(ask) => encoded(put::put(table, ask, None)?),
         Ask::Delete(ask) => encoded(delete::delete(table, ask)?),
         Ask::List(ask) => encoded(list::list(table, ask)?),
         Ask::Amend(ask) => encoded(amend::amend(table, ask)?),
@@ -97,5 +99,8 @@ fn run(table: &mut Table<'_>, call: &Call) -> Result<Bytes> {
         Ask::ImportRows(ask) => encoded(target::import(table, ask)?),
         Ask::OpenRange(ask) => encoded(target::open(table, ask)?),
         Ask::Withdraw(ask) => encoded(source::withdraw(table, ask)?),
+        Ask::ChargedPut(ask) => encoded(put::put(table, &ask.put, Some((ask.epochs, ask.charge)))?),
+        Ask::Recount(ask) => encoded(quota::recount(table, ask)?),
+        Ask::Expire(ask) => encoded(expire::expire(table, ask)?),
     })
 }

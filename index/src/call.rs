@@ -3,15 +3,19 @@
 //! The table below is the index of everything that can be asked. A change answers at most 1 KiB:
 //! that is what an OSD's log keeps for a request that is sent again.
 
+mod expire;
 mod garbage;
 mod moves;
 mod objects;
+mod quota;
 mod range;
 mod uploads;
 
+pub use expire::*;
 pub use garbage::*;
 pub use moves::*;
 pub use objects::*;
+pub use quota::*;
 pub use range::*;
 pub use uploads::*;
 
@@ -94,7 +98,7 @@ macro_rules! calls {
 }
 
 calls! {
-    "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31"
+    "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34"
     // The range itself.
     "1" CreateRange Takes -> Done,
     "2" StatRange Reads -> Header,
@@ -133,6 +137,10 @@ calls! {
     "30" OpenRange Frees -> Done,
     // Asked of both.
     "31" Withdraw Frees -> Done,
+    // From level 2: quotas and lifecycle rules.
+    "32" ChargedPut Takes -> Stored,
+    "33" Recount Frees -> Recounted,
+    "34" Expire Frees -> Done,
 }
 
 /// Why a range did not do what it was asked for. Nothing was changed then.
@@ -171,6 +179,10 @@ pub enum Reason {
     TooLarge = 16,
     /// The key is being copied to another range, and changes faster than that: ask again soon.
     Moving = 17,
+    /// A recount has cancelled the put's charge to a quota: charge it again.
+    StaleCharge = 18,
+    /// The put would add more than was charged.
+    OverCharge = 19,
 }
 
 /// A range's refusal of a call: a `Reason`, with the range or the part that the reason speaks of.

@@ -35,6 +35,8 @@ const SIZE_MAX: u64 = 1 << 50;
 /// A part's number is a key of four bytes.
 const PART_MAX: u32 = 10_000;
 const SIGNPOSTS_MAX: usize = 64;
+/// The current version, and the 100 noncurrent ones that a rule can keep.
+const NEWER_MAX: usize = 101;
 /// A writer that is alive renews its intent more often than that.
 const KEEP_MS_MAX: u64 = 24 * 3_600_000;
 
@@ -194,6 +196,42 @@ impl Checked for Put {
 
     fn parts(&self) -> usize {
         self.object.headers.len() + self.object.tags.len()
+    }
+}
+
+impl Checked for ChargedPut {
+    fn check(&self) -> Checks {
+        self.put.check()
+    }
+
+    fn parts(&self) -> usize {
+        self.put.parts()
+    }
+}
+
+impl Checked for Recount {
+    fn check(&self) -> Checks {
+        part_of_key(&self.from)?;
+        part_of_key(&self.high)
+    }
+}
+
+impl Checked for Expire {
+    fn check(&self) -> Checks {
+        key(&self.key)?;
+        versioning(self.versioning)?;
+        ensure(self.order != NULL, "a version that expires is named by its order")?;
+        ensure(
+            Expiring::try_from(self.expiring).is_ok(),
+            "this version does not know that expiry",
+        )?;
+        most("bytes of an owner", self.owner.len(), WORD_BYTES_MAX)?;
+        most("newer versions", self.newer.len(), NEWER_MAX)?;
+        fields("tags", &self.tags)
+    }
+
+    fn parts(&self) -> usize {
+        self.tags.len()
     }
 }
 

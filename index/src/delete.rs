@@ -43,7 +43,11 @@ pub(crate) fn delete(table: &mut Table<'_>, delete: &Delete) -> Result<Deleted> 
 }
 
 /// Refuses before it has changed anything, or does all of it.
-fn delete_one(table: &mut Table<'_>, delete: &Delete, target: &Target) -> Result<(Deletion, u64)> {
+pub(crate) fn delete_one(
+    table: &mut Table<'_>,
+    delete: &Delete,
+    target: &Target,
+) -> Result<(Deletion, u64)> {
     let key = &target.key;
     if target.version.is_some() {
         let version = table.version(key, target.version)?.ok_or(Reason::NotFound)?;

@@ -1,6 +1,6 @@
 //! The header of a range: which keys it answers for, what it holds, and what goes on with it.
 
-use crate::call::{Reason, Refused};
+use crate::call::{QuotaEpochs, Reason, Refused};
 use crate::keys::Kind;
 use crate::record::Version;
 use bytes::Bytes;
@@ -75,6 +75,9 @@ pub struct Header {
     /// When the mover of its offer was last heard of.
     #[prost(uint64, tag = "21")]
     pub mover_seen_ms: u64,
+    /// Puts that were charged in earlier epochs are refused. Absent until a quota is set.
+    #[prost(message, optional, tag = "22")]
+    pub quota_epochs: Option<QuotaEpochs>,
 }
 
 /// All rows but the header, dead ones too. They equal a recount at any time.
@@ -132,6 +135,8 @@ pub struct Moved {
     pub last_order: u64,
     #[prost(uint64, repeated, tag = "5")]
     pub signposts: Vec<u64>,
+    #[prost(message, optional, tag = "6")]
+    pub quota_epochs: Option<QuotaEpochs>,
 }
 
 /// A range is being filled by one mover at a time.

@@ -38,3 +38,18 @@ pub(crate) fn retain(lock: Lock, wanted: Lock, now_ms: u64, bypass: bool) -> Res
     }
     Err(Reason::Locked.into())
 }
+
+impl Version {
+    /// Whether a retention or legal hold forbids removing the version at that time. `bypass`: the
+    /// caller may remove what is under governance.
+    pub fn is_locked(&self, now_ms: u64, bypass: bool) -> bool {
+        may_remove(self, now_ms, bypass).is_err()
+    }
+}
+
+impl Lock {
+    /// Whether this retention may be replaced by `wanted` at that time.
+    pub fn may_become(self, wanted: Lock, now_ms: u64, bypass: bool) -> bool {
+        retain(self, wanted, now_ms, bypass).is_ok()
+    }
+}

@@ -1,7 +1,7 @@
 //! Putting an object. One transaction does all of it: the condition is judged, the version gets its
 //! order and takes the first place, what it consists of is taken over from whoever wrote it.
 
-use crate::call::{BlobName, Completion, Put, Reason, Stored, Versioning};
+use crate::call::{Amount, BlobName, Completion, Put, QuotaEpochs, Reason, Stored, Versioning};
 use crate::condition;
 use crate::keys::{self, Kind};
 use crate::record::{Blob, Intent, Receipt, Served, Upload, Version};
@@ -17,7 +17,11 @@ const SERVED_MAX: usize = 32;
 /// For so long an upload's completion can be asked for again.
 const RECEIPT_MS: u64 = 7 * 24 * 3_600_000;
 
-pub(crate) fn put(table: &mut Table<'_>, put: &Put) -> Result<Stored> {
+pub(crate) fn put(
+    table: &mut Table<'_>,
+    put: &Put,
+    charged: Option<(QuotaEpochs, Amount)>,
+) -> Result<Stored> {
     table.header.admit_change(&put.key)?;
     if let Some(first) = completed_before(table, put)? {
         return Ok(first);
@@ -33,6 +37,7 @@ pub(crate) fn put(table: &mut Table<'_>, put: &Put) -> Result<Stored> {
         return Ok(first);
     }
     condition::allows(&put.condition, newest.as_ref())?;
+    crate::quota::check(table, put, charged, is_null(table, put.versioning))?;
     if newest.is_none() {
         table.header.added(&put.key);
     }

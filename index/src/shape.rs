@@ -26,6 +26,8 @@ const CALL: Shape = Shape(&[
     (25, Shape(&[(2, FLAT)])),
     (29, Shape(&[(2, FLAT)])),
     (30, Shape(&[(2, FLAT), (3, FLAT)])),
+    (32, Shape(&[(1, Shape(&[(3, FLAT), (4, OBJECT)]))])),
+    (34, FLAT),
 ]);
 
 /// Fields of an encoded [`crate::Call`], counted up to `most`.

@@ -100,6 +100,15 @@ mutants! {
     ConditionJudgedEarly "condition-judged-early" "a put's condition is judged before its content comes, and not again",
     PartsDroppedEarly "parts-dropped-early" "parts that were not chosen go before the upload has become an object",
     UploadsOverlooked "uploads-overlooked" "a bucket is removed although uploads to it go on",
+    // Lifecycle and quotas.
+    ReplacedExpired "replaced-expired" "an expiry hits the object that has replaced the one that was due",
+    CurrentExpired "current-expired" "a noncurrent version expires although it has become current again",
+    LockedExpired "locked-expired" "a version expires although it is under retention or legal hold",
+    LiveMarkerExpired "live-marker-expired" "a delete marker expires although it hides versions",
+    StaleGrantSpent "stale-grant-spent" "a range takes a put whose quota grant a recount has cancelled",
+    QuotaEpochsNotMoved "quota-epochs-not-moved" "a split or merge forgets which quota grants are cancelled",
+    GrowthUnchecked "growth-unchecked" "a put may add more than was charged to the quota",
+    PartsUncounted "parts-uncounted" "a recount leaves out the parts of open uploads",
     // Doors.
     MapsBelieved "maps-believed" "whoever sends a map is believed, also that a pool is gone",
     EpochsBelieved "epochs-believed" "a client's epoch is waited for, whatever it is",

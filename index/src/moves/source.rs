@@ -95,6 +95,7 @@ pub(crate) fn hand_over(table: &mut Table<'_>, hand_over: &HandOver) -> Result<D
         high: std::mem::replace(&mut header.high, offer.at.clone()),
         next: std::mem::replace(&mut header.next, offer.to),
         last_order: header.last_order,
+        quota_epochs: header.quota_epochs,
         signposts,
         offer,
     });

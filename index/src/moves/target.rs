@@ -72,6 +72,9 @@ pub(crate) fn open(table: &mut Table<'_>, open: &OpenRange) -> Result<Done> {
     header.next = moved.next;
     // Versions that are still to come are newer than those that came along.
     header.last_order = header.last_order.max(moved.last_order);
+    if let Some(epochs) = moved.quota_epochs.filter(|_| !mutant!(QuotaEpochsNotMoved)) {
+        header.raise_quota_epochs(epochs);
+    }
     // Intents and receipts came along with their deadlines.
     header.due_ms = 1;
     Ok(Done {})

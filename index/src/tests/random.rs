@@ -249,7 +249,14 @@ pub(super) fn samples() -> Vec<Call> {
     let change =
         || Change { key: crate::keys::row(crate::keys::Kind::Null, b"x").into(), value: None };
     let offer = Offer { number: 1, at: bytes("m"), to: 4 };
-    let moved = Moved { offer, high: bytes("z"), next: 6, last_order: 9, signposts: vec![3] };
+    let moved = Moved {
+        offer,
+        high: bytes("z"),
+        next: 6,
+        last_order: 9,
+        signposts: vec![3],
+        ..Moved::default()
+    };
     let target = Target { key: key.clone(), version: Some(4), condition: condition() };
     vec![
         CreateRange { of_upload: true }.into(),
