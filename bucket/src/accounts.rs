@@ -1,8 +1,22 @@
 //! Accounts and their access keys.
 
-use crate::records::{KeyRecord, UserRecord};
+use crate::records::{KeyRecord, Record, UserRecord};
 use crate::{Error, Result, Store};
 use bytes::Bytes;
+
+/// In place of an account's name, for the rate limit and the traffic of unsigned requests.
+pub const ANONYMOUS: &str = "*";
+
+/// What is stored about an account's name. It outlasts the account.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub(crate) struct AccountRecord {
+    #[prost(bool, tag = "1")]
+    was_removed: bool,
+    #[prost(uint32, optional, tag = "2")]
+    requests_per_second: Option<u32>,
+}
+
+impl Record for AccountRecord {}
 
 /// An account as a listing tells it. `created_ms` is wall time.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -20,8 +34,18 @@ pub struct AccessKey {
 }
 
 impl Store {
-    /// Makes an account, without any access key yet. `UserExists` if the name is taken.
+    /// Makes an account, without any access key yet. `UserExists` if the name is taken, and
+    /// `UserWasRemoved` if it was taken before.
     pub async fn create_user(&self, name: &str) -> Result<()> {
+        let known = self.shared.accounts.get(name).await?;
+        if known.is_some_and(|(known, _)| known.was_removed) && !self.has_user(name).await? {
+            return Err(Error::UserWasRemoved(name.into()));
+        }
+        self.restore_user(name).await
+    }
+
+    /// Creates an account that takes over all objects and grants of a removed one of that name.
+    pub async fn restore_user(&self, name: &str) -> Result<()> {
         let record = UserRecord { created_ms: self.pool().cluster().wall_ms() };
         let made = self.shared.users.put(name, &record, None).await?;
         made.map(drop).ok_or_else(|| Error::UserExists(name.into()))
@@ -46,10 +70,26 @@ impl Store {
         if let Some(bucket) = self.buckets(Some(name), "", "", 1).await?.0.pop() {
             return Err(Error::UserHasBucket { user: name.into(), bucket: bucket.name });
         }
+        self.shared.accounts.update(name, |record| record.was_removed = true).await?;
         self.remove_keys_of(name).await?;
         self.shared.users.remove(name, seen).await?;
         // A key that was made meanwhile is found here, or by its maker.
         self.remove_keys_of(name).await
+    }
+
+    /// How many requests per second an account, or [`ANONYMOUS`], may send to each gateway.
+    pub async fn rate_limit(&self, name: &str) -> Result<Option<u32>> {
+        let record = self.shared.accounts.get(name).await?;
+        Ok(record.and_then(|(record, _)| record.requests_per_second))
+    }
+
+    /// Sets or removes the [`rate_limit`](Self::rate_limit).
+    pub async fn set_rate_limit(&self, name: &str, requests_per_second: Option<u32>) -> Result<()> {
+        if name != ANONYMOUS && !self.has_user(name).await? {
+            return Err(Error::NoUser(name.into()));
+        }
+        let set = |record: &mut AccountRecord| record.requests_per_second = requests_per_second;
+        self.shared.accounts.update(name, set).await.map(drop)
     }
 
     async fn remove_keys_of(&self, user: &str) -> Result<()> {
@@ -64,11 +104,23 @@ impl Store {
 
     /// Gives an account another key. `secret` is kept as it is: whoever calls seals it.
     pub async fn create_key(&self, user: &str, id: &str, secret: Bytes) -> Result<()> {
+        self.create_limited_key(user, id, secret, "").await
+    }
+
+    /// Creates a key that may do only what `policy` allows. Gateways below level 2 would ignore the
+    /// policy, so the caller first raises the pool's client level.
+    pub async fn create_limited_key(
+        &self,
+        user: &str,
+        id: &str,
+        secret: Bytes,
+        policy: &str,
+    ) -> Result<()> {
         if self.shared.users.get(user).await?.is_none() {
             return Err(Error::NoUser(user.into()));
         }
         let created_ms = self.pool().cluster().wall_ms();
-        let record = KeyRecord { created_ms, user: user.into(), secret };
+        let record = KeyRecord { created_ms, user: user.into(), secret, policy: policy.into() };
         let made = self.shared.keys.put(id, &record, None).await?;
         let made = made.ok_or_else(|| Error::KeyExists(id.into()))?;
         if !self.has_user(user).await? {

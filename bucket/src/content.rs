@@ -47,6 +47,18 @@ pub struct Content {
 impl Bucket {
     /// The content of a version that [`Bucket::get`] answered with.
     pub async fn content(&self, got: &Got, range: Range<u64>) -> Result<Content> {
+        self.stored_content(got, range, &mut |_, _, range| range).await
+    }
+
+    /// Content that is stored in another form than clients see, such as encrypted. `locate` is
+    /// called in order for each part in `range`, with its number, its size and the range within it,
+    /// and returns the stored bytes to read. An object that has no parts is part 0.
+    pub async fn stored_content(
+        &self,
+        got: &Got,
+        range: Range<u64>,
+        locate: &mut dyn FnMut(u32, u64, Range<u64>) -> Range<u64>,
+    ) -> Result<Content> {
         let mut content = Content {
             pool: self.store.pool().clone(),
             parts: None,
@@ -60,6 +72,7 @@ impl Bucket {
         }
         match &got.version.blob {
             None => {
+                let range = locate(0, got.version.object.size, range);
                 let part = got.bytes.get(range.start as usize..range.end as usize);
                 let part = part.ok_or_else(|| {
                     Error::Gone("the range is beyond the end of the object".into())
@@ -75,12 +88,15 @@ impl Bucket {
                     let wanted = range.start.max(start)..range.end.min(end);
                     if wanted.start < wanted.end {
                         let inner = wanted.start - start..wanted.end - start;
-                        content.extents.push_back(extent(part, inner));
+                        content
+                            .extents
+                            .push_back(extent(part, locate(part.number, part.size, inner)));
                     }
                     start = end;
                 }
             }
             Some(blob) => {
+                let range = locate(0, got.version.object.size, range);
                 content.extents.push_back(Extent::Blob { id: blob.id.clone(), range });
             }
         }
@@ -106,23 +122,35 @@ fn extent(part: &SealedPart, range: Range<u64>) -> Extent {
 impl Content {
     /// The next bytes; `None` at the end.
     pub async fn next(&mut self) -> Result<Option<Bytes>> {
+        self.next_within(READS_AHEAD as u64 * READ_BYTES).await
+    }
+
+    /// The next bytes, while reading about `window` bytes ahead at most.
+    pub async fn next_within(&mut self, window: u64) -> Result<Option<Bytes>> {
         if !self.ready.is_empty() {
             return Ok(Some(std::mem::take(&mut self.ready)));
         }
         if let Some(hold) = &mut self.hold {
             hold.renew().await;
         }
-        while self.reading.len() < READS_AHEAD && self.read_on().await {}
+        let (reads, bytes) = ((window / READ_BYTES).max(1), window.clamp(1, READ_BYTES));
+        while (self.reading.len() as u64) < reads && self.read_on(bytes).await {}
         self.reading.next().await.transpose()
     }
 
     /// Begins one more read. `false` if all has been asked for.
-    async fn read_on(&mut self) -> bool {
+    async fn read_on(&mut self, bytes: u64) -> bool {
         match self.extents.front_mut() {
             None => return false,
             Some(Extent::Blob { id, range }) => {
                 let number = range.start / PIECE_BYTES;
-                let end = range.end.min((number + 1) * PIECE_BYTES).min(range.start + READ_BYTES);
+                let last = range.end.min((number + 1) * PIECE_BYTES);
+                // A small remainder, as encryption leaves, is not worth a read of its own.
+                let end = if last - range.start <= bytes + bytes / 64 {
+                    last
+                } else {
+                    range.start + bytes
+                };
                 let object = piece(&self.pool, id, number);
                 let (offset, length) = (range.start % PIECE_BYTES, end - range.start);
                 range.start = end;

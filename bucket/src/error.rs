@@ -31,6 +31,14 @@ pub enum Error {
     /// Content that should be there is not: it was removed long ago, or is damaged.
     #[error("the content is gone: {0}")]
     Gone(String),
+    #[error(
+        "an account named '{0}' was removed, and a new one would inherit its objects and grants in \
+         other accounts' buckets"
+    )]
+    UserWasRemoved(String),
+    /// Names the account or bucket.
+    #[error("the quota of {0} is exceeded: delete objects, or ask for a larger quota")]
+    QuotaExceeded(String),
     #[error(transparent)]
     Cluster(#[from] OpError),
 }

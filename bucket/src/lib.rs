@@ -17,7 +17,8 @@
 //! | `ID.PIECE` | 4 MiB of a blob |
 //!
 //! Trees are `users`, `keys`, `names`, `b-ID` for each bucket, and `u-ID` for each upload, whose
-//! keys are its parts.
+//! keys are its parts. Quotas, master keys, large settings, traffic counters and the state of
+//! garbage collection are in the namespace `meta`, and are created when they are first needed.
 //!
 //! **Invariant (s3 B2):** each change that a client sees is one transaction on one range. What has
 //! to happen before it leaves something that is found and removed if it does not come to that: see
@@ -32,15 +33,21 @@ mod buckets;
 mod chores;
 mod content;
 mod copy;
+mod documents;
 mod error;
+mod gc;
 mod hold;
 mod id;
+mod lifecycle;
+mod master_keys;
 mod objects;
+mod quota;
 mod reclaim;
 mod records;
 mod references;
 mod removal;
 mod store;
+mod traffic;
 mod tree;
 mod upload;
 mod walk;
@@ -48,13 +55,18 @@ mod window;
 mod writer;
 
 pub use access::{Acl, Extra, Grant, Group, Right};
-pub use accounts::{AccessKey, User};
+pub use accounts::{ANONYMOUS, AccessKey, User};
 pub use content::Content;
 pub use error::Error;
+pub use gc::{Gc, GcReport, GcStatus, RulesReader};
 pub use id::{hex, unhex};
+pub use lifecycle::{Calendar, DAY, Expiry, LIFECYCLE, LifecycleRule};
+pub use master_keys::MasterKey;
 pub use objects::{Bucket, Deleted};
+pub use quota::{Limits, QuotaSubject};
 pub use records::{BucketRecord, KeyRecord, Setting, UserRecord};
 pub use store::{BucketInfo, Store};
+pub use traffic::{Traffic, TrafficRow};
 pub use tree::Page;
 pub use upload::{Sealed, Upload};
 pub use walk::Walked;

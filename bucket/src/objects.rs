@@ -48,7 +48,7 @@ impl Bucket {
         self.persist(async || self.tree.ask(key, request.clone()).await).await
     }
 
-    async fn persist<T>(&self, ask: impl AsyncFn() -> Result<T>) -> Result<T> {
+    pub(crate) async fn persist<T>(&self, ask: impl AsyncFn() -> Result<T>) -> Result<T> {
         for _ in 0..ATTEMPTS_MAX {
             match ask().await {
                 Err(error) if error.is(Reason::Closed) => {
@@ -73,7 +73,7 @@ impl Bucket {
     /// bucket says whether versions are kept.
     pub async fn put(&self, put: Put) -> Result<Stored> {
         let put = Put { versioning: self.record.versioning, ..put };
-        self.persist(async || self.tree.put(put.clone()).await).await
+        self.persist(async || self.put_within_quota(&self.tree, put.clone()).await).await
     }
 
     /// Deletes keys or versions, and answers for each what became of it.

@@ -24,6 +24,9 @@ pub struct KeyRecord {
     /// The secret as whoever made the key sealed it.
     #[prost(bytes = "bytes", tag = "3")]
     pub secret: Bytes,
+    /// A policy that limits what the key may do; empty if it has all rights of its account.
+    #[prost(string, tag = "4")]
+    pub policy: String,
 }
 
 /// What is stored of a bucket, under its name in the tree `names`. It outlasts the bucket while
@@ -82,8 +85,14 @@ impl BucketRecord {
 
 /// What a listing tells of a record without reading it.
 pub(crate) trait Record: Message + Default {
-    fn created_ms(&self) -> u64;
-    fn owner(&self) -> &str;
+    fn created_ms(&self) -> u64 {
+        0
+    }
+
+    fn owner(&self) -> &str {
+        ""
+    }
+
     /// It stands for something that is there.
     fn is_live(&self) -> bool {
         true
@@ -136,20 +145,31 @@ pub(crate) struct Listed {
 #[derive(Clone)]
 pub(crate) struct Records<R> {
     pub tree: Tree,
+    /// The first `put` creates the tree. Until then it reads as empty.
+    is_lazy: bool,
     kind: std::marker::PhantomData<R>,
 }
 
 impl<R: Record> Records<R> {
     /// Takes a tree for one of records of this type; nothing is read or made.
     pub fn new(tree: Tree) -> Records<R> {
-        Records { tree, kind: std::marker::PhantomData }
+        Records { tree, is_lazy: false, kind: std::marker::PhantomData }
+    }
+
+    /// Records in a tree that may not exist yet.
+    pub fn lazy(tree: Tree) -> Records<R> {
+        Records { is_lazy: true, ..Records::new(tree) }
+    }
+
+    fn is_absent(&self, error: &Error) -> bool {
+        self.is_lazy && error.is(Reason::NoRange)
     }
 
     /// A record, and which version of it this is.
     pub async fn get(&self, name: &str) -> Result<Option<(R, u64)>> {
         let key = Bytes::copy_from_slice(name.as_bytes());
         let got = match self.tree.ask(&key.clone(), Get { key, ..Get::default() }).await {
-            Err(error) if error.is(Reason::NotFound) => return Ok(None),
+            Err(error) if error.is(Reason::NotFound) || self.is_absent(&error) => return Ok(None),
             result => result?,
         };
         let record = R::decode(got.bytes).map_err(|error| {
@@ -177,12 +197,30 @@ impl<R: Record> Records<R> {
         };
         let key = Bytes::copy_from_slice(name.as_bytes());
         let put = Put { key, condition: Some(condition), object, bytes, ..Put::default() };
-        match self.tree.put(put).await {
+        let mut stored = self.tree.put(put.clone()).await;
+        if stored.as_ref().is_err_and(|error| self.is_absent(error)) {
+            self.tree.create(false).await?;
+            stored = self.tree.put(put).await;
+        }
+        match stored {
             Err(error) if error.is(Reason::ConditionFailed) || error.is(Reason::NotFound) => {
                 Ok(None)
             }
             result => Ok(Some(result?.order)),
         }
+    }
+
+    /// Changes a record, or creates it from the default, and returns it. `edit` may run repeatedly.
+    pub async fn update(&self, name: &str, edit: impl Fn(&mut R)) -> Result<R> {
+        for _ in 0..crate::buckets::ATTEMPTS_MAX {
+            let (record, seen) = self.get(name).await?.unzip();
+            let mut record = record.unwrap_or_default();
+            edit(&mut record);
+            if self.put(name, &record, seen).await?.is_some() {
+                return Ok(record);
+            }
+        }
+        Err(Error::busy(&format!("record '{name}'")))
     }
 
     /// Removes the version that was seen. `false`: somebody else has changed it.
@@ -199,7 +237,10 @@ impl<R: Record> Records<R> {
     pub async fn list(&self, prefix: &str, after: &str, max: u32) -> Result<(Vec<Listed>, bool)> {
         let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
         let list = List { prefix: bytes(prefix), after: bytes(after), max, ..List::default() };
-        let page = self.tree.list(list).await?;
+        let page = match self.tree.list(list).await {
+            Err(error) if self.is_absent(&error) => crate::Page::default(),
+            result => result?,
+        };
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let listed = page.items.into_iter().map(|item| Listed {
             name: text(&item.name),

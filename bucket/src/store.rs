@@ -1,9 +1,12 @@
 //! The store: where accounts, keys and buckets are found.
 
+use crate::accounts::AccountRecord;
 use crate::chores::{Chore, Chores};
+use crate::documents::Documents;
+use crate::quota::Quotas;
 use crate::records::{BucketRecord, KeyRecord, Records, UserRecord};
 use crate::tree::Tree;
-use crate::{Bucket, Error, Result, hex};
+use crate::{Bucket, Error, GcStatus, MasterKey, Result, hex};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use nacre_client::Pool;
@@ -32,6 +35,13 @@ pub(crate) struct Shared {
     pub users: Records<UserRecord>,
     pub keys: Records<KeyRecord>,
     pub names: Records<BucketRecord>,
+    /// The namespace for everything that release 0.1.0 does not know.
+    pub meta: Pool,
+    pub accounts: Records<AccountRecord>,
+    pub quotas: Quotas,
+    pub master_keys: Records<MasterKey>,
+    pub documents: Documents,
+    pub gc: Records<GcStatus>,
     trees: RefCell<HashMap<String, Tree>>,
     /// Parts of completed uploads, which never change.
     lists: RefCell<HashMap<(Bytes, u32), Parts>>,
@@ -50,7 +60,18 @@ impl Store {
     pub async fn open(pool: Pool) -> Result<Store> {
         let chores = Chores::default();
         let tree = |name: &str| Tree::new(&pool, name.into(), &chores);
+        let meta = match pool.namespace() {
+            "" => pool.with_namespace("meta"),
+            own => pool.with_namespace(&format!("{own}.meta")),
+        };
+        let meta_tree = |name: &str| Tree::new(&meta, name.into(), &chores);
         let shared = Shared {
+            accounts: Records::lazy(meta_tree("accounts")),
+            quotas: Quotas::new(meta_tree("quotas")),
+            master_keys: Records::lazy(meta_tree("master-keys")),
+            documents: Documents::new(meta_tree("documents")),
+            gc: Records::lazy(meta_tree("gc")),
+            meta: meta.clone(),
             users: Records::new(tree("users")),
             keys: Records::new(tree("keys")),
             names: Records::new(tree("names")),

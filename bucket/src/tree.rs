@@ -2,6 +2,7 @@
 //! range that does not answer for it says which one is nearer. So what is known here of where
 //! ranges begin is a hint, and never wrong for long.
 
+mod count;
 mod list;
 mod split;
 
@@ -12,7 +13,7 @@ use crate::error::found;
 use crate::{Error, Result};
 use bytes::Bytes;
 use nacre_client::{Object, Pool};
-use nacre_index::{CreateRange, Header, Put, Reason, Request, StatRange, Stored};
+use nacre_index::{ChargedPut, CreateRange, Header, Put, Reason, Request, StatRange, Stored};
 use nacre_types::Instant;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +43,8 @@ struct Inner {
     has_map: Cell<bool>,
     /// When a call that waited last began to finish a move itself.
     helped: Cell<Option<Instant>>,
+    /// Ranges that were found to hold a single key, and when.
+    single_key: RefCell<BTreeMap<u64, Instant>>,
     chores: Chores,
 }
 
@@ -50,8 +53,19 @@ impl Tree {
     /// or made; splits that fall due go to `chores`.
     pub fn new(pool: &Pool, name: String, chores: &Chores) -> Tree {
         let (pool, chores) = (pool.clone(), chores.clone());
-        let (known, mapped, has_map, helped) = Default::default();
-        Tree { inner: Rc::new(Inner { pool, name, known, mapped, has_map, helped, chores }) }
+        let (known, mapped, has_map, helped, single_key) = Default::default();
+        Tree {
+            inner: Rc::new(Inner {
+                pool,
+                name,
+                known,
+                mapped,
+                has_map,
+                helped,
+                single_key,
+                chores,
+            }),
+        }
     }
 
     /// What the names of the tree's objects begin with, such as `users` or `b-ID`.
@@ -143,9 +157,21 @@ impl Tree {
 
     /// Puts an object, and has its range split if that is due.
     pub async fn put(&self, put: Put) -> Result<Stored> {
-        let key = put.key.clone();
-        let (range, stored) = self.ask_range(&key, put).await?;
-        if stored.crowded {
+        self.store(&put.key.clone(), put).await
+    }
+
+    /// The same for a put that was charged to quotas.
+    pub async fn put_charged(&self, put: ChargedPut) -> Result<Stored> {
+        self.store(&put.put.key.clone(), put).await
+    }
+
+    async fn store(
+        &self,
+        key: &[u8],
+        put: impl Request<Answer = Stored> + Clone,
+    ) -> Result<Stored> {
+        let (range, stored) = self.ask_range(key, put).await?;
+        if stored.crowded && !self.had_single_key(range) {
             self.inner.chores.add(Chore::Split(self.clone(), range));
         }
         Ok(stored)

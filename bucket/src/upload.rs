@@ -7,8 +7,8 @@ use crate::tree::Tree;
 use crate::{Bucket, Error, Page, Place, Result};
 use bytes::Bytes;
 use nacre_index::{
-    AbortUpload, Blob, Choice, Completion, GetSealed, GetUpload, List, Lock, Object, Put, Reason,
-    Request, Seal, SealedList, SealedPart, StartUpload, Stored, part_key,
+    AbortUpload, Blob, Choice, Completion, Get, GetSealed, GetUpload, List, Lock, Object, Put,
+    Reason, Request, Seal, SealedList, SealedPart, StartUpload, Stored, part_key,
 };
 use nacre_types::mutant;
 
@@ -78,13 +78,21 @@ impl Upload {
         key: &[u8],
         request: R,
     ) -> Result<R::Answer> {
-        match self.parts.ask(key, request).await {
-            // The upload has ended since it was looked up.
-            Err(error) if error.is(Reason::Closed) || error.is(Reason::NoRange) => {
-                Err(Error::from(nacre_index::Refused::from(Reason::NoUpload)))
-            }
-            result => result,
-        }
+        unless_ended(self.parts.ask(key, request).await)
+    }
+
+    pub(crate) async fn put(&self, put: Put) -> Result<Stored> {
+        unless_ended(self.bucket.put_within_quota(&self.parts, put).await)
+    }
+
+    pub(crate) async fn check_room(&self, put: &Put) -> Result<()> {
+        unless_ended(self.bucket.check_room(&self.parts, put).await)
+    }
+
+    /// The record of a part, by its number and order.
+    pub async fn part(&self, number: u32, order: u64) -> Result<Object> {
+        let get = Get { key: part_key(number), version: Some(order), head: true, condition: None };
+        Ok(self.ask(&part_key(number), get).await?.version.object)
     }
 
     /// Parts after a number.
@@ -103,6 +111,16 @@ impl Upload {
             (list, head, left) = (sealed.list, sealed.head, rest);
         }
         Ok(Sealed { list, head, parts: sealed(&self.parts, list).await? })
+    }
+}
+
+fn unless_ended<T>(result: Result<T>) -> Result<T> {
+    match result {
+        // The upload has ended since it was looked up.
+        Err(error) if error.is(Reason::Closed) || error.is(Reason::NoRange) => {
+            Err(Error::from(nacre_index::Refused::from(Reason::NoUpload)))
+        }
+        result => result,
     }
 }
 

@@ -6,16 +6,12 @@ use crate::error::unless_full;
 use crate::reclaim::{remove_range, sweep};
 use crate::records::BucketRecord;
 use crate::tree::Tree;
-use crate::{Result, Store};
-use nacre_client::{ErrorCode, LockRequest};
+use crate::{DAY, Gc, GcReport, Result, Store};
 use nacre_index::CloseRange;
 use std::time::Duration;
 
-const LOCK: &str = "walk";
-/// A walker that is gone is replaced after this.
-const LOCK_DURATION: Duration = Duration::from_secs(60);
-/// Between two walks while the pool is full.
-const FULL_PERIOD: Duration = Duration::from_secs(5);
+/// Only a single key can have so many versions in one range.
+const VERSIONS_WARNED: u64 = 100_000;
 
 /// What a walk found.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -30,65 +26,76 @@ impl Store {
     /// Walks now and then, if nobody else does. While the pool is full, garbage goes at once. Never
     /// ends.
     pub async fn keep_tidy(&self, period: Duration, aged: Duration, told: &dyn Fn(Result<Walked>)) {
-        let cluster = self.pool().cluster();
-        loop {
-            let due = cluster.now() + period;
-            while cluster.now() < due {
-                cluster.sleep(FULL_PERIOD.min(period)).await;
-                if self.pool().is_full() {
-                    told(self.walk(Duration::ZERO).await);
-                }
-            }
-            let mut request = LockRequest::exclusive(LOCK, "");
-            request.duration = Some(LOCK_DURATION);
-            match self.shared.names.tree.range(0).lease(request).await {
-                Ok(lease) => {
-                    told(self.walk(aged).await);
-                    let _ = lease.unlock().await;
-                }
-                Err(error) if error.code == ErrorCode::Busy => {}
-                Err(error) => told(Err(error.into())),
-            }
-        }
+        let gc = Gc { period, aged, rules: None, day: DAY, repeats_lifecycle: false };
+        self.run_gc(gc, &|report| told(report.and_then(GcReport::into_result))).await;
     }
 
     /// Looks at every range once. Garbage that is younger than `aged` stays: somebody may be
     /// reading it. So does what a long download holds, unless `aged` is zero.
     pub async fn walk(&self, aged: Duration) -> Result<Walked> {
-        let mut walked = Walked::default();
-        let shared = &self.shared;
+        self.walk_all(aged).await.into_result()
+    }
+
+    /// Goes on after a bucket that fails.
+    pub(crate) async fn walk_all(&self, aged: Duration) -> GcReport {
+        let (mut report, shared) = (GcReport::default(), &self.shared);
         for tree in [&shared.users.tree, &shared.keys.tree, &shared.names.tree] {
-            self.tend(tree, aged, &mut walked).await?;
+            let tended = self.tend(tree, aged, &mut report).await;
+            report.note(|| format!("tree '{}'", tree.name()), tended);
         }
-        for listed in shared.names.all().await? {
-            let Some((record, seen)) = shared.names.get(&listed.name).await? else { continue };
-            let (record, seen) = self.given_up(&listed.name, record, seen).await?;
-            if !record.id.is_empty() {
-                walked.buckets += 1;
-                self.tend(&self.bucket_tree(&record.id), aged, &mut walked).await?;
-            }
-            if !record.remains.is_empty() {
-                self.bury(&listed.name, record, seen, aged, &mut walked).await?;
-            }
+        let (quotas, documents) = (&shared.quotas.ledgers.tree, &shared.documents.records.tree);
+        for tree in [&shared.accounts.tree, &shared.master_keys.tree, quotas, documents] {
+            let tended = self.tend(tree, aged, &mut GcReport::default()).await;
+            report.note(|| format!("tree '{}'", tree.name()), tended);
         }
-        Ok(walked)
+        let names = report.note(|| "the list of buckets".into(), shared.names.all().await);
+        for listed in names.unwrap_or_default() {
+            let known = report.many_versions.len();
+            let walked = self.walk_bucket(&listed.name, aged, &mut report).await;
+            let what = || format!("bucket '{}'", listed.name);
+            report.note(what, walked);
+            report.many_versions[known..]
+                .iter_mut()
+                .for_each(|item| *item = format!("{}: {item}", what()));
+        }
+        report
+    }
+
+    async fn walk_bucket(&self, name: &str, aged: Duration, report: &mut GcReport) -> Result<()> {
+        let Some((record, seen)) = self.shared.names.get(name).await? else { return Ok(()) };
+        let (record, seen) = self.given_up(name, record, seen).await?;
+        if !record.id.is_empty() {
+            report.walked.buckets += 1;
+            self.tend(&self.bucket_tree(&record.id), aged, report).await?;
+        }
+        if !record.remains.is_empty() {
+            self.bury(name, record, seen, aged, report).await?;
+        }
+        Ok(())
     }
 
     /// Looks at the ranges of a tree. Answers which they are, from the first on.
-    async fn tend(&self, tree: &Tree, aged: Duration, walked: &mut Walked) -> Result<Vec<u64>> {
+    async fn tend(&self, tree: &Tree, aged: Duration, report: &mut GcReport) -> Result<Vec<u64>> {
         let mut ranges = vec![0];
         while let Some(&range) = ranges.last() {
-            walked.ranges += 1;
+            report.walked.ranges += 1;
             let header = match tree.header(range).await {
                 Err(error) if error.is(nacre_index::Reason::NoRange) => break,
                 result => result?,
             };
+            if header.counters.versions > VERSIONS_WARNED {
+                let (versions, low) =
+                    (header.counters.versions, String::from_utf8_lossy(&header.low));
+                report
+                    .many_versions
+                    .push(format!("{versions} versions of the first key from '{low}' on"));
+            }
             unless_full(tree.note_in_map(range, &header).await)?;
             unless_full(tree.tend(range, &header).await)?;
             sweep(tree, range).await?;
-            walked.blobs += self.clear(tree, range, aged).await?;
+            report.walked.blobs += self.clear(tree, range, aged).await?;
             let header = tree.header(range).await?;
-            walked.blobs += self.clear_merged(tree, range, &header, aged).await?;
+            report.walked.blobs += self.clear_merged(tree, range, &header, aged).await?;
             if header.next == 0 {
                 break;
             }
@@ -106,7 +113,7 @@ impl Store {
         record: BucketRecord,
         seen: u64,
         aged: Duration,
-        walked: &mut Walked,
+        report: &mut GcReport,
     ) -> Result<()> {
         let mut remains = Vec::new();
         for id in &record.remains {
@@ -116,7 +123,7 @@ impl Store {
                 Err(error) if error.reason().is_some() => {}
                 result => drop(result?),
             }
-            let ranges = self.tend(&tree, aged, walked).await?;
+            let ranges = self.tend(&tree, aged, report).await?;
             let mut is_gone = true;
             // From the last on: the first leads to all others.
             for range in ranges.into_iter().rev() {

@@ -8,8 +8,11 @@ use crate::window::Window;
 use crate::{Bucket, Error, PIECE_BYTES, Result, Upload, hex};
 use bytes::{Bytes, BytesMut};
 use nacre_client::Pool;
-use nacre_index::{Abandon, Blob, BlobName, Condition, Intend, Put, Renew, Stored, part_key};
+use nacre_index::{
+    Abandon, Blob, BlobName, Condition, Intend, Object, Put, Renew, Stored, part_key,
+};
 use nacre_types::mutant;
+use std::collections::VecDeque;
 use std::time::Duration;
 
 /// A writer that has said nothing for so long counts as dead.
@@ -18,6 +21,8 @@ pub(crate) const KEEP: Duration = Duration::from_secs(3600);
 const RENEW: Duration = Duration::from_secs(900);
 /// Pieces on their way at once, beside the one that is being filled.
 const PIECES_AT_ONCE: usize = 3;
+/// The buffer for a piece begins with this size, and grows fourfold as content arrives.
+const BUFFER_BYTES_MIN: usize = 64 << 10;
 
 /// Where an object is put: under a key of a bucket, or as a part of an upload.
 #[allow(clippy::large_enum_variant, reason = "there is one for each object being written")]
@@ -61,7 +66,20 @@ impl Place {
         let put = Put { key: self.key(), ..put };
         match self {
             Place::Key(bucket, _) => bucket.put(put).await,
-            Place::Part(upload, _) => upload.ask(&put.key.clone(), put).await,
+            Place::Part(upload, _) => upload.put(put).await,
+        }
+    }
+
+    /// Fails with `QuotaExceeded` if there is no room for `size` bytes now, which spares the upload.
+    pub async fn check_room(&self, size: u64) -> Result<()> {
+        let put =
+            Put { key: self.key(), object: Object { size, ..Object::default() }, ..Put::default() };
+        match self {
+            Place::Key(bucket, _) => {
+                let put = Put { versioning: bucket.record.versioning, ..put };
+                bucket.persist(async || bucket.check_room(&bucket.tree, &put).await).await
+            }
+            Place::Part(upload, _) => upload.check_room(&put).await,
         }
     }
 
@@ -92,13 +110,22 @@ impl Place {
             place: self.clone(),
             blob: BlobName { id, reference: 0 },
             length,
+            is_exact: true,
             taken: 0,
             filling: BytesMut::new(),
-            piece: 0,
+            sent: 0,
+            sizes: VecDeque::new(),
             writing: Window::new(),
             renewed: pool.cluster().now(),
             is_put: false,
         })
+    }
+
+    /// Begins to write content of which only an upper bound of the length is known.
+    pub async fn write_at_most(&self, length: u64) -> Result<Writer> {
+        let mut writer = self.write(length, None).await?;
+        writer.is_exact = false;
+        Ok(writer)
     }
 }
 
@@ -107,10 +134,14 @@ pub struct Writer {
     place: Place,
     blob: BlobName,
     length: u64,
+    is_exact: bool,
     taken: u64,
     filling: BytesMut,
-    piece: u64,
+    /// Bytes before those in `filling`.
+    sent: u64,
     writing: Window<()>,
+    /// Of the writes in `writing`.
+    sizes: VecDeque<usize>,
     renewed: nacre_types::Instant,
     is_put: bool,
 }
@@ -122,20 +153,51 @@ impl Writer {
         if self.taken > self.length {
             return Err(Error::Length { announced: self.length, found: self.taken });
         }
+        self.renew().await?;
         if self.length == bytes.len() as u64 && (1..=PIECE_BYTES).contains(&self.length) {
             return self.send(bytes).await;
         }
         while !bytes.is_empty() {
-            if self.filling.capacity() == 0 {
-                let left = self.length - self.piece * PIECE_BYTES;
-                self.filling.reserve(left.min(PIECE_BYTES) as usize);
+            let whole =
+                (PIECE_BYTES - self.sent % PIECE_BYTES).min(self.length - self.sent) as usize;
+            let part = bytes.split_to((whole - self.filling.len()).min(bytes.len()));
+            let needed = self.filling.len() + part.len();
+            if needed > self.filling.capacity() {
+                let capacity = (4 * self.filling.capacity()).max(BUFFER_BYTES_MIN).max(needed);
+                // A last, small step would copy nearly everything once more.
+                let mut larger = BytesMut::with_capacity(if capacity + capacity / 4 >= whole {
+                    whole
+                } else {
+                    capacity
+                });
+                larger.extend_from_slice(&self.filling);
+                self.filling = larger;
             }
-            let room = PIECE_BYTES as usize - self.filling.len();
-            let part = bytes.split_to(room.min(bytes.len()));
             self.filling.extend_from_slice(&part);
-            if self.filling.len() as u64 == PIECE_BYTES {
+            if needed == whole {
                 self.send_filled().await?;
             }
+        }
+        Ok(())
+    }
+
+    /// Bytes of memory that it holds.
+    pub fn memory(&self) -> usize {
+        self.filling.capacity() + self.sizes.iter().sum::<usize>()
+    }
+
+    /// Writes all content so far, even an incomplete piece, and so releases its memory.
+    pub async fn flush(&mut self) -> Result<()> {
+        if !self.filling.is_empty() {
+            self.send_filled().await?;
+        }
+        self.wait_for_writes(0).await
+    }
+
+    async fn wait_for_writes(&mut self, left: usize) -> Result<()> {
+        while self.writing.len() > left {
+            self.writing.next().await.transpose()?;
+            self.sizes.pop_front();
         }
         Ok(())
     }
@@ -146,13 +208,18 @@ impl Writer {
     }
 
     async fn send(&mut self, bytes: Bytes) -> Result<()> {
-        self.renew().await?;
-        while self.writing.len() >= PIECES_AT_ONCE {
-            self.writing.next().await.transpose()?;
-        }
-        let piece = piece(self.place.pool(), &self.blob.id, self.piece);
-        self.piece += 1;
-        self.writing.begin(async move { Ok(piece.write_full(bytes).await?) }).await;
+        self.wait_for_writes(PIECES_AT_ONCE - 1).await?;
+        let piece = piece(self.place.pool(), &self.blob.id, self.sent / PIECE_BYTES);
+        let offset = self.sent % PIECE_BYTES;
+        self.sent += bytes.len() as u64;
+        self.sizes.push_back(bytes.len());
+        let write = async move {
+            match offset {
+                0 => Ok(piece.write_full(bytes).await?),
+                _ => Ok(piece.write(offset, bytes).await?),
+            }
+        };
+        self.writing.begin(write).await;
         Ok(())
     }
 
@@ -169,15 +236,10 @@ impl Writer {
 
     /// Makes what was written the object. All of it is durable by then.
     pub async fn put(mut self, mut put: Put) -> Result<Stored> {
-        if self.taken != self.length {
+        if self.is_exact && self.taken != self.length {
             return Err(Error::Length { announced: self.length, found: self.taken });
         }
-        if !self.filling.is_empty() {
-            self.send_filled().await?;
-        }
-        while let Some(written) = self.writing.next().await {
-            written?;
-        }
+        self.flush().await?;
         put.condition.take_if(|_| mutant!(ConditionJudgedEarly));
         let stored = self.place.put(Put { blob: Some(self.blob.clone()), ..put }).await?;
         self.is_put = true;

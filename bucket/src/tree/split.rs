@@ -6,7 +6,7 @@ use crate::id::fresh_number;
 use crate::{Error, Result};
 use bytes::Bytes;
 use nacre_client::ErrorCode;
-use nacre_index::{Header, List, MOVER_SILENT_MS, Mover, Reason, Step, Tidy, Withdraw};
+use nacre_index::{Header, List, Listing, MOVER_SILENT_MS, Mover, Reason, Step, Tidy, Withdraw};
 use std::time::Duration;
 
 /// Of all calls that wait here, one in so long finishes a move: each overtakes the one before.
@@ -14,6 +14,10 @@ const HELP_PERIOD: Duration = Duration::from_millis(250);
 const SIGN_OF_LIFE_PERIOD: Duration = Duration::from_millis(MOVER_SILENT_MS / 4);
 /// So many answers of one move may be lost.
 const LOST_MAX: u32 = 10;
+/// How long puts to a crowded range with a single key ask for no split.
+const SINGLE_KEY_PAUSE: Duration = Duration::from_secs(10);
+/// With more open uploads, a range is worth splitting for them alone.
+const UPLOADS_IGNORED_MAX: u64 = 100;
 
 impl Tree {
     /// Gives half of a range to a new one.
@@ -25,6 +29,32 @@ impl Tree {
             result => result?,
         }
         self.note_next(range).await
+    }
+
+    pub(super) fn had_single_key(&self, range: u64) -> bool {
+        let now = self.pool().cluster().now();
+        let mut known = self.inner.single_key.borrow_mut();
+        known.retain(|_, at| now.since(*at) < SINGLE_KEY_PAUSE);
+        known.contains_key(&range)
+    }
+
+    /// Whether all versions in a range are of one key. Two seeks tell that, whereas a split would
+    /// read all rows only to find no place to split.
+    async fn has_single_key(&self, range: u64, header: &Header) -> Result<bool> {
+        let (listing, from) = (Listing::Versions as i32, header.low.clone());
+        let list = List { listing, from, max: 1, ..List::default() };
+        let first = match self.call(range, list.clone()).await {
+            // It has been merged since.
+            Err(error) if error.reason().is_some() => None,
+            result => result?.items.pop(),
+        };
+        let Some(first) = first else { return Ok(false) };
+        let others = self.call(range, List { after: first.name, ..list }).await?.items;
+        let is_single = others.is_empty() && header.counters.uploads <= UPLOADS_IGNORED_MAX;
+        if is_single {
+            self.inner.single_key.borrow_mut().insert(range, self.pool().cluster().now());
+        }
+        Ok(is_single)
     }
 
     async fn note_next(&self, range: u64) -> Result<()> {
@@ -150,7 +180,7 @@ impl Tree {
             while self.call(range, Tidy { offer: 0 }).await?.more {}
         } else if header.untidy {
             while self.call(range, Tidy { offer: 0 }).await?.more {}
-        } else if header.is_crowded() {
+        } else if header.is_crowded() && !self.has_single_key(range, header).await? {
             self.split(range).await?;
         }
         Ok(())
