@@ -18,6 +18,7 @@ pub mod mon;
 pub mod osd;
 pub mod pg;
 pub mod pool;
+pub mod s3;
 pub mod status;
 pub mod table;
 #[cfg(test)]

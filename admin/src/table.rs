@@ -3,7 +3,7 @@
 
 use crate::arguments::{Arguments, shown};
 use crate::{
-    Answer, Misread, auth, config, crush, explain, fence, fs, host, mon, osd, pg, pool, status,
+    Answer, Misread, auth, config, crush, explain, fence, fs, host, mon, osd, pg, pool, s3, status,
     upgrade,
 };
 use nacre_maps::Access;
@@ -136,6 +136,8 @@ commands! {
         "fs status"                        READ  MUM FsStatus(fs::Status) -> fs::Standing;
         "mds beacon"                       READ  MUM MdsBeacon(fs::Beacon) -> ();
         "mds report"                       READ  MUM MdsReport(fs::Report) -> ();
+        "s3 root-key"                      ALL   MUM S3RootKey(s3::GetRootKey) -> s3::RootKey;
+        "s3 report"                        ALL   MUM S3Report(s3::Report) -> ();
     }
     /// Commands that change the cluster's state.
     Change {
@@ -193,6 +195,8 @@ commands! {
         "host withdraw"                    ALL   LOG HostWithdraw(host::Withdraw) -> ();
         "host join"                        ALL   LOG HostJoin(host::Join) -> host::Admitted;
         "host joined"                      ALL   LOG HostJoined(host::Joined) -> ();
+        "s3 require-level"                 WRITE LOG S3RequireLevel(s3::RequireLevel) -> ();
+        "s3 certify"                       ALL   LOG S3Certify(s3::Certify) -> s3::Certified;
     }
 }
 

@@ -14,6 +14,7 @@ pub(crate) mod osd;
 mod pg;
 pub(crate) mod pool;
 mod reply;
+mod s3;
 mod status;
 pub(crate) mod upgrade;
 
@@ -150,6 +151,8 @@ pub(crate) fn look(
         // The leader has taken it in by now: see `Leader::hear`.
         Question::MdsBeacon(asked) => told(asked, &()),
         Question::MdsReport(asked) => told(asked, &()),
+        Question::S3Report(asked) => told(asked, &()),
+        Question::S3RootKey(asked) => told(asked, &s3::root_key(state, asked)?),
     }
 }
 
@@ -224,6 +227,8 @@ pub(crate) fn change(
         Change::HostWithdraw(order) => did(order, host::withdraw(draft, order)),
         Change::HostJoin(order) => did(order, host::join(draft, context, order)),
         Change::HostJoined(order) => did(order, host::joined(draft, context)),
+        Change::S3RequireLevel(order) => did(order, s3::require_level(draft, context, order)),
+        Change::S3Certify(order) => did(order, s3::certify(draft, context, order)),
     }
 }
 
@@ -234,7 +239,16 @@ pub(crate) fn permit_question(
     question: &Question,
 ) -> Result<(), Failure> {
     let rules = question.rules();
-    let is_own = matches!((question, entity), (Question::RecoveryCopy(_), EntityName::Osd(_)));
+    let is_own = match question {
+        Question::RecoveryCopy(_) => matches!(entity, EntityName::Osd(_)),
+        Question::S3Report(report) => s3::is_gateway(service, entity, &report.pool),
+        // Not for daemons, whatever their caps: see `is_gateway`.
+        Question::S3RootKey(_) if !matches!(entity, EntityName::Client(_)) => {
+            return Err(refused(entity, rules));
+        }
+        Question::S3RootKey(asked) => s3::is_gateway(service, entity, &asked.pool),
+        _ => false,
+    };
     if has_right(service, entity, rules)? || is_own { Ok(()) } else { Err(refused(entity, rules)) }
 }
 
@@ -259,6 +273,8 @@ pub(crate) fn permit_change(
         Change::SnapRm(order) => Ok(may_write(&order.pool, &order.namespace)),
         Change::FenceAdd(order) => fence::permits(service, entity, order),
         Change::AuthRenew(_) => Ok(true),
+        Change::S3RequireLevel(order) => Ok(s3::is_gateway(service, entity, &order.pool)),
+        Change::S3Certify(order) => Ok(s3::is_gateway(service, entity, &order.pool)),
         _ => Ok(false),
     };
     if allowed || host::permits(service, entity, order) || as_client()? {

@@ -54,6 +54,14 @@ pub enum MonEffect {
         /// For the certificate: see `AuthMap::first_issues`. 0 for none.
         issue_number: u64,
     },
+    /// Issue an HTTPS server certificate, which names no entity. The reply is `MonEvent::Signed`.
+    SignServer {
+        token: u64,
+        names: Vec<String>,
+        csr_pem: String,
+        ca_key_pem: String,
+        ca_cert_pem: String,
+    },
     Log {
         level: LogLevel,
         text: String,

@@ -8,6 +8,7 @@ mod hosts;
 mod levels;
 mod limits;
 mod risks;
+mod s3;
 
 use crate::commands::Context;
 use crate::service::Service;
@@ -66,6 +67,7 @@ pub(crate) fn checks(state: &Service, context: &Context<'_>) -> Vec<Check> {
     files::standbys(state, context, &mut found);
     files::reported(state, context, &mut found);
     files::losses(state, context, &mut found);
+    s3::reported(context, &mut found);
     fences::blocklist(state, &mut found);
     levels::refused_daemons(state, context, &mut found);
     hosts::reported(state, context, &mut found);

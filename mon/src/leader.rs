@@ -15,6 +15,7 @@ mod mds_reports;
 pub(crate) mod mds_work;
 mod memory;
 mod osd_work;
+mod s3_reports;
 mod system_disks;
 mod upkeep;
 

@@ -128,7 +128,7 @@ impl OneMon {
                         keep(&mut self.records, writes);
                         events.insert(0, MonEvent::Persisted { token });
                     }
-                    MonEffect::Sign { token, .. } => {
+                    MonEffect::Sign { token, .. } | MonEffect::SignServer { token, .. } => {
                         events.insert(0, MonEvent::Signed { token, result: Ok("CERT".into()) });
                     }
                     MonEffect::Send { packet, .. } => {

@@ -159,11 +159,27 @@ pub(super) fn require_clients(
         );
         return Err(Failure::new(ErrorCode::Busy, text));
     }
+    refuse_older_clients(draft, census, order.level, order.pool.as_deref())?;
+    match pool.and_then(|id| draft.pool_mut(id)) {
+        Some(pool) => pool.set_client_level(level),
+        None => draft.step.flags = Some(draft.flags().with_client_level(level)),
+    }
+    let place = order.pool.as_ref().map_or("the cluster".into(), |name| format!("pool '{name}'"));
+    Ok(Done::new(format!("Clients of {place} must know level {level}.")))
+}
+
+/// Fails if connected clients that may use the pool, or any pool, do not know that level.
+pub(super) fn refuse_older_clients(
+    draft: &Draft<'_>,
+    census: &Census,
+    level: u32,
+    pool: Option<&str>,
+) -> Result<(), Failure> {
     let is_affected = |client: &&PeerRelease| {
         let entity: Option<EntityName> = client.entity.parse().ok();
         let caps = entity.as_ref().and_then(|entity| draft.state.auth.caps(entity, "osd"));
         let may_use = |name: &str| caps.is_some_and(|caps| caps.reach_pool(name));
-        client.level < order.level && order.pool.as_deref().is_none_or(may_use)
+        client.level < level && pool.is_none_or(may_use)
     };
     let older: Vec<String> =
         census.clients().filter(is_affected).map(|c| c.entity.clone()).collect();
@@ -171,14 +187,9 @@ pub(super) fn require_clients(
         let text = format!(
             "older clients are connected, and would get I/O errors: {}. Upgrade them to {} first",
             listed(older, ", "),
-            level.release()
+            Level::new(level.into()).release()
         );
         return Err(Failure::new(ErrorCode::Busy, text));
     }
-    match pool.and_then(|id| draft.pool_mut(id)) {
-        Some(pool) => pool.set_client_level(level),
-        None => draft.step.flags = Some(draft.flags().with_client_level(level)),
-    }
-    let place = order.pool.as_ref().map_or("the cluster".into(), |name| format!("pool '{name}'"));
-    Ok(Done::new(format!("Clients of {place} must know level {level}.")))
+    Ok(())
 }

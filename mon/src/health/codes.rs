@@ -212,6 +212,26 @@ codes! {
         "Some PGs have several replicas on one host, although there are enough hosts"
         "They stop when that host fails"
         "run `nacre crush create-rule hosts --type host` and `nacre pool set POOL rule hosts`";
+    S3_CERTIFICATE Warning "operations/s3.md#tls"
+        "An S3 gateway's HTTPS certificate expires within 14 days, or its new files cannot be used"
+        "Once it has expired, clients refuse to connect"
+        "write a valid certificate and key to the files of `--tls-cert` and `--tls-key`; the gateway reloads them";
+    S3_GC_FAILED Warning "operations/s3.md#garbage-collection"
+        "The last pass of garbage collection or of lifecycle rules failed in some buckets"
+        "Space is not freed, and objects do not expire, in those buckets"
+        "repair the PGs or objects that the message names, then run `nacre s3 gc`";
+    S3_GC_STALE Warning "operations/s3.md#garbage-collection"
+        "S3 gateways run, but none has finished a pass of garbage collection for 6 hours"
+        "Space is not freed, and objects do not expire"
+        "run `nacre s3 gc`, and read the gateways' logs";
+    S3_MANY_VERSIONS Warning "operations/s3.md#garbage-collection"
+        "One S3 key has more than 100,000 versions"
+        "They are all in one index object, whose scrub and recovery stall its PG"
+        "add a lifecycle rule with NoncurrentVersionExpiration to the bucket";
+    S3_QUOTA_NEAR_FULL Warning "operations/s3.md#quotas"
+        "An S3 account or bucket was at 80 % of its quota in the last pass of garbage collection"
+        "At 100 %, its uploads are refused"
+        "delete objects, or raise the quota with `nacre s3 quota set`; then run `nacre s3 gc`";
     SLOW_OPS Warning "operations/troubleshooting.md#stuck-requests"
         "Requests have waited for longer than `osd_op_complaint_time_ms`"
         "Clients are blocked"

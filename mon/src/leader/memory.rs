@@ -4,6 +4,7 @@
 use super::failure::Reports;
 use super::mds_reports::MdsReports;
 use super::mds_work::Servers;
+use super::s3_reports::S3Reports;
 use crate::service::Service;
 use nacre_maps::OsdMap;
 use nacre_types::{Instant, OsdId, PgId, PoolId};
@@ -95,6 +96,7 @@ pub(crate) struct Memory {
     pub up_since: BTreeMap<OsdId, Instant>,
     pub servers: Servers,
     pub mds_reports: MdsReports,
+    pub s3_reports: S3Reports,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Debug)]
@@ -119,6 +121,7 @@ impl Memory {
             up_since: BTreeMap::new(),
             servers: Servers::new(now),
             mds_reports: MdsReports::default(),
+            s3_reports: S3Reports::default(),
         }
     }
 

@@ -201,6 +201,7 @@ impl Mon {
                 Some((entity.0.clone(), csr.clone()))
             }
             Change::AuthRenew(order) => Some((entity.clone(), order.csr.clone())),
+            Change::S3Certify(order) => Some((entity.clone(), order.csr.clone())),
             _ => None,
         };
         let input = command.input.clone();
@@ -232,6 +233,16 @@ impl Mon {
             return self.answer(work.origin, reply_of(Err(failure)), out);
         }
         self.next_sign += 1;
+        if let Change::S3Certify(order) = &work.order {
+            out.push(MonEffect::SignServer {
+                token: self.next_sign,
+                names: order.names.clone(),
+                csr_pem,
+                ca_key_pem: self.service.ca_key_pem.clone(),
+                ca_cert_pem: self.service.ca_cert_pem.clone(),
+            });
+            return leader.signing.push((self.next_sign, work));
+        }
         let issue_number = match work.order {
             // The lowest number that is valid: if the entity is being created anew, it is revoked.
             Change::AuthRenew(_) => {

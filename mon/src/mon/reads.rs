@@ -88,6 +88,9 @@ impl Mon {
             let reports = &mut leader.memory.mds_reports;
             permitted = reports.receive(now, &self.service.fsmap, &read.entity, report);
         }
+        if let (Ok(()), Question::S3Report(report)) = (&permitted, &read.question) {
+            leader.memory.s3_reports.receive(now, &self.service.osdmap, report);
+        }
         let Some(leader) = &self.leader else { return };
         let frame = Frame {
             now,

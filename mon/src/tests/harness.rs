@@ -346,6 +346,10 @@ impl World {
                 let result = Ok(format!("CERT OF {entity}"));
                 self.step(at, MonEvent::Signed { token, result });
             }
+            MonEffect::SignServer { token, names, .. } => {
+                let result = Ok(format!("CERT FOR {}", names.join(" ")));
+                self.step(at, MonEvent::Signed { token, result });
+            }
             MonEffect::CloseSession(session) => {
                 self.clients.remove(&session);
             }

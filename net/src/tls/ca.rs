@@ -160,6 +160,23 @@ impl ClusterCa {
         Ok(params.signed_by(&request.public_key, &self.issuer).map_err(sign)?.pem())
     }
 
+    /// A certificate (PEM) for an HTTPS server with those DNS names and IP addresses. Its subject
+    /// names no cluster, so no daemon or client takes it for an entity's.
+    pub fn sign_server(&self, csr_pem: &str, names: &[String]) -> Result<String, String> {
+        let text = |error: rcgen::Error| error.to_string();
+        let request = CertificateSigningRequestParams::from_pem(csr_pem).map_err(text)?;
+        let mut params = CertificateParams::new(names).map_err(text)?;
+        let validity = Validity::lasting(YEAR);
+        (params.not_before, params.not_after) = (validity.not_before, validity.not_after);
+        params.distinguished_name = DistinguishedName::new();
+        params.distinguished_name.push(DnType::CommonName, "Nacre S3 gateway");
+        params.is_ca = IsCa::ExplicitNoCa;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+        params.use_authority_key_identifier_extension = true;
+        Ok(params.signed_by(&request.public_key, &self.issuer).map_err(text)?.pem())
+    }
+
     /// A key pair and its certificate in one go, for bootstrap and tests: certificate and key, PEM.
     pub fn issue(
         &self,

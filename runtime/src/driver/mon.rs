@@ -154,6 +154,12 @@ impl<M: Machine<Event = MonEvent, Effect = MonEffect>> Driver<'_, M> {
                     let result = signed.map_err(|error| error.to_string());
                     self.signed.push_back(MonEvent::Signed { token, result });
                 }
+                MonEffect::SignServer { token, names, csr_pem, ca_key_pem, ca_cert_pem } => {
+                    let ca = ClusterCa::from_pem(&ca_cert_pem, &ca_key_pem)
+                        .map_err(|error| error.to_string());
+                    let result = ca.and_then(|ca| ca.sign_server(&csr_pem, &names));
+                    self.signed.push_back(MonEvent::Signed { token, result });
+                }
                 MonEffect::Stop { reason } => self.ended = Some(Ended::failed(reason)),
                 MonEffect::Log { level, text } => log(level, &text),
             }

@@ -86,9 +86,9 @@ impl MonNode {
                     self.writing.push_back(((now + after).max(earliest), token, writes));
                 }
                 MonEffect::CloseSession(session) => out.push(Output::CloseSession(session)),
-                MonEffect::Sign { token, entity, .. } => {
+                MonEffect::Sign { token, .. } | MonEffect::SignServer { token, .. } => {
                     // Certificates are the messenger's; here only the answer matters.
-                    let result = Ok(format!("certificate of {entity}"));
+                    let result = Ok(format!("certificate {token}"));
                     let mut more = Outbox::new();
                     self.mon.step(now, MonEvent::Signed { token, result }, &mut more);
                     for effect in more.drain() {
