@@ -2,39 +2,50 @@
 //! where it says nothing, ownership and ACLs decide.
 
 mod action;
+mod question;
 
 pub use action::Action;
 
-use crate::describe::{tags_of_header, text, unescape};
+use crate::auth::Identity;
+use crate::describe::{key, value, wanted};
+use crate::error::to_s3;
+use crate::exchange::Exchange;
 use crate::gateway::Inner;
-use crate::policy::{Facts, Policy, Verdict};
-use crate::settings;
-use crate::version::id;
-use http::{HeaderMap, Uri};
-use nacre_bucket::{Bucket, Extra};
-use nacre_index::{Field, NULL, Object};
-use s3s::{S3Request, S3Result, TrailingHeaders, s3_error};
-use std::cell::RefCell;
-use std::net::IpAddr;
+use crate::memory::Charge;
+use crate::operations::{HEADER_RIGHTS, Operation};
+use crate::origin::Origin;
+use crate::payload::Payload;
+use crate::policy::{Policy, Verdict};
+use crate::settings::{self, POLICY};
+use crate::target::Target;
+use bytes::Bytes;
+use http::{HeaderMap, HeaderName, HeaderValue};
+use nacre_bucket::{Bucket, Extra, Right};
+use nacre_index::{Field, Object};
+use question::Question;
+use s3s::{S3Result, s3_error};
+use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 
-/// Where a connection comes from: the server notes it with each request.
-#[derive(Clone, Copy)]
-pub struct Peer(pub IpAddr);
-
-/// A request without its input.
+/// A request without its input, and what its handler adds to the reply.
 pub struct Asker {
-    /// The account whose key has signed it; `None` if nobody has.
-    pub user: Option<String>,
+    pub identity: Identity,
+    pub operation: &'static Operation,
+    pub target: Target,
     pub headers: HeaderMap,
-    pub trailers: Option<TrailingHeaders>,
-    uri: Uri,
-    peer: Option<IpAddr>,
+    pub origin: Origin,
+    pub exchange: Rc<Exchange>,
     pub now_ms: u64,
+    /// The account's memory.
+    pub charge: Charge,
+    pub reply_headers: RefCell<HeaderMap>,
+    /// Replaces the XML that s3s writes.
+    pub reply_xml: RefCell<Option<Bytes>>,
+    /// What policies see as headers, but the request says in its body or said when its upload began.
+    implied: RefCell<Vec<Field>>,
     /// Policies that were asked, by their text; `None`: it cannot be read.
     policies: RefCell<Vec<(String, Option<Rc<Policy>>)>>,
+    key_policies: OnceCell<Vec<Option<Policy>>>,
 }
 
 /// What somebody wants to do.
@@ -64,72 +75,162 @@ impl<'a> From<(Action, &'a str)> for Deed<'a> {
 }
 
 impl Inner {
-    /// Tells a request's input from who sends it.
-    pub async fn open<T>(&self, request: S3Request<T>) -> S3Result<(T, Asker)> {
-        let user = match &request.credentials {
-            Some(credentials) => Some(self.user(&credentials.access_key).await?),
-            None => None,
-        };
-        let asker = Asker {
-            user,
-            headers: request.headers,
-            trailers: request.trailing_headers,
-            uri: request.uri,
-            peer: request.extensions.get::<Peer>().map(|peer| peer.0),
-            now_ms: self.store.pool().cluster().wall_ms(),
-            policies: RefCell::default(),
-        };
-        Ok((request.input, asker))
-    }
-
-    /// A bucket, for whoever may do that with it. `expected`: whose he says it is.
-    pub async fn bucket<'a>(
-        &self,
-        asker: &Asker,
-        name: &str,
-        expected: &Option<String>,
-        deed: impl Into<Deed<'a>>,
-    ) -> S3Result<Bucket> {
-        let bucket = self.unasked(name, expected).await?;
-        asker.check(&bucket, deed.into())?;
+    /// The request's bucket, if the sender has the operation's right.
+    pub async fn bucket(&self, asker: &Asker) -> S3Result<Bucket> {
+        let bucket = self.unchecked_bucket(asker).await?;
+        asker.check(&bucket, asker.deed())?;
         Ok(bucket)
     }
 
-    /// A bucket of which it is yet to be asked who may do what.
+    /// The request's bucket, for a handler that checks the right itself.
+    pub async fn unchecked_bucket(&self, asker: &Asker) -> S3Result<Bucket> {
+        let expected = value(&asker.headers, "x-amz-expected-bucket-owner");
+        let bucket = self.unasked(&asker.target.bucket, &expected).await?;
+        asker.exchange.facts.borrow_mut().has_bucket = true;
+        Ok(bucket)
+    }
+
+    /// A bucket of which it is yet to be asked who may do what. Its record holds its whole policy.
     pub async fn unasked(&self, name: &str, expected: &Option<String>) -> S3Result<Bucket> {
-        let bucket = self.store.bucket(name).await.map_err(crate::error::to_s3)?;
+        let mut bucket = self.store.bucket(name).await.map_err(to_s3)?;
         if expected.as_ref().is_some_and(|expected| *expected != bucket.record.owner) {
             return Err(s3_error!(
                 AccessDenied,
                 "the bucket's owner is not the expected bucket owner"
             ));
         }
+        if bucket.record.setting(POLICY).is_some_and(|policy| policy.starts_with('@')) {
+            let policy = match self.store.document(&bucket.record, POLICY).await {
+                // The reference does not parse, so it denies all but the owner's repair.
+                Err(nacre_bucket::Error::Gone(_)) => return Ok(bucket),
+                result => result.map_err(to_s3)?,
+            };
+            bucket.record.set(POLICY, policy.as_deref().map(String::from));
+        }
         Ok(bucket)
     }
 }
 
+fn denied(action: Action, by: &str) -> s3s::S3Error {
+    s3_error!(AccessDenied, "{} is not allowed by {by}", action.name())
+}
+
 impl Asker {
+    pub fn new(
+        identity: Identity,
+        operation: &'static Operation,
+        target: Target,
+        headers: HeaderMap,
+        origin: Origin,
+        exchange: Rc<Exchange>,
+        charge: Charge,
+    ) -> Asker {
+        Asker {
+            identity,
+            operation,
+            target,
+            headers,
+            origin,
+            now_ms: exchange.now_ms,
+            exchange,
+            charge,
+            reply_headers: RefCell::default(),
+            reply_xml: RefCell::default(),
+            implied: RefCell::default(),
+            policies: RefCell::default(),
+            key_policies: OnceCell::new(),
+        }
+    }
+
     /// Whose name stands on what he makes; empty for strangers.
     pub fn name(&self) -> &str {
-        self.user.as_deref().unwrap_or_default()
+        self.identity.user.as_deref().unwrap_or_default()
     }
 
     /// For what only somebody with an account can do.
     pub fn account(&self) -> S3Result<&str> {
-        self.user
-            .as_deref()
-            .ok_or_else(|| s3_error!(AccessDenied, "this operation requires a signed request"))
+        let user = self.identity.user.as_deref();
+        user.ok_or_else(|| s3_error!(AccessDenied, "this operation requires a signed request"))
+    }
+
+    pub fn payload(&self) -> Payload {
+        self.exchange.payload.clone()
+    }
+
+    pub fn key(&self) -> S3Result<Bytes> {
+        key(&self.target.key)
+    }
+
+    /// The version that the query names.
+    pub fn version(&self) -> S3Result<Option<u64>> {
+        wanted(self.target.value("versionId"))
+    }
+
+    /// The operation's action on the request's key.
+    pub fn deed(&self) -> Deed<'_> {
+        (self.operation.action, &*self.target.key).into()
+    }
+
+    /// Adds a header to a successful reply.
+    pub fn reply(&self, name: &str, value: Option<impl AsRef<[u8]>>) {
+        let value = value.and_then(|value| HeaderValue::from_bytes(value.as_ref()).ok());
+        if let Some(value) = value
+            && let Ok(name) = HeaderName::try_from(name)
+        {
+            self.reply_headers.borrow_mut().insert(name, value);
+        }
+    }
+
+    /// Has policies judge the request as if it had this header.
+    pub fn imply(&self, name: impl Into<Bytes>, value: impl Into<Bytes>) {
+        self.implied.borrow_mut().push(Field { name: name.into(), value: value.into() });
     }
 
     /// Refuses with `AccessDenied` what `may` does not allow.
     pub fn check(&self, bucket: &Bucket, deed: Deed<'_>) -> S3Result<()> {
-        match self.may(bucket, deed) {
+        self.check_with(bucket, deed, deed.action.right())
+    }
+
+    /// The same, where an ACL with `right` allows it.
+    fn check_with(&self, bucket: &Bucket, deed: Deed<'_>, right: Option<Right>) -> S3Result<()> {
+        self.check_key(&bucket.name, deed)?;
+        match self.is_granted(bucket, deed, right) {
             true => Ok(()),
-            false => Err(s3_error!(
-                AccessDenied,
-                "the bucket's policy and ACLs do not allow this request"
-            )),
+            false => Err(denied(deed.action, "the bucket's policy and ACLs")),
         }
+    }
+
+    /// Refuses what the policy of the access key or of the session does not allow.
+    pub fn check_key(&self, bucket: &str, deed: Deed<'_>) -> S3Result<()> {
+        match self.key_verdicts(bucket, deed).all(|verdict| verdict == Verdict::Allowed) {
+            true => Ok(()),
+            false => Err(denied(deed.action, "the policy of these credentials")),
+        }
+    }
+
+    /// Checks the rights that the headers of a new object need. An ACL that grants only to the sender
+    /// and the bucket's owner (`is_private`) needs none, but a policy can deny it.
+    pub fn check_headers(&self, bucket: &Bucket, is_private: bool) -> S3Result<()> {
+        let is_sent = |name: &&str| self.headers.get(*name).is_some_and(|value| !value.is_empty());
+        for (_, action) in HEADER_RIGHTS.into_iter().filter(|(names, _)| names.iter().any(is_sent))
+        {
+            let deed = Deed { action, ..self.deed() };
+            if action != Action::PutObjectAcl || !is_private {
+                self.check_for_new_object(bucket, deed)?;
+            } else if self
+                .key_verdicts(&bucket.name, deed)
+                .chain([self.verdict(bucket, deed)])
+                .any(|verdict| verdict == Verdict::Denied)
+            {
+                return Err(denied(action, "a policy"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whom the bucket's ACL lets write may also give a new object an ACL and tags.
+    pub fn check_for_new_object(&self, bucket: &Bucket, deed: Deed<'_>) -> S3Result<()> {
+        self.check_with(bucket, deed, (!deed.action.is_of_lock()).then_some(Right::Write))
     }
 
     /// A policy, which is read once for each request.
@@ -143,142 +244,56 @@ impl Asker {
         policy
     }
 
+    fn key_verdicts(&self, bucket: &str, deed: Deed<'_>) -> impl Iterator<Item = Verdict> {
+        let parse =
+            || self.identity.policies.iter().map(|text| Policy::parse_of_key(text).ok()).collect();
+        let judge = move |policy: &Policy| policy.judge(&Question::new(self, bucket, deed));
+        self.key_policies
+            .get_or_init(parse)
+            .iter()
+            .map(move |policy| policy.as_ref().map_or(Verdict::Denied, judge))
+    }
+
+    /// What the bucket's policy says.
+    fn verdict(&self, bucket: &Bucket, deed: Deed<'_>) -> Verdict {
+        let record = &bucket.record;
+        let Some(policy) = record.setting(POLICY) else { return Verdict::Silent };
+        // What cannot be read may deny anything.
+        let Some(policy) = self.policy(policy) else { return Verdict::Denied };
+        let is_restricted = || {
+            settings::public_access(record).restrict_public_buckets == Some(true)
+                && policy.is_public()
+        };
+        match policy.judge(&Question::new(self, &bucket.name, deed)) {
+            Verdict::Allowed if self.name() != record.owner && is_restricted() => Verdict::Silent,
+            verdict => verdict,
+        }
+    }
+
     /// Whether the sender may do that. A policy's denial wins over everything, except that a
     /// bucket's owner always gets at the policy itself.
     pub fn may(&self, bucket: &Bucket, deed: Deed<'_>) -> bool {
-        let record = &bucket.record;
-        let is = |owner: &String| self.user.as_ref() == Some(owner);
-        let public = settings::public_access(record);
-        let denied = || is(&record.owner) && deed.action.is_of_policy();
-        if let Some(policy) = record.setting(settings::POLICY) {
-            // What cannot be read may deny anything.
-            let Some(policy) = self.policy(policy) else { return denied() };
-            let resource = match deed.key {
-                key if key.is_empty() || deed.action == Action::ListBucket => {
-                    format!("arn:aws:s3:::{}", bucket.name)
-                }
-                key => format!("arn:aws:s3:::{}/{key}", bucket.name),
-            };
-            let restricted = public.restrict_public_buckets == Some(true) && policy.is_public();
-            match policy.judge(&Question { asker: self, deed, resource }) {
-                Verdict::Denied => return denied(),
-                Verdict::Allowed if is(&record.owner) || !restricted => return true,
-                _ => {}
-            }
+        self.check(bucket, deed).is_ok()
+    }
+
+    fn is_granted(&self, bucket: &Bucket, deed: Deed<'_>, right: Option<Right>) -> bool {
+        let (record, user) = (&bucket.record, self.identity.user.as_deref());
+        let is = |owner: &str| user == Some(owner);
+        match self.verdict(bucket, deed) {
+            Verdict::Denied => return is(&record.owner) && deed.action.is_of_policy(),
+            Verdict::Allowed => return true,
+            Verdict::Silent => {}
         }
         let has_acls = !settings::is_owner_enforced(record);
         let (owner, acl) = match deed.object.filter(|_| has_acls && !deed.action.is_of_lock()) {
             Some(object) => (&object.owner, Extra::of(object).acl),
             None => (&record.owner, record.acl.clone()),
         };
-        let groups_count = public.ignore_public_acls != Some(true);
-        match deed.action.right() {
+        let groups_count = settings::public_access(record).ignore_public_acls != Some(true);
+        match right {
             _ if is(owner) => true,
             None => is(&record.owner),
-            Some(right) => {
-                let user = self.user.as_deref();
-                has_acls && acl.is_some_and(|acl| acl.allows(user, right, groups_count))
-            }
+            Some(right) => has_acls && acl.is_some_and(|acl| acl.allows(user, right, groups_count)),
         }
-    }
-}
-
-/// What a policy may ask about a deed.
-struct Question<'a> {
-    asker: &'a Asker,
-    deed: Deed<'a>,
-    resource: String,
-}
-
-impl Question<'_> {
-    fn header(&self, name: &str) -> Option<String> {
-        let value = self.asker.headers.get(name)?;
-        Some(String::from_utf8_lossy(value.as_bytes()).into_owned())
-    }
-
-    fn query(&self, wanted: &str) -> Option<String> {
-        let pairs = self.asker.uri.query().unwrap_or_default().split('&');
-        let mut found = pairs.filter_map(|pair| {
-            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            (unescape(name)? == wanted).then(|| unescape(value))?
-        });
-        found.next()
-    }
-
-    /// Tags that the request brings.
-    fn brought(&self) -> Vec<Field> {
-        match self.deed.tags {
-            Some(tags) => tags.to_vec(),
-            None if self.deed.action != Action::PutObject => Vec::new(),
-            None => {
-                let header = self.header("x-amz-tagging").unwrap_or_default();
-                tags_of_header(&header).unwrap_or_default()
-            }
-        }
-    }
-
-    fn time(&self) -> Option<OffsetDateTime> {
-        OffsetDateTime::from_unix_timestamp(i64::try_from(self.asker.now_ms / 1000).ok()?).ok()
-    }
-}
-
-fn tag(tags: &[Field], name: &str) -> Option<String> {
-    tags.iter().find(|tag| tag.name == name).map(|tag| text(&tag.value))
-}
-
-impl Facts for Question<'_> {
-    fn user(&self) -> Option<&str> {
-        self.asker.user.as_deref()
-    }
-
-    fn action(&self) -> &str {
-        self.deed.action.name()
-    }
-
-    fn resource(&self) -> &str {
-        &self.resource
-    }
-
-    fn values(&self, key: &str) -> Vec<String> {
-        if let Some((kind, name)) = key.split_once('/') {
-            let value = match kind.to_ascii_lowercase().as_str() {
-                "s3:existingobjecttag" => tag(self.deed.object.map_or(&[], |of| &of.tags), name),
-                "s3:requestobjecttag" => tag(&self.brought(), name),
-                _ => None,
-            };
-            return value.into_iter().collect();
-        }
-        let key = key.to_ascii_lowercase();
-        let value = match key.as_str() {
-            "aws:username" => self.asker.user.clone(),
-            "aws:sourceip" => self.asker.peer.map(|peer| peer.to_canonical().to_string()),
-            "aws:referer" => self.header("referer"),
-            "aws:useragent" => self.header("user-agent"),
-            "aws:currenttime" => self.time().and_then(|time| time.format(&Rfc3339).ok()),
-            "aws:epochtime" => self.time().map(|time| time.unix_timestamp().to_string()),
-            "s3:versionid" => self.deed.version.map(|order| id(order, order == NULL)),
-            // Whoever asks for a key that is not there learns what a listing of it would say.
-            "s3:prefix" if self.deed.action == Action::ListBucket && !self.deed.key.is_empty() => {
-                Some(self.deed.key.into())
-            }
-            // Of listings.
-            "s3:prefix" | "s3:delimiter" | "s3:max-keys" if !self.deed.key.is_empty() => None,
-            "s3:prefix" | "s3:delimiter" | "s3:max-keys" => self.query(&key[3..]),
-            "s3:requestobjecttagkeys" => {
-                return self.brought().iter().map(|tag| text(&tag.name)).collect();
-            }
-            "s3:x-amz-copy-source" => {
-                let source = self.header("x-amz-copy-source").and_then(|source| unescape(&source));
-                source.map(|source| source.trim_start_matches('/').into())
-            }
-            key => match key.strip_prefix("s3:") {
-                Some(name) if name.starts_with("object-lock") => {
-                    self.header(&format!("x-amz-{name}"))
-                }
-                Some(name) => self.header(name),
-                None => None,
-            },
-        };
-        value.into_iter().collect()
     }
 }

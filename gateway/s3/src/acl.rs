@@ -1,12 +1,12 @@
 //! ACLs as requests bring them, and as answers show them: by name, as headers, or as XML.
 
 use crate::access::Asker;
+use crate::describe::value;
 use crate::error::to_s3;
 use crate::gateway::Inner;
 use crate::settings;
 use http::HeaderMap;
-use nacre_bucket::{Acl, Bucket, Extra, Grant, Group, Right};
-use nacre_index::Object;
+use nacre_bucket::{Acl, Bucket, Grant, Group, Right};
 use s3s::dto::{
     AccessControlPolicy, Grant as Shown, Grantee, Grants, ObjectOwnership, Owner, Permission, Type,
 };
@@ -70,11 +70,10 @@ impl Inner {
         }
     }
 
-    /// The ACL that a request's headers ask for, if they ask for one. `name`: of a canned one.
+    /// The ACL that a request's headers ask for, if they ask for one.
     pub async fn asked_acl(
         &self,
         headers: &HeaderMap,
-        name: Option<&str>,
         owner: &str,
         of_bucket: &str,
     ) -> S3Result<Option<Acl>> {
@@ -100,7 +99,7 @@ impl Inner {
                 });
             }
         }
-        match name {
+        match value(headers, "x-amz-acl").as_deref() {
             Some(_) if !grants.is_empty() => Err(s3_error!(
                 InvalidRequest,
                 "a canned ACL cannot be combined with x-amz-grant headers"
@@ -139,32 +138,30 @@ impl Inner {
         Ok(Acl { grants })
     }
 
-    /// Says whose an object is that somebody puts into a bucket, and who else gets at it.
-    pub async fn entitle(
-        &self,
-        asker: &Asker,
-        bucket: &Bucket,
-        canned: Option<&str>,
-        object: Object,
-    ) -> S3Result<Object> {
+    /// The owner and the ACL of a new object, if the sender has the rights that its headers need.
+    pub async fn entitle(&self, asker: &Asker, bucket: &Bucket) -> S3Result<(String, Option<Acl>)> {
         let (record, headers) = (&bucket.record, &asker.headers);
-        let ownership = settings::ownership(record);
-        let shares = canned == Some("bucket-owner-full-control");
-        let owner = match ownership.as_deref() {
-            Some(ObjectOwnership::BUCKET_OWNER_ENFORCED) => {
-                let asked = self.asked_acl(headers, canned, &record.owner, &record.owner).await?;
-                if asked.is_some() && !shares {
-                    return Err(no_acls());
-                }
-                return Ok(Object { owner: record.owner.clone(), ..object });
-            }
-            Some(ObjectOwnership::BUCKET_OWNER_PREFERRED) if shares => &record.owner,
-            _ => asker.name(),
+        let (ownership, canned) = (settings::ownership(record), value(headers, "x-amz-acl"));
+        let is_enforced = ownership.as_deref() == Some(ObjectOwnership::BUCKET_OWNER_ENFORCED);
+        let is_preferred = ownership.as_deref() == Some(ObjectOwnership::BUCKET_OWNER_PREFERRED);
+        let shares = canned.as_deref() == Some("bucket-owner-full-control");
+        let owner =
+            if is_enforced || is_preferred && shares { &record.owner } else { asker.name() };
+        let acl = self.asked_acl(headers, owner, &record.owner).await?;
+        let is_inside = |grant: &Grant| {
+            !grant.is_public() && [owner, &record.owner].contains(&grant.user.as_str())
         };
-        let acl = self.asked_acl(headers, canned, owner, &record.owner).await?;
+        asker.check_headers(bucket, acl.iter().flat_map(|acl| &acl.grants).all(is_inside))?;
+        if is_enforced {
+            let is_own = canned.as_deref() == Some("private") && asker.name() == owner;
+            return if acl.is_none() || shares || is_own {
+                Ok((owner.into(), None))
+            } else {
+                Err(no_acls())
+            };
+        }
         check_public(bucket, &acl)?;
-        let extra = acl.map(|acl| Extra { acl: Some(acl) }.to_bytes()).unwrap_or_default();
-        Ok(Object { owner: owner.into(), extra, ..object })
+        Ok((owner.into(), acl))
     }
 }
 

@@ -1,60 +1,132 @@
-//! Who is asking: access keys and the accounts they belong to.
+//! Who sends a request: access keys, temporary credentials, and the accounts they belong to.
 
-use crate::gateway::{Gateway, Inner};
-use http::header::{CONTENT_LENGTH, TRANSFER_ENCODING};
-use nacre_bucket::Error;
-use s3s::access::{S3Access, S3AccessContext};
-use s3s::auth::{S3Auth, SecretKey};
+mod session;
+
+pub use session::Session;
+
+use crate::error::to_s3;
+use crate::gateway::Inner;
+use nacre_bucket::{ANONYMOUS, Error, Store};
 use s3s::{S3Result, s3_error};
-use send_wrapper::SendWrapper;
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
 
-/// Accounts of keys that are remembered: a key never changes hands.
-const KNOWN_MAX: usize = 10_000;
-/// Of an unsigned request's XML.
-const UNSIGNED_BYTES_MAX: u64 = 32 << 10;
+/// The cache of accounts is emptied when it has more.
+const ACCOUNTS_MAX: usize = 10_000;
+/// An older entry is still used, and is read again in the background.
+const ACCOUNT_FRESH: Duration = Duration::from_secs(1);
+/// An older entry is not used.
+const ACCOUNT_VALID: Duration = Duration::from_secs(5);
 
-#[async_trait::async_trait]
-impl S3Auth for Gateway {
-    /// Reads the key each time: one that was removed is of no use from that moment on.
-    async fn get_secret_key(&self, access_key: &str) -> S3Result<SecretKey> {
-        let inner = self.inner();
-        SendWrapper::new(async move { inner.secret(access_key).await }).await
+/// The sender of a request. The default is anonymous.
+#[derive(Clone, Default)]
+pub struct Identity {
+    pub user: Option<String>,
+    /// The account's key, also behind temporary credentials.
+    pub access_key: String,
+    /// The key's policy and the session's. Each must allow a request.
+    pub policies: Vec<String>,
+    pub is_temporary: bool,
+    /// The values of `s3:signatureversion` and `s3:authType`.
+    pub scheme: Option<(&'static str, &'static str)>,
+}
+
+impl Identity {
+    /// Whose rate limit, memory share and traffic a request counts towards.
+    pub fn account(&self) -> &str {
+        self.user.as_deref().unwrap_or(ANONYMOUS)
     }
 }
 
-/// Strangers come in, too: what they may do is judged where it is known what it is about. By then
-/// s3s holds the body, unless it is an object's.
-#[async_trait::async_trait]
-impl S3Access for Gateway {
-    async fn check(&self, context: &mut S3AccessContext<'_>) -> S3Result<()> {
-        let streams = ["PutObject", "UploadPart"].contains(&context.s3_op().name());
-        if context.credentials().is_some() || streams {
-            return Ok(());
+#[derive(Clone, Copy)]
+struct Account {
+    requests_per_second: Option<u32>,
+    read_at: Instant,
+    is_being_read: bool,
+}
+
+/// Accounts that are known to exist, with their rate limits.
+#[derive(Clone, Default)]
+pub struct Accounts(Rc<RefCell<HashMap<String, Account>>>);
+
+impl Accounts {
+    /// An account's rate limit. Fails if the account has been removed.
+    pub async fn rate_limit(&self, store: &Store, name: &str) -> S3Result<Option<u32>> {
+        if let Some(known) = self
+            .0
+            .borrow_mut()
+            .get_mut(name)
+            .filter(|known| known.read_at.elapsed() < ACCOUNT_VALID)
+        {
+            if known.read_at.elapsed() >= ACCOUNT_FRESH
+                && !std::mem::replace(&mut known.is_being_read, true)
+            {
+                let (accounts, store, name) = (self.clone(), store.clone(), name.to_string());
+                // If this fails, the entry runs out and a request reports the error.
+                tokio::task::spawn_local(async move { accounts.read(&store, &name).await.ok() });
+            }
+            return Ok(known.requests_per_second);
         }
-        let headers = context.headers();
-        let length =
-            headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
-        if length.unwrap_or(0) > UNSIGNED_BYTES_MAX || headers.contains_key(TRANSFER_ENCODING) {
-            let text = "the body of an anonymous request needs a Content-Length of at most 32 KiB";
-            return Err(s3_error!(MaxMessageLengthExceeded, "{text}"));
+        self.read(store, name).await
+    }
+
+    async fn read(&self, store: &Store, name: &str) -> S3Result<Option<u32>> {
+        let (exists, limit) =
+            futures_util::future::join(store.has_user(name), store.rate_limit(name)).await;
+        let mut known = self.0.borrow_mut();
+        if !exists.map_err(to_s3)? && name != ANONYMOUS {
+            known.remove(name);
+            return Err(s3_error!(
+                InvalidAccessKeyId,
+                "the account of this access key was removed"
+            ));
         }
-        Ok(())
+        if known.len() >= ACCOUNTS_MAX {
+            known.clear();
+        }
+        let requests_per_second = limit.map_err(to_s3)?;
+        known.insert(
+            name.into(),
+            Account { requests_per_second, read_at: Instant::now(), is_being_read: false },
+        );
+        Ok(requests_per_second)
     }
 }
 
 impl Inner {
-    /// The secret to check a signature with, read from the cluster each time; the key's account is
-    /// remembered for `user`. `InvalidAccessKeyId` if there is no such key.
-    pub async fn secret(&self, access_key: &str) -> S3Result<SecretKey> {
+    /// The owner of an access key, and the secret to check a signature with. The key is read each
+    /// time, so a revoked one fails at once, and so do its temporary credentials.
+    pub async fn credential(
+        &self,
+        access_key: &str,
+        token: Option<&str>,
+    ) -> S3Result<(Identity, String)> {
+        let session = token
+            .filter(|token| !token.is_empty())
+            .map(|token| Session::open(&self.seal, access_key, token, self.now_ms()));
+        let session = session.transpose()?;
+        let access_key = session.as_ref().map_or(access_key, |session| &session.parent_key);
         let unknown = || s3_error!(InvalidAccessKeyId, "the access key ID does not exist");
-        // A claim so far: it becomes a row's key.
         if access_key.is_empty() || access_key.len() > 128 {
             return Err(unknown());
         }
         let record = match self.store.key(access_key).await {
             Err(Error::NoKey(_)) => return Err(unknown()),
-            result => result.map_err(crate::error::to_s3)?,
+            result => result.map_err(to_s3)?,
         };
+        let mut identity = Identity {
+            user: Some(record.user),
+            access_key: access_key.into(),
+            policies: Some(record.policy).filter(|policy| !policy.is_empty()).into_iter().collect(),
+            is_temporary: session.is_some(),
+            scheme: None,
+        };
+        if let Some(session) = &session {
+            identity.policies.extend(session.policy.clone());
+            return Ok((identity, session.secret_key.clone()));
+        }
         let secret = self.seal.open_secret(access_key, &record.secret).ok_or_else(|| {
             tracing::error!("cannot decrypt the secret of access key {access_key}");
             s3_error!(
@@ -62,19 +134,6 @@ impl Inner {
                 "the stored secret of this access key is corrupt: create a new key"
             )
         })?;
-        let mut known = self.accounts.borrow_mut();
-        if known.len() >= KNOWN_MAX {
-            known.clear();
-        }
-        known.insert(access_key.into(), record.user);
-        Ok(SecretKey::from(secret))
-    }
-
-    /// The account of an access key that a request was signed with.
-    pub async fn user(&self, access_key: &str) -> S3Result<String> {
-        if let Some(user) = self.accounts.borrow().get(access_key) {
-            return Ok(user.clone());
-        }
-        Ok(self.store.key(access_key).await.map_err(crate::error::to_s3)?.user)
+        Ok((identity, secret))
     }
 }

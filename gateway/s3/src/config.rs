@@ -7,21 +7,21 @@ use std::time::Duration;
 pub struct Config {
     /// Buckets are also found as `BUCKET.DOMAIN`, for each of these.
     pub domains: Vec<String>,
-    /// Takes signatures of version 2, too. They cover less of a request.
+    /// Accepts Signature Version 2 in the `Authorization` header too, not only in links and forms.
     pub old_signatures: bool,
     /// Connections at once; more wait to be accepted.
     pub connections_max: usize,
-    /// MiB of bodies that are in memory at once; who gets none in time is told to slow down.
+    /// MiB of bodies in memory at once, for all workers that share a state. One account gets half.
     pub bodies_mib_max: usize,
-    /// How long a request may wait for its share of that.
+    /// How long an XML body may wait for memory. Object content never waits.
     pub patience: Duration,
     /// From a connection's first byte of a request to the end of its headers.
     pub headers_timeout: Duration,
     /// A body that stands still for so long is given up.
     pub body_timeout: Duration,
-    /// MiB of forms that are in memory at once. Who sends one is only known when it is all here.
+    /// MiB of form fields in memory at once, before their sender is known.
     pub forms_mib_max: usize,
-    /// From a form's first byte to its last.
+    /// From a form's first byte to the start of its file.
     pub form_timeout: Duration,
 }
 

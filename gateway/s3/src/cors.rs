@@ -1,9 +1,8 @@
 //! What browsers want to know before they let a page of one site ask another: CORS. A bucket's
 //! rules say which pages may, and with what.
 
-use crate::describe::unescape;
 use crate::gateway::Inner;
-use crate::settings::{self, CORS};
+use crate::settings::CORS;
 use http::header::*;
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response};
@@ -73,33 +72,22 @@ fn answer(rule: &CORSRule, headers: &HeaderMap) -> HeaderMap {
     answer
 }
 
-/// The bucket that a request is about: by its host's name, or by its path.
-pub fn bucket_of(parts: &Parts, domains: &[String]) -> Option<String> {
-    let host = header(&parts.headers, &HOST).unwrap_or_default();
-    let host = host.rsplit_once(':').map_or(host, |(host, _)| host);
-    let by_host = domains.iter().find_map(|domain| host.strip_suffix(domain)?.strip_suffix('.'));
-    match by_host {
-        Some(bucket) => Some(bucket.into()),
-        None => unescape(parts.uri.path().trim_start_matches('/').split('/').next()?),
-    }
-}
-
 impl Inner {
     /// What is added to the answer to a page's request; nothing if no rule is for it.
-    pub async fn cors(&self, parts: &Parts, domains: &[String]) -> HeaderMap {
+    pub async fn cors(&self, parts: &Parts, bucket: &str) -> HeaderMap {
         let wanted = header(&parts.headers, &ACCESS_CONTROL_REQUEST_METHOD);
         let method = wanted.unwrap_or(parts.method.as_str());
         let added = async {
-            header(&parts.headers, &ORIGIN)?;
-            let bucket = self.store.bucket(&bucket_of(parts, domains)?).await.ok()?;
-            let cors: CORSConfiguration = settings::read(&bucket.record, CORS)?;
+            header(&parts.headers, &ORIGIN).filter(|_| s3s::path::check_bucket_name(bucket))?;
+            let bucket = self.store.bucket(bucket).await.ok()?;
+            let cors: CORSConfiguration = self.setting(&bucket, CORS).await.ok()??;
             Some(answer(rule(&cors, &parts.headers, method)?, &parts.headers))
         };
         added.await.unwrap_or_default()
     }
 
     /// Answers the question that browsers ask first.
-    pub async fn preflight(&self, parts: &Parts, domains: &[String]) -> S3Result<Response<Body>> {
+    pub async fn preflight(&self, parts: &Parts, bucket: &str) -> S3Result<Response<Body>> {
         debug_assert_eq!(parts.method, Method::OPTIONS);
         let has = |name: &HeaderName| parts.headers.contains_key(name);
         if !has(&ORIGIN) || !has(&ACCESS_CONTROL_REQUEST_METHOD) {
@@ -108,7 +96,7 @@ impl Inner {
                 "a CORS preflight request requires Origin and Access-Control-Request-Method"
             ));
         }
-        let added = self.cors(parts, domains).await;
+        let added = self.cors(parts, bucket).await;
         if added.is_empty() {
             return Err(s3_error!(AccessDenied, "CORSResponse: This CORS request is not allowed."));
         }
@@ -144,15 +132,5 @@ mod tests {
         assert!(!allowed(&rule, "https://example.org", "GET", ""));
         assert!(!allowed(&rule, "startend", "PUT", ""));
         assert!(!allowed(&rule, "startend", "GET", "x-amz-date, range"));
-    }
-
-    #[test]
-    fn a_bucket_is_in_the_host_or_in_the_path() {
-        let of = |host: &str, path: &str| {
-            let request = http::Request::get(path).header("host", host).body(()).unwrap();
-            bucket_of(&request.into_parts().0, &["s3.test".into()])
-        };
-        assert_eq!(of("b.s3.test:80", "/k").as_deref(), Some("b"));
-        assert_eq!(of("s3.test", "/b/k").as_deref(), Some("b"));
     }
 }

@@ -3,8 +3,9 @@
 
 use crate::version;
 use bytes::Bytes;
+use http::HeaderMap;
 use nacre_index::{Field, Object};
-use s3s::dto::{Metadata, Timestamp, TimestampFormat};
+use s3s::dto::Metadata;
 use s3s::{S3Result, s3_error};
 
 /// Names and values of users' own metadata, as in S3.
@@ -12,128 +13,53 @@ const METADATA_BYTES_MAX: usize = 2 << 10;
 /// Most tags of one object, as in S3.
 pub const TAGS_MAX: usize = 10;
 const META: &str = "x-amz-meta-";
+pub const REDIRECT: &str = "x-amz-website-redirect-location";
+/// Headers that are stored with an object and returned byte for byte.
+pub const STORED_HEADERS: [&str; 7] = [
+    "cache-control",
+    "content-disposition",
+    "content-encoding",
+    "content-language",
+    "content-type",
+    "expires",
+    REDIRECT,
+];
 
-/// Of a request that makes an object. [`description`] fills it.
-#[derive(Default)]
-pub struct Description {
-    pub metadata: Option<Metadata>,
-    pub headers: Vec<(&'static str, Option<String>)>,
-    pub expires: Option<Timestamp>,
-    pub tagging: Option<String>,
-    pub class: Option<String>,
-    pub encryption: Encryption,
+/// A request header as text.
+pub fn value(headers: &HeaderMap, name: &str) -> Option<String> {
+    headers.get(name).map(|value| text(value.as_bytes()))
 }
 
-/// What a request says of how its object is encrypted.
-#[derive(Default)]
-pub struct Encryption {
-    pub kind: Option<String>,
-    /// The key itself comes with the request: its algorithm, the key, its digest.
-    pub key_fields: [bool; 3],
-    /// It names a key that others keep.
-    pub names_key: bool,
+fn field(name: impl Into<String>, value: impl Into<Bytes>) -> Field {
+    Field { name: Bytes::from(name.into()), value: value.into() }
 }
 
-impl Encryption {
-    /// Refuses what makes no sense, and then the rest: nothing is stored plain that was to be
-    /// encrypted.
-    fn check(&self) -> S3Result<()> {
-        let kind = self.kind.as_deref();
-        let is_kms = kind.is_some_and(|kind| kind.starts_with("aws:kms"));
-        let has_key = self.key_fields.contains(&true);
-        if has_key && self.key_fields.contains(&false) {
-            return Err(s3_error!(
-                InvalidArgument,
-                "SSE-C requires the customer algorithm, key and key MD5 together"
-            ));
-        }
-        if has_key && kind.is_some() || self.names_key && !is_kms {
-            return Err(s3_error!(InvalidArgument, "the server-side encryption headers conflict"));
-        }
-        if !matches!(kind, None | Some("AES256" | "aws:kms" | "aws:kms:dsse")) {
-            return Err(s3_error!(InvalidArgument, "unknown server-side encryption algorithm"));
-        }
-        match has_key || kind.is_some() {
-            true => Err(s3_error!(NotImplemented, "server-side encryption is not supported")),
-            false => Ok(()),
-        }
+/// The record of a new object, but for size, ETag, checksum, and whose it is.
+pub fn object(sent: &HeaderMap, metadata: Option<Metadata>) -> S3Result<Object> {
+    let metadata = metadata.unwrap_or_default();
+    let bytes = metadata.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
+    if bytes > METADATA_BYTES_MAX {
+        return Err(s3_error!(
+            MetadataTooLarge,
+            "the user metadata has {bytes} bytes; the limit is 2 KiB"
+        ));
     }
-}
-
-/// The fields that all requests have which make objects.
-macro_rules! description {
-    ($input:expr) => {{
-        let input = &mut $input;
-        let encryption = $crate::describe::Encryption {
-            kind: input.server_side_encryption.as_ref().map(|kind| kind.as_str().to_string()),
-            key_fields: [
-                input.sse_customer_algorithm.is_some(),
-                input.sse_customer_key.is_some(),
-                input.sse_customer_key_md5.is_some(),
-            ],
-            names_key: input.ssekms_key_id.is_some(),
-        };
-        $crate::describe::Description {
-            metadata: input.metadata.take(),
-            headers: vec![
-                ("cache-control", input.cache_control.take()),
-                ("content-disposition", input.content_disposition.take()),
-                ("content-encoding", input.content_encoding.take()),
-                ("content-language", input.content_language.take()),
-                ("content-type", input.content_type.take()),
-                ("x-amz-website-redirect-location", input.website_redirect_location.take()),
-            ],
-            expires: input.expires.take(),
-            tagging: input.tagging.take(),
-            class: input.storage_class.take().map(|class| class.as_str().to_string()),
-            encryption,
-        }
-    }};
-}
-pub(crate) use description;
-
-fn field(name: impl Into<String>, value: impl Into<String>) -> Field {
-    Field { name: Bytes::from(name.into()), value: Bytes::from(value.into()) }
-}
-
-impl Description {
-    /// The record, but for size, ETag, checksum, and whose it is.
-    pub fn object(self) -> S3Result<Object> {
-        self.encryption.check()?;
-        let metadata = self.metadata.unwrap_or_default();
-        let bytes = metadata.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
-        if bytes > METADATA_BYTES_MAX {
-            return Err(s3_error!(
-                MetadataTooLarge,
-                "the user metadata has {bytes} bytes; the limit is 2 KiB"
-            ));
-        }
-        let mut headers = Vec::new();
-        for (name, value) in self.headers {
-            let value = match (name, value) {
-                ("content-encoding", Some(value)) => without_framing(&value),
-                (_, value) => value,
-            };
-            headers.extend(value.map(|value| field(name, value)));
-        }
-        if let Some(expires) = &self.expires {
-            let mut text = Vec::new();
-            let written = expires.format(TimestampFormat::HttpDate, &mut text);
-            written.map_err(|_| {
-                s3_error!(InvalidArgument, "the Expires header is not a valid date")
-            })?;
-            headers.push(field("expires", String::from_utf8_lossy(&text)));
-        }
-        let own = |(name, value): (&String, &String)| field(format!("{META}{name}"), value.clone());
-        headers.extend(metadata.iter().map(own));
-        headers.sort_by(|a, b| a.name.cmp(&b.name));
-        Ok(Object {
-            class: self.class.filter(|class| class != "STANDARD").unwrap_or_default(),
-            headers,
-            tags: self.tagging.map(|text| tags_of_header(&text)).transpose()?.unwrap_or_default(),
-            ..Object::default()
-        })
-    }
+    let stored = |name: &str| match (name, sent.get(name)?.as_bytes()) {
+        ("content-encoding", value) => Some(field(name, without_framing(&text(value))?)),
+        (_, value) => Some(field(name, value.to_vec())),
+    };
+    let own = |(name, value): (String, String)| field(format!("{META}{name}"), value);
+    let mut headers: Vec<Field> = STORED_HEADERS.into_iter().filter_map(stored).collect();
+    headers.extend(metadata.into_iter().map(own));
+    headers.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(Object {
+        class: value(sent, "x-amz-storage-class")
+            .filter(|class| class != "STANDARD")
+            .unwrap_or_default(),
+        headers,
+        tags: tags_of_header(&value(sent, "x-amz-tagging").unwrap_or_default())?,
+        ..Object::default()
+    })
 }
 
 /// `aws-chunked` says how a body was sent, not what it is.
@@ -204,9 +130,14 @@ pub fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// What was said of an object with that header.
-pub fn header(object: &Object, name: &str) -> Option<String> {
-    object.headers.iter().find(|field| field.name == name).map(|field| text(&field.value))
+/// The value of the field of that name.
+pub fn stored<'a>(fields: &'a [Field], name: &str) -> Option<&'a Bytes> {
+    fields.iter().find(|field| field.name == name).map(|field| &field.value)
+}
+
+/// The storage class of an object, from its record's.
+pub fn class(stored: &str) -> String {
+    if stored.is_empty() { "STANDARD" } else { stored }.into()
 }
 
 /// The user's own metadata of an object, by names without `x-amz-meta-`; `None` if it has none.
@@ -218,53 +149,9 @@ pub fn metadata(object: &Object) -> Option<Metadata> {
     Some(own.collect::<Metadata>()).filter(|metadata| !metadata.is_empty())
 }
 
-/// The `Expires` header that an object was stored with, if it has one that reads as a date.
-pub fn expires(object: &Object) -> Option<Timestamp> {
-    Timestamp::parse(TimestampFormat::HttpDate, &header(object, "expires")?).ok()
-}
-
-/// The fields that all responses have which tell of a version.
-macro_rules! described {
-    ($kind:ident, $bucket:expr, $version:expr) => {{
-        use $crate::describe::{expires, header, metadata, text};
-        let (version, object) = (&$version, &$version.object);
-        let retention = $crate::lock::shown(&version.lock);
-        let holds = version.lock.map(|lock| if lock.hold { "ON" } else { "OFF" });
-        $kind {
-            object_lock_mode: retention
-                .as_ref()
-                .map(|(mode, _)| s3s::dto::ObjectLockMode::from_static(mode)),
-            object_lock_retain_until_date: retention.map(|(_, until)| until),
-            object_lock_legal_hold_status: holds
-                .map(s3s::dto::ObjectLockLegalHoldStatus::from_static),
-            accept_ranges: Some("bytes".into()),
-            cache_control: header(object, "cache-control"),
-            content_disposition: header(object, "content-disposition"),
-            content_encoding: header(object, "content-encoding"),
-            content_language: header(object, "content-language"),
-            content_type: header(object, "content-type").or(Some("binary/octet-stream".into())),
-            website_redirect_location: header(object, "x-amz-website-redirect-location"),
-            expires: expires(object),
-            metadata: metadata(object),
-            e_tag: Some(s3s::dto::ETag::Strong(text(&object.etag))),
-            last_modified: Some($crate::version::time(version.modified_ms)),
-            storage_class: Some(object.class.clone())
-                .filter(|class| !class.is_empty())
-                .map(s3s::dto::StorageClass::from),
-            version_id: $crate::version::told(
-                $bucket.record.versioning,
-                version.order,
-                version.null,
-            ),
-            ..$kind::default()
-        }
-    }};
-}
-pub(crate) use described;
-
 /// Of a version that a request names.
-pub fn wanted(id: &Option<String>) -> S3Result<Option<u64>> {
-    id.as_deref().filter(|id| !id.is_empty()).map(version::parse).transpose()
+pub fn wanted(id: Option<&str>) -> S3Result<Option<u64>> {
+    id.filter(|id| !id.is_empty()).map(version::parse).transpose()
 }
 
 /// A key as the range has it.

@@ -4,7 +4,7 @@
 use base64_simd::STANDARD;
 use crc_fast::{CrcAlgorithm, checksum_combine};
 use http::HeaderMap;
-use nacre_index::{Checksum as Kept, SealedPart};
+use nacre_index::{Checksum as Kept, Object, SealedPart};
 use s3s::crypto::{Checksum as _, Crc32, Crc32c, Crc64Nvme, Md5, Sha1, Sha256};
 use s3s::{S3Result, s3_error};
 
@@ -39,6 +39,17 @@ impl Algorithm {
         Algorithm::ALL.into_iter().find(|algorithm| algorithm.name().eq_ignore_ascii_case(name))
     }
 
+    /// The checksum of no bytes.
+    pub fn of_nothing(self) -> String {
+        self.start().finish()
+    }
+
+    /// The algorithm that a header names, if the request has it.
+    pub fn named(headers: &HeaderMap, header: &str) -> S3Result<Option<Algorithm>> {
+        let known = |name: String| Algorithm::parse(&name).ok_or_else(|| unsupported(&name));
+        crate::describe::value(headers, header).map(known).transpose()
+    }
+
     fn start(self) -> Hasher {
         match self {
             Crc32 => Hasher::Crc32(s3s::crypto::Crc32::new()),
@@ -58,6 +69,13 @@ impl Algorithm {
             Sha1 | Sha256 => None,
         }
     }
+}
+
+fn unsupported(name: &str) -> s3s::S3Error {
+    s3_error!(
+        InvalidRequest,
+        "the checksum '{name}' is not supported: use CRC32, CRC32C, CRC64NVME, SHA1 or SHA256"
+    )
 }
 
 enum Hasher {
@@ -96,24 +114,33 @@ pub struct Expected {
     md5: Option<String>,
     /// The checksum itself, unless it comes behind the body.
     checksum: Option<(Algorithm, Option<String>)>,
+    /// The request asks for this kind, with or without giving a value.
+    named: Option<Algorithm>,
 }
 
 impl Expected {
     /// Reads `Content-MD5`, and the checksum that a header gives or `x-amz-trailer` announces. A
     /// malformed MD5, or more than one checksum, is refused.
     pub fn of(headers: &HeaderMap) -> S3Result<Expected> {
-        let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-        let md5 = text("content-md5").map(String::from);
+        let text = |name: &str| crate::describe::value(headers, name);
+        let md5 = text("content-md5");
         let is_digest =
             |md5: &String| STANDARD.decode_to_vec(md5).is_ok_and(|digest| digest.len() == 16);
         if !md5.iter().all(is_digest) {
             return Err(s3_error!(InvalidDigest, "Content-MD5 is not a base64-encoded MD5 digest"));
         }
         let trailers = text("x-amz-trailer").unwrap_or_default().to_ascii_lowercase();
+        for name in trailers.split(',').map(str::trim).filter(|name| !name.is_empty()) {
+            name.strip_prefix("x-amz-checksum-")
+                .and_then(Algorithm::parse)
+                .ok_or_else(|| unsupported(name))?;
+        }
+        let named = Algorithm::named(headers, "x-amz-checksum-algorithm")?;
+        let named = named.or(Algorithm::named(headers, "x-amz-sdk-checksum-algorithm")?);
         let mut found = Algorithm::ALL.into_iter().filter_map(|algorithm| {
             let name = format!("x-amz-checksum-{}", algorithm.name());
             let behind = trailers.split(',').any(|trailer| trailer.trim() == name);
-            let value = text(&name).map(String::from);
+            let value = text(&name);
             (value.is_some() || behind).then_some((algorithm, value))
         });
         let checksum = found.next();
@@ -123,25 +150,28 @@ impl Expected {
                 "only one x-amz-checksum algorithm is allowed in a request"
             ));
         }
-        Ok(Expected { md5, checksum })
+        Ok(Expected { md5, checksum, named })
     }
 
-    /// Whether a checksum of the whole object was said, and is another one.
-    pub fn contradicts(&self, found: &Option<Kept>) -> bool {
-        let (Some((algorithm, Some(said))), Some(found)) = (&self.checksum, found) else {
-            return false;
-        };
-        found.algorithm == algorithm.name() && found.value != said.as_bytes()
+    /// The checksum that a header gives.
+    pub fn given(&self) -> Option<(Algorithm, &str)> {
+        let (algorithm, value) = self.checksum.as_ref()?;
+        Some((*algorithm, value.as_deref()?))
+    }
+
+    /// For a body that the request's checksum header is not about.
+    pub fn md5_only(self) -> Expected {
+        Expected { checksum: self.checksum.filter(|(_, value)| value.is_none()), ..self }
     }
 
     /// Begins to look at a body. `kept`: what is stored with it, whatever the request brings.
     pub fn start(self, kept: Option<Algorithm>) -> Digests {
         let brought = self.checksum.as_ref().map(|(algorithm, _)| *algorithm);
-        let kept = kept.or(brought).unwrap_or(Crc64Nvme);
+        let kept = kept.or(brought).or(self.named).unwrap_or(Crc64Nvme);
         let also = brought.filter(|algorithm| *algorithm != kept);
         let hashers = [Some(kept), also].into_iter().flatten();
         let hashers = hashers.map(|algorithm| (algorithm, algorithm.start())).collect();
-        Digests { expected: self, md5: Md5::new(), hashers }
+        Digests { expected: self, md5: Md5::new(), hashers, size: 0 }
     }
 }
 
@@ -151,6 +181,7 @@ pub struct Digests {
     md5: Md5,
     /// The one that is kept comes first.
     hashers: Vec<(Algorithm, Hasher)>,
+    size: u64,
 }
 
 /// What a body turned out to be.
@@ -159,11 +190,27 @@ pub struct Sums {
     /// The ETag, without quotes.
     pub etag: String,
     pub checksum: Kept,
+    /// The checksum that the request gave, if it is of another kind.
+    pub sent: Option<Kept>,
+    pub size: u64,
+}
+
+impl Sums {
+    /// `described`, with this content.
+    pub fn object(&self, described: Object) -> Object {
+        Object {
+            size: self.size,
+            etag: self.etag.clone().into(),
+            checksum: Some(self.checksum.clone()),
+            ..described
+        }
+    }
 }
 
 impl Digests {
     /// Takes the body's next bytes into all sums.
     pub fn update(&mut self, bytes: &[u8]) {
+        self.size += bytes.len() as u64;
         self.md5.update(bytes);
         self.hashers.iter_mut().for_each(|(_, hasher)| hasher.update(bytes));
     }
@@ -190,12 +237,13 @@ impl Digests {
                 return Err(s3_error!(BadDigest, "the request body does not match {name}"));
             }
         }
-        let checksum = sums.into_iter().next().map(|(algorithm, value)| Kept {
+        let mut sums = sums.into_iter().map(|(algorithm, value)| Kept {
             algorithm: algorithm.name().into(),
             value: value.into(),
             composite: false,
         });
-        Ok(Sums { etag: nacre_bucket::hex(&md5), checksum: checksum.unwrap_or_default() })
+        let (checksum, sent) = (sums.next().unwrap_or_default(), sums.next());
+        Ok(Sums { etag: nacre_bucket::hex(&md5), checksum, sent, size: self.size })
     }
 }
 

@@ -3,7 +3,7 @@
 use nacre_bucket::Error;
 use nacre_client::ErrorCode;
 use nacre_index::Reason;
-use s3s::{S3Error, S3ErrorCode, StdError, s3_error};
+use s3s::{S3Error, S3ErrorCode, s3_error};
 
 /// A code that s3s has no name for.
 pub fn custom(code: &'static str, status: u16, text: String) -> S3Error {
@@ -24,6 +24,7 @@ pub fn to_s3(error: Error) -> S3Error {
         Error::BucketExists { .. } => coded(S3ErrorCode::BucketAlreadyExists),
         Error::BucketNotEmpty(_) => coded(S3ErrorCode::BucketNotEmpty),
         Error::NoKey(_) | Error::NoUser(_) => coded(S3ErrorCode::InvalidAccessKeyId),
+        Error::QuotaExceeded { .. } => custom("QuotaExceeded", 403, text),
         Error::Length { .. } => coded(S3ErrorCode::IncompleteBody),
         Error::Refused(refused) => refused_as(error.reason(), refused.part),
         Error::Cluster(cause) => match cause.code {
@@ -39,14 +40,21 @@ pub fn to_s3(error: Error) -> S3Error {
         },
         Error::Gone(_)
         | Error::UserExists(_)
+        | Error::UserWasRemoved(_)
         | Error::UserHasBucket { .. }
         | Error::KeyExists(_) => internal(&text),
     }
 }
 
-fn internal(text: &str) -> S3Error {
+/// Logs a failure that the client cannot help, and tells the client no details.
+pub fn internal(text: &str) -> S3Error {
     tracing::error!("a request failed: {text}");
     s3_error!(InternalError, "internal error: see the gateway's log")
+}
+
+/// For a request that Object Lock forbids.
+pub fn locked() -> S3Error {
+    s3_error!(AccessDenied, "the object version is protected by object lock")
 }
 
 fn refused_as(reason: Option<Reason>, part: u32) -> S3Error {
@@ -55,9 +63,7 @@ fn refused_as(reason: Option<Reason>, part: u32) -> S3Error {
         Some(Reason::ConditionFailed) => {
             s3_error!(PreconditionFailed, "a precondition of the request failed")
         }
-        Some(Reason::Locked) => {
-            s3_error!(AccessDenied, "the object version is protected by object lock")
-        }
+        Some(Reason::Locked) => locked(),
         Some(Reason::NoIntent) => {
             s3_error!(RequestTimeout, "the upload took too long and was aborted")
         }
@@ -80,22 +86,5 @@ fn refused_as(reason: Option<Reason>, part: u32) -> S3Error {
             s3_error!(SlowDown, "the bucket index is busy; retry later")
         }
         None => internal("the bucket index refused the request with an unknown reason code"),
-    }
-}
-
-/// What went wrong with a body, by the words of the library that read it.
-pub fn of_body(error: &StdError) -> S3Error {
-    let text = error.to_string();
-    if text.contains("SignatureMismatch") {
-        s3_error!(SignatureDoesNotMatch, "a chunk's signature does not match")
-    } else if text.contains("Sha256Mismatch") {
-        custom(
-            "XAmzContentSHA256Mismatch",
-            400,
-            "the request body does not match x-amz-content-sha256".into(),
-        )
-    } else {
-        tracing::debug!("a body ended early: {text}");
-        s3_error!(IncompleteBody, "cannot read the request body: {text}")
     }
 }

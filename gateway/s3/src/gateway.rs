@@ -1,50 +1,51 @@
-//! Which requests there are, and what they share.
+//! Connects s3s to the handlers, and holds what they share.
 
+use crate::access::Asker;
+use crate::auth::Accounts;
 use crate::config::Config;
+use crate::encryption::MasterKeys;
+use crate::error::internal;
 use crate::requests::{
-    acls, buckets, copy, delete, get, list, locks, put, settings, tags, uploads,
+    acls, buckets, complete, copy, delete, encryption, get, lifecycle, list, locks, put, settings,
+    tags, uploads,
 };
 use crate::seal::Seal;
+use crate::shared::SharedState;
 use nacre_bucket::Store;
 use s3s::dto::*;
-use s3s::{S3, S3Request, S3Response, S3Result, s3_error};
+use s3s::{S3, S3Request, S3Response, S3Result};
 use send_wrapper::SendWrapper;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-
-/// A body takes at most so much memory on its way, in MiB: pieces that are being written or read.
-const BODY_MIB_MAX: u64 = 16;
-
-/// Names a request to whoever asks about it: in its answer, and in the log.
-#[derive(Clone)]
-pub struct RequestId(pub String);
 
 /// What s3s calls. It stays on the thread of the store.
 #[derive(Clone)]
 pub struct Gateway(Arc<SendWrapper<Rc<Inner>>>);
 
-/// What all requests of one server share: the buckets, the seal of secrets, and the memory for
-/// bodies.
+/// What all requests of one worker share.
 pub struct Inner {
     pub store: Store,
     pub seal: Seal,
-    /// Accounts of access keys that were used.
-    pub accounts: RefCell<HashMap<String, String>>,
-    bodies: Arc<Semaphore>,
+    pub accounts: Accounts,
+    pub master_keys: MasterKeys,
+    /// Parsed lifecycle rules, by the setting that holds them.
+    pub lifecycles: RefCell<HashMap<String, Rc<Vec<nacre_bucket::LifecycleRule>>>>,
+    pub state: Arc<SharedState>,
     pub config: Config,
 }
 
 impl Gateway {
     /// A gateway that belongs to the calling thread: using it on another one panics.
-    pub fn new(store: Store, seal: Seal, config: &Config) -> Gateway {
+    pub fn new(store: Store, seal: Seal, config: &Config, state: Arc<SharedState>) -> Gateway {
         let inner = Inner {
+            master_keys: MasterKeys::new(store.clone()),
             store,
             seal,
-            accounts: RefCell::default(),
-            bodies: Arc::new(Semaphore::new(config.bodies_mib_max)),
+            accounts: Accounts::default(),
+            lifecycles: RefCell::default(),
+            state,
             config: config.clone(),
         };
         Gateway(Arc::new(SendWrapper::new(Rc::new(inner))))
@@ -57,15 +58,18 @@ impl Gateway {
 }
 
 impl Inner {
-    /// A share of the memory that bodies may take.
-    pub async fn room(&self, bytes: u64) -> S3Result<OwnedSemaphorePermit> {
-        let mib = (bytes >> 20).clamp(1, BODY_MIB_MAX) as u32;
-        let room = self.bodies.clone().acquire_many_owned(mib);
-        match tokio::time::timeout(self.config.patience, room).await {
-            Ok(Ok(room)) => Ok(room),
-            _ => Err(s3_error!(SlowDown, "too many concurrent transfers; retry later")),
-        }
+    pub fn now_ms(&self) -> u64 {
+        self.store.pool().cluster().wall_ms()
     }
+}
+
+/// The sender of a request, if s3s has chosen the same operation as the table.
+fn asker_of<T>(request: &S3Request<T>, input: &str) -> S3Result<Rc<Asker>> {
+    let asker = request.extensions.get::<SendWrapper<Rc<Asker>>>();
+    let asker = asker.filter(|asker| input.strip_suffix("Input") == Some(asker.operation.name));
+    asker
+        .map(|asker| Rc::clone(asker))
+        .ok_or_else(|| internal(&format!("a request was misrouted to {input}")))
 }
 
 macro_rules! requests {
@@ -76,21 +80,16 @@ macro_rules! requests {
                 &self,
                 request: S3Request<$input>,
             ) -> S3Result<S3Response<$output>> {
-                let inner = self.inner();
-                let id = request.extensions.get::<RequestId>().cloned();
-                let answer = async move { $module::$name(&inner, request).await };
-                SendWrapper::new(answer).await.map_err(|mut error| {
-                    if let Some(RequestId(id)) = id {
-                        error.set_request_id(id);
-                    }
-                    error
+                SendWrapper::new(async move {
+                    let (inner, asker) = (self.inner(), asker_of(&request, stringify!($input))?);
+                    $module::$name(&inner, &asker, request.input).await.map(S3Response::new)
                 })
+                .await
             })*
         }
     };
 }
 
-// Everything else is answered with 501.
 requests! {
     create_bucket in buckets: CreateBucketInput -> CreateBucketOutput,
     delete_bucket in buckets: DeleteBucketInput -> DeleteBucketOutput,
@@ -132,11 +131,19 @@ requests! {
     put_object_retention in locks: PutObjectRetentionInput -> PutObjectRetentionOutput,
     get_object_legal_hold in locks: GetObjectLegalHoldInput -> GetObjectLegalHoldOutput,
     put_object_legal_hold in locks: PutObjectLegalHoldInput -> PutObjectLegalHoldOutput,
+    get_bucket_encryption in encryption: GetBucketEncryptionInput -> GetBucketEncryptionOutput,
+    put_bucket_encryption in encryption: PutBucketEncryptionInput -> PutBucketEncryptionOutput,
+    delete_bucket_encryption in encryption:
+        DeleteBucketEncryptionInput -> DeleteBucketEncryptionOutput,
+    get_bucket_lifecycle_configuration in lifecycle:
+        GetBucketLifecycleConfigurationInput -> GetBucketLifecycleConfigurationOutput,
+    put_bucket_lifecycle_configuration in lifecycle:
+        PutBucketLifecycleConfigurationInput -> PutBucketLifecycleConfigurationOutput,
+    delete_bucket_lifecycle in lifecycle: DeleteBucketLifecycleInput -> DeleteBucketLifecycleOutput,
     list_objects in list: ListObjectsInput -> ListObjectsOutput,
     list_objects_v2 in list: ListObjectsV2Input -> ListObjectsV2Output,
     list_object_versions in list: ListObjectVersionsInput -> ListObjectVersionsOutput,
     put_object in put: PutObjectInput -> PutObjectOutput,
-    post_object in put: PostObjectInput -> PostObjectOutput,
     get_object in get: GetObjectInput -> GetObjectOutput,
     head_object in get: HeadObjectInput -> HeadObjectOutput,
     get_object_attributes in get: GetObjectAttributesInput -> GetObjectAttributesOutput,
@@ -149,7 +156,7 @@ requests! {
     create_multipart_upload in uploads: CreateMultipartUploadInput -> CreateMultipartUploadOutput,
     upload_part in uploads: UploadPartInput -> UploadPartOutput,
     upload_part_copy in copy: UploadPartCopyInput -> UploadPartCopyOutput,
-    complete_multipart_upload in uploads:
+    complete_multipart_upload in complete:
         CompleteMultipartUploadInput -> CompleteMultipartUploadOutput,
     abort_multipart_upload in uploads: AbortMultipartUploadInput -> AbortMultipartUploadOutput,
     list_parts in uploads: ListPartsInput -> ListPartsOutput,

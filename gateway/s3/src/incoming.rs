@@ -1,150 +1,227 @@
 //! A body that becomes an object or a part. It is written as it comes, checked as it goes by, and
 //! nobody sees it before all of it has been found right.
 
+use crate::access::Asker;
+use crate::describe::value;
 use crate::digest::{Algorithm, Digests, Expected, Sums};
-use crate::error::{of_body, to_s3};
-use crate::gateway::Inner;
-use bytes::{Bytes, BytesMut};
-use futures_util::future::join;
+use crate::encryption::{Encryptor, Secret, stored_length};
+use crate::error::{internal, to_s3};
+use crate::memory::{Charge, FREE_BYTES};
+use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
 use http::HeaderMap;
-use nacre_bucket::{PIECE_BYTES, Place, SMALL_BYTES};
+use nacre_bucket::{Place, SMALL_BYTES, Writer};
 use nacre_index::{Condition, Put, Stored};
-use s3s::dto::ETagCondition;
-use s3s::{S3Result, StdError, TrailingHeaders, s3_error};
+use s3s::{S3Error, S3Result, s3_error};
+use std::collections::VecDeque;
+use std::pin::pin;
+use std::time::Duration;
 
 /// Largest body of one request, as in S3.
 pub const BODY_BYTES_MAX: u64 = 5 << 30;
+/// An upload whose client pauses this long writes what it has, and so releases its memory.
+const FLUSH_AFTER: Duration = Duration::from_secs(2);
+/// Reads of the body while its intent is being written. Each can hold a connection's buffer.
+const EARLY_READS_MAX: usize = 64;
 
 /// What is known of a body before it comes.
 #[derive(Default)]
 pub struct Incoming {
     pub length: u64,
+    /// `length` is only an upper bound.
+    pub may_be_shorter: bool,
     pub expected: Expected,
-    pub trailers: Option<TrailingHeaders>,
     /// The checksum to keep, if the upload says so.
     pub kept: Option<Algorithm>,
     pub condition: Option<Condition>,
     /// The sender tries it again: an earlier attempt may have made the object, against which its
     /// own condition would not hold. The range knows the request, once all of it is here.
     pub is_repeated: bool,
+    pub data_key: Option<Secret>,
+}
+
+pub fn too_large() -> S3Error {
+    s3_error!(EntityTooLarge, "the request body exceeds 5 GiB: use a multipart upload")
 }
 
 impl Incoming {
     /// Reads what a request's headers say of its body. Refused if the length is missing or more
     /// than 5 GiB.
-    pub fn of(
-        headers: &HeaderMap,
-        length: Option<i64>,
-        trailers: Option<TrailingHeaders>,
-    ) -> S3Result<Incoming> {
-        let length = length.and_then(|length| u64::try_from(length).ok());
+    pub fn of(asker: &Asker) -> S3Result<Incoming> {
+        let headers = &asker.headers;
+        let is_stated = ["content-length", "x-amz-decoded-content-length"]
+            .iter()
+            .any(|name| headers.contains_key(*name));
+        let length = asker.payload().length().filter(|_| is_stated);
         let length = length.ok_or_else(|| {
             s3_error!(MissingContentLength, "the Content-Length header is required")
         })?;
         if length > BODY_BYTES_MAX {
-            return Err(s3_error!(
-                EntityTooLarge,
-                "the request body exceeds 5 GiB: use a multipart upload"
-            ));
+            return Err(too_large());
         }
-        let attempt = headers.get("amz-sdk-request").and_then(|value| value.to_str().ok());
+        Ok(Incoming { length, expected: Expected::of(headers)?, ..Incoming::of_copy(asker) })
+    }
+
+    /// The same for content that does not come from the request's body.
+    pub fn of_copy(asker: &Asker) -> Incoming {
+        let attempt = value(&asker.headers, "amz-sdk-request");
         let is_repeated =
             attempt.is_some_and(|text| !text.split(';').any(|part| part.trim() == "attempt=1"));
-        let expected = Expected::of(headers)?;
-        Ok(Incoming { length, expected, trailers, is_repeated, ..Incoming::default() })
+        Incoming { is_repeated, ..Incoming::default() }
+    }
+}
+
+/// A body, digested and encrypted as it is read.
+struct Source<S> {
+    body: S,
+    digests: Digests,
+    encryptor: Option<Encryptor>,
+    length: u64,
+    taken: u64,
+    has_ended: bool,
+    /// In the form in which it is stored.
+    ready: VecDeque<Bytes>,
+}
+
+fn wrong_length(taken: u64, length: u64) -> S3Error {
+    s3_error!(
+        IncompleteBody,
+        "the request body has {taken} bytes, but its declared length is {length}"
+    )
+}
+
+impl<S: Stream<Item = S3Result<Bytes>> + Unpin> Source<S> {
+    /// Reads once. Nothing is lost if the future is dropped.
+    async fn read(&mut self) -> S3Result<()> {
+        let Some(bytes) = self.body.next().await.transpose()? else {
+            self.has_ended = true;
+            self.encryptor.iter_mut().for_each(|encryptor| encryptor.finish(&mut self.ready));
+            return Ok(());
+        };
+        self.taken += bytes.len() as u64;
+        if self.taken > self.length {
+            return Err(wrong_length(self.taken, self.length));
+        }
+        self.digests.update(&bytes);
+        match &mut self.encryptor {
+            Some(encryptor) => encryptor.push(&bytes, &mut self.ready),
+            None => self.ready.push_back(bytes),
+        }
+        Ok(())
+    }
+
+    /// Reads until the body has ended or is too large for the index. Returns all of it if it ended.
+    async fn read_small(&mut self) -> S3Result<Option<Bytes>> {
+        let mut all = Vec::new();
+        while !self.has_ended && self.taken <= SMALL_BYTES {
+            self.read().await?;
+            self.ready.drain(..).for_each(|bytes| all.extend_from_slice(&bytes));
+        }
+        if self.has_ended {
+            return Ok(Some(all.into()));
+        }
+        self.ready.push_back(all.into());
+        Ok(None)
+    }
+
+    /// Reads the start of the body while `begin` writes the intent.
+    async fn read_during(
+        &mut self,
+        begin: impl Future<Output = nacre_bucket::Result<Writer>>,
+        charge: &mut Charge,
+    ) -> S3Result<Writer> {
+        let (mut begin, mut read) = (pin!(begin), Ok(()));
+        while read.is_ok()
+            && !self.has_ended
+            && self.ready.len() < EARLY_READS_MAX
+            && charge.try_hold(self.taken as usize)
+        {
+            tokio::select! {
+                biased;
+                writer = &mut begin => return writer.map_err(to_s3),
+                result = self.read() => read = result,
+            }
+        }
+        // Also after an error: a writer that is dropped has its intent removed.
+        let writer = begin.await.map_err(to_s3)?;
+        read.map(|()| writer)
+    }
+
+    /// Writes the rest of the body. Without memory for a whole piece, it writes smaller ones.
+    async fn write_to(&mut self, writer: &mut Writer, charge: &mut Charge) -> S3Result<()> {
+        loop {
+            while let Some(bytes) = self.ready.pop_front() {
+                writer.push(bytes).await.map_err(to_s3)?;
+            }
+            if self.has_ended {
+                return Ok(());
+            }
+            let has_memory = charge.try_hold(writer.memory());
+            if writer.memory() <= FREE_BYTES {
+                self.read().await?;
+            } else if has_memory
+                && let Ok(read) = tokio::time::timeout(FLUSH_AFTER, self.read()).await
+            {
+                read?;
+            } else {
+                writer.flush().await.map_err(to_s3)?;
+            }
+        }
     }
 }
 
 /// Writes a body, and has `make` say what else there is to know of the object.
 pub async fn receive(
-    gateway: &Inner,
+    asker: &Asker,
     place: Place,
     incoming: Incoming,
-    mut body: impl Stream<Item = Result<Bytes, StdError>> + Unpin,
+    body: impl Stream<Item = S3Result<Bytes>> + Unpin,
     make: impl FnOnce(&Sums) -> Put,
 ) -> S3Result<(Stored, Sums)> {
-    let Incoming { length, condition, .. } = incoming;
-    let mut digests = incoming.expected.start(incoming.kept);
-    let finish = |digests: Digests, taken: u64| {
-        if taken != length {
-            return Err(s3_error!(
-                IncompleteBody,
-                "the request body has {taken} bytes, but its declared length is {length}"
-            ));
-        }
-        let trailers = incoming.trailers.as_ref().and_then(TrailingHeaders::take);
-        digests.finish(&trailers.unwrap_or_default())
+    let Incoming { length, may_be_shorter, condition, is_repeated, .. } = incoming;
+    let part = if let Place::Part(_, number) = &place { *number } else { 0 };
+    let encryptor = incoming.data_key.map(|key| {
+        Encryptor::new(&key, part)
+            .ok_or_else(|| internal("the system's random number generator failed"))
+    });
+    let stored = if encryptor.is_some() { stored_length(length) } else { length };
+    let (digests, encryptor) = (incoming.expected.start(incoming.kept), encryptor.transpose()?);
+    let mut source = Source {
+        body,
+        digests,
+        encryptor,
+        length,
+        taken: 0,
+        has_ended: false,
+        ready: VecDeque::new(),
     };
-    if length <= SMALL_BYTES {
-        let bytes = gather(body, length, &mut digests).await?;
-        let sums = finish(digests, bytes.len() as u64)?;
+    let finish = |source: Source<_>| match source.taken == length || may_be_shorter {
+        true => source.digests.finish(&asker.payload().trailers()),
+        false => Err(wrong_length(source.taken, length)),
+    };
+    if (length <= SMALL_BYTES || may_be_shorter)
+        && let Some(bytes) = source.read_small().await?
+    {
+        let sums = finish(source)?;
         let put = Put { bytes, condition, ..make(&sums) };
         return Ok((place.put(put).await.map_err(to_s3)?, sums));
     }
-    let _room = gateway.room(length).await?;
-    let now = condition.clone().filter(|_| !incoming.is_repeated);
-    if length <= PIECE_BYTES && now.is_none() {
-        // No condition can spare the upload, so the body comes while the intent is written.
-        let (writer, bytes) =
-            join(place.write(length, None), gather(body, length, &mut digests)).await;
-        let (mut writer, bytes) = (writer.map_err(to_s3)?, bytes?);
-        let sums = finish(digests, bytes.len() as u64)?;
-        writer.push(bytes).await.map_err(to_s3)?;
-        let put = Put { condition, ..make(&sums) };
-        return Ok((writer.put(put).await.map_err(to_s3)?, sums));
+    if !is_repeated {
+        // What follows a form's file is its last boundary.
+        let least = if may_be_shorter { length.saturating_sub(1024) } else { length };
+        place.check_room(least).await.map_err(to_s3)?;
     }
-    let mut taken = 0;
-    let mut writer = place.write(length, now).await.map_err(to_s3)?;
-    while let Some(bytes) = body.next().await {
-        let bytes = bytes.map_err(|error| of_body(&error))?;
-        taken += bytes.len() as u64;
-        digests.update(&bytes);
-        writer.push(bytes).await.map_err(to_s3)?;
-    }
-    let sums = finish(digests, taken)?;
+    let mut charge = asker.charge.empty();
+    let mut writer = match condition.clone().filter(|_| !is_repeated) {
+        _ if may_be_shorter => place.write_at_most(stored).await.map_err(to_s3)?,
+        // A condition that fails now spares the upload, so the body is not asked for yet.
+        Some(now) => place.write(stored, Some(now)).await.map_err(to_s3)?,
+        None => source.read_during(place.write(stored, None), &mut charge).await?,
+    };
+    source.write_to(&mut writer, &mut charge).await?;
+    let sums = finish(source)?;
     let put = Put { condition, ..make(&sums) };
     Ok((writer.put(put).await.map_err(to_s3)?, sums))
-}
-
-/// A body in one piece. Of one that is longer than announced, no more than shows that.
-async fn gather(
-    mut body: impl Stream<Item = Result<Bytes, StdError>> + Unpin,
-    length: u64,
-    digests: &mut Digests,
-) -> S3Result<Bytes> {
-    let mut all = BytesMut::with_capacity(length as usize);
-    while let Some(bytes) = body.next().await {
-        let mut bytes = bytes.map_err(|error| of_body(&error))?;
-        bytes.truncate(length as usize + 1 - all.len());
-        digests.update(&bytes);
-        all.extend_from_slice(&bytes);
-        if all.len() as u64 > length {
-            break;
-        }
-    }
-    Ok(all.freeze())
-}
-
-/// `If-Match` and `If-None-Match` of a change.
-pub fn condition(
-    if_match: Option<ETagCondition>,
-    if_none_match: Option<ETagCondition>,
-) -> Option<Condition> {
-    let condition = Condition {
-        if_match: if_match.iter().map(etag).collect(),
-        if_none_match: if_none_match.iter().map(etag).collect(),
-        ..Condition::default()
-    };
-    (condition != Condition::default()).then_some(condition)
-}
-
-/// An ETag of a condition as the range compares it: without quotes, or `*` for any.
-pub fn etag(condition: &ETagCondition) -> Bytes {
-    match condition {
-        ETagCondition::Any => Bytes::from_static(b"*"),
-        ETagCondition::ETag(etag) => Bytes::copy_from_slice(etag.value().as_bytes()),
-    }
 }
 
 /// Tells the attempts of one request from all others: SDKs send the same id with each. Who asks and

@@ -1,14 +1,15 @@
 //! The S3 endpoint: HTTP requests become calls on the buckets of a pool.
 //!
 //! ```text
-//!   client ──► server (accept, limits) ──► guard ──► s3s ──► requests ──► nacre_bucket::Store
-//!                                          what the protocol's library lets through
+//!   client ──► server ──► front ──► s3s ──► requests ──► nacre_bucket::Store
+//!              TLS        signature, limits  XML   rights
 //! ```
 //!
 //! | to learn | read |
 //! |---|---|
-//! | which requests there are | `gateway.rs`, a table |
-//! | what is refused before anything else looks at it | `guard.rs` |
+//! | which operations there are, and what each takes | `operations.rs`, a table |
+//! | what is refused before a handler runs | `front.rs` |
+//! | who may do what | `access.rs`, `policy.rs` |
 //! | how a body is checked while it is written | `incoming.rs`, `digest.rs` |
 //! | where secrets are kept, and how well | `seal.rs` |
 //!
@@ -17,28 +18,55 @@
 //! s3s asks for `Send`, and a wrapper that checks the thread gives it that.
 
 mod access;
+mod access_log;
 mod acl;
+mod attributes;
 mod auth;
 mod config;
 mod cors;
 mod describe;
 mod digest;
+mod encryption;
 mod error;
+mod exchange;
 mod form;
+mod front;
 mod gateway;
-mod guard;
 mod incoming;
+mod level;
+mod lifecycle;
 mod lock;
+mod memory;
+mod operations;
+mod origin;
+mod outgoing;
+mod payload;
 mod policy;
+mod preconditions;
+mod rates;
 mod requests;
 mod seal;
 mod server;
 mod settings;
+mod shared;
+mod signature;
+mod socket;
+mod sts;
+mod target;
+mod tls;
 mod version;
 
+pub use access_log::AccessLog;
 pub use config::Config;
+pub use encryption::{DEFAULT_KEY, KeyError, MasterKeys};
+pub use level::{pool_name, require_level};
+pub use lifecycle::read_rules;
+pub use origin::Network;
+pub use policy::check_key_policy;
 pub use seal::{KeyPair, Seal, SealError};
 pub use server::Server;
+pub use shared::{SharedState, Transport};
+pub use tls::Certificates;
 
 #[cfg(test)]
 mod tests;

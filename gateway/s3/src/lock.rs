@@ -1,14 +1,15 @@
 //! Object lock: what requests and a bucket's default say of how long a version is kept. The range
 //! refuses to remove it before.
 
-use crate::access::{Action, Asker};
+use crate::access::Asker;
+use crate::describe::value;
 use crate::settings::{self, OBJECT_LOCK};
 use crate::version::{time, to_ms};
 use nacre_bucket::{Bucket, BucketRecord};
 use nacre_index::{Lock, Retention};
 use s3s::dto::{
     DefaultRetention, ObjectLockConfiguration, ObjectLockEnabled, ObjectLockRetentionMode,
-    Timestamp,
+    Timestamp, TimestampFormat,
 };
 use s3s::{S3Result, s3_error};
 
@@ -24,17 +25,18 @@ pub struct Asked {
     pub hold: Option<String>,
 }
 
-/// The fields that all requests have which make versions.
-macro_rules! asked_lock {
-    ($input:expr) => {
-        $crate::lock::Asked {
-            mode: $input.object_lock_mode.as_ref().map(|mode| mode.as_str().into()),
-            until: $input.object_lock_retain_until_date.take(),
-            hold: $input.object_lock_legal_hold_status.as_ref().map(|hold| hold.as_str().into()),
-        }
-    };
+pub const MODE: &str = "x-amz-object-lock-mode";
+pub const UNTIL: &str = "x-amz-object-lock-retain-until-date";
+pub const HOLD: &str = "x-amz-object-lock-legal-hold";
+
+/// The lock of a new version: what its request asks for, and else the bucket's default.
+pub fn of_request(asker: &Asker, bucket: &Bucket) -> S3Result<Option<Lock>> {
+    let [mode, until, hold] = [MODE, UNTIL, HOLD].map(|name| value(&asker.headers, name));
+    let until = until.map(|text| Timestamp::parse(TimestampFormat::DateTime, &text)).transpose();
+    let until =
+        until.map_err(|_| s3_error!(InvalidArgument, "{UNTIL} is not a date in ISO 8601"))?;
+    Asked { mode, until, hold }.lock(&bucket.record, asker.now_ms)
 }
-pub(crate) use asked_lock;
 
 /// A bucket's configuration of object lock; `None` if it has none that can be read.
 pub fn configuration(record: &BucketRecord) -> Option<ObjectLockConfiguration> {
@@ -79,17 +81,6 @@ pub fn hold(status: &str) -> S3Result<bool> {
 }
 
 impl Asked {
-    /// The lock of a new version, if the sender may ask for it: to write is not enough.
-    pub fn allowed(self, asker: &Asker, bucket: &Bucket, key: &str) -> S3Result<Option<Lock>> {
-        if self.mode.is_some() || self.until.is_some() {
-            asker.check(bucket, (Action::PutObjectRetention, key).into())?;
-        }
-        if self.hold.is_some() {
-            asker.check(bucket, (Action::PutObjectLegalHold, key).into())?;
-        }
-        self.lock(&bucket.record, asker.now_ms)
-    }
-
     /// What was asked for, and else the bucket's default.
     fn lock(self, record: &BucketRecord, now_ms: u64) -> S3Result<Option<Lock>> {
         if self.mode.is_some() || self.until.is_some() || self.hold.is_some() {
@@ -112,7 +103,8 @@ impl Asked {
     }
 }
 
-fn standard(record: &BucketRecord, now_ms: u64) -> Option<Lock> {
+/// The bucket's default retention, for a version that is made now.
+pub fn standard(record: &BucketRecord, now_ms: u64) -> Option<Lock> {
     let rule = configuration(record)?.rule?.default_retention?;
     let DefaultRetention { days, mode, years } = rule;
     let days = u64::try_from(days.or(years.map(|years| years.saturating_mul(365)))?).ok()?;

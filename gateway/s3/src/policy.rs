@@ -4,8 +4,11 @@
 //! A statement counts where its principal, action, resource and conditions all match. One that
 //! denies wins over all that allow; where none counts, ownership and ACLs decide.
 
+mod check;
 mod condition;
 mod pattern;
+
+pub use check::check_key_policy;
 
 use condition::Condition;
 use pattern::{Pattern, Steps};
@@ -58,6 +61,8 @@ enum Principal {
 #[derive(Debug)]
 struct Matches {
     patterns: Vec<Pattern>,
+    /// As the author wrote them.
+    texts: Vec<String>,
     negated: bool,
 }
 
@@ -75,6 +80,16 @@ type Parsed<T> = Result<T, String>;
 impl Policy {
     /// Reads a policy, or says what is wrong with it.
     pub fn parse(text: &str) -> Parsed<Policy> {
+        Policy::read(text, true)
+    }
+
+    /// The same for the policy of an access key or a session, which names no principals.
+    pub fn parse_of_key(text: &str) -> Parsed<Policy> {
+        Policy::read(text, false)
+    }
+
+    fn read(text: &str, has_principals: bool) -> Parsed<Policy> {
+        let statement = |value| statement(value, has_principals);
         let value: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
         let object = value.as_object().ok_or("the policy must be a JSON object")?;
         known(object, &["Version", "Id", "Statement"])?;
@@ -137,7 +152,7 @@ fn strings(value: &Value) -> Parsed<Vec<String>> {
     }
 }
 
-fn statement(value: &Value) -> Parsed<Statement> {
+fn statement(value: &Value, has_principals: bool) -> Parsed<Statement> {
     let object = value.as_object().ok_or("each Statement must be a JSON object")?;
     if object.contains_key("NotPrincipal") {
         return Err("NotPrincipal is not supported: use Principal".into());
@@ -162,9 +177,14 @@ fn statement(value: &Value) -> Parsed<Statement> {
     }
     Ok(Statement {
         allows,
-        principals: principals(
-            object.get("Principal").ok_or("each Statement requires a Principal")?,
-        )?,
+        principals: match (object.get("Principal"), has_principals) {
+            (Some(value), true) => principals(value)?,
+            (None, false) => vec![Principal::Everybody],
+            (None, true) => return Err("each Statement requires a Principal".into()),
+            (Some(_), false) => {
+                return Err("the policy of an access key or a session has no Principal".into());
+            }
+        },
         actions,
         resources: matches(object, "Resource", "NotResource", resource)?,
         conditions,
@@ -185,6 +205,11 @@ fn principals(value: &Value) -> Parsed<Vec<Principal>> {
         true => Err("each Statement requires a Principal".into()),
         false => names.iter().map(|name| principal(name)).collect(),
     }
+}
+
+/// The value of `aws:PrincipalArn` for an account.
+pub fn arn_of(user: &str) -> String {
+    format!("arn:aws:iam:::user/{user}")
 }
 
 /// An account as `NAME`, `arn:aws:iam::NAME:root`, or `arn:aws:iam:::user/NAME`.
@@ -214,10 +239,11 @@ fn matches(
         (None, Some(value)) => (value, true),
         _ => return Err(format!("each Statement requires exactly one of {name} and {other}")),
     };
-    let patterns = strings(value)?.iter().map(|text| parse(text)).collect::<Parsed<Vec<_>>>()?;
+    let texts = strings(value)?;
+    let patterns = texts.iter().map(|text| parse(text)).collect::<Parsed<Vec<_>>>()?;
     match patterns.is_empty() {
         true => Err(format!("{name} is empty")),
-        false => Ok(Matches { patterns, negated }),
+        false => Ok(Matches { patterns, texts, negated }),
     }
 }
 

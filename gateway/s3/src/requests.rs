@@ -2,9 +2,12 @@
 
 pub mod acls;
 pub mod buckets;
+pub mod complete;
 pub mod copy;
 pub mod delete;
+pub mod encryption;
 pub mod get;
+pub mod lifecycle;
 pub mod list;
 pub mod locks;
 pub mod put;

@@ -1,43 +1,42 @@
 //! Accepts connections and serves them, each within the bounds of [`Config`].
 
-use crate::access::Peer;
 use crate::config::Config;
-use crate::gateway::{Gateway, RequestId};
+use crate::front::Front;
+use crate::origin::Origin;
 use crate::seal::{Seal, SealError};
-use crate::{form, guard};
-use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::BodyExt as _;
-use hyper::body::Incoming;
+use crate::shared::{SharedState, Transport};
+use crate::socket::{Interim, Socket};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use nacre_bucket::Store;
 use nacre_gateway::listener::{ACCEPT_RETRY, ListenError, tune_tcp};
-use s3s::config::{S3Config, StaticConfigProvider};
-use s3s::host::MultiDomain;
-use s3s::service::{S3Service, S3ServiceBuilder};
-use s3s::{Body, HttpError, S3Error};
-use socket2::{Domain, Protocol, Socket, Type};
-use std::cell::Cell;
+use socket2::{Domain, Protocol, SockRef, Type};
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 
-/// Of a body that nobody wants so much is read, so that its sender hears the answer.
-const UNREAD_BYTES_MAX: usize = 1 << 20;
-const UNREAD_TIMEOUT: Duration = Duration::from_secs(5);
-/// XML of requests: a thousand keys to delete, or ten thousand parts.
-const XML_BYTES_MAX: usize = 2 << 20;
 /// How long requests have to end once the server stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
-/// What a stranger's unfinished request may hold in memory. The guard names smaller excesses.
+/// What a stranger's unfinished request may hold in memory. The front names smaller excesses.
 const HEAD_BYTES_MAX: usize = 32 << 10;
+/// What a connection reads at once, and so holds when its client stalls.
+const BUFFER_BYTES_MAX: usize = 64 << 10;
+/// What the kernel holds of a download that its client does not read.
+const UNSENT_BYTES_MAX: u32 = 512 << 10;
+/// An object can have about as many headers of metadata.
+const HEADERS_MAX: usize = 240;
 const BACKLOG: i32 = 1024;
+const TLS_HANDSHAKE_RECORD: u8 = 0x16;
+const NOT_TLS: &str = "<Error><Code>InvalidRequest</Code><Message>this port serves HTTPS: use an https:// endpoint</Message></Error>";
 
 /// See the crate's description. Runs on a `LocalSet`.
 pub struct Server {
@@ -46,43 +45,31 @@ pub struct Server {
 }
 
 struct Shared {
-    service: S3Service,
-    gateway: Gateway,
+    front: Front,
     config: Config,
+    tls: Option<TlsAcceptor>,
     connections: Arc<Semaphore>,
-    /// MiB of memory for forms.
-    forms: Arc<Semaphore>,
-    /// Requests so far; each is told its number.
-    requests: Cell<u64>,
 }
 
 impl Server {
     /// A server of the store's buckets, not listening yet. Reads the pool's seal, or makes it if
     /// there is none.
     pub async fn new(store: Store, config: Config) -> Result<Server, SealError> {
+        let state = SharedState::new(&config, None, Transport::default());
+        Server::with_state(store, config, state).await
+    }
+
+    /// The same, as one of several workers of a gateway.
+    pub async fn with_state(
+        store: Store,
+        config: Config,
+        state: Arc<SharedState>,
+    ) -> Result<Server, SealError> {
         let seal = Seal::open(store.pool()).await?;
-        let gateway = Gateway::new(store, seal, &config);
-        let mut limits = S3Config::default();
-        limits.xml_max_body_size = XML_BYTES_MAX;
-        // Forms are read here: s3s would gather them before it knows whose they are.
-        limits.post_object_max_file_size = 0;
-        limits.form_max_fields_size = 0;
-        let mut builder = S3ServiceBuilder::new(gateway.clone());
-        builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(limits))));
-        builder.set_auth(gateway.clone());
-        builder.set_access(gateway.clone());
-        if !config.domains.is_empty() {
-            match MultiDomain::new(&config.domains) {
-                Ok(domains) => builder.set_host(domains),
-                Err(error) => tracing::error!(
-                    "invalid --domain, virtual-hosted-style requests are disabled: {error}"
-                ),
-            }
-        }
+        let tls = state.transport.certificates.as_ref().map(|certificates| certificates.acceptor());
+        let front = Front::new(store, seal, &config, state);
         let connections = Arc::new(Semaphore::new(config.connections_max));
-        let forms = Arc::new(Semaphore::new(config.forms_mib_max));
-        let (service, requests) = (builder.build(), Cell::new(0));
-        let shared = Rc::new(Shared { service, gateway, config, connections, forms, requests });
+        let shared = Rc::new(Shared { front, config, tls, connections });
         Ok(Server { shared, stopping: watch::Sender::new(false) })
     }
 
@@ -108,7 +95,8 @@ impl Server {
 }
 
 fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
-    let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
+    let socket =
+        socket2::Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_reuse_address(true)?;
     socket.set_reuse_port(true)?;
     socket.set_nonblocking(true)?;
@@ -140,16 +128,63 @@ async fn accept(shared: Rc<Shared>, listener: TcpListener, mut stopping: watch::
     }
 }
 
-async fn serve(shared: Rc<Shared>, stream: TcpStream, mut stopping: watch::Receiver<bool>) {
+async fn serve(shared: Rc<Shared>, stream: TcpStream, stopping: watch::Receiver<bool>) {
     // One that is gone already ends by itself.
     let _ = tune_tcp(&stream);
-    let peer = stream.peer_addr().ok().map(|address| Peer(address.ip()));
-    let answer = service_fn(|request| shared.answer(peer, request));
+    let _ = SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
+    let address = stream.peer_addr().ok().map(|address| address.ip().to_canonical());
+    let Some(tls) = &shared.tls else {
+        return serve_http(&shared, stream, Origin { address, is_secure: false }, stopping).await;
+    };
+    match tokio::time::timeout(shared.config.headers_timeout, handshake(tls, stream)).await {
+        Ok(Ok(Some(stream))) => {
+            Box::pin(serve_http(&shared, stream, Origin { address, is_secure: true }, stopping))
+                .await
+        }
+        Ok(Err(error)) => tracing::debug!("a TLS handshake failed: {error}"),
+        Ok(Ok(None)) | Err(_) => {}
+    }
+}
+
+/// `None` if the client speaks plain HTTP. It is told so.
+async fn handshake(
+    tls: &TlsAcceptor,
+    mut stream: TcpStream,
+) -> std::io::Result<Option<TlsStream<TcpStream>>> {
+    let mut first = [0];
+    if stream.peek(&mut first).await? == 0 || first == [TLS_HANDSHAKE_RECORD] {
+        return tls.accept(stream).await.map(Some);
+    }
+    let head = "HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-type: application/xml";
+    stream
+        .write_all(
+            format!("{head}\r\ncontent-length: {}\r\n\r\n{NOT_TLS}", NOT_TLS.len()).as_bytes(),
+        )
+        .await?;
+    stream.shutdown().await?;
+    tokio::io::copy(&mut stream.take(1 << 20), &mut tokio::io::sink()).await?;
+    Ok(None)
+}
+
+async fn serve_http(
+    shared: &Shared,
+    stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
+    peer: Origin,
+    mut stopping: watch::Receiver<bool>,
+) {
+    let interim = Rc::new(Interim::default());
+    let socket = Socket::new(stream, interim.clone(), shared.config.body_timeout);
+    let interim = &*interim;
+    let answer = service_fn(move |request| async move {
+        Ok::<_, Infallible>(shared.front.answer(peer, interim, request).await)
+    });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .max_header_size(HEAD_BYTES_MAX)
+        .max_buf_size(BUFFER_BYTES_MAX)
+        .max_headers(HEADERS_MAX)
         .header_read_timeout(shared.config.headers_timeout)
-        .serve_connection(TokioIo::new(stream), answer);
+        .serve_connection(TokioIo::new(socket), answer);
     let mut connection = pin!(connection);
     let ended = tokio::select! {
         ended = connection.as_mut() => ended,
@@ -160,100 +195,5 @@ async fn serve(shared: Rc<Shared>, stream: TcpStream, mut stopping: watch::Recei
     };
     if let Err(error) = ended {
         tracing::debug!("a connection broke: {error}");
-    }
-}
-
-impl Shared {
-    async fn answer(
-        &self,
-        peer: Option<Peer>,
-        request: Request<Incoming>,
-    ) -> Result<Response<Body>, HttpError> {
-        let number = self.requests.get() + 1;
-        self.requests.set(number);
-        let (mut parts, body) = request.into_parts();
-        if let Some(peer) = peer {
-            parts.extensions.insert(peer);
-        }
-        let id = format!("{number:016X}");
-        parts.extensions.insert(RequestId(id.clone()));
-        let line = format!("{} {}", parts.method, parts.uri.path());
-        // hyper has dropped the length that came beside it: the next request may begin anywhere.
-        let closes = parts.headers.contains_key(http::header::TRANSFER_ENCODING);
-        let waits = parts.headers.contains_key(http::header::EXPECT);
-        let inner = self.gateway.inner();
-        // Pages of other sites say where they are from.
-        let added = match parts.headers.contains_key(http::header::ORIGIN) {
-            true => inner.cors(&parts, &self.config.domains).await,
-            false => HeaderMap::new(),
-        };
-        let mut response = match guard::admit(&parts, body, &self.config) {
-            _ if parts.method == Method::OPTIONS => {
-                let answer = inner.preflight(&parts, &self.config.domains).await;
-                answer.or_else(refusal)?
-            }
-            Err(error) => refusal(error)?,
-            Ok((body, unread)) => {
-                let response = match form::is_form(&parts) {
-                    true => {
-                        let posted = inner.post_form(&parts, body, &self.forms).await;
-                        posted.or_else(refusal)?
-                    }
-                    false => {
-                        let query = parts.uri.query().unwrap_or_default();
-                        let of_attributes =
-                            query.split("&").any(|pair| pair.trim_end_matches("=") == "attributes");
-                        let body = Body::http_body_unsync(body);
-                        let answer = self.service.call(Request::from_parts(parts, body)).await?;
-                        if of_attributes { without_quotes(answer).await? } else { answer }
-                    }
-                };
-                // Who waits for a word before the body sends none now.
-                if let Some(rest) = unread.take().filter(|_| !waits) {
-                    let _ = tokio::time::timeout(UNREAD_TIMEOUT, drain(rest)).await;
-                }
-                response
-            }
-        };
-        let headers = response.headers_mut();
-        headers.extend(added);
-        if closes {
-            headers.insert(http::header::CONNECTION, HeaderValue::from_static("close"));
-        }
-        if let Ok(id) = HeaderValue::from_str(&id) {
-            headers.insert("x-amz-request-id", id);
-        }
-        match response.status() {
-            status if status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED => {
-                tracing::warn!("{line}: {status}, request {number:016X}");
-            }
-            status => tracing::debug!("{line}: {status}"),
-        }
-        Ok(response)
-    }
-}
-
-/// In the answer to GetObjectAttributes, an ETag has no quotes; s3s writes them everywhere.
-async fn without_quotes(answer: Response<Body>) -> Result<Response<Body>, HttpError> {
-    let (mut parts, body) = answer.into_parts();
-    let bytes = body.collect().await.map_err(HttpError::new)?.to_bytes();
-    let text = String::from_utf8_lossy(&bytes);
-    let text = text.replace("<ETag>\"", "<ETag>").replace("\"</ETag>", "</ETag>");
-    parts.headers.remove(http::header::CONTENT_LENGTH);
-    Ok(Response::from_parts(parts, Body::from(Bytes::from(text))))
-}
-
-fn refusal(error: S3Error) -> Result<Response<Body>, HttpError> {
-    error.to_http_response().map_err(|error| HttpError::new(Box::new(error)))
-}
-
-async fn drain(mut body: Incoming) {
-    let mut left = UNREAD_BYTES_MAX;
-    while let Some(Ok(frame)) = body.frame().await {
-        let bytes = frame.data_ref().map_or(0, Bytes::len);
-        if bytes > left {
-            return;
-        }
-        left -= bytes;
     }
 }

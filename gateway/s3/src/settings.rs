@@ -1,6 +1,8 @@
 //! Documents of a bucket that gateways go by: each as the client sent it, in S3's own form.
 
-use nacre_bucket::BucketRecord;
+use crate::error::{internal, to_s3};
+use crate::gateway::Inner;
+use nacre_bucket::{Bucket, BucketRecord};
 use s3s::dto::{ObjectOwnership, OwnershipControls, PublicAccessBlockConfiguration};
 use s3s::xml::{Deserialize, Deserializer, Serialize, Serializer};
 use s3s::{S3Result, s3_error};
@@ -19,6 +21,27 @@ pub const OBJECT_LOCK: &str = "object-lock";
 pub const OWNERSHIP: &str = "ownership";
 /// Name of the four switches that block public ACLs and policies.
 pub const PUBLIC_ACCESS: &str = "public-access";
+/// Name of the encryption of objects whose requests ask for none.
+pub const ENCRYPTION: &str = "encryption";
+
+impl Inner {
+    /// A document that may be stored outside the bucket's record.
+    pub async fn setting<T: for<'a> Deserialize<'a>>(
+        &self,
+        bucket: &Bucket,
+        name: &str,
+    ) -> S3Result<Option<T>> {
+        let document = self.store.document(&bucket.record, name).await.map_err(to_s3)?;
+        let parsed =
+            document.map(|document| T::deserialize(&mut Deserializer::new(document.as_bytes())));
+        parsed.transpose().map_err(|error| {
+            internal(&format!(
+                "setting '{name}' of bucket '{}' does not parse: {error}",
+                bucket.name
+            ))
+        })
+    }
+}
 
 /// A document; `None` if the bucket has none of that name.
 pub fn read<T: for<'a> Deserialize<'a>>(record: &BucketRecord, name: &str) -> Option<T> {

@@ -43,3 +43,8 @@ pub fn to_ms(time: &Timestamp) -> u64 {
     let time = time::OffsetDateTime::from(time.clone()).unix_timestamp();
     u64::try_from(time).unwrap_or(0).saturating_mul(1000)
 }
+
+/// A time as HTTP headers have it.
+pub fn http_date(ms: u64) -> String {
+    httpdate::fmt_http_date(SystemTime::UNIX_EPOCH + Duration::from_millis(ms))
+}

@@ -11,6 +11,8 @@ macro_rules! actions {
         }
 
         impl Action {
+            pub const ALL: &[Action] = &[$(Action::$name,)*];
+
             /// As in policies.
             pub fn name(self) -> &'static str {
                 match self {
@@ -58,6 +60,8 @@ actions! {
     GetObjectLegalHold,
     PutObjectLegalHold,
     BypassGovernanceRetention,
+    ListAllMyBuckets,
+    CreateBucket,
     DeleteBucket,
     GetBucketLocation,
     GetBucketVersioning,
@@ -76,6 +80,10 @@ actions! {
     PutBucketOwnershipControls,
     GetBucketObjectLockConfiguration,
     PutBucketObjectLockConfiguration,
+    GetEncryptionConfiguration,
+    PutEncryptionConfiguration,
+    GetLifecycleConfiguration,
+    PutLifecycleConfiguration,
 }
 
 impl Action {

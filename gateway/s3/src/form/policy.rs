@@ -1,22 +1,16 @@
 //! Who has signed a form, and whether it is what was signed.
 
 use super::fields::Fields;
+use crate::auth::Identity;
 use crate::gateway::Inner;
+use crate::incoming::BODY_BYTES_MAX;
+use crate::signature::v4::{ALGORITHM, Credential, is_signature};
 use base64_simd::STANDARD;
 use ring::hmac;
 use s3s::post_policy::{PostPolicy, PostPolicyCondition};
 use s3s::{S3Error, S3Result, s3_error};
+use std::ops::RangeInclusive;
 use time::OffsetDateTime;
-
-fn sign(key: &[u8], text: &str) -> hmac::Tag {
-    hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes())
-}
-
-/// Of 32 bytes: twice as many as an id.
-fn digest_of(text: &str) -> Option<Vec<u8>> {
-    let (first, second) = text.split_at_checked(32)?;
-    Some([nacre_bucket::unhex(first)?, nacre_bucket::unhex(second)?].concat())
-}
 
 fn denied(text: &str) -> S3Error {
     s3_error!(AccessDenied, "Invalid according to Policy: {text}")
@@ -39,41 +33,41 @@ fn parse(encoded: &str) -> S3Result<PostPolicy> {
 }
 
 impl Inner {
-    /// The account that has signed a form's policy, if the form is what the policy says.
-    pub async fn signer(&self, fields: &Fields, policy: &str, bucket: &str) -> S3Result<String> {
+    /// Who has signed a form's policy, and the file sizes that it allows, if the fields fit it.
+    pub async fn signer(
+        &self,
+        fields: &Fields,
+        policy: &str,
+        bucket: &str,
+    ) -> S3Result<(Identity, RangeInclusive<u64>)> {
         let missing =
             || s3_error!(InvalidArgument, "a POST policy requires a signature and its credential");
         let wrong = || s3_error!(SignatureDoesNotMatch, "the form's signature does not match");
-        let access_key = match (fields.get("x-amz-signature"), fields.get("signature")) {
+        let token = fields.get("x-amz-security-token");
+        let identity = match (fields.get("x-amz-signature"), fields.get("signature")) {
             (Some(signature), _) => {
-                let credential = fields.get("x-amz-credential").ok_or_else(missing)?;
-                let scope: Vec<&str> = credential.split('/').collect();
-                let [access_key, date, region, "s3", "aws4_request"] = scope[..] else {
-                    return Err(s3_error!(
+                let credential =
+                    Credential::parse(fields.get("x-amz-credential").ok_or_else(missing)?, "s3");
+                let credential = credential.ok_or_else(|| {
+                    s3_error!(
                         InvalidArgument,
                         "x-amz-credential must be KEY/DATE/REGION/s3/aws4_request"
-                    ));
-                };
-                let key = format!("AWS4{}", self.secret(access_key).await?.expose());
-                let steps = [region, "s3", "aws4_request"];
-                let first = sign(key.as_bytes(), date);
-                let key = steps.iter().fold(first, |key, step| sign(key.as_ref(), step));
-                let key = hmac::Key::new(hmac::HMAC_SHA256, key.as_ref());
-                let signature = digest_of(signature).ok_or_else(wrong)?;
-                hmac::verify(&key, policy.as_bytes(), &signature).map_err(|_| wrong())?;
-                access_key
+                    )
+                })?;
+                let (identity, secret) = self.credential(credential.access_key, token).await?;
+                if !is_signature(&credential.signing_key(&secret), policy, signature) {
+                    return Err(wrong());
+                }
+                Identity { scheme: Some((ALGORITHM, "POST")), ..identity }
             }
             (None, Some(signature)) => {
-                if !self.config.old_signatures {
-                    return Err(crate::guard::too_old());
-                }
-                let access_key = fields.get("awsaccesskeyid").ok_or_else(missing)?;
-                let secret = self.secret(access_key).await?;
-                let algorithm = hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY;
-                let key = hmac::Key::new(algorithm, secret.expose().as_bytes());
+                let (identity, secret) = self
+                    .credential(fields.get("awsaccesskeyid").ok_or_else(missing)?, token)
+                    .await?;
+                let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret.as_bytes());
                 let signature = STANDARD.decode_to_vec(signature).map_err(|_| wrong())?;
                 hmac::verify(&key, policy.as_bytes(), &signature).map_err(|_| wrong())?;
-                access_key
+                Identity { scheme: Some(("AWS", "POST")), ..identity }
             }
             (None, None) => return Err(missing()),
         };
@@ -83,14 +77,17 @@ impl Inner {
         if u64::try_from(until).unwrap_or(0) <= now {
             return Err(denied("Policy expired."));
         }
-        check(&policy.conditions, fields, bucket)?;
-        self.user(access_key).await
+        Ok((identity, check(&policy.conditions, fields, bucket)?))
     }
 }
 
 /// Each condition holds, and each field has one. So has the bucket: else the form could be sent to
 /// any other.
-fn check(conditions: &[PostPolicyCondition], fields: &Fields, bucket: &str) -> S3Result<()> {
+fn check(
+    conditions: &[PostPolicyCondition],
+    fields: &Fields,
+    bucket: &str,
+) -> S3Result<RangeInclusive<u64>> {
     let value = |field: &str| match field {
         "bucket" => bucket,
         field => fields.get(field).unwrap_or_default(),
@@ -105,24 +102,13 @@ fn check(conditions: &[PostPolicyCondition], fields: &Fields, bucket: &str) -> S
     if !names_bucket {
         return Err(denied("the policy has no bucket condition"));
     }
+    let (mut least, mut most) = (0, BODY_BYTES_MAX);
     for condition in conditions {
         let holds = match condition {
             PostPolicyCondition::Eq { field, value: wanted } => value(field) == wanted,
             PostPolicyCondition::StartsWith { field, prefix } => value(field).starts_with(prefix),
             PostPolicyCondition::ContentLengthRange { min, max } => {
-                let length = fields.file.len() as u64;
-                if length < *min {
-                    return Err(s3_error!(
-                        EntityTooSmall,
-                        "the file is smaller than the policy's minimum of {min} bytes"
-                    ));
-                }
-                if length > *max {
-                    return Err(s3_error!(
-                        EntityTooLarge,
-                        "the file is larger than the policy's maximum of {max} bytes"
-                    ));
-                }
+                (least, most) = (least.max(*min), most.min(*max));
                 true
             }
         };
@@ -132,9 +118,12 @@ fn check(conditions: &[PostPolicyCondition], fields: &Fields, bucket: &str) -> S
     }
     // What says who has signed is judged with the signature.
     let of_signature = ["policy", "signature", "awsaccesskeyid", "x-amz-signature"];
-    let of_signer = ["x-amz-credential", "x-amz-algorithm", "x-amz-date", "submit"];
+    let of_signer =
+        ["x-amz-credential", "x-amz-algorithm", "x-amz-date", "x-amz-security-token", "submit"];
     let is_free = |name: &str| {
-        of_signature.contains(&name) || of_signer.contains(&name) || name.starts_with("x-ignore-")
+        of_signature.contains(&name)
+            || of_signer.contains(&name)
+            || ["x-ignore-", "x-amz-checksum-"].iter().any(|start| name.starts_with(start))
     };
     for (name, said) in fields.all() {
         let has_condition = conditions.iter().any(|condition| match condition {
@@ -149,7 +138,7 @@ fn check(conditions: &[PostPolicyCondition], fields: &Fields, bucket: &str) -> S
             return Err(denied(&format!("Extra input fields: {name}")));
         }
     }
-    Ok(())
+    Ok(least..=most)
 }
 
 #[cfg(test)]
@@ -158,8 +147,7 @@ mod tests {
 
     #[test]
     fn a_policy_is_for_a_bucket() {
-        let form = "--x\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\n\r\n--x--";
-        let fields = Fields::parse(form.into(), "x").unwrap();
+        let fields = Fields::default();
         let eq =
             |value: &str| PostPolicyCondition::Eq { field: "bucket".into(), value: value.into() };
         let starts = |prefix: &str| PostPolicyCondition::StartsWith {

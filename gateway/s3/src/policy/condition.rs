@@ -2,19 +2,29 @@
 
 use super::Facts;
 use super::pattern::{Pattern, Steps};
+use crate::origin::Network;
 use std::cmp::Ordering;
-use std::net::IpAddr;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 /// Keys that requests have values for; those that end with `/` go on with the name of a tag.
-const KEYS: [&str; 31] = [
+const KEYS: [&str; 41] = [
     "aws:CurrentTime",
     "aws:EpochTime",
+    "aws:PrincipalAccount",
+    "aws:PrincipalArn",
     "aws:Referer",
+    "aws:SecureTransport",
     "aws:SourceIp",
     "aws:UserAgent",
+    "aws:userid",
     "aws:username",
+    "s3:authType",
+    "s3:if-match",
+    "s3:if-none-match",
+    "s3:ObjectCreationOperation",
+    "s3:object-lock-remaining-retention-days",
+    "s3:signatureversion",
     "s3:ExistingObjectTag/",
     "s3:RequestObjectTag/",
     "s3:RequestObjectTagKeys",
@@ -58,7 +68,7 @@ enum Wanted {
     AnyCase(Pattern),
     Number(f64, Vec<Ordering>),
     Time(OffsetDateTime, Vec<Ordering>),
-    Network(IpAddr, u32),
+    Network(Network),
 }
 
 #[derive(PartialEq, Eq, Debug)]
@@ -103,24 +113,7 @@ fn date(text: &str, orderings: &[Ordering]) -> Result<Wanted, String> {
 }
 
 fn network(text: &str) -> Result<Wanted, String> {
-    let (address, bits) = text.split_once('/').unwrap_or((text, "128"));
-    let parsed = address.parse::<IpAddr>().ok().zip(bits.parse::<u32>().ok());
-    let (address, bits) = parsed.ok_or_else(|| {
-        format!("the condition value '{text}' is not an IP address or CIDR range")
-    })?;
-    Ok(Wanted::Network(address, bits.min(if address.is_ipv4() { 32 } else { 128 })))
-}
-
-fn is_in(address: IpAddr, network: IpAddr, bits: u32) -> bool {
-    match (address, network) {
-        (IpAddr::V4(address), IpAddr::V4(network)) => {
-            (address.to_bits() ^ network.to_bits()).checked_shr(32 - bits).unwrap_or(0) == 0
-        }
-        (IpAddr::V6(address), IpAddr::V6(network)) => {
-            (address.to_bits() ^ network.to_bits()).checked_shr(128 - bits).unwrap_or(0) == 0
-        }
-        _ => false,
-    }
+    text.parse().map(Wanted::Network).map_err(|why| format!("the condition value {why}"))
 }
 
 impl Condition {
@@ -141,6 +134,15 @@ impl Condition {
             None => (base, false),
         };
         let negated = base.contains("Not");
+        // An account has two ARNs as a principal, and one as a value.
+        let canonical = |text: &String| match text
+            .strip_prefix("arn:aws:iam::")
+            .and_then(|rest| rest.strip_suffix(":root"))
+        {
+            Some(user) if key.eq_ignore_ascii_case("aws:PrincipalArn") => super::arn_of(user),
+            _ => text.clone(),
+        };
+        let values = &values.iter().map(canonical).collect::<Vec<_>>()[..];
         let lower = |text: &str| Pattern::exact(&text.to_lowercase()).map(Wanted::AnyCase);
         let mut presence = None;
         let parse = |text: &String| match base {
@@ -200,14 +202,13 @@ impl Condition {
     /// Whether it lets only some have what a statement gives to all.
     pub fn is_narrow(&self) -> bool {
         let is_small = |wanted: &Wanted| match wanted {
-            // As in S3: a larger network is the public.
-            Wanted::Network(IpAddr::V4(_), bits) => *bits >= 8,
-            Wanted::Network(IpAddr::V6(_), bits) => *bits >= 32,
+            Wanted::Network(network) => network.is_small(),
             Wanted::Text(pattern) => pattern.is_fixed(),
             _ => false,
         };
         let key = self.key.to_ascii_lowercase();
-        let says_who = key == "aws:sourceip" || key == "aws:username";
+        let says_who = ["aws:sourceip", "aws:username", "aws:userid"].contains(&&*key)
+            || key.starts_with("aws:principal");
         // One of all values holds where there is none.
         let asks = !self.negated && !self.if_exists && self.of != Of::All;
         says_who && asks && !self.wanted.is_empty() && self.wanted.iter().all(is_small)
@@ -230,8 +231,8 @@ impl Wanted {
             Wanted::Time(wanted, orderings) => {
                 time(value).is_some_and(|time| orderings.contains(&time.cmp(wanted)))
             }
-            Wanted::Network(network, bits) => {
-                value.parse().is_ok_and(|address| is_in(address, *network, *bits))
+            Wanted::Network(network) => {
+                value.parse().is_ok_and(|address| network.contains(address))
             }
         }
     }

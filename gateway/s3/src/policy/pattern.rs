@@ -84,6 +84,25 @@ impl Pattern {
         self.0.iter().all(|piece| matches!(piece, Piece::Text(_)))
     }
 
+    /// Whether it matches `text` for some account.
+    pub fn can_match(&self, text: &str) -> bool {
+        let open = |piece: &Piece| if *piece == Piece::User { Piece::Any } else { piece.clone() };
+        Pattern(self.0.iter().map(open).collect()).matches(text, None, &Steps::default())
+    }
+
+    /// Whether it matches some text that is longer than `prefix` and begins with it.
+    pub fn can_match_below(&self, prefix: &str) -> bool {
+        let mut letters = prefix.chars();
+        for piece in &self.0 {
+            match (piece, letters.next()) {
+                (Piece::Any | Piece::User, _) | (_, None) => return true,
+                (Piece::Text(wanted), Some(letter)) if *wanted != letter => return false,
+                _ => {}
+            }
+        }
+        false
+    }
+
     /// Whether all of `text` matches. False also if the pattern has the account's name and `user`
     /// is `None`, or if `steps` run out.
     pub fn matches(&self, text: &str, user: Option<&str>, steps: &Steps) -> bool {

@@ -1,7 +1,7 @@
 //! Buckets and their settings.
 
 use super::settings::{acl_contradicts_ownership, check_ownership};
-use crate::access::Action;
+use crate::access::{Action, Asker};
 use crate::acl::{or_private, owner};
 use crate::error::to_s3;
 use crate::gateway::Inner;
@@ -10,20 +10,25 @@ use crate::version::time;
 use nacre_bucket::{BucketRecord, Error};
 use nacre_index::Versioning;
 use s3s::dto::*;
-use s3s::{S3Request, S3Response, S3Result, s3_error};
+use s3s::{S3Result, s3_error};
 
 const BUCKETS_MAX: i32 = 10_000;
+
+/// The region that was named when the bucket was made, or else S3's default.
+fn region(record: &BucketRecord) -> &str {
+    record.setting(LOCATION).filter(|name| !name.is_empty()).unwrap_or("us-east-1")
+}
 
 /// Answers `CreateBucket`, for signed requests only. Its owner may ask again, with the same ACL and
 /// object lock, and is answered as before.
 pub async fn create_bucket(
     gateway: &Inner,
-    request: S3Request<CreateBucketInput>,
-) -> S3Result<S3Response<CreateBucketOutput>> {
-    let (input, asker) = gateway.open(request).await?;
+    asker: &Asker,
+    input: CreateBucketInput,
+) -> S3Result<CreateBucketOutput> {
     let user = asker.account()?;
-    let canned = input.acl.as_ref().map(|acl| acl.as_str());
-    let acl = gateway.asked_acl(&asker.headers, canned, user, user).await?;
+    asker.check_key(&input.bucket, asker.deed())?;
+    let acl = gateway.asked_acl(&asker.headers, user, user).await?;
     let mut first = BucketRecord { owner: user.into(), acl, ..BucketRecord::default() };
     if let Some(object_ownership) = input.object_ownership {
         check_ownership(&object_ownership)?;
@@ -31,17 +36,34 @@ pub async fn create_bucket(
             OwnershipControls { rules: vec![OwnershipControlsRule { object_ownership }] };
         first.set(OWNERSHIP, Some(settings::write(&controls)?));
     }
+    // A limited key gets no setting at creation that it could not make afterwards.
+    let is_shared = first.acl.iter().flat_map(|acl| &acl.grants).any(|grant| grant.user != user);
+    let has_lock = input.object_lock_enabled_for_bucket == Some(true);
+    for (is_set, action) in [
+        (is_shared, Action::PutBucketAcl),
+        (has_lock, Action::PutBucketObjectLockConfiguration),
+        (has_lock, Action::PutBucketVersioning),
+        (first.setting(OWNERSHIP).is_some(), Action::PutBucketOwnershipControls),
+    ] {
+        if is_set {
+            asker.check_key(&input.bucket, action.into())?;
+        }
+    }
     if acl_contradicts_ownership(&first) {
         let text = "with BucketOwnerEnforced, the bucket's ACL cannot grant access to others";
         return Err(s3_error!(InvalidBucketAclWithObjectOwnership, "{text}"));
     }
-    if input.object_lock_enabled_for_bucket == Some(true) {
+    if has_lock {
         let enabled = Some(ObjectLockEnabled::from_static(ObjectLockEnabled::ENABLED));
         let lock = ObjectLockConfiguration { object_lock_enabled: enabled, rule: None };
         first.set(OBJECT_LOCK, Some(settings::write(&lock)?));
         first.versioning = Versioning::Enabled as i32;
     }
-    let location = input.create_bucket_configuration.and_then(|with| with.location_constraint);
+    let configuration = input.create_bucket_configuration.unwrap_or_default();
+    if configuration.bucket.is_some() || configuration.location.is_some() {
+        return Err(s3_error!(NotImplemented, "directory buckets are not supported"));
+    }
+    let location = configuration.location_constraint;
     first.set(LOCATION, location.map(|location| location.as_str().into()));
     match gateway.store.create_bucket_with(&input.bucket, first.clone()).await {
         // Whoever repeats himself is answered as before.
@@ -58,103 +80,113 @@ pub async fn create_bucket(
         result => drop(result.map_err(to_s3)?),
     }
     let location = Some(format!("/{}", input.bucket));
-    Ok(S3Response::new(CreateBucketOutput { location }))
+    Ok(CreateBucketOutput { location })
 }
 
 /// Answers `DeleteBucket`. Unfinished uploads go with the bucket; objects make it `BucketNotEmpty`.
 pub async fn delete_bucket(
     gateway: &Inner,
-    request: S3Request<DeleteBucketInput>,
-) -> S3Result<S3Response<DeleteBucketOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let (expected, action) = (&input.expected_bucket_owner, Action::DeleteBucket);
-    let bucket = gateway.bucket(&asker, &input.bucket, expected, action).await?;
+    asker: &Asker,
+    _: DeleteBucketInput,
+) -> S3Result<DeleteBucketOutput> {
+    let bucket = gateway.bucket(asker).await?;
     bucket.remove_with_uploads().await.map_err(to_s3)?;
-    Ok(S3Response::new(DeleteBucketOutput::default()))
+    Ok(DeleteBucketOutput::default())
 }
 
 /// Answers `HeadBucket`: succeeds if the bucket exists and the sender may list it.
 pub async fn head_bucket(
     gateway: &Inner,
-    request: S3Request<HeadBucketInput>,
-) -> S3Result<S3Response<HeadBucketOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let (expected, action) = (&input.expected_bucket_owner, Action::ListBucket);
-    gateway.bucket(&asker, &input.bucket, expected, action).await?;
-    Ok(S3Response::new(HeadBucketOutput::default()))
+    asker: &Asker,
+    _: HeadBucketInput,
+) -> S3Result<HeadBucketOutput> {
+    let bucket_region = Some(region(&gateway.bucket(asker).await?.record).into());
+    Ok(HeadBucketOutput { bucket_region, ..HeadBucketOutput::default() })
 }
 
 /// Answers `ListBuckets` with up to 10,000 of the sender's own. An unsigned request gets an empty
 /// list.
 pub async fn list_buckets(
     gateway: &Inner,
-    request: S3Request<ListBucketsInput>,
-) -> S3Result<S3Response<ListBucketsOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let Some(user) = &asker.user else {
+    asker: &Asker,
+    input: ListBucketsInput,
+) -> S3Result<ListBucketsOutput> {
+    let Some(user) = &asker.identity.user else {
         // Nobody owns nothing.
-        return Ok(S3Response::new(ListBucketsOutput::default()));
+        return Ok(ListBucketsOutput::default());
     };
+    asker.check_key("", asker.deed())?;
     let max = input.max_buckets.unwrap_or(BUCKETS_MAX).clamp(1, BUCKETS_MAX) as usize;
     let prefix = input.prefix.clone().unwrap_or_default();
     let after = input.continuation_token.unwrap_or_default();
     let found = gateway.store.buckets(Some(user), &prefix, &after, max).await;
-    let (buckets, more) = found.map_err(to_s3)?;
+    let (mut buckets, more) = found.map_err(to_s3)?;
     let last = buckets.last().filter(|_| more).map(|bucket| bucket.name.clone());
+    if let Some(wanted) = &input.bucket_region {
+        for info in std::mem::take(&mut buckets) {
+            match gateway.store.bucket(&info.name).await {
+                Err(Error::NoBucket(_)) => {}
+                found => buckets
+                    .extend((region(&found.map_err(to_s3)?.record) == wanted).then_some(info)),
+            }
+        }
+    }
     let buckets = buckets.into_iter().map(|bucket| Bucket {
         name: Some(bucket.name),
         creation_date: Some(time(bucket.created_ms)),
-        ..Bucket::default()
+        bucket_region: input.bucket_region.clone(),
     });
-    Ok(S3Response::new(ListBucketsOutput {
+    Ok(ListBucketsOutput {
         buckets: Some(buckets.collect()),
         continuation_token: last,
         owner: Some(owner(user)),
         prefix: input.prefix,
-    }))
+    })
 }
 
 /// Answers `GetBucketLocation` with the region that was named when the bucket was made, if any.
 pub async fn get_bucket_location(
     gateway: &Inner,
-    request: S3Request<GetBucketLocationInput>,
-) -> S3Result<S3Response<GetBucketLocationOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let (expected, action) = (&input.expected_bucket_owner, Action::GetBucketLocation);
-    let bucket = gateway.bucket(&asker, &input.bucket, expected, action).await?;
+    asker: &Asker,
+    _: GetBucketLocationInput,
+) -> S3Result<GetBucketLocationOutput> {
+    let bucket = gateway.bucket(asker).await?;
     let location = bucket.record.setting(LOCATION);
     let location_constraint = location.map(|name| BucketLocationConstraint::from(name.to_string()));
-    Ok(S3Response::new(GetBucketLocationOutput { location_constraint }))
+    Ok(GetBucketLocationOutput { location_constraint })
 }
 
 /// Answers `GetBucketVersioning`. There is no status if versioning was never set.
 pub async fn get_bucket_versioning(
     gateway: &Inner,
-    request: S3Request<GetBucketVersioningInput>,
-) -> S3Result<S3Response<GetBucketVersioningOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let expected = &input.expected_bucket_owner;
-    let action = Action::GetBucketVersioning;
-    let bucket = gateway.bucket(&asker, &input.bucket, expected, action).await?;
+    asker: &Asker,
+    _: GetBucketVersioningInput,
+) -> S3Result<GetBucketVersioningOutput> {
+    let bucket = gateway.bucket(asker).await?;
     let status = match Versioning::try_from(bucket.record.versioning) {
         Ok(Versioning::Enabled) => Some(BucketVersioningStatus::ENABLED),
         Ok(Versioning::Suspended) => Some(BucketVersioningStatus::SUSPENDED),
         _ => None,
     };
     let status = status.map(BucketVersioningStatus::from_static);
-    Ok(S3Response::new(GetBucketVersioningOutput { status, ..Default::default() }))
+    Ok(GetBucketVersioningOutput { status, ..Default::default() })
 }
 
 /// Answers `PutBucketVersioning`. Versioning can be enabled or suspended, but never turned off;
 /// with object lock it cannot be suspended.
 pub async fn put_bucket_versioning(
     gateway: &Inner,
-    request: S3Request<PutBucketVersioningInput>,
-) -> S3Result<S3Response<PutBucketVersioningOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let expected = &input.expected_bucket_owner;
-    let action = Action::PutBucketVersioning;
-    let bucket = gateway.bucket(&asker, &input.bucket, expected, action).await?;
+    asker: &Asker,
+    input: PutBucketVersioningInput,
+) -> S3Result<PutBucketVersioningOutput> {
+    let bucket = gateway.bucket(asker).await?;
+    if input
+        .versioning_configuration
+        .mfa_delete
+        .is_some_and(|mfa| mfa.as_str() != MFADelete::DISABLED)
+    {
+        return Err(s3_error!(NotImplemented, "MFA delete is not supported"));
+    }
     let status = input.versioning_configuration.status.as_ref().map(|status| status.as_str());
     let versioning = match status {
         Some(BucketVersioningStatus::ENABLED) => Versioning::Enabled,
@@ -174,5 +206,5 @@ pub async fn put_bucket_versioning(
         let text = "versioning cannot be suspended on a bucket with object lock enabled";
         return Err(s3_error!(InvalidBucketState, "{text}"));
     }
-    Ok(S3Response::new(PutBucketVersioningOutput::default()))
+    Ok(PutBucketVersioningOutput::default())
 }

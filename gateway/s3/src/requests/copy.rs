@@ -1,21 +1,23 @@
 //! CopyObject and UploadPartCopy.
 
-use super::get::{Outgoing, find};
-use super::uploads::upload_of;
-use crate::access::{Action, Asker};
-use crate::describe::{description, key, text, wanted};
-use crate::digest::{Expected, kind, show_checksum};
+use super::get::find;
+use super::put::Draft;
+use super::uploads::Open;
+use crate::access::{Action, Asker, Deed};
+use crate::describe::{REDIRECT, key, stored, text, value, wanted};
+use crate::digest::{Algorithm, Sums, kind, show_checksum};
+use crate::encryption::{SOURCE_CUSTOMER, Secret};
 use crate::error::to_s3;
 use crate::gateway::Inner;
-use crate::incoming::{BODY_BYTES_MAX, Incoming, condition, etag, invocation, receive};
-use crate::lock::asked_lock;
-use crate::version::{id, made, time, to_ms, told};
+use crate::incoming::{BODY_BYTES_MAX, Incoming, invocation, receive};
+use crate::outgoing::read;
+use crate::preconditions::condition;
+use crate::version::{id, made, time, told};
 use bytes::Bytes;
-use http::HeaderMap;
 use nacre_bucket::{Bucket, Place};
-use nacre_index::{Condition, Get, Got, Object, Put, Reason};
+use nacre_index::{Field, Get, Got, Object, Put, Reason};
 use s3s::dto::*;
-use s3s::{S3Request, S3Response, S3Result, s3_error};
+use s3s::{S3Result, s3_error};
 
 /// A source that others replace all the time is given up after so many attempts.
 const ATTEMPTS_MAX: usize = 10;
@@ -35,15 +37,14 @@ impl Source<'_> {
         asker: &'a Asker,
         source: &CopySource,
         expected: &Option<String>,
-        condition: Condition,
     ) -> S3Result<Source<'a>> {
         let CopySource::Bucket { bucket, key: name, version_id } = source else {
             return Err(s3_error!(NotImplemented, "access points are not supported"));
         };
         let bucket = gateway.unasked(bucket, expected).await?;
         let key = key(name)?;
-        let version = wanted(&version_id.as_ref().map(ToString::to_string))?;
-        let condition = Some(condition);
+        let version = wanted(version_id.as_deref())?;
+        let condition = condition(&asker.headers, "x-amz-copy-source-", true)?;
         let get = Get { key: key.clone(), version, condition, head: false };
         Ok(Source { asker, bucket, key, get, is_named: version.is_some() })
     }
@@ -51,12 +52,50 @@ impl Source<'_> {
     /// A condition that fails is an error here, also where reading would be answered with "not
     /// modified".
     async fn find(&self) -> S3Result<Got> {
-        match find(self.asker, &self.bucket, Action::GetObject, self.get.clone()).await {
+        match find(self.asker, &self.bucket, (Action::GetObject, None), self.get.clone()).await {
             Err(error) if *error.code() == s3s::S3ErrorCode::NotModified => {
                 Err(s3_error!(PreconditionFailed, "a precondition on the copy source failed"))
             }
             result => result,
         }
+    }
+
+    /// The key of the source's content, if it is encrypted.
+    async fn data_key(&self, gateway: &Inner, got: &Got) -> S3Result<Option<Secret>> {
+        let name = text(&self.key);
+        let unlocked = gateway
+            .unlock(self.asker, &self.bucket, &name, &got.version.object, SOURCE_CUSTOMER)
+            .await?;
+        Ok(unlocked.map(|(_, key)| key))
+    }
+
+    /// The source's tags, if the sender may read them and give them to the copy in `target`.
+    fn tags(&self, got: &Got, target: &Bucket) -> S3Result<Vec<Field>> {
+        let (asker, object) = (self.asker, &got.version.object);
+        let written = Deed { tags: Some(&object.tags), ..asker.deed() };
+        asker.check(target, written)?;
+        if !object.tags.is_empty() {
+            let action = if self.is_named {
+                Action::GetObjectVersionTagging
+            } else {
+                Action::GetObjectTagging
+            };
+            asker.check(
+                &self.bucket,
+                Deed {
+                    action,
+                    key: &text(&self.key),
+                    version: self.get.version,
+                    object: Some(object),
+                    tags: None,
+                },
+            )?;
+            asker.check_for_new_object(
+                target,
+                Deed { action: Action::PutObjectTagging, ..written },
+            )?;
+        }
+        Ok(object.tags.clone())
     }
 
     fn version_id(&self, got: &Got) -> Option<String> {
@@ -66,88 +105,130 @@ impl Source<'_> {
     }
 }
 
-macro_rules! source_condition {
-    ($input:expr) => {
-        Condition {
-            if_match: $input.copy_source_if_match.iter().map(etag).collect(),
-            if_none_match: $input.copy_source_if_none_match.iter().map(etag).collect(),
-            if_modified_since_ms: $input.copy_source_if_modified_since.as_ref().map(to_ms),
-            if_unmodified_since_ms: $input.copy_source_if_unmodified_since.as_ref().map(to_ms),
-            ..Condition::default()
-        }
-    };
+/// Whether a directive says `REPLACE`.
+fn replaces(asker: &Asker, directive: &str) -> S3Result<bool> {
+    match value(&asker.headers, directive).as_deref() {
+        None | Some("COPY") => Ok(false),
+        Some("REPLACE") => Ok(true),
+        Some(_) => Err(s3_error!(InvalidArgument, "{directive} must be COPY or REPLACE")),
+    }
 }
 
-/// A condition on what the copy replaces: s3s leaves it in the headers.
-fn asked_of_target(headers: &HeaderMap, name: &str) -> S3Result<Option<ETagCondition>> {
-    let wrong = |_| s3_error!(InvalidArgument, "{name} must be a single ETag or *");
-    let value = headers.get(name).map(|value| ETagCondition::parse_http_header(value.as_bytes()));
-    value.transpose().map_err(wrong)
+/// The headers of a copy that keeps its source's. As in S3, a redirect is never copied.
+fn copied_headers(source: &[Field], said: &[Field]) -> Vec<Field> {
+    let kept = source.iter().filter(|field| field.name != REDIRECT);
+    kept.chain(said.iter().filter(|field| field.name == REDIRECT)).cloned().collect()
 }
 
-/// Answers `CopyObject`. The copy keeps the source's ETag and checksum, and its metadata and tags
-/// unless the request replaces them.
+/// Answers `CopyObject`. The copy shares the source's content, ETag and checksum. Only a copy that
+/// is encrypted or decrypted, or gets another kind of checksum, is read and written again.
 pub async fn copy_object(
     gateway: &Inner,
-    request: S3Request<CopyObjectInput>,
-) -> S3Result<S3Response<CopyObjectOutput>> {
-    let (mut input, asker) = gateway.open(request).await?;
-    let (expected, deed) = (&input.expected_bucket_owner, (Action::PutObject, &*input.key));
-    let bucket = gateway.bucket(&asker, &input.bucket, expected, deed).await?;
-    let (wanted, expected) = (source_condition!(input), &input.expected_source_bucket_owner);
-    let source = Source::of(gateway, &asker, &input.copy_source, expected, wanted).await?;
-    let (key, canned) = (key(&input.key)?, input.acl.take());
-    let lock = asked_lock!(input).allowed(&asker, &bucket, &input.key)?;
-    let replaces = |directive: Option<&str>| directive == Some("REPLACE");
-    let metadata = replaces(input.metadata_directive.as_ref().map(|directive| directive.as_str()));
-    let tags = replaces(input.tagging_directive.as_ref().map(|directive| directive.as_str()));
-    let said = description!(input).object()?;
-    let canned = canned.as_ref().map(|acl| acl.as_str());
-    let said = gateway.entitle(&asker, &bucket, canned, said).await?;
-    let is_itself = source.bucket.record.id == bucket.record.id && source.key == key;
-    if is_itself && !metadata && !tags && !source.is_named && said.class.is_empty() {
+    asker: &Asker,
+    input: CopyObjectInput,
+) -> S3Result<CopyObjectOutput> {
+    let (bucket, key) = (gateway.bucket(asker).await?, asker.key()?);
+    let source =
+        Source::of(gateway, asker, &input.copy_source, &input.expected_source_bucket_owner).await?;
+    let (metadata, tags) =
+        (replaces(asker, "x-amz-metadata-directive")?, replaces(asker, "x-amz-tagging-directive")?);
+    let algorithm = Algorithm::named(&asker.headers, "x-amz-checksum-algorithm")?;
+    let mut draft = Draft::of(gateway, asker, &bucket, input.metadata).await?;
+    let said = draft.object.clone();
+    let is_changed = metadata
+        || tags
+        || source.is_named
+        || input.storage_class.is_some()
+        || draft.protection.is_some()
+        || algorithm.is_some()
+        || stored(&said.headers, REDIRECT).is_some();
+    if source.bucket.record.id == bucket.record.id
+        && source.key == key
+        && !is_changed
+        && input.copy_source_sse_customer_key.is_none()
+    {
         let text = "This copy request is illegal because it is trying to copy an object to itself \
                     without changing the object's metadata, storage class, website redirect \
                     location or encryption attributes.";
         return Err(s3_error!(InvalidRequest, "{text}"));
     }
-    let of_target = |name| asked_of_target(&asker.headers, name);
-    let of_target = condition(of_target("if-match")?, of_target("if-none-match")?);
+    let of_target = condition(&asker.headers, "", true)?;
     // Then it may be the target that is not there.
     let needs_target = of_target.as_ref().is_some_and(|of| !of.if_match.is_empty());
     for _ in 0..ATTEMPTS_MAX {
         let got = source.find().await?;
-        let from = &got.version.object;
-        let object = Object {
-            headers: if metadata { said.headers.clone() } else { from.headers.clone() },
-            tags: if tags { said.tags.clone() } else { from.tags.clone() },
+        let (from, source_key) = (&got.version.object, source.data_key(gateway, &got).await?);
+        let has_checksum = |algorithm: Algorithm| {
+            from.checksum
+                .as_ref()
+                .is_some_and(|sum| sum.algorithm == algorithm.name() && !sum.composite)
+        };
+        let is_shared = source_key.is_some() == draft.protection.is_some()
+            && algorithm.is_none_or(has_checksum);
+        let data_key = draft.seal(asker, &bucket, source_key.clone().filter(|_| is_shared))?;
+        let mut object = Object {
+            headers: if metadata {
+                said.headers.clone()
+            } else {
+                copied_headers(&from.headers, &said.headers)
+            },
+            tags: if tags { said.tags.clone() } else { source.tags(&got, &bucket)? },
             class: said.class.clone(),
             owner: said.owner.clone(),
-            extra: said.extra.clone(),
+            extra: draft.object.extra.clone(),
             ..from.clone()
         };
         let invocation = invocation(&asker.headers, asker.name(), &text(&object.etag));
-        let condition = of_target.clone();
-        let put = Put { object, lock, invocation, condition, ..Put::default() };
-        let copied = bucket.copy((&source.bucket, &source.key), &got, key.clone(), put).await;
-        let stored = match copied {
-            // Somebody has replaced the source since it was looked at.
-            Err(error) if error.reason() == Some(Reason::NotFound) && !needs_target => continue,
-            result => result.map_err(to_s3)?,
+        let put = Put {
+            object: object.clone(),
+            lock: draft.lock,
+            invocation,
+            condition: of_target.clone(),
+            ..Put::default()
         };
+        let stored = if is_shared {
+            match bucket.copy((&source.bucket, &source.key), &got, key.clone(), put).await {
+                // Somebody has replaced the source since it was looked at.
+                Err(error) if error.reason() == Some(Reason::NotFound) && !needs_target => continue,
+                result => result.map_err(to_s3)?,
+            }
+        } else if from.size > BODY_BYTES_MAX {
+            return Err(s3_error!(
+                InvalidRequest,
+                "a copy that changes encryption or checksum can have at most 5 GiB: copy it in parts"
+            ));
+        } else {
+            let kept = algorithm.or_else(|| Algorithm::parse(&from.checksum.as_ref()?.algorithm));
+            let incoming = Incoming {
+                length: from.size,
+                kept,
+                condition: of_target,
+                data_key,
+                ..Incoming::of_copy(asker)
+            };
+            let content =
+                read(&source.bucket, &got, 0..from.size, source_key.as_ref(), asker.charge.empty())
+                    .await?;
+            let make = |sums: &Sums| Put { object: sums.object(put.object.clone()), ..put };
+            let (stored, sums) =
+                receive(asker, Place::Key(bucket.clone(), key), incoming, content, make).await?;
+            object = sums.object(object);
+            stored
+        };
+        gateway.announce_expiry(asker, &bucket, &object, stored.modified_ms).await;
         let mut result = CopyObjectResult {
-            e_tag: Some(ETag::Strong(text(&from.etag))),
+            e_tag: Some(ETag::Strong(text(&object.etag))),
             last_modified: Some(time(stored.modified_ms)),
-            checksum_type: from.checksum.as_ref().map(kind),
+            checksum_type: object.checksum.as_ref().map(kind),
             ..CopyObjectResult::default()
         };
-        show_checksum!(result, from.checksum);
-        return Ok(S3Response::new(CopyObjectOutput {
+        show_checksum!(result, object.checksum);
+        return Ok(CopyObjectOutput {
             copy_object_result: Some(result),
             copy_source_version_id: source.version_id(&got),
             version_id: made(stored.order, stored.null),
             ..CopyObjectOutput::default()
-        }));
+        });
     }
     Err(s3_error!(SlowDown, "the source object kept changing during the copy; retry later"))
 }
@@ -156,15 +237,12 @@ pub async fn copy_object(
 /// as a part.
 pub async fn upload_part_copy(
     gateway: &Inner,
-    request: S3Request<UploadPartCopyInput>,
-) -> S3Result<S3Response<UploadPartCopyOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let (expected, deed) = (&input.expected_bucket_owner, (Action::PutObject, &*input.key));
-    let bucket = gateway.bucket(&asker, &input.bucket, expected, deed).await?;
-    let (upload, number) =
-        upload_of(&bucket, &input.key, &input.upload_id, input.part_number).await?;
-    let (wanted, expected) = (source_condition!(input), &input.expected_source_bucket_owner);
-    let source = Source::of(gateway, &asker, &input.copy_source, expected, wanted).await?;
+    asker: &Asker,
+    input: UploadPartCopyInput,
+) -> S3Result<UploadPartCopyOutput> {
+    let open = Open::for_part(gateway, asker, input.part_number).await?;
+    let source =
+        Source::of(gateway, asker, &input.copy_source, &input.expected_source_bucket_owner).await?;
     let got = source.find().await?;
     let size = got.version.object.size;
     let range = match &input.copy_source_range {
@@ -190,36 +268,20 @@ pub async fn upload_part_copy(
     if length > BODY_BYTES_MAX {
         return Err(s3_error!(InvalidRequest, "the part would exceed 5 GiB: copy a smaller range"));
     }
-    let incoming = Incoming {
-        length,
-        expected: Expected::default(),
-        kept: upload.algorithm(),
-        ..Incoming::default()
-    };
-    let content = source.bucket.content(&got, range).await.map_err(to_s3)?;
-    let make = |sums: &crate::digest::Sums| Put {
-        object: Object {
-            size: length,
-            etag: sums.etag.clone().into(),
-            checksum: Some(sums.checksum.clone()),
-            ..Object::default()
-        },
-        ..Put::default()
-    };
-    let place = Place::Part(upload.upload, number);
-    // `receive` takes the share of memory. Copies that held one while they wait for another would
-    // block each other.
-    let content = Outgoing::new(content, length, None);
-    let (stored, sums) = receive(gateway, place, incoming, content, make).await?;
+    let source_key = source.data_key(gateway, &got).await?;
+    let content =
+        read(&source.bucket, &got, range, source_key.as_ref(), asker.charge.empty()).await?;
+    let incoming = Incoming { length, ..Incoming::default() };
+    let (stored, sums) = open.receive(gateway, asker, input.part_number, incoming, content).await?;
     let mut result = CopyPartResult {
         e_tag: Some(ETag::Strong(sums.etag)),
         last_modified: Some(time(stored.modified_ms)),
         ..CopyPartResult::default()
     };
-    show_checksum!(result, Some(sums.checksum));
-    Ok(S3Response::new(UploadPartCopyOutput {
+    show_checksum!(result, open.names_algorithm().then_some(&sums.checksum));
+    Ok(UploadPartCopyOutput {
         copy_part_result: Some(result),
         copy_source_version_id: source.version_id(&got),
         ..UploadPartCopyOutput::default()
-    }))
+    })
 }

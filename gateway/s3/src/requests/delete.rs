@@ -1,19 +1,24 @@
 //! DeleteObject and DeleteObjects.
 
 use super::locks::bypass;
-use crate::access::{Action, Deed};
+use crate::access::{Action, Asker, Deed};
 use crate::describe::{key, wanted};
-use crate::error::to_s3;
+use crate::error::{locked, to_s3};
 use crate::gateway::Inner;
-use crate::incoming::{etag, invocation};
+use crate::incoming::invocation;
+use crate::preconditions::condition;
+use crate::settings::OBJECT_LOCK;
 use crate::version::{id, to_ms};
 use bytes::Bytes;
-use nacre_bucket::Deleted;
-use nacre_index::{Condition, Delete, Deletion, Target};
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use nacre_bucket::{Bucket, Deleted};
+use nacre_index::{Condition, Delete, Deletion, Get, Reason, Target};
 use s3s::dto::*;
-use s3s::{S3Request, S3Response, S3Result, s3_error};
+use s3s::{S3Result, s3_error};
 
 const KEYS_MAX: usize = 1000;
+const DENIED: &str = "permission to delete this object is denied";
+const LOCKED: &str = "the object version is protected by object lock";
 
 /// What a response says of the version that was deleted, or of the marker that hides the key now.
 fn told(deleted: Deleted, version: Option<u64>, versioning: i32) -> (Option<bool>, Option<String>) {
@@ -31,6 +36,31 @@ fn deed(key: &str, version: Option<u64>) -> Deed<'_> {
     Deed { version, ..Deed::from((action, key)) }
 }
 
+fn size(size: i64) -> S3Result<u64> {
+    u64::try_from(size)
+        .map_err(|_| s3_error!(InvalidArgument, "the size in a condition cannot be negative"))
+}
+
+/// Whether a version is locked by this gateway's clock. The range checks it by its OSD's, so one
+/// clock that is ahead ends no retention.
+async fn is_locked(
+    asker: &Asker,
+    bucket: &Bucket,
+    target: &Target,
+    bypass: bool,
+) -> S3Result<bool> {
+    if target.version.is_none() || bucket.record.setting(OBJECT_LOCK).is_none() {
+        return Ok(false);
+    }
+    match bucket
+        .get(Get { key: target.key.clone(), version: target.version, head: true, condition: None })
+        .await
+    {
+        Err(error) if error.reason() == Some(Reason::NotFound) => Ok(false),
+        got => Ok(got.map_err(to_s3)?.version.is_locked(asker.now_ms, bypass)),
+    }
+}
+
 fn failed(object: &ObjectIdentifier, code: &str, message: &str) -> Error {
     Error {
         code: Some(code.into()),
@@ -44,49 +74,48 @@ fn failed(object: &ObjectIdentifier, code: &str, message: &str) -> Error {
 /// version is `AccessDenied`.
 pub async fn delete_object(
     gateway: &Inner,
-    request: S3Request<DeleteObjectInput>,
-) -> S3Result<S3Response<DeleteObjectOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let version = wanted(&input.version_id)?;
-    let (expected, deed) = (&input.expected_bucket_owner, deed(&input.key, version));
-    let bucket = gateway.bucket(&asker, &input.bucket, expected, deed).await?;
+    asker: &Asker,
+    input: DeleteObjectInput,
+) -> S3Result<DeleteObjectOutput> {
+    let (bucket, version) = (gateway.unchecked_bucket(asker).await?, asker.version()?);
+    asker.check(&bucket, deed(&input.key, version))?;
     let condition = Condition {
-        if_match: input.if_match.iter().map(etag).collect(),
         if_modified_at_ms: input.if_match_last_modified_time.as_ref().map(to_ms),
-        if_size: input.if_match_size.and_then(|size| u64::try_from(size).ok()),
-        ..Condition::default()
+        if_size: input.if_match_size.map(size).transpose()?,
+        ..condition(&asker.headers, "", true)?.unwrap_or_default()
     };
     let condition = (condition != Condition::default()).then_some(condition);
     let target = Target { key: key(&input.key)?, version, condition };
     let delete = Delete {
         invocation: invocation(&asker.headers, asker.name(), "delete"),
-        bypass: bypass(&asker, &bucket, &input.key, input.bypass_governance_retention),
+        bypass: bypass(asker, &bucket, &input.key, input.bypass_governance_retention),
         owner: asker.name().into(),
         ..Delete::default()
     };
+    if is_locked(asker, &bucket, &target, delete.bypass).await? {
+        return Err(locked());
+    }
     let deleted = bucket.delete_one(target, delete).await.map_err(to_s3)?;
     match deleted.outcome {
         Deletion::ConditionFailed => {
             return Err(s3_error!(PreconditionFailed, "a precondition of the request failed"));
         }
-        Deletion::Locked => {
-            return Err(s3_error!(AccessDenied, "the object version is protected by object lock"));
-        }
+        Deletion::Locked => return Err(locked()),
         _ => {}
     }
     let (delete_marker, version_id) = told(deleted, version, bucket.record.versioning);
     let output = DeleteObjectOutput { delete_marker, version_id, ..Default::default() };
-    Ok(S3Response::new(output))
+    Ok(output)
 }
 
 /// Answers `DeleteObjects` for 1 to 1,000 keys, each allowed or refused by itself. Governance is
 /// bypassed only if the sender may do so for all of them.
 pub async fn delete_objects(
     gateway: &Inner,
-    request: S3Request<DeleteObjectsInput>,
-) -> S3Result<S3Response<DeleteObjectsOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let bucket = gateway.unasked(&input.bucket, &input.expected_bucket_owner).await?;
+    asker: &Asker,
+    input: DeleteObjectsInput,
+) -> S3Result<DeleteObjectsOutput> {
+    let bucket = gateway.unchecked_bucket(asker).await?;
     let objects = &input.delete.objects;
     if objects.is_empty() || objects.len() > KEYS_MAX {
         return Err(s3_error!(
@@ -99,53 +128,57 @@ pub async fn delete_objects(
         let condition = Condition {
             if_match: object.e_tag.iter().map(|tag| Bytes::from(tag.value().to_string())).collect(),
             if_modified_at_ms: object.last_modified_time.as_ref().map(to_ms),
-            if_size: object.size.and_then(|size| u64::try_from(size).ok()),
+            if_size: object.size.map(size).transpose()?,
             ..Condition::default()
         };
         let condition = (condition != Condition::default()).then_some(condition);
         S3Result::Ok(Target {
             key: key(&object.key)?,
-            version: wanted(&object.version_id)?,
+            version: wanted(object.version_id.as_deref())?,
             condition,
         })
     };
     let targets = objects.iter().map(target).collect::<S3Result<Vec<_>>>()?;
+    let bypass = objects
+        .iter()
+        .all(|object| bypass(asker, &bucket, &object.key, input.bypass_governance_retention));
     // Each key is a matter of its own.
-    let may = |(object, target): (&ObjectIdentifier, &Target)| {
-        asker.may(&bucket, deed(&object.key, target.version))
+    let refusal = async |(object, target): (&ObjectIdentifier, &Target)| match asker
+        .may(&bucket, deed(&object.key, target.version))
+    {
+        true => Ok::<_, s3s::S3Error>(
+            is_locked(asker, &bucket, target, bypass).await?.then_some(LOCKED),
+        ),
+        false => Ok(Some(DENIED)),
     };
-    let allowed: Vec<bool> = objects.iter().zip(&targets).map(may).collect();
-    let mut kept = allowed.iter();
-    let targets = targets.into_iter().filter(|_| kept.next() == Some(&true)).collect::<Vec<_>>();
-    let bypasses = |object: &ObjectIdentifier| {
-        bypass(&asker, &bucket, &object.key, input.bypass_governance_retention)
-    };
+    let refusals =
+        futures_util::stream::iter(objects.iter().zip(&targets).map(|pair| refusal(pair)));
+    let refusals: Vec<Option<&str>> = refusals.buffered(16).try_collect().await?;
+    let targets = targets
+        .into_iter()
+        .zip(&refusals)
+        .filter_map(|(target, refusal)| refusal.is_none().then_some(target))
+        .collect();
     let delete = Delete {
         targets,
         invocation: invocation(&asker.headers, asker.name(), "delete"),
-        bypass: objects.iter().all(bypasses),
+        bypass,
         owner: asker.name().into(),
         ..Delete::default()
     };
     let results = bucket.delete(delete).await.map_err(to_s3)?;
     let (mut deleted, mut errors) = (Vec::new(), Vec::new());
     let mut results = results.into_iter();
-    for (object, allowed) in objects.iter().zip(allowed) {
-        let result = if allowed { results.next() } else { None };
+    for (object, refusal) in objects.iter().zip(refusals) {
+        let result = if refusal.is_none() { results.next() } else { None };
         let Some(result) = result else {
-            errors.push(failed(
-                object,
-                "AccessDenied",
-                "permission to delete this object is denied",
-            ));
+            errors.push(failed(object, "AccessDenied", refusal.unwrap_or(DENIED)));
             continue;
         };
-        let version = wanted(&object.version_id)?;
+        let version = wanted(object.version_id.as_deref())?;
         let refused = match result.outcome {
             Deletion::ConditionFailed => Some(("PreconditionFailed", "a precondition failed")),
-            Deletion::Locked => {
-                Some(("AccessDenied", "the object version is protected by object lock"))
-            }
+            Deletion::Locked => Some(("AccessDenied", LOCKED)),
             _ => None,
         };
         if let Some((code, message)) = refused {
@@ -161,5 +194,5 @@ pub async fn delete_objects(
         }
     }
     let (deleted, errors) = (Some(deleted), Some(errors).filter(|errors| !errors.is_empty()));
-    Ok(S3Response::new(DeleteObjectsOutput { deleted, errors, ..Default::default() }))
+    Ok(DeleteObjectsOutput { deleted, errors, ..Default::default() })
 }

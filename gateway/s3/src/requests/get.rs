@@ -1,54 +1,44 @@
 //! GetObject, HeadObject, GetObjectAttributes.
 
 use crate::access::{Action, Asker, Deed};
-use crate::describe::{described, key, text, wanted};
+use crate::describe::{STORED_HEADERS, class, metadata, stored, text};
 use crate::digest::{kind, show_checksum};
+use crate::encryption::CUSTOMER;
 use crate::error::to_s3;
 use crate::gateway::Inner;
-use crate::incoming::etag;
-use crate::version::{id, time, to_ms, told};
-use bytes::Bytes;
-use futures_util::Stream;
-use http::{HeaderMap, HeaderValue, StatusCode};
-use nacre_bucket::{Bucket, Content, Error};
-use nacre_index::{Checksum as Kept, Condition, Field, Get, Got, Reason, SealedPart};
+use crate::operations::OVERRIDES;
+use crate::outgoing::{Outgoing, read};
+use crate::preconditions::{condition, range};
+use crate::version::{http_date, id, time, told};
+use http::{HeaderMap, HeaderName, HeaderValue};
+use nacre_bucket::Bucket;
+use nacre_index::{Checksum as Kept, Field, Get, Got, Reason, SealedPart};
 use s3s::dto::*;
-use s3s::stream::{ByteStream, RemainingLength};
-use s3s::{Body, S3Error, S3ErrorCode, S3Request, S3Response, S3Result, StdError, s3_error};
-use send_wrapper::SendWrapper;
-use std::pin::Pin;
-use std::task::{Context, Poll};
-use tokio::sync::OwnedSemaphorePermit;
+use s3s::{Body, S3Error, S3ErrorCode, S3Result, s3_error};
 
 /// Parts that one answer tells of.
 const PARTS_MAX: i32 = 1000;
 
-/// The fields that reading requests have in common.
-macro_rules! reading {
-    ($input:expr, $head:expr) => {
-        Get {
-            key: key(&$input.key)?,
-            version: wanted(&$input.version_id)?,
-            condition: Some(Condition {
-                if_match: $input.if_match.iter().map(etag).collect(),
-                if_none_match: $input.if_none_match.iter().map(etag).collect(),
-                if_modified_since_ms: $input.if_modified_since.as_ref().map(to_ms),
-                if_unmodified_since_ms: $input.if_unmodified_since.as_ref().map(to_ms),
-                ..Condition::default()
-            }),
-            head: $head,
-        }
+/// The version that a request names, without its content. `tags` are those that it is to get.
+pub async fn head(asker: &Asker, bucket: &Bucket, tags: Option<&[Field]>) -> S3Result<Got> {
+    let get = Get { key: asker.key()?, version: asker.version()?, head: true, condition: None };
+    find(asker, bucket, (asker.operation.action, tags), get).await
+}
+
+fn with_headers(
+    mut error: S3Error,
+    headers: impl IntoIterator<Item = (&'static str, Vec<u8>)>,
+) -> S3Error {
+    let header = |(name, value): (_, Vec<u8>)| {
+        Some((HeaderName::from_static(name), HeaderValue::from_bytes(&value).ok()?))
     };
+    error.set_headers(headers.into_iter().filter_map(header).collect());
+    error
 }
 
 /// A version that is an object, with which the sender may do that, and that he does not have
 /// already.
-pub async fn find(asker: &Asker, bucket: &Bucket, action: Action, get: Get) -> S3Result<Got> {
-    find_for(asker, bucket, (action, None), get).await
-}
-
-/// The same, for requests that bring tags.
-pub async fn find_for(
+pub async fn find(
     asker: &Asker,
     bucket: &Bucket,
     (action, tags): (Action, Option<&[Field]>),
@@ -72,10 +62,10 @@ pub async fn find_for(
             if is_named {
                 return Err(s3_error!(NoSuchVersion, "the object version does not exist"));
             }
-            let (mut error, mut headers) = (to_s3(error), HeaderMap::new());
-            headers.insert("x-amz-delete-marker", HeaderValue::from_static("false"));
-            error.set_headers(headers);
-            return Err(error);
+            // A reply to HEAD has no body that could tell a missing key from a delete marker.
+            let marker =
+                (asker.operation.method == "HEAD").then(|| ("x-amz-delete-marker", "false".into()));
+            return Err(with_headers(to_s3(error), marker));
         }
         result => result.map_err(to_s3)?,
     };
@@ -101,12 +91,15 @@ pub async fn find_for(
         return Err(to_s3(error));
     }
     if got.unmodified {
-        let mut error = S3Error::new(S3ErrorCode::NotModified);
         let etag = format!("\"{}\"", text(&version.object.etag));
-        if let Ok(etag) = HeaderValue::from_str(&etag) {
-            error.set_headers(HeaderMap::from_iter([(http::header::ETAG, etag)]));
-        }
-        return Err(error);
+        let validators =
+            [("etag", etag.into()), ("last-modified", http_date(version.modified_ms).into())];
+        let caching = ["cache-control", "expires"]
+            .map(|name| Some((name, stored(&version.object.headers, name)?.to_vec())));
+        return Err(with_headers(
+            S3Error::new(S3ErrorCode::NotModified),
+            validators.into_iter().chain(caching.into_iter().flatten()),
+        ));
     }
     Ok(got)
 }
@@ -138,7 +131,8 @@ async fn section(
         (Some(range), None) => {
             let range = range.check(size).map_err(|_| {
                 let text = format!("the range is not satisfiable: the object has {size} bytes");
-                S3Error::with_message(S3ErrorCode::InvalidRange, text)
+                let error = S3Error::with_message(S3ErrorCode::InvalidRange, text);
+                with_headers(error, [("content-range", format!("bytes */{size}").into())])
             })?;
             Ok(Section { range: Some(range), ..Section::default() })
         }
@@ -160,103 +154,136 @@ async fn section(
     }
 }
 
-/// `content-range`, and the status that belongs to it.
-fn told_range(range: &Option<std::ops::Range<u64>>, size: u64) -> (Option<String>, StatusCode) {
-    match range {
-        Some(range) if !range.is_empty() => {
-            let text = format!("bytes {}-{}/{size}", range.start, range.end - 1);
-            (Some(text), StatusCode::PARTIAL_CONTENT)
+/// The version that a `GetObject` or `HeadObject` reads, if its conditions hold.
+async fn reading(gateway: &Inner, asker: &Asker) -> S3Result<(Bucket, Got)> {
+    let bucket = gateway.unchecked_bucket(asker).await?;
+    let (head, condition) =
+        (asker.operation.method == "HEAD", condition(&asker.headers, "", false)?);
+    let get = Get { key: asker.key()?, version: asker.version()?, condition, head };
+    let got = find(asker, &bucket, (asker.operation.action, None), get).await?;
+    Ok((bucket, got))
+}
+
+/// Adds the object's stored headers to the reply, or those that the query gives in their place.
+fn reply_with_headers(asker: &Asker, fields: &[Field]) -> S3Result<()> {
+    asker.reply("content-type", Some("binary/octet-stream"));
+    for name in STORED_HEADERS {
+        asker.reply(name, stored(fields, name));
+    }
+    for (name, value) in OVERRIDES.iter().filter_map(|name| Some((name, asker.target.value(name)?)))
+    {
+        if asker.identity.user.is_none() {
+            return Err(s3_error!(InvalidRequest, "{name} cannot be used in anonymous requests"));
         }
-        _ => (None, StatusCode::OK),
+        if HeaderValue::from_bytes(value.as_bytes()).is_err() {
+            return Err(s3_error!(InvalidArgument, "{name} contains control characters"));
+        }
+        asker.reply(name.trim_start_matches("response-"), Some(value));
     }
+    Ok(())
 }
 
-fn wants_checksum(mode: &Option<ChecksumMode>) -> bool {
-    mode.as_ref().is_some_and(|mode| mode.as_str() == ChecksumMode::ENABLED)
+/// Adds a version's tag count and lock to the reply, as far as the sender may read them.
+fn reply_with_guarded(asker: &Asker, bucket: &Bucket, got: &Got) -> S3Result<()> {
+    let (version, object) = (asker.version()?, &got.version.object);
+    let may = |action: Action| {
+        let action = if version.is_some() { action.of_version() } else { action };
+        asker.may(bucket, Deed { action, version, object: Some(object), ..asker.deed() })
+    };
+    if !object.tags.is_empty() && may(Action::GetObjectTagging) {
+        asker.reply("x-amz-tagging-count", Some(object.tags.len().to_string()));
+    }
+    let retention = crate::lock::shown(&got.version.lock);
+    // A lock without a retention is left over from a hold.
+    if let Some(lock) = got
+        .version
+        .lock
+        .filter(|lock| (lock.hold || retention.is_none()) && may(Action::GetObjectLegalHold))
+    {
+        asker.reply(crate::lock::HOLD, Some(if lock.hold { "ON" } else { "OFF" }));
+    }
+    if let Some((mode, until)) = retention.filter(|_| may(Action::GetObjectRetention)) {
+        let mut date = Vec::new();
+        asker.reply(crate::lock::MODE, Some(mode));
+        asker.reply(
+            crate::lock::UNTIL,
+            until.format(TimestampFormat::DateTime, &mut date).ok().map(|()| &date),
+        );
+    }
+    Ok(())
 }
 
-/// No object is encrypted: who brings a key takes it for another one.
-fn refuse_keys(headers: &HeaderMap) -> S3Result<()> {
-    let of_keys =
-        |name: &http::HeaderName| name.as_str().starts_with("x-amz-server-side-encryption");
-    match headers.keys().any(of_keys) {
-        true => Err(s3_error!(InvalidRequest, "the object is not encrypted")),
-        false => Ok(()),
-    }
+/// The reply that `GetObject` and `HeadObject` share, and the bytes that it is about.
+macro_rules! described {
+    ($kind:ident, $gateway:ident, $asker:ident, $input:ident, $bucket:ident, $got:ident) => {{
+        let (version, object) = (&$got.version, &$got.version.object);
+        let asked = range(&$asker.headers, version);
+        let Section { range, parts, checksum } =
+            section(&$bucket, &$got, asked, $input.part_number).await?;
+        reply_with_headers($asker, &object.headers)?;
+        reply_with_guarded($asker, &$bucket, &$got)?;
+        if $input.version_id.is_none() {
+            $gateway.announce_expiry($asker, &$bucket, object, version.modified_ms).await;
+        }
+        let told_range = range.as_ref().filter(|range| !range.is_empty());
+        let content_range = told_range
+            .map(|range| format!("bytes {}-{}/{}", range.start, range.end - 1, object.size));
+        let wanted = range.unwrap_or(0..object.size);
+        let mut output = $kind {
+            content_length: i64::try_from(wanted.end - wanted.start).ok(),
+            content_range,
+            parts_count: parts,
+            accept_ranges: Some("bytes".into()),
+            metadata: metadata(object),
+            e_tag: Some(ETag::Strong(text(&object.etag))),
+            last_modified: Some(time(version.modified_ms)),
+            storage_class: (!object.class.is_empty()).then(|| object.class.clone().into()),
+            version_id: told($bucket.record.versioning, version.order, version.null),
+            ..$kind::default()
+        };
+        if $input.checksum_mode.is_some_and(|mode| mode.as_str() == ChecksumMode::ENABLED) {
+            show_checksum!(output, checksum);
+            output.checksum_type = checksum.as_ref().map(kind);
+        }
+        (output, wanted)
+    }};
 }
 
 /// Answers `GetObject` with a version's content, a range of it, or one part. A blob is read as the
 /// client takes it.
 pub async fn get_object(
     gateway: &Inner,
-    request: S3Request<GetObjectInput>,
-) -> S3Result<S3Response<GetObjectOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    refuse_keys(&asker.headers)?;
-    let bucket = gateway.unasked(&input.bucket, &input.expected_bucket_owner).await?;
-    let got = find(&asker, &bucket, Action::GetObject, reading!(input, false)).await?;
-    let Section { range, parts: parts_count, checksum } =
-        section(&bucket, &got, input.range, input.part_number).await?;
-    let size = got.version.object.size;
-    let (content_range, status) = told_range(&range, size);
-    let wanted = range.clone().unwrap_or(0..size);
-    let length = wanted.end - wanted.start;
-    let body = match got.version.blob {
-        None => {
-            let bytes = got.bytes.slice(wanted.start as usize..wanted.end as usize);
-            StreamingBlob::from(Body::from(bytes))
-        }
-        Some(_) => {
-            let room = gateway.room(length.min(4 << 20)).await?;
-            let content = bucket.content(&got, wanted).await.map_err(to_s3)?;
-            StreamingBlob::new(Outgoing::new(content, length, Some(room)))
-        }
+    asker: &Asker,
+    input: GetObjectInput,
+) -> S3Result<GetObjectOutput> {
+    let (bucket, got) = reading(gateway, asker).await?;
+    let unlocked =
+        gateway.unlock(asker, &bucket, &input.key, &got.version.object, CUSTOMER).await?;
+    unlocked.iter().for_each(|(envelope, _)| envelope.announce(asker));
+    let (output, wanted) = described!(GetObjectOutput, gateway, asker, input, bucket, got);
+    let body = if got.version.blob.is_none() && unlocked.is_none() {
+        StreamingBlob::from(Body::from(got.bytes.slice(wanted.start as usize..wanted.end as usize)))
+    } else {
+        let (length, key) = (wanted.end - wanted.start, unlocked.as_ref().map(|(_, key)| key));
+        let content = read(&bucket, &got, wanted, key, asker.charge.empty()).await?;
+        StreamingBlob::new(Outgoing::new(content, length).await?)
     };
-    let mut output = GetObjectOutput {
-        body: Some(body),
-        content_length: i64::try_from(length).ok(),
-        content_range,
-        parts_count,
-        tag_count: i32::try_from(got.version.object.tags.len()).ok().filter(|tags| *tags > 0),
-        ..described!(GetObjectOutput, bucket, got.version)
-    };
-    if wants_checksum(&input.checksum_mode) {
-        show_checksum!(output, checksum);
-        output.checksum_type = checksum.as_ref().map(kind);
-    }
-    Ok(S3Response::with_status(output, status))
+    Ok(GetObjectOutput { body: Some(body), ..output })
 }
 
 /// Answers `HeadObject`: rights, conditions and ranges as for `GetObject`, without the content.
 pub async fn head_object(
     gateway: &Inner,
-    request: S3Request<HeadObjectInput>,
-) -> S3Result<S3Response<HeadObjectOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    refuse_keys(&asker.headers)?;
-    let bucket = gateway.unasked(&input.bucket, &input.expected_bucket_owner).await?;
-    let got = find(&asker, &bucket, Action::GetObject, reading!(input, true)).await?;
-    let Section { range, parts: parts_count, checksum } =
-        section(&bucket, &got, input.range, input.part_number).await?;
-    let size = got.version.object.size;
-    let (content_range, status) = told_range(&range, size);
-    let length = range.as_ref().map_or(size, |range| range.end - range.start);
-    let mut output = HeadObjectOutput {
-        content_length: i64::try_from(length).ok(),
-        content_range,
-        parts_count,
-        ..described!(HeadObjectOutput, bucket, got.version)
-    };
-    if wants_checksum(&input.checksum_mode) {
-        show_checksum!(output, checksum);
-        output.checksum_type = checksum.as_ref().map(kind);
-    }
-    let mut response = S3Response::with_status(output, status);
-    // s3s has no field for it here.
-    if let tags @ 1.. = got.version.object.tags.len() {
-        response.headers.insert("x-amz-tagging-count", tags.into());
-    }
-    Ok(response)
+    asker: &Asker,
+    input: HeadObjectInput,
+) -> S3Result<HeadObjectOutput> {
+    let (bucket, got) = reading(gateway, asker).await?;
+    gateway
+        .check_encryption(asker, &bucket, &got.version.object, true)
+        .await?
+        .iter()
+        .for_each(|envelope| envelope.announce(asker));
+    Ok(described!(HeadObjectOutput, gateway, asker, input, bucket, got).0)
 }
 
 /// Some parts of an object, after the one that a request names.
@@ -286,13 +313,12 @@ fn page_of(parts: &[SealedPart], max: Option<i32>, after: Option<i32>) -> GetObj
 /// time.
 pub async fn get_object_attributes(
     gateway: &Inner,
-    request: S3Request<GetObjectAttributesInput>,
-) -> S3Result<S3Response<GetObjectAttributesOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let bucket = gateway.unasked(&input.bucket, &input.expected_bucket_owner).await?;
-    let (key, version) = (key(&input.key)?, wanted(&input.version_id)?);
-    let get = Get { key, version, head: true, ..Get::default() };
-    let got = find(&asker, &bucket, Action::GetObjectAttributes, get).await?;
+    asker: &Asker,
+    input: GetObjectAttributesInput,
+) -> S3Result<GetObjectAttributesOutput> {
+    let bucket = gateway.unchecked_bucket(asker).await?;
+    let got = head(asker, &bucket, None).await?;
+    gateway.check_encryption(asker, &bucket, &got.version.object, true).await?;
     let (version, object) = (&got.version, &got.version.object);
     // Clients send one list, or several.
     let all = input.object_attributes.iter().flat_map(|list| list.as_str().split(','));
@@ -304,70 +330,14 @@ pub async fn get_object_attributes(
     let parts = bucket.parts(&got).await.map_err(to_s3)?;
     let object_parts = (asked("ObjectParts") && !parts.is_empty())
         .then(|| page_of(&parts, input.max_parts, input.part_number_marker));
-    let class = if object.class.is_empty() { "STANDARD" } else { &object.class };
-    Ok(S3Response::new(GetObjectAttributesOutput {
+    Ok(GetObjectAttributesOutput {
         checksum: asked("Checksum").then_some(checksum),
         e_tag: asked("ETag").then(|| ETag::Strong(text(&object.etag))),
         last_modified: Some(time(version.modified_ms)),
         object_parts,
         object_size: asked("ObjectSize").then(|| i64::try_from(object.size).unwrap_or(i64::MAX)),
-        storage_class: asked("StorageClass").then(|| StorageClass::from(class.to_string())),
+        storage_class: asked("StorageClass").then(|| StorageClass::from(class(&object.class))),
         version_id: told(bucket.record.versioning, version.order, version.null),
         ..GetObjectAttributesOutput::default()
-    }))
-}
-
-type Reading = Pin<Box<dyn Future<Output = (Content, Result<Option<Bytes>, Error>)>>>;
-
-/// Content as a body. If it breaks off, so does the connection: never a short success.
-pub struct Outgoing {
-    reading: SendWrapper<Option<Reading>>,
-    left: u64,
-    _room: Option<OwnedSemaphorePermit>,
-}
-
-fn next(mut content: Content) -> Reading {
-    Box::pin(async move {
-        let next = content.next().await;
-        (content, next)
     })
-}
-
-impl Outgoing {
-    /// A body of the `left` bytes that `content` will give. `room` is its share of the memory for
-    /// bodies, held until it is dropped.
-    pub fn new(content: Content, left: u64, room: Option<OwnedSemaphorePermit>) -> Outgoing {
-        Outgoing { reading: SendWrapper::new(Some(next(content))), left, _room: room }
-    }
-}
-
-impl Stream for Outgoing {
-    type Item = Result<Bytes, StdError>;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let Some(reading) = self.reading.as_mut() else { return Poll::Ready(None) };
-        let (content, result) = match reading.as_mut().poll(cx) {
-            Poll::Ready(done) => done,
-            Poll::Pending => return Poll::Pending,
-        };
-        *self.reading = None;
-        match result {
-            Ok(None) => Poll::Ready(None),
-            Ok(Some(bytes)) => {
-                self.left = self.left.saturating_sub(bytes.len() as u64);
-                *self.reading = Some(next(content));
-                Poll::Ready(Some(Ok(bytes)))
-            }
-            Err(error) => {
-                tracing::error!("a download was aborted: {error}");
-                Poll::Ready(Some(Err(Box::new(error))))
-            }
-        }
-    }
-}
-
-impl ByteStream for Outgoing {
-    fn remaining_length(&self) -> RemainingLength {
-        RemainingLength::new_exact(usize::try_from(self.left).unwrap_or(usize::MAX))
-    }
 }

@@ -1,16 +1,17 @@
 //! Listings of objects and versions.
 
-use crate::access::Action;
+use crate::access::Asker;
 use crate::acl::owner;
-use crate::describe::{escape, text};
-use crate::error::to_s3;
+use crate::describe::{class, escape, text};
+use crate::error::{internal, to_s3};
 use crate::gateway::Inner;
 use crate::version::{id, parse, time};
 use base64_simd::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use nacre_index::{Item, List, Listing};
 use s3s::dto::*;
-use s3s::{S3Request, S3Response, S3Result, s3_error};
+use s3s::xml::{SerializeContent as _, Serializer};
+use s3s::{S3Result, s3_error};
 
 const KEYS_MAX: i32 = 1000;
 
@@ -25,6 +26,19 @@ pub fn most(asked: Option<i32>) -> S3Result<u32> {
 
 fn bytes(text: &Option<String>) -> Bytes {
     Bytes::from(text.clone().unwrap_or_default())
+}
+
+/// Where a listing goes on. A common prefix that holds the marker sorts before it, and is skipped.
+fn start(marker: &Option<String>, prefix: &Option<String>, delimiter: &Option<String>) -> Bytes {
+    let [marker, prefix, delimiter] =
+        [marker, prefix, delimiter].map(|text| text.as_deref().unwrap_or_default());
+    let at = marker
+        .strip_prefix(prefix)
+        .filter(|_| !delimiter.is_empty())
+        .and_then(|rest| rest.find(delimiter));
+    Bytes::from(
+        marker[..at.map_or(marker.len(), |at| prefix.len() + at + delimiter.len())].to_string(),
+    )
 }
 
 /// How names are written: XML cannot hold all of them, so clients ask for escapes.
@@ -74,13 +88,12 @@ fn algorithms(item: &Item) -> Option<Vec<ChecksumAlgorithm>> {
 }
 
 fn object(item: &Item, names: Names, with_owner: bool) -> Object {
-    let class = if item.class.is_empty() { "STANDARD" } else { &item.class };
     Object {
         key: Some(names.item(item)),
         e_tag: Some(ETag::Strong(text(&item.etag))),
         last_modified: Some(time(item.modified_ms)),
         size: i64::try_from(item.size).ok(),
-        storage_class: Some(ObjectStorageClass::from(class.to_string())),
+        storage_class: Some(ObjectStorageClass::from(class(&item.class))),
         owner: with_owner.then(|| owner(&item.owner)),
         checksum_algorithm: algorithms(item),
         checksum_type: item.checksum.as_ref().map(crate::digest::kind),
@@ -96,23 +109,22 @@ fn objects(items: &[Item], names: Names, with_owner: bool) -> Option<Vec<Object>
 /// Answers `ListObjects`, version 1: a page of keys after `marker`, always with their owners.
 pub async fn list_objects(
     gateway: &Inner,
-    request: S3Request<ListObjectsInput>,
-) -> S3Result<S3Response<ListObjectsOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let expected = &input.expected_bucket_owner;
-    let bucket = gateway.bucket(&asker, &input.bucket, expected, Action::ListBucket).await?;
+    asker: &Asker,
+    input: ListObjectsInput,
+) -> S3Result<ListObjectsOutput> {
+    let bucket = gateway.bucket(asker).await?;
     let max = most(input.max_keys)?;
     let list = List {
         prefix: bytes(&input.prefix),
         delimiter: bytes(&input.delimiter),
-        after: bytes(&input.marker),
+        after: start(&input.marker, &input.prefix, &input.delimiter),
         max,
         ..List::default()
     };
     let page = bucket.list(list).await.map_err(to_s3)?;
     let names = Names::of(&input.encoding_type);
     let next = page.items.last().filter(|_| page.more).map(|item| names.item(item));
-    Ok(S3Response::new(ListObjectsOutput {
+    Ok(ListObjectsOutput {
         name: Some(input.bucket),
         prefix: Some(names.echo(input.prefix.unwrap_or_default())),
         marker: Some(names.show(&input.marker.unwrap_or_default())),
@@ -124,7 +136,7 @@ pub async fn list_objects(
         next_marker: next,
         encoding_type: input.encoding_type,
         ..ListObjectsOutput::default()
-    }))
+    })
 }
 
 /// The last name that was listed: it says the same whatever happens to ranges and gateways.
@@ -136,14 +148,13 @@ fn token(name: &[u8]) -> String {
 /// `start-after`.
 pub async fn list_objects_v2(
     gateway: &Inner,
-    request: S3Request<ListObjectsV2Input>,
-) -> S3Result<S3Response<ListObjectsV2Output>> {
-    let (input, asker) = gateway.open(request).await?;
-    let expected = &input.expected_bucket_owner;
-    let bucket = gateway.bucket(&asker, &input.bucket, expected, Action::ListBucket).await?;
+    asker: &Asker,
+    input: ListObjectsV2Input,
+) -> S3Result<ListObjectsV2Output> {
+    let bucket = gateway.bucket(asker).await?;
     let max = most(input.max_keys)?;
     let after = match input.continuation_token.as_deref() {
-        None | Some("") => bytes(&input.start_after),
+        None | Some("") => start(&input.start_after, &input.prefix, &input.delimiter),
         Some(token) => {
             let name = URL_SAFE_NO_PAD.decode_to_vec(token).ok().filter(|name| !name.is_empty());
             let wrong =
@@ -155,7 +166,7 @@ pub async fn list_objects_v2(
     let list = List { prefix, delimiter, after, max, ..List::default() };
     let page = bucket.list(list).await.map_err(to_s3)?;
     let names = Names::of(&input.encoding_type);
-    Ok(S3Response::new(ListObjectsV2Output {
+    Ok(ListObjectsV2Output {
         name: Some(input.bucket),
         prefix: Some(names.show(&input.prefix.unwrap_or_default())),
         max_keys: i32::try_from(max).ok(),
@@ -169,19 +180,17 @@ pub async fn list_objects_v2(
         start_after: input.start_after.map(|start| names.show(&start)),
         encoding_type: input.encoding_type,
         ..ListObjectsV2Output::default()
-    }))
+    })
 }
 
-/// Answers `ListObjectVersions`: a page of versions and delete markers, which the answer has in two
-/// lists.
+/// Answers `ListObjectVersions`: a page of versions and delete markers, by key and newest
+/// first. s3s would write them as two lists.
 pub async fn list_object_versions(
     gateway: &Inner,
-    request: S3Request<ListObjectVersionsInput>,
-) -> S3Result<S3Response<ListObjectVersionsOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let expected = &input.expected_bucket_owner;
-    let action = Action::ListBucketVersions;
-    let bucket = gateway.bucket(&asker, &input.bucket, expected, action).await?;
+    asker: &Asker,
+    input: ListObjectVersionsInput,
+) -> S3Result<ListObjectVersionsOutput> {
+    let bucket = gateway.bucket(asker).await?;
     let max = most(input.max_keys)?;
     let marker = input.version_id_marker.as_deref().filter(|marker| !marker.is_empty());
     let list = List {
@@ -219,16 +228,12 @@ pub async fn list_object_versions(
         version_id: Some(id(item.order, item.null)),
     };
     let last = page.items.last().filter(|_| page.more);
-    let shown = page.items.iter().filter(|item| !item.prefix);
-    let (markers, versions): (Vec<&Item>, Vec<&Item>) = shown.partition(|item| item.marker);
-    Ok(S3Response::new(ListObjectVersionsOutput {
+    let output = ListObjectVersionsOutput {
         common_prefixes: names.prefixes(&page.items),
-        delete_markers: Some(markers.into_iter().map(marker).collect()),
-        versions: Some(versions.into_iter().map(version).collect()),
         delimiter: names.delimiter(input.delimiter),
         is_truncated: Some(page.more),
         key_marker: Some(names.show(&input.key_marker.unwrap_or_default())),
-        version_id_marker: input.version_id_marker,
+        version_id_marker: Some(input.version_id_marker.unwrap_or_default()),
         max_keys: i32::try_from(max).ok(),
         name: Some(input.bucket),
         next_key_marker: last.map(|item| names.item(item)),
@@ -237,5 +242,25 @@ pub async fn list_object_versions(
         prefix: Some(names.show(&input.prefix.unwrap_or_default())),
         encoding_type: input.encoding_type,
         ..ListObjectVersionsOutput::default()
-    }))
+    };
+    let mut document = Vec::new();
+    let mut xml = Serializer::new(&mut document);
+    let written = xml.decl().and_then(|()| {
+        xml.element_with_ns(
+            "ListVersionsResult",
+            "http://s3.amazonaws.com/doc/2006-03-01/",
+            |xml| {
+                output.serialize_content(xml)?;
+                page.items.iter().filter(|item| !item.prefix).try_for_each(|item| {
+                    match item.marker {
+                        true => xml.content("DeleteMarker", &marker(item)),
+                        false => xml.content("Version", &version(item)),
+                    }
+                })
+            },
+        )
+    });
+    written.map_err(|error| internal(&format!("cannot write a listing: {error}")))?;
+    asker.reply_xml.replace(Some(document.into()));
+    Ok(output)
 }

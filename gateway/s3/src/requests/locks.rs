@@ -1,27 +1,24 @@
 //! Object lock: of a bucket, and of its versions.
 
-use super::get::find;
+use super::get::head;
 use crate::access::{Action, Asker, Deed};
-use crate::describe::{key, wanted};
-use crate::error::to_s3;
+use crate::error::{locked, to_s3};
 use crate::gateway::Inner;
-use crate::lock::{check, check_locks, configuration, hold, retention, shown};
+use crate::lock::{HOLD, MODE, UNTIL, check, check_locks, configuration, hold, retention, shown};
 use crate::settings::{self, OBJECT_LOCK};
 use nacre_bucket::{Bucket, BucketRecord};
-use nacre_index::{Amend, Get, Got, Lock, Versioning};
+use nacre_index::{Amend, Got, Lock, Versioning};
 use s3s::dto::*;
-use s3s::{S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
+use s3s::{S3ErrorCode, S3Result, s3_error};
 
 /// Answers `PutObjectLockConfiguration`: turns object lock on for good, and sets the default
 /// retention. Versioning must be enabled.
 pub async fn put_object_lock_configuration(
     gateway: &Inner,
-    request: S3Request<PutObjectLockConfigurationInput>,
-) -> S3Result<S3Response<PutObjectLockConfigurationOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let (expected, action) =
-        (&input.expected_bucket_owner, Action::PutBucketObjectLockConfiguration);
-    let bucket = gateway.bucket(&asker, &input.bucket, expected, action).await?;
+    asker: &Asker,
+    input: PutObjectLockConfigurationInput,
+) -> S3Result<PutObjectLockConfigurationOutput> {
+    let bucket = gateway.bucket(asker).await?;
     let nothing = || s3_error!(MalformedXML, "the request needs an ObjectLockConfiguration");
     let new = input.object_lock_configuration.ok_or_else(nothing)?;
     check(&new)?;
@@ -32,7 +29,7 @@ pub async fn put_object_lock_configuration(
         record.versioning == Versioning::Enabled as i32
     };
     match bucket.change(edit).await.map_err(to_s3)? {
-        true => Ok(S3Response::new(PutObjectLockConfigurationOutput::default())),
+        true => Ok(PutObjectLockConfigurationOutput::default()),
         false => Err(s3_error!(InvalidBucketState, "object lock needs versioning to be enabled")),
     }
 }
@@ -40,38 +37,21 @@ pub async fn put_object_lock_configuration(
 /// Answers `GetObjectLockConfiguration`; an error if the bucket has no object lock.
 pub async fn get_object_lock_configuration(
     gateway: &Inner,
-    request: S3Request<GetObjectLockConfigurationInput>,
-) -> S3Result<S3Response<GetObjectLockConfigurationOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let (expected, action) =
-        (&input.expected_bucket_owner, Action::GetBucketObjectLockConfiguration);
-    let bucket = gateway.bucket(&asker, &input.bucket, expected, action).await?;
+    asker: &Asker,
+    _: GetObjectLockConfigurationInput,
+) -> S3Result<GetObjectLockConfigurationOutput> {
+    let bucket = gateway.bucket(asker).await?;
     let missing = S3ErrorCode::ObjectLockConfigurationNotFoundError;
     let object_lock_configuration = Some(configuration(&bucket.record).ok_or(missing)?);
-    Ok(S3Response::new(GetObjectLockConfigurationOutput { object_lock_configuration }))
+    Ok(GetObjectLockConfigurationOutput { object_lock_configuration })
 }
 
 /// A version of a bucket that has locks.
-async fn version(
-    gateway: &Inner,
-    asker: &Asker,
-    (bucket, expected): (&str, &Option<String>),
-    (name, id): (&str, &Option<String>),
-    action: Action,
-) -> S3Result<(Bucket, Got)> {
-    let bucket = gateway.unasked(bucket, expected).await?;
-    let (key, version) = (key(name)?, wanted(id)?);
-    let got = find(asker, &bucket, action, Get { key, version, head: true, ..Get::default() });
-    let got = got.await?;
+async fn version(gateway: &Inner, asker: &Asker) -> S3Result<(Bucket, Got)> {
+    let bucket = gateway.unchecked_bucket(asker).await?;
+    let got = head(asker, &bucket, None).await?;
     check_locks(&bucket.record)?;
     Ok((bucket, got))
-}
-
-macro_rules! version {
-    ($gateway:expr, $asker:expr, $input:expr, $action:ident) => {{
-        let of = (&*$input.bucket, &$input.expected_bucket_owner);
-        version($gateway, $asker, of, (&$input.key, &$input.version_id), Action::$action).await?
-    }};
 }
 
 /// Whether the sender asks to bypass governance, and may.
@@ -84,10 +64,20 @@ pub fn bypass(asker: &Asker, bucket: &Bucket, name: &str, asked: Option<bool>) -
 /// whether the present retention allows that.
 pub async fn put_object_retention(
     gateway: &Inner,
-    request: S3Request<PutObjectRetentionInput>,
-) -> S3Result<S3Response<PutObjectRetentionOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let (bucket, got) = version!(gateway, &asker, input, PutObjectRetention);
+    asker: &Asker,
+    input: PutObjectRetentionInput,
+) -> S3Result<PutObjectRetentionOutput> {
+    if let Some(ObjectLockRetention { mode: Some(mode), retain_until_date: Some(until) }) =
+        &input.retention
+    {
+        let mut date = Vec::new();
+        until
+            .format(TimestampFormat::DateTime, &mut date)
+            .map_err(|_| s3_error!(MalformedXML, "RetainUntilDate is out of range"))?;
+        asker.imply(UNTIL, date);
+        asker.imply(MODE, mode.as_str().to_string());
+    }
+    let (bucket, got) = version(gateway, asker).await?;
     let new = match input.retention {
         // An empty one takes it away.
         None | Some(ObjectLockRetention { mode: None, retain_until_date: None }) => Lock::default(),
@@ -102,14 +92,18 @@ pub async fn put_object_retention(
         }
     };
     let amend = Amend {
-        key: key(&input.key)?,
+        key: asker.key()?,
         version: Some(got.version.order),
         retention: Some(new),
-        bypass: bypass(&asker, &bucket, &input.key, input.bypass_governance_retention),
+        bypass: bypass(asker, &bucket, &input.key, input.bypass_governance_retention),
         ..Amend::default()
     };
+    // The range checks this by its OSD's clock. One clock that is ahead must not end a retention.
+    if got.version.lock.is_some_and(|lock| !lock.may_become(new, asker.now_ms, amend.bypass)) {
+        return Err(locked());
+    }
     bucket.amend(amend).await.map_err(to_s3)?;
-    Ok(S3Response::new(PutObjectRetentionOutput::default()))
+    Ok(PutObjectRetentionOutput::default())
 }
 
 fn no_lock() -> S3ErrorCode {
@@ -119,41 +113,42 @@ fn no_lock() -> S3ErrorCode {
 /// Answers `GetObjectRetention`; `NoSuchObjectLockConfiguration` if the version has none.
 pub async fn get_object_retention(
     gateway: &Inner,
-    request: S3Request<GetObjectRetentionInput>,
-) -> S3Result<S3Response<GetObjectRetentionOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let (_, got) = version!(gateway, &asker, input, GetObjectRetention);
+    asker: &Asker,
+    _: GetObjectRetentionInput,
+) -> S3Result<GetObjectRetentionOutput> {
+    let (_, got) = version(gateway, asker).await?;
     let (mode, until) = shown(&got.version.lock).ok_or_else(no_lock)?;
     let mode = Some(ObjectLockRetentionMode::from_static(mode));
     let retention = Some(ObjectLockRetention { mode, retain_until_date: Some(until) });
-    Ok(S3Response::new(GetObjectRetentionOutput { retention }))
+    Ok(GetObjectRetentionOutput { retention })
 }
 
 /// Answers `PutObjectLegalHold`: sets or lifts a version's hold, and leaves its retention as it is.
 pub async fn put_object_legal_hold(
     gateway: &Inner,
-    request: S3Request<PutObjectLegalHoldInput>,
-) -> S3Result<S3Response<PutObjectLegalHoldOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let (bucket, got) = version!(gateway, &asker, input, PutObjectLegalHold);
+    asker: &Asker,
+    input: PutObjectLegalHoldInput,
+) -> S3Result<PutObjectLegalHoldOutput> {
     let status = input.legal_hold.and_then(|hold| hold.status);
     let status = status
         .ok_or_else(|| s3_error!(MalformedXML, "LegalHold requires a Status of ON or OFF"))?;
-    let (key, version) = (key(&input.key)?, Some(got.version.order));
+    asker.imply(HOLD, status.as_str().to_string());
+    let (bucket, got) = version(gateway, asker).await?;
+    let (key, version) = (asker.key()?, Some(got.version.order));
     let hold = Some(hold(status.as_str())?);
     bucket.amend(Amend { key, version, hold, ..Amend::default() }).await.map_err(to_s3)?;
-    Ok(S3Response::new(PutObjectLegalHoldOutput::default()))
+    Ok(PutObjectLegalHoldOutput::default())
 }
 
 /// Answers `GetObjectLegalHold`; `OFF` also for a version that never had one.
 pub async fn get_object_legal_hold(
     gateway: &Inner,
-    request: S3Request<GetObjectLegalHoldInput>,
-) -> S3Result<S3Response<GetObjectLegalHoldOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let (_, got) = version!(gateway, &asker, input, GetObjectLegalHold);
+    asker: &Asker,
+    _: GetObjectLegalHoldInput,
+) -> S3Result<GetObjectLegalHoldOutput> {
+    let (_, got) = version(gateway, asker).await?;
     let status = if got.version.lock.is_some_and(|lock| lock.hold) { "ON" } else { "OFF" };
     let status = Some(ObjectLockLegalHoldStatus::from_static(status));
     let legal_hold = Some(ObjectLockLegalHold { status });
-    Ok(S3Response::new(GetObjectLegalHoldOutput { legal_hold }))
+    Ok(GetObjectLegalHoldOutput { legal_hold })
 }

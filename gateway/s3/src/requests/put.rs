@@ -1,69 +1,98 @@
-//! PutObject, also for forms.
+//! PutObject, also for forms, and what all requests share that create objects.
 
-use crate::access::{Action, Asker};
-use crate::describe::{description, key};
-use crate::digest::{kind, show_checksum};
+use crate::access::Asker;
+use crate::attributes::Attributes;
+use crate::digest::{Sums, kind, show_checksum};
+use crate::encryption::{Protection, Secret};
 use crate::gateway::Inner;
-use crate::incoming::{Incoming, condition, invocation, receive};
-use crate::lock::asked_lock;
+use crate::incoming::{Incoming, invocation, receive};
+use crate::preconditions::condition;
 use crate::version::made;
-use nacre_bucket::Place;
-use nacre_index::{Object, Put};
+use crate::{describe, lock};
+use bytes::Bytes;
+use futures_util::Stream;
+use nacre_bucket::{Bucket, Place};
+use nacre_index::{Lock, Object, Put};
+use s3s::S3Result;
 use s3s::dto::*;
-use s3s::{Body, S3Request, S3Response, S3Result, s3_error};
+
+/// A new object as its request describes it.
+pub struct Draft {
+    pub object: Object,
+    pub attributes: Attributes,
+    pub lock: Option<Lock>,
+    pub protection: Option<Protection>,
+}
+
+impl Draft {
+    /// Reads the request's headers, and checks the rights that they need.
+    pub async fn of(
+        gateway: &Inner,
+        asker: &Asker,
+        bucket: &Bucket,
+        metadata: Option<Metadata>,
+    ) -> S3Result<Draft> {
+        let (owner, acl) = gateway.entitle(asker, bucket).await?;
+        Ok(Draft {
+            lock: lock::of_request(asker, bucket)?,
+            object: Object { owner, ..describe::object(&asker.headers, metadata)? },
+            attributes: Attributes { acl, ..Attributes::default() },
+            protection: gateway.protection(asker, bucket).await?,
+        })
+    }
+
+    /// Completes the record. If the object is to be encrypted, returns its data key: `key` or a new one.
+    pub fn seal(
+        &mut self,
+        asker: &Asker,
+        bucket: &Bucket,
+        key: Option<Secret>,
+    ) -> S3Result<Option<Secret>> {
+        let mut data_key = None;
+        if let Some(protection) = &self.protection {
+            let key = data_key.insert(key.map_or_else(|| protection.data_key(), Ok)?);
+            self.attributes
+                .envelope
+                .insert(protection.envelope(key, bucket, &asker.target.key)?)
+                .announce(asker);
+        }
+        self.object.extra = self.attributes.to_bytes();
+        Ok(data_key)
+    }
+}
 
 /// Answers `PutObject`, for a body of at most 5 GiB.
 pub async fn put_object(
     gateway: &Inner,
-    request: S3Request<PutObjectInput>,
-) -> S3Result<S3Response<PutObjectOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    put(gateway, input, asker).await
+    asker: &Asker,
+    input: PutObjectInput,
+) -> S3Result<PutObjectOutput> {
+    let bucket = gateway.bucket(asker).await?;
+    let incoming =
+        Incoming { condition: condition(&asker.headers, "", true)?, ..Incoming::of(asker)? };
+    store(gateway, asker, &bucket, input.metadata, incoming, asker.payload()).await
 }
 
-/// Forms come another way, where their fields are looked at first.
-pub async fn post_object(
-    _: &Inner,
-    _: S3Request<PostObjectInput>,
-) -> S3Result<S3Response<PostObjectOutput>> {
-    Err(s3_error!(MalformedPOSTRequest, "the request body is not valid multipart/form-data"))
-}
-
-/// Judges and stores an object for a sender who is known already: what `PutObject` and forms share.
-pub async fn put(
+/// Stores an object for a sender who may put it: what `PutObject` and forms share.
+pub async fn store(
     gateway: &Inner,
-    mut input: PutObjectInput,
-    asker: Asker,
-) -> S3Result<S3Response<PutObjectOutput>> {
-    let (expected, deed) = (&input.expected_bucket_owner, (Action::PutObject, &*input.key));
-    let bucket = gateway.bucket(&asker, &input.bucket, expected, deed).await?;
-    if input.write_offset_bytes.is_some() {
-        return Err(s3_error!(NotImplemented, "appending to an object is not supported"));
-    }
-    let (key, canned) = (key(&input.key)?, input.acl.take());
-    let lock = asked_lock!(input).allowed(&asker, &bucket, &input.key)?;
-    let described = description!(input).object()?;
-    let canned = canned.as_ref().map(|acl| acl.as_str());
-    let described = gateway.entitle(&asker, &bucket, canned, described).await?;
-    let incoming = Incoming {
-        condition: condition(input.if_match, input.if_none_match),
-        ..Incoming::of(&asker.headers, input.content_length, asker.trailers.clone())?
-    };
-    let body = input.body.unwrap_or_else(|| StreamingBlob::from(Body::empty()));
-    let (size, headers) = (incoming.length, &asker.headers);
-    let make = |sums: &crate::digest::Sums| Put {
-        object: Object {
-            size,
-            etag: sums.etag.clone().into(),
-            checksum: Some(sums.checksum.clone()),
-            ..described
-        },
-        lock,
-        invocation: invocation(headers, asker.name(), &sums.etag),
+    asker: &Asker,
+    bucket: &Bucket,
+    metadata: Option<Metadata>,
+    incoming: Incoming,
+    body: impl Stream<Item = S3Result<Bytes>> + Unpin,
+) -> S3Result<PutObjectOutput> {
+    let mut draft = Draft::of(gateway, asker, bucket, metadata).await?;
+    let incoming = Incoming { data_key: draft.seal(asker, bucket, None)?, ..incoming };
+    let make = |sums: &Sums| Put {
+        object: sums.object(draft.object.clone()),
+        lock: draft.lock,
+        invocation: invocation(&asker.headers, asker.name(), &sums.etag),
         ..Put::default()
     };
-    let place = Place::Key(bucket.clone(), key);
-    let (stored, sums) = receive(gateway, place, incoming, body, make).await?;
+    let (stored, sums) =
+        receive(asker, Place::Key(bucket.clone(), asker.key()?), incoming, body, make).await?;
+    gateway.announce_expiry(asker, bucket, &sums.object(draft.object), stored.modified_ms).await;
     let mut output = PutObjectOutput {
         e_tag: Some(ETag::Strong(sums.etag)),
         checksum_type: Some(kind(&sums.checksum)),
@@ -71,5 +100,5 @@ pub async fn put(
         ..PutObjectOutput::default()
     };
     show_checksum!(output, Some(sums.checksum));
-    Ok(S3Response::new(output))
+    Ok(output)
 }

@@ -1,76 +1,103 @@
 //! Documents that a bucket keeps, and what they have to be.
 
-use crate::access::{Action, Asker};
+use crate::access::Asker;
 use crate::describe::check_tags;
-use crate::error::to_s3;
+use crate::error::{custom, to_s3};
 use crate::gateway::Inner;
 use crate::policy::Policy;
 use crate::settings::{self, CORS, OWNERSHIP, POLICY, PUBLIC_ACCESS, TAGS};
 use nacre_bucket::{Acl, Bucket, BucketRecord};
 use s3s::dto::*;
 use s3s::xml::Deserialize;
-use s3s::{S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
+use s3s::{S3ErrorCode, S3Result, s3_error};
 
 /// Tags of a bucket, as in S3.
 const BUCKET_TAGS_MAX: usize = 50;
 const CORS_RULES_MAX: usize = 100;
 
-type Of<'a> = (&'a str, &'a Option<String>, Action);
+const POLICY_BYTES_MAX: usize = 64 << 10;
+/// A larger document is stored outside the bucket's record, which every request reads.
+const INLINE_BYTES_MAX: usize = 2 << 10;
 
 /// Keeps a document under a name, or takes it away.
-async fn set(
+pub async fn set(
     gateway: &Inner,
     asker: &Asker,
-    (bucket, expected, action): Of<'_>,
     name: &str,
     document: Option<String>,
 ) -> S3Result<()> {
-    let bucket = gateway.bucket(asker, bucket, expected, action).await?;
-    keep(&bucket, name, document).await
+    keep(gateway, &gateway.bucket(asker).await?, name, document).await
 }
 
-async fn keep(bucket: &Bucket, name: &str, document: Option<String>) -> S3Result<()> {
+/// The same, once the sender's right has been checked.
+pub async fn keep(
+    gateway: &Inner,
+    bucket: &Bucket,
+    name: &str,
+    mut document: Option<String>,
+) -> S3Result<()> {
+    if let Some(large) = document.as_mut().filter(|document| document.len() > INLINE_BYTES_MAX)
+        && gateway.may_store_new_fields()
+        && crate::require_level(gateway.store.pool()).await.is_ok()
+    {
+        *large = bucket.store_document(large).await.map_err(too_large)?;
+    }
     let edit = |record: &mut BucketRecord| {
         record.set(name, document.clone());
         true
     };
-    match bucket.change(edit).await {
-        Err(error) if error.reason() == Some(nacre_index::Reason::TooLarge) => {
-            Err(s3_error!(InvalidArgument, "the bucket's configuration exceeds 16 KiB in total"))
-        }
-        result => result.map(drop).map_err(to_s3),
+    bucket.change(edit).await.map(drop).map_err(too_large)
+}
+
+fn too_large(error: nacre_bucket::Error) -> s3s::S3Error {
+    match error.reason() {
+        Some(nacre_index::Reason::TooLarge) => s3_error!(
+            InvalidArgument,
+            "the configuration is too large: a bucket's settings have 16 KiB in total until all gateways are upgraded, and then 1 MiB each"
+        ),
+        _ => to_s3(error),
     }
 }
 
-/// A document, or the error that says that there is none.
-async fn get<T: for<'a> Deserialize<'a>>(
+/// A document, or status 404 with the code `missing`.
+pub async fn get<T: for<'a> Deserialize<'a>>(
     gateway: &Inner,
     asker: &Asker,
-    (bucket, expected, action): Of<'_>,
     name: &str,
-    missing: S3ErrorCode,
+    missing: &'static str,
 ) -> S3Result<T> {
-    let bucket = gateway.bucket(asker, bucket, expected, action).await?;
-    settings::read(&bucket.record, name).ok_or_else(|| missing.into())
-}
-
-macro_rules! of {
-    ($input:expr, $action:ident) => {
-        (&*$input.bucket, &$input.expected_bucket_owner, Action::$action)
-    };
+    let document = gateway.setting(&gateway.bucket(asker).await?, name).await?;
+    document.ok_or_else(|| custom(missing, 404, format!("the bucket has no {name} configuration")))
 }
 
 /// Answers `PutBucketPolicy`. Refuses a policy that is not understood in full, and a public one
 /// where the bucket blocks those.
 pub async fn put_bucket_policy(
     gateway: &Inner,
-    request: S3Request<PutBucketPolicyInput>,
-) -> S3Result<S3Response<PutBucketPolicyOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let (name, expected, action) = of!(input, PutBucketPolicy);
-    let bucket = gateway.bucket(&asker, name, expected, action).await?;
-    let policy = Policy::parse(&input.policy);
+    asker: &Asker,
+    input: PutBucketPolicyInput,
+) -> S3Result<PutBucketPolicyOutput> {
+    let bucket = gateway.bucket(asker).await?;
+    if input.confirm_remove_self_bucket_access == Some(true) {
+        return Err(s3_error!(
+            NotImplemented,
+            "a bucket's owner cannot give up access to its policy"
+        ));
+    }
+    if input.policy.len() > POLICY_BYTES_MAX {
+        return Err(s3_error!(MalformedPolicy, "the policy exceeds 64 KiB"));
+    }
+    let policy = Policy::parse(&input.policy)
+        .and_then(|policy| policy.check_for(&bucket.name).map(|()| policy));
     let policy = policy.map_err(|why| s3_error!(MalformedPolicy, "{why}"))?;
+    for account in policy.accounts() {
+        if account.len() > 128 || !gateway.store.has_user(account).await.map_err(to_s3)? {
+            return Err(s3_error!(
+                MalformedPolicy,
+                "Invalid principal in policy: there is no account '{account}'"
+            ));
+        }
+    }
     let blocked = settings::public_access(&bucket.record).block_public_policy == Some(true);
     if blocked && policy.is_public() {
         return Err(s3_error!(
@@ -78,55 +105,53 @@ pub async fn put_bucket_policy(
             "the bucket's public access block forbids public policies"
         ));
     }
-    keep(&bucket, POLICY, Some(input.policy)).await?;
-    Ok(S3Response::new(PutBucketPolicyOutput::default()))
+    keep(gateway, &bucket, POLICY, Some(input.policy)).await?;
+    Ok(PutBucketPolicyOutput::default())
 }
 
 /// Answers `GetBucketPolicy` with the text as it was sent, or `NoSuchBucketPolicy`.
 pub async fn get_bucket_policy(
     gateway: &Inner,
-    request: S3Request<GetBucketPolicyInput>,
-) -> S3Result<S3Response<GetBucketPolicyOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let (name, expected, action) = of!(input, GetBucketPolicy);
-    let bucket = gateway.bucket(&asker, name, expected, action).await?;
+    asker: &Asker,
+    _: GetBucketPolicyInput,
+) -> S3Result<GetBucketPolicyOutput> {
+    let bucket = gateway.bucket(asker).await?;
     let policy = bucket.record.setting(POLICY).ok_or(S3ErrorCode::NoSuchBucketPolicy)?;
-    Ok(S3Response::new(GetBucketPolicyOutput { policy: Some(policy.into()) }))
+    Ok(GetBucketPolicyOutput { policy: Some(policy.into()) })
 }
 
 /// Answers `DeleteBucketPolicy`. The owner may do so whatever the policy says.
 pub async fn delete_bucket_policy(
     gateway: &Inner,
-    request: S3Request<DeleteBucketPolicyInput>,
-) -> S3Result<S3Response<DeleteBucketPolicyOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    set(gateway, &asker, of!(input, DeleteBucketPolicy), POLICY, None).await?;
-    Ok(S3Response::new(DeleteBucketPolicyOutput::default()))
+    asker: &Asker,
+    _: DeleteBucketPolicyInput,
+) -> S3Result<DeleteBucketPolicyOutput> {
+    set(gateway, asker, POLICY, None).await?;
+    Ok(DeleteBucketPolicyOutput::default())
 }
 
 /// Answers `GetBucketPolicyStatus`: public if the policy or the bucket's ACL is, whether or not
 /// public access is blocked.
 pub async fn get_bucket_policy_status(
     gateway: &Inner,
-    request: S3Request<GetBucketPolicyStatusInput>,
-) -> S3Result<S3Response<GetBucketPolicyStatusOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let (name, expected, action) = of!(input, GetBucketPolicyStatus);
-    let bucket = gateway.bucket(&asker, name, expected, action).await?;
+    asker: &Asker,
+    _: GetBucketPolicyStatusInput,
+) -> S3Result<GetBucketPolicyStatusOutput> {
+    let bucket = gateway.bucket(asker).await?;
     let record = &bucket.record;
     let policy = record.setting(POLICY).map(Policy::parse);
     let by_policy = policy.is_some_and(|policy| policy.is_ok_and(|policy| policy.is_public()));
     let by_acl = record.acl.as_ref().is_some_and(Acl::is_public);
     let policy_status = Some(PolicyStatus { is_public: Some(by_policy || by_acl) });
-    Ok(S3Response::new(GetBucketPolicyStatusOutput { policy_status }))
+    Ok(GetBucketPolicyStatusOutput { policy_status })
 }
 
 /// Answers `PutBucketCors`: replaces all rules with 1 to 100 new ones.
 pub async fn put_bucket_cors(
     gateway: &Inner,
-    request: S3Request<PutBucketCorsInput>,
-) -> S3Result<S3Response<PutBucketCorsOutput>> {
-    let (input, asker) = gateway.open(request).await?;
+    asker: &Asker,
+    input: PutBucketCorsInput,
+) -> S3Result<PutBucketCorsOutput> {
     let rules = &input.cors_configuration.cors_rules;
     if rules.is_empty() || rules.len() > CORS_RULES_MAX {
         return Err(s3_error!(
@@ -149,106 +174,95 @@ pub async fn put_bucket_cors(
         }
     }
     let document = settings::write(&input.cors_configuration)?;
-    set(gateway, &asker, of!(input, PutBucketCORS), CORS, Some(document)).await?;
-    Ok(S3Response::new(PutBucketCorsOutput::default()))
+    set(gateway, asker, CORS, Some(document)).await?;
+    Ok(PutBucketCorsOutput::default())
 }
 
 /// Answers `GetBucketCors`; `NoSuchCORSConfiguration` if the bucket has no rules.
 pub async fn get_bucket_cors(
     gateway: &Inner,
-    request: S3Request<GetBucketCorsInput>,
-) -> S3Result<S3Response<GetBucketCorsOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let (of, missing) = (of!(input, GetBucketCORS), S3ErrorCode::NoSuchCORSConfiguration);
-    let cors: CORSConfiguration = get(gateway, &asker, of, CORS, missing).await?;
-    Ok(S3Response::new(GetBucketCorsOutput { cors_rules: Some(cors.cors_rules) }))
+    asker: &Asker,
+    _: GetBucketCorsInput,
+) -> S3Result<GetBucketCorsOutput> {
+    let cors: CORSConfiguration = get(gateway, asker, CORS, "NoSuchCORSConfiguration").await?;
+    Ok(GetBucketCorsOutput { cors_rules: Some(cors.cors_rules) })
 }
 
 /// Answers `DeleteBucketCors`, which needs the right `s3:PutBucketCORS`.
 pub async fn delete_bucket_cors(
     gateway: &Inner,
-    request: S3Request<DeleteBucketCorsInput>,
-) -> S3Result<S3Response<DeleteBucketCorsOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    set(gateway, &asker, of!(input, PutBucketCORS), CORS, None).await?;
-    Ok(S3Response::new(DeleteBucketCorsOutput::default()))
+    asker: &Asker,
+    _: DeleteBucketCorsInput,
+) -> S3Result<DeleteBucketCorsOutput> {
+    set(gateway, asker, CORS, None).await?;
+    Ok(DeleteBucketCorsOutput::default())
 }
 
 /// Answers `PutBucketTagging`: replaces all tags of the bucket with at most 50 new ones.
 pub async fn put_bucket_tagging(
     gateway: &Inner,
-    request: S3Request<PutBucketTaggingInput>,
-) -> S3Result<S3Response<PutBucketTaggingOutput>> {
-    let (input, asker) = gateway.open(request).await?;
+    asker: &Asker,
+    input: PutBucketTaggingInput,
+) -> S3Result<PutBucketTaggingOutput> {
     let pair =
         |tag: &Tag| (tag.key.clone().unwrap_or_default(), tag.value.clone().unwrap_or_default());
     check_tags(input.tagging.tag_set.iter().map(pair).collect(), BUCKET_TAGS_MAX)?;
     let document = settings::write(&input.tagging)?;
-    set(gateway, &asker, of!(input, PutBucketTagging), TAGS, Some(document)).await?;
-    Ok(S3Response::new(PutBucketTaggingOutput::default()))
+    set(gateway, asker, TAGS, Some(document)).await?;
+    Ok(PutBucketTaggingOutput::default())
 }
 
 /// Answers `GetBucketTagging`; `NoSuchTagSet` if none were set.
 pub async fn get_bucket_tagging(
     gateway: &Inner,
-    request: S3Request<GetBucketTaggingInput>,
-) -> S3Result<S3Response<GetBucketTaggingOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let of = of!(input, GetBucketTagging);
-    let tagging: Tagging = get(gateway, &asker, of, TAGS, S3ErrorCode::NoSuchTagSet).await?;
-    Ok(S3Response::new(GetBucketTaggingOutput { tag_set: tagging.tag_set }))
+    asker: &Asker,
+    _: GetBucketTaggingInput,
+) -> S3Result<GetBucketTaggingOutput> {
+    let tagging: Tagging = get(gateway, asker, TAGS, "NoSuchTagSet").await?;
+    Ok(GetBucketTaggingOutput { tag_set: tagging.tag_set })
 }
 
 /// Answers `DeleteBucketTagging`, which needs the right `s3:PutBucketTagging`.
 pub async fn delete_bucket_tagging(
     gateway: &Inner,
-    request: S3Request<DeleteBucketTaggingInput>,
-) -> S3Result<S3Response<DeleteBucketTaggingOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    set(gateway, &asker, of!(input, PutBucketTagging), TAGS, None).await?;
-    Ok(S3Response::new(DeleteBucketTaggingOutput::default()))
+    asker: &Asker,
+    _: DeleteBucketTaggingInput,
+) -> S3Result<DeleteBucketTaggingOutput> {
+    set(gateway, asker, TAGS, None).await?;
+    Ok(DeleteBucketTaggingOutput::default())
 }
 
 /// Answers `PutPublicAccessBlock`: replaces all four switches. Stored ACLs and policies stay as
 /// they are.
 pub async fn put_public_access_block(
     gateway: &Inner,
-    request: S3Request<PutPublicAccessBlockInput>,
-) -> S3Result<S3Response<PutPublicAccessBlockOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let of = of!(input, PutBucketPublicAccessBlock);
+    asker: &Asker,
+    input: PutPublicAccessBlockInput,
+) -> S3Result<PutPublicAccessBlockOutput> {
     let document = settings::write(&input.public_access_block_configuration)?;
-    set(gateway, &asker, of, PUBLIC_ACCESS, Some(document)).await?;
-    Ok(S3Response::new(PutPublicAccessBlockOutput::default()))
+    set(gateway, asker, PUBLIC_ACCESS, Some(document)).await?;
+    Ok(PutPublicAccessBlockOutput::default())
 }
 
 /// Answers `GetPublicAccessBlock`; status 404 if none was set.
 pub async fn get_public_access_block(
     gateway: &Inner,
-    request: S3Request<GetPublicAccessBlockInput>,
-) -> S3Result<S3Response<GetPublicAccessBlockOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let of = of!(input, GetBucketPublicAccessBlock);
-    let missing = S3ErrorCode::Custom("NoSuchPublicAccessBlockConfiguration".into());
-    let found = get(gateway, &asker, of, PUBLIC_ACCESS, missing).await;
-    let block = found.map_err(|mut error| {
-        if matches!(error.code(), S3ErrorCode::Custom(_)) {
-            error.set_status_code(http::StatusCode::NOT_FOUND);
-        }
-        error
-    })?;
+    asker: &Asker,
+    _: GetPublicAccessBlockInput,
+) -> S3Result<GetPublicAccessBlockOutput> {
+    let block = get(gateway, asker, PUBLIC_ACCESS, "NoSuchPublicAccessBlockConfiguration").await?;
     let public_access_block_configuration = Some(block);
-    Ok(S3Response::new(GetPublicAccessBlockOutput { public_access_block_configuration }))
+    Ok(GetPublicAccessBlockOutput { public_access_block_configuration })
 }
 
 /// Answers `DeletePublicAccessBlock`, which needs the right `s3:PutBucketPublicAccessBlock`.
 pub async fn delete_public_access_block(
     gateway: &Inner,
-    request: S3Request<DeletePublicAccessBlockInput>,
-) -> S3Result<S3Response<DeletePublicAccessBlockOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    set(gateway, &asker, of!(input, PutBucketPublicAccessBlock), PUBLIC_ACCESS, None).await?;
-    Ok(S3Response::new(DeletePublicAccessBlockOutput::default()))
+    asker: &Asker,
+    _: DeletePublicAccessBlockInput,
+) -> S3Result<DeletePublicAccessBlockOutput> {
+    set(gateway, asker, PUBLIC_ACCESS, None).await?;
+    Ok(DeletePublicAccessBlockOutput::default())
 }
 
 /// Refuses a word that S3 does not have.
@@ -271,11 +285,10 @@ pub fn acl_contradicts_ownership(record: &BucketRecord) -> bool {
 /// while the bucket's ACL lets others in.
 pub async fn put_bucket_ownership_controls(
     gateway: &Inner,
-    request: S3Request<PutBucketOwnershipControlsInput>,
-) -> S3Result<S3Response<PutBucketOwnershipControlsOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let (name, expected, action) = of!(input, PutBucketOwnershipControls);
-    let bucket = gateway.bucket(&asker, name, expected, action).await?;
+    asker: &Asker,
+    input: PutBucketOwnershipControlsInput,
+) -> S3Result<PutBucketOwnershipControlsOutput> {
+    let bucket = gateway.bucket(asker).await?;
     let [rule] = &input.ownership_controls.rules[..] else {
         return Err(s3_error!(MalformedXML, "OwnershipControls must have exactly one Rule"));
     };
@@ -286,7 +299,7 @@ pub async fn put_bucket_ownership_controls(
         !acl_contradicts_ownership(record)
     };
     match bucket.change(edit).await.map_err(to_s3)? {
-        true => Ok(S3Response::new(PutBucketOwnershipControlsOutput::default())),
+        true => Ok(PutBucketOwnershipControlsOutput::default()),
         false => {
             let text = "the bucket's ACL grants access to others: make it private first";
             Err(s3_error!(InvalidBucketAclWithObjectOwnership, "{text}"))
@@ -297,21 +310,20 @@ pub async fn put_bucket_ownership_controls(
 /// Answers `GetBucketOwnershipControls`; `OwnershipControlsNotFoundError` if none were set.
 pub async fn get_bucket_ownership_controls(
     gateway: &Inner,
-    request: S3Request<GetBucketOwnershipControlsInput>,
-) -> S3Result<S3Response<GetBucketOwnershipControlsOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    let of = of!(input, GetBucketOwnershipControls);
-    let missing = S3ErrorCode::OwnershipControlsNotFoundError;
-    let ownership_controls = Some(get(gateway, &asker, of, OWNERSHIP, missing).await?);
-    Ok(S3Response::new(GetBucketOwnershipControlsOutput { ownership_controls }))
+    asker: &Asker,
+    _: GetBucketOwnershipControlsInput,
+) -> S3Result<GetBucketOwnershipControlsOutput> {
+    let ownership_controls =
+        Some(get(gateway, asker, OWNERSHIP, "OwnershipControlsNotFoundError").await?);
+    Ok(GetBucketOwnershipControlsOutput { ownership_controls })
 }
 
 /// Answers `DeleteBucketOwnershipControls`: objects are their writers' again, and ACLs count.
 pub async fn delete_bucket_ownership_controls(
     gateway: &Inner,
-    request: S3Request<DeleteBucketOwnershipControlsInput>,
-) -> S3Result<S3Response<DeleteBucketOwnershipControlsOutput>> {
-    let (input, asker) = gateway.open(request).await?;
-    set(gateway, &asker, of!(input, PutBucketOwnershipControls), OWNERSHIP, None).await?;
-    Ok(S3Response::new(DeleteBucketOwnershipControlsOutput::default()))
+    asker: &Asker,
+    _: DeleteBucketOwnershipControlsInput,
+) -> S3Result<DeleteBucketOwnershipControlsOutput> {
+    set(gateway, asker, OWNERSHIP, None).await?;
+    Ok(DeleteBucketOwnershipControlsOutput::default())
 }

@@ -1,0 +1,129 @@
+//! The values that a request has for the condition keys of policies.
+
+use super::{Action, Asker, Deed};
+use crate::describe::{stored, tags_of_header, text, unescape, value};
+use crate::policy::{Facts, arn_of};
+use crate::preconditions::date_ms;
+use crate::version::id;
+use nacre_index::{Field, NULL};
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+
+/// What a policy may ask about a deed.
+pub struct Question<'a> {
+    asker: &'a Asker,
+    deed: Deed<'a>,
+    resource: String,
+}
+
+impl<'a> Question<'a> {
+    pub fn new(asker: &'a Asker, bucket: &str, deed: Deed<'a>) -> Question<'a> {
+        let resource = match deed.key {
+            key if key.is_empty() || deed.action == Action::ListBucket => {
+                format!("arn:aws:s3:::{bucket}")
+            }
+            key => format!("arn:aws:s3:::{bucket}/{key}"),
+        };
+        Question { asker, deed, resource }
+    }
+
+    fn header(&self, name: &str) -> Option<String> {
+        stored(&self.asker.implied.borrow(), name)
+            .map(|value| text(value))
+            .or_else(|| value(&self.asker.headers, name))
+    }
+
+    fn remaining_retention_days(&self) -> Option<u64> {
+        let until_ms = date_ms(&self.header(crate::lock::UNTIL)?)?;
+        Some(until_ms.saturating_sub(self.asker.now_ms).div_ceil(86_400_000))
+    }
+
+    /// Tags that the request brings.
+    fn brought(&self) -> Vec<Field> {
+        match self.deed.tags {
+            Some(tags) => tags.to_vec(),
+            None if self.asker.operation.action != Action::PutObject => Vec::new(),
+            None => {
+                let header = self.header("x-amz-tagging").unwrap_or_default();
+                tags_of_header(&header).unwrap_or_default()
+            }
+        }
+    }
+
+    fn time(&self) -> Option<OffsetDateTime> {
+        OffsetDateTime::from_unix_timestamp(i64::try_from(self.asker.now_ms / 1000).ok()?).ok()
+    }
+}
+
+fn tag(tags: &[Field], name: &str) -> Option<String> {
+    stored(tags, name).map(|value| text(value))
+}
+
+impl Facts for Question<'_> {
+    fn user(&self) -> Option<&str> {
+        self.asker.identity.user.as_deref()
+    }
+
+    fn action(&self) -> &str {
+        self.deed.action.name()
+    }
+
+    fn resource(&self) -> &str {
+        &self.resource
+    }
+
+    fn values(&self, key: &str) -> Vec<String> {
+        if let Some((kind, name)) = key.split_once('/') {
+            let value = match kind.to_ascii_lowercase().as_str() {
+                "s3:existingobjecttag" => tag(self.deed.object.map_or(&[], |of| &of.tags), name),
+                "s3:requestobjecttag" => tag(&self.brought(), name),
+                _ => None,
+            };
+            return value.into_iter().collect();
+        }
+        let key = key.to_ascii_lowercase();
+        let value = match key.as_str() {
+            "aws:username" | "aws:userid" | "aws:principalaccount" => self.user().map(String::from),
+            "aws:principalarn" => self.user().map(arn_of),
+            "aws:securetransport" => Some(self.asker.origin.is_secure.to_string()),
+            "s3:signatureversion" => self.asker.identity.scheme.map(|(version, _)| version.into()),
+            "s3:authtype" => self.asker.identity.scheme.map(|(_, kind)| kind.into()),
+            "s3:objectcreationoperation" => Some(self.asker.operation.creates_object().to_string()),
+            "s3:object-lock-remaining-retention-days" => {
+                self.remaining_retention_days().map(|days| days.to_string())
+            }
+            "aws:sourceip" => {
+                self.asker.origin.address.map(|address| address.to_canonical().to_string())
+            }
+            "aws:referer" => self.header("referer"),
+            "aws:useragent" => self.header("user-agent"),
+            "aws:currenttime" => self.time().and_then(|time| time.format(&Rfc3339).ok()),
+            "aws:epochtime" => self.time().map(|time| time.unix_timestamp().to_string()),
+            "s3:versionid" => self.deed.version.map(|order| id(order, order == NULL)),
+            // Whoever asks for a key that is not there learns what a listing of it would say.
+            "s3:prefix" if self.deed.action == Action::ListBucket && !self.deed.key.is_empty() => {
+                Some(self.deed.key.into())
+            }
+            // Of listings.
+            "s3:prefix" | "s3:delimiter" | "s3:max-keys" if !self.deed.key.is_empty() => None,
+            "s3:prefix" | "s3:delimiter" | "s3:max-keys" => {
+                self.asker.target.value(&key[3..]).map(String::from)
+            }
+            "s3:requestobjecttagkeys" => {
+                return self.brought().iter().map(|tag| text(&tag.name)).collect();
+            }
+            "s3:x-amz-copy-source" => {
+                let source = self.header("x-amz-copy-source").and_then(|source| unescape(&source));
+                source.map(|source| source.trim_start_matches('/').into())
+            }
+            key => match key.strip_prefix("s3:") {
+                Some(name) if name.starts_with("object-lock") => {
+                    self.header(&format!("x-amz-{name}"))
+                }
+                Some(name) => self.header(name),
+                None => None,
+            },
+        };
+        value.into_iter().collect()
+    }
+}

@@ -1,0 +1,207 @@
+//! A request's way from the HTTP server to its handler: the signature, the table of operations, the
+//! account's limits. s3s then gets a request in path style without credentials, from which it reads
+//! the operation's XML and typed parameters.
+
+mod document;
+mod health;
+mod reply;
+
+pub use document::read_up_to;
+
+use crate::access::Asker;
+use crate::auth::Identity;
+use crate::config::Config;
+use crate::describe::{escape, value};
+use crate::exchange::{Exchange, Facts};
+use crate::gateway::{Gateway, Inner};
+use crate::memory::Charge;
+use crate::operations::{self, Body as BodyKind, OVERRIDES};
+use crate::origin::Origin;
+use crate::payload::Payload;
+use crate::seal::Seal;
+use crate::shared::SharedState;
+use crate::socket::Interim;
+use crate::target::Target;
+use bytes::Bytes;
+use http::request::Parts;
+use http::{HeaderMap, HeaderValue, Method, Request, Response, Version, header};
+use hyper::body::Incoming;
+use nacre_bucket::Store;
+use reply::Metered;
+use s3s::service::{S3Service, S3ServiceBuilder};
+use s3s::{Body, S3Result, s3_error};
+use send_wrapper::SendWrapper;
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// Of names and values together.
+const HEADERS_BYTES_MAX: usize = 16 << 10;
+/// In place of an account, for forms whose signer is not known yet.
+const FORMS: &str = "*forms";
+
+/// Answers the requests of one worker.
+pub struct Front {
+    service: S3Service,
+    inner: Rc<Inner>,
+    health: health::Probe,
+}
+
+impl Front {
+    pub fn new(store: Store, seal: Seal, config: &Config, state: Arc<SharedState>) -> Front {
+        let gateway = Gateway::new(store, seal, config, state);
+        let inner = gateway.inner();
+        Front {
+            service: S3ServiceBuilder::new(gateway).build(),
+            inner,
+            health: health::Probe::default(),
+        }
+    }
+
+    pub async fn answer(
+        &self,
+        peer: Origin,
+        interim: &Interim,
+        request: Request<Incoming>,
+    ) -> Response<Metered> {
+        let ((parts, body), config) = (request.into_parts(), &self.inner.config);
+        let payload = Payload::new(body, &parts.headers, config.body_timeout);
+        if parts.headers.contains_key(header::EXPECT)
+            && payload.length() == Some(0)
+            && parts.version == Version::HTTP_11
+        {
+            interim.send_continue();
+        }
+        let target = Target::parse(&parts, &config.domains);
+        if target.as_ref().is_ok_and(|target| health::is_asked(&parts.method, target)) {
+            return self
+                .health
+                .answer(&self.inner.store)
+                .await
+                .map(|body| Metered::new(body, None));
+        }
+        let origin = peer.behind(&parts.headers, &self.inner.state.transport.trusted_proxies);
+        let (bucket, key) = target
+            .as_ref()
+            .map(|target| (target.bucket.clone(), target.key.clone()))
+            .unwrap_or_default();
+        let (method, user_agent) = (parts.method.to_string(), value(&parts.headers, "user-agent"));
+        let facts =
+            Facts { method, address: origin.address, user_agent, bucket, key, ..Facts::default() };
+        let exchange =
+            Rc::new(Exchange::new(&self.inner.state, facts, payload, self.inner.now_ms()));
+        // hyper has dropped the length that came beside it: the next request may begin anywhere.
+        let is_chunked = parts.headers.contains_key(header::TRANSFER_ENCODING);
+        let cors = match &target {
+            Ok(target) if parts.method != Method::OPTIONS => {
+                self.inner.cors(&parts, &target.bucket).await
+            }
+            _ => HeaderMap::new(),
+        };
+        // Boxed, so that an idle connection does not hold the memory of the largest request.
+        let result = Box::pin(async { self.route(parts, target?, origin, &exchange).await }).await;
+        let mut response = reply::finish(result, &exchange);
+        response.headers_mut().extend(cors);
+        if !exchange.payload.discard() || is_chunked {
+            response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
+        response.map(|body| Metered::new(body, Some(exchange)))
+    }
+
+    async fn route(
+        &self,
+        mut parts: Parts,
+        mut target: Target,
+        origin: Origin,
+        exchange: &Rc<Exchange>,
+    ) -> S3Result<Response<Body>> {
+        let inner = &*self.inner;
+        let bytes = parts.headers.iter().map(|(name, value)| name.as_str().len() + value.len());
+        if bytes.sum::<usize>() > HEADERS_BYTES_MAX {
+            return Err(s3_error!(InvalidRequest, "the request headers exceed 16 KiB"));
+        }
+        if parts.method == Method::OPTIONS {
+            return inner.preflight(&parts, &target.bucket).await;
+        }
+        target.check()?;
+        if parts.method == Method::POST && target.bucket.is_empty() {
+            return Ok(inner.sts(parts, target, exchange).await);
+        }
+        let (identity, signer) = inner.authenticate(&mut parts, &mut target, None).await?;
+        let operation = operations::find(parts.method.as_str(), &target, &parts.headers);
+        let charge = match operation {
+            // Its fields say whose rate it counts towards.
+            Ok(operation) if operation.body == BodyKind::Form => inner.state.budget.admit(FORMS)?,
+            _ => inner.admit(&identity, exchange).await?,
+        };
+        let operation = operation?;
+        exchange.facts.borrow_mut().operation = Some(operation.name);
+        operations::screen(operation, &mut parts.headers)?;
+        exchange.payload.expect(&parts.headers, signer)?;
+        let asker = Asker::new(
+            identity,
+            operation,
+            target,
+            parts.headers,
+            origin,
+            exchange.clone(),
+            charge,
+        );
+        let (document, _charge) = match operation.body {
+            BodyKind::Form => return inner.post_form(asker).await,
+            BodyKind::Content => (Bytes::new(), asker.charge.empty()),
+            _ => document::read(&asker, inner.config.patience).await?,
+        };
+        let asker = Rc::new(asker);
+        let response = self.service.call(for_s3s(&asker, document)?).await;
+        let response = response.map_err(|error| crate::error::internal(&format!("{error:?}")))?;
+        Ok(reply::complete(response, &asker))
+    }
+}
+
+impl Inner {
+    /// Counts a request towards its account's limits, and returns its share of the memory.
+    pub async fn admit(&self, identity: &Identity, exchange: &Exchange) -> S3Result<Charge> {
+        let account = identity.account();
+        let limit = self.accounts.rate_limit(&self.store, account).await?;
+        let facts = &mut *exchange.facts.borrow_mut();
+        facts.account = identity.user.clone();
+        facts.access_key = identity.user.as_ref().map(|_| identity.access_key.clone());
+        if let Some(limit) = limit
+            .filter(|limit| !self.state.rates.admit(account, *limit, std::time::Instant::now()))
+        {
+            return Err(s3_error!(
+                SlowDown,
+                "the limit of {limit} requests per second is exceeded"
+            ));
+        }
+        Ok(facts.admission.insert(self.state.budget.admit(account)?).empty())
+    }
+}
+
+/// Whether s3s gets to see a header. Handlers read the others themselves, because s3s refuses values
+/// that S3 accepts.
+fn is_for_s3s(name: &str) -> bool {
+    let own = ["x-amz-decoded-content-length", "x-amz-tagging", "x-amz-website-redirect-location"];
+    name.starts_with("x-amz-") && !name.starts_with("x-amz-copy-source-if-") && !own.contains(&name)
+}
+
+fn for_s3s(asker: &Rc<Asker>, document: Bytes) -> S3Result<Request<Body>> {
+    let Target { bucket, key, query, .. } = &asker.target;
+    let is_passed = |name: &str| asker.operation.takes_query(name) && !OVERRIDES.contains(&name);
+    let mut pairs = form_urlencoded::Serializer::new(String::new());
+    pairs.extend_pairs(query.iter().filter(|(name, _)| is_passed(name)));
+    let path = if key.is_empty() { bucket.clone() } else { format!("{bucket}/{}", escape(key)) };
+    let mut request = Request::builder()
+        .method(asker.operation.method)
+        .uri(format!("/{path}?{}", pairs.finish()));
+    for (name, value) in asker.headers.iter().filter(|(name, _)| is_for_s3s(name.as_str())) {
+        request = match std::str::from_utf8(value.as_bytes()) {
+            Ok(_) => request.header(name, value),
+            // Older HTTP libraries send ISO 8859-1.
+            Err(_) => request
+                .header(name, value.as_bytes().iter().copied().map(char::from).collect::<String>()),
+        };
+    }
+    let request = request.extension(SendWrapper::new(asker.clone())).body(Body::from(document));
+    request.map_err(|error| s3_error!(InvalidURI, "the request is malformed: {error}"))
+}

@@ -1,0 +1,152 @@
+//! The last steps of every reply: what handlers add beside s3s's output, complete error documents,
+//! and XML in which keys survive.
+
+use crate::access::Asker;
+use crate::exchange::Exchange;
+use bytes::Bytes;
+use http::header::{CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE};
+use http::{HeaderValue, Response, StatusCode};
+use hyper::body::{Frame, SizeHint};
+use s3s::{Body, S3Result, StdError};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
+
+/// Adds a handler's own headers and XML to a successful reply.
+pub fn complete(mut response: Response<Body>, asker: &Asker) -> Response<Body> {
+    if !response.status().is_success() {
+        return response;
+    }
+    response.headers_mut().extend(asker.reply_headers.take());
+    if response.headers().contains_key(CONTENT_RANGE) {
+        *response.status_mut() = StatusCode::PARTIAL_CONTENT;
+    }
+    let is_xml = response.headers().get(CONTENT_TYPE).is_some_and(|kind| kind == "application/xml");
+    if is_xml
+        && !asker.operation.reads_content()
+        && let Some(xml) = asker.reply_xml.take().or_else(|| response.body().bytes())
+    {
+        response.headers_mut().remove(CONTENT_LENGTH);
+        *response.body_mut() = Body::from(with_references(xml));
+    }
+    response
+}
+
+/// Writes control characters as character references, as S3 does. A parser would turn a literal
+/// carriage return in a key into a line feed.
+fn with_references(xml: Bytes) -> Bytes {
+    let is_control = |byte: u8| byte < b' ' && byte != b'\n' && byte != b'\t';
+    if !xml.iter().copied().any(is_control) {
+        return xml;
+    }
+    let mut out = Vec::with_capacity(xml.len() + 64);
+    for byte in xml {
+        match is_control(byte) {
+            true => out.extend(format!("&#x{byte:x};").bytes()),
+            false => out.push(byte),
+        }
+    }
+    out.into()
+}
+
+/// For errors of s3s, which have no message.
+fn message_for(code: &str) -> &'static str {
+    match code {
+        "MalformedXML" => {
+            "the XML body is not well-formed, or has an element that this operation does not support"
+        }
+        "MissingRequestBodyError" => "this operation requires a request body",
+        "NoSuchBucketPolicy" => "the bucket has no policy",
+        "ObjectLockConfigurationNotFoundError" => "the bucket has no Object Lock configuration",
+        "NoSuchObjectLockConfiguration" => "the object version has no retention",
+        _ => "the request failed: see the error code",
+    }
+}
+
+/// The reply to send, noted in the exchange.
+pub fn finish(result: S3Result<Response<Body>>, exchange: &Exchange) -> Response<Body> {
+    let mut response = result.or_else(s3s::S3Error::to_http_response).unwrap_or_else(|_| {
+        let mut response = Response::new(Body::empty());
+        *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
+        response
+    });
+    let (status, facts) = (response.status(), &mut *exchange.facts.borrow_mut());
+    facts.status = Some(status.as_u16());
+    if status == StatusCode::NOT_MODIFIED {
+        *response.body_mut() = Body::empty();
+    } else if status.as_u16() >= 400 {
+        // Messages quote clients, and XML cannot hold control characters.
+        let mut text = String::from_utf8_lossy(&response.body().bytes().unwrap_or_default())
+            .replace(char::is_control, "\u{fffd}");
+        let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split_once('<'));
+        let code = code.map(|(code, _)| code.to_string()).unwrap_or_default();
+        if !text.contains("<Message>") {
+            text = text.replacen(
+                "</Code>",
+                &format!("</Code><Message>{}</Message>", message_for(&code)),
+                1,
+            );
+        }
+        if !text.contains("<RequestId>") {
+            text = text.replacen(
+                "</Error>",
+                &format!("<RequestId>{}</RequestId></Error>", exchange.id),
+                1,
+            );
+        }
+        *response.body_mut() = Body::from(text);
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/xml"));
+        // A client that is told to slow down would flood the log.
+        if status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED && code != "SlowDown" {
+            tracing::warn!(
+                "{} {:?} {:?}: {status}, request {}",
+                facts.method,
+                facts.bucket,
+                facts.key,
+                exchange.id
+            );
+        }
+        facts.error = Some(code);
+    }
+    tracing::debug!("{} {:?} {:?}: {status}", facts.method, facts.bucket, facts.key);
+    if let Ok(id) = HeaderValue::from_str(&exchange.id) {
+        response.headers_mut().insert("x-amz-request-id", id);
+    }
+    response
+}
+
+/// A reply's body that counts its bytes, and keeps the exchange open until it is dropped.
+pub struct Metered {
+    body: Body,
+    exchange: Option<Rc<Exchange>>,
+}
+
+impl Metered {
+    pub fn new(body: Body, exchange: Option<Rc<Exchange>>) -> Metered {
+        Metered { body, exchange }
+    }
+}
+
+impl hyper::body::Body for Metered {
+    type Data = Bytes;
+    type Error = StdError;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, StdError>>> {
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
+        if let (Some(Ok(frame)), Some(exchange)) = (&frame, &self.exchange) {
+            exchange.facts.borrow_mut().sent_bytes += frame.data_ref().map_or(0, Bytes::len) as u64;
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}

@@ -1,0 +1,95 @@
+//! Mistakes that are refused when a policy is stored, because a statement with one would never
+//! apply. Policies that are stored already are used without these checks.
+
+use super::pattern::Pattern;
+use super::{Matches, Parsed, Policy, Principal};
+use crate::access::Action;
+
+/// Of the policy of an access key.
+const KEY_POLICY_BYTES_MAX: usize = 8 << 10;
+
+/// Actions of AWS for features that the gateway does not have. Policies that name them are common.
+const ABSENT: &str = "\
+    GetObjectTorrent GetObjectVersionTorrent GetObjectVersionForReplication RestoreObject \
+    ReplicateObject ReplicateDelete ReplicateTags InitiateReplication UpdateObjectEncryption \
+    ObjectOwnerOverrideToBucketOwner GetBucketLogging PutBucketLogging GetBucketNotification \
+    PutBucketNotification GetBucketWebsite PutBucketWebsite DeleteBucketWebsite \
+    GetBucketRequestPayment PutBucketRequestPayment GetAccelerateConfiguration \
+    PutAccelerateConfiguration GetReplicationConfiguration PutReplicationConfiguration \
+    GetAnalyticsConfiguration PutAnalyticsConfiguration GetInventoryConfiguration \
+    PutInventoryConfiguration GetMetricsConfiguration PutMetricsConfiguration \
+    GetIntelligentTieringConfiguration PutIntelligentTieringConfiguration";
+
+/// Whether an action's resource is an object, by its name in lower case.
+fn is_on_object(name: &str) -> bool {
+    let words = ["object", "replicate", "initiate", "abort", "parts", "bypass"];
+    !name.contains("bucketobjectlock") && words.iter().any(|word| name.contains(word))
+}
+
+/// For each pattern, whether it names actions on buckets, and on objects.
+fn kinds(actions: &Matches) -> Parsed<Vec<[bool; 2]>> {
+    let absent = ABSENT.split(' ').map(|name| format!("s3:{name}"));
+    let names = Action::ALL.iter().map(|action| action.name().to_string()).chain(absent);
+    let names: Vec<String> = names.map(|name| name.to_ascii_lowercase()).collect();
+    let of = |(pattern, text): (&Pattern, &String)| match [false, true]
+        .map(|kind| names.iter().any(|name| is_on_object(name) == kind && pattern.can_match(name)))
+    {
+        [false, false] => Err(format!("Policy has invalid action: '{text}' matches no S3 action")),
+        kinds => Ok(kinds),
+    };
+    actions.patterns.iter().zip(&actions.texts).map(of).collect()
+}
+
+/// Checks the policy of an access key or a session, or says what is wrong with it.
+pub fn check_key_policy(text: &str) -> Result<(), String> {
+    if text.len() > KEY_POLICY_BYTES_MAX {
+        return Err(format!("the policy has {} bytes; the limit is 8 KiB", text.len()));
+    }
+    Policy::parse_of_key(text)?
+        .statements
+        .iter()
+        .try_for_each(|statement| kinds(&statement.actions).map(drop))
+}
+
+impl Policy {
+    /// Refuses unknown actions, resources outside `bucket`, and actions that fit no resource.
+    pub fn check_for(&self, bucket: &str) -> Parsed<()> {
+        let (arn, below) = (format!("arn:aws:s3:::{bucket}"), format!("arn:aws:s3:::{bucket}/"));
+        for statement in &self.statements {
+            let (actions, resources, mut covered) =
+                (&statement.actions, &statement.resources, [false; 2]);
+            for (pattern, text) in resources.patterns.iter().zip(&resources.texts) {
+                let [itself, objects] = [pattern.can_match(&arn), pattern.can_match_below(&below)];
+                if !itself && !objects {
+                    return Err(format!(
+                        "Policy has invalid resource: '{text}' is neither {arn} nor in {below}*"
+                    ));
+                }
+                covered = [covered[0] || itself, covered[1] || objects];
+            }
+            for ([on_bucket, on_objects], text) in kinds(actions)?.into_iter().zip(&actions.texts) {
+                if !(actions.negated
+                    || resources.negated
+                    || on_bucket && covered[0]
+                    || on_objects && covered[1])
+                {
+                    let needed = if on_bucket { arn } else { format!("{below}*") };
+                    return Err(format!(
+                        "Action does not apply to any resource in the statement: '{text}' needs a resource such as {needed}"
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The accounts that it names as principals.
+    pub fn accounts(&self) -> std::collections::BTreeSet<&str> {
+        let principals = self.statements.iter().flat_map(|statement| &statement.principals);
+        principals
+            .filter_map(|principal| {
+                if let Principal::User(name) = principal { Some(name.as_str()) } else { None }
+            })
+            .collect()
+    }
+}

@@ -1,0 +1,212 @@
+//! CompleteMultipartUpload.
+
+use super::uploads::{Open, READS_MAX, id_of, no_upload};
+use crate::access::Asker;
+use crate::attributes::Attributes;
+use crate::describe::{escape, stored, text, value};
+use crate::digest::{Algorithm, Expected, join, kind, show_checksum};
+use crate::encryption::check_repeated;
+use crate::error::to_s3;
+use crate::gateway::Inner;
+use crate::incoming::invocation;
+use crate::lock::{MODE, standard};
+use crate::preconditions::condition;
+use crate::version::made;
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use nacre_index::{Checksum as Kept, Choice, Get, Lock, Object, Put, SealedPart};
+use s3s::dto::*;
+use s3s::{S3Error, S3Result, s3_error};
+
+const PART_BYTES_MIN: u64 = 5 << 20;
+
+fn given_checksums(part: &CompletedPart) -> impl Iterator<Item = (Algorithm, &String)> {
+    let all = [
+        (Algorithm::Crc32, &part.checksum_crc32),
+        (Algorithm::Crc32c, &part.checksum_crc32c),
+        (Algorithm::Crc64Nvme, &part.checksum_crc64nvme),
+        (Algorithm::Sha1, &part.checksum_sha1),
+        (Algorithm::Sha256, &part.checksum_sha256),
+    ];
+    all.into_iter().filter_map(|(algorithm, value)| {
+        Some((algorithm, value.as_ref().filter(|value| !value.is_empty())?))
+    })
+}
+
+/// A composite checksum may be given with or without its `-PARTS`.
+fn is_same(checksum: &Kept, given: &str) -> bool {
+    let value = text(&checksum.value);
+    value == given || value.split('-').next() == Some(given)
+}
+
+fn bad_digest() -> S3Error {
+    s3_error!(BadDigest, "the object does not match the checksum in the request")
+}
+
+/// A part's checksum of that kind: the upload's, or the one that the part was sent with.
+async fn checksum_of(
+    open: &Open,
+    part: &SealedPart,
+    algorithm: Algorithm,
+) -> S3Result<Option<Kept>> {
+    let fits = |checksum: &Kept| checksum.algorithm == algorithm.name();
+    if part.checksum.as_ref().is_some_and(fits) {
+        return Ok(part.checksum.clone());
+    }
+    let record = open.upload.part(part.number, part.order).await.map_err(to_s3)?;
+    Ok(Attributes::of(&record)?.sent_checksum.filter(fits))
+}
+
+/// Checks the checksums that the request gives for each part, and for the whole object.
+async fn check_checksums(
+    gateway: &Inner,
+    open: &Open,
+    parts: &[SealedPart],
+    listed: &[CompletedPart],
+    whole: Option<(Algorithm, &str)>,
+) -> S3Result<()> {
+    // Release 0.1.0 verified a part's checksum when it arrived, but did not store it.
+    let may_lack = open.attributes.creation.is_none() || !gateway.may_store_new_fields();
+    let check = async |(part, listed): (&SealedPart, &CompletedPart)| {
+        for (algorithm, given) in given_checksums(listed) {
+            if !checksum_of(open, part, algorithm).await?.map_or(may_lack, |sum| sum.value == given)
+            {
+                return Err(s3_error!(
+                    InvalidPart,
+                    "part {} was not uploaded with this {} checksum",
+                    part.number,
+                    algorithm.name()
+                ));
+            }
+        }
+        let Some((algorithm, _)) = whole else { return Ok(None) };
+        Ok(Some(SealedPart { checksum: checksum_of(open, part, algorithm).await?, ..part.clone() }))
+    };
+    let checked = futures_util::stream::iter(parts.iter().zip(listed).map(|pair| check(pair)));
+    let parts: Vec<Option<SealedPart>> = checked.buffered(READS_MAX).try_collect().await?;
+    let Some((algorithm, given)) = whole else { return Ok(()) };
+    let parts: Vec<SealedPart> = parts.into_iter().flatten().collect();
+    match [true, false].map(|composite| {
+        join(&parts, &Kept { algorithm: algorithm.name().into(), composite, ..Kept::default() }).1
+    }) {
+        [None, None] => Err(s3_error!(
+            InvalidRequest,
+            "the {} checksum cannot be verified: name its algorithm when the upload is created",
+            algorithm.name()
+        )),
+        joined if joined.iter().flatten().any(|checksum| is_same(checksum, given)) => Ok(()),
+        _ => Err(bad_digest()),
+    }
+}
+
+/// The lock that the upload asked for. The bucket's default retention counts from completion.
+fn lock(open: &Open, now_ms: u64) -> Option<Lock> {
+    let begun = open.upload.info.lock;
+    let is_own = match open.attributes.creation {
+        Some(_) => stored(open.headers(), MODE).is_some(),
+        None => begun.is_some_and(|lock| lock.until_ms > 0),
+    };
+    let hold = begun.is_some_and(|lock| lock.hold);
+    standard(&open.bucket.record, now_ms)
+        .filter(|_| !is_own)
+        .map(|lock| Lock { hold, ..lock })
+        .or(begun)
+}
+
+/// The URL of the request's object.
+fn location(asker: &Asker) -> String {
+    let scheme = if asker.origin.is_secure { "https" } else { "http" };
+    format!(
+        "{scheme}://{}{}",
+        value(&asker.headers, "host").unwrap_or_default(),
+        escape(&asker.target.path)
+    )
+}
+
+/// Answers `CompleteMultipartUpload`: makes the chosen parts one object. A request that is repeated
+/// after it succeeded gets the former answer, if the range still knows it.
+pub async fn complete_multipart_upload(
+    gateway: &Inner,
+    asker: &Asker,
+    input: CompleteMultipartUploadInput,
+) -> S3Result<CompleteMultipartUploadOutput> {
+    let bucket = gateway.unchecked_bucket(asker).await?;
+    let open = Open::find(asker, &bucket).await?;
+    let (key, id, expected) =
+        (asker.key()?, id_of(&input.upload_id)?, Expected::of(&asker.headers)?);
+    let put = Put {
+        key: key.clone(),
+        condition: condition(&asker.headers, "", true)?,
+        invocation: invocation(&asker.headers, asker.name(), &input.upload_id),
+        ..Put::default()
+    };
+    let listed = input.multipart_upload.and_then(|upload| upload.parts).unwrap_or_default();
+    if listed.is_empty() {
+        return Err(s3_error!(MalformedXML, "the request must list at least one part"));
+    }
+    let choice = |part: &CompletedPart| {
+        let number = u32::try_from(part.part_number?).ok().filter(|number| *number > 0)?;
+        Some(Choice { number, etag: part.e_tag.as_ref()?.value().to_string().into() })
+    };
+    let choices = listed.iter().map(choice).collect::<Option<Vec<_>>>();
+    let choices = choices
+        .ok_or_else(|| s3_error!(MalformedXML, "each Part requires a PartNumber and an ETag"))?;
+    let named = choices
+        .iter()
+        .map(|choice| SealedPart { etag: choice.etag.clone(), ..SealedPart::default() });
+    let (etag, _) = join(&named.collect::<Vec<_>>(), &Kept::default());
+    let (stored, object) = if let Some(open) = open {
+        let begun = &open.upload.info.object;
+        check_repeated(&asker.headers, open.attributes.envelope.as_ref())?;
+        gateway.check_encryption(asker, &bucket, begun, false).await?;
+        let wanted = begun.checksum.clone().unwrap_or_default();
+        if input.checksum_type.is_some_and(|said| open.names_algorithm() && said != kind(&wanted)) {
+            return Err(s3_error!(BadDigest, "the upload was created with another checksum type"));
+        }
+        let sealed = open.upload.seal(choices, PART_BYTES_MIN).await.map_err(to_s3)?;
+        check_checksums(gateway, &open, &sealed.parts, &listed, expected.given()).await?;
+        let size = sealed.head.bytes;
+        if input.mpu_object_size.is_some_and(|said| u64::try_from(said) != Ok(size)) {
+            return Err(s3_error!(
+                InvalidRequest,
+                "x-amz-mp-object-size does not match the object's {size} bytes"
+            ));
+        }
+        let (checksum, extra) = (
+            join(&sealed.parts, &wanted).1,
+            Attributes { creation: None, ..open.attributes.clone() }.to_bytes(),
+        );
+        let object = Object { size, etag: etag.clone().into(), checksum, extra, ..begun.clone() };
+        let put = Put { object: object.clone(), lock: lock(&open, asker.now_ms), ..put };
+        (bucket.complete_upload(&id, sealed.list, put).await.map_err(to_s3)?, object)
+    } else {
+        // It is over. If it was completed, the range knows what was answered then.
+        let stored = bucket.complete_upload(&id, 1, put).await.map_err(to_s3)?;
+        let get = Get { key, version: Some(stored.order), head: true, ..Get::default() };
+        // It may have been deleted since.
+        let object = bucket.get(get).await.map(|got| got.version.object).unwrap_or_default();
+        if let Some(((algorithm, given), checksum)) = expected.given().zip(object.checksum.as_ref())
+            && checksum.algorithm == algorithm.name()
+            && !is_same(checksum, given)
+        {
+            return Err(bad_digest());
+        }
+        (stored, object)
+    };
+    // Another request has completed it with other parts.
+    if !stored.etag.is_empty() && stored.etag != etag {
+        return Err(no_upload());
+    }
+    Attributes::of(&object)?.envelope.iter().for_each(|envelope| envelope.announce(asker));
+    gateway.announce_expiry(asker, &bucket, &object, stored.modified_ms).await;
+    let mut output = CompleteMultipartUploadOutput {
+        location: Some(location(asker)),
+        bucket: Some(input.bucket),
+        key: Some(input.key),
+        e_tag: Some(ETag::Strong(etag)),
+        checksum_type: object.checksum.as_ref().map(kind),
+        version_id: made(stored.order, stored.null),
+        ..CompleteMultipartUploadOutput::default()
+    };
+    show_checksum!(output, object.checksum);
+    Ok(output)
+}

@@ -1,0 +1,259 @@
+//! Signature Version 4, as the S3 API reference defines it. The region can be any text.
+
+use super::{SKEW_S_MAX, expired, joined, mismatch, now_s, skewed};
+use crate::describe::{escape, value};
+use crate::error::custom;
+use crate::target::Target;
+use http::HeaderName;
+use http::request::Parts;
+use nacre_bucket::hex;
+use ring::{digest, hmac};
+use s3s::{S3Error, S3Result, s3_error};
+use time::macros::format_description;
+use time::{OffsetDateTime, PrimitiveDateTime};
+
+pub const ALGORITHM: &str = "AWS4-HMAC-SHA256";
+pub const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
+/// Longest life of a presigned URL: a week.
+const EXPIRES_S_MAX: i64 = 7 * 24 * 3600;
+/// They describe how the body is sent, and are checked against it.
+const MAY_BE_UNSIGNED: [&str; 3] =
+    ["x-amz-content-sha256", "x-amz-decoded-content-length", "x-amz-trailer"];
+const DATE: &[time::format_description::BorrowedFormatItem<'_>] =
+    format_description!("[year][month][day]T[hour][minute][second]Z");
+
+pub fn sha256(bytes: &[u8]) -> String {
+    hex(digest::digest(&digest::SHA256, bytes).as_ref())
+}
+
+/// Compares in constant time.
+pub fn is_signature(key: &hmac::Key, text: &str, signature: &str) -> bool {
+    let halves = signature.split_at_checked(32);
+    let bytes = halves.and_then(|(first, second)| {
+        Some([nacre_bucket::unhex(first)?, nacre_bucket::unhex(second)?].concat())
+    });
+    bytes.is_some_and(|bytes| hmac::verify(key, text.as_bytes(), &bytes).is_ok())
+}
+
+/// `KEY/DATE/REGION/SERVICE/aws4_request`.
+pub struct Credential<'a> {
+    pub access_key: &'a str,
+    scope: &'a str,
+    steps: [&'a str; 4],
+}
+
+impl Credential<'_> {
+    pub fn parse<'a>(text: &'a str, service: &str) -> Option<Credential<'a>> {
+        let (access_key, scope) = text.split_once('/')?;
+        let (date, rest) = scope.split_once('/')?;
+        let (region, named) = rest.strip_suffix("/aws4_request")?.rsplit_once('/')?;
+        (named == service).then_some(Credential {
+            access_key,
+            scope,
+            steps: [date, region, named, "aws4_request"],
+        })
+    }
+
+    pub fn signing_key(&self, secret: &str) -> hmac::Key {
+        let first = hmac::Key::new(hmac::HMAC_SHA256, format!("AWS4{secret}").as_bytes());
+        self.steps.iter().fold(first, |key, step| {
+            hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&key, step.as_bytes()).as_ref())
+        })
+    }
+}
+
+/// What a request says about its signature.
+pub struct Claim {
+    pub access_key: String,
+    credential: String,
+    service: &'static str,
+    date: String,
+    signed_headers: String,
+    signature: String,
+    body_hash: String,
+}
+
+fn malformed(is_link: bool, text: &str) -> S3Error {
+    let code =
+        if is_link { "AuthorizationQueryParametersError" } else { "AuthorizationHeaderMalformed" };
+    custom(code, 400, text.into())
+}
+
+/// The request's time, in the form in which it is signed and in seconds.
+fn request_time(parts: &Parts, target: &Target, is_link: bool) -> Option<(String, i64)> {
+    let header = || value(&parts.headers, "x-amz-date").or_else(|| value(&parts.headers, "date"));
+    let text = if is_link { target.value("X-Amz-Date")?.into() } else { header()? };
+    let time = match PrimitiveDateTime::parse(&text, DATE) {
+        Ok(time) => time.assume_utc(),
+        Err(_) => OffsetDateTime::from(httpdate::parse_http_date(&text).ok()?),
+    };
+    Some((time.format(DATE).ok()?, time.unix_timestamp()))
+}
+
+fn check_time(time_s: i64, target: &Target, is_link: bool) -> S3Result<()> {
+    let age_s = now_s() - time_s;
+    if age_s.unsigned_abs() > SKEW_S_MAX && (!is_link || age_s < 0) {
+        return Err(skewed());
+    }
+    match target.value("X-Amz-Expires").and_then(|text| text.parse::<i64>().ok()) {
+        _ if !is_link => Ok(()),
+        Some(seconds @ 1..=EXPIRES_S_MAX) if age_s > seconds => Err(expired()),
+        Some(1..=EXPIRES_S_MAX) => Ok(()),
+        _ => Err(s3_error!(
+            AccessDenied,
+            "X-Amz-Expires must be from 1 to 604800 seconds (one week)"
+        )),
+    }
+}
+
+impl Claim {
+    /// Checks all that needs no secret. `hoisted` are headers that are signed as part of the query.
+    pub fn of(
+        parts: &Parts,
+        target: &Target,
+        authorization: Option<&str>,
+        hoisted: &[HeaderName],
+        sts_body_hash: Option<&str>,
+    ) -> S3Result<Claim> {
+        let is_link = authorization.is_none();
+        let words = || authorization.unwrap_or_default().split([',', ' ', '\t']);
+        if (if is_link { target.value("X-Amz-Algorithm") } else { words().next() })
+            != Some(ALGORITHM)
+        {
+            return Err(s3_error!(
+                InvalidArgument,
+                "unsupported authorization type: use {ALGORITHM}"
+            ));
+        }
+        let field = |name: &str| {
+            let found = match is_link {
+                true => target.value(&format!("X-Amz-{name}")),
+                false => words().find_map(|word| word.strip_prefix(name)?.strip_prefix('=')),
+            };
+            found
+                .map(String::from)
+                .ok_or_else(|| malformed(is_link, &format!("the signature has no {name}")))
+        };
+        let (credential, signed_headers, signature) =
+            (field("Credential")?, field("SignedHeaders")?, field("Signature")?);
+        let service = if sts_body_hash.is_some() { "sts" } else { "s3" };
+        let form = || {
+            malformed(
+                is_link,
+                &format!("the credential must be KEY/DATE/REGION/{service}/aws4_request"),
+            )
+        };
+        let parsed = Credential::parse(&credential, service).ok_or_else(form)?;
+        let no_date = || {
+            s3_error!(AccessDenied, "a signed request requires a valid Date or x-amz-date header")
+        };
+        let (date, time_s) = request_time(parts, target, is_link).ok_or_else(no_date)?;
+        check_time(time_s, target, is_link)?;
+        if date.get(..8) != Some(parsed.steps[0]) {
+            return Err(malformed(is_link, "the credential's date differs from the request's"));
+        }
+        let is_signed = |name: &str| signed_headers.split(';').any(|signed| signed == name);
+        let steers = |name: &&HeaderName| {
+            (*name == "host" || name.as_str().starts_with("x-amz-"))
+                && !MAY_BE_UNSIGNED.contains(&name.as_str())
+        };
+        if let Some(name) = parts
+            .headers
+            .keys()
+            .filter(steers)
+            .find(|name| !is_signed(name.as_str()) && !hoisted.contains(name))
+        {
+            return Err(s3_error!(
+                AccessDenied,
+                "There were headers present in the request which were not signed: {name}"
+            ));
+        }
+        let stated = match is_link {
+            true => Some(target.value("X-Amz-Content-Sha256").unwrap_or(UNSIGNED).into()),
+            false => value(&parts.headers, "x-amz-content-sha256"),
+        };
+        let no_hash = || s3_error!(InvalidRequest, "the x-amz-content-sha256 header is required");
+        let body_hash = sts_body_hash.map(String::from).or(stated).ok_or_else(no_hash)?;
+        let access_key = parsed.access_key.into();
+        Ok(Claim { access_key, credential, service, date, signed_headers, signature, body_hash })
+    }
+
+    pub fn verify(self, parts: &Parts, target: &Target, secret: &str) -> S3Result<ChunkSigner> {
+        let credential = Credential::parse(&self.credential, self.service).ok_or_else(mismatch)?;
+        let (key, context) =
+            (credential.signing_key(secret), format!("{}\n{}", self.date, credential.scope));
+        let rest = self.after_path(parts, target)?;
+        let is_signed_with = |path: &str| {
+            let request = [format!("{}\n{path}\n", parts.method).as_bytes(), &rest].concat();
+            is_signature(
+                &key,
+                &format!("{ALGORITHM}\n{context}\n{}", sha256(&request)),
+                &self.signature,
+            )
+        };
+        // Some clients sign the path as they send it, with fewer characters escaped.
+        if !is_signed_with(&escape(&target.path)) && !is_signed_with(parts.uri.path()) {
+            return Err(mismatch());
+        }
+        Ok(ChunkSigner { key, context, previous: self.signature })
+    }
+
+    /// The canonical request from its query on.
+    fn after_path(&self, parts: &Parts, target: &Target) -> S3Result<Vec<u8>> {
+        let escaped = |text: &str| escape(text).replace('/', "%2F");
+        let query = target.query.iter().filter(|(name, _)| name != "X-Amz-Signature");
+        let mut query: Vec<_> =
+            query.map(|(name, value)| (escaped(name), escaped(value))).collect();
+        query.sort();
+        let query: Vec<String> =
+            query.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        let mut text = format!("{}\n", query.join("&")).into_bytes();
+        let mut names: Vec<&str> = self.signed_headers.split(';').collect();
+        names.sort_unstable();
+        for name in &names {
+            let sent = joined(&parts.headers, name).or_else(|| dropped_by_proxy(parts, name));
+            let sent = sent.ok_or_else(|| {
+                s3_error!(SignatureDoesNotMatch, "the signed header '{name}' is missing")
+            })?;
+            let words: Vec<&[u8]> =
+                sent.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty()).collect();
+            text.extend([name.as_bytes(), b":", &words.join(&b' '), b"\n"].concat());
+        }
+        text.extend(format!("\n{}\n{}", names.join(";"), self.body_hash).bytes());
+        Ok(text)
+    }
+}
+
+/// The only value that a client can have signed for a header that proxies consume.
+fn dropped_by_proxy(parts: &Parts, name: &str) -> Option<Vec<u8>> {
+    match name {
+        "expect" => Some("100-continue".into()),
+        "transfer-encoding" => Some("chunked".into()),
+        "content-length" if !parts.headers.contains_key("transfer-encoding") => Some("0".into()),
+        _ => None,
+    }
+}
+
+/// Checks the chain of signatures in an `aws-chunked` body.
+pub struct ChunkSigner {
+    key: hmac::Key,
+    /// The request's time and scope.
+    context: String,
+    previous: String,
+}
+
+impl ChunkSigner {
+    fn follows(&mut self, kind: &str, hashes: &str, signature: &str) -> bool {
+        let text = format!("{ALGORITHM}-{kind}\n{}\n{}\n{hashes}", self.context, self.previous);
+        self.previous = signature.into();
+        is_signature(&self.key, &text, signature)
+    }
+
+    pub fn has_signed_chunk(&mut self, hash: &[u8], signature: &str) -> bool {
+        self.follows("PAYLOAD", &format!("{}\n{}", sha256(b""), hex(hash)), signature)
+    }
+
+    pub fn has_signed_trailer(&mut self, lines: &str, signature: &str) -> bool {
+        self.follows("TRAILER", &sha256(lines.as_bytes()), signature)
+    }
+}
