@@ -1,8 +1,13 @@
 //! `nacre s3`: the S3 endpoint, and the accounts, keys and buckets behind it.
 
 mod accounts;
+mod background;
 mod buckets;
+mod certificate;
+mod kms;
+mod quotas;
 mod serve;
+mod usage;
 
 use super::Context;
 use crate::cli::examples;
@@ -24,10 +29,10 @@ pub struct S3Args {
 enum S3Command {
     /// Run an S3 gateway in the foreground.
     ///
-    /// Creates the pool if necessary. The gateway serves plain HTTP, so put a proxy that terminates
-    /// TLS in front of it. Any number of gateways can serve the same pool.
+    /// Creates the pool if necessary. The gateway serves HTTPS with --tls or --tls-cert, and
+    /// otherwise plain HTTP. Any number of gateways can serve the same pool.
     #[command(after_help = examples!("nacre s3 serve --listen 127.0.0.1:7481"))]
-    Serve(serve::ServeArgs),
+    Serve(Box<serve::ServeArgs>),
     /// Manage S3 accounts.
     #[command(subcommand)]
     User(accounts::UserCommand),
@@ -37,10 +42,27 @@ enum S3Command {
     /// List and delete buckets.
     #[command(subcommand)]
     Bucket(buckets::BucketCommand),
-    /// Run garbage collection, which frees the space of deleted and overwritten objects.
+    /// Apply lifecycle rules, and free the space of deleted and overwritten objects.
     ///
-    /// Gateways do this automatically, 15 to 30 minutes after the deletion.
+    /// Gateways do this automatically, 15 to 30 minutes after the deletion. Exits with an error if
+    /// it failed in any bucket.
     Gc(buckets::GcArgs),
+    /// Show when garbage collection last ran, and what it found.
+    Status,
+    /// Limit what an account or a bucket may store.
+    #[command(subcommand)]
+    Quota(quotas::QuotaCommand),
+    /// Limit how many requests an account may send.
+    #[command(subcommand)]
+    Rate(quotas::RateCommand),
+    /// Show what accounts and buckets store, and their requests and traffic.
+    #[command(after_help = examples!("nacre s3 usage --user alice --days 7"))]
+    Usage(usage::UsageArgs),
+    /// Manage the master keys of server-side encryption.
+    #[command(subcommand)]
+    Kms(kms::KmsCommand),
+    /// Print the certificate of the cluster's CA, which clients of `nacre s3 serve --tls` must trust.
+    Ca,
 }
 
 impl S3Args {
@@ -55,6 +77,20 @@ impl S3Args {
             S3Command::Key(command) => command.run(context, &self.pool),
             S3Command::Bucket(command) => command.run(context, &self.pool),
             S3Command::Gc(args) => args.run(context, &self.pool),
+            S3Command::Status => buckets::status(context, &self.pool),
+            S3Command::Quota(command) => command.run(context, &self.pool),
+            S3Command::Rate(command) => command.run(context, &self.pool),
+            S3Command::Usage(args) => args.run(context, &self.pool),
+            S3Command::Kms(command) => command.run(context, &self.pool),
+            S3Command::Ca => {
+                let pem = context.credentials()?.ca_pem;
+                crate::output::print(
+                    context.format,
+                    &serde_json::json!({ "certificate": pem }),
+                    |_| pem.trim_end().into(),
+                );
+                Ok(())
+            }
         }
     }
 }
@@ -67,9 +103,16 @@ async fn open(cluster: &Cluster, pool: &str) -> anyhow::Result<Store> {
 /// The same, and the pool is made if it is not there.
 async fn open_or_make(cluster: &Cluster, pool: &str) -> anyhow::Result<Store> {
     if cluster.osdmap().await?.pool_by_name(pool).is_none() {
+        tracing::warn!("pool '{pool}' does not exist: creating it, without buckets or accounts");
         // Asked for a pool that somebody else has made meanwhile, the monitors answer that one.
         let application = Some("rgw".into());
         cluster.ask(&Create { pool: pool.into(), application, ..Create::default() }).await?;
     }
     open(cluster, pool).await
+}
+
+/// Shuts older gateways out of the pool, before something is stored that they would ignore.
+async fn require_level(store: &Store, feature: &str) -> anyhow::Result<()> {
+    use anyhow::Context as _;
+    nacre_s3::require_level(store.pool()).await.with_context(|| format!("cannot use {feature} yet"))
 }

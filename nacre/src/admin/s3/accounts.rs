@@ -1,14 +1,16 @@
 //! `nacre s3 user` and `nacre s3 key`.
 
-use super::{open, open_or_make};
+use super::{open, open_or_make, require_level};
 use crate::admin::Context;
 use crate::cli::examples;
 use crate::output;
+use anyhow::Context as _;
 use clap::Subcommand;
 use nacre_bucket::Store;
 use nacre_client::Cluster;
 use nacre_s3::{KeyPair, Seal};
 use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
 
 const NAME_BYTES_MAX: usize = 64;
 
@@ -22,6 +24,9 @@ pub enum UserCommand {
         /// Account name: 1 to 64 letters, digits, `-`, `_`, `.` or `@`.
         #[arg(value_parser = name)]
         user: String,
+        /// Allow the name of a deleted account. The new account gets all access that the old one had.
+        #[arg(long)]
+        reuse_name: bool,
     },
     /// List accounts.
     Ls,
@@ -35,9 +40,13 @@ pub enum UserCommand {
 #[derive(Subcommand)]
 pub enum KeyCommand {
     /// Create another access key for an account. The secret key is shown only once.
+    #[command(after_help = examples!("nacre s3 key create alice --policy read-only.json"))]
     Create {
         /// Account name.
         user: String,
+        /// Limit the key to what this JSON policy allows. It cannot exceed the account's rights.
+        #[arg(long, value_name = "FILE")]
+        policy: Option<PathBuf>,
     },
     /// List access keys, without their secret keys.
     Ls {
@@ -62,9 +71,24 @@ fn name(text: &str) -> Result<String, String> {
     }
 }
 
-async fn give_key(store: &Store, user: &str) -> anyhow::Result<Value> {
+fn read_policy(path: &Path) -> anyhow::Result<String> {
+    use std::io::Read as _;
+    let mut text = String::new();
+    std::fs::File::open(path)?.take(1 << 20).read_to_string(&mut text)?;
+    let text = text.trim_start_matches('\u{feff}');
+    nacre_s3::check_key_policy(text).map_err(anyhow::Error::msg)?;
+    Ok(text.into())
+}
+
+async fn give_key(store: &Store, user: &str, policy: Option<String>) -> anyhow::Result<Value> {
     let (seal, pair) = (Seal::open(store.pool()).await?, KeyPair::generate()?);
-    store.create_key(user, &pair.access_key, seal.seal(&pair)?).await?;
+    match policy {
+        None => store.create_key(user, &pair.access_key, seal.seal(&pair)?).await?,
+        Some(policy) => {
+            require_level(store, "a key with a policy").await?;
+            store.create_limited_key(user, &pair.access_key, seal.seal(&pair)?, &policy).await?;
+        }
+    }
     Ok(json!({ "user": user, "access_key": pair.access_key, "secret_key": pair.secret_key }))
 }
 
@@ -81,10 +105,13 @@ impl UserCommand {
     pub fn run(self, context: &Context, pool: &str) -> anyhow::Result<()> {
         context.with_cluster(async |cluster: Cluster| {
             match self {
-                UserCommand::Create { user } => {
+                UserCommand::Create { user, reuse_name } => {
                     let store = open_or_make(&cluster, pool).await?;
-                    store.create_user(&user).await?;
-                    let key = give_key(&store, &user).await?;
+                    match reuse_name {
+                        true => store.restore_user(&user).await?,
+                        false => store.create_user(&user).await?,
+                    }
+                    let key = give_key(&store, &user, None).await?;
                     output::print(context.format, &key, as_variables);
                 }
                 UserCommand::Ls => {
@@ -108,21 +135,42 @@ impl KeyCommand {
         context.with_cluster(async |cluster: Cluster| {
             let store = open(&cluster, pool).await?;
             match self {
-                KeyCommand::Create { user } => {
-                    output::print(context.format, &give_key(&store, &user).await?, as_variables);
+                KeyCommand::Create { user, policy } => {
+                    let read = |path: PathBuf| {
+                        read_policy(&path)
+                            .with_context(|| format!("cannot use the policy {}", path.display()))
+                    };
+                    let policy = policy.map(read).transpose()?;
+                    output::print(
+                        context.format,
+                        &give_key(&store, &user, policy).await?,
+                        as_variables,
+                    );
                 }
                 KeyCommand::Ls { user } => {
-                    let keys = store.access_keys(user.as_deref()).await?.into_iter();
-                    let keys = keys.map(|key| {
-                        json!({
+                    let mut keys = Vec::new();
+                    for key in store.access_keys(user.as_deref()).await? {
+                        let policy = match store.key(&key.id).await {
+                            Err(nacre_bucket::Error::NoKey(_)) => continue,
+                            record => Some(record?.policy).filter(|policy| !policy.is_empty()),
+                        };
+                        keys.push(json!({
                             "access_key": key.id,
                             "user": key.user,
                             "created_ms": key.created_ms,
-                        })
-                    });
-                    let list = Value::Array(keys.collect());
-                    output::print(context.format, &list, |list| {
-                        output::rows(list, &[("ACCESS KEY", "access_key"), ("USER", "user")])
+                            "limited": policy.is_some(),
+                            "policy": policy,
+                        }));
+                    }
+                    output::print(context.format, &Value::Array(keys), |list| {
+                        output::rows(
+                            list,
+                            &[
+                                ("ACCESS KEY", "access_key"),
+                                ("USER", "user"),
+                                ("LIMITED", "limited"),
+                            ],
+                        )
                     });
                 }
                 KeyCommand::Rm { access_key } => store.remove_key(&access_key).await?,

@@ -1,15 +1,25 @@
-//! `nacre s3 bucket` and `nacre s3 gc`.
+//! `nacre s3 bucket`, `nacre s3 gc` and `nacre s3 status`.
 
 use super::open;
 use crate::admin::Context;
 use crate::output;
 use clap::{Args, Subcommand};
+use nacre_bucket::{DAY, Gc};
 use nacre_client::Cluster;
 use serde_json::{Value, json};
 use std::time::Duration;
 
 /// Readers of what was deleted or replaced have at least that long.
-pub const AGED: Duration = Duration::from_secs(900);
+const AGED: Duration = Duration::from_secs(900);
+
+/// How garbage collection and lifecycle rules run.
+pub const GC: Gc = Gc {
+    period: Duration::from_secs(900),
+    aged: AGED,
+    rules: Some(nacre_s3::read_rules),
+    day: DAY,
+    repeats_lifecycle: false,
+};
 
 #[derive(Subcommand)]
 pub enum BucketCommand {
@@ -64,16 +74,72 @@ impl GcArgs {
     pub fn run(self, context: &Context, pool: &str) -> anyhow::Result<()> {
         context.with_cluster(async |cluster: Cluster| {
             let store = open(&cluster, pool).await?;
-            let walked = store.walk(if self.now { Duration::ZERO } else { AGED }).await?;
+            let aged = if self.now { Duration::ZERO } else { AGED };
+            let report = store.collect(Gc { aged, repeats_lifecycle: true, ..GC }).await?;
+            let (walked, expired) = (&report.walked, report.expired);
+            let failures: Vec<String> =
+                report.failures.iter().map(|(what, error)| format!("{what}: {error}")).collect();
             let found = json!({
                 "buckets": walked.buckets,
                 "ranges": walked.ranges,
                 "removed": walked.blobs,
+                "expired": expired,
+                "failures": failures,
             });
             output::print(context.format, &found, |_| {
-                format!("looked at {} buckets, removed {} blobs", walked.buckets, walked.blobs)
+                let rules = if expired > 0 {
+                    format!("; lifecycle rules expired {expired} items")
+                } else {
+                    String::new()
+                };
+                format!(
+                    "looked at {} buckets, removed {} blobs{rules}",
+                    walked.buckets, walked.blobs
+                )
             });
+            anyhow::ensure!(
+                failures.is_empty(),
+                "garbage collection failed for {}",
+                failures.join("; ")
+            );
             Ok(())
         })
     }
+}
+
+pub fn status(context: &Context, pool: &str) -> anyhow::Result<()> {
+    context.with_cluster(async |cluster: Cluster| {
+        let status = open(&cluster, pool).await?.gc_status().await?;
+        let [last, complete] =
+            [status.finished_ms, status.complete_ms].map(|at_ms| (at_ms > 0).then_some(at_ms));
+        let found = json!({
+            "gc_finished_ms": last,
+            "gc_complete_ms": complete,
+            "gc_failures": status.failures,
+            "near_quota": status.near_quota,
+            "many_versions": status.many_versions,
+        });
+        output::print(context.format, &found, |_| {
+            let age = |at_ms: Option<u64>| {
+                at_ms.map_or("never".into(), |at_ms| {
+                    format!("{} s ago", cluster.wall_ms().saturating_sub(at_ms) / 1000)
+                })
+            };
+            let mut lines = vec![
+                format!("last garbage collection: {}", age(last)),
+                format!("last one without failures: {}", age(complete)),
+            ];
+            for (label, items) in [
+                ("failed", &status.failures),
+                ("near its quota", &status.near_quota),
+                ("too many versions", &status.many_versions),
+            ] {
+                lines.extend(
+                    items.iter().map(|item| format!("{label}: {}", output::harmless(item))),
+                );
+            }
+            lines.join("\n")
+        });
+        Ok(())
+    })
 }

@@ -1,0 +1,71 @@
+//! `nacre s3 kms`.
+
+use super::{open, open_or_make, require_level};
+use crate::admin::Context;
+use crate::cli::examples;
+use crate::output;
+use clap::Subcommand;
+use nacre_client::Cluster;
+use nacre_s3::MasterKeys;
+use serde_json::{Value, json};
+
+#[derive(Subcommand)]
+pub enum KmsCommand {
+    /// Create a master key, which clients name as their KMS key ID. Every account can use it.
+    #[command(after_help = examples!("nacre s3 kms create backups"))]
+    Create {
+        /// Key name: 1 to 64 letters, digits, `-`, `_` or `.`.
+        key: String,
+    },
+    /// List master keys. SSE-S3 creates the key `default` when it is first used.
+    Ls,
+    /// Add a new version of a key, for new objects. Existing objects stay readable.
+    Rotate {
+        /// Key name.
+        key: String,
+    },
+    /// Refuse all reads and writes of objects that use a key, until it is enabled again.
+    Disable {
+        /// Key name.
+        key: String,
+    },
+    /// Allow the use of a disabled key.
+    Enable {
+        /// Key name.
+        key: String,
+    },
+}
+
+impl KmsCommand {
+    pub fn run(self, context: &Context, pool: &str) -> anyhow::Result<()> {
+        context.with_cluster(async |cluster: Cluster| {
+            let store = match self {
+                KmsCommand::Create { .. } => open_or_make(&cluster, pool).await?,
+                _ => open(&cluster, pool).await?,
+            };
+            let keys = MasterKeys::new(store.clone());
+            match self {
+                KmsCommand::Create { key } => {
+                    require_level(&store, "server-side encryption").await?;
+                    keys.create(&key).await?;
+                }
+                KmsCommand::Ls => {
+                    let mut list = Vec::new();
+                    for name in store.master_key_names().await? {
+                        let Some((key, _)) = store.master_key(&name).await? else { continue };
+                        let state = if key.disabled { "disabled" } else { "enabled" };
+                        list.push(json!({ "key": name, "version": key.versions.len(), "state": state, "rotated_ms": key.rotated_ms }));
+                    }
+                    output::print(context.format, &Value::Array(list), |list| output::rows(list, &[("KEY", "key"), ("VERSION", "version"), ("STATE", "state")]));
+                }
+                KmsCommand::Rotate { key } => {
+                    let version = keys.rotate(&key).await?;
+                    output::print(context.format, &json!({ "key": key, "version": version }), |_| format!("new objects use version {version} of key '{key}'"));
+                }
+                KmsCommand::Disable { key } => keys.set_disabled(&key, true).await?,
+                KmsCommand::Enable { key } => keys.set_disabled(&key, false).await?,
+            }
+            Ok(())
+        })
+    }
+}
