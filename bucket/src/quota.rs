@@ -185,7 +185,10 @@ impl Store {
         let ledgers = &self.shared.quotas.ledgers;
         let Some((ledger, seen)) = ledgers.get(key).await? else { return Ok(None) };
         let Some(subject) = self.subject_of(key).await? else {
-            ledgers.remove(key, seen).await?;
+            // An account can be restored, and its epoch must never start again.
+            if key.starts_with("bucket/") {
+                ledgers.remove(key, seen).await?;
+            }
             return Ok(None);
         };
         if !ledger.is_counted() {

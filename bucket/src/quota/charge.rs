@@ -55,6 +55,18 @@ impl Store {
         }
     }
 
+    /// Drops the grant for a tree if a recount has cancelled it. Dropping a valid one would waste
+    /// its room, and so bring on the next recount.
+    async fn drop_cancelled_grant(&self, subject: &QuotaSubject, tree: &Tree) -> Result<()> {
+        let (quotas, key) = (&self.shared.quotas, (subject.key(), tree.name().to_string()));
+        let epoch = quotas.ledgers.get(&key.0).await?.map_or(0, |(ledger, _)| ledger.epoch);
+        let mut grants = quotas.grants.borrow_mut();
+        if grants.get(&key).is_some_and(|grant| grant.epoch < epoch) {
+            grants.remove(&key);
+        }
+        Ok(())
+    }
+
     fn refills(&self, ledger: &str) -> Rc<Refills> {
         let mut all = self.shared.quotas.refills.borrow_mut();
         if all.len() >= GRANTS_MAX {
@@ -162,10 +174,16 @@ impl Bucket {
         Ok(QuotaEpochs { account, bucket: bucket? })
     }
 
-    /// Charges a put. Near the limit, it subtracts the version that the put replaces.
-    async fn charge_put(&self, tree: &Tree, put: &Put) -> Result<(QuotaEpochs, Amount)> {
+    /// Charges a put. If the ledger has no room, it subtracts the version that the put replaces.
+    /// With `recounts_first`, it does so only if a recount finds no room either.
+    async fn charge_put(
+        &self,
+        tree: &Tree,
+        put: &Put,
+        recounts_first: bool,
+    ) -> Result<(QuotaEpochs, Amount)> {
         let mut need = put.amount(tree.name() != self.tree.name());
-        match self.charge(tree, need, false).await {
+        match self.charge(tree, need, recounts_first).await {
             Err(Error::QuotaExceeded(_)) => {}
             epochs => return Ok((epochs?, need)),
         }
@@ -184,7 +202,7 @@ impl Bucket {
 
     /// Fails if the quotas have no room for a put now. It reserves nothing.
     pub(crate) async fn check_room(&self, tree: &Tree, put: &Put) -> Result<()> {
-        let (epochs, left) = self.charge_put(tree, put).await?;
+        let (epochs, left) = self.charge_put(tree, put, false).await?;
         for (subject, epoch) in self.quota_subjects().iter().zip([epochs.account, epochs.bucket]) {
             self.store.add_grant(&(subject.key(), tree.name().into()), Grant { epoch, left });
         }
@@ -195,23 +213,23 @@ impl Bucket {
     pub(crate) async fn put_within_quota(&self, tree: &Tree, put: Put) -> Result<Stored> {
         let mut undercharged = 0;
         for _ in 0..ATTEMPTS_MAX {
-            let ((epochs, charge), exceeded) = match self.charge_put(tree, &put).await {
-                // If it repeats a put that succeeded, it adds nothing. Only the range knows.
-                Err(exceeded @ Error::QuotaExceeded(_)) => {
-                    let nothing = Amount::default();
-                    ((self.charge(tree, nothing, true).await?, nothing), Some(exceeded))
-                }
-                charged => (charged?, None),
-            };
+            let ((epochs, charge), exceeded) =
+                match self.charge_put(tree, &put, undercharged > 0).await {
+                    // If it repeats a put that succeeded, it adds nothing. Only the range knows.
+                    Err(exceeded @ Error::QuotaExceeded(_)) => {
+                        let nothing = Amount::default();
+                        ((self.charge(tree, nothing, true).await?, nothing), Some(exceeded))
+                    }
+                    charged => (charged?, None),
+                };
             let stored = match epochs == QuotaEpochs::default() {
                 true => tree.put(put.clone()).await,
                 false => tree.put_charged(ChargedPut { put: put.clone(), epochs, charge }).await,
             };
             match stored {
                 Err(error) if error.is(Reason::StaleCharge) => {
-                    let mut grants = self.store.shared.quotas.grants.borrow_mut();
                     for subject in self.quota_subjects() {
-                        grants.remove(&(subject.key(), tree.name().into()));
+                        self.store.drop_cancelled_grant(&subject, tree).await?;
                     }
                 }
                 Err(error) if error.is(Reason::OverCharge) => {

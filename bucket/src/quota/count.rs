@@ -23,7 +23,15 @@ impl Store {
         };
         let mut sum = Amount::default();
         for info in self.buckets(Some(account), "", "", usize::MAX).await?.0 {
-            match async { self.bucket(&info.name).await?.count(epochs).await }.await {
+            let amount = async {
+                let bucket = self.bucket(&info.name).await?;
+                // Another account may have taken the name. Our epoch would block its puts.
+                match bucket.record.owner == *account {
+                    true => bucket.count(epochs).await,
+                    false => Ok(Amount::default()),
+                }
+            };
+            match amount.await {
                 Err(Error::NoBucket(_)) => {}
                 amount => sum = sum.plus(amount?),
             }
