@@ -19,17 +19,11 @@ const CACHED_BYTES_MAX: usize = 8 << 20;
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct DocumentRecord {
-    #[prost(uint64, tag = "1")]
-    created_ms: u64,
-    #[prost(string, tag = "2")]
+    #[prost(string, tag = "1")]
     bucket: String,
 }
 
 impl Record for DocumentRecord {
-    fn created_ms(&self) -> u64 {
-        self.created_ms
-    }
-
     fn owner(&self) -> &str {
         &self.bucket
     }
@@ -72,10 +66,10 @@ impl Store {
     }
 
     /// Removes the documents that no bucket refers to and that nobody is about to.
-    pub(crate) async fn collect_documents(&self) -> Result<()> {
-        let (documents, now_ms) = (&self.shared.documents, self.pool().cluster().wall_ms());
+    pub(crate) async fn collect_documents(&self, now_ms: u64) -> Result<()> {
+        let documents = &self.shared.documents;
         for listed in documents.records.all().await? {
-            if u128::from(now_ms.saturating_sub(listed.created_ms)) < KEEP.as_millis() {
+            if u128::from(now_ms.saturating_sub(listed.modified_ms)) < KEEP.as_millis() {
                 continue;
             }
             let (bucket, reference) =
@@ -100,7 +94,7 @@ impl Bucket {
         }
         let (documents, cluster) = (&self.store.shared.documents, self.store.pool().cluster());
         let id = hex(&fresh(cluster));
-        let record = DocumentRecord { created_ms: cluster.wall_ms(), bucket: self.name.clone() };
+        let record = DocumentRecord { bucket: self.name.clone() };
         documents.records.put(&id, &record, None).await?;
         documents.object(&id).write_full(document.to_string()).await?;
         Ok(format!("@{id}"))

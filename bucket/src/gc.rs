@@ -162,8 +162,9 @@ impl Store {
     pub async fn collect(&self, gc: Gc) -> Result<GcReport> {
         let (cluster, mut lifecycle) = (self.pool().cluster(), GcReport::default());
         let began_ms = cluster.wall_ms();
-        if let Some(rules) = gc.rules {
-            let applied = self.apply_all_rules(gc, rules, &mut lifecycle).await;
+        let agreed_ms = lifecycle.note(|| "reading an OSD's clock".into(), self.agreed_ms().await);
+        if let (Some(rules), Some(now_ms)) = (gc.rules, agreed_ms) {
+            let applied = self.apply_all_rules(gc, rules, now_ms, &mut lifecycle).await;
             lifecycle.note(|| "lifecycle rules".into(), applied);
         }
         let mut report = GcReport { expired: lifecycle.expired, ..self.walk_all(gc.aged).await };
@@ -174,13 +175,16 @@ impl Store {
             let near = report.note(|| format!("quota {}", ledger.name), near);
             report.near_quota.extend(near.flatten());
         }
-        report.note(|| "large settings".into(), self.collect_documents().await);
-        let (before, finished_ms) = (self.gc_status().await?, cluster.wall_ms());
-        if before.finished_ms > 0 {
-            let day = |at_ms: u64| at_ms / DAY.as_millis() as u64;
-            let expired = self.expire_traffic(day(before.finished_ms), day(finished_ms)).await;
-            report.note(|| "traffic counters".into(), expired);
+        let before = self.gc_status().await?;
+        if let Some(now_ms) = agreed_ms {
+            report.note(|| "large settings".into(), self.collect_documents(now_ms).await);
+            if before.began_ms > 0 {
+                let day = |at_ms: u64| at_ms / DAY.as_millis() as u64;
+                let expired = self.expire_traffic(day(before.began_ms), day(now_ms)).await;
+                report.note(|| "traffic counters".into(), expired);
+            }
         }
+        let finished_ms = cluster.wall_ms();
         let status = GcStatus {
             began_ms,
             finished_ms,
@@ -198,24 +202,24 @@ impl Store {
     /// The earlier of this host's time and an OSD's, so that one clock that is ahead expires nothing.
     async fn agreed_ms(&self) -> Result<u64> {
         let key = bytes::Bytes::from_static(CLOCK.as_bytes());
-        let written = async {
-            self.shared.gc.tree.ensure().await?;
-            let put = nacre_index::Put { key, ..Default::default() };
-            Ok(Some(self.shared.gc.tree.put(put).await?.modified_ms))
-        };
-        let of_osd = unless_full(written.await)?;
-        Ok(self.pool().cluster().wall_ms().min(of_osd.unwrap_or(u64::MAX)))
+        self.shared.gc.tree.ensure().await?;
+        // A full pool accepts this too, once the record exists.
+        let stored =
+            self.shared.gc.tree.put(nacre_index::Put { key, ..Default::default() }).await?;
+        Ok(self.pool().cluster().wall_ms().min(stored.modified_ms))
     }
 
     async fn apply_all_rules(
         &self,
         gc: Gc,
         rules: RulesReader,
+        now_ms: u64,
         report: &mut GcReport,
     ) -> Result<()> {
         for info in self.buckets(None, "", "", usize::MAX).await?.0 {
-            let applied =
-                async { self.apply_rules(&self.bucket(&info.name).await?, gc, rules).await };
+            let applied = async {
+                self.apply_rules(&self.bucket(&info.name).await?, gc, rules, now_ms).await
+            };
             match applied.await {
                 Err(Error::NoBucket(_)) => {}
                 result => {
@@ -228,9 +232,15 @@ impl Store {
     }
 
     /// Rules fall due at midnight, so one pass a day is enough unless they change.
-    async fn apply_rules(&self, bucket: &Bucket, gc: Gc, rules: RulesReader) -> Result<u64> {
+    async fn apply_rules(
+        &self,
+        bucket: &Bucket,
+        gc: Gc,
+        rules: RulesReader,
+        now_ms: u64,
+    ) -> Result<u64> {
         let Some(document) = self.document(&bucket.record, LIFECYCLE).await? else { return Ok(0) };
-        let calendar = Calendar { now_ms: self.agreed_ms().await?, day: gc.day };
+        let calendar = Calendar { now_ms, day: gc.day };
         let today = calendar.now_ms / DAY.as_millis() as u64;
         let (first, mark) =
             (bucket.tree.range(0), format!("{today} {:x}", fnv1a64(document.as_bytes())));

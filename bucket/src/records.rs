@@ -137,6 +137,8 @@ impl Record for BucketRecord {
 pub(crate) struct Listed {
     pub name: String,
     pub created_ms: u64,
+    /// By the clock of the OSD that stored it.
+    pub modified_ms: u64,
     pub owner: String,
     pub is_live: bool,
 }
@@ -245,6 +247,7 @@ impl<R: Record> Records<R> {
         let listed = page.items.into_iter().map(|item| Listed {
             name: text(&item.name),
             created_ms: text(&item.etag).parse().unwrap_or(0),
+            modified_ms: item.modified_ms,
             owner: item.owner,
             is_live: item.class.is_empty(),
         });
