@@ -9,6 +9,9 @@ use http::{HeaderMap, HeaderValue, Method, Response};
 use s3s::dto::{CORSConfiguration, CORSRule};
 use s3s::{Body, S3Result, s3_error};
 
+/// Bounds the work of matching, which is done before the sender is known.
+const ASKED_HEADERS_MAX: usize = 64;
+
 /// Whether a pattern with at most one `*` matches.
 fn matches(pattern: &str, text: &str) -> bool {
     match pattern.split_once('*') {
@@ -32,6 +35,9 @@ fn rule<'a>(
     let origin = header(headers, &ORIGIN)?;
     let asked = header(headers, &ACCESS_CONTROL_REQUEST_HEADERS).unwrap_or_default();
     let asked = || asked.split(',').map(str::trim).filter(|name| !name.is_empty());
+    if asked().count() > ASKED_HEADERS_MAX {
+        return None;
+    }
     let takes = |rule: &CORSRule, name: &str| {
         let patterns = rule.allowed_headers.iter().flatten();
         let name = name.to_ascii_lowercase();

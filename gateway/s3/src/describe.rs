@@ -13,6 +13,9 @@ const METADATA_BYTES_MAX: usize = 2 << 10;
 /// Most tags of one object, as in S3.
 pub const TAGS_MAX: usize = 10;
 const META: &str = "x-amz-meta-";
+/// S3's names. An object keeps the name, and is stored like all others.
+const CLASSES: &str =
+    "DEEP_ARCHIVE GLACIER GLACIER_IR INTELLIGENT_TIERING ONEZONE_IA REDUCED_REDUNDANCY STANDARD_IA";
 pub const REDIRECT: &str = "x-amz-website-redirect-location";
 /// Headers that are stored with an object and returned byte for byte.
 pub const STORED_HEADERS: [&str; 7] = [
@@ -44,6 +47,14 @@ pub fn object(sent: &HeaderMap, metadata: Option<Metadata>) -> S3Result<Object> 
             "the user metadata has {bytes} bytes; the limit is 2 KiB"
         ));
     }
+    let class =
+        value(sent, "x-amz-storage-class").filter(|class| class != "STANDARD").unwrap_or_default();
+    if !class.is_empty() && !CLASSES.split(' ').any(|known| known == class) {
+        return Err(s3_error!(
+            InvalidStorageClass,
+            "the storage class '{class}' does not exist: use STANDARD"
+        ));
+    }
     let stored = |name: &str| match (name, sent.get(name)?.as_bytes()) {
         ("content-encoding", value) => Some(field(name, without_framing(&text(value))?)),
         (_, value) => Some(field(name, value.to_vec())),
@@ -53,9 +64,7 @@ pub fn object(sent: &HeaderMap, metadata: Option<Metadata>) -> S3Result<Object> 
     headers.extend(metadata.into_iter().map(own));
     headers.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(Object {
-        class: value(sent, "x-amz-storage-class")
-            .filter(|class| class != "STANDARD")
-            .unwrap_or_default(),
+        class,
         headers,
         tags: tags_of_header(&value(sent, "x-amz-tagging").unwrap_or_default())?,
         ..Object::default()

@@ -51,6 +51,20 @@ impl Inner {
         if length > BODY_BYTES_MAX + 2 * FIELDS_BYTES_MAX as u64 {
             return Err(too_large(BODY_BYTES_MAX));
         }
+        let is_misplaced = |name: &&HeaderName| {
+            asker
+                .operation
+                .headers
+                .iter()
+                .flat_map(|names| *names)
+                .any(|known| name.as_str().starts_with(known))
+        };
+        if let Some(name) = asker.headers.keys().find(is_misplaced) {
+            return Err(s3_error!(
+                InvalidArgument,
+                "{name} must be a field of the form, not a header"
+            ));
+        }
         let (mut reader, charge) = (Reader::new(asker.payload(), boundary), &mut asker.charge);
         let has_room = |bytes| {
             charge.try_hold(bytes) && charge.of_account() <= self.config.forms_mib_max << 20
@@ -62,10 +76,8 @@ impl Inner {
         if let Some(policy) = fields.get("policy") {
             (asker.identity, sizes) = self.signer(&fields, policy, &asker.target.bucket).await?;
         }
-        let _fields_charge = std::mem::replace(
-            &mut asker.charge,
-            self.admit(&asker.identity, &asker.exchange).await?,
-        );
+        let _fields_charge = asker.charge.split(usize::MAX);
+        asker.charge = self.admit(&asker.identity, &asker.exchange).await?;
         let key = fields.get("key").filter(|key| !key.is_empty());
         let key =
             key.ok_or_else(|| s3_error!(InvalidArgument, "the form field 'key' is required"))?;
@@ -127,7 +139,8 @@ fn headers(fields: &Fields, sent: &HeaderMap) -> S3Result<HeaderMap> {
         add("x-amz-acl", acl)?;
     }
     if let Some(tagging) = fields.get("tagging") {
-        let tagging = Tagging::deserialize(&mut Deserializer::new(tagging.as_bytes()));
+        let tagging =
+            Tagging::deserialize(&mut Deserializer::new(&crate::xml::strict(tagging.as_bytes())?));
         let tagging = tagging
             .map_err(|_| s3_error!(MalformedXML, "form field 'tagging' is not valid XML"))?;
         let pair = |tag: Tag| {

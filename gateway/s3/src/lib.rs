@@ -55,6 +55,7 @@ mod sts;
 mod target;
 mod tls;
 mod version;
+mod xml;
 
 pub use access_log::AccessLog;
 pub use config::Config;

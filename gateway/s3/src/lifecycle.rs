@@ -62,7 +62,11 @@ fn days(days: Option<i32>, name: &str) -> S3Result<u32> {
 
 fn midnight(date: &Timestamp) -> S3Result<u64> {
     let at_ms = Some(to_ms(date)).filter(|at_ms| u128::from(*at_ms) % DAY.as_millis() == 0);
-    at_ms.ok_or_else(|| s3_error!(InvalidArgument, "a rule's Date must be at midnight UTC"))
+    // The zero time of some SDKs would expire everything.
+    let at_ms = at_ms.filter(|at_ms| (1..=crate::version::TIME_MS_MAX).contains(at_ms));
+    at_ms.ok_or_else(|| {
+        s3_error!(InvalidArgument, "a rule's Date must be at midnight UTC, after 1970")
+    })
 }
 
 fn rule(given: &LifecycleRule) -> S3Result<Rule> {

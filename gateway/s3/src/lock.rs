@@ -65,6 +65,12 @@ pub fn retention(mode: &str, until: &Timestamp, now_ms: u64) -> S3Result<Lock> {
         }
     };
     let until_ms = to_ms(until);
+    if until_ms > crate::version::TIME_MS_MAX {
+        return Err(s3_error!(
+            InvalidArgument,
+            "the retain until date must be before the year 10000"
+        ));
+    }
     if until_ms <= now_ms {
         return Err(s3_error!(InvalidArgument, "The retain until date must be in the future!"));
     }

@@ -7,6 +7,7 @@
 mod check;
 mod condition;
 mod pattern;
+mod unique;
 
 pub use check::check_key_policy;
 
@@ -112,6 +113,9 @@ impl Policy {
     pub fn judge(&self, facts: &dyn Facts) -> Verdict {
         let mut verdict = Verdict::Silent;
         for statement in &self.statements {
+            if !self.steps.are_left() {
+                break;
+            }
             match statement.counts(facts, &self.steps) {
                 true if !statement.allows => return Verdict::Denied,
                 true => verdict = Verdict::Allowed,

@@ -177,7 +177,11 @@ fn join_repeated(headers: &mut HeaderMap) -> S3Result<()> {
 /// The JavaScript SDK presigns before there is a body, and puts the checksum of no bytes into the URL.
 fn drop_premature_checksum(headers: &mut HeaderMap, hoisted: &[HeaderName]) {
     for name in hoisted {
-        let algorithm = name.as_str().strip_prefix("x-amz-checksum-").and_then(Algorithm::parse);
+        let algorithm = name
+            .as_str()
+            .strip_prefix("x-amz-checksum-")
+            .and_then(Algorithm::parse)
+            .filter(|algorithm| *algorithm == Algorithm::Crc32);
         if algorithm
             .is_some_and(|algorithm| value(headers, name.as_str()) == Some(algorithm.of_nothing()))
         {

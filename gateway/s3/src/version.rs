@@ -33,9 +33,12 @@ pub fn parse(id: &str) -> S3Result<u64> {
         .ok_or_else(|| s3_error!(InvalidArgument, "Invalid version id specified"))
 }
 
+/// The last second of the year 9999. No date format that S3 uses has a later one.
+pub const TIME_MS_MAX: u64 = 253_402_300_799_000;
+
 /// By the second, as HTTP has it: listings and headers say the same.
 pub fn time(ms: u64) -> Timestamp {
-    Timestamp::from(SystemTime::UNIX_EPOCH + Duration::from_secs(ms / 1000))
+    Timestamp::from(SystemTime::UNIX_EPOCH + Duration::from_secs(ms.min(TIME_MS_MAX) / 1000))
 }
 
 /// A client's time in milliseconds since 1970, cut to whole seconds; 0 for an earlier one.
@@ -46,5 +49,5 @@ pub fn to_ms(time: &Timestamp) -> u64 {
 
 /// A time as HTTP headers have it.
 pub fn http_date(ms: u64) -> String {
-    httpdate::fmt_http_date(SystemTime::UNIX_EPOCH + Duration::from_millis(ms))
+    httpdate::fmt_http_date(SystemTime::UNIX_EPOCH + Duration::from_millis(ms.min(TIME_MS_MAX)))
 }

@@ -12,6 +12,11 @@ use std::time::{Duration, Instant};
 const CONNECTIONS: usize = 16;
 const ROUNDS: usize = 5;
 const BUCKET: &str = "perf";
+/// A bucket of our gateway whose default is SSE-S3.
+const ENCRYPTED: &str = "perf-encrypted";
+const ENCRYPTION: &str = "<ServerSideEncryptionConfiguration><Rule>\
+    <ApplyServerSideEncryptionByDefault><SSEAlgorithm>AES256</SSEAlgorithm>\
+    </ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>";
 
 /// One kind of request.
 #[derive(Clone, Copy)]
@@ -47,7 +52,7 @@ struct Sample {
 }
 
 fn load(
-    endpoint: &Endpoint,
+    (endpoint, bucket): (&Endpoint, &str),
     load: Load,
     round: usize,
     puts: &AtomicUsize,
@@ -60,7 +65,7 @@ fn load(
         let body = vec![7; if let Load::Put(bytes) = load { bytes } else { 0 }];
         while began.elapsed() < limit {
             let (at, before) = (next.fetch_add(1, Ordering::Relaxed), Instant::now());
-            let key = |bytes: usize, at: usize| format!("/{BUCKET}/{bytes}/{round}/{at:09}");
+            let key = |bytes: usize, at: usize| format!("/{bucket}/{bytes}/{round}/{at:09}");
             let (status, got) = match load {
                 Load::Put(bytes) => connection.ask("PUT", &key(bytes, at), "", &body)?,
                 Load::FirstGet(_) if at >= puts.load(Ordering::Relaxed) => break,
@@ -70,7 +75,7 @@ fn load(
                 }
                 Load::List => connection.ask(
                     "GET",
-                    &format!("/{BUCKET}"),
+                    &format!("/{bucket}"),
                     "list-type=2&max-keys=1000",
                     &[],
                 )?,
@@ -113,17 +118,20 @@ fn write_stores(cluster: &mut Cluster) -> anyhow::Result<()> {
 }
 
 pub fn run(args: &Args) -> anyhow::Result<()> {
-    let mut cluster = Cluster::up(&["--osds", "3", "--size", "6G"])?;
+    let mut cluster = Cluster::up(&["--osds", "3", "--size", "8G"])?;
     write_stores(&mut cluster)?;
     let (_gateway, ours) = serve(&cluster)?;
-    let mut sides = vec![ours];
-    if let Some(url) = &args.peer {
-        sides.push(Endpoint::parse("peer", url)?);
-    }
-    for side in &sides {
-        let made = Connection::open(side)?.ask("PUT", &format!("/{BUCKET}"), "", &[])?.0;
+    let peer = args.peer.as_ref().map(|url| Endpoint::parse("peer", url)).transpose()?;
+    let mut sides = vec![(&ours, BUCKET), (&ours, ENCRYPTED)];
+    sides.extend(peer.iter().map(|peer| (peer, BUCKET)));
+    for (side, bucket) in &sides {
+        let made = Connection::open(side)?.ask("PUT", &format!("/{bucket}"), "", &[])?.0;
         ensure!(matches!(made, 200 | 409), "making a bucket was answered {made}");
     }
+    let set = Connection::open(&ours)?
+        .ask("PUT", &format!("/{ENCRYPTED}"), "encryption=", ENCRYPTION.as_bytes())?
+        .0;
+    ensure!(set == 200, "setting a bucket's encryption was answered {set}");
     let (small, large) = (4096, 1 << 20);
     let loads = [
         Load::Put(small),
@@ -137,9 +145,14 @@ pub fn run(args: &Args) -> anyhow::Result<()> {
     let mut samples = vec![vec![Vec::new(); sides.len()]; loads.len()];
     for round in 0..ROUNDS {
         for (of_load, &kind) in samples.iter_mut().zip(&loads) {
-            for ((of_side, side), puts) in of_load.iter_mut().zip(&sides).zip(&puts) {
+            let mut turns: Vec<_> = of_load.iter_mut().zip(&sides).zip(&puts).collect();
+            // The first turn after another kind of load may meet that load's leftover work.
+            if round % 2 == 1 {
+                turns.reverse();
+            }
+            for ((of_side, side), puts) in turns {
                 let limit = Duration::from_secs_f64(args.seconds);
-                of_side.push(load(side, kind, round, puts, limit).context(side.name)?);
+                of_side.push(load(*side, kind, round, puts, limit).context(side.0.name)?);
             }
         }
     }
@@ -149,12 +162,14 @@ pub fn run(args: &Args) -> anyhow::Result<()> {
             |samples: &[Sample], of: fn(&Sample) -> f64| median(samples.iter().map(of).collect());
         let rates: Vec<f64> = of_load.iter().map(|s| middle(s, |s| s.per_second)).collect();
         let mut text = format!("{:16}", kind.name());
-        for ((side, samples), rate) in sides.iter().zip(of_load).zip(&rates) {
+        for (((side, bucket), samples), rate) in sides.iter().zip(of_load).zip(&rates) {
+            let name = if *bucket == ENCRYPTED { "with SSE-S3" } else { side.name };
             let (p50, p99) = (middle(samples, |s| s.p50_ms), middle(samples, |s| s.p99_ms));
-            text += &format!("  {} {rate:.0}/s, p50 {p50:.1} ms, p99 {p99:.1} ms", side.name);
+            text += &format!("  {name} {rate:.0}/s, p50 {p50:.1} ms, p99 {p99:.1} ms");
         }
-        let ratio = rates.get(1).map(|peer| format!("  {:.2} times", rates[0] / peer));
-        println!("{text}{}", ratio.unwrap_or_default());
+        let ratio = rates.get(2).map(|peer| format!("  {:.2} times the peer", rates[0] / peer));
+        let cost = 100.0 * (1.0 - rates[1] / rates[0]);
+        println!("{text}  encryption costs {cost:.0} %{}", ratio.unwrap_or_default());
     }
     Ok(())
 }

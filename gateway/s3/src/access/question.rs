@@ -27,10 +27,10 @@ impl<'a> Question<'a> {
         Question { asker, deed, resource }
     }
 
+    /// An empty header has no effect on a request, so it must not satisfy a policy either.
     fn header(&self, name: &str) -> Option<String> {
-        stored(&self.asker.implied.borrow(), name)
-            .map(|value| text(value))
-            .or_else(|| value(&self.asker.headers, name))
+        let implied = stored(&self.asker.implied.borrow(), name).map(|value| text(value));
+        implied.or_else(|| value(&self.asker.headers, name)).filter(|value| !value.is_empty())
     }
 
     fn remaining_retention_days(&self) -> Option<u64> {
@@ -99,6 +99,8 @@ impl Facts for Question<'_> {
             "aws:useragent" => self.header("user-agent"),
             "aws:currenttime" => self.time().and_then(|time| time.format(&Rfc3339).ok()),
             "aws:epochtime" => self.time().map(|time| time.unix_timestamp().to_string()),
+            // Only `*` keeps a write from replacing an object.
+            "s3:if-none-match" => self.header("if-none-match").filter(|tags| tags == "*"),
             "s3:versionid" => self.deed.version.map(|order| id(order, order == NULL)),
             // Whoever asks for a key that is not there learns what a listing of it would say.
             "s3:prefix" if self.deed.action == Action::ListBucket && !self.deed.key.is_empty() => {

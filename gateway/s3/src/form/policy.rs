@@ -106,6 +106,10 @@ fn check(
     for condition in conditions {
         let holds = match condition {
             PostPolicyCondition::Eq { field, value: wanted } => value(field) == wanted,
+            // Browsers use the last type of a list.
+            PostPolicyCondition::StartsWith { field, prefix } if field == "content-type" => {
+                value(field).split(',').all(|kind| kind.trim().starts_with(prefix))
+            }
             PostPolicyCondition::StartsWith { field, prefix } => value(field).starts_with(prefix),
             PostPolicyCondition::ContentLengthRange { min, max } => {
                 (least, most) = (least.max(*min), most.min(*max));

@@ -1,6 +1,6 @@
 //! Request bodies that are read whole: XML, policies, and the parameters of STS.
 
-use crate::access::Asker;
+use crate::access::{Action, Asker};
 use crate::digest::Expected;
 use crate::memory::Charge;
 use crate::operations::Body;
@@ -83,5 +83,6 @@ pub async fn read(asker: &Asker, patience: Duration) -> S3Result<(Bytes, Charge)
         if asker.operation.continues_upload() { expected.md5_only() } else { expected }.start(None);
     digests.update(&document);
     digests.finish(&payload.trailers())?;
-    Ok((document, charge))
+    let is_json = asker.operation.action == Action::PutBucketPolicy;
+    Ok((if is_json { document } else { crate::xml::strict(&document)? }, charge))
 }

@@ -43,6 +43,13 @@ fn screen_query(operation: &Operation, target: &Target) -> S3Result<()> {
             if target.query[..at].iter().any(|(earlier, _)| earlier == name) {
                 return Err(s3_error!(InvalidArgument, "duplicate query parameter '{name}'"));
             }
+            if name == "versionId"
+                && value.is_empty()
+                && operation.method != "GET"
+                && operation.method != "HEAD"
+            {
+                return Err(s3_error!(InvalidArgument, "Version id cannot be the empty string"));
+            }
             if name == "list-type" && value != "2" {
                 return Err(s3_error!(InvalidArgument, "list-type must be 2"));
             }
@@ -59,6 +66,8 @@ fn is_harmless(operation: &Operation, name: &str, value: &str) -> bool {
         "x-id" => operation.scope != Scope::Service || value == operation.name,
         // MinIO's clients ask for metadata in listings, and do without it.
         "metadata" if operation.query.contains(&"delimiter") => true,
+        // A form's redirect adds these, and its page may be a bucket.
+        "bucket" | "key" | "etag" if operation.name == "ListObjects" => true,
         // S3 leaves these to its users, for their logs.
         name if name.starts_with("x-") => true,
         // Links to objects carry cache keys such as `?v=3` or `?1700000000`. The name of another
@@ -89,6 +98,9 @@ pub fn screen(operation: &Operation, headers: &mut HeaderMap) -> S3Result<()> {
         let describes_object = REPEATED.iter().any(|names| is_among(names, name));
         // It names an algorithm for the request's body, and there is none.
         let is_idle = name == "x-amz-sdk-checksum-algorithm" || name == "x-amz-checksum-mode";
+        // s3cmd sends it when it begins a copy in parts, whose metadata the request itself gives.
+        let is_idle = is_idle
+            || name == "x-amz-metadata-directive" && operation.name == "CreateMultipartUpload";
         if !(describes_object && (is_read || operation.continues_upload())
             || is_read && CACHING.contains(&name)
             || is_idle)

@@ -2,6 +2,7 @@
 //! apply. Policies that are stored already are used without these checks.
 
 use super::pattern::Pattern;
+use super::unique::check_unique;
 use super::{Matches, Parsed, Policy, Principal};
 use crate::access::Action;
 
@@ -45,6 +46,7 @@ pub fn check_key_policy(text: &str) -> Result<(), String> {
     if text.len() > KEY_POLICY_BYTES_MAX {
         return Err(format!("the policy has {} bytes; the limit is 8 KiB", text.len()));
     }
+    check_unique(text)?;
     Policy::parse_of_key(text)?
         .statements
         .iter()
@@ -52,8 +54,15 @@ pub fn check_key_policy(text: &str) -> Result<(), String> {
 }
 
 impl Policy {
+    /// Reads a policy that is to be stored in `bucket`.
+    pub fn parse_new(text: &str, bucket: &str) -> Parsed<Policy> {
+        check_unique(text)?;
+        let policy = Policy::parse(text)?;
+        policy.check_for(bucket).map(|()| policy)
+    }
+
     /// Refuses unknown actions, resources outside `bucket`, and actions that fit no resource.
-    pub fn check_for(&self, bucket: &str) -> Parsed<()> {
+    fn check_for(&self, bucket: &str) -> Parsed<()> {
         let (arn, below) = (format!("arn:aws:s3:::{bucket}"), format!("arn:aws:s3:::{bucket}/"));
         for statement in &self.statements {
             let (actions, resources, mut covered) =

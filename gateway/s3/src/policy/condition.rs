@@ -176,7 +176,11 @@ impl Condition {
     /// Whether a request passes the test. Once `steps` have run out the answer means nothing, and
     /// the policy denies.
     pub fn holds(&self, facts: &dyn Facts, steps: &Steps) -> bool {
+        if !steps.are_left() {
+            return false;
+        }
         let values = facts.values(&self.key);
+        steps.take(values.iter().map(String::len).sum::<usize>() + 16);
         if let Some(presence) = self.presence {
             return presence != values.is_empty();
         }

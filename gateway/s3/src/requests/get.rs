@@ -257,10 +257,10 @@ pub async fn get_object(
     input: GetObjectInput,
 ) -> S3Result<GetObjectOutput> {
     let (bucket, got) = reading(gateway, asker).await?;
+    let (output, wanted) = described!(GetObjectOutput, gateway, asker, input, bucket, got);
     let unlocked =
         gateway.unlock(asker, &bucket, &input.key, &got.version.object, CUSTOMER).await?;
     unlocked.iter().for_each(|(envelope, _)| envelope.announce(asker));
-    let (output, wanted) = described!(GetObjectOutput, gateway, asker, input, bucket, got);
     let body = if got.version.blob.is_none() && unlocked.is_none() {
         StreamingBlob::from(Body::from(got.bytes.slice(wanted.start as usize..wanted.end as usize)))
     } else {
@@ -330,7 +330,7 @@ pub async fn get_object_attributes(
     let parts = bucket.parts(&got).await.map_err(to_s3)?;
     let object_parts = (asked("ObjectParts") && !parts.is_empty())
         .then(|| page_of(&parts, input.max_parts, input.part_number_marker));
-    Ok(GetObjectAttributesOutput {
+    let output = GetObjectAttributesOutput {
         checksum: asked("Checksum").then_some(checksum),
         e_tag: asked("ETag").then(|| ETag::Strong(text(&object.etag))),
         last_modified: Some(time(version.modified_ms)),
@@ -339,5 +339,14 @@ pub async fn get_object_attributes(
         storage_class: asked("StorageClass").then(|| StorageClass::from(class(&object.class))),
         version_id: told(bucket.record.versioning, version.order, version.null),
         ..GetObjectAttributesOutput::default()
-    })
+    };
+    // Here alone, S3 gives the ETag without quotes. No other field can hold one.
+    let xml = crate::settings::write(&output)?
+        .replace("&quot;", "")
+        .replace(">\"", ">")
+        .replace("\"</", "</");
+    asker
+        .reply_xml
+        .replace(Some(format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>{xml}").into()));
+    Ok(output)
 }

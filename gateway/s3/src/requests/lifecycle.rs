@@ -3,6 +3,7 @@
 use super::settings::{get, keep, set};
 use crate::access::Asker;
 use crate::gateway::Inner;
+use crate::version::{time, to_ms};
 use crate::{lifecycle, settings};
 use nacre_bucket::LIFECYCLE;
 use s3s::dto::*;
@@ -38,6 +39,12 @@ pub async fn put_bucket_lifecycle_configuration(
             .or_else(|| Some(format!("{}-{at}", asker.exchange.id)));
     }
     lifecycle::rules(&configuration)?;
+    // s3s writes a time with an offset as if it had none.
+    for date in
+        configuration.rules.iter_mut().filter_map(|rule| rule.expiration.as_mut()?.date.as_mut())
+    {
+        *date = time(to_ms(date));
+    }
     gateway.require_level("a lifecycle configuration").await?;
     keep(gateway, &bucket, LIFECYCLE, Some(settings::write(&configuration)?)).await?;
     let minimum = TransitionDefaultMinimumObjectSize::from_static(TRANSITION_MINIMUM);

@@ -6,6 +6,7 @@ use crate::error::{locked, to_s3};
 use crate::gateway::Inner;
 use crate::lock::{HOLD, MODE, UNTIL, check, check_locks, configuration, hold, retention, shown};
 use crate::settings::{self, OBJECT_LOCK};
+use crate::version::{time, to_ms};
 use nacre_bucket::{Bucket, BucketRecord};
 use nacre_index::{Amend, Got, Lock, Versioning};
 use s3s::dto::*;
@@ -71,7 +72,8 @@ pub async fn put_object_retention(
         &input.retention
     {
         let mut date = Vec::new();
-        until
+        // s3s writes a time with an offset as if it had none.
+        time(to_ms(until))
             .format(TimestampFormat::DateTime, &mut date)
             .map_err(|_| s3_error!(MalformedXML, "RetainUntilDate is out of range"))?;
         asker.imply(UNTIL, date);

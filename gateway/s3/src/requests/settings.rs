@@ -15,6 +15,7 @@ use s3s::{S3ErrorCode, S3Result, s3_error};
 const BUCKET_TAGS_MAX: usize = 50;
 const CORS_RULES_MAX: usize = 100;
 
+const CORS_BYTES_MAX: usize = 64 << 10;
 const POLICY_BYTES_MAX: usize = 64 << 10;
 /// A larger document is stored outside the bucket's record, which every request reads.
 const INLINE_BYTES_MAX: usize = 2 << 10;
@@ -87,8 +88,7 @@ pub async fn put_bucket_policy(
     if input.policy.len() > POLICY_BYTES_MAX {
         return Err(s3_error!(MalformedPolicy, "the policy exceeds 64 KiB"));
     }
-    let policy = Policy::parse(&input.policy)
-        .and_then(|policy| policy.check_for(&bucket.name).map(|()| policy));
+    let policy = Policy::parse_new(&input.policy, &bucket.name);
     let policy = policy.map_err(|why| s3_error!(MalformedPolicy, "{why}"))?;
     for account in policy.accounts() {
         if account.len() > 128 || !gateway.store.has_user(account).await.map_err(to_s3)? {
@@ -174,6 +174,9 @@ pub async fn put_bucket_cors(
         }
     }
     let document = settings::write(&input.cors_configuration)?;
+    if document.len() > CORS_BYTES_MAX {
+        return Err(s3_error!(MalformedXML, "the CORS configuration exceeds 64 KiB"));
+    }
     set(gateway, asker, CORS, Some(document)).await?;
     Ok(PutBucketCorsOutput::default())
 }

@@ -106,6 +106,14 @@ impl Claim {
         query.sort();
         let mut rest = String::new();
         for (name, value) in query {
+            // Values are signed unescaped, so one could stand in for the parameter after it.
+            if value
+                .split('&')
+                .skip(1)
+                .any(|next| is_signed(next.split('=').next().unwrap_or(next)))
+            {
+                return Err(mismatch());
+            }
             let (before, between) =
                 (if rest.is_empty() { '?' } else { '&' }, if value.is_empty() { "" } else { "=" });
             rest += &format!("{before}{name}{between}{value}");

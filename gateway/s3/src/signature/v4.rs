@@ -209,7 +209,13 @@ impl Claim {
             query.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let mut text = format!("{}\n", query.join("&")).into_bytes();
         let mut names: Vec<&str> = self.signed_headers.split(';').collect();
-        names.sort_unstable();
+        names.sort_by_cached_key(|name| name.to_ascii_lowercase());
+        if names.windows(2).any(|pair| pair[0].eq_ignore_ascii_case(pair[1])) {
+            return Err(s3_error!(
+                SignatureDoesNotMatch,
+                "SignedHeaders must list each header once"
+            ));
+        }
         for name in &names {
             let sent = joined(&parts.headers, name).or_else(|| dropped_by_proxy(parts, name));
             let sent = sent.ok_or_else(|| {
