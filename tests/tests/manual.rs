@@ -7,6 +7,7 @@ use nacre_tests::node::Process;
 use nacre_tests::page::{blocks, type_page};
 use nacre_tests::tool::{nacre, run};
 use std::fs;
+use std::net::TcpListener;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -43,6 +44,19 @@ fn images() -> Result<()> {
     cluster.nacre(&["image", "export", "rbd/test", "copy"])?;
     assert!(fs::read(cluster.path("copy"))?.starts_with(&fs::read("/etc/passwd")?));
     says(&cluster.nacre(&["image", "ls", "rbd/web"])?, &["db"])
+}
+
+#[test]
+fn s3_gateways() -> Result<()> {
+    let _alone = alone();
+    let cluster = Cluster::up(&["--size", "1G"])?;
+    let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
+    let page = include_str!("../../docs/operations/s3.md").replace(":7443", &format!(":{port}"));
+    // The page starts the gateway in the background, where the shell would not notice a failure.
+    let wait = format!("until (: </dev/tcp/127.0.0.1/{port}); do kill -0 $!; sleep 0.2; done");
+    let printed = type_page(&cluster, &format!("{page}```\n{wait}\n```"))?;
+    says(&printed, &["100 GiB", "looked at 0 buckets", "version 2 of key 'backups'"])?;
+    says(&fs::read_to_string(cluster.path("ca.crt"))?, &["BEGIN CERTIFICATE"])
 }
 
 #[test]

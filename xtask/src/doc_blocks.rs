@@ -33,6 +33,7 @@ const TESTS: &[(&str, &str, Runs)] = &[
     ("operations/images.md", "tests/tests/manual.rs", Runs::Plain),
     ("operations/install-manual.md", "tests/tests/manual.rs", Runs::Plain),
     ("operations/maintenance.md", "tests/tests/manual.rs", Runs::Plain),
+    ("operations/s3.md", "tests/tests/manual.rs", Runs::Plain),
     ("operations/troubleshooting.md", "tests/tests/manual.rs", Runs::Plain),
     ("operations/install.md", "tests/tests/hosts.rs", Runs::HostPrompts),
     ("operations/upgrade.md", "tests/tests/upgrade/rolling.rs", Runs::HostPrompts),
