@@ -111,6 +111,8 @@ const SOURCE: Names = &[
 ];
 const SOURCE_RANGE: Names = &["x-amz-copy-source-range"];
 const DIRECTIVES: Names = &["x-amz-metadata-directive", "x-amz-tagging-directive"];
+/// Objects have no annotations, so copying them and leaving them out are the same.
+const ANNOTATIONS: Names = &["x-amz-annotation-directive", "x-amz-object-annotation-directive"];
 const ALGORITHM: Names = &["x-amz-checksum-algorithm"];
 const CHECKSUM_TYPE: Names = &["x-amz-checksum-type"];
 const TOTAL_SIZE: Names = &["x-amz-mp-object-size"];
@@ -231,7 +233,7 @@ operations! {
         [] [ACL TAGGING METADATA RETENTION LEGAL_HOLD SSE SSE_C CHECKSUMS ALGORITHM IF_ETAG];
     CopyObject PUT Object ["x-amz-copy-source"] PutObject Empty
         [] [ACL TAGGING METADATA RETENTION LEGAL_HOLD SSE SSE_C SOURCE DIRECTIVES ALGORITHM
-            IF_ETAG];
+            IF_ETAG ANNOTATIONS];
     GetObject GET Object [] GetObject Empty ["partNumber" "versionId"] [IF_ETAG READING SSE_C];
     HeadObject HEAD Object [] GetObject Empty ["partNumber" "versionId"] [IF_ETAG READING SSE_C];
     GetObjectAttributes GET Object ["attributes"] GetObjectAttributes Empty

@@ -27,8 +27,6 @@ const REFUSED: Names = &[
     "x-amz-checksum-xxhash",
     "x-amz-if-match-initiated-time",
     "x-amz-mfa",
-    "x-amz-object-annotation-directive",
-    "x-amz-annotation-directive",
     "x-amz-write-offset-bytes",
 ];
 
