@@ -161,7 +161,10 @@ pub(super) fn require_clients(
     }
     refuse_older_clients(draft, census, order.level, order.pool.as_deref())?;
     match pool.and_then(|id| draft.pool_mut(id)) {
-        Some(pool) if level < pool.client_level() && pool.applications.iter().any(|name| name == "rgw") => {
+        Some(pool)
+            if level < pool.client_level()
+                && pool.applications.iter().any(|name| name == "rgw") =>
+        {
             return Err(Failure::invalid(
                 "the level of an S3 pool cannot be lowered: older gateways would serve encrypted bytes, \
                  and ignore quotas and the policies of access keys",

@@ -66,6 +66,8 @@ fn is_harmless(operation: &Operation, name: &str, value: &str) -> bool {
         "x-id" => operation.scope != Scope::Service || value == operation.name,
         // MinIO's clients ask for metadata in listings, and do without it.
         "metadata" if operation.query.contains(&"delimiter") => true,
+        // They also ask when the rules were changed, and do without that too.
+        "withUpdatedAt" if operation.name == "GetBucketLifecycleConfiguration" => true,
         // A form's redirect adds these, and its page may be a bucket.
         "bucket" | "key" | "etag" if operation.name == "ListObjects" => true,
         // S3 leaves these to its users, for their logs.

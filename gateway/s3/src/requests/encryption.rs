@@ -23,6 +23,9 @@ pub async fn put_bucket_encryption(
             "the configuration must have one Rule, with ApplyServerSideEncryptionByDefault"
         ));
     };
+    if !matches!(default.sse_algorithm.as_str(), "AES256" | "aws:kms" | "aws:kms:dsse") {
+        return Err(s3_error!(MalformedXML, "SSEAlgorithm must be AES256 or aws:kms"));
+    }
     let key_id = default.kms_master_key_id.as_deref().unwrap_or_default();
     gateway.master_protection(default.sse_algorithm.as_str(), key_id, String::new()).await?;
     keep(gateway, &bucket, ENCRYPTION, Some(settings::write(configuration)?)).await?;
