@@ -4,7 +4,9 @@
 #[allow(dead_code, reason = "it is the client's, whose tests use all of it")]
 #[path = "../../client/src/tests/fake.rs"]
 mod fake;
+mod gc;
 mod objects;
+mod quotas;
 mod random;
 mod removal;
 mod uploads;

@@ -1,8 +1,10 @@
 //! Calls on rows in memory.
 
+mod expiry;
 mod golden;
 mod moves;
 mod objects;
+mod quotas;
 mod random;
 mod uploads;
 

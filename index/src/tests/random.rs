@@ -257,6 +257,7 @@ pub(super) fn samples() -> Vec<Call> {
         signposts: vec![3],
         ..Moved::default()
     };
+    let epochs = QuotaEpochs { account: 1, bucket: 2 };
     let target = Target { key: key.clone(), version: Some(4), condition: condition() };
     vec![
         CreateRange { of_upload: true }.into(),
@@ -317,6 +318,20 @@ pub(super) fn samples() -> Vec<Call> {
         ImportRows { token: 1, rows: vec![change()] }.into(),
         OpenRange { token: 1, rows: vec![change()], moved }.into(),
         Withdraw { number: 1 }.into(),
+        ChargedPut { put: small("k", "abc"), epochs, charge: Amount { bytes: 3, objects: 1 } }
+            .into(),
+        Recount { from: bytes("k"), epochs, high: bytes("z") }.into(),
+        Expire {
+            key: bytes("k"),
+            order: 4,
+            expiring: 1,
+            tags: vec![field()],
+            newer: vec![5],
+            versioning: 2,
+            owner: "o".into(),
+            now_ms: 7,
+        }
+        .into(),
     ]
 }
 
@@ -401,6 +416,15 @@ fn every_list_in_a_call_is_counted() {
             .into(),
         ),
         (1, Amend { tags: Some(Tags { tags: fields.clone() }), ..Amend::default() }.into()),
+        (
+            3,
+            ChargedPut {
+                put: Put { condition: condition.clone(), object: object(), ..Put::default() },
+                ..ChargedPut::default()
+            }
+            .into(),
+        ),
+        (1, Expire { tags: fields.clone(), ..Expire::default() }.into()),
         (1, Intend { condition, ..Intend::default() }.into()),
         (2, StartUpload { object: object(), ..StartUpload::default() }.into()),
         (1, Seal { parts: vec![Choice::default(); many], ..Seal::default() }.into()),
