@@ -1,6 +1,6 @@
 //! Commands as they come, and what is said of those that are wrong.
 
-use crate::{Change, Command, Request, pool};
+use crate::{Change, Command, Question, Request, pool, s3};
 
 fn refused(json: &str) -> String {
     Request::parse(json).expect_err(json).to_string()
@@ -73,6 +73,20 @@ fn osds_may_be_one_or_many() {
             panic!("{json}")
         };
         assert_eq!(rm.ids.iter().map(|id| id.0.0).collect::<Vec<_>>(), ids, "{json}");
+    }
+}
+
+#[test]
+fn an_s3_report_may_leave_out_what_is_in_order() {
+    let sent =
+        s3::Report { pool: "p".into(), near_quota: vec!["a b, c".into()], ..s3::Report::default() };
+    for json in
+        [&sent.to_json()[..], r#"{"prefix": "s3 report", "pool": "p", "near_quota": ["a b, c"]}"#]
+    {
+        let Ok(Request::Question(Question::S3Report(read))) = Request::parse(json) else {
+            panic!("{json}")
+        };
+        assert_eq!((&read.near_quota, read.gc_complete_age_s), (&sent.near_quota, None));
     }
 }
 

@@ -15,5 +15,6 @@ mod osds;
 mod quorum;
 mod recovery;
 mod risks;
+mod s3;
 mod servers;
 mod words;

@@ -171,6 +171,10 @@ fn random_command(rng: &mut Rng) -> String {
         "fs status",
         "mds beacon",
         "mds beacon",
+        "s3 root-key",
+        "s3 report",
+        "s3 require-level",
+        "s3 certify",
     ];
     let names = [
         "pool",
