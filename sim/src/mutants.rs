@@ -111,7 +111,9 @@ pub fn is_evidence(bug: Mutant, caught: &Caught) -> bool {
 
 /// Who speaks, by how they say it.
 fn checker_of(failure: &str) -> &'static str {
-    let signs: [(&str, &str); 30] = [
+    let signs: [(&str, &str); 32] = [
+        ("lifecycle: ", "lifecycle"),
+        ("quotas: ", "quotas"),
         ("levels: ", "levels"),
         ("files: ", "files"),
         ("series: ", "series index"),
@@ -204,6 +206,7 @@ fn way(bug: Mutant) -> Way {
         Mutant::PartsDroppedEarly | Mutant::UploadsOverlooked => {
             Way::Probe(buckets::upload_goes_on)
         }
+        Mutant::QuotaEpochsNotMoved => Way::Probe(buckets::stale_grant_after_split),
         _ => Way::Sweep,
     }
 }
@@ -420,6 +423,19 @@ fn options(bug: Mutant, seed: u64) -> Options {
         IntentKept | LastNotesLost | EndIgnored | ReceiptForgotten | SharedRemoved => Options {
             faults: faults("none"),
             work: Work { registers: false, buckets: true, ..Work::REGISTERS },
+            ..busy
+        },
+        // One gateway: a second would expire the version while the first one stalls.
+        ReplacedExpired | CurrentExpired | LockedExpired | LiveMarkerExpired => Options {
+            faults: faults("none"),
+            clients: 1,
+            work: Work { registers: false, lifecycle: true, ..Work::REGISTERS },
+            ..busy
+        },
+        StaleGrantSpent | GrowthUnchecked | PartsUncounted => Options {
+            faults: faults("none"),
+            safety: Duration::from_secs(10),
+            work: Work { registers: false, quotas: true, ..Work::REGISTERS },
             ..busy
         },
         RepeatedAnew | GivenUnflushed => Options {

@@ -104,6 +104,10 @@ pub struct Work {
     pub buckets: bool,
     /// Snapshots of several images together.
     pub groups: bool,
+    /// Lifecycle rules, applied by gateways that stall and die while clients write.
+    pub lifecycle: bool,
+    /// Buckets at their quotas, served by gateways that stall and die.
+    pub quotas: bool,
 }
 
 impl Work {
@@ -121,6 +125,8 @@ impl Work {
         files: false,
         buckets: false,
         groups: false,
+        lifecycle: false,
+        quotas: false,
     };
 }
 
@@ -257,7 +263,7 @@ impl Work {
         self.named_mut().into_iter().map(|(name, on)| (name, *on)).collect()
     }
 
-    fn named_mut(&mut self) -> [(&'static str, &mut bool); 12] {
+    fn named_mut(&mut self) -> [(&'static str, &mut bool); 14] {
         [
             ("registers", &mut self.registers),
             ("compound", &mut self.compound),
@@ -271,6 +277,8 @@ impl Work {
             ("files", &mut self.files),
             ("buckets", &mut self.buckets),
             ("groups", &mut self.groups),
+            ("lifecycle", &mut self.lifecycle),
+            ("quotas", &mut self.quotas),
         ]
     }
 }
@@ -365,6 +373,7 @@ impl Options {
         let work = Work { clones: rng.chance(1, 2), ..swarm.work };
         let work = Work { index: rng.chance(1, 3), files: rng.chance(1, 4), ..work };
         let work = Work { buckets: rng.chance(1, 4), groups: rng.chance(1, 5), ..work };
+        let work = Work { lifecycle: rng.chance(1, 8), quotas: rng.chance(1, 8), ..work };
         Options { faults, work, lag_max, ..swarm }.within_budget()
     }
 
@@ -407,6 +416,8 @@ impl Options {
             files: false,
             buckets: false,
             groups: false,
+            lifecycle: false,
+            quotas: false,
         };
         let clients = if maybe(8) { 8 } else { drawn.clients };
         Options { faults, work, clients, ..drawn }.within_budget()
@@ -423,6 +434,10 @@ impl Options {
         }
         if self.faults.full {
             self.disk_bytes = 20 << 20;
+        }
+        if self.upgrade {
+            // They need level 2 from the start.
+            (self.work.lifecycle, self.work.quotas) = (false, false);
         }
         self
     }

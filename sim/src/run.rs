@@ -3,7 +3,7 @@
 
 use crate::checkers::history::{Action, History};
 use crate::checkers::linearizability::Verdict;
-use crate::checkers::{audit, buckets, linearizability, series_index};
+use crate::checkers::{self, audit, buckets, linearizability, series_index};
 use crate::cluster::{SERVERS, SimCluster};
 use crate::nemesis::Nemesis;
 use crate::nemesis::files::FileTrouble;
@@ -23,7 +23,7 @@ use crate::workload::listings::ListingTask;
 use crate::workload::snapshots::SnapshotTask;
 use crate::workload::tree::{self, TreeTask};
 use crate::workload::watches::{self, WatchTask};
-use crate::workload::{Shared, Task, Units, Worker, groups, patience};
+use crate::workload::{Shared, Task, Units, Worker, groups, lifecycle, patience, quotas};
 use crate::world::entity;
 use bytes::Bytes;
 use futures_util::future::{join, join_all, join3};
@@ -354,6 +354,7 @@ fn spawn_more(cluster: &mut SimCluster, shift: &Shift) {
     let work = options.work;
     let mut rng = Rng::new(options.seed ^ 0x776f_726b);
     let seen: Rc<RefCell<watches::Seen>> = Rc::default();
+    let keys: Rc<RefCell<quotas::Keys>> = Rc::default();
     for client in 0..options.clients {
         let slot = cluster.world.nodes.get_mut(&NodeId::Client(client));
         let Some(node) = slot.and_then(|slot| slot.node.client()) else { continue };
@@ -385,6 +386,14 @@ fn spawn_more(cluster: &mut SimCluster, shift: &Shift) {
             let worker = Worker { think: shift.think * 2, ..worker };
             let versions = options.seed.is_multiple_of(2);
             node.spawn(Gateway { worker, tasks, versions }.run());
+        }
+        let mut s3_rng = Rng::new(options.seed ^ 0x7175_6f74_6173 ^ client as u64);
+        if work.lifecycle {
+            node.spawn(lifecycle::write(shift.worker(client, node, s3_rng.fork())));
+            node.spawn(lifecycle::collect(shift.worker(client, node, s3_rng.fork())));
+        }
+        if work.quotas {
+            node.spawn(quotas::serve(shift.worker(client, node, s3_rng.fork()), keys.clone()));
         }
         let mut worker = |node: &ClientNode| shift.worker(client, node, rng.fork());
         if work.snapshots {
@@ -516,6 +525,8 @@ fn judge(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
         Ok(())
     })?;
     check_ranges(cluster, history)?;
+    checkers::lifecycle::check(cluster, history)?;
+    checkers::quotas::check(cluster, history)?;
     buckets::check(cluster, history)?;
     let undecided = check_history(&history.borrow())?;
     cluster.world.mark_times("not judged: an object's history has too many orders", undecided);

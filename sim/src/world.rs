@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::time::Duration;
 
 /// Wall time at the start of every run, in milliseconds: some day in 2026.
-const WALL_START_MS: u64 = 1_780_000_000_000;
+pub(crate) const WALL_START_MS: u64 = 1_780_000_000_000;
 
 /// What happens to a node.
 #[expect(clippy::large_enum_variant, reason = "most are packets, and they do not stay")]

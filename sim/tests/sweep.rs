@@ -53,6 +53,30 @@ fn files_are_what_was_written_though_their_servers_die() {
 }
 
 #[test]
+fn only_what_is_due_expires_and_no_quota_is_overshot() {
+    let mut marks = Vec::new();
+    for seed in 1..=10 {
+        let mut options = Options { safety: Duration::from_secs(15), ..Options::sweep(seed) };
+        for setting in ["work=lifecycle,quotas", "images=0"] {
+            options.set(setting).expect("a setting");
+        }
+        marks.extend(check(options));
+    }
+    for mark in [
+        "lifecycle: a current object expired",
+        "lifecycle: a noncurrent version expired",
+        "lifecycle: a lone delete marker expired",
+        "lifecycle: an upload was aborted",
+        "lifecycle: a lock kept a version that was due",
+        "quotas: a put was refused",
+        "quotas: a put left less than a tenth of a quota",
+        "quotas: a gateway died during a request",
+    ] {
+        assert!(marks.contains(&mark), "no run has '{mark}'");
+    }
+}
+
+#[test]
 fn seeds_that_once_failed() {
     for line in include_str!("seeds.txt")
         .lines()

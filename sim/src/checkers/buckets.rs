@@ -4,9 +4,9 @@
 use crate::cluster::SimCluster;
 use crate::network::NodeId;
 use crate::run::{POOL, admin};
-use crate::workload::Shared;
 use crate::workload::buckets::{self, BUCKET, NAMESPACE, PREFIX};
 use crate::workload::index::KEYS;
+use crate::workload::{Shared, gateways};
 use nacre_bucket::{Bucket, Error, Store};
 use nacre_client::Cluster;
 use nacre_index::{List, Listing};
@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// Whoever began to write and died is given up by then.
 const GIVEN_UP: Duration = Duration::from_secs(2 * 3600);
-const LIMIT: Duration = Duration::from_secs(300);
+pub(super) const LIMIT: Duration = Duration::from_secs(300);
 
 /// Reads and audits the bucket at the end of a run, removes it, and fails if anything is left.
 /// Passes at once where the run had no bucket.
@@ -39,6 +39,42 @@ pub fn check(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
         if left.is_empty() { Ok(()) } else { Err(format!("these are left: {left:?}")) }
     })?;
     cluster.world.unskew();
+    Ok(())
+}
+
+/// Removes all buckets in a namespace, and fails if garbage collection leaves anything of them.
+pub(super) fn clear_away(cluster: &mut SimCluster, namespace: &'static str) -> Result<(), String> {
+    let what = format!("{namespace}: clearing away");
+    pass(cluster, 1);
+    admin(cluster, LIMIT, &what, async move |handle| {
+        let removed = async {
+            let store = gateways::open(&handle, namespace, None).await?;
+            store.walk(Duration::ZERO).await?;
+            for info in store.buckets(None, "", "", usize::MAX).await?.0 {
+                let bucket = store.bucket(&info.name).await?;
+                gateways::release_holds(&bucket).await?;
+                buckets::remove(&bucket).await?;
+            }
+            Ok(())
+        };
+        removed.await.map_err(|error: Error| error.to_string())
+    })?;
+    pass(cluster, 2);
+    admin(cluster, LIMIT, &what, async move |handle| {
+        let left = async {
+            let store = gateways::open(&handle, namespace, None).await?;
+            let mut left = buckets::left(&store).await?;
+            store.collect(gateways::GC).await?;
+            let meta = store.pool().with_namespace(&format!("{namespace}.meta"));
+            left.extend(meta.list("document.").await?.into_iter().map(|object| object.name));
+            Ok(left)
+        };
+        let left = left.await.map_err(|error: Error| error.to_string())?;
+        if left.is_empty() { Ok(()) } else { Err(format!("these are left: {left:?}")) }
+    })?;
+    cluster.world.unskew();
+    // OSDs notice at their next tick. Until then, the next check's rows would be hours ahead.
+    cluster.run_for(Duration::from_secs(2));
     Ok(())
 }
 

@@ -66,6 +66,10 @@ pub struct History {
     index: Objects<index::Action, index::Answer>,
     /// Directories, each with what it may hold.
     pub trees: Vec<(u64, Possible)>,
+    /// The lifecycle rules so far, and the versions that each key may have.
+    pub lifecycle: super::lifecycle::Model,
+    /// The quotas, and what is certainly stored.
+    pub quotas: super::quotas::Model,
 }
 
 /// Names an operation in a history until it is answered.

@@ -5,7 +5,7 @@ use crate::checkers::index::Condition::Nothing;
 use crate::run::{POOL, admin};
 use crate::workload::buckets::{BUCKET, put};
 use bytes::Bytes;
-use nacre_bucket::{Bucket, Error, Place, Result, Store};
+use nacre_bucket::{Bucket, Error, Limits, Place, QuotaSubject, Result, Store};
 use nacre_index::{Choice, Condition, Delete, Get, Object, Put, Reason, Target};
 use std::time::Duration;
 
@@ -89,5 +89,20 @@ pub fn upload_goes_on(print: bool) -> Verdict {
         let is_refused = failed_its_condition(complete(1, if_absent()).await);
         complete(2, None).await?;
         Ok(stays && is_refused)
+    })
+}
+
+/// A gateway whose grant predates a quota cannot use it in a range that was split off since.
+pub fn stale_grant_after_split(print: bool) -> Verdict {
+    probe(print, "a split keeps grants cancelled", async |bucket| {
+        for key in ["a", "m"] {
+            put(Place::Key(bucket.clone(), key.into()), 1, 1, 8, Nothing).await?;
+        }
+        let other = Store::open(bucket.store().pool().clone()).await?.bucket(BUCKET).await?;
+        let limits = Limits { bytes: Some(16), objects: None };
+        other.store().set_quota(&QuotaSubject::Bucket(Box::new(other.clone())), limits).await?;
+        other.split_at(&KEY).await?;
+        let over = put(Place::Key(bucket, "z".into()), 2, 2, 8, Nothing).await;
+        Ok(matches!(over, Err(Error::QuotaExceeded(_))))
     })
 }

@@ -29,7 +29,9 @@ impl Nemesis {
         let most = *self.rng.pick(&[200, 5_000, 3_600_000]).expect("not empty");
         let skew = self.rng.range(0, 2 * most + 1) as i64 - most as i64;
         // An OSD's wall clock decides when a lock runs out, and the workload holds it to that.
-        if matches!(node, NodeId::Osd(_)) && cluster.world.options.work.locks {
+        // The same goes for the age of versions.
+        let work = cluster.world.options.work;
+        if matches!(node, NodeId::Osd(_)) && (work.locks || work.lifecycle) {
             return;
         }
         cluster.world.mark("fault: wall clock jump");
