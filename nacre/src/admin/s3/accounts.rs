@@ -109,7 +109,12 @@ impl UserCommand {
                     let store = open_or_make(&cluster, pool).await?;
                     match reuse_name {
                         true => store.restore_user(&user).await?,
-                        false => store.create_user(&user).await?,
+                        false => match store.create_user(&user).await {
+                            Err(error @ nacre_bucket::Error::UserWasRemoved(_)) => {
+                                anyhow::bail!("{error}: choose another name, or add --reuse-name")
+                            }
+                            result => result?,
+                        },
                     }
                     let key = give_key(&store, &user, None).await?;
                     output::print(context.format, &key, as_variables);
