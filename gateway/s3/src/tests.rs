@@ -1,18 +1,46 @@
 //! Requests over a socket, to a server whose buckets lie on the client's fake cluster.
 
+mod bodies;
+mod checksums;
 mod client;
 #[allow(dead_code, reason = "it is the client's, whose tests use all of it")]
 #[path = "../../../client/src/tests/fake.rs"]
 mod fake;
+mod headers;
+mod links;
+mod listings;
+mod policies;
 mod protocol;
 mod rights;
 mod sharing;
+mod slow_clients;
 mod strangers;
+mod unknown;
 
 use crate::{Config, KeyPair, Seal, Server};
 use client::{Ask, Client};
 use nacre_bucket::Store;
 use std::time::Duration;
+
+fn put(path: &str, body: impl Into<Vec<u8>>) -> Ask {
+    Ask::new("PUT", path).body(body)
+}
+
+fn get(path: &str) -> Ask {
+    Ask::new("GET", path)
+}
+
+fn post(path: &str, body: impl Into<Vec<u8>>) -> Ask {
+    Ask::new("POST", path).body(body)
+}
+
+fn copy(from: &str, to: &str) -> Ask {
+    put(to, "").header("x-amz-copy-source", from)
+}
+
+fn with_object_lock(bucket: &str) -> Ask {
+    put(bucket, "").header("x-amz-bucket-object-lock-enabled", "true")
+}
 
 /// Two accounts, of which the first has a bucket `b`.
 fn served<F: Future<Output = ()>>(config: Config, test: impl FnOnce(Client, Client) -> F) {

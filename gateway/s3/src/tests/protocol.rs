@@ -2,14 +2,6 @@
 
 use super::*;
 
-fn put(path: &str, body: impl Into<Vec<u8>>) -> Ask {
-    Ask::new("PUT", path).body(body)
-}
-
-fn get(path: &str) -> Ask {
-    Ask::new("GET", path)
-}
-
 #[test]
 fn objects_come_back_with_what_was_said_of_them() {
     served(Config::default(), async |alice, _| {

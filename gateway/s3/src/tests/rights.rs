@@ -2,14 +2,6 @@
 
 use super::*;
 
-fn put(path: &str, body: impl Into<Vec<u8>>) -> Ask {
-    Ask::new("PUT", path).body(body)
-}
-
-fn get(path: &str) -> Ask {
-    Ask::new("GET", path)
-}
-
 #[test]
 fn who_may_write_may_not_lock() {
     served(Config::default(), async |alice, bob| {

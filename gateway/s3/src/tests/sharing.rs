@@ -2,14 +2,6 @@
 
 use super::*;
 
-fn put(path: &str, body: impl Into<Vec<u8>>) -> Ask {
-    Ask::new("PUT", path).body(body)
-}
-
-fn get(path: &str) -> Ask {
-    Ask::new("GET", path)
-}
-
 #[test]
 fn acls_let_others_in_as_far_as_they_say() {
     served(Config::default(), async |alice, bob| {
@@ -123,20 +115,9 @@ fn browsers_send_files_with_signed_forms() {
             let policy = r#"{"expiration": "2999-01-01T00:00:00Z", "conditions": [
                 {"bucket": "bucket"}, ["starts-with", "$key", "up/"], {"acl": "public-read"},
                 ["content-length-range", 1, 9]]}"#;
-            let fields = signer.sign_form(policy);
-            let mut body = String::new();
-            for (name, value) in [("key", key), ("acl", "public-read")]
-                .into_iter()
-                .chain(fields.iter().map(|(name, value)| (*name, &**value)))
-            {
-                body += &format!(
-                    "--xx\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{value}\r\n"
-                );
-            }
-            body += "--xx\r\nContent-Disposition: form-data; name=\"file\"; filename=\"f\"\r\n\r\n\
-                     hello\r\n--xx--\r\n";
-            let kind = "multipart/form-data; boundary=xx";
-            Ask::new("POST", "/bucket").added("content-type", kind).body(body)
+            let mut fields = signer.sign_form(policy);
+            fields.extend([("key", key.into()), ("acl", "public-read".into())]);
+            Ask::form("/bucket", &fields, "hello")
         };
         let posted = alice.ask_unsigned(form("up/${filename}", &alice)).await;
         assert_eq!(posted.status, 204, "{}", posted.text());

@@ -39,6 +39,8 @@ fn bodies_of_strangers_are_small() {
         };
         assert_eq!(ask("text/xml", 33 << 10).await.code(), "MaxMessageLengthExceeded");
         assert_ne!(ask("text/xml", 32 << 10).await.code(), "MaxMessageLengthExceeded");
-        assert_eq!(ask("multipart/form-data", 9).await.code(), "MalformedPOSTRequest");
+        assert_eq!(ask("multipart/form-data", 33 << 10).await.code(), "MaxMessageLengthExceeded");
+        let form = post("/bucket", "x").added("content-type", "multipart/form-data");
+        assert_eq!(alice.ask_unsigned(form).await.code(), "MalformedPOSTRequest");
     });
 }

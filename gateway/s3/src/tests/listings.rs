@@ -1,0 +1,50 @@
+//! The order of listings, and keys in their XML.
+
+use super::*;
+
+/// `KEY+` for a version and `KEY-` for a delete marker, in the order of the document.
+fn entries(answer: &client::Answer) -> Vec<String> {
+    let text = answer.text().replace("<Version>", "\0+").replace("<DeleteMarker>", "\0-");
+    let signs = text.split('\0').skip(1).map(|entry| &entry[..1]);
+    answer.elements("Key").into_iter().zip(signs).map(|(key, sign)| key + sign).collect()
+}
+
+#[test]
+fn versions_and_delete_markers_are_one_sequence() {
+    served(Config::default(), async |alice, _| {
+        let enable = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+        alice.ok(put("/bucket?versioning", enable)).await;
+        for (method, key) in [
+            ("PUT", "a"),
+            ("PUT", "b"),
+            ("PUT", "c"),
+            ("DELETE", "a"),
+            ("DELETE", "b"),
+            ("PUT", "b"),
+        ] {
+            alice.ok(Ask::new(method, &format!("/bucket/{key}"))).await;
+        }
+        let all = alice.ok(get("/bucket?versions")).await;
+        assert_eq!(entries(&all), ["a-", "a+", "b+", "b-", "b+", "c+"]);
+        assert_eq!(all.elements("IsLatest"), ["true", "false", "true", "false", "false", "true"]);
+        let first = alice.ok(get("/bucket?versions&max-keys=3")).await;
+        let [key, version] =
+            ["NextKeyMarker", "NextVersionIdMarker"].map(|name| first.elements(name).remove(0));
+        let rest = format!("/bucket?versions&key-marker={key}&version-id-marker={version}");
+        assert_eq!([entries(&first), entries(&alice.ok(get(&rest)).await)].concat(), entries(&all));
+    });
+}
+
+#[test]
+fn markup_in_a_key_stays_text() {
+    served(Config::default(), async |alice, _| {
+        alice.ok(put("/bucket/%3CKey%3E%26%0D", "")).await;
+        for path in ["/bucket", "/bucket?list-type=2", "/bucket?versions"] {
+            let keys = alice.ok(get(path)).await.elements("Key");
+            assert_eq!(keys, ["&lt;Key&gt;&amp;&#xd;"], "{path}");
+        }
+        let error = alice.ask(put("/bucket/k?%3CCode%3E%01", "")).await;
+        assert_eq!(error.elements("Code"), ["NotImplemented"]);
+        assert!(!error.body.contains(&1));
+    });
+}

@@ -1,0 +1,214 @@
+//! A policy holds for every way of doing what it is about, or it is refused when it is stored.
+
+use super::*;
+use serde_json::{Value, json};
+
+/// A statement about what bob does to objects.
+fn bob_is(effect: &str, action: &str, condition: Value) -> Value {
+    json!({
+        "Effect": effect,
+        "Principal": { "AWS": "bob" },
+        "Action": action.split(' ').map(|name| format!("s3:{name}")).collect::<Vec<_>>(),
+        "Resource": "*",
+        "Condition": condition,
+    })
+}
+
+fn policy(bucket: &str, statements: &[Value]) -> Ask {
+    put(&format!("{bucket}?policy"), json!({ "Statement": statements }).to_string())
+}
+
+fn form(signer: &Client, name: &'static str, value: &str) -> Ask {
+    let conditions = json!([{ "bucket": "bucket" }, { "key": "k" }, { name: value }]);
+    let policy = json!({ "expiration": "2999-01-01T00:00:00Z", "conditions": conditions });
+    let mut fields = signer.sign_form(&policy.to_string());
+    fields.extend([("key", "k".into()), (name, value.into())]);
+    Ask::form("/bucket", &fields, "x")
+}
+
+#[test]
+fn an_uploader_needs_the_rights_for_acls_and_tags() {
+    served(Config::default(), async |alice, bob| {
+        alice.ok(put("/bucket/prices", "x")).await;
+        let uploads = bob_is("Allow", "PutObject GetObject", json!({}));
+        let with = |effect| {
+            vec![uploads.clone(), bob_is(effect, "PutObjectAcl PutObjectTagging", json!({}))]
+        };
+        let tags = "<Tagging><TagSet><Tag><Key>a</Key><Value>1</Value></Tag></TagSet></Tagging>";
+        for (statements, is_allowed) in
+            [(with("Deny"), false), (vec![uploads.clone()], false), (with("Allow"), true)]
+        {
+            alice.ok(policy("/bucket", &statements)).await;
+            let mut answers = Vec::new();
+            let copy =
+                copy("bucket/prices", "/bucket/k").header("x-amz-tagging-directive", "REPLACE");
+            for ask in [put("/bucket/k", "x"), post("/bucket/k?uploads", ""), copy] {
+                bob.ok(ask.clone()).await;
+                for (name, value) in [
+                    ("x-amz-acl", "public-read"),
+                    ("x-amz-grant-read", "uri=http://acs.amazonaws.com/groups/global/AllUsers"),
+                    ("x-amz-tagging", "a=1"),
+                ] {
+                    answers.push(bob.ask(ask.clone().header(name, value)).await);
+                }
+            }
+            let link = put(&bob.link("PUT", "/bucket/k?x-amz-acl=public-read"), "x");
+            for ask in [link, form(&bob, "tagging", tags), form(&bob, "acl", "public-read")] {
+                answers.push(bob.ask_unsigned(ask).await);
+            }
+            answers.push(bob.ask_unsigned(get("/bucket/k")).await);
+            for (at, answer) in answers.iter().enumerate() {
+                let is_expected =
+                    if is_allowed { answer.status < 300 } else { answer.code() == "AccessDenied" };
+                assert!(is_expected, "request {at} under {statements:?}: {}", answer.code());
+            }
+        }
+    });
+}
+
+#[test]
+fn a_copy_takes_tags_only_where_the_sender_may() {
+    served(Config::default(), async |alice, bob| {
+        alice.ok(put("/bucket/tagged", "x").header("x-amz-tagging", "checked=yes")).await;
+        let all = bob_is("Allow", "*", json!({}));
+        let is_checked = json!({ "StringEquals": { "s3:RequestObjectTag/checked": "yes" } });
+        let ask = || copy("bucket/tagged", "/bucket/k");
+        for denial in [
+            bob_is("Deny", "PutObject", is_checked),
+            bob_is("Deny", "PutObjectTagging", json!({})),
+            bob_is("Deny", "GetObjectTagging", json!({})),
+        ] {
+            alice.ok(policy("/bucket", &[all.clone(), denial])).await;
+            bob.refused(ask(), "AccessDenied").await;
+            bob.ok(ask().header("x-amz-tagging-directive", "REPLACE")).await;
+        }
+        assert_eq!(bob.ok(get("/bucket/tagged")).await.header("x-amz-tagging-count"), None);
+        alice.ok(policy("/bucket", &[all])).await;
+        bob.ok(ask()).await;
+        assert_eq!(bob.ok(get("/bucket/k?tagging")).await.elements("Value"), ["yes"]);
+    });
+}
+
+#[test]
+fn conditions_on_locks_see_the_body_of_a_request() {
+    served(Config::default(), async |alice, bob| {
+        alice.ok(with_object_lock("/locked")).await;
+        alice.ok(put("/locked/k", "x")).await;
+        let retain = |mode: &str, until: &str| {
+            let fields = format!("<Mode>{mode}</Mode><RetainUntilDate>{until}</RetainUntilDate>");
+            put("/locked/k?retention", format!("<Retention>{fields}</Retention>"))
+        };
+        let (all, near, far) =
+            (bob_is("Allow", "*", json!({})), "2100-01-01T00:00:00Z", "2999-01-01T00:00:00Z");
+        for condition in [
+            json!({ "DateGreaterThan": { "s3:object-lock-retain-until-date": near } }),
+            json!({ "StringEquals": { "s3:object-lock-mode": "COMPLIANCE" } }),
+            json!({ "NumericGreaterThan": { "s3:object-lock-remaining-retention-days": "100000" } }),
+        ] {
+            let denial = bob_is("Deny", "PutObjectRetention", condition);
+            alice.ok(policy("/locked", &[all.clone(), denial])).await;
+            let locked = put("/locked/k", "x").header("x-amz-object-lock-mode", "COMPLIANCE");
+            bob.refused(locked.header("x-amz-object-lock-retain-until-date", far), "AccessDenied")
+                .await;
+            bob.refused(retain("COMPLIANCE", far), "AccessDenied").await;
+            bob.ok(retain("GOVERNANCE", near)).await;
+        }
+        let lifts = json!({ "StringEquals": { "s3:object-lock-legal-hold": "OFF" } });
+        alice.ok(policy("/locked", &[all, bob_is("Deny", "PutObjectLegalHold", lifts)])).await;
+        let hold = |status: &str| {
+            put("/locked/k?legal-hold", format!("<LegalHold><Status>{status}</Status></LegalHold>"))
+        };
+        bob.ok(hold("ON")).await;
+        bob.refused(hold("OFF"), "AccessDenied").await;
+    });
+}
+
+#[test]
+fn parts_are_judged_by_the_headers_that_began_their_upload() {
+    served(Config::default(), async |alice, bob| {
+        let shares = json!({ "StringEquals": { "s3:x-amz-acl": "bucket-owner-full-control" } });
+        alice.ok(policy("/bucket", &[bob_is("Allow", "PutObject", shares)])).await;
+        let begin = post("/bucket/k?uploads", "");
+        bob.refused(begin.clone(), "AccessDenied").await;
+        let upload =
+            bob.begin(begin.clone().header("x-amz-acl", "bucket-owner-full-control")).await;
+        bob.ok(bob.only_part(&upload, "his").await).await;
+        assert_eq!(alice.ok(get("/bucket/k")).await.text(), "his");
+        let hers = alice.begin(begin).await + "&partNumber=1";
+        let part = put(&hers, "x").header("x-amz-acl", "bucket-owner-full-control");
+        bob.refused(part, "AccessDenied").await;
+    });
+}
+
+#[test]
+fn a_statement_that_could_never_apply_is_refused() {
+    served(Config::default(), async |alice, _| {
+        let mut right = bob_is("Deny", "DeleteObject", json!({}));
+        right["Resource"] = json!("arn:aws:s3:::bucket/*");
+        for (field, slip) in [
+            ("Action", json!("s3:DeleteObjects")),
+            ("Action", json!(["s3:DeleteObject", "s3:Remove*"])),
+            ("Action", json!("s3:ListBucket")),
+            ("Principal", json!({ "AWS": "bobb" })),
+            ("Resource", json!("arn:aws:s3:::other/*")),
+            ("Resource", json!("arn:aws:s3:::bucket")),
+        ] {
+            let mut statement = right.clone();
+            statement[field] = slip;
+            alice.refused(policy("/bucket", &[statement]), "MalformedPolicy").await;
+        }
+        alice.refused(get("/bucket?policy"), "NoSuchBucketPolicy").await;
+        alice.ok(policy("/bucket", &[right])).await;
+    });
+}
+
+#[test]
+fn conditions_see_the_principal_the_transport_and_preconditions() {
+    served(Config::default(), async |alice, bob| {
+        let create = || put("/bucket/k", "x").header("if-none-match", "*");
+        for (condition, with_header, without) in [
+            (json!({ "ArnEquals": { "aws:PrincipalArn": "arn:aws:iam:::user/bob" } }), 200, 200),
+            (json!({ "ArnEquals": { "aws:PrincipalArn": "arn:aws:iam:::user/eve" } }), 403, 403),
+            (json!({ "Bool": { "aws:SecureTransport": "false" } }), 200, 200),
+            (json!({ "Bool": { "aws:SecureTransport": "true" } }), 403, 403),
+            (json!({ "Null": { "s3:if-none-match": "false" } }), 200, 403),
+        ] {
+            alice.ok(Ask::new("DELETE", "/bucket/k")).await;
+            alice.ok(policy("/bucket", &[bob_is("Allow", "PutObject", condition.clone())])).await;
+            assert_eq!(bob.ask(create()).await.status, with_header, "{condition}");
+            // No proxy is trusted, so this header changes nothing.
+            let plain = put("/bucket/k", "x").added("x-forwarded-proto", "https");
+            assert_eq!(bob.ask(plain).await.status, without, "{condition}");
+        }
+    });
+}
+
+#[test]
+fn the_owner_may_say_private_where_acls_are_disabled() {
+    served(Config::default(), async |alice, bob| {
+        alice
+            .ok(put("/enforced", "").header("x-amz-object-ownership", "BucketOwnerEnforced"))
+            .await;
+        alice.ok(policy("/enforced", &[bob_is("Allow", "*", json!({}))])).await;
+        let with = |acl| put("/enforced/k", "x").header("x-amz-acl", acl);
+        alice.ok(with("private")).await;
+        bob.ok(with("bucket-owner-full-control")).await;
+        alice.refused(with("public-read"), "AccessControlListNotSupported").await;
+        bob.refused(with("private"), "AccessControlListNotSupported").await;
+    });
+}
+
+#[test]
+fn an_upload_gets_the_default_retention_of_its_completion() {
+    served(Config::default(), async |alice, _| {
+        alice.ok(with_object_lock("/locked")).await;
+        let upload = alice.begin(post("/locked/k?uploads", "")).await;
+        let default = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule>\
+                       <DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention>\
+                       </Rule></ObjectLockConfiguration>";
+        alice.ok(put("/locked?object-lock", default)).await;
+        let stored = alice.ok(alice.only_part(&upload, "x").await).await;
+        let version = format!("/locked/k?versionId={}", stored.header("x-amz-version-id").unwrap());
+        alice.refused(Ask::new("DELETE", &version), "AccessDenied").await;
+    });
+}
