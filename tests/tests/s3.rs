@@ -232,3 +232,41 @@ fn every_line_of_the_page_works() -> anyhow::Result<()> {
     )?;
     says(&said, &["100 README.md", "X-Amz-Signature", "remove_bucket: photos"])
 }
+
+/// Runs a module of `s3/`, whose tests start their own gateways and create their own accounts.
+fn with_own_gateways(module: &str) -> anyhow::Result<()> {
+    let _alone = alone();
+    let cluster = Cluster::up(&["--size", "1G"])?;
+    run(Command::new("/usr/bin/python3")
+        .args(["-B", "-Wignore::ResourceWarning", "-m", "unittest", module])
+        .env_clear()
+        .env("PATH", std::env::var_os("PATH").unwrap_or_default())
+        .env("LANG", "C.UTF-8")
+        .env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/s3"))
+        .env("HOME", cluster.path(""))
+        .env("AWS_EC2_METADATA_DISABLED", "true")
+        .env("NACRE_BIN", nacre_tests::tool::nacre())
+        .env("NACRE_CLUSTER", cluster.dir().join("admin.nacre"))
+        .current_dir(cluster.path("")))?;
+    cluster.assert_alive()
+}
+
+#[test]
+fn objects_are_encrypted_under_managed_or_customer_keys() -> anyhow::Result<()> {
+    with_own_gateways("encryption")
+}
+
+#[test]
+fn accounts_are_limited_by_quotas_rates_and_policies() -> anyhow::Result<()> {
+    with_own_gateways("accounts")
+}
+
+#[test]
+fn lifecycle_rules_expire_only_what_is_due_and_unlocked() -> anyhow::Result<()> {
+    with_own_gateways("lifecycle")
+}
+
+#[test]
+fn a_gateway_serves_tls_logs_requests_and_reports_its_health() -> anyhow::Result<()> {
+    with_own_gateways("serving")
+}

@@ -1,11 +1,13 @@
 #!/usr/bin/python3
-"""S3 data for the upgrade tests: `fill` stores it, `check` reads it, `load` writes and reads."""
+"""S3 data for the upgrade tests: `fill` stores it, `check` reads it, `load` writes and reads.
+`too-early` and `encrypt` use the features of level 2 before and after `nacre upgrade finish`."""
 import sys
 import time
 from pathlib import Path
 
 import boto3
 from botocore.config import Config
+from botocore.exceptions import ClientError
 
 action, endpoint, key, secret = sys.argv[1:]
 s3 = boto3.client(
@@ -13,6 +15,14 @@ s3 = boto3.client(
     region_name="us-east-1", config=Config(retries={"total_max_attempts": 1}))
 PART = bytes(range(256)) * (5 << 12)
 TAGS = [{"Key": "team", "Value": "a"}]
+RULES = {"Rules": [{"Status": "Enabled", "Prefix": "old/", "Expiration": {"Days": 1}}]}
+DEFAULT = {"Rules": [{"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}]}
+OF_LEVEL_2 = {
+    "put_object": {"Key": "secret", "Body": PART, "ServerSideEncryption": "AES256"},
+    "create_multipart_upload": {"Key": "secret", "ServerSideEncryption": "aws:kms"},
+    "put_bucket_encryption": {"ServerSideEncryptionConfiguration": DEFAULT},
+    "put_bucket_lifecycle_configuration": {"LifecycleConfiguration": RULES},
+}
 
 
 def get(name, **more):
@@ -56,6 +66,23 @@ elif action == "check":
         assert get(name) == PART + b"end", name
     s3.delete_object(Bucket="kept", Key="open")
     begin("open")
+elif action == "too-early":
+    for call, arguments in OF_LEVEL_2.items():
+        try:
+            getattr(s3, call)(Bucket="kept", **arguments)
+            sys.exit(f"{call} succeeded")
+        except ClientError as error:
+            assert "NotImplemented" in str(error) and "upgrade finish" in str(error), error
+elif action == "encrypt":
+    (found,) = s3.list_multipart_uploads(Bucket="kept")["Uploads"]
+    for call, arguments in OF_LEVEL_2.items():
+        getattr(s3, call)(Bucket="kept", **arguments)
+    complete({"Bucket": "kept", "Key": "open", "UploadId": found["UploadId"]})
+    copied = s3.copy_object(Bucket="kept", Key="encrypted", CopySource="kept/parts")
+    assert copied["ServerSideEncryption"] == "AES256", copied
+    assert get("secret") == PART
+    for name in ("parts", "open", "encrypted"):
+        assert get(name) == PART + b"end", name
 else:
     s3.create_bucket(Bucket="load")
     count = longest = 0

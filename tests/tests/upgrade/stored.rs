@@ -174,6 +174,28 @@ fn everything_that_a_release_stored_is_read_before_and_after_finish() -> Result<
     Ok(())
 }
 
+#[test]
+fn s3_features_of_level_2_wait_for_finish_and_leave_old_data_readable() -> Result<()> {
+    let _alone = alone();
+    let Some(old) = releases::of_level(1) else { return Ok(()) };
+    let mut cluster = Cluster::of(old.program, &["--size", "1G"])?;
+    let act = |cluster: &Cluster, action| {
+        let gateway = Gateway::start(cluster)?;
+        run(&mut gateway.client(action)?)
+    };
+    act(&cluster, "fill")?;
+    cluster.kill_everything()?;
+    cluster.use_program(nacre());
+    cluster.dev_up(&[])?;
+    act(&cluster, "too-early")?;
+    for line in ["s3 kms create k", "s3 quota set --user alice --size 1G"] {
+        cluster.fails_saying(&line.split(' ').collect::<Vec<_>>(), &["upgrade finish"])?;
+    }
+    typed(&cluster, "upgrade finish")?;
+    act(&cluster, "encrypt")?;
+    cluster.assert_alive()
+}
+
 /// `rbd/disk` has snapshots, so its migration needs space.
 fn a_migration_that_may_not_fit_is_not_started_unasked(cluster: &Cluster) -> Result<()> {
     cluster.wait_clean(TIMEOUT)?;
