@@ -17,6 +17,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 
 const WORKERS_MAX: usize = 64;
 
@@ -96,6 +97,8 @@ struct Parts {
     config: Config,
     state: Arc<SharedState>,
     addresses: Vec<SocketAddr>,
+    /// The first worker takes the signal: another one would miss it while it starts.
+    stopping: watch::Receiver<bool>,
 }
 
 impl ServeArgs {
@@ -188,6 +191,7 @@ impl ServeArgs {
         transport.trusted_proxies.clone_from(&self.trusted_proxy);
         transport.sse_c_without_tls = self.allow_sse_c_without_tls;
         let state = SharedState::new(&config, access_log, transport);
+        let signal = tokio::task::spawn_local(crate::daemon::shutdown());
         let server = Server::with_state(store.clone(), config.clone(), state.clone()).await?;
         self.check_unused()?;
         let addresses = self
@@ -200,6 +204,7 @@ impl ServeArgs {
             let scheme = if certificate.is_some() { "https" } else { "http" };
             tracing::info!("serving buckets of pool {pool} on {scheme}://{address}");
         }
+        let (stop, stopping) = watch::channel(false);
         let parts = Parts {
             credentials,
             timeout,
@@ -207,6 +212,7 @@ impl ServeArgs {
             config,
             state: state.clone(),
             addresses,
+            stopping,
         };
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let workers = self.workers.unwrap_or(processors.min(4)).clamp(1, WORKERS_MAX);
@@ -214,9 +220,10 @@ impl ServeArgs {
         let others: Vec<_> = (1..workers).map(|_| start(parts.clone())).collect();
         let _ = sd_notify::notify(false, &[sd_notify::NotifyState::Ready]);
         tokio::select! {
-            _ = crate::daemon::shutdown() => {}
+            _ = signal => {}
             () = background::run(&store, self.gc(), &state, certificate.as_ref()) => {}
         }
+        stop.send_replace(true);
         server.stop().await;
         for worker in others {
             if let Ok(Ok(Err(error))) = tokio::task::spawn_blocking(|| worker.join()).await {
@@ -236,7 +243,7 @@ impl ServeArgs {
 }
 
 impl Parts {
-    async fn serve(self) -> anyhow::Result<()> {
+    async fn serve(mut self) -> anyhow::Result<()> {
         let connection = connect(self.credentials, self.timeout).await?;
         let store = open(&connection.cluster(), &self.pool).await.context("cannot serve")?;
         let server = Server::with_state(store.clone(), self.config, self.state).await?;
@@ -244,7 +251,8 @@ impl Parts {
             server.listen(address)?;
         }
         tokio::task::spawn_local(work(store));
-        crate::daemon::shutdown().await;
+        // An error means that the first worker has ended.
+        let _ = self.stopping.wait_for(|stopping| *stopping).await;
         server.stop().await;
         connection.shutdown().await;
         Ok(())
