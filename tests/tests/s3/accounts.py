@@ -47,8 +47,9 @@ class Accounts(Served):
         self.refused("QuotaExceeded", "put_object", Key="k", Body=b"x")
         (quota,) = [row for row in nacre("s3", "quota", "ls") if row["name"] == self.bucket]
         self.assertEqual((quota["bytes"], quota["max_bytes"]), (1_000_000, 1_000_000))
-        nacre("s3", "gc")
-        wait_for("the warning", lambda: has_health_check("S3_QUOTA_NEAR_FULL"))
+        # The gateway's own first pass may end later than this one, and replace its status.
+        wait_for(
+            "the warning", lambda: nacre("s3", "gc") and has_health_check("S3_QUOTA_NEAR_FULL"))
         self.ask("delete_object", Key="before")
         self.put("k", large)
         nacre("s3", "quota", "rm", "--bucket", self.bucket)

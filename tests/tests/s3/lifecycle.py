@@ -43,23 +43,25 @@ class Lifecycle(Served):
         self.assertIn("logs/b", self.keys())
 
     def test_gc_goes_on_past_a_damaged_bucket_and_health_names_it(self) -> None:
-        def objects() -> set[str]:
-            return set(output("object", "ls", "damaged").decode().splitlines())
+        def indexes() -> set[str]:
+            names = output("object", "ls", "damaged").decode().splitlines()
+            return {name for name in names if name.startswith("b-")}
 
         key = nacre("s3", "--pool", "damaged", "user", "create", "alice")
-        with serve("--pool", "damaged") as gateway:
+        with serve("--pool", "damaged", "--lifecycle-day", "1") as gateway:
             self.s3, self.bucket = gateway.client(key), "later"
             self.ask("create_bucket")
             self.put("k")
-            before = objects()
+            before = indexes()
             self.s3.create_bucket(Bucket="earlier")
-            (index,) = objects() - before
+            (index,) = indexes() - before
             output("object", "omap", "set", f"damaged/{index}", "h", "not a header")
             self.set_rules(rule({"Prefix": ""}, Expiration={"Date": PAST}))
             self.assertIn("bucket 'earlier'", fails("s3", "--pool", "damaged", "gc"))
             self.assertEqual(self.keys(), [])
-            (failure,) = nacre("s3", "--pool", "damaged", "status")["gc_failures"]
-            self.assertIn("bucket 'earlier'", failure)
+            failures = wait_for(
+                "the status", lambda: nacre("s3", "--pool", "damaged", "status")["gc_failures"])
+            self.assertIn("bucket 'earlier'", failures[0])
             wait_for("the warning", lambda: has_health_check("S3_GC_FAILED"))
 
     def test_rules_that_would_be_ignored_are_refused(self) -> None:

@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from gateway import (
-    MIB, TIMEOUT_S, Gateway, Served, fails, has_health_check, policy, refusal, serve, wait_for)
+    MIB, NACRE, TIMEOUT_S, Gateway, Served, fails, has_health_check, policy, refusal, serve,
+    wait_for)
 
 HEALTH = "/_nacre/health"
 
@@ -103,6 +104,16 @@ class Serving(Served):
         self.assertIn("address in use", error)
         with serve("--reuse-port", listen=self.gateway.address) as second:
             self.assertEqual(second.address, self.gateway.address)
+
+    def test_a_gateway_stops_while_its_workers_are_still_starting(self) -> None:
+        command = [NACRE, "s3", "serve", "--listen", "127.0.0.1:0", "--workers", "8"]
+        with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as process:
+            try:
+                next(line for line in process.stderr if "serving" in line)
+                process.terminate()
+                self.assertEqual(process.wait(TIMEOUT_S), 0)
+            finally:
+                process.kill()
 
     def test_the_health_route_follows_the_cluster(self) -> None:
         def wait_for_status(status: int) -> None:
