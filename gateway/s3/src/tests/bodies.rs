@@ -83,3 +83,19 @@ fn a_thousand_escaped_keys_are_deleted_at_once() {
         assert!(alice.ok(get("/bucket")).await.elements("Key").is_empty());
     });
 }
+
+#[test]
+fn a_request_that_would_be_misread_deletes_nothing_else() {
+    served(Config::default(), async |alice, _| {
+        for key in ["/bucket/a", "/bucket/a%26b"] {
+            alice.ok(put(key, "0123456789")).await;
+        }
+        let delete = |object: &str| {
+            post("/bucket?delete", format!("<Delete><Object>{object}</Object></Delete>"))
+        };
+        alice.refused(delete("<Key>a</Key><Size>10GB</Size>"), "MalformedXML").await;
+        alice.refused(Ask::new("DELETE", "/bucket/a?versionId="), "InvalidArgument").await;
+        alice.ok(delete("<Key>a<![CDATA[&b]]></Key>")).await;
+        assert_eq!(alice.ok(get("/bucket")).await.elements("Key"), ["a"]);
+    });
+}

@@ -157,6 +157,8 @@ fn a_statement_that_could_never_apply_is_refused() {
             statement[field] = slip;
             alice.refused(policy("/bucket", &[statement]), "MalformedPolicy").await;
         }
+        let twice = format!(r#"{{"Statement": {right}, "Statement": {right}}}"#);
+        alice.refused(put("/bucket?policy", twice), "MalformedPolicy").await;
         alice.refused(get("/bucket?policy"), "NoSuchBucketPolicy").await;
         alice.ok(policy("/bucket", &[right])).await;
     });
