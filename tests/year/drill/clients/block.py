@@ -3,6 +3,7 @@
 import subprocess
 import time
 from collections.abc import Callable, Collection
+from pathlib import Path
 
 import nbd
 
@@ -13,6 +14,8 @@ IMAGE = "rbd/vm1"
 OBJECT_BYTES = 4 << 20
 OBJECTS = 32
 SLOT_BYTES = 16 << 10
+# The flags of a listening socket in /proc/net/unix.
+UNIX_LISTENING = "00010000"
 
 
 def _offset(key: int) -> int:
@@ -20,6 +23,12 @@ def _offset(key: int) -> int:
     stripe, column = divmod(key, OBJECTS)
     group, slot = divmod(stripe, OBJECT_BYTES // SLOT_BYTES)
     return (group * OBJECTS + column) * OBJECT_BYTES + slot * SLOT_BYTES
+
+
+def _is_listening(socket: Path) -> bool:
+    """The file exists from `bind`, but connections are refused until `listen`."""
+    rows = (line.split() for line in Path("/proc/net/unix").read_text().splitlines())
+    return any(row[3] == UNIX_LISTENING and row[-1] == str(socket) for row in rows)
 
 
 def _complete(handle: nbd.NBD, submit: Callable[[], object]) -> None:
@@ -41,7 +50,7 @@ class BlockClient(Client):
     def _open(self, role: str) -> tuple[subprocess.Popen[bytes], nbd.NBD]:
         socket = ROOT / f"nbd-{role}.sock"
         socket.unlink(missing_ok=True)
-        gateway = self.serve(role, socket.exists, "nbd", "serve", "--unix", socket)
+        gateway = self.serve(role, lambda: _is_listening(socket), "nbd", "serve", "--unix", socket)
         handle = nbd.NBD()
         handle.set_export_name(IMAGE)
         try:
