@@ -7,6 +7,8 @@ use quinn::{
     AckFrequencyConfig, ClientConfig, Connection, EndpointConfig, IdleTimeout, MtuDiscoveryConfig,
     ServerConfig, TransportConfig, VarInt,
 };
+use quinn_proto::HashedConnectionIdGenerator;
+use ring::hmac;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -138,7 +140,7 @@ impl Quic {
         server_far.transport_config(narrow(false));
         server_near.transport_config(narrow(true));
 
-        let mut endpoint = EndpointConfig::default();
+        let mut endpoint = endpoint_config(config);
         endpoint.max_udp_payload_size(UDP_PAYLOAD_BYTES_MAX).map_err(|e| e.to_string())?;
         Ok(Quic {
             endpoint,
@@ -157,6 +159,24 @@ impl Quic {
         connection.set_receive_window(self.receive_window);
         connection.set_send_window(SEND_WINDOW_BYTES);
     }
+}
+
+/// A daemon that restarts at the same address keeps its keys for stateless resets (RFC 9000, section
+/// 10.3). Its peers then drop their old connections at the next packet, and not after the idle timeout.
+fn endpoint_config(config: &MessengerConfig) -> EndpointConfig {
+    let Some(listen) = config.listen.filter(|listen| listen.port() != 0) else {
+        return EndpointConfig::default();
+    };
+    let secret = hmac::Key::new(hmac::HMAC_SHA256, config.credentials.key_pem.as_bytes());
+    let derive = |purpose: &str| hmac::sign(&secret, format!("{purpose} {listen}").as_bytes());
+    let reset_key = hmac::Key::new(hmac::HMAC_SHA256, derive("stateless reset").as_ref());
+    let id_key = *derive("connection id").as_ref().first_chunk().expect("SHA-256 has 32 bytes");
+    let id_key = u64::from_le_bytes(id_key);
+    let mut endpoint = EndpointConfig::new(Arc::new(reset_key));
+    endpoint
+        .cid_generator(move || Box::new(HashedConnectionIdGenerator::from_key(id_key)))
+        .min_reset_interval(Duration::from_millis(1));
+    endpoint
 }
 
 /// Whether packets to `peer` stay on this machine, whose own address on that path is `local`.

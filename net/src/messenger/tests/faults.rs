@@ -356,3 +356,35 @@ fn silent_monitors_do_not_hide_one_that_answers() {
         assert_eq!(received(&alive).await.1.request.seq, 1);
     });
 }
+
+#[test]
+fn a_daemon_that_restarts_at_its_address_resets_its_old_connections() {
+    use crate::messenger::{Messenger, MessengerConfig};
+    let (cluster, idle_timeout) = (Cluster::new("f"), std::time::Duration::from_secs(3600));
+    let listen = std::net::UdpSocket::bind("127.0.61.1:0").unwrap().local_addr().ok();
+    let config = MessengerConfig { listen, idle_timeout, ..cluster.config("osd.1") };
+    let (bound, is_bound) = tokio::sync::oneshot::channel();
+    let (cut, is_cut) = tokio::sync::oneshot::channel::<()>();
+    let first = config.clone();
+    let host = std::thread::spawn(move || {
+        let mut daemon = None;
+        run(async {
+            let daemon = daemon.insert(Messenger::bind(first).unwrap());
+            bound.send(osd(1, daemon)).unwrap();
+            tokio::select! { _ = echo(daemon) => {}, _ = is_cut => {} }
+        });
+        // Its runtime is gone, so it says no goodbye.
+    });
+    run(async {
+        let client = MessengerConfig { idle_timeout, ..cluster.config("client.x") };
+        let (client, address) = (Messenger::bind(client).unwrap(), is_bound.await.unwrap());
+        client.send(address.clone(), ping(1));
+        received(&client).await;
+        cut.send(()).unwrap();
+        host.join().unwrap();
+        let daemon = Messenger::bind(config).unwrap();
+        closed(&client).await;
+        client.send(address, ping(2));
+        assert_eq!(received(&daemon).await.1.request.seq, 2);
+    });
+}
