@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 
 const SERVICES: [&str; 3] = ["mon", "osd", "mds"];
 pub(crate) const ENTITIES_MAX: usize = 20_000;
+/// Half of the largest message. Daemons get the authmap in one, and OSDs a copy of all maps.
+pub(crate) const AUTHMAP_BYTES_MAX: usize = 8 << 20;
 const CAP_BYTES_MAX: usize = 4_096;
 
 fn show(entity: &EntityName, entry: &AuthEntry) -> Entity {
@@ -106,11 +108,22 @@ pub(super) fn get_or_create(
                 )));
             }
             let entry = AuthEntry { caps: caps.unwrap_or_default(), created_ms: draft.at_ms };
+            check_room(draft.state)?;
             draft.set_auth(entity.clone(), Some(entry.clone()));
             entry
         }
     };
     Ok(issued(draft, context, show(entity, &entry)))
+}
+
+fn check_room(state: &Service) -> Result<(), Failure> {
+    if state.auth.encode().len() < AUTHMAP_BYTES_MAX {
+        return Ok(());
+    }
+    Err(Failure::invalid(format!(
+        "all entities and their caps take {} MiB, which is the limit: remove some, or shorten their caps",
+        AUTHMAP_BYTES_MAX >> 20
+    )))
 }
 
 pub(super) fn renew(draft: &Draft<'_>, context: &Context<'_>) -> Result<Done<Issued>, Failure> {
@@ -144,6 +157,12 @@ pub(super) fn caps(
         )));
     }
     if entry.caps != caps {
+        let bytes = |all: &BTreeMap<String, Caps>| -> usize {
+            all.values().map(|caps| caps.to_string().len()).sum()
+        };
+        if bytes(&caps) > bytes(&entry.caps) {
+            check_room(draft.state)?;
+        }
         let entry = AuthEntry { caps, created_ms: entry.created_ms };
         draft.set_auth(entity.clone(), Some(entry));
     }

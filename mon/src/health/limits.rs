@@ -1,7 +1,7 @@
 //! Fixed limits that are 80 % used.
 
 use super::{Found, codes, plural};
-use crate::commands::auth::ENTITIES_MAX;
+use crate::commands::auth::{AUTHMAP_BYTES_MAX, ENTITIES_MAX};
 use crate::commands::pool::POOLS_MAX;
 use crate::service::{Service, longest_down};
 use nacre_admin::text::printable;
@@ -18,6 +18,7 @@ pub(super) fn tables(state: &Service, found: &mut Found) {
         }
     };
     check(state.auth.entities.len(), ENTITIES_MAX, &|| "entities".into());
+    check(state.auth.encode().len(), AUTHMAP_BYTES_MAX, &|| "bytes of entities and caps".into());
     check(state.osdmap.pools().count(), POOLS_MAX, &|| "pools".into());
     for (_, pool) in state.osdmap.pools() {
         let (name, counts) = (&pool.name, || pool.snap_counts());

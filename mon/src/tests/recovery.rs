@@ -1,10 +1,11 @@
 //! The copy of the state that OSDs keep, and the monitor that is made of it.
 
-use super::harness::World;
+use super::harness::{World, bootstrap};
 use super::risks::{check, report};
-use crate::{RecoveryKey, StateCopy, Survivor};
-use nacre_wire::ErrorCode;
+use crate::{Mon, RecoveryKey, StateCopy, Survivor};
+use nacre_types::{EntityName, Epoch};
 use nacre_wire::messages::{CommandReply, OsdStats};
+use nacre_wire::{ErrorCode, Packet};
 use serde_json::{Value, json};
 
 fn fetch(world: &mut World, entity: &str, have: &str) -> CommandReply {
@@ -38,6 +39,29 @@ fn a_copy_is_sent_when_rights_change_and_only_its_key_opens_it() {
             StateCopy::open(&damaged, &key).is_err() && StateCopy::open(&copy[..at], &key).is_err()
         );
     }
+}
+
+#[test]
+fn a_copy_of_the_largest_authmap_fits_into_one_message() {
+    let mut first = bootstrap(1);
+    for number in 0..19_000 {
+        let caps =
+            [("osd".into(), vec![format!("allow rwx pool=pool-{number:025}"); 9].join(", "))];
+        first.entities.insert(EntityName::Client(format!("c{number}")), caps.into());
+    }
+    let writes = Mon::bootstrap_writes("a", &first).unwrap();
+    let mut world = World::new(1, 1);
+    world.crash(0);
+    world.put_back(0, writes.into_iter().filter_map(|one| Some((one.key, one.value?))).collect());
+    world.start(0);
+    let copy = fetch(&mut world, "client.admin", "");
+    assert!(StateCopy::open(&copy.output, &RecoveryKey::of("KEY")).is_ok());
+    assert!(Packet::new(Epoch(1), copy).to_frame().encode().is_ok());
+
+    assert!(check(&mut world, "LIMIT_NEAR_FULL").contains("bytes of entities"));
+    let more = world.command(json!({"prefix": "auth get-or-create", "entity": "client.more"}));
+    assert!(more.message.contains("8 MiB"), "{}", more.message);
+    world.ok(json!({"prefix": "auth caps", "entity": "client.c1", "caps": {"mon": "allow r"}}));
 }
 
 /// Keys that people have saved must go on opening copies.
