@@ -225,6 +225,11 @@ impl PgView<'_> {
         self.0["object"][what] == true
     }
 
+    /// How many of its objects are unfound.
+    pub fn unfound(&self) -> u64 {
+        self.0["unfound"].as_u64().unwrap_or(0)
+    }
+
     /// How many errors scrub has found in the PG that are not repaired.
     pub fn scrub_errors(&self) -> u64 {
         self.0["scrub_errors"].as_u64().unwrap_or(0)

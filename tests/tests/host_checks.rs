@@ -173,3 +173,36 @@ fn renumbering_gives_all_machines_new_addresses() -> Result<()> {
     machines.wait_healthy()?;
     machines.types("1", "nacre object get p/o - | cmp - /etc/passwd").map(drop)
 }
+
+#[test]
+fn renumbering_changes_whole_addresses_and_refuses_unusable_ones() -> Result<()> {
+    let _alone = alone();
+    let mut machines = Machines::new(&nacre(), "127.0.30")?;
+    machines.types("1", "nacre init --disk /dev/nvme1n1 && nacre host stop --dir h1")?;
+    let note = r#"# Was 127.0.30.1, beside "127.0.30.10:6789" and '127.0.30.1:1'."#;
+    let settings = machines.path("h1/osd.0/settings.toml");
+    let before = format!("{note}\n{}", std::fs::read_to_string(&settings)?);
+    std::fs::write(&settings, &before)?;
+    for (pairs, words) in [
+        ("127.0.30.1", "two IP addresses"),
+        ("127.0.30.1:6789=127.0.31.1:6789", "two IP addresses"),
+        ("127.0.30.1=0.0.0.0", "two IP addresses"),
+        ("127.0.30.1=127.0.31.1 127.0.30.1=127.0.31.2", "named twice"),
+        ("127.0.30.1=192.0.2.1", "nothing was changed"),
+    ] {
+        let line = format!("nacre host renumber {pairs} --dir h1");
+        says(&fails(&mut machines.shell("1", &line))?, &[words])?;
+        ensure!(std::fs::read_to_string(&settings)? == before, "{pairs} has changed a file");
+    }
+
+    std::fs::write(&settings, before.replace("\"127.0.30.1:", "\"192.0.2.1:"))?;
+    let mut check = machines.shell("1", "nacre --timeout 1 check --json --dir h1");
+    says(&line(&mut check, "osd.0")?, &["bad", "nacre host renumber 192.0.2.1=NEW"])?;
+    machines
+        .types("1", "nacre host renumber 192.0.2.1=127.0.31.1 127.0.30.1=127.0.31.1 --dir h1")?;
+    let note = note.replace("'127.0.30.1:1'", "'127.0.31.1:1'");
+    says(&std::fs::read_to_string(&settings)?, &[&note, "listen = \"127.0.31.1:"])?;
+    wait_for("the new address", TIMEOUT, || {
+        Ok(machines.types("1", "nacre osd dump")?.contains("127.0.31.1:"))
+    })
+}

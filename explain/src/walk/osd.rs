@@ -114,7 +114,7 @@ impl<'a> Walk<'a> {
         match down.kind.as_str() {
             "stopped" => {
                 self.leaf(Cause::OsdStopped, id, format!("{place} was shut down cleanly{ago}"));
-                self.start_step(id);
+                self.start_or_rejoin_step(id);
             }
             "refused" => {
                 self.leaf(
@@ -157,7 +157,7 @@ impl<'a> Walk<'a> {
                     "if that was transient, starting it again is safe: it checks itself",
                     None,
                 );
-                self.start_step(id);
+                self.start_or_rejoin_step(id);
                 self.step(
                     "if the disk is dead, first check that it has no last copies",
                     Some(format!("nacre osd safe-to-destroy {id}")),
@@ -207,6 +207,16 @@ impl<'a> Walk<'a> {
                 self.start_step(id);
             }
         }
+    }
+
+    /// The monitors do not know whether the OSD's disk was ejected, after which a start fails.
+    fn start_or_rejoin_step(&mut self, id: OsdId) {
+        let text = format!("start {id} on {}, unless its disk was ejected", self.host(id));
+        self.start(text, id.to_string(), format!("nacre host start {id}"));
+        self.step(
+            format!("if it was ejected, join the disk on any host with a new token, or give it up with `nacre osd rm {id}`"),
+            Some("nacre host add".into()),
+        );
     }
 
     /// It runs and asks to be marked up.

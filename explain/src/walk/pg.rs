@@ -187,7 +187,20 @@ impl Walk<'_> {
             format!("PG {pg}"),
             format!("PG {pg} is {}: {} needs {}", view.state(), on(&wait), wait.text),
         );
+        let has_unfound = view.unfound() > 0 && !matches!(wait.needs, Some(Needs::Unfound { .. }));
+        if has_unfound {
+            self.link(
+                format!("PG {pg}"),
+                format!("it also has {} unfound objects", view.unfound()),
+            );
+        }
         self.needs(pg, primary, view, &wait);
+        if has_unfound {
+            self.step(
+                "list the unfound objects, and the OSDs that may have them",
+                Some(format!("nacre pg list-unfound {pg}")),
+            );
+        }
     }
 
     fn inconsistent(&mut self, pg: PgId, view: PgView<'_>) {

@@ -395,10 +395,13 @@ pub(super) fn rm(
     let id = find(draft, name)?;
     has_no_file_system(draft, id)?;
     if order.pool2.as_ref() != Some(name) || !order.yes {
+        let is_for_s3 =
+            draft.pool(id).is_some_and(|pool| pool.applications.iter().any(|app| app == "rgw"));
+        let buckets = if is_for_s3 { ", including all S3 buckets and accounts in it" } else { "" };
         return Err(Failure::new(
             ErrorCode::NotPermitted,
             format!(
-                "this destroys all data of pool '{name}'. To confirm, run \
+                "this destroys all data of pool '{name}'{buckets}. To confirm, run \
                  `nacre pool rm {name} {name} --yes-i-really-really-mean-it`"
             ),
         ));

@@ -68,7 +68,7 @@ pub enum PoolCommand {
         /// New name.
         to: String,
     },
-    /// Delete a pool and all its data.
+    /// Delete a pool and all its data, including images and S3 buckets.
     ///
     /// Refused unless the setting mon_allow_pool_delete is true, and while the pool belongs to a
     /// file system, has nodelete set, or has an image that is open for writing.

@@ -38,6 +38,19 @@ fn an_object_is_unfound() {
 }
 
 #[test]
+fn unfound_objects_are_named_in_a_pg_that_also_lacks_members() {
+    let mut lab = unfound();
+    lab.command(nacre_admin::osd::Unset { key: "norecover".into() });
+    for min_size in ["1", "3"] {
+        let (pool, var, val) = (POOL.into(), "min_size".into(), min_size.to_string().into());
+        lab.command(nacre_admin::pool::Set { pool, var, val, yes: true });
+        lab.run(8);
+        let answer = lab.ask(Question::Pg(PG)).to_string();
+        assert!(answer.contains("unfound"), "{answer}");
+    }
+}
+
+#[test]
 fn every_copy_of_an_object_has_rotted() {
     let mut lab = Lab::new();
     lab.write(1, 65_536);

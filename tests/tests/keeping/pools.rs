@@ -91,3 +91,19 @@ fn clones_of_one_snapshot_spread_unless_a_copy_would_strain_the_quota() -> Resul
     assert!(std::fs::read(cluster.path("copy"))?.starts_with(&std::fs::read("/etc/passwd")?));
     Ok(())
 }
+
+#[test]
+fn removing_a_pool_names_its_buckets_and_warns_if_images_cannot_be_checked() -> Result<()> {
+    let _alone = alone();
+    let cluster = Cluster::up(&["--size", "1G"])?;
+    let words = |line: &'static str| line.split(' ').collect::<Vec<_>>();
+    cluster.nacre(&words("pool create s3 --pg-num 4 --application rgw"))?;
+    cluster.fails_saying(&words("pool rm s3"), &["all S3 buckets"])?;
+    cluster.nacre(&words("config set mon mon_allow_pool_delete true"))?;
+    cluster.nacre(&["auth", "get", "client.ops", "--cap", "mon=allow *", "-o", "ops"])?;
+    let done = cluster
+        .command(&words("--cluster ops pool rm s3 s3 --yes-i-really-really-mean-it"))
+        .output()?;
+    says(&String::from_utf8(done.stderr)?, &["warning: cannot check whether images are in use"])?;
+    says(&String::from_utf8(done.stdout)?, &["removed"])
+}

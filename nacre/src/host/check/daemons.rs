@@ -10,19 +10,35 @@ use nacre_admin::mon;
 use nacre_runtime::driver::{OpenOsdError, find_whole_disk, kv_dir, osd_identity};
 use nacre_runtime::private::check_private;
 use nacre_runtime::tls::Credentials;
-use std::net::UdpSocket;
+use std::fmt;
+use std::net::{IpAddr, UdpSocket};
 use std::path::Path;
 use std::time::Duration;
 
 const ASK_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+struct ForeignAddress(IpAddr);
+
+impl fmt::Display for ForeignAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "its settings.toml has {}, which is not an address of this machine", self.0)
+    }
+}
 
 pub(super) fn all(report: &mut Report, context: &Context, folder: &Folder, own: &[DaemonName]) {
     for daemon in own {
         let (check, dir) = (daemon.to_string(), folder.dir(daemon));
         match files(daemon, &dir) {
             Err(error) => {
-                let fix = "correct that, then run `nacre host start`";
-                report.bad(&check, crate::sentence(&error), fix);
+                let fix = match error.downcast_ref::<ForeignAddress>() {
+                    Some(ForeignAddress(old)) => format!(
+                        "if this host has a new address, run `nacre host renumber {old}=NEW`; \
+                         otherwise restore the address, then run `nacre host start`"
+                    ),
+                    None => "correct that, then run `nacre host start`".into(),
+                };
+                report.bad(&check, crate::sentence(&error), &fix);
             }
             Ok(()) if services::is_running(folder, daemon) => report.good(&check, "running"),
             Ok(()) => report.doubtful(&check, "not running", "nacre host start"),
@@ -64,9 +80,7 @@ fn files(daemon: &DaemonName, dir: &Path) -> anyhow::Result<()> {
     let (settings, keyring) =
         (Settings::load(dir)?, Credentials::load(&dir.join("keyring.nacre"))?);
     let address = settings.listen.ip();
-    UdpSocket::bind((address, 0)).with_context(|| {
-        format!("its settings.toml has {address}, which is not an address of this machine")
-    })?;
+    UdpSocket::bind((address, 0)).context(ForeignAddress(address))?;
     if let Some(osd) = identity {
         ensure!(
             keyring.fsid == osd.fsid && keyring.entity.to_string() == format!("osd.{}", osd.osd),
