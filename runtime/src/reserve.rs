@@ -1,20 +1,23 @@
-//! A file that keeps space in a daemon's directory, so that it can work on a full file system.
+//! Two files that keep space in a daemon's directory, so that it can work on a full file system.
 //!
-//! A start writes to RocksDB, and so does every deletion. The file is released when the database
-//! needs its space, and created again once there is plenty.
+//! A start writes to RocksDB, and so does every deletion. The working reserve is released when the
+//! database needs its space, and created again once there is plenty. Only a start releases the other.
 
 use crate::disk::create_file;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const FILE: &str = "reserve";
+const START_FILE: &str = "reserve-start";
+/// Less is not enough to open a database.
+const START_BYTES_MIN: u64 = 256 << 10;
 /// The reserve takes at most one part in so many of the file system.
 const SHARE: u64 = 16;
 /// The reserve is created while so many times its size is free.
 const HEADROOM: u64 = 4;
 const CHECK_PERIOD: Duration = Duration::from_secs(5);
-/// A file system is low on space with less free than this, or than 60 % of its size. An OSD refuses
-/// writes only with less.
+/// A file system is low on space with less free than this, or than 75 % of its size. Health warns
+/// only with less.
 const LOW_BYTES: u64 = 5 << 30;
 
 /// Total and free bytes.
@@ -24,46 +27,72 @@ fn space(dir: &Path) -> Option<(u64, u64)> {
 }
 
 pub(crate) fn is_low(dir: &Path) -> bool {
-    space(dir).is_some_and(|(total, free)| free < LOW_BYTES.min(total / 5 * 3))
+    space(dir).is_some_and(|(total, free)| free < LOW_BYTES.min(total / 4 * 3))
 }
 
-/// Removes the reserve of a directory if less than its size is free.
+pub(crate) fn is_short(dir: &Path, bytes: u64) -> bool {
+    space(dir).is_some_and(|(_, free)| free < bytes)
+}
+
+fn size(path: &Path) -> u64 {
+    std::fs::metadata(path).map_or(0, |file| file.len())
+}
+
+/// For a daemon that starts: removes both reserves of a directory if less than their size is free.
 pub fn release_if_full(dir: &Path) {
-    let size = std::fs::metadata(dir.join(FILE)).map_or(0, |reserve| reserve.len());
-    release_for(dir, size);
+    let bytes = size(&dir.join(FILE)) + size(&dir.join(START_FILE));
+    if is_short(dir, bytes) {
+        release(dir, FILE);
+        release(dir, START_FILE);
+    }
 }
 
-/// Removes the reserve if less than `bytes` are free.
+/// For a daemon that runs: removes the working reserve if less than `bytes` are free.
 pub(crate) fn release_for(dir: &Path, bytes: u64) {
-    let is_short = space(dir).is_some_and(|(_, free)| free < bytes);
-    if is_short && std::fs::remove_file(dir.join(FILE)).is_ok() {
+    if is_short(dir, bytes) {
+        release(dir, FILE);
+    }
+}
+
+fn release(dir: &Path, name: &str) {
+    let path = dir.join(name);
+    if std::fs::remove_file(&path).is_ok() {
         // Freed blocks become usable when the file system has committed the removal.
         let _ = std::fs::File::open(dir).and_then(|dir| dir.sync_all());
         tracing::warn!(
-            "the file system of {} is full, and its reserve is released: free space there now",
-            dir.display()
+            "the file system is full, and {} is released: free space there now",
+            path.display()
         );
     }
 }
 
-/// From now on, creates a reserve of up to `wanted_bytes` whenever it is missing and there is room.
-pub fn keep(dir: PathBuf, wanted_bytes: u64) -> std::io::Result<()> {
-    let create = move || {
-        let Some((total, free)) = space(&dir) else { return };
-        let (path, bytes) = (dir.join(FILE), wanted_bytes.min(total / SHARE));
-        // A crash can leave an empty one.
-        let exists = std::fs::metadata(&path).is_ok_and(|file| file.len() > 0);
-        if !exists && free >= HEADROOM * bytes {
-            let _ = std::fs::remove_file(&path);
-            // After a failure, the next round tries again.
-            let _ = create_file(&path, bytes);
-        }
+/// Creates what is missing of the reserves, as far as there is room. After a failure, the next round
+/// tries again.
+fn replenish(dir: &Path, wanted_bytes: u64) {
+    let Some((total, free)) = space(dir) else { return };
+    let bytes = wanted_bytes.min(total / SHARE);
+    let create = |name: &str, bytes: u64| {
+        let _ = std::fs::remove_file(dir.join(name));
+        let _ = create_file(&dir.join(name), bytes);
     };
-    create();
+    // A smaller one is better than none. It grows when there is room for twice its size.
+    let start_bytes = (bytes / 2).min(free / 2);
+    if start_bytes >= START_BYTES_MIN.max(2 * size(&dir.join(START_FILE))) {
+        create(START_FILE, start_bytes);
+    }
+    // A crash can leave an empty one.
+    if size(&dir.join(FILE)) == 0 && free >= HEADROOM * bytes {
+        create(FILE, bytes);
+    }
+}
+
+/// From now on, keeps a working reserve of up to `wanted_bytes`, and half as much for the next start.
+pub fn keep(dir: PathBuf, wanted_bytes: u64) -> std::io::Result<()> {
+    replenish(&dir, wanted_bytes);
     let repeat = move || {
         loop {
             std::thread::sleep(CHECK_PERIOD);
-            create();
+            replenish(&dir, wanted_bytes);
         }
     };
     std::thread::Builder::new().name("reserve".into()).spawn(repeat).map(drop)

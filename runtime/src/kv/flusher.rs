@@ -3,13 +3,14 @@
 //! The reactor hands changes over as they are and goes on. Nothing else writes or flushes
 //! meanwhile, so a flush covers exactly what was handed over before. After a flush that failed
 //! every later one fails: RocksDB may try again by itself, and the store must not take a late
-//! success for what it asked. A flush that finds the file system full is repeated first, on a
-//! database that was opened again.
+//! success for what it asked. A flush that finds the file system full does not fail: it waits for
+//! space, and is repeated on a database that was opened again.
 
 use super::handle::Handle;
 use nacre_store::{Changes, KvError};
 use rocksdb::{DB, FlushOptions, WriteBatch, WriteOptions, properties};
-use std::sync::{Arc, mpsc};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak, mpsc};
 use std::thread;
 use std::time::Duration;
 use tokio::sync::mpsc as reactor;
@@ -20,11 +21,13 @@ const DELETED_SINGLY_MAX: usize = 64;
 
 const NICE: i32 = 10;
 
-/// How often a flush is repeated for lack of space, and how long it waits before.
+/// How often a flush is repeated although the file system shows enough space, and how long it waits before.
 const SPACE_RETRIES: u32 = 5;
 const SPACE_PAUSE: Duration = Duration::from_secs(1);
 /// A flush needs this much beside twice the size of its changes.
 const FLUSH_OVERHEAD_BYTES: u64 = 4 << 20;
+/// Enough for a new manifest and options file.
+const REOPEN_BYTES: u64 = 1 << 20;
 /// A deletion frees space once compaction has carried it through RocksDB's levels.
 const LEVELS: u32 = 7;
 const COMPACTION_CHECK_PERIOD: Duration = Duration::from_secs(1);
@@ -39,9 +42,17 @@ pub struct KvFlushed {
 /// The reactor's end: which flushes have ended.
 pub struct KvFlushes {
     ended: reactor::UnboundedReceiver<KvFlushed>,
+    db: Weak<Handle>,
 }
 
 impl KvFlushes {
+    /// Returns a function that measures the space which compaction takes only for a moment. It reads
+    /// the file system, so it is not for a reactor.
+    pub fn scratch_meter(&self) -> impl Fn() -> u64 + Send + use<> {
+        let db = self.db.clone();
+        move || db.upgrade().map_or(0, |db| db.scratch_bytes())
+    }
+
     /// Waits for the end of a flush; for ever if the database is gone. Cancel-safe.
     pub async fn next_flushed(&mut self) -> KvFlushed {
         match self.ended.recv().await {
@@ -71,6 +82,7 @@ enum Job {
 pub(super) struct Flusher {
     jobs: Option<mpsc::Sender<Job>>,
     thread: Option<thread::JoinHandle<()>>,
+    is_closing: Arc<AtomicBool>,
 }
 
 impl Flusher {
@@ -78,11 +90,19 @@ impl Flusher {
         let (sender, jobs) = mpsc::channel::<Job>();
         // Unbounded, but the store has at most one flush under way.
         let (report, ended) = reactor::unbounded_channel();
+        let flushes = KvFlushes { ended, db: Arc::downgrade(&db) };
+        let is_closing = Arc::<AtomicBool>::default();
+        let mut database = Database {
+            db,
+            failure: None,
+            is_eager: None,
+            pushes_left: LEVELS,
+            is_closing: is_closing.clone(),
+        };
         let work = move || {
             // Behind the reactors where processors are short. Without the right to do that it works
             // as well.
             let _ = rustix::process::setpriority_process(None, NICE);
-            let mut database = Database { db, failure: None, is_eager: None, pushes_left: LEVELS };
             loop {
                 let job = match jobs.recv_timeout(COMPACTION_CHECK_PERIOD) {
                     Ok(job) => job,
@@ -107,7 +127,7 @@ impl Flusher {
             }
         };
         let thread = thread::Builder::new().name("kv-flush".into()).spawn(work)?;
-        Ok((Flusher { jobs: Some(sender), thread: Some(thread) }, KvFlushes { ended }))
+        Ok((Flusher { jobs: Some(sender), thread: Some(thread), is_closing }, flushes))
     }
 
     pub(super) fn flush(&self, token: u64, changes: Arc<Changes>) {
@@ -134,6 +154,7 @@ impl Flusher {
 
 impl Drop for Flusher {
     fn drop(&mut self) {
+        self.is_closing.store(true, Ordering::Relaxed);
         self.jobs = None;
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
@@ -180,6 +201,8 @@ struct Database {
     is_eager: Option<bool>,
     /// Levels that the last deletions may still have to pass.
     pushes_left: u32,
+    /// Ends a wait for space.
+    is_closing: Arc<AtomicBool>,
 }
 
 impl Database {
@@ -212,8 +235,9 @@ impl Database {
             && count(properties::NUM_ENTRIES_ACTIVE_MEM_TABLE)? == Some(0)
             && count(properties::NUM_IMMUTABLE_MEM_TABLE)? == Some(0);
         let mut retries = if is_repeatable { SPACE_RETRIES } else { 0 };
+        let (needed, mut has_warned) = (2 * bytes + FLUSH_OVERHEAD_BYTES, false);
         loop {
-            self.db.make_room(2 * bytes + FLUSH_OVERHEAD_BYTES);
+            self.db.make_room(needed);
             let (error, may_pass) = match self.flush_once(changes) {
                 Ok(true) => return Ok(()),
                 // A compaction has failed at some time, perhaps for space that is free again. Only
@@ -233,9 +257,21 @@ impl Database {
             if !may_pass || retries == 0 {
                 return Err(error);
             }
-            retries -= 1;
-            tracing::warn!("{error}; opening the database again, and repeating the flush");
-            thread::sleep(SPACE_PAUSE);
+            retries -= u32::from(!self.db.lacks_room(needed));
+            if !std::mem::replace(&mut has_warned, true) {
+                tracing::warn!("{error}; the flush is repeated when there is space");
+            }
+            // Reads go on meanwhile. Without space, the database would not open again.
+            loop {
+                self.db.make_room(needed);
+                thread::sleep(SPACE_PAUSE);
+                if self.is_closing.load(Ordering::Relaxed) {
+                    return Err(error);
+                }
+                if !self.db.lacks_room(REOPEN_BYTES) {
+                    break;
+                }
+            }
             self.db.reopen()?;
             self.is_eager = None;
         }

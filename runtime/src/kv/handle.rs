@@ -8,6 +8,8 @@ use super::{KvConfig, options};
 use crate::reserve;
 use nacre_store::KvError;
 use rocksdb::{AsRawPtr as _, DB, properties};
+use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{PoisonError, RwLock, TryLockError};
 
@@ -65,6 +67,24 @@ impl Handle {
         reserve::is_low(&self.path)
     }
 
+    pub(super) fn lacks_room(&self, bytes: u64) -> bool {
+        reserve::is_short(&self.path, bytes)
+    }
+
+    /// The size of table files that are not part of the database: unfinished output of a compaction,
+    /// or its replaced input.
+    pub(super) fn scratch_bytes(&self) -> u64 {
+        let Ok(live) = self.with("list files", DB::live_files) else { return 0 };
+        let live: BTreeSet<&str> =
+            live.iter().map(|file| file.name.trim_start_matches('/')).collect();
+        let files = std::fs::read_dir(&self.path).into_iter().flatten().flatten();
+        let scratch = files.filter(|file| {
+            file.path().extension().is_some_and(|end| end == "sst")
+                && !live.contains(&*file.file_name().to_string_lossy())
+        });
+        scratch.filter_map(|file| file.metadata().ok()).map(|file| file.blocks() * 512).sum()
+    }
+
     /// Releases the OSD's reserve unless `bytes` are free.
     pub(super) fn make_room(&self, bytes: u64) {
         reserve::release_for(self.osd_dir(), bytes);
@@ -85,7 +105,6 @@ impl Handle {
             }
         };
         *db = None;
-        reserve::release_if_full(self.osd_dir());
         *db = Some(self.open_db(false)?);
         Ok(())
     }
