@@ -16,6 +16,11 @@ pub enum OpenError {
         "the monitor's store has format {found}, this version knows up to {known}: install the newer version that the cluster runs. Nothing was changed"
     )]
     Format { found: u32, known: u32 },
+    #[error(
+        "a forced quorum has removed this monitor, and it must never run again. To add this machine \
+         again, run `nacre join` with a token from `nacre host add`"
+    )]
+    Removed,
     #[error("the store belongs to {what} {found}, the configuration says {expected}")]
     WrongIdentity { what: &'static str, found: String, expected: String },
     #[error("the monitor's configuration is wrong: {0}")]

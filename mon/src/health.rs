@@ -7,6 +7,7 @@ mod files;
 mod hosts;
 mod levels;
 mod limits;
+mod osds;
 mod risks;
 
 use crate::commands::Context;
@@ -70,6 +71,8 @@ pub(crate) fn checks(state: &Service, context: &Context<'_>) -> Vec<Check> {
     levels::refused_daemons(state, context, &mut found);
     hosts::reported(state, context, &mut found);
     hosts::unreachable(state, context, &mut found);
+    osds::unresponsive(state, context, &mut found);
+    osds::recovery_copies(state, context, &mut found);
     hosts::bad_disks(state, context, &mut found);
     limits::tables(state, &mut found);
     limits::osdmaps(state, &mut found);

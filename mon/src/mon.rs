@@ -12,6 +12,7 @@ mod commands_flow;
 mod levels;
 mod reads;
 mod receive;
+mod removal;
 
 use crate::census::{Census, Reports};
 use crate::checkpoint::{self, Checkpoints};
@@ -79,6 +80,8 @@ pub struct Mon {
     store_level: Level,
     /// The token of the write that raises `store_level`, and to what.
     marking: Option<(u64, Level)>,
+    /// The token of the write that records this monitor's removal.
+    removing: Option<u64>,
     /// When the present `upgrade finish` was first asked for.
     finish_asked: Option<Instant>,
     reports: Reports,
@@ -143,6 +146,7 @@ impl Mon {
             store_level: identity.level(),
             identity,
             marking: None,
+            removing: None,
             finish_asked: None,
             reports: Reports::default(),
             peers: Vec::new(),
@@ -551,6 +555,7 @@ impl Mon {
 
     /// Writes of a checkpoint and the like that came with a persisted token.
     fn persisted(&mut self, now: Instant, token: u64, out: Out<'_>) {
+        self.stop_if_removed(token, out);
         self.store_marked(now, token, out);
         if let Some((token, writes)) = self.quorum.persisted(token) {
             out.push(MonEffect::Persist { token, writes });

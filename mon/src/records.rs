@@ -32,13 +32,23 @@ pub(crate) struct Identity {
     /// The monmap it was made with: where to find the others until it has heard from them.
     #[prost(bytes = "bytes", tag = "5")]
     pub monmap: Bytes,
+    /// A forced quorum has removed this monitor. It never runs again.
+    #[prost(bool, tag = "6")]
+    pub is_removed: bool,
 }
 
 impl Identity {
     /// The identity of a new store, at the first level; `monmap` is encoded.
     pub fn new(fsid: &str, name: &str, raft_id: u64, monmap: Bytes) -> Identity {
         let format = Level::FIRST.get();
-        Identity { format, fsid: fsid.into(), name: name.into(), raft_id, monmap }
+        Identity {
+            format,
+            fsid: fsid.into(),
+            name: name.into(),
+            raft_id,
+            monmap,
+            is_removed: false,
+        }
     }
 
     pub fn level(&self) -> Level {
@@ -132,6 +142,9 @@ pub(crate) fn read(records: Vec<(Vec<u8>, Bytes)>) -> Result<Records, OpenError>
             let known = Level::NEWEST.get();
             if !(1..=known).contains(&read.format) {
                 return Err(OpenError::Format { found: read.format, known });
+            }
+            if read.is_removed {
+                return Err(OpenError::Removed);
             }
             identity = Some(read);
         } else if key == HARD_STATE {

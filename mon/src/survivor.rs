@@ -16,15 +16,14 @@ use crate::records::{self, Identity};
 use crate::recovery::StateCopy;
 use crate::service::{History, Service};
 use nacre_admin::osd::Rm;
-use nacre_maps::{Incremental, MapError, OsdMap};
-use nacre_types::{EntityName, Epoch, OsdId};
+use nacre_maps::{GENERATION_EPOCHS, Incremental, MapError, OsdMap};
+use nacre_types::{EntityName, Epoch, OsdId, mutant};
 use nacre_wire::messages::{LogLevel, Maps};
 use prost::Message as _;
 use raft::eraftpb::{ConfState, HardState};
 use raft::{GetEntriesContext, Storage as _};
 
-/// More changes than the survivor can have missed.
-pub(crate) const SKIP: u64 = 1 << 24;
+pub(crate) const SKIP: u64 = GENERATION_EPOCHS;
 
 /// A stopped monitor's state.
 pub struct Survivor {
@@ -132,13 +131,24 @@ impl Survivor {
         Ok(())
     }
 
+    /// For a store that [`Survivor::into_writes`] has changed: the message that makes an OSD dial only
+    /// this monitor from now on, even before it runs.
+    pub fn announcement(&self) -> Maps {
+        Maps {
+            fsid: self.service.fsid().into(),
+            monmap: Some(self.service.monmap.encode()),
+            auth_epoch: self.service.auth.epoch.0,
+            ..Maps::default()
+        }
+    }
+
     /// The writes, for one atomic batch, after which this monitor is a quorum by itself, and the
     /// `silent` OSDs are removed.
     pub fn into_writes(mut self, silent: &[OsdId], wall_ms: u64) -> Result<Vec<Write>, OpenError> {
         let others = self.others();
         let known: Vec<String> =
             self.service.osdmap.osds().map(|(_, info)| info.uuid.clone()).collect();
-        if self.is_behind() {
+        if self.is_behind() && !mutant!(SurvivorBehind) {
             (self.service.osdmap, self.service.history) = self.certain;
         }
         let service = &mut self.service;

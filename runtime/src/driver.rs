@@ -10,7 +10,7 @@ mod reactor;
 mod tests;
 mod whole_disk;
 
-pub use directory::{DirLock, DirectoryError, replace_file};
+pub use directory::{DirLock, DirectoryError, replace_binary_file, replace_file};
 pub use mon::{MonParts, run_mon};
 pub use nacre_net::client::{ConnectError, Connection, connect, connect_mds};
 pub use osd::{OsdParts, run_osd};

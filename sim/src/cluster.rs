@@ -1,5 +1,7 @@
 //! A whole simulated cluster: monitors, OSDs, clients, and what operators do to them.
 
+mod survivors;
+
 use crate::network::{NodeId, mon_name};
 use crate::nodes::hostile;
 use crate::nodes::{ClientNode, HostileNode, MonDisk, MonNode, OsdDisk, OsdNode, Refusal, SimNode};
@@ -267,8 +269,9 @@ impl SimCluster {
         let config = MonConfig::new(&mon_name(at), FSID, 0);
         let latency = self.world.options.disk_latency_mean;
         let rng = self.world.rng.fork();
-        let node = MonNode::open(config, disk, self.world.now, latency, rng);
-        self.world.start(NodeId::Mon(at), SimNode::Mon(Box::new(node)));
+        if let Some(node) = MonNode::open(config, disk, self.world.now, latency, rng) {
+            self.world.start(NodeId::Mon(at), SimNode::Mon(Box::new(node)));
+        }
     }
 
     /// Kills a monitor; its records stay.
@@ -462,6 +465,10 @@ impl SimCluster {
     pub fn tend_ended(&mut self) {
         self.tend_servers();
         for (node, reason, failed) in std::mem::take(&mut self.world.ended) {
+            if let NodeId::Mon(at) = node {
+                self.world.mark("met: a monitor that learned of its removal");
+                self.crash_mon(at);
+            }
             let NodeId::Osd(at) = node else { continue };
             self.crash_osd(at, false);
             if failed {

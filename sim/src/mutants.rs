@@ -167,6 +167,15 @@ fn way(bug: Mutant) -> Way {
         Mutant::OldVersionPushed => Way::Scenario(include_str!(
             "../../tests/scenarios/f17-whole-copy-goes-before-resync.txt"
         )),
+        Mutant::SurvivorBehind => {
+            Way::Scenario(include_str!("../../tests/scenarios/f10-forced-quorum-behind.txt"))
+        }
+        Mutant::RemovalForgotten => {
+            Way::Scenario(include_str!("../../tests/scenarios/f10-removed-monitors-stay-down.txt"))
+        }
+        Mutant::MonmapIgnored => {
+            Way::Scenario(include_str!("../../tests/scenarios/f10-rival-quorum.txt"))
+        }
         Mutant::PriorLeaseIgnored => Way::Scenario(include_str!("mutants/prior-lease.txt")),
         Mutant::LeaseForgottenAtRestart => {
             Way::Scenario(include_str!("mutants/lease-forgotten.txt"))

@@ -22,8 +22,9 @@
 //! clean within SECONDS
 //! ```
 //!
-//! More in [`words`].
+//! More in [`words`] and [`monitors`].
 
+mod monitors;
 mod words;
 
 use crate::checkers::history::{Action, Answer};
@@ -33,6 +34,7 @@ use crate::options::{Faults, Options};
 use crate::run::{POOL, ask, start};
 use crate::trace::Trace;
 use crate::workload::Units;
+use bytes::Bytes;
 use nacre_admin::{fence, osd};
 use nacre_types::{Epoch, OsdId, PgId, PoolId};
 use std::cell::RefCell;
@@ -81,6 +83,7 @@ fn run_once(text: &str, print: bool) -> Result<(), String> {
         began: map.epoch(),
         memory: Default::default(),
         reached: Vec::new(),
+        state_copy: Bytes::new(),
     };
     nacre_types::arm(1, false);
     for (number, line) in lines {
@@ -133,6 +136,8 @@ struct Scenario {
     memory: words::Memory,
     /// Places in the code that must have been passed in the end.
     reached: Vec<String>,
+    /// The encrypted copy of the monitors' state.
+    state_copy: Bytes,
 }
 
 impl Scenario {
@@ -143,7 +148,7 @@ impl Scenario {
                 .map(Duration::from_secs_f64)
                 .map_err(|_| format!("'{word}' is not a number of seconds"))
         };
-        if self.more(line, &words)? {
+        if self.monitors(&words)? || self.more(line, &words)? {
             return Ok(());
         }
         match words[..] {

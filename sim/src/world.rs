@@ -7,6 +7,7 @@
 //! ```
 
 mod clock;
+mod following;
 
 use crate::checkers::chatter::Chatter;
 use crate::checkers::evictions::Evictions;
@@ -17,7 +18,9 @@ use crate::options::Options;
 use crate::releases::Releases;
 use crate::trace::Trace;
 use clock::NodeClock;
+use following::Following;
 use nacre_types::{EVersion, EntityName, Epoch, Instant, OsdId, PgId, RequestId, Rng};
+use nacre_wire::messages::Maps;
 use nacre_wire::op::{ObjectOp, ObjectOpKind};
 use nacre_wire::packet::Message;
 use nacre_wire::{Address, ErrorCode, Packet, Peer, SessionId};
@@ -134,6 +137,7 @@ pub struct World<N> {
     pub one_writer: OneWriter,
     pub chatter: Chatter,
     pub releases: Releases,
+    pub following: Following,
     evictions: Evictions,
     /// Requests that change something.
     writes: BTreeSet<RequestId>,
@@ -169,6 +173,7 @@ impl<N: Node> World<N> {
             network,
             nodes: BTreeMap::new(),
             trace,
+            following: Following::default(),
             map_hash: MapHash::default(),
             one_writer: OneWriter::default(),
             chatter: Chatter::default(),
@@ -231,6 +236,7 @@ impl<N: Node> World<N> {
         self.runs += 1;
         let run = self.runs;
         self.network.node_started(id, run);
+        self.following.restarted(id);
         let mon = self.rng.below(self.options.mons as u64) as usize;
         let slot = Slot {
             node,
@@ -392,7 +398,7 @@ impl<N: Node> World<N> {
                 };
                 if slot.mon_session == Some(session) {
                     slot.mon_session = None;
-                    slot.mon = (slot.mon + 1) % self.options.mons;
+                    slot.mon = self.following.choose(node, slot.mon + 1, self.options.mons);
                 }
                 self.input(node, Input::SessionClosed(session));
             }
@@ -402,7 +408,7 @@ impl<N: Node> World<N> {
                 };
                 match target {
                     NodeId::Mon(at) if at == slot.mon => {
-                        slot.mon = (slot.mon + 1) % self.options.mons
+                        slot.mon = self.following.choose(node, slot.mon + 1, self.options.mons)
                     }
                     NodeId::Mon(_) => {}
                     NodeId::Osd(at) => {
@@ -419,7 +425,7 @@ impl<N: Node> World<N> {
                 if let Some(slot) = self.nodes.get_mut(&node).filter(|slot| slot.run == run)
                     && target == NodeId::Mon(slot.mon)
                 {
-                    slot.mon = (slot.mon + 1) % self.options.mons;
+                    slot.mon = self.following.choose(node, slot.mon + 1, self.options.mons);
                 }
             }
             NetworkEvent::IdleCheck { session } => self.network.idle_check(self.now, session),
@@ -434,8 +440,22 @@ impl<N: Node> World<N> {
         }
         self.releases.received(node, &mut packet);
         self.trace.packet(self.now, from, node, &packet);
+        if let (NodeId::Mon(_), Message::Maps(maps)) = (from, &packet.message)
+            && self.following.receive(node, maps) == Ordering::Less
+        {
+            return self.network.close(self.now, session);
+        }
         let from = Peer { session, entity: entity(from) };
         self.input(node, Input::Packet { from, packet });
+    }
+
+    /// Hands a node the announcement of a forced quorum. It leaves the monitor that it has.
+    pub fn announce(&mut self, node: NodeId, maps: &Maps) {
+        self.following.receive(node, maps);
+        if let Some(session) = self.nodes.get(&node).and_then(|slot| slot.mon_session) {
+            self.network.close(self.now, session);
+            self.take_network_events();
+        }
     }
 
     fn input(&mut self, id: NodeId, input: Input) {
@@ -529,6 +549,7 @@ impl<N: Node> World<N> {
             }
             Address::AnyMon => {
                 let Some(slot) = self.nodes.get_mut(&from) else { return };
+                slot.mon = self.following.choose(from, slot.mon, self.options.mons);
                 let target = NodeId::Mon(slot.mon);
                 let run = self.network.run_of(target).unwrap_or(0);
                 self.network.send(now, from, target, run, packet);

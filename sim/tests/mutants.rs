@@ -74,6 +74,9 @@ const QUICK: &[&str] = &[
     "level-unchecked",
     "superblock-unmarked",
     "monitor-unmarked",
+    "survivor-behind",
+    "removal-forgotten",
+    "monmap-ignored",
 ];
 
 #[test]

@@ -127,6 +127,10 @@ mutants! {
     LevelUnchecked "level-unchecked" "a daemon below the cluster's level is given maps",
     SuperblockUnmarked "superblock-unmarked" "an OSD stores maps of a new level on a device that the old release opens",
     MonitorUnmarked "monitor-unmarked" "a monitor confirms a level that it has not written to its store",
+    // Forced quorums.
+    SurvivorBehind "survivor-behind" "a forced quorum starts from an older osdmap than the OSDs have",
+    RemovalForgotten "removal-forgotten" "a monitor that a forced quorum has removed starts again",
+    MonmapIgnored "monmap-ignored" "daemons and clients keep dialing the monitors that they started with",
     // Files.
     AnsweredEarly "answered-early" "a metadata server calls durable what its journal does not have",
     UndurableShown "undurable-shown" "a client sees another's change that is not durable",

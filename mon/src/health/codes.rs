@@ -174,6 +174,10 @@ codes! {
         "It stores nothing"
         "place it with `nacre crush move osd.N host=HOST root=default`, or remove it; `nacre \
          log` has the cause";
+    OSD_UNRESPONSIVE Warning "operations/troubleshooting.md#stuck-requests"
+        "An OSD is marked up, but a peer gets no heartbeats from it, or the monitors no reports"
+        "I/O to its PGs waits until it responds or is marked down"
+        "run `nacre explain osd N`";
     PG_AVAILABILITY Warning "operations/troubleshooting.md#stuck-requests"
         "Some PGs are inactive"
         "I/O to them is blocked"
@@ -212,6 +216,10 @@ codes! {
         "Some PGs have several replicas on one host, although there are enough hosts"
         "They stop when that host fails"
         "run `nacre crush create-rule hosts --type host` and `nacre pool set POOL rule hosts`";
+    RECOVERY_COPY_STALE Warning "operations/maintenance.md#recover-from-the-loss-of-all-monitors"
+        "An OSD cannot fetch or store its copy of the monitors' state"
+        "If all monitors are lost, recovery from that OSD fails or misses recent changes"
+        "fix the cause that `nacre health detail` names; the OSD retries every 10 seconds";
     SLOW_OPS Warning "operations/troubleshooting.md#stuck-requests"
         "Requests have waited for longer than `osd_op_complaint_time_ms`"
         "Clients are blocked"

@@ -3,7 +3,8 @@
 //! Silence needs reporters in two failure domains (hosts): a cut cable makes one host complain
 //! about all others. Where there is only one other host with OSDs, two OSDs do, and where only one
 //! OSD is left to speak, that one. A refused connection is certain: two OSDs of whatever host, or
-//! the only one.
+//! the only one. OSDs that fail together cannot report each other: among those that have also stopped
+//! reporting to the monitors, none is waited for as a reporter.
 
 use nacre_maps::OsdMap;
 use nacre_types::{Instant, OsdId, mutant};
@@ -61,13 +62,15 @@ impl Reports {
         reports.map(|(&by, report)| (by, report.refused, report.at))
     }
 
-    /// Takes a report in. `Some` if the failed OSD is to be marked down.
+    /// Takes a report in. `Some` if the failed OSD is to be marked down. `quiet` are the OSDs that
+    /// have stopped reporting to the monitors.
     pub fn report(
         &mut self,
         now: Instant,
         map: &OsdMap,
         reporters_min: u64,
         grace_ms: u64,
+        quiet: &BTreeSet<OsdId>,
         failure: &OsdFailure,
     ) -> Option<Verdict> {
         let (reporter, failed) = (OsdId(failure.reporter), OsdId(failure.failed));
@@ -94,8 +97,11 @@ impl Reports {
             );
         }
 
-        let others: Vec<OsdId> =
-            map.osds().filter(|(id, osd)| *id != failed && osd.up).map(|(id, _)| id).collect();
+        let can_report = |id: &OsdId| {
+            reports.contains_key(id) || !(quiet.contains(id) && quiet.contains(&failed))
+        };
+        let others = map.osds().filter(|(id, osd)| *id != failed && osd.up).map(|(id, _)| id);
+        let others: Vec<OsdId> = others.filter(can_report).collect();
         let host = |id: OsdId| map.osd(id).map_or("", |info| info.host.as_str());
         let hosts_up: BTreeSet<&str> = others.iter().map(|&id| host(id)).collect();
         let hosts: BTreeSet<&str> = reports.keys().map(|&id| host(id)).collect();

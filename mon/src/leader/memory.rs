@@ -8,11 +8,13 @@ use crate::service::Service;
 use nacre_maps::OsdMap;
 use nacre_types::{Instant, OsdId, PgId, PoolId};
 use nacre_wire::messages::{OsdStats, PgStat};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A PG whose primary has said nothing for that long is `stale`.
 pub(crate) const STALE_AFTER: Duration = Duration::from_secs(60);
+/// An OSD reports at least this often.
+const REPORT_PERIOD: Duration = Duration::from_secs(2);
 /// PGs in one report; more do not exist on an OSD.
 const REPORT_PGS_MAX: usize = 70_000;
 const TEXT_BYTES_MAX: usize = 500;
@@ -175,6 +177,16 @@ impl Memory {
             let since = if info.up { &mut self.up_since } else { &mut self.down_since };
             since.entry(osd).or_insert(now);
         }
+    }
+
+    /// The OSDs that are up and have missed their reports to this leader for `grace`.
+    pub fn quiet_osds(&self, now: Instant, grace: Duration) -> BTreeSet<OsdId> {
+        let heard =
+            |id: &OsdId, up: Instant| self.osds.get(id).map_or(up, |report| report.at.max(up));
+        let up = self.up_since.iter();
+        up.filter(|(id, up)| now.since(heard(id, **up)) > REPORT_PERIOD + grace)
+            .map(|(id, _)| *id)
+            .collect()
     }
 
     /// Ceph's words for a PG's state as far as this leader knows.

@@ -89,6 +89,7 @@ impl Mon {
             address: self.claimed_address(),
             has_lost_log: self.quorum.has_forgotten(),
             host: self.host.clone(),
+            ..MonHello::default()
         };
         for name in self.service.monmap.mons.keys().filter(|name| **name != self.config.name) {
             if let Some(to) = self.mon_address(name) {

@@ -147,6 +147,12 @@ impl Mon {
         packet: Packet,
         out: Out<'_>,
     ) {
+        if let Message::MonHello(hello) = &packet.message {
+            if !hello.forced_monmap.is_empty() {
+                return self.receive_removal(hello, out);
+            }
+            self.report_removal(&from, hello, out);
+        }
         let Some(raft_id) = self.service.monmap.mons.get(name).map(|info| info.raft_id) else {
             let text = format!(
                 "mon.{name} is not in the monmap of epoch {}: it was removed, or has not been added",
@@ -438,7 +444,9 @@ impl Mon {
                 let reporters =
                     mon_number(&self.service.config, &self.me, "mon_osd_min_down_reporters");
                 let grace_ms = mon_number(&self.service.config, &self.me, "osd_heartbeat_grace_ms");
-                let verdict = leader.memory.reports.report(now, map, reporters, grace_ms, failure);
+                let quiet = leader.memory.quiet_osds(now, Duration::from_millis(grace_ms));
+                let verdict =
+                    leader.memory.reports.report(now, map, reporters, grace_ms, &quiet, failure);
                 let Some(verdict) = verdict else { return Ok(()) };
                 let up = map.osds().filter(|(_, info)| info.up).count() as u64;
                 let known = map.osds().filter(|(_, info)| info.booted).count() as u64;

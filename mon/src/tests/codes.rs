@@ -43,13 +43,17 @@ fn index(free_mib: u64) -> Option<HostState> {
 #[test]
 fn what_osds_report_raises_its_codes_and_no_others() {
     type Change = fn(&mut OsdStats, &mut PgStat);
-    let cases: [(&[&str], Change); 15] = [
+    let cases: [(&[&str], Change); 16] = [
         (&["OSD_NEARFULL"], |osd, _| osd.used_bytes = 850),
         (&["OSD_BACKFILLFULL"], |osd, _| osd.used_bytes = 900),
         (&["OSD_FULL"], |osd, _| osd.used_bytes = 950),
         (&["OSD_INDEX_DISK_LOW"], |osd, _| osd.host = index(590)),
         (&["OSD_FULL", "OSD_INDEX_DISK_LOW"], |osd, _| osd.host = index(500)),
         (&["OSD_TOO_MANY_REPAIRS"], |osd, _| osd.checksum_errors = 10),
+        (&["RECOVERY_COPY_STALE"], |osd, _| {
+            osd.host =
+                Some(HostState { recovery_copy_error: "no room".into(), ..HostState::default() });
+        }),
         (&["SLOW_OPS"], |osd, _| osd.slow_ops = 1),
         (&["OBJECT_MISPLACED"], |_, pg| pg.misplaced = 1),
         (&["OBJECT_UNFOUND"], |_, pg| pg.unfound = 1),
@@ -169,6 +173,16 @@ fn a_daemon_that_takes_no_connections_is_reported_while_it_is_up() {
     assert!(check(&mut world, "DAEMON_UNREACHABLE").contains("osd.0 at UDP 10.1.0.0:7000"));
     world.ok(json!({"prefix": "osd down", "ids": [0]}));
     assert_eq!(check(&mut world, "DAEMON_UNREACHABLE"), "");
+}
+
+#[test]
+fn an_osd_that_stops_reporting_is_named_before_it_is_marked_down() {
+    let mut world = world(&["h1", "h2", "h3"]);
+    report_all(&mut world, &well().0, &well().1);
+    world.run(Duration::from_secs(10));
+    assert_eq!(raised(&mut world), ["OSD_UNRESPONSIVE"]);
+    report_all(&mut world, &well().0, &well().1);
+    assert_eq!(raised(&mut world), [""; 0]);
 }
 
 #[test]

@@ -5,15 +5,15 @@ use crate::output;
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use nacre_admin::mon::QuorumStatus;
-use nacre_mon::Survivor;
+use nacre_mon::{Mon, OpenError, Survivor};
 use nacre_runtime::clock::Clock;
 use nacre_runtime::driver::{DirLock, block_on};
 use nacre_runtime::kv::MonStore;
 use nacre_runtime::messenger::{Messenger, MessengerConfig, MessengerEvent};
 use nacre_runtime::tls::{ClusterCa, Credentials, Identity, Validity};
-use nacre_types::{EntityName, OsdId};
-use nacre_wire::messages::MapRequest;
-use nacre_wire::{Address, Message, Packet};
+use nacre_types::{EntityName, Epoch, OsdId};
+use nacre_wire::messages::{MapRequest, MonHello};
+use nacre_wire::{Address, Message, Packet, Peer};
 use rustix::fs::Mode;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -72,6 +72,7 @@ pub fn run(context: &Context, args: &ForceQuorumArgs) -> anyhow::Result<()> {
     copy_folder(&folder, &copy).with_context(|| format!("cannot write {}", copy.display()))?;
     let writes = survivor.into_writes(&silent_ids, wall_ms)?.into_iter();
     MonStore::open(&folder)?.write(writes.map(|write| (write.key, write.value)), true)?;
+    announce(&args.dir, own.clone())?;
     let json = json!({
         "removed": removed, "osdmap_epoch": epoch, "was_behind": is_behind, "silent_osds": silent,
         "copy": copy,
@@ -118,6 +119,69 @@ pub fn ask_osds(survivor: &mut Survivor, own: &Credentials) -> anyhow::Result<Ve
          that, and repeat the command"
     );
     Ok(silent)
+}
+
+/// Tells the OSDs that the stopped monitor in `dir` is the only one now, so that they never dial the
+/// removed ones again.
+pub fn announce(dir: &Path, own: Credentials) -> anyhow::Result<()> {
+    let survivor = Survivor::open(MonStore::open(&dir.join("store"))?.scan_all()?)?;
+    block_on(async {
+        let messenger = Messenger::bind(MessengerConfig::new(own, None))?;
+        let mut waiting = BTreeSet::new();
+        for (id, info) in survivor.osdmap().osds().filter(|(_, info)| !info.address.is_empty()) {
+            let packet = Packet::new(Epoch::ZERO, survivor.announcement());
+            messenger.send(Address::Osd { id, address: info.address.clone() }, packet);
+            waiting.insert(id);
+        }
+        let deadline = Instant::now() + OSD_TIMEOUT;
+        while !waiting.is_empty()
+            && let Ok(event) = timeout_at(deadline, messenger.next_event()).await
+        {
+            if let MessengerEvent::SessionOpened(Peer { entity: EntityName::Osd(id), .. }) = event {
+                waiting.remove(&id);
+            }
+        }
+        messenger.shutdown().await;
+        for id in waiting {
+            eprintln!(
+                "warning: {id} was not reached, and dials the removed monitors until it finds this one"
+            );
+        }
+        Ok::<_, anyhow::Error>(())
+    })?
+}
+
+/// Records in the directory of a stopped monitor that a forced quorum has removed it, if the other
+/// monitors that its credential lists prove that.
+pub fn record_removal(dir: &Path, own: Credentials) -> anyhow::Result<()> {
+    let reply = block_on(async {
+        let messenger = Messenger::bind(MessengerConfig::new(own, None))?;
+        messenger.send(Address::AnyMon, Packet::new(Epoch::ZERO, MonHello::default()));
+        let (deadline, mut reply) = (Instant::now() + OSD_TIMEOUT, None);
+        while let Ok(event) = timeout_at(deadline, messenger.next_event()).await {
+            match event {
+                MessengerEvent::SessionOpened(_) => continue,
+                MessengerEvent::Received {
+                    packet: Packet { message: Message::MonHello(hello), .. },
+                    ..
+                } => {
+                    reply = Some(hello);
+                }
+                _ => {}
+            }
+            break;
+        }
+        messenger.shutdown().await;
+        Ok::<_, anyhow::Error>(reply)
+    })??;
+    let Some(reply) = reply else { return Ok(()) };
+    let _lock = DirLock::take(dir)?;
+    let mut store = MonStore::open(&dir.join("store"))?;
+    match Mon::removal_write(store.scan_all()?, &reply) {
+        Ok(Some(write)) => Ok(store.write([(write.key, write.value)], true)?),
+        Ok(None) | Err(OpenError::Removed) => Ok(()),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// A short-lived certificate that OSDs give their maps to.

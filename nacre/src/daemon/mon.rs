@@ -63,7 +63,7 @@ async fn serve(
     if settings.advertised(settings.listen).is_ok_and(|own| listed.get(&name) == Some(&own)) {
         machine.configure_addresses(listed);
     }
-    let mon = WatchHost::new(machine, Mon::set_host_state, dir, &credentials)?;
+    let mon = WatchHost::new(machine, Mon::set_host_state, dir, &credentials, || 0)?;
     let messenger =
         Messenger::bind(MessengerConfig::new(credentials.clone(), Some(settings.listen)))?;
     tracing::info!("mon.{name} in {} listens on {}", dir.display(), messenger.local_addr());

@@ -3,7 +3,7 @@
 use super::boot::{self, WatchBoot};
 use super::ready::{MoreTime, WatchReady};
 use super::recovery_files::KeepCopy;
-use super::wrappers::WatchHost;
+use super::wrappers::{WatchHost, space};
 use super::{Lineage, RENUMBER_HINT, Settings, random_u64, shutdown};
 use anyhow::Context as _;
 use nacre_osd::{Osd, OsdConfig, Tunables};
@@ -19,6 +19,11 @@ use nacre_runtime::tls::Credentials;
 use nacre_store::StoreConfig;
 use nacre_types::{EntityName, OsdId};
 use std::path::{Path, PathBuf};
+
+/// A checkpoint writes at most one part in so many of the index's file system, so that it fits into
+/// the reserve, and does not take a small index from nearly empty to full.
+const CHECKPOINT_SHARE: u64 = 64;
+const CHECKPOINT_BYTES_MIN: u64 = 1 << 20;
 
 pub fn run(dir: &Path) -> anyhow::Result<()> {
     let more_time = MoreTime::to("looking for its disk");
@@ -52,6 +57,9 @@ async fn serve(
     let fsid = credentials.fsid.clone();
     let mut store = StoreConfig::default();
     store.discard = settings.discard.unwrap_or(store.discard);
+    let checkpoint_bytes =
+        (space(&dir).dir_total_bytes / CHECKPOINT_SHARE).max(CHECKPOINT_BYTES_MIN);
+    store.settled_bytes_max = store.settled_bytes_max.min(checkpoint_bytes as usize);
     let more_time = MoreTime::to("replaying its journal");
     let opened = open_osd(&dir, Some((&fsid, id)), &kv, store)?;
     let replayed = opened.store.replay_report();
@@ -99,10 +107,11 @@ async fn serve(
     let machine = Osd::open(config, opened.store, clock.now())?;
     drop(more_time);
     let machine = WatchBoot::new(machine, &dir, lineage);
+    let (credentials, scratch_bytes) = (messenger.credentials(), flushes.scratch_meter());
     let machine =
-        WatchHost::new(machine, WatchBoot::set_host_state, &dir, messenger.credentials())?;
-    let machine = WatchReady::new(machine, |watched| watched.machine.osd.is_up());
-    let mut machine = KeepCopy::new(machine, &dir)?;
+        WatchHost::new(machine, WatchBoot::set_host_state, &dir, credentials, scratch_bytes)?;
+    let machine = KeepCopy::new(machine, &dir)?;
+    let mut machine = WatchReady::new(machine, |kept| kept.host.machine.osd.is_up());
     let parts = OsdParts { clock, messenger: &messenger, disk: &mut disk, flushes: &mut flushes };
     let ended = run_osd(&mut machine, parts, shutdown()).await;
     messenger.shutdown().await;

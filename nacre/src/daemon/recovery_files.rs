@@ -5,16 +5,18 @@
 //! reads the key from the monitor's directory: a host name would be only a claim.
 
 use super::host_name;
+use super::wrappers::WatchHost;
 use bytes::Bytes;
 use nacre_admin::Command as _;
 use nacre_admin::mon::RecoveryCopy;
 use nacre_mon::{RecoveryKey, StateCopy};
 use nacre_osd::{OsdEffect, OsdEvent};
+use nacre_runtime::driver::{replace_binary_file, replace_file};
 use nacre_types::{ClientId, EntityName, Epoch, Instant, Machine, Outbox, RequestId};
-use nacre_wire::messages::{Command, CommandReply};
+use nacre_wire::messages::Command;
 use nacre_wire::{Address, ErrorCode, Message, Packet};
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs;
+use std::io;
 use std::path::Path;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Duration;
@@ -23,17 +25,10 @@ pub const COPY_FILE: &str = "recovery";
 pub const KEY_FILE: &str = "recovery.key";
 /// Until the next request if there is no answer, or a refusal, as from monitors of 0.1.0.
 const RETRY_PERIOD: Duration = Duration::from_secs(10);
+/// More requests in a row than a change of leader or of connection can lose.
+const UNANSWERED_MAX: u32 = 5;
 /// Monitors can be lost one after the other, so the key outlasts this host's by some time.
 const KEY_LINGER: Duration = Duration::from_secs(86_400);
-
-fn replace(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
-    let new = dir.join(format!("{name}.new"));
-    let mut file = File::create(&new)?;
-    file.write_all(content)?;
-    file.sync_all()?;
-    fs::rename(new, dir.join(name))?;
-    File::open(dir)?.sync_all()
-}
 
 fn host_line() -> String {
     format!("# Written on host {}.\n", host_name())
@@ -48,7 +43,7 @@ pub fn save_key(dir: &Path, key: &RecoveryKey) -> io::Result<()> {
     if fs::read_to_string(dir.join(KEY_FILE)).is_ok_and(|old| old == text) {
         return Ok(());
     }
-    replace(dir, KEY_FILE, text.as_bytes())
+    replace_file(&dir.join(KEY_FILE), &text).map_err(io::Error::other)
 }
 
 /// Takes the key from a monitor beside the OSD. Drops it once the disk is in another host, or the
@@ -71,53 +66,109 @@ fn update_key(dir: &Path, shared_at: &mut std::time::Instant) -> io::Result<()> 
     own.filter(is_due).map_or(Ok(()), |_| fs::remove_file(dir.join(KEY_FILE)))
 }
 
-/// Passes everything through to an OSD, and keeps the copy in its directory current.
+/// Stores a copy, unless it is empty because the stored one is current. Returns the tag of what is on
+/// disk now.
+fn save_copy(dir: &Path, tag: String, copy: &[u8]) -> io::Result<String> {
+    let path = dir.join(COPY_FILE);
+    if !copy.is_empty() {
+        replace_binary_file(&path, copy).map_err(io::Error::other)?;
+    }
+    Ok(if path.is_file() { tag } else { String::new() })
+}
+
+/// Passes everything through to an OSD, keeps the copy in its directory current, and reports to the
+/// monitors why it is not.
 pub struct KeepCopy<M> {
-    machine: M,
+    pub host: WatchHost<M>,
     request: RequestId,
     next_request: Instant,
     /// The tag of the copy that is on disk.
     tag: String,
+    /// Requests in a row that got no reply, although a monitor sent other messages meanwhile.
+    unanswered: u32,
+    is_monitor_heard: bool,
     answers: SyncSender<(String, Bytes)>,
-    written: Receiver<String>,
+    written: Receiver<io::Result<String>>,
 }
 
 impl<M> KeepCopy<M> {
     /// A thread writes the files, because a slow file system must not stop the OSD.
-    pub fn new(machine: M, dir: &Path) -> io::Result<KeepCopy<M>> {
+    pub fn new(host: WatchHost<M>, dir: &Path) -> io::Result<KeepCopy<M>> {
         let dir = dir.to_path_buf();
         let (answers, inbox) = sync_channel::<(String, Bytes)>(1);
         let (done, written) = std::sync::mpsc::channel();
         std::thread::Builder::new().name("recovery-copy".into()).spawn(move || {
-            let (mut has_warned, mut shared_at) = (false, std::time::Instant::now());
+            let mut shared_at = std::time::Instant::now();
             for (tag, copy) in inbox {
-                let saved = if copy.is_empty() { Ok(()) } else { replace(&dir, COPY_FILE, &copy) };
-                let saved = saved
-                    .map(|()| drop(done.send(tag)))
-                    .and_then(|()| update_key(&dir, &mut shared_at));
-                if let (Err(error), false) = (&saved, has_warned) {
-                    tracing::warn!("cannot save the monitors' state in {}: {error}", dir.display());
-                }
-                has_warned = saved.is_err();
+                let saved = save_copy(&dir, tag, &copy).and_then(|tag| {
+                    if !tag.is_empty() {
+                        update_key(&dir, &mut shared_at)?;
+                    }
+                    Ok(tag)
+                });
+                let _ = done.send(saved);
             }
         })?;
         let request = RequestId { client: ClientId::claimed(super::random_u64()), seq: 0 };
         Ok(KeepCopy {
-            machine,
+            host,
             request,
             next_request: Instant::ZERO,
             tag: String::new(),
+            unanswered: 0,
+            is_monitor_heard: false,
             answers,
             written,
         })
     }
 
-    fn answered(&mut self, now: Instant, reply: &CommandReply) {
-        let answer = RecoveryCopy::answer(&reply.json).ok();
-        if let Some(answer) = answer.filter(|_| reply.code == ErrorCode::Ok as i32) {
-            self.next_request = now + Duration::from_millis(answer.next_ms);
-            // If the thread is busy, the next request gets the copy again.
-            let _ = self.answers.try_send((answer.tag, reply.output.clone()));
+    fn fail(&mut self, error: String) {
+        if self.host.seen.recovery_copy_error != error {
+            tracing::warn!("the copy of the monitors' state is not current: {error}");
+            self.host.seen.recovery_copy_error = error;
+        }
+    }
+
+    fn ask(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
+        match self.written.try_iter().last() {
+            Some(Ok(tag)) => {
+                self.tag = tag;
+                self.host.seen.recovery_copy_error.clear();
+            }
+            Some(Err(error)) => self.fail(format!("cannot write {error}")),
+            None => {}
+        }
+        self.unanswered += u32::from(std::mem::take(&mut self.is_monitor_heard));
+        if self.unanswered > UNANSWERED_MAX {
+            self.fail("the monitors do not reply to its requests".into());
+        }
+        self.next_request = now + RETRY_PERIOD;
+        self.request.seq += 1;
+        let json = RecoveryCopy { have: self.tag.clone() }.to_json();
+        let packet = Packet::new(Epoch::ZERO, Command { json, ..Command::default() });
+        out.push(OsdEffect::Send { to: Address::AnyMon, packet: packet.request(self.request) });
+    }
+
+    fn answered(&mut self, now: Instant, message: &Message) {
+        (self.unanswered, self.is_monitor_heard) = (0, false);
+        let (code, text) = match message {
+            Message::CommandReply(reply) if reply.code == ErrorCode::Ok as i32 => {
+                let Ok(answer) = RecoveryCopy::answer(&reply.json) else {
+                    return self.fail("the monitors' reply is malformed".into());
+                };
+                self.next_request = now + Duration::from_millis(answer.next_ms);
+                // If the thread is busy, the next request gets the copy again.
+                let _ = self.answers.try_send((answer.tag, reply.output.clone()));
+                return;
+            }
+            Message::CommandReply(reply) => (reply.code, &reply.message),
+            Message::Refused(refused) => (refused.code, &refused.message),
+            _ => return,
+        };
+        // Without a quorum the state does not change.
+        if ![ErrorCode::NoQuorum, ErrorCode::TryAgain].iter().any(|&passing| passing as i32 == code)
+        {
+            self.fail(format!("the monitors refuse its request: {text}"));
         }
     }
 }
@@ -128,30 +179,24 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Machine for KeepCopy<M> {
 
     fn step(&mut self, now: Instant, event: OsdEvent, out: &mut Outbox<OsdEffect>) {
         if now >= self.next_request {
-            self.next_request = now + RETRY_PERIOD;
-            if let Some(tag) = self.written.try_iter().last() {
-                self.tag = tag;
-            }
-            self.request.seq += 1;
-            let json = RecoveryCopy { have: self.tag.clone() }.to_json();
-            let packet = Packet::new(Epoch::ZERO, Command { json, ..Command::default() });
-            out.push(OsdEffect::Send { to: Address::AnyMon, packet: packet.request(self.request) });
+            self.ask(now, out);
         }
         if let OsdEvent::Received { from, packet } = &event
-            && let (Message::CommandReply(reply), EntityName::Mon(_)) =
-                (&packet.message, &from.entity)
-            && packet.request.client.number == self.request.client.number
+            && matches!(from.entity, EntityName::Mon(_))
         {
-            return self.answered(now, reply);
+            if packet.request.client.number == self.request.client.number {
+                return self.answered(now, &packet.message);
+            }
+            self.is_monitor_heard = true;
         }
-        self.machine.step(now, event, out);
+        self.host.step(now, event, out);
     }
 
     fn next_deadline(&self) -> Option<Instant> {
-        self.machine.next_deadline()
+        self.host.next_deadline()
     }
 
     fn check(&self) {
-        self.machine.check();
+        self.host.check();
     }
 }

@@ -20,42 +20,55 @@ fn millis(seconds: i64) -> u64 {
     seconds.unsigned_abs() * 1000
 }
 
+/// The size and free space of a file system. While this fails, the size is 0, which health does not
+/// report.
+pub fn space(dir: &Path) -> HostState {
+    let (total, free) = rustix::fs::statvfs(dir)
+        .map_or((0, 0), |space| (space.f_blocks * space.f_frsize, space.f_bavail * space.f_frsize));
+    HostState { dir_total_bytes: total, dir_free_bytes: free, ..HostState::default() }
+}
+
+/// Counts the scratch space of a compaction as free: the full ratio leaves room for it already.
+fn lasting_space(dir: &Path, scratch_bytes: &impl Fn() -> u64) -> HostState {
+    let first = space(dir);
+    if !first.is_index_low() {
+        return first;
+    }
+    // A compaction may end or grow between two looks.
+    let (before, mut host, after) = (scratch_bytes(), space(dir), scratch_bytes());
+    host.dir_free_bytes = (host.dir_free_bytes + before.max(after)).min(host.dir_total_bytes);
+    host
+}
+
 /// Passes everything through to a machine, and hands it each new state of its host.
 pub struct WatchHost<M> {
     pub machine: M,
     set: fn(&mut M, HostState),
     samples: Receiver<HostState>,
     next_look: Instant,
-    /// What a monitor adds to each sample.
-    seen: HostState,
+    /// What the daemon adds to each sample.
+    pub seen: HostState,
 }
 
 impl<M> WatchHost<M> {
     /// A thread takes the samples, because a file system that hangs must not stop the daemon.
+    /// `scratch_bytes` measures the space that the daemon takes only for a moment.
     pub fn new(
         machine: M,
         set: fn(&mut M, HostState),
         dir: &Path,
         credentials: &Credentials,
+        scratch_bytes: impl Fn() -> u64 + Send + 'static,
     ) -> std::io::Result<WatchHost<M>> {
         let dir = dir.canonicalize()?;
         let is_dir_shared = dir.metadata()?.dev() == dir.join("..").metadata()?.dev();
         let credentials = credentials.clone();
         let (sender, samples) = sync_channel(0);
-        let sample = move || {
-            // While this fails, the size is 0, which health does not report.
-            let space = rustix::fs::statvfs(&dir).ok();
-            let (total, free) = space.map_or((0, 0), |space| {
-                (space.f_blocks * space.f_frsize, space.f_bavail * space.f_frsize)
-            });
-            HostState {
-                dir: dir.display().to_string(),
-                dir_total_bytes: total,
-                dir_free_bytes: free,
-                certificate_end_ms: millis(credentials.current().expires_at().unwrap_or(0)),
-                is_dir_shared,
-                ..HostState::default()
-            }
+        let sample = move || HostState {
+            dir: dir.display().to_string(),
+            certificate_end_ms: millis(credentials.current().expires_at().unwrap_or(0)),
+            is_dir_shared,
+            ..lasting_space(&dir, &scratch_bytes)
         };
         std::thread::Builder::new().name("host-state".into()).spawn(move || {
             while sender.send(sample()).is_ok() {
@@ -80,8 +93,10 @@ impl<M: Machine> Machine for WatchHost<M> {
         if now >= self.next_look {
             self.next_look = now + SAMPLE_PERIOD / 4;
             if let Ok(host) = self.samples.try_recv() {
-                let HostState { expiring_peers, unreachable, .. } = self.seen.clone();
-                (self.set)(&mut self.machine, HostState { expiring_peers, unreachable, ..host });
+                let HostState { expiring_peers, unreachable, recovery_copy_error, .. } =
+                    self.seen.clone();
+                let host = HostState { expiring_peers, unreachable, recovery_copy_error, ..host };
+                (self.set)(&mut self.machine, host);
             }
         }
         self.machine.step(now, event, out);

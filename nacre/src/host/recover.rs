@@ -293,6 +293,7 @@ pub fn run(context: &Context, args: &RecoverArgs) -> anyhow::Result<()> {
     }
     fs::rename(&new, &dir)?;
     fs::File::open(&args.dir)?.sync_all()?;
+    force_quorum::announce(&dir, own)?;
     services::start_until(&folder, &[DaemonName::Mon(name.clone())], Until::Listening)?;
     let json = json!({"mon": name, "dir": dir, "osdmap_epoch": epoch, "copied_ms": copied_ms, "silent_osds": silent});
     output::print(context.format, &json, |_| {

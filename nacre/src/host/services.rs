@@ -2,7 +2,7 @@
 //! and their folder is the usual one, else in the background.
 
 use super::machine::daemons;
-use crate::admin::Context;
+use crate::admin::{Context, force_quorum};
 use crate::background::{self, DaemonName, Folder, READY_TIMEOUT, REPORT_AFTER, Until};
 use crate::daemon::UP;
 use anyhow::{Context as _, ensure};
@@ -200,7 +200,16 @@ fn select(dir: &Path, named: &[DaemonName]) -> anyhow::Result<(Folder, Vec<Daemo
     let folder = Folder(folder?);
     let mut all = daemons(&folder)?;
     if let Some(unknown) = named.iter().find(|daemon| !all.contains(daemon)) {
-        anyhow::bail!("{unknown} has no directory in {}: run this on its host", dir.display());
+        let ejected = match unknown {
+            DaemonName::Osd(_) => {
+                ". If its disk was ejected, add it again with `nacre host add` and `nacre join TOKEN --disk DEVICE`"
+            }
+            _ => "",
+        };
+        anyhow::bail!(
+            "{unknown} has no directory in {}: run this on its host{ejected}",
+            dir.display()
+        );
     }
     all.retain(|daemon| named.is_empty() || named.contains(daemon));
     Ok((folder, all))
@@ -262,10 +271,17 @@ fn check_start(
     if !*can_ask || own.monitors.is_empty() {
         return Ok(());
     }
-    match ask_as(own, &Fsid {}, timeout).map_err(anyhow::Error::downcast::<OpError>) {
-        Err(Ok(OpError { code: ErrorCode::NotPermitted, message, .. })) => anyhow::bail!(
-            "{message}. To add this machine again, run `nacre join` with a token from `nacre host add`"
-        ),
+    match ask_as(own.clone(), &Fsid {}, timeout).map_err(anyhow::Error::downcast::<OpError>) {
+        Err(Ok(OpError { code: ErrorCode::NotPermitted, message, .. })) => {
+            if matches!(daemon, DaemonName::Mon(_))
+                && let Err(error) = force_quorum::record_removal(&dir, own)
+            {
+                eprintln!("warning: cannot record the removal of {daemon}: {error:#}");
+            }
+            anyhow::bail!(
+                "{message}. To add this machine again, run `nacre join` with a token from `nacre host add`"
+            )
+        }
         reply => *can_ask = reply.is_ok(),
     }
     Ok(())

@@ -1,14 +1,15 @@
 //! What the messenger itself takes from the monitors' maps: which monitors to dial, and which
 //! certificates are revoked. It reads them as they pass on their way to the reactor.
 
-use super::{Inner, Messenger, MessengerEvent, explain};
+use super::{Inner, Messenger, MessengerEvent, Route, explain};
 use crate::tls::{self, MonAddress, monitor_list};
-use nacre_maps::{AuthMap, MonMap};
+use nacre_maps::{AuthMap, MonFollower, MonMap};
 use nacre_types::{EntityName, Epoch};
 use nacre_wire::messages::Maps;
 use nacre_wire::{Message, Peer, SessionId};
 use quinn::Connection;
 use rustls::pki_types::CertificateDer;
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
@@ -17,7 +18,7 @@ pub(super) const REVOKED: &str =
 
 #[derive(Default)]
 pub(super) struct Following {
-    monmap_epoch: Epoch,
+    monitors: MonFollower,
     authmap_epoch: Epoch,
     first_issues: BTreeMap<EntityName, u64>,
     /// Sessions that were reported as closed. What they have left in the inbox is dropped.
@@ -66,7 +67,12 @@ impl Inner {
                     else {
                         return Some(event);
                     };
-                    self.read_maps(from.session, maps);
+                    if !self.follow_monitors(from.session, maps) {
+                        continue;
+                    }
+                    if let Some(Ok(map)) = maps.authmap.as_deref().map(AuthMap::decode) {
+                        self.learn_authmap(&map);
+                    }
                     // Behind the ends of the sessions that it revokes: their requests may be waiting
                     // for this authmap.
                     self.following.borrow_mut().ahead.push_back(event);
@@ -81,22 +87,37 @@ impl Inner {
         following.first_issues.get(entity).is_some_and(|&first| issue_number(connection) < first)
     }
 
-    /// The reactor reports a map that does not decode.
-    fn read_maps(&self, session: SessionId, maps: &Maps) {
-        if let Some(Ok(map)) = maps.monmap.as_deref().map(MonMap::decode) {
+    /// Returns whether the maps are for the reactor, which reports one that does not decode.
+    fn follow_monitors(&self, session: SessionId, maps: &Maps) -> bool {
+        let is_announcement = MonFollower::is_announcement(maps.newest, maps.auth_epoch);
+        if is_announcement {
+            self.following.borrow_mut().monitors = MonFollower::default();
+        }
+        let order = self.following.borrow_mut().monitors.meet(maps.auth_epoch);
+        if order != Ordering::Less
+            && let Some(Ok(map)) = maps.monmap.as_deref().map(MonMap::decode)
+        {
             self.learn_monmap(session, &map);
         }
-        if let Some(Ok(map)) = maps.authmap.as_deref().map(AuthMap::decode) {
-            self.learn_authmap(&map);
+        let current = self.routes.borrow().get(&Route::AnyMon).copied();
+        let outdated = match order {
+            Ordering::Less => Some(session),
+            Ordering::Equal => None,
+            Ordering::Greater => current.filter(|&current| current != session),
+        };
+        if let Some(outdated) = outdated.and_then(|id| self.sessions.borrow().get(&id).cloned()) {
+            self.forget_route(&outdated);
+            outdated.end(explain::CODE_NORMAL, "a forced quorum has replaced the monitors");
         }
+        order != Ordering::Less && !is_announcement
     }
 
     fn learn_monmap(&self, session: SessionId, map: &MonMap) {
-        let is_newer = map.epoch > self.following.borrow().monmap_epoch;
-        if !is_newer || map.fsid != self.config.credentials.fsid || map.mons.is_empty() {
+        if map.fsid != self.config.credentials.fsid
+            || !self.following.borrow_mut().monitors.adopt(map)
+        {
             return;
         }
-        self.following.borrow_mut().monmap_epoch = map.epoch;
         let session = self.sessions.borrow().get(&session).cloned();
         let connection = session.as_ref().and_then(|one| one.connection());
         let peer = session.and_then(|one| one.peer());

@@ -82,11 +82,16 @@ pub(super) fn is_empty(dir: &Path, except: &[&str]) -> Result<bool, DirectoryErr
 
 /// Replaces a file durably: after a crash there is the old one or the new one.
 pub fn replace_file(path: &Path, content: &str) -> Result<(), DirectoryError> {
+    replace_binary_file(path, content.as_bytes())
+}
+
+/// [`replace_file`] for contents that are not text.
+pub fn replace_binary_file(path: &Path, content: &[u8]) -> Result<(), DirectoryError> {
     let new = path.with_extension("new");
     let write = || {
         let mut file =
             OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-        file.write_all(content.as_bytes())?;
+        file.write_all(content)?;
         file.sync_all()?;
         std::fs::rename(&new, path)
     };

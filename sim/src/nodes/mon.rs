@@ -2,7 +2,7 @@
 
 use crate::world::{Input, Node, Output};
 use bytes::Bytes;
-use nacre_mon::{Mon, MonConfig, MonEffect, MonEvent, Write};
+use nacre_mon::{Mon, MonConfig, MonEffect, MonEvent, OpenError, Write};
 use nacre_types::{Epoch, Instant, Machine, Outbox, Rng};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -21,7 +21,13 @@ impl MonDisk {
         disk
     }
 
-    fn apply(&mut self, writes: Vec<Write>) {
+    /// All records, as a monitor's store lists them.
+    pub fn scan(&self) -> Vec<(Vec<u8>, Bytes)> {
+        self.records.iter().map(|(key, value)| (key.clone(), value.clone())).collect()
+    }
+
+    /// Makes a batch durable.
+    pub fn apply(&mut self, writes: Vec<Write>) {
         for write in writes {
             match write.value {
                 Some(value) => self.records.insert(write.key, value),
@@ -43,20 +49,27 @@ pub struct MonNode {
 }
 
 impl MonNode {
-    /// Starts a monitor from its disk; each batch will take about `latency_mean`. Panics if the
-    /// records do not open.
+    /// Starts a monitor from its disk; each batch will take about `latency_mean`. `None` if it has
+    /// recorded its removal. Panics if the records do not open otherwise.
     pub fn open(
         config: MonConfig,
         disk: MonDisk,
         now: Instant,
         latency_mean: Duration,
         mut rng: Rng,
-    ) -> MonNode {
-        let records =
-            disk.records.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
-        let mon = Mon::open(MonConfig { seed: rng.next_u64(), ..config }, records, now);
-        let mon = mon.expect("what a monitor wrote, a monitor opens");
-        MonNode { mon, disk, writing: VecDeque::new(), latency_mean, rng, outbox: Outbox::new() }
+    ) -> Option<MonNode> {
+        let mon = match Mon::open(MonConfig { seed: rng.next_u64(), ..config }, disk.scan(), now) {
+            Err(OpenError::Removed) => return None,
+            mon => mon.expect("what a monitor wrote, a monitor opens"),
+        };
+        Some(MonNode {
+            mon,
+            disk,
+            writing: VecDeque::new(),
+            latency_mean,
+            rng,
+            outbox: Outbox::new(),
+        })
     }
 
     /// The process dies: some batches of those under way may still have landed, in order.
@@ -98,6 +111,9 @@ impl MonNode {
                     }
                 }
                 MonEffect::Log { text, .. } => out.push(Output::Log(text)),
+                MonEffect::Stop { reason } if self.mon.is_removed() => {
+                    out.push(Output::Ended { reason, failed: true });
+                }
                 MonEffect::Stop { reason } => panic!("a monitor stops: {reason}"),
             }
         }

@@ -112,6 +112,9 @@ fn one_voice_is_not_enough_to_mark_an_osd_down() {
     lab.cut_from_monitors(lab.node(0));
     lab.run(12);
     lab.kill(2);
-    lab.write_stuck(12);
-    lab.expect(op("x"), Cause::OsdProcessGone, &lab.osd(2), "osd down");
+    lab.write_stuck(2);
+    lab.expect(Question::Osd(lab.id(2)), Cause::OsdProcessGone, &lab.osd(2), "osd down");
+    // Until the monitors miss its reports too, and those of the only other witness.
+    lab.run(10);
+    assert!(!lab.cluster.newest_map().expect("a map").is_up(lab.id(2)));
 }

@@ -1,13 +1,14 @@
 //! Decades pass, for every process of a cluster.
 
 use crate::TIMEOUT;
+use crate::interrupted::{is_killed, killer, preload};
 use anyhow::Result;
 use nacre_tests::cluster::{Cluster, alone, fails, says, wait_for};
 use nacre_tests::node::Process;
 use nacre_tests::tool::run;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 const CLOCK: &str = r#"
 #define _GNU_SOURCE
@@ -28,10 +29,8 @@ const TEN_YEARS: u32 = 3650;
 fn certificates_renew_themselves_and_a_read_only_one_is_announced() -> Result<()> {
     let _alone = alone();
     let mut cluster = Cluster::up(&["--size", "1G", "--fs"])?;
-    fs::write(cluster.path("clock.c"), CLOCK)?;
-    run(Command::new("cc")
-        .args(["-shared", "-fPIC", "-o", "clock.so", "clock.c", "-ldl"])
-        .current_dir(cluster.path("")))?;
+    let clock = preload(&cluster.path(""), "clock", CLOCK)?;
+    let both = format!("{}:{}", clock.display(), killer(&cluster.path(""))?.display());
     cluster.nacre(&["pool", "create", "rbd", "--pg-num", "4"])?;
     for name in ["web", "secret", "revoked"] {
         let caps = ["--cap", "mon=allow r", "--cap", "osd=allow rwx pool=rbd"];
@@ -55,13 +54,22 @@ fn certificates_renew_themselves_and_a_read_only_one_is_announced() -> Result<()
         cluster.kill_everything()?;
         let later = |line: &str| {
             let mut command = cluster.command(&line.split(' ').collect::<Vec<_>>());
-            command.env("LD_PRELOAD", cluster.path("clock.so")).env("DAYS_AHEAD", days.to_string());
+            command.env("LD_PRELOAD", &clock).env("DAYS_AHEAD", days.to_string());
             command
         };
         let read =
             || files.iter().map(|file| fs::read(cluster.path(file))).collect::<Result<Vec<_>, _>>();
         let before = read()?;
         run(&mut later("dev up --dir cluster"))?;
+        // A renewal that is killed leaves the old file or the new one.
+        let (old, mut step) = (fs::read(cluster.path("web"))?, 1);
+        wait_for("a renewal", TIMEOUT, || {
+            let mut command = later("--cluster web pool ls");
+            command.env("LD_PRELOAD", &both).env("KILL_AT_SYNC", step.to_string());
+            step += u32::from(is_killed(&mut command)?);
+            Ok(fs::read(cluster.path("web"))? != old)
+        })?;
+        assert!(step > 3, "it was not killed before and after the rename");
         wait_for("every file to be renewed", TIMEOUT, || {
             run(&mut later("--cluster web object put rbd/o /etc/passwd"))?;
             let health = run(&mut later("health detail"))?;

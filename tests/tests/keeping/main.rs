@@ -3,6 +3,8 @@
 mod certificates;
 mod credentials;
 mod disks;
+mod health;
+mod interrupted;
 mod machines;
 mod monitors;
 mod pools;

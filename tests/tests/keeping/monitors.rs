@@ -82,3 +82,33 @@ fn osds_that_may_have_later_writes_are_given_up_only_in_so_many_words() -> Resul
     machines.types("1", "nacre pool set rbd min_size 1 --yes-i-really-mean-it")?;
     machines.types("1", READ).map(drop)
 }
+
+#[test]
+fn removed_monitors_remember_it_and_osds_stop_dialing_them() -> Result<()> {
+    let _alone = alone();
+    let mut machines = installed("127.0.24")?;
+    let stop = |host| format!("nacre host stop mon.h{host} --dir h{host}");
+    let start = |host| format!("nacre host start mon.h{host} --dir h{host}");
+    (1..=3).try_for_each(|host| machines.types("1", &stop(host)).map(drop))?;
+    machines.types("3", "nacre mon force-quorum --dir h3/mon.h3 --yes-i-really-mean-it")?;
+    wait_for("the OSDs to list only the survivor", TIMEOUT, || {
+        let lists = machines.types("1", "grep -h '^name' h?/osd.?/keyring.nacre | sort -u")?;
+        Ok(lists.trim() == r#"name = "h3""#)
+    })?;
+
+    // One runs before the survivor, and learns from it. The other is refused by `host start`.
+    machines.types("2", &start(2))?;
+    machines.types("3", &start(3))?;
+    wait_for("mon.h2 to stop", TIMEOUT, || {
+        Ok(fs::read_to_string(machines.path("h2/log/mon.h2.log"))?.contains("must never run again"))
+    })?;
+    machines.types("1", READ)?;
+    says(&fails(&mut machines.shell("1", &start(1)))?, &["nacre join"])?;
+    machines.types("3", &stop(3))?;
+    for host in [1, 2] {
+        machines.types("1", &stop(host))?;
+        says(&fails(&mut machines.shell("1", &start(host)))?, &["a forced quorum has removed"])?;
+    }
+    machines.types("3", &start(3))?;
+    machines.types("1", READ).map(drop)
+}

@@ -39,6 +39,53 @@ fn an_osd_starts_and_deletes_on_a_full_file_system() -> Result<()> {
 }
 
 #[test]
+fn an_osd_outlasts_a_full_file_system_without_its_reserve_and_starts_there() -> Result<()> {
+    let _alone = alone();
+    let Some(site) = one_osd("127.0.48")? else { return Ok(()) };
+    let pid = site.run("1", "cat h1/pids/osd.0")?;
+    let log = || std::fs::read_to_string(site.path("h1/log/osd.0.log"));
+    // Each deletion makes the next checkpoint write. The filler takes what the reserve releases.
+    let starve = |waits: usize| {
+        wait_for("a checkpoint to fail", TIMEOUT, || {
+            site.run("1", &format!("{FILL}; nacre object omap rm p/o absent"))?;
+            Ok(log()?.matches("repeated when there is space").count() == waits)
+        })
+    };
+    starve(1)?;
+    // Longer than all retries for other errors take.
+    std::thread::sleep(std::time::Duration::from_secs(8));
+    site.verify()?;
+    site.run("1", "rm h1/osd.0/filler")?;
+    wait_for("space", TIMEOUT, || site.run("1", "nacre object put p/new sample").map(|_| true))?;
+    site.run("1", &format!("kill -0 {pid}"))?;
+
+    starve(2)?;
+    for _ in 0..2 {
+        site.cut_power("1")?;
+        site.run(
+            "1",
+            &format!("nacre device mount $a --dir h1; {FILL}; nacre host start --dir h1"),
+        )?;
+        site.verify()?;
+    }
+    Ok(())
+}
+
+#[test]
+fn compaction_does_not_make_a_small_index_report_full() -> Result<()> {
+    let _alone = alone();
+    let Some(site) = one_osd("127.0.49")? else { return Ok(()) };
+    // A quarter of the index, rewritten twice.
+    for write in 0..3 * 56 {
+        std::fs::write(site.path("value"), noise(write + 1, 1 << 20))?;
+        site.run("1", &format!("nacre object omap set p/{} key --file value", write % 56))?;
+    }
+    let log = site.run("1", "nacre log")?;
+    ensure!(!log.contains("is full"), "{log}");
+    Ok(())
+}
+
+#[test]
 fn an_index_that_omap_has_filled_takes_writes_again_after_deletions() -> Result<()> {
     let _alone = alone();
     let Some(site) = one_osd("127.0.46")? else { return Ok(()) };

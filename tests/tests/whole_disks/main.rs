@@ -3,6 +3,7 @@
 mod converting;
 mod full;
 mod moving;
+mod search;
 
 use anyhow::{Result, ensure};
 use nacre_tests::cluster::{fails, says, wait_for};

@@ -256,6 +256,9 @@ pub struct HostState {
     /// The directory is not a file system of its own.
     #[prost(bool, tag = "7")]
     pub is_dir_shared: bool,
+    /// Of an OSD: why it has no current copy of the monitors' state; empty if it has one.
+    #[prost(string, tag = "8")]
+    pub recovery_copy_error: String,
 }
 
 impl HostState {
@@ -478,6 +481,10 @@ pub struct MonHello {
     pub has_lost_log: bool,
     #[prost(message, optional, tag = "12")]
     pub host: Option<HostState>,
+    /// Only in a reply to the hello of a monitor that is no member: the sender's monmap, if it
+    /// comes from a forced quorum. Such a reply has no other field.
+    #[prost(bytes = "bytes", tag = "13")]
+    pub forced_monmap: Bytes,
 }
 
 /// What a peer of a monitor runs.

@@ -2,7 +2,7 @@
 
 use super::kit::*;
 use crate::messenger::MessengerEvent;
-use nacre_maps::{AuthEntry, AuthMap, MonMap};
+use nacre_maps::{AuthEntry, AuthMap, GENERATION_EPOCHS, MonMap};
 use nacre_types::{EntityName, Epoch};
 use nacre_wire::messages::Maps;
 use nacre_wire::{Address, Message, Packet};
@@ -23,6 +23,24 @@ fn a_daemon_dials_the_monitors_of_the_newest_monmap() {
         closed(&daemon).await;
         daemon.send(Address::AnyMon, ping(2));
         assert_eq!(received(&b).await.1.request.seq, 2);
+    });
+}
+
+#[test]
+fn a_daemon_leaves_a_monitor_of_an_older_generation() {
+    run(async {
+        let cluster = Cluster::new("f");
+        let (old, new, daemon) =
+            (cluster.bind("mon.a"), cluster.bind("mon.b"), cluster.bind("osd.1"));
+        let maps =
+            |auth_epoch| Packet::new(Epoch(1), Maps { newest: 1, auth_epoch, ..Maps::default() });
+        new.send(osd(1, &daemon), maps(GENERATION_EPOCHS + 1));
+        received(&daemon).await;
+        daemon.set_monitors(vec![("a".into(), mon("a", &old).address)]);
+        daemon.send(Address::AnyMon, ping(1));
+        old.send(Address::Session(received(&old).await.0.session), maps(7));
+        assert!(matches!(daemon.next_event().await, MessengerEvent::SessionOpened(_)));
+        assert!(matches!(daemon.next_event().await, MessengerEvent::SessionClosed { .. }));
     });
 }
 

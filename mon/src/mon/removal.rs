@@ -1,0 +1,79 @@
+//! Monitors that a forced quorum has removed.
+//!
+//! They may be a majority of their own monmap, and would form a second cluster. So a monitor of the
+//! new generation replies to their hello with its monmap. They record the removal, and stop for good.
+
+use super::{Mon, Out};
+use crate::error::OpenError;
+use crate::event::{MonEffect, Write};
+use crate::records::{self, Identity};
+use crate::service::Service;
+use bytes::Bytes;
+use nacre_maps::MonMap;
+use nacre_types::mutant;
+use nacre_wire::messages::MonHello;
+use nacre_wire::{Address, Peer};
+
+fn proves_removal(hello: &MonHello, own: &MonMap, identity: &Identity) -> bool {
+    MonMap::decode(&hello.forced_monmap).is_ok_and(|map| map.supersedes(own, identity.raft_id))
+}
+
+impl Mon {
+    /// Whether this monitor has learned that a forced quorum has removed it.
+    pub fn is_removed(&self) -> bool {
+        self.identity.is_removed
+    }
+
+    /// For the store of a stopped monitor: the write that records its removal, if another monitor's
+    /// reply to a hello proves that.
+    pub fn removal_write(
+        stored: Vec<(Vec<u8>, Bytes)>,
+        reply: &MonHello,
+    ) -> Result<Option<Write>, OpenError> {
+        let records::Records { identity, storage } = records::read(stored)?;
+        let own = match storage.checkpoint() {
+            first if first.index == 0 => {
+                MonMap::decode(&identity.monmap).map_err(|e| e.to_string())
+            }
+            checkpoint => Service::decode(checkpoint.state.clone()).map(|state| state.monmap),
+        };
+        let own =
+            own.map_err(|reason| OpenError::Corrupt { record: "checkpoint".into(), reason })?;
+        let mut removed = identity;
+        removed.is_removed = proves_removal(reply, &own, &removed);
+        Ok(removed.is_removed.then(|| records::identity(&removed)))
+    }
+
+    /// Replies to a hello that may come from a removed monitor.
+    pub(super) fn report_removal(&self, from: &Peer, hello: &MonHello, out: Out<'_>) {
+        let monmap = &self.service.monmap;
+        if monmap.generation() > 0 && monmap.name_of(hello.raft_id).is_none() {
+            let reply = MonHello { forced_monmap: monmap.encode(), ..MonHello::default() };
+            out.push(MonEffect::Send {
+                to: Address::Session(from.session),
+                packet: self.packet(reply),
+            });
+        }
+    }
+
+    pub(super) fn receive_removal(&mut self, reply: &MonHello, out: Out<'_>) {
+        if self.is_removed() || !proves_removal(reply, &self.service.monmap, &self.identity) {
+            return;
+        }
+        let level = self.marking.map_or(self.store_level, |(_, level)| level);
+        self.identity.is_removed = true;
+        let mut stored = self.identity.at_level(level);
+        stored.is_removed = !mutant!(RemovalForgotten);
+        let token = self.quorum.reserve_token();
+        self.removing = Some(token);
+        out.push(MonEffect::Persist { token, writes: vec![records::identity(&stored)] });
+    }
+
+    /// All writes up to `token` are durable.
+    pub(super) fn stop_if_removed(&mut self, token: u64, out: Out<'_>) {
+        if self.removing.take_if(|awaited| *awaited <= token).is_some() {
+            self.is_stopped = true;
+            out.push(MonEffect::Stop { reason: OpenError::Removed.to_string() });
+        }
+    }
+}
