@@ -149,7 +149,7 @@ up() {
     build
     say "starting a cluster in $DEV_DIR"
     if [ ! -e "$DEV_DIR/dev.json" ] && [ $# = 0 ]; then
-        say "its three OSDs reserve 4.6 GB of disk and store about 1.2 GiB; './x up --size 10G' makes larger ones"
+        say "its three OSDs reserve 4.7 GB of disk and store about 1.2 GiB; './x up --size 10G' makes larger ones"
     fi
     [ -e "$DEV_DIR/dev.json" ] || [[ " $*" == *' --size'* ]] || set -- --size 1400M "$@"
     "$NACRE" dev up --dir "$DEV_DIR" --fs "$@"

@@ -7,12 +7,16 @@ use nacre_runtime::messenger::Messenger;
 use nacre_runtime::tls::{ClusterCa, Credentials, MonAddress};
 use nacre_types::{Instant, Machine, Outbox};
 use nacre_wire::messages::HostState;
+use std::collections::VecDeque;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
 
 const SAMPLE_PERIOD: Duration = Duration::from_millis(250);
+/// Free space is the best of so many samples: a file that is being deleted is in no directory, and
+/// still takes space.
+const SAMPLES_KEPT: usize = 4;
 /// How often a monitor looks after certificates, probes and its recovery key.
 const UPKEEP_PERIOD: Duration = Duration::from_secs(2);
 
@@ -64,11 +68,17 @@ impl<M> WatchHost<M> {
         let is_dir_shared = dir.metadata()?.dev() == dir.join("..").metadata()?.dev();
         let credentials = credentials.clone();
         let (sender, samples) = sync_channel(0);
-        let sample = move || HostState {
+        let mut recent_free = VecDeque::new();
+        let mut sample = move || {
+            let mut space = lasting_space(&dir, &scratch_bytes);
+            recent_free.push_front(space.dir_free_bytes);
+            recent_free.truncate(SAMPLES_KEPT);
+            space.dir_free_bytes = recent_free.iter().copied().max().unwrap_or(0);
+            HostState {
             dir: dir.display().to_string(),
             certificate_end_ms: millis(credentials.current().expires_at().unwrap_or(0)),
             is_dir_shared,
-            ..lasting_space(&dir, &scratch_bytes)
+            ..space }
         };
         std::thread::Builder::new().name("host-state".into()).spawn(move || {
             while sender.send(sample()).is_ok() {

@@ -56,6 +56,8 @@ pub(super) fn store(config: &KvConfig) -> Options {
     let mut options = common(config);
     options.set_write_buffer_size(STORE_MEMTABLE_BYTES);
     options.set_max_write_buffer_number(4);
+    // The default of 4 MiB would take all that a start has on a full file system.
+    options.set_manifest_preallocation_size(64 << 10);
     options.set_level_zero_file_num_compaction_trigger(STORE_L0_COMPACTION_FILES);
     options.set_level_zero_slowdown_writes_trigger(L0_SLOWDOWN_FILES);
     options.set_level_zero_stop_writes_trigger(L0_STOP_FILES);

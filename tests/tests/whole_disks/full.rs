@@ -75,10 +75,17 @@ fn an_osd_outlasts_a_full_file_system_without_its_reserve_and_starts_there() -> 
 fn compaction_does_not_make_a_small_index_report_full() -> Result<()> {
     let _alone = alone();
     let Some(site) = one_osd("127.0.49")? else { return Ok(()) };
-    // A quarter of the index, rewritten twice.
-    for write in 0..3 * 56 {
+    // A fifth of the index, rewritten once. Each compaction takes as much again for a moment.
+    for write in 0..2 * 50 {
+        // Writes that outrun compaction do fill the index.
+        if write % 8 == 0 {
+            wait_for("compaction", TIMEOUT, || {
+                let stat = rustix::fs::statvfs(site.path("h1/osd.0"))?;
+                Ok(stat.f_bavail * stat.f_frsize > 150 << 20)
+            })?;
+        }
         std::fs::write(site.path("value"), noise(write + 1, 1 << 20))?;
-        site.run("1", &format!("nacre object omap set p/{} key --file value", write % 56))?;
+        site.run("1", &format!("nacre object omap set p/{} key --file value", write % 50))?;
     }
     let log = site.run("1", "nacre log")?;
     ensure!(!log.contains("is full"), "{log}");

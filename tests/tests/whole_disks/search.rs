@@ -3,13 +3,12 @@
 use crate::Site;
 use anyhow::{Context as _, Result, ensure};
 use nacre_runtime::disk::Label;
-use nacre_runtime::driver::find_whole_disk;
 use nacre_tests::cluster::{Cluster, alone};
 use nacre_tests::files::Mounted;
 use nacre_tests::mounts::LoopDevice;
 
 #[test]
-fn a_loop_device_on_a_mount_of_a_cluster_is_searched_only_by_name() -> Result<()> {
+fn a_loop_device_on_a_mount_of_a_cluster_is_not_searched() -> Result<()> {
     let _alone = alone();
     let Some(site) = Site::new("127.0.50", &["a"])? else { return Ok(()) };
     site.run("1", "nacre init --disk $a && nacre host stop --dir h1")?;
@@ -22,8 +21,11 @@ fn a_loop_device_on_a_mount_of_a_cluster_is_searched_only_by_name() -> Result<()
     let file = mount.path("guest");
     site.run("1", &format!("head -c 1M a >{0} && truncate -s 1G {0}", file.display()))?;
     let guest = LoopDevice::attach(&file)?;
-    ensure!(find_whole_disk(label.osd, &label.uuid, None)?.as_deref() == Some(real));
-    let named = find_whole_disk(label.osd, &label.uuid, Some(guest.path()));
-    ensure!(named.is_err_and(|error| error.to_string().contains("several disks")));
-    Ok(())
+    ensure!(Label::of_ready(guest.path()) == Some(label));
+    site.run("1", "nacre host start --dir h1 && nacre host stop --dir h1")?;
+
+    // The same bytes elsewhere are a copy of the disk.
+    site.run("1", "head -c 1M a >copy && truncate -s 1G copy")?;
+    let _copy = LoopDevice::attach(&site.path("copy"))?;
+    site.refuses("1", "nacre host start --dir h1", &["several disks"])
 }
