@@ -1,7 +1,7 @@
 //! Machines that join the cluster by a token.
 
 use crate::auth::Mon;
-use crate::text::{Table, list, outline};
+use crate::text::{Table, list, outline, utc};
 use crate::{Answer, Word};
 use nacre_types::EntityName;
 use serde::{Deserialize, Serialize};
@@ -54,9 +54,14 @@ pub struct Token {
 
 impl Answer for Tokens {
     fn text(&self) -> String {
-        let mut table = Table::new(&["TOKEN", "USES LEFT", "USED BY"]);
+        let mut table = Table::new(&["TOKEN", "USES LEFT", "USED BY", "EXPIRES"]);
         for token in &self.0 {
-            table.row([token.id.clone(), token.left.to_string(), list(&token.used_by)]);
+            table.row([
+                token.id.clone(),
+                token.left.to_string(),
+                list(&token.used_by),
+                utc(token.until_ms),
+            ]);
         }
         table.render()
     }

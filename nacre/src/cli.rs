@@ -17,19 +17,22 @@ macro_rules! examples {
 }
 pub(crate) use examples;
 
+/// Help lists the global options after those of a command.
+const AFTER_OWN_OPTIONS: usize = 900;
+
 /// Nacre: distributed storage for block images, file systems, S3 buckets and objects.
 #[derive(Parser)]
 #[command(name = "nacre", version, propagate_version = true, max_term_width = 80)]
 pub struct Cli {
     /// Credential file of the cluster. Default: ~/.config/nacre/admin.nacre, or else
     /// /etc/nacre/admin.nacre.
-    #[arg(long, global = true, env = "NACRE_CLUSTER", value_name = "FILE")]
+    #[arg(long, display_order = AFTER_OWN_OPTIONS, global = true, env = "NACRE_CLUSTER", value_name = "FILE")]
     cluster: Option<PathBuf>,
     /// Print JSON, with Ceph's field names.
-    #[arg(long, global = true)]
+    #[arg(long, display_order = AFTER_OWN_OPTIONS, global = true)]
     json: bool,
     /// Seconds to wait for the cluster before a request fails.
-    #[arg(long, global = true, default_value_t = 30.0, value_name = "SECONDS", value_parser = seconds)]
+    #[arg(long, display_order = AFTER_OWN_OPTIONS, global = true, default_value_t = 30.0, value_name = "SECONDS", value_parser = seconds)]
     timeout: f64,
     #[command(subcommand)]
     command: Command,

@@ -119,6 +119,14 @@ pub(super) fn mark_out(draft: &mut Draft<'_>, ids: &[Word<OsdId>]) -> Result<Don
             info.auto_out = false;
         }
     })?;
+    let stay = draft.osds().filter(|(_, info)| info.is_in()).count();
+    if let Some((_, pool)) = draft.pools().find(|(_, pool)| pool.size as usize > stay) {
+        return Ok(Done::new(format!(
+            "{names} out, but pool '{}' keeps {} replicas and only {stay} OSDs are in: its data has \
+             nowhere to move until you add a disk",
+            pool.name, pool.size
+        )));
+    }
     Ok(Done::new(format!("{names} out: data moves to the other OSDs")))
 }
 
@@ -506,11 +514,13 @@ pub(super) fn safe_to_destroy(
     let gone: BTreeSet<OsdId> = named(ids)?.into_iter().collect();
     let (_, held) = without(state, &gone);
     if !held.is_empty() {
-        let text = format!(
-            "no: {} PGs still use them: {}; mark them out and wait",
-            held.len(),
-            some(&held)
-        );
+        let advice = match gone.iter().any(|&id| state.osdmap.is_in(id)) {
+            true => "mark them out and wait",
+            false => {
+                "wait for their data to move. If it does not, it has nowhere to go: add a disk"
+            }
+        };
+        let text = format!("no: {} PGs still use them: {}; {advice}", held.len(), some(&held));
         return Err(Failure::new(ErrorCode::Busy, text));
     }
     let unclean: Vec<String> = state

@@ -349,6 +349,10 @@ pub(super) fn set(
             new.options.insert(other.into(), value);
         }
     }
+    let has_no_margin =
+        matches!(var, "size" | "min_size") && new.size > 1 && new.min_size == new.size;
+    let note =
+        if has_no_margin { "; min_size equals size, so one failed OSD stops I/O" } else { "" };
     if new != pool {
         let moves = new.rule != pool.rule;
         draft.step.pools.insert(id, Some(new));
@@ -356,7 +360,7 @@ pub(super) fn set(
             placement::keep_writable(draft, order.yes)?;
         }
     }
-    Ok(Done::new(format!("set {var} of pool '{name}' to {val}")))
+    Ok(Done::new(format!("set {var} of pool '{name}' to {val}{note}")))
 }
 
 pub(super) fn set_quota(draft: &mut Draft<'_>, order: &SetQuota) -> Result<Done, Failure> {

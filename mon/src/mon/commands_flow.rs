@@ -331,10 +331,7 @@ impl Mon {
                 format!("the {mons} monitors have no quorum (more than half is needed); {who}");
             if let Some(old) = self.old_answer(now, command) {
                 let age = now.since(self.led_at).as_secs();
-                text.push_str(&format!(
-                    "; what mon.{} last knew, {age} s ago or more, is attached",
-                    self.config.name
-                ));
+                text.push_str(&format!("; mon.{} has had no leader for {age} s", self.config.name));
                 return CommandReply { code: ErrorCode::NoQuorum as i32, message: text, ..old };
             }
             Failure::new(ErrorCode::NoQuorum, text)

@@ -29,6 +29,19 @@ impl Context {
     pub fn credentials(&self) -> anyhow::Result<Credentials> {
         let path = self.credential_file()?;
         let credentials = Credentials::load_and_follow(&path)?;
+        let has_port = |address: &str| {
+            address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok())
+        };
+        if let Some(mon) = credentials.monitors.first()
+            && !credentials.monitors.iter().any(|mon| has_port(&mon.address))
+        {
+            anyhow::bail!(
+                "{}: the address '{}' of mon.{} has no port: write HOST:PORT, such as 10.0.0.1:6789",
+                path.display(),
+                mon.address,
+                mon.name
+            );
+        }
         let end = credentials.expires_at().unwrap_or(i64::MAX);
         let left = end.saturating_sub((Clock::start().wall_ms() / 1000).cast_signed());
         if left < EXPIRY_NOTICE_SECONDS && !credentials.is_renewable() {

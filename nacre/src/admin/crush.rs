@@ -260,6 +260,19 @@ fn test(args: &TestArgs) -> anyhow::Result<()> {
         args.max_x
     );
     anyhow::ensure!(map.rule_exists(args.rule), "{} has no rule {}", args.map.display(), args.rule);
+    if map
+        .rules()
+        .any(|rule| rule.id == args.rule && !rule.steps.contains(&nacre_crush::Step::Emit))
+    {
+        eprintln!("warning: rule {} has no `step emit`, so it places nothing", args.rule);
+    }
+    for (id, _) in map.devices() {
+        let parents: Vec<&str> =
+            map.parents(id.cast_signed()).iter().map(|parent| parent.name.as_str()).collect();
+        if parents.len() > 1 {
+            eprintln!("warning: osd.{id} is in several buckets: {}", parents.join(", "));
+        }
+    }
     let tester = Tester {
         rules: args.rule..=args.rule,
         num_rep: Some(args.num_rep..=args.num_rep),

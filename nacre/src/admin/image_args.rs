@@ -22,6 +22,7 @@ pub enum ImageCommand {
     /// List the images in a pool or namespace.
     Ls {
         /// Pool name, or POOL/NAMESPACE.
+        #[arg(default_value = "rbd")]
         pool: String,
     },
     /// Migrate a pool's images from the format of release 869d5aa.

@@ -3,7 +3,7 @@
 use super::Context;
 use crate::output;
 use anyhow::Context as _;
-use clap::{Subcommand, ValueEnum};
+use clap::{Args, Subcommand, ValueEnum};
 use nacre_admin::pg::{self, ForceCreate, Ls, Map, Pg};
 use nacre_admin::text::outline;
 use nacre_types::{OsdId, PgId};
@@ -28,20 +28,11 @@ pub enum PgCommand {
         pg: PgId,
     },
     /// Start a scrub, which compares the metadata of a PG's replicas.
-    Scrub {
-        /// PG ID, such as 1.0.
-        pg: PgId,
-    },
+    Scrub(Selection),
     /// Start a deep scrub, which also reads and compares all data of a PG's replicas.
-    DeepScrub {
-        /// PG ID, such as 1.0.
-        pg: PgId,
-    },
+    DeepScrub(Selection),
     /// Start a repair, which replaces a PG's damaged object copies with good ones.
-    Repair {
-        /// PG ID, such as 1.0.
-        pg: PgId,
-    },
+    Repair(Selection),
     /// List a PG's unfound objects, the OSDs that were queried, and what a revert would lose.
     ///
     /// An object is unfound if no reachable OSD has a good copy of its newest version.
@@ -98,6 +89,49 @@ pub enum PgCommand {
     },
 }
 
+#[derive(Args)]
+#[group(required = true, multiple = false)]
+pub struct Selection {
+    /// PG ID, such as 1.0.
+    pg: Option<PgId>,
+    /// All PGs of this pool, in place of one PG.
+    #[arg(long)]
+    pool: Option<String>,
+    /// All PGs with a replica on this OSD, in place of one PG.
+    #[arg(long)]
+    osd: Option<OsdId>,
+}
+
+impl Selection {
+    /// Starts a scrub or a repair. A PG that refuses does not stop the others.
+    fn start(&self, context: &Context, command: &str) -> anyhow::Result<()> {
+        if let Some(pg) = self.pg {
+            let (message, json) = ask_primary(context, pg, command, json!({}))?;
+            output::print(context.format, &json, |_| message);
+            return Ok(());
+        }
+        let mut pgs = list(context, self.pool.as_deref())?;
+        pgs.retain(|pg| self.osd.is_none_or(|osd| pg.acting.contains(&osd.0)));
+        anyhow::ensure!(!pgs.is_empty(), "no PG matches: see `nacre pg ls`");
+        let (mut started, mut failed) = (Vec::new(), Vec::new());
+        context.with_cluster(async |cluster: nacre_client::Cluster| {
+            for pg in pgs.iter().map(|pg| pg.pgid.0) {
+                match cluster.pg_admin(pg, command, "{}").await {
+                    Ok(reply) if reply.code == 0 => started.push(pg.to_string()),
+                    Ok(reply) => failed.push(format!("{pg}: {}", reply.message)),
+                    Err(error) => failed.push(format!("{pg}: {error}")),
+                }
+            }
+            Ok(())
+        })?;
+        output::print(context.format, &json!({"started": started}), |_| {
+            format!("{command} of {} PGs started", started.len())
+        });
+        anyhow::ensure!(failed.is_empty(), "not started: {}", failed.join("; "));
+        Ok(())
+    }
+}
+
 impl PgCommand {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
@@ -112,9 +146,9 @@ impl PgCommand {
                 output::print(context.format, &answer.1, outline);
                 Ok(())
             }
-            PgCommand::Scrub { pg } => tell_primary(context, pg, "scrub", json!({})),
-            PgCommand::DeepScrub { pg } => tell_primary(context, pg, "deep-scrub", json!({})),
-            PgCommand::Repair { pg } => tell_primary(context, pg, "repair", json!({})),
+            PgCommand::Scrub(pgs) => pgs.start(context, "scrub"),
+            PgCommand::DeepScrub(pgs) => pgs.start(context, "deep-scrub"),
+            PgCommand::Repair(pgs) => pgs.start(context, "repair"),
             PgCommand::ListUnfound { pg } => {
                 let (_, unfound) = ask_primary(context, pg, "list_unfound", json!({}))?;
                 output::print(context.format, &unfound, list_unfound);
@@ -215,10 +249,4 @@ fn ask_primary(
     })?;
     args["pgid"] = pg.to_string().into();
     context.ask_osd(OsdId(*primary), command, args)
-}
-
-fn tell_primary(context: &Context, pg: PgId, command: &str, args: Value) -> anyhow::Result<()> {
-    let (message, json) = ask_primary(context, pg, command, args)?;
-    output::print(context.format, &json, |_| message);
-    Ok(())
 }

@@ -75,10 +75,11 @@ impl<M> WatchHost<M> {
             recent_free.truncate(SAMPLES_KEPT);
             space.dir_free_bytes = recent_free.iter().copied().max().unwrap_or(0);
             HostState {
-            dir: dir.display().to_string(),
-            certificate_end_ms: millis(credentials.current().expires_at().unwrap_or(0)),
-            is_dir_shared,
-            ..space }
+                dir: dir.display().to_string(),
+                certificate_end_ms: millis(credentials.current().expires_at().unwrap_or(0)),
+                is_dir_shared,
+                ..space
+            }
         };
         std::thread::Builder::new().name("host-state".into()).spawn(move || {
             while sender.send(sample()).is_ok() {

@@ -6,6 +6,7 @@ mod disks;
 mod health;
 mod interrupted;
 mod machines;
+mod messages;
 mod monitors;
 mod pools;
 mod recovery;

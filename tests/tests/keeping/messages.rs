@@ -1,0 +1,61 @@
+//! What commands say when they cannot do all that the operator expects.
+
+use crate::TIMEOUT;
+use anyhow::Result;
+use nacre_tests::cluster::{Cluster, alone, says, wait_for};
+use std::fs;
+
+#[test]
+fn commands_name_what_stands_in_the_way() -> Result<()> {
+    let _alone = alone();
+    let cluster = Cluster::up(&["--size", "1G"])?;
+    let words = |line: &'static str| line.split(' ').collect::<Vec<_>>();
+    let typed = |line| cluster.nacre(&words(line));
+    typed("pool create rbd --pg-num 4")?;
+    typed("image create rbd/vm --size 1M")?;
+    says(&typed("image ls")?, &["vm"])?;
+    typed("host add")?;
+    says(&typed("host ls")?, &["EXPIRES"])?;
+
+    cluster.wait_clean(TIMEOUT)?;
+    let before = cluster.pgs()?;
+    says(&typed("pg deep-scrub --osd 1")?, &["of 4 PGs started"])?;
+    wait_for("the scrubs", TIMEOUT, || {
+        Ok(cluster
+            .pgs()?
+            .iter()
+            .zip(&before)
+            .all(|(new, old)| new.last_deep_scrub_ms > old.last_deep_scrub_ms))
+    })?;
+    says(&typed("pg repair --pool rbd")?, &["of 4 PGs started"])?;
+    cluster.fails_saying(&words("pg scrub --osd 9"), &["no PG matches"])?;
+
+    let map = typed("crush export")?.replace("step emit", "").replacen(
+        "item osd.1 ",
+        "item osd.0 weight 1\nitem osd.1 ",
+        1,
+    );
+    fs::write(cluster.path("map"), map)?;
+    let tested = cluster.command(&words("crush test --map map --rule 0 --num-rep 3")).output()?;
+    says(&String::from_utf8(tested.stderr)?, &["no `step emit`", "osd.0 is in several buckets"])?;
+
+    typed("auth get client.web -o web")?;
+    let file = fs::read_to_string(cluster.path("web"))?;
+    let head = file.split("address = ").next().unwrap_or_default();
+    fs::write(cluster.path("web"), format!("{head}address = \"127.0.0.1\"\n"))?;
+    cluster.fails_saying(&words("--cluster web status"), &["has no port"])?;
+
+    says(&typed("osd out osd.0")?, &["nowhere to move"])?;
+    cluster.fails(&words("osd safe-to-destroy osd.0"))?;
+    typed("osd in osd.0")?;
+    says(&typed("pool set rbd min_size 3")?, &["one failed OSD stops I/O"])?;
+    cluster.wait_clean(TIMEOUT)?;
+    cluster.dev("stop", "osd.2")?;
+    wait_for("the margin", TIMEOUT, || {
+        Ok(typed("status")?.contains("4 PGs have too few OSDs already"))
+    })?;
+    wait_for("the advice", TIMEOUT, || {
+        let put = words("--timeout 2 object put rbd/o /etc/passwd");
+        cluster.fails_saying(&put, &["`nacre explain pg 1."]).map(|()| true)
+    })
+}
