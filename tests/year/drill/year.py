@@ -13,6 +13,9 @@ from .install import add_services, install
 from .report import say
 from .site import Site
 
+# Most events do their damage, and the cluster fails over, within this time.
+DAMAGE_S = 10
+
 
 def draw(seed: int, names: list[str], count: int) -> list[str]:
     """Draw events. None comes again before all others have come."""
@@ -37,6 +40,7 @@ def live(site: Site, seed: int, events: list[str], limit_s: float | None, self_t
         say(f"=== event {index + 1} of {len(events)}: {event}")
         random = Random(f"{seed} {index}")
         scene = Scene(event, random, site, health, applications, Operator(site, event))
+        applications.hurry(DAMAGE_S)
         EVENTS[event](scene)
         health.expect_ok(event)
         applications.verify()

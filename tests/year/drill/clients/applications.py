@@ -27,9 +27,19 @@ class Applications:
     def wait_for_writes(self) -> None:
         """Wait until each client has had further writes acknowledged."""
         goals = [(one, one.ledger.writes + WRITES_PER_CHECK) for one in self.workloads]
+
+        def has_reached(workload: Workload, goal: int) -> bool:
+            self.hurry(1)
+            return workload.ledger.writes >= goal
+
         for workload, goal in goals:
             wait_for(f"the {workload.client.name} client to go on",
-                     lambda: workload.ledger.writes >= goal, 0.2)
+                     lambda: has_reached(workload, goal), 0.2)
+
+    def hurry(self, seconds: float) -> None:
+        """Have all clients write at their full rate for a while."""
+        for workload in self.workloads:
+            workload.hurry(seconds)
 
     @contextmanager
     def stopped(self) -> Iterator[None]:

@@ -12,6 +12,9 @@ from .client import Client, RequestFailed
 from .ledger import Ledger, payload
 
 WRITE_PERIOD_S = 0.3
+# While the drill only waits for health. Every key is read back twice for each event, and that takes
+# most of its CPU time.
+CALM_PERIOD_S = 1.5
 
 
 class Workload:
@@ -23,19 +26,33 @@ class Workload:
         self._writing = threading.Lock()
         self._longest_pause_s = 0.0
         self._errors: list[str] = []
+        self._busy_until = 0.0
+        self._wake = threading.Event()
         client.connect()
         threading.Thread(target=self._write_forever, daemon=True).start()
 
+    def hurry(self, seconds: float) -> None:
+        """Write at the full rate for at least this long."""
+        self._busy_until = max(self._busy_until, time.monotonic() + seconds)
+        self._wake.set()
+
     def _write_forever(self) -> None:
+        idle_s = 0.0
         while True:
             with self._writing:
-                self._write(self.ledger.next_key())
+                self._write(self.ledger.next_key(), idle_s)
+            self._wake.clear()
             time.sleep(WRITE_PERIOD_S)
+            began = time.monotonic()
+            if began > self._busy_until:
+                self._wake.wait(CALM_PERIOD_S - WRITE_PERIOD_S)
+            idle_s = time.monotonic() - began
 
-    def _write(self, key: int) -> None:
+    def _write(self, key: int, idle_s: float) -> None:
+        """The pause may have begun `idle_s` earlier, so that time counts too."""
         sizes = self.client.sizes_bytes
         data = payload(self.client.name, key, self.ledger.writes, sizes[key % len(sizes)])
-        began = time.monotonic()
+        began = time.monotonic() - idle_s
         while True:
             try:
                 self.client.write(key, data)
