@@ -44,7 +44,7 @@ fn a_copy_is_sent_when_rights_change_and_only_its_key_opens_it() {
 #[test]
 fn a_copy_of_the_largest_authmap_fits_into_one_message() {
     let mut first = bootstrap(1);
-    for number in 0..19_000 {
+    for number in 0..19_600 {
         let caps =
             [("osd".into(), vec![format!("allow rwx pool=pool-{number:025}"); 9].join(", "))];
         first.entities.insert(EntityName::Client(format!("c{number}")), caps.into());
