@@ -195,6 +195,13 @@ fn renumbering_changes_whole_addresses_and_refuses_unusable_ones() -> Result<()>
         ensure!(std::fs::read_to_string(&settings)? == before, "{pairs} has changed a file");
     }
 
+    // A machine that has only a credential file.
+    let client = "nacre host renumber 127.0.30.1=127.0.31.9 --dir h2 --cluster copy.nacre";
+    machines.types(
+        "2",
+        &format!("cp -p admin1.nacre copy.nacre; {client}; grep 127.0.31.9 copy.nacre"),
+    )?;
+
     std::fs::write(&settings, before.replace("\"127.0.30.1:", "\"192.0.2.1:"))?;
     let mut check = machines.shell("1", "nacre --timeout 1 check --json --dir h1");
     says(&line(&mut check, "osd.0")?, &["bad", "nacre host renumber 192.0.2.1=NEW"])?;

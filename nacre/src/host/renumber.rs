@@ -63,8 +63,13 @@ pub fn run(context: &Context, args: &RenumberArgs) -> anyhow::Result<()> {
     }
     let (folder, _lock) = lock_folder(&args.folder.dir)?;
     let members = members(&folder)?;
-    let none = || format!("no daemon has its directory in {}", folder.0.display());
-    let fsid = members.first().with_context(none)?.1.clone();
+    let credentials = credential_files(context, members.first().map(|(_, fsid)| fsid.as_str()));
+    ensure!(
+        !members.is_empty() || !credentials.is_empty(),
+        "there is nothing to change: no daemon has its directory in {}, and no credential file is \
+         beside {ADMIN} or named with --cluster",
+        folder.0.display()
+    );
     let (mut daemons, mut files) = (Vec::new(), Vec::new());
     for (daemon, _) in members {
         let dir = folder.dir(&daemon);
@@ -86,7 +91,7 @@ pub fn run(context: &Context, args: &RenumberArgs) -> anyhow::Result<()> {
         files.extend(["keyring.nacre", "settings.toml"].map(|name| dir.join(name)));
         daemons.push(daemon);
     }
-    files.extend(credential_files(context, &fsid));
+    files.extend(credentials);
     services::stop(&folder, &daemons)?;
     let mut changed = Vec::new();
     for file in files {
@@ -97,17 +102,21 @@ pub fn run(context: &Context, args: &RenumberArgs) -> anyhow::Result<()> {
     services::start_until(&folder, &daemons, Until::Listening)?;
     let names: Vec<String> = daemons.iter().map(ToString::to_string).collect();
     output::print(context.format, &json!({"changed": changed, "started": names}), |_| {
-        format!("Changed {} files, and started {}.", changed.len(), names.join(", "))
+        let started = if names.is_empty() { "no daemon".into() } else { names.join(", ") };
+        format!("Changed {} files, and started {started}.", changed.len())
     });
     Ok(())
 }
 
-/// This cluster's files beside the administrator's, and the one that was named.
-fn credential_files(context: &Context, fsid: &str) -> Vec<PathBuf> {
+/// This cluster's files beside the administrator's, and the one that was named. On a machine without
+/// daemons, those of any cluster.
+fn credential_files(context: &Context, fsid: Option<&str>) -> Vec<PathBuf> {
     let entries = Path::new(ADMIN).parent().and_then(|dir| std::fs::read_dir(dir).ok());
     let files = entries.into_iter().flatten().flatten().map(|entry| entry.path());
     let files = files.chain(context.cluster.clone()).filter_map(|file| file.canonicalize().ok());
-    let is_own = |file: &PathBuf| Credentials::load(file).is_ok_and(|own| own.fsid == fsid);
+    let is_own = |file: &PathBuf| {
+        Credentials::load(file).is_ok_and(|own| fsid.is_none_or(|fsid| own.fsid == fsid))
+    };
     // An interrupted attempt may have left these, which the next rewrite replaces.
     let is_left =
         |file: &PathBuf| file.extension().is_some_and(|end| end == "renumbered" || end == "new");

@@ -90,7 +90,9 @@ def _move(scene: Scene, hosts: list[Host]) -> dict[str, str]:
 
 def _renumber(scene: Scene, hosts: list[Host], moves: dict[str, str]) -> None:
     pairs = {"OLD=NEW": " ".join(f"{old}={new}" for old, new in moves.items())}
-    members = [host for host in hosts if host.state.exists()]
+    # A host that has lost its monitor and its disks may still have a credential file.
+    members = [host for host in hosts
+               if host.installed() or any(host.system.path.glob("etc/nacre/*.nacre"))]
     for host in members:
         scene.operator.type(host, "nacre host renumber OLD=NEW", **pairs)
     for host in members:
