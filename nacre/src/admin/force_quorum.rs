@@ -1,18 +1,21 @@
 //! `nacre mon force-quorum`: recovery from the permanent loss of a majority of monitors.
 
 use super::Context;
+use crate::daemon::recovery_files::COPY_FILE;
 use crate::output;
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use nacre_admin::mon::QuorumStatus;
-use nacre_mon::{Mon, OpenError, Survivor};
+use nacre_client::{ErrorCode, OpError};
+use nacre_maps::GENERATION_EPOCHS;
+use nacre_mon::{Mon, OpenError, RecoveryKey, StateCopy, Survivor};
 use nacre_runtime::clock::Clock;
 use nacre_runtime::driver::{DirLock, block_on};
 use nacre_runtime::kv::MonStore;
 use nacre_runtime::messenger::{Messenger, MessengerConfig, MessengerEvent};
 use nacre_runtime::tls::{ClusterCa, Credentials, Identity, Validity};
 use nacre_types::{EntityName, Epoch, OsdId};
-use nacre_wire::messages::{MapRequest, MonHello};
+use nacre_wire::messages::{CommandReply, MapRequest, MonHello};
 use nacre_wire::{Address, Message, Packet, Peer};
 use rustix::fs::Mode;
 use serde_json::json;
@@ -23,6 +26,7 @@ use tokio::time::{Instant, timeout_at};
 
 /// Long enough to try every monitor, and for an election.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(3);
 const OSD_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Args)]
@@ -47,13 +51,25 @@ pub fn run(context: &Context, args: &ForceQuorumArgs) -> anyhow::Result<()> {
     let _lock = DirLock::take(&args.dir)?;
     let others =
         Context { cluster: Some(keyring), format: context.format, timeout: QUORUM_TIMEOUT };
-    ensure!(
-        others.ask(&QuorumStatus {}).is_err(),
-        "the other monitors have a quorum, so nothing was changed: use `nacre mon rm`"
-    );
+    match others.ask(&QuorumStatus {}).map_err(anyhow::Error::downcast::<OpError>) {
+        Ok(_) => {
+            bail!("the other monitors have a quorum, so nothing was changed: use `nacre mon rm`")
+        }
+        Err(Ok(OpError { code: ErrorCode::NotPermitted, message, .. })) => {
+            bail!("a monitor runs and refuses this one, so nothing was changed: {message}")
+        }
+        Err(_) => {}
+    }
     let mut survivor = Survivor::open(MonStore::open(&folder)?.scan_all()?)?;
     let removed = survivor.others();
     ensure!(!removed.is_empty(), "{} is the only monitor already: start it", own.entity);
+    ensure!(
+        !is_superseded(&survivor, &args.dir.join("..")),
+        "an earlier forced quorum has removed {}, so nothing was changed. If all later monitors are \
+         lost, run `nacre recover --from-osds`",
+        own.entity
+    );
+    block_on(refuse_if_disowned(&survivor, own.clone()))??;
     let silent_ids = ask_osds(&mut survivor, &own)?;
     let silent: Vec<String> = silent_ids.iter().map(OsdId::to_string).collect();
     let (epoch, is_behind) = (survivor.osdmap().epoch().0, survivor.is_behind());
@@ -93,9 +109,11 @@ fn plan(own: &EntityName, removed: &[String], is_behind: bool, silent: &[String]
         removed.join(" or mon.")
     );
     if is_behind {
-        text += " It was behind: the osdmap comes from the OSDs, but credentials, revocations, \
-                 settings and file systems of the time that it missed are lost.";
+        text += " It was behind: the osdmap comes from the OSDs.";
     }
+    // These changes are in no osdmap, so nothing shows whether it missed any.
+    text += " Credentials, revocations, settings and file systems of any time that it missed are \
+             lost: repeat recent revocations.";
     if !silent.is_empty() {
         let silent = silent.join(", ");
         text += &format!(
@@ -104,6 +122,51 @@ fn plan(own: &EntityName, removed: &[String], is_behind: bool, silent: &[String]
         );
     }
     text
+}
+
+/// Whether an OSD in `folder` has a copy of the state of a later generation of monitors.
+pub fn is_superseded(survivor: &Survivor, folder: &Path) -> bool {
+    let generation = survivor.announcement().auth_epoch / GENERATION_EPOCHS;
+    let key = RecoveryKey::of(survivor.authority().1);
+    let dirs = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    dirs.filter_map(|dir| std::fs::read(dir.path().join(COPY_FILE)).ok())
+        .filter_map(|sealed| StateCopy::open(&sealed, &key).ok())
+        .any(|copy| copy.monmap().generation() > generation)
+}
+
+/// Fails if an OSD knows that this monitor was removed. The present monitors may then be running at
+/// addresses that it has never heard of.
+async fn refuse_if_disowned(survivor: &Survivor, own: Credentials) -> anyhow::Result<()> {
+    let entity = own.entity.clone();
+    let messenger = Messenger::bind(MessengerConfig::new(own, None))?;
+    for (id, info) in survivor.osdmap().osds().filter(|(_, info)| !info.address.is_empty()) {
+        // An OSD ignores this from a monitor of its authmap, and refuses it from any other.
+        let packet = Packet::new(Epoch::ZERO, CommandReply::default());
+        messenger.send(Address::Osd { id, address: info.address.clone() }, packet);
+    }
+    let (deadline, mut refusing) = (Instant::now() + REFUSAL_TIMEOUT, None);
+    while refusing.is_none()
+        && let Ok(event) = timeout_at(deadline, messenger.next_event()).await
+    {
+        refusing = match event {
+            MessengerEvent::Received { from, packet } => {
+                matches!(packet.message, Message::Refused(_)).then_some(from.entity)
+            }
+            MessengerEvent::ConnectFailed {
+                address: Address::Osd { id, .. },
+                rejected: true,
+                reason,
+                ..
+            } => reason.contains("revoked").then_some(EntityName::Osd(id)),
+            _ => None,
+        };
+    }
+    messenger.shutdown().await;
+    let Some(osd) = refusing else { return Ok(()) };
+    bail!(
+        "{osd} says that {entity} was removed from the cluster, so nothing was changed. Choose \
+         another monitor. If that OSD has been cut off since before {entity} was added, restart it"
+    )
 }
 
 /// Takes the newest osdmap from the OSDs, and returns those that do not answer.

@@ -192,8 +192,9 @@ fn refuse_if_a_store_is_intact(folder: &Path) -> anyhow::Result<()> {
         let _lock = DirLock::take(&dir).context("a monitor runs, so nothing was changed")?;
         let records =
             MonStore::open(&dir.join("store")).ok().and_then(|store| store.scan_all().ok());
+        let survivor = records.and_then(|records| Survivor::open(records).ok());
         ensure!(
-            records.is_none_or(|records| Survivor::open(records).is_err()),
+            survivor.is_none_or(|survivor| force_quorum::is_superseded(&survivor, folder)),
             "{0} has an intact store, so nothing was changed. Start that monitor; if the others \
              are lost, run `nacre mon force-quorum --dir {0}`",
             dir.display()

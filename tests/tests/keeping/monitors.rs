@@ -2,7 +2,8 @@
 
 use crate::TIMEOUT;
 use crate::machines::{READ, installed};
-use anyhow::Result;
+use anyhow::{Context as _, Result};
+use nacre_mon::{RecoveryKey, StateCopy};
 use nacre_tests::cluster::{Cluster, alone, fails, says, wait_for};
 use nacre_tests::files::Mounted;
 use nacre_tests::machines::Machines;
@@ -111,4 +112,37 @@ fn removed_monitors_remember_it_and_osds_stop_dialing_them() -> Result<()> {
     }
     machines.types("3", &start(3))?;
     machines.types("1", READ).map(drop)
+}
+
+#[test]
+fn a_monitor_that_was_removed_while_it_was_down_cannot_be_forced() -> Result<()> {
+    let _alone = alone();
+    let mut machines = installed("127.0.25")?;
+    let force =
+        |host| format!("nacre mon force-quorum --dir h{host}/mon.h{host} --yes-i-really-mean-it");
+    machines.types("1", "nacre host stop mon.h3 --dir h3 && nacre mon rm h3")?;
+    // The OSDs have the authmap of a client that they serve.
+    machines.types(
+        "1",
+        "nacre auth get client.late --cap 'mon=allow r' --cap 'osd=allow rwx' -o late",
+    )?;
+    machines.types("1", "nacre --cluster late object put rbd/late /etc/passwd")?;
+    says(&fails(&mut machines.shell("3", &force(3)))?, &["runs and refuses this one"])?;
+    machines.types("1", "nacre host stop mon.h1 --dir h1 && nacre host stop mon.h2 --dir h2")?;
+    says(&fails(&mut machines.shell("3", &force(3)))?, &["says that mon.h3 was removed"])?;
+
+    // Nor one that missed a forced quorum, whose monitor is then lost.
+    says(&machines.types("2", &force(2))?, &["repeat recent revocations"])?;
+    machines.types("2", "nacre host start mon.h2 --dir h2")?;
+    let key = RecoveryKey::find(&fs::read_to_string(machines.path("h2/mon.h2/recovery.key"))?)
+        .context("no key")?;
+    wait_for("a new copy", TIMEOUT, || {
+        let copy = StateCopy::open(&fs::read(machines.path("h1/osd.0/recovery"))?, &key)?;
+        Ok(copy.monmap().generation() == 1)
+    })?;
+    machines.types("2", "nacre host stop mon.h2 --dir h2")?;
+    says(
+        &fails(&mut machines.shell("1", &force(1)))?,
+        &["an earlier forced quorum", "nacre recover"],
+    )
 }
