@@ -196,11 +196,13 @@ fn renumbering_changes_whole_addresses_and_refuses_unusable_ones() -> Result<()>
     }
 
     // A machine that has only a credential file.
-    let client = "nacre host renumber 127.0.30.1=127.0.31.9 --dir h2 --cluster copy.nacre";
-    machines.types(
-        "2",
-        &format!("cp -p admin1.nacre copy.nacre; {client}; grep 127.0.31.9 copy.nacre"),
-    )?;
+    let client = "nacre host renumber 127.0.30.1=127.0.31.9 --cluster copy.nacre";
+    machines.types("2", "cp -p admin1.nacre copy.nacre")?;
+    says(&fails(&mut machines.shell("2", &format!("{client} --dir typo")))?, &["no daemon has"])?;
+    if nacre_tests::mounts::can_mount() {
+        let alone = format!("unshare -m sh -ec 'mount -t tmpfs t /var/lib; {client}'");
+        machines.types("2", &format!("{alone}; grep 127.0.31.9 copy.nacre"))?;
+    }
 
     std::fs::write(&settings, before.replace("\"127.0.30.1:", "\"192.0.2.1:"))?;
     let mut check = machines.shell("1", "nacre --timeout 1 check --json --dir h1");

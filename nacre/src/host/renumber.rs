@@ -63,6 +63,12 @@ pub fn run(context: &Context, args: &RenumberArgs) -> anyhow::Result<()> {
     }
     let (folder, _lock) = lock_folder(&args.folder.dir)?;
     let members = members(&folder)?;
+    ensure!(
+        !members.is_empty() || args.folder.dir == Path::new(services::FOLDER),
+        "no daemon has its directory in {}, so nothing was changed. On a machine without daemons, \
+         leave --dir out",
+        folder.0.display()
+    );
     let credentials = credential_files(context, members.first().map(|(_, fsid)| fsid.as_str()));
     ensure!(
         !members.is_empty() || !credentials.is_empty(),
