@@ -349,6 +349,10 @@ pub(super) fn set(
             new.options.insert(other.into(), value);
         }
     }
+    let has_no_margin =
+        matches!(var, "size" | "min_size") && new.size > 1 && new.min_size == new.size;
+    let note =
+        if has_no_margin { "; min_size equals size, so one failed OSD stops I/O" } else { "" };
     if new != pool {
         let moves = new.rule != pool.rule;
         draft.step.pools.insert(id, Some(new));
@@ -356,7 +360,7 @@ pub(super) fn set(
             placement::keep_writable(draft, order.yes)?;
         }
     }
-    Ok(Done::new(format!("set {var} of pool '{name}' to {val}")))
+    Ok(Done::new(format!("set {var} of pool '{name}' to {val}{note}")))
 }
 
 pub(super) fn set_quota(draft: &mut Draft<'_>, order: &SetQuota) -> Result<Done, Failure> {
@@ -395,10 +399,13 @@ pub(super) fn rm(
     let id = find(draft, name)?;
     has_no_file_system(draft, id)?;
     if order.pool2.as_ref() != Some(name) || !order.yes {
+        let is_for_s3 =
+            draft.pool(id).is_some_and(|pool| pool.applications.iter().any(|app| app == "rgw"));
+        let buckets = if is_for_s3 { ", including all S3 buckets and accounts in it" } else { "" };
         return Err(Failure::new(
             ErrorCode::NotPermitted,
             format!(
-                "this destroys all data of pool '{name}'. To confirm, run \
+                "this destroys all data of pool '{name}'{buckets}. To confirm, run \
                  `nacre pool rm {name} {name} --yes-i-really-really-mean-it`"
             ),
         ));

@@ -3,7 +3,10 @@
 mod certificates;
 mod credentials;
 mod disks;
+mod health;
+mod interrupted;
 mod machines;
+mod messages;
 mod monitors;
 mod pools;
 mod recovery;
