@@ -251,6 +251,18 @@ impl Inner {
         })
     }
 
+    /// Protection by the master key of a stored object, if it has one.
+    pub async fn same_protection(&self, object: &Object) -> S3Result<Option<Protection>> {
+        let envelope = Attributes::of(object)?.envelope;
+        match envelope.filter(|envelope| !envelope.is_of_customer()) {
+            None => Ok(None),
+            Some(kms) if kms.mode == Mode::Kms as i32 => {
+                self.master_protection("aws:kms", &kms.key_id, kms.context).await.map(Some)
+            }
+            Some(_) => self.master_protection("AES256", "", String::new()).await.map(Some),
+        }
+    }
+
     /// How a new object is encrypted: as its request says, or else as its bucket does.
     pub async fn protection(&self, asker: &Asker, bucket: &Bucket) -> S3Result<Option<Protection>> {
         let [algorithm, key_id, context] = [SSE, KEY_ID, CONTEXT]

@@ -7,7 +7,10 @@ use crate::gateway::Inner;
 use crate::version::to_ms;
 use nacre_bucket::{Bucket, Calendar, DAY, Expiry, LIFECYCLE, LifecycleRule as Rule};
 use nacre_index::Object;
-use s3s::dto::{BucketLifecycleConfiguration, LifecycleRule, LifecycleRuleFilter, Tag, Timestamp};
+use s3s::dto::{
+    BucketLifecycleConfiguration, LifecycleRule, LifecycleRuleAndOperator, LifecycleRuleFilter,
+    Tag, Timestamp,
+};
 use s3s::xml::{Deserialize as _, Deserializer};
 use s3s::{S3Error, S3Result, s3_error};
 use std::collections::BTreeSet;
@@ -136,6 +139,9 @@ fn filter(given: &LifecycleRule) -> S3Result<Rule> {
         + sizes.iter().flatten().count()
         + filter.tag.iter().count()
         + and.iter().count();
+    if and.is_some_and(|and| *and == LifecycleRuleAndOperator::default()) {
+        return Err(malformed("And must hold a condition: use an empty Filter for all objects"));
+    }
     if conditions > 1 {
         return Err(malformed(
             "a rule has one Prefix, Tag or size condition: combine several with And",

@@ -85,6 +85,14 @@ class Encryption(Served):
             for at, new in enumerate(modes):
                 self.check(str(at), new, content, 100)
 
+    def test_changing_metadata_keeps_the_encryption(self) -> None:
+        content = os.urandom(500)
+        for mode in (S3, KMS):
+            self.put("k", content, **mode)
+            self.ask("copy_object", Key="k", CopySource=f"{self.bucket}/k",
+                     MetadataDirective="REPLACE")
+            self.check("k", mode, content, 100)
+
     def test_changing_acl_and_tags_keeps_an_object_readable(self) -> None:
         self.put("k", b"secret", **KMS)
         self.ask("put_object_acl", Key="k", ACL="public-read")

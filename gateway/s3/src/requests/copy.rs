@@ -142,11 +142,8 @@ pub async fn copy_object(
         || draft.protection.is_some()
         || algorithm.is_some()
         || stored(&said.headers, REDIRECT).is_some();
-    if source.bucket.record.id == bucket.record.id
-        && source.key == key
-        && !is_changed
-        && input.copy_source_sse_customer_key.is_none()
-    {
+    let is_itself = source.bucket.record.id == bucket.record.id && source.key == key;
+    if is_itself && !is_changed && input.copy_source_sse_customer_key.is_none() {
         let text = "This copy request is illegal because it is trying to copy an object to itself \
                     without changing the object's metadata, storage class, website redirect \
                     location or encryption attributes.";
@@ -158,6 +155,10 @@ pub async fn copy_object(
     for _ in 0..ATTEMPTS_MAX {
         let got = source.find().await?;
         let (from, source_key) = (&got.version.object, source.data_key(gateway, &got).await?);
+        // An object whose metadata is changed, or whose old version is restored, stays encrypted.
+        if is_itself && draft.protection.is_none() {
+            draft.protection = gateway.same_protection(from).await?;
+        }
         let has_checksum = |algorithm: Algorithm| {
             from.checksum
                 .as_ref()
