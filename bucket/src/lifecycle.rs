@@ -138,7 +138,7 @@ impl KeyState {
         let matching = rules.iter().filter(|rule| rule.matches_item(item));
         let mut found: Vec<Expire> =
             matching.filter_map(|rule| rule.due(item, self, calendar)).collect();
-        // The versions that one rule keeps may expire by another, so the least demanding goes first.
+        // What one rule keeps may expire by another, so the rule that keeps least goes first.
         found.sort_by_key(|expire| expire.newer.len());
         if let Some(at) = found.iter().position(|expire| expire.tags.is_empty()) {
             found = vec![found.swap_remove(at)];

@@ -122,6 +122,8 @@ impl Tree {
         request: R,
     ) -> Result<(u64, R::Answer)> {
         let (mut range, mut waits) = (self.nearest(key), 0);
+        // The map may name a range that was merged long ago. Going back to it would never end.
+        let mut redirected = Vec::new();
         for hop in 1..=HOPS_MAX {
             let refused = match self.range(range).index(request.clone()).await? {
                 Ok(answer) => return Ok((range, answer)),
@@ -129,10 +131,11 @@ impl Tree {
             };
             range = match Reason::try_from(refused.reason) {
                 Ok(Reason::Elsewhere) => {
+                    redirected.push(range);
                     if !self.inner.has_map.replace(true) || hop % HOPS_TO_MAP == 0 {
                         self.load_map().await?;
                         let nearest = self.nearest(key);
-                        if nearest != 0 && nearest != range {
+                        if nearest != 0 && !redirected.contains(&nearest) {
                             range = nearest;
                             continue;
                         }

@@ -179,3 +179,29 @@ fn copies_share_their_bytes_until_the_last_one_goes() {
     });
     assert_eq!(left(&fake).len(), 2, "{:?}", left(&fake));
 }
+
+#[test]
+fn a_key_is_found_behind_a_stale_map_and_many_merged_ranges() {
+    let mut fake = Fake::new(9);
+    let cluster = fake.cluster();
+    fake.run(async {
+        let bucket = store(&cluster).await.create_bucket("b", "alice").await.unwrap();
+        for key in 'a'..='l' {
+            put(&bucket, &key.to_string(), bytes("x")).await;
+            bucket.split_at(&bytes(&key.to_string())).await.unwrap();
+        }
+        let (tree, mut ranges) = (&bucket.tree, vec![0]);
+        let mut last = tree.header(0).await.unwrap();
+        while last.next != 0 {
+            ranges.push(last.next);
+            last = tree.header(last.next).await.unwrap();
+        }
+        assert_eq!(ranges.len(), 12);
+        for &range in ranges[..11].iter().rev() {
+            assert!(tree.merge_next(range, &tree.header(range).await.unwrap()).await.unwrap());
+        }
+        // As if the gateway that merged it had died before it updated the map.
+        tree.note_in_map(ranges[11], &last).await.unwrap();
+        assert_eq!(read(&bucket, "l").await.unwrap(), b"x");
+    });
+}
