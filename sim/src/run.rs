@@ -525,9 +525,9 @@ fn judge(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
         Ok(())
     })?;
     check_ranges(cluster, history)?;
+    buckets::check(cluster, history)?;
     checkers::lifecycle::check(cluster, history)?;
     checkers::quotas::check(cluster, history)?;
-    buckets::check(cluster, history)?;
     let undecided = check_history(&history.borrow())?;
     cluster.world.mark_times("not judged: an object's history has too many orders", undecided);
     check_locked_out(cluster)?;

@@ -14,6 +14,8 @@ use std::time::Duration;
 
 /// Whoever began to write and died is given up by then.
 const GIVEN_UP: Duration = Duration::from_secs(2 * 3600);
+/// A change of clocks or of used space is known everywhere by then.
+const NOTICED: Duration = Duration::from_secs(5);
 pub(super) const LIMIT: Duration = Duration::from_secs(300);
 
 /// Reads and audits the bucket at the end of a run, removes it, and fails if anything is left.
@@ -42,10 +44,29 @@ pub fn check(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
     Ok(())
 }
 
+/// Waits until OSDs have noticed the clocks that an earlier check set back, and monitors the
+/// space that was freed. `false` if the cluster stays full, so that a check cannot write.
+pub(super) fn await_room(cluster: &mut SimCluster) -> bool {
+    let is_full = |cluster: &mut SimCluster| {
+        cluster.newest_map().is_some_and(|map| map.flags().contains(nacre_maps::Flag::Full))
+    };
+    for _ in 0..3 {
+        cluster.run_for(NOTICED);
+        if !is_full(cluster) {
+            // The map that says so reaches the clients.
+            cluster.run_for(NOTICED);
+            return true;
+        }
+    }
+    cluster.world.mark("not judged: the end of a run on a full cluster");
+    false
+}
+
 /// Removes all buckets in a namespace, and fails if garbage collection leaves anything of them.
 pub(super) fn clear_away(cluster: &mut SimCluster, namespace: &'static str) -> Result<(), String> {
     let what = format!("{namespace}: clearing away");
     pass(cluster, 1);
+    cluster.run_for(NOTICED);
     admin(cluster, LIMIT, &what, async move |handle| {
         let removed = async {
             let store = gateways::open(&handle, namespace, None).await?;
@@ -60,6 +81,7 @@ pub(super) fn clear_away(cluster: &mut SimCluster, namespace: &'static str) -> R
         removed.await.map_err(|error: Error| error.to_string())
     })?;
     pass(cluster, 2);
+    cluster.run_for(NOTICED);
     admin(cluster, LIMIT, &what, async move |handle| {
         let left = async {
             let store = gateways::open(&handle, namespace, None).await?;
@@ -73,8 +95,6 @@ pub(super) fn clear_away(cluster: &mut SimCluster, namespace: &'static str) -> R
         if left.is_empty() { Ok(()) } else { Err(format!("these are left: {left:?}")) }
     })?;
     cluster.world.unskew();
-    // OSDs notice at their next tick. Until then, the next check's rows would be hours ahead.
-    cluster.run_for(Duration::from_secs(2));
     Ok(())
 }
 

@@ -4,7 +4,7 @@ mod model;
 
 pub use model::{Change, Model, Seen, Version};
 
-use super::buckets::{LIMIT, clear_away};
+use super::buckets::{LIMIT, await_room, clear_away};
 use crate::cluster::SimCluster;
 use crate::run::admin;
 use crate::workload::lifecycle::{BUCKETS, NAMESPACE, PASS, WAIT_MS_MAX, look, now_ms, set_rules};
@@ -14,9 +14,9 @@ use nacre_bucket::{Error, Store};
 use nacre_index::Listing;
 use std::time::Duration;
 
-/// An object expires, then its noncurrent version, then its delete marker; a fourth pass finds
-/// nothing.
-const PASSES_MAX: usize = 4;
+/// An object expires, then its noncurrent version, then its delete marker; and each of three rules
+/// can lose a pass because another removes a version that it keeps.
+const PASSES_MAX: usize = 7;
 
 /// Lets everything fall due at the end of a run, and judges what the passes leave.
 pub fn check(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
@@ -25,6 +25,9 @@ pub fn check(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
     }
     if let Some(complaint) = history.borrow().complaints().first() {
         return Err(complaint.clone());
+    }
+    if !await_room(cluster) {
+        return Ok(());
     }
     let history = history.clone();
     admin(cluster, LIMIT, "lifecycle: in the end", async move |handle| {

@@ -4,7 +4,7 @@ mod model;
 
 pub use model::{Generations, Model, Usage};
 
-use super::buckets::{LIMIT, clear_away};
+use super::buckets::{LIMIT, await_room, clear_away};
 use crate::cluster::SimCluster;
 use crate::run::admin;
 use crate::workload::quotas::{BUCKETS, NAMESPACE, clear, open, subject};
@@ -22,6 +22,9 @@ pub fn check(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
     }
     if let Some(complaint) = history.borrow().complaints().first() {
         return Err(complaint.clone());
+    }
+    if !await_room(cluster) {
+        return Ok(());
     }
     let history = history.clone();
     admin(cluster, LIMIT, "quotas: in the end", async move |handle| {

@@ -33,6 +33,8 @@ pub const PASS: Gc = Gc { rules: Some(rules), day: Duration::from_millis(DAY_MS)
 const KEYS: [usize; 8] = [0, 0, 0, 0, 0, 0, 1, 1];
 /// A writer adds no version to a key that has so many.
 const VERSIONS_MAX: usize = 6;
+/// A listing that still fails so long after the faults have ended fails the run.
+const HEALED: Duration = Duration::from_secs(120);
 const STALL_ODDS: u64 = 4;
 
 /// The true wall time, whatever this client's clock shows.
@@ -193,6 +195,9 @@ impl KeyWriter {
             self.seen = loop {
                 match look(&bucket, &self.key).await {
                     Ok(seen) => break seen,
+                    Err(error) if self.worker.clock.now() > self.worker.until + HEALED => {
+                        return self.worker.complain(format!("lifecycle: listing: {error}"));
+                    }
                     Err(_) => self.worker.clock.sleep(Duration::from_millis(DAY_MS)).await,
                 }
             };
