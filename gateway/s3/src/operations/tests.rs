@@ -27,6 +27,7 @@ const REFUSED: Names = &[
     "x-amz-checksum-xxhash",
     "x-amz-if-match-initiated-time",
     "x-amz-mfa",
+    "x-amz-object-lock-event-hold",
     "x-amz-write-offset-bytes",
 ];
 
