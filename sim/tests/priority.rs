@@ -39,7 +39,7 @@ fn orders(favoured: &str) -> BTreeMap<OsdId, Vec<PgId>> {
         for name in [POOL, OTHER] {
             let pool = handle.pool(name).await.map_err(|error| error.to_string())?;
             for number in 0..12 * PGS {
-                let written = pool.object(&format!("o{number}")).write_full(vec![1; 20_000]).await;
+                let written = pool.object(format!("o{number}")).write_full(vec![1; 20_000]).await;
                 written.map_err(|error| error.to_string())?;
             }
         }

@@ -19,6 +19,8 @@ operations = map(model.operation_model, model.operation_names)
 print(json.dumps([[o.name, o.http["method"], o.http["requestUri"], members(o)] for o in operations]))
 "#;
 
+type Members = Vec<(Value, Value, bool)>;
+
 /// Parameters of supported operations that are refused on purpose.
 const REFUSED: Names = &[
     "x-amz-bucket-namespace",
@@ -48,7 +50,7 @@ fn every_request_of_botocore_is_served_as_itself_or_refused() {
     let python = std::env::var("NACRE_BOTOCORE_PYTHON").unwrap_or("/usr/bin/python3".into());
     let output = Command::new(python).args(["-c", DUMP]).output().expect("Python with botocore");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let model: Vec<(String, String, String, Vec<(Value, Value, bool)>)> =
+    let model: Vec<(String, String, String, Members)> =
         serde_json::from_slice(&output.stdout).unwrap();
     let mut served = vec!["PostObject"];
     for (name, method, uri, members) in &model {

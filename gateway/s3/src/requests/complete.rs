@@ -81,7 +81,7 @@ async fn check_checksums(
         let Some((algorithm, _)) = whole else { return Ok(None) };
         Ok(Some(SealedPart { checksum: checksum_of(open, part, algorithm).await?, ..part.clone() }))
     };
-    let checked = futures_util::stream::iter(parts.iter().zip(listed).map(|pair| check(pair)));
+    let checked = futures_util::stream::iter(parts.iter().zip(listed).map(&check));
     let parts: Vec<Option<SealedPart>> = checked.buffered(READS_MAX).try_collect().await?;
     let Some((algorithm, given)) = whole else { return Ok(()) };
     let parts: Vec<SealedPart> = parts.into_iter().flatten().collect();

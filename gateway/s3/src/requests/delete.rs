@@ -151,8 +151,7 @@ pub async fn delete_objects(
         ),
         false => Ok(Some(DENIED)),
     };
-    let refusals =
-        futures_util::stream::iter(objects.iter().zip(&targets).map(|pair| refusal(pair)));
+    let refusals = futures_util::stream::iter(objects.iter().zip(&targets).map(&refusal));
     let refusals: Vec<Option<&str>> = refusals.buffered(16).try_collect().await?;
     let targets = targets
         .into_iter()

@@ -318,6 +318,13 @@ pub async fn get_object_attributes(
 ) -> S3Result<GetObjectAttributesOutput> {
     let bucket = gateway.unchecked_bucket(asker).await?;
     let got = head(asker, &bucket, None).await?;
+    // As in S3, it also needs the right to read the object.
+    let named = asker.version()?;
+    let action = if named.is_some() { Action::GetObjectVersion } else { Action::GetObject };
+    asker.check(
+        &bucket,
+        Deed { action, version: named, object: Some(&got.version.object), ..asker.deed() },
+    )?;
     gateway.check_encryption(asker, &bucket, &got.version.object, true).await?;
     let (version, object) = (&got.version, &got.version.object);
     // Clients send one list, or several.

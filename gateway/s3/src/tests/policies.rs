@@ -214,3 +214,17 @@ fn an_upload_gets_the_default_retention_of_its_completion() {
         alice.refused(Ask::new("DELETE", &version), "AccessDenied").await;
     });
 }
+
+#[test]
+fn attributes_need_the_right_to_read_the_object() {
+    served(Config::default(), async |alice, bob| {
+        alice.ok(put("/bucket/k", "x")).await;
+        let ask =
+            || Ask::new("GET", "/bucket/k?attributes").header("x-amz-object-attributes", "ETag");
+        let all = bob_is("Allow", "*", json!({}));
+        alice.ok(policy("/bucket", std::slice::from_ref(&all))).await;
+        bob.ok(ask()).await;
+        alice.ok(policy("/bucket", &[all, bob_is("Deny", "GetObject", json!({}))])).await;
+        assert_eq!(bob.ask(ask()).await.code(), "AccessDenied");
+    });
+}
