@@ -8,7 +8,8 @@ use crate::gateway::Inner;
 use crate::version::{id, parse, time};
 use base64_simd::URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use nacre_index::{Item, List, Listing};
+use nacre_bucket::{Bucket, Page};
+use nacre_index::{Item, List, Listing, Version};
 use s3s::dto::*;
 use s3s::xml::{SerializeContent as _, Serializer};
 use s3s::{S3Result, s3_error};
@@ -183,6 +184,32 @@ pub async fn list_objects_v2(
     })
 }
 
+/// The index resumes a key behind its current version. If the client has deleted all that it was
+/// shown of that key, the current version is one that it has not seen, and is added here.
+async fn page_of_versions(bucket: &Bucket, list: List) -> nacre_bucket::Result<Page> {
+    let mut page = bucket.list(list.clone()).await?;
+    let has_delimiter = |rest: &[u8]| {
+        !list.delimiter.is_empty() && memchr::memmem::find(rest, &list.delimiter).is_some()
+    };
+    let is_listed =
+        list.after.strip_prefix(&list.prefix[..]).is_some_and(|rest| !has_delimiter(rest));
+    if list.after_order == 0 || list.after.is_empty() || list.max == 0 || !is_listed {
+        return Ok(page);
+    }
+    let Some(current) = bucket.head(&list.after).await? else { return Ok(page) };
+    let Version { order, modified_ms, null, object, .. } = current.version;
+    let is_shown = page.items.iter().any(|item| item.name == list.after && item.order == order);
+    if order < list.after_order && !is_shown {
+        let nacre_index::Object { size, etag, checksum, class, owner, .. } = object;
+        let item =
+            Item { name: list.after, order, modified_ms, null, latest: true, ..Item::default() };
+        page.items.insert(0, Item { size, etag, checksum, class, owner, ..item });
+        page.more |= page.items.len() > list.max as usize;
+        page.items.truncate(list.max as usize);
+    }
+    Ok(page)
+}
+
 /// Answers `ListObjectVersions`: a page of versions and delete markers, by key and newest
 /// first. s3s would write them as two lists.
 pub async fn list_object_versions(
@@ -202,7 +229,7 @@ pub async fn list_object_versions(
         max,
         ..List::default()
     };
-    let page = bucket.list(list).await.map_err(to_s3)?;
+    let page = page_of_versions(&bucket, list).await.map_err(to_s3)?;
     let names = Names::of(&input.encoding_type);
     let version = |item: &Item| {
         let object = object(item, names, true);

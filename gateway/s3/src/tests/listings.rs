@@ -48,3 +48,30 @@ fn markup_in_a_key_stays_text() {
         assert!(!error.body.contains(&1));
     });
 }
+
+#[test]
+fn deleting_each_page_of_versions_empties_the_bucket() {
+    served(Config::default(), async |alice, _| {
+        let enable = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+        alice.ok(put("/bucket?versioning", enable)).await;
+        for most in [1, 2, 4] {
+            for key in ["a", "a", "a", "b", "b", "b"] {
+                alice.ok(put(&format!("/bucket/{key}"), "x")).await;
+            }
+            let (mut markers, mut deleted) = (Some(String::new()), 0);
+            while let Some(after) = markers {
+                let page = alice.ok(get(&format!("/bucket?versions&max-keys={most}{after}"))).await;
+                for (key, id) in page.elements("Key").iter().zip(page.elements("VersionId")) {
+                    alice.ok(Ask::new("DELETE", &format!("/bucket/{key}?versionId={id}"))).await;
+                    deleted += 1;
+                }
+                let [key, id] =
+                    ["NextKeyMarker", "NextVersionIdMarker"].map(|name| page.elements(name).pop());
+                markers = key
+                    .zip(id)
+                    .map(|(key, id)| format!("&key-marker={key}&version-id-marker={id}"));
+            }
+            assert_eq!(deleted, 6, "pages of {most}");
+        }
+    });
+}
