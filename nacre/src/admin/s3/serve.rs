@@ -216,7 +216,17 @@ impl ServeArgs {
         };
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let workers = self.workers.unwrap_or(processors.min(4)).clamp(1, WORKERS_MAX);
-        let start = |parts: Parts| std::thread::spawn(move || block_on(parts.serve())?);
+        let start = |parts: Parts| {
+            std::thread::spawn(move || {
+                if let Err(error) =
+                    block_on(parts.serve()).map_err(anyhow::Error::from).and_then(|served| served)
+                {
+                    tracing::error!(
+                        "a worker failed, and the gateway goes on without it: {error:#}"
+                    );
+                }
+            })
+        };
         let others: Vec<_> = (1..workers).map(|_| start(parts.clone())).collect();
         let _ = sd_notify::notify(false, &[sd_notify::NotifyState::Ready]);
         tokio::select! {
@@ -226,9 +236,8 @@ impl ServeArgs {
         stop.send_replace(true);
         server.stop().await;
         for worker in others {
-            if let Ok(Ok(Err(error))) = tokio::task::spawn_blocking(|| worker.join()).await {
-                tracing::error!("a worker failed: {error:#}");
-            }
+            // A worker has logged its own error or panic.
+            let _ = tokio::task::spawn_blocking(|| worker.join()).await;
         }
         background::finish(&store, &state).await;
         connection.shutdown().await;
