@@ -33,7 +33,9 @@ fn etags(headers: &HeaderMap, name: &str, is_write: bool) -> S3Result<Vec<Bytes>
         let etag = item.strip_prefix("W/").unwrap_or(item).trim_matches('"');
         // No object has such an ETag, and a quoted star is no wildcard.
         let is_impossible = etag.len() > ETAG_BYTES_MAX || etag == "*" && item != "*";
-        Bytes::from(if is_impossible { "?" } else { etag }.to_string())
+        // If-Match compares strongly, so a weak ETag matches nothing.
+        let is_weak = name.ends_with("if-match") && item.starts_with("W/");
+        Bytes::from(if is_impossible || is_weak { "?" } else { etag }.to_string())
     };
     let etags: Vec<Bytes> =
         text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(etag).collect();

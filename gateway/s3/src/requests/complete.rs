@@ -13,7 +13,7 @@ use crate::lock::{MODE, standard};
 use crate::preconditions::condition;
 use crate::version::made;
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use nacre_index::{Checksum as Kept, Choice, Get, Lock, Object, Put, SealedPart};
+use nacre_index::{Checksum as Kept, Choice, Get, Lock, Object, Put, Reason, SealedPart};
 use s3s::dto::*;
 use s3s::{S3Error, S3Result, s3_error};
 
@@ -40,6 +40,16 @@ fn is_same(checksum: &Kept, given: &str) -> bool {
 
 fn bad_digest() -> S3Error {
     s3_error!(BadDigest, "the object does not match the checksum in the request")
+}
+
+fn check_size(given: Option<i64>, size: u64) -> S3Result<()> {
+    match given.is_none_or(|given| u64::try_from(given) == Ok(size)) {
+        true => Ok(()),
+        false => Err(s3_error!(
+            InvalidRequest,
+            "x-amz-mp-object-size does not match the object's {size} bytes"
+        )),
+    }
 }
 
 /// A part's checksum of that kind: the upload's, or the one that the part was sent with.
@@ -165,12 +175,7 @@ pub async fn complete_multipart_upload(
         let sealed = open.upload.seal(choices, PART_BYTES_MIN).await.map_err(to_s3)?;
         check_checksums(gateway, &open, &sealed.parts, &listed, expected.given()).await?;
         let size = sealed.head.bytes;
-        if input.mpu_object_size.is_some_and(|said| u64::try_from(said) != Ok(size)) {
-            return Err(s3_error!(
-                InvalidRequest,
-                "x-amz-mp-object-size does not match the object's {size} bytes"
-            ));
-        }
+        check_size(input.mpu_object_size, size)?;
         let (checksum, extra) = (
             join(&sealed.parts, &wanted).1,
             Attributes { creation: None, ..open.attributes.clone() }.to_bytes(),
@@ -183,7 +188,14 @@ pub async fn complete_multipart_upload(
         let stored = bucket.complete_upload(&id, 1, put).await.map_err(to_s3)?;
         let get = Get { key, version: Some(stored.order), head: true, ..Get::default() };
         // It may have been deleted since.
-        let object = bucket.get(get).await.map(|got| got.version.object).unwrap_or_default();
+        let object = match bucket.get(get).await {
+            Err(error) if error.reason() == Some(Reason::NotFound) => Object::default(),
+            got => {
+                let object = got.map_err(to_s3)?.version.object;
+                check_size(input.mpu_object_size, object.size)?;
+                object
+            }
+        };
         if let Some(((algorithm, given), checksum)) = expected.given().zip(object.checksum.as_ref())
             && checksum.algorithm == algorithm.name()
             && !is_same(checksum, given)

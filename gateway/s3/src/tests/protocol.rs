@@ -157,3 +157,24 @@ fn a_body_that_stands_still_is_given_up() {
         assert_eq!(&answer, b"HTTP/1.1 400");
     });
 }
+
+#[test]
+fn a_weak_etag_satisfies_only_if_none_match() {
+    served(Config::default(), async |alice, _| {
+        let weak = format!("W/{}", alice.ok(put("/bucket/k", "x")).await.header("etag").unwrap());
+        alice.refused(put("/bucket/k", "y").header("if-match", &weak), "PreconditionFailed").await;
+        assert_eq!(alice.ask(get("/bucket/k").header("if-none-match", &weak)).await.status, 304);
+    });
+}
+
+#[test]
+fn a_repeated_completion_checks_the_size() {
+    served(Config::default(), async |alice, _| {
+        let upload = alice.begin(post("/bucket/k?uploads", "")).await;
+        let complete = alice.only_part(&upload, "xy").await;
+        alice.ok(complete.clone()).await;
+        let sized = |size| complete.clone().header("x-amz-mp-object-size", size);
+        alice.refused(sized("9"), "InvalidRequest").await;
+        alice.ok(sized("2")).await;
+    });
+}
