@@ -54,13 +54,27 @@ impl KmsCommand {
                     for name in store.master_key_names().await? {
                         let Some((key, _)) = store.master_key(&name).await? else { continue };
                         let state = if key.disabled { "disabled" } else { "enabled" };
-                        list.push(json!({ "key": name, "version": key.versions.len(), "state": state, "rotated_ms": key.rotated_ms }));
+                        list.push(json!({
+                            "key": name,
+                            "version": key.versions.len(),
+                            "state": state,
+                            "rotated_ms": key.rotated_ms,
+                        }));
                     }
-                    output::print(context.format, &Value::Array(list), |list| output::rows(list, &[("KEY", "key"), ("VERSION", "version"), ("STATE", "state")]));
+                    output::print(context.format, &Value::Array(list), |list| {
+                        output::rows(
+                            list,
+                            &[("KEY", "key"), ("VERSION", "version"), ("STATE", "state")],
+                        )
+                    });
                 }
                 KmsCommand::Rotate { key } => {
                     let version = keys.rotate(&key).await?;
-                    output::print(context.format, &json!({ "key": key, "version": version }), |_| format!("new objects use version {version} of key '{key}'"));
+                    output::print(
+                        context.format,
+                        &json!({ "key": key, "version": version }),
+                        |_| format!("new objects use version {version} of key '{key}'"),
+                    );
                 }
                 KmsCommand::Disable { key } => keys.set_disabled(&key, true).await?,
                 KmsCommand::Enable { key } => keys.set_disabled(&key, false).await?,

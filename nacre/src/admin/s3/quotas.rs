@@ -121,7 +121,15 @@ impl QuotaCommand {
                     let subject = subject.find(&store).await?;
                     require_level(&store, "quotas").await?;
                     let before = store.quota(&subject).await?;
-                    store.set_quota(&subject, Limits { bytes: size.or(before.bytes), objects: objects.or(before.objects) }).await?;
+                    store
+                        .set_quota(
+                            &subject,
+                            Limits {
+                                bytes: size.or(before.bytes),
+                                objects: objects.or(before.objects),
+                            },
+                        )
+                        .await?;
                 }
                 QuotaCommand::Ls => {
                     let mut list = Vec::new();
@@ -131,13 +139,30 @@ impl QuotaCommand {
                             QuotaSubject::Account(name) => ("user", name),
                             QuotaSubject::Bucket(bucket) => ("bucket", &bucket.name),
                         };
-                        list.push(json!({ "kind": kind, "name": name, "bytes": used.bytes, "max_bytes": limits.bytes, "objects": used.objects, "max_objects": limits.objects }));
+                        list.push(json!({
+                            "kind": kind,
+                            "name": name,
+                            "bytes": used.bytes,
+                            "max_bytes": limits.bytes,
+                            "objects": used.objects,
+                            "max_objects": limits.objects,
+                        }));
                     }
-                    let columns = [("KIND", "kind"), ("NAME", "name"), ("SIZE", "bytes"), ("MAX SIZE", "max_bytes"), ("OBJECTS", "objects"), ("MAX OBJECTS", "max_objects")];
-                    output::print(context.format, &Value::Array(list), |list| with_sizes(list, &columns));
+                    let columns = [
+                        ("KIND", "kind"),
+                        ("NAME", "name"),
+                        ("SIZE", "bytes"),
+                        ("MAX SIZE", "max_bytes"),
+                        ("OBJECTS", "objects"),
+                        ("MAX OBJECTS", "max_objects"),
+                    ];
+                    output::print(context.format, &Value::Array(list), |list| {
+                        with_sizes(list, &columns)
+                    });
                 }
                 QuotaCommand::Rm { subject } => {
-                    let (subject, none) = (subject.find(&store).await?, Limits { bytes: None, objects: None });
+                    let (subject, none) =
+                        (subject.find(&store).await?, Limits { bytes: None, objects: None });
                     if store.quota(&subject).await? != none {
                         store.set_quota(&subject, none).await?;
                     }

@@ -28,16 +28,27 @@ impl UsageArgs {
             }
             let mut storage = Vec::new();
             for info in store.buckets(self.user.as_deref(), "", "", usize::MAX).await?.0 {
-                let used = async { store.usage(&QuotaSubject::Bucket(Box::new(store.bucket(&info.name).await?))).await };
+                let used = async {
+                    store
+                        .usage(&QuotaSubject::Bucket(Box::new(store.bucket(&info.name).await?)))
+                        .await
+                };
                 let used = match used.await {
                     Err(Error::NoBucket(_)) => continue,
                     used => used?,
                 };
-                storage.push(json!({ "owner": info.owner, "bucket": info.name, "bytes": used.bytes, "objects": used.objects }));
+                storage.push(json!({
+                    "owner": info.owner,
+                    "bucket": info.name,
+                    "bytes": used.bytes,
+                    "objects": used.objects,
+                }));
             }
             let today = cluster.wall_ms() / 1000 / DAY.as_secs();
-            let rows = store.traffic(today.saturating_sub(self.days - 1)..=today).await?.into_iter();
-            let rows = rows.filter(|row| self.user.as_ref().is_none_or(|user| *user == row.account));
+            let rows =
+                store.traffic(today.saturating_sub(self.days - 1)..=today).await?.into_iter();
+            let rows =
+                rows.filter(|row| self.user.as_ref().is_none_or(|user| *user == row.account));
             let traffic: Value = rows
                 .map(|row| {
                     json!({
@@ -50,11 +61,31 @@ impl UsageArgs {
                     })
                 })
                 .collect();
-            output::print(context.format, &json!({ "storage": storage, "traffic": traffic }), |all| {
-                let storage = [("OWNER", "owner"), ("BUCKET", "bucket"), ("SIZE", "bytes"), ("OBJECTS", "objects")];
-                let traffic = [("USER", "user"), ("BUCKET", "bucket"), ("REQUESTS", "requests"), ("ERRORS", "errors"), ("RECEIVED", "received_bytes"), ("SENT", "sent_bytes")];
-                format!("{}\n\n{}", with_sizes(&all["storage"], &storage), with_sizes(&all["traffic"], &traffic))
-            });
+            output::print(
+                context.format,
+                &json!({ "storage": storage, "traffic": traffic }),
+                |all| {
+                    let storage = [
+                        ("OWNER", "owner"),
+                        ("BUCKET", "bucket"),
+                        ("SIZE", "bytes"),
+                        ("OBJECTS", "objects"),
+                    ];
+                    let traffic = [
+                        ("USER", "user"),
+                        ("BUCKET", "bucket"),
+                        ("REQUESTS", "requests"),
+                        ("ERRORS", "errors"),
+                        ("RECEIVED", "received_bytes"),
+                        ("SENT", "sent_bytes"),
+                    ];
+                    format!(
+                        "{}\n\n{}",
+                        with_sizes(&all["storage"], &storage),
+                        with_sizes(&all["traffic"], &traffic)
+                    )
+                },
+            );
             Ok(())
         })
     }
