@@ -48,7 +48,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("store", &["types", "wire"]),
     ("admin", &["types", "maps"]),
     ("mon", &["types", "crush", "maps", "wire", "admin"]),
-    ("osd", &["types", "crush", "maps", "index", "wire", "store"]),
+    ("osd", &["types", "crush", "maps", "index", "wire", "store", "admin"]),
     ("client", &["types", "crush", "maps", "index", "wire", "admin"]),
     ("mds", &["types", "maps", "wire", "admin", "client"]),
     ("bucket", &["types", "index", "client"]),
