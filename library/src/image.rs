@@ -40,9 +40,8 @@ const OTHERS_WAIT: Duration = Duration::from_secs(5);
 /// position. Those writes return before they are durable: [`flush`](Image::flush) waits for them.
 /// If one fails after it has returned, so does every later `AsyncWrite` call, flush and close.
 ///
-/// Each read or write is one request,
-/// so put a `BufReader` or `BufWriter` around small ones. Flush a `BufWriter` before you
-/// drop it: it discards its buffer.
+/// Each read or write is one request, so put a `BufReader` or `BufWriter` around small ones. Flush
+/// a `BufWriter` before you drop it: it discards its buffer.
 ///
 /// ```no_run
 /// # async fn example(mut image: nacre_sdk::Image) -> std::io::Result<()> {

@@ -1,4 +1,4 @@
-//! `cargo xtask plot`: pictures and a table of what the side-by-side kit measured, for
+//! `cargo xtask plot`: pictures and a table of what `perf images` measured, for
 //! `docs/reference/performance.md`.
 //!
 //! A picture shows latency against throughput as more requests are in flight: one line a side and
@@ -64,8 +64,6 @@ struct Cell {
     ours: Point,
     /// Ours over the peer's throughput: least, median, most of the rounds.
     ratio: [f64; 3],
-    /// Of what the raw disk does, in percent; the kit knows it if it was given the floor.
-    floor: [Option<f64>; 2],
 }
 
 fn read(doc: &Value) -> anyhow::Result<Vec<Cell>> {
@@ -85,9 +83,6 @@ fn read(doc: &Value) -> anyhow::Result<Vec<Cell>> {
             let ratio = &cell["summary"]["ratio"]["iops"];
             let ratio =
                 ["min", "median", "max"].map(|which| ratio[which].as_f64().unwrap_or(f64::NAN));
-            let share = &cell["summary"]["floor_share"];
-            let floor =
-                ["peer", "ours"].map(|side| share[side].as_f64().map(|share| share * 100.0));
             cells.push(Cell {
                 pair: pair.clone(),
                 kind: kind.to_string(),
@@ -95,7 +90,6 @@ fn read(doc: &Value) -> anyhow::Result<Vec<Cell>> {
                 peer,
                 ours,
                 ratio,
-                floor,
             });
         }
     }
@@ -128,8 +122,8 @@ fn median_of(runs: &Value) -> Option<Point> {
 
 fn table(cells: &[Cell]) -> String {
     let mut text = String::from(
-        "| cell | Ceph | Nacre | ratio | CPU us/op | flushes/op | device KiB/op | % of the raw disk |\n\
-         |---|---|---|---|---|---|---|---|\n",
+        "| cell | Ceph | Nacre | ratio | CPU us/op | flushes/op | device KiB/op |\n\
+         |---|---|---|---|---|---|---|\n",
     );
     let side = |point: &Point| {
         format!(
@@ -139,17 +133,15 @@ fn table(cells: &[Cell]) -> String {
             millis(point.p99_us)
         )
     };
-    for Cell { pair, kind, depth, peer, ours, ratio: [least, median, most], floor } in cells {
-        let percent = floor.map(|share| share.map_or("?".into(), |share| format!("{share:.0}")));
+    for Cell { pair, kind, depth, peer, ours, ratio: [least, median, most] } in cells {
         text.push_str(&format!(
-            "| {pair}, {}, {depth} in flight | {} | {} | **{median:.2}** ({least:.2}-{most:.2}) | {} | {} | {} | {} |\n",
+            "| {pair}, {}, {depth} in flight | {} | {} | **{median:.2}** ({least:.2}-{most:.2}) | {} | {} | {} |\n",
             in_words(kind),
             side(peer),
             side(ours),
             both(peer.cpu_us, ours.cpu_us),
             both(peer.flushes, ours.flushes),
             both(peer.written / 1024.0, ours.written / 1024.0),
-            percent.join(", ")
         ));
     }
     text
@@ -169,7 +161,7 @@ fn millis(us: f64) -> String {
     if us < 995.0 { format!("{us:.0} us") } else { format!("{:.3} ms", us / 1000.0) }
 }
 
-/// The kit's word for a load, in ours: `w4k` is a random write of 4 KiB.
+/// A load's name in words: `w4k` is a random write of 4 KiB.
 fn in_words(kind: &str) -> String {
     let (what, size) = kind.split_at(kind.find(|c: char| c.is_ascii_digit()).unwrap_or(kind.len()));
     let what = match what {
