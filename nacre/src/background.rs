@@ -93,6 +93,13 @@ impl Folder {
     }
 }
 
+/// The path of this program. After an upgrade has replaced the file, it names the new one.
+pub fn program() -> anyhow::Result<PathBuf> {
+    let path = std::env::current_exe().context("cannot find this program")?;
+    let replaced = path.to_str().and_then(|path| path.strip_suffix(" (deleted)"));
+    Ok(replaced.map(PathBuf::from).unwrap_or(path))
+}
+
 /// How to end a daemon.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Stop {
@@ -171,7 +178,7 @@ fn spawn(folder: &Folder, daemon: &DaemonName) -> anyhow::Result<Started> {
     let socket =
         UnixDatagram::bind(&path).with_context(|| format!("cannot bind {}", path.display()))?;
     let notify = Notify { socket, path };
-    let child = Command::new(std::env::current_exe()?)
+    let child = Command::new(program()?)
         .args(["daemon", daemon.kind(), "--dir"])
         .arg(folder.dir(daemon))
         .env("NOTIFY_SOCKET", &notify.path)
@@ -239,7 +246,7 @@ impl Started {
     }
 }
 
-fn tail(log: &Path) -> String {
+pub fn tail(log: &Path) -> String {
     let text = std::fs::read(log).unwrap_or_default();
     // A power cut leaves zeroes where the last lines were.
     let text = String::from_utf8_lossy(&text).replace('\0', "");
@@ -263,12 +270,24 @@ pub fn stop_all(folder: &Folder, daemons: &[DaemonName]) -> anyhow::Result<()> {
 }
 
 fn stop_several(folder: &Folder, daemons: &[DaemonName], how: Stop) -> anyhow::Result<()> {
+    let found: Vec<_> =
+        daemons.iter().filter_map(|daemon| Some((daemon, running(folder, daemon)?))).collect();
+    stop_processes(found.iter().map(|(daemon, pid)| (daemon.to_string(), *pid)), how)?;
+    for (daemon, _) in found {
+        let _ = std::fs::remove_file(folder.pid(daemon));
+    }
+    Ok(())
+}
+
+/// Signals processes, each given with its name, and waits until they have ended.
+pub fn stop_processes(
+    processes: impl IntoIterator<Item = (String, u32)>,
+    how: Stop,
+) -> anyhow::Result<()> {
     let signal = if how == Stop::Kill { Signal::KILL } else { Signal::TERM };
     let mut ending = Vec::new();
-    for daemon in daemons {
-        if let Some(pid) = running(folder, daemon)
-            && let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw)
-        {
+    for (daemon, pid) in processes {
+        if let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw) {
             // Opened before the signal: the number cannot come to mean another process in between.
             let Ok(handle) = pidfd_open(pid, PidfdFlags::empty()) else { continue };
             let _ = kill_process(pid, signal);
@@ -286,7 +305,6 @@ fn stop_several(folder: &Folder, daemons: &[DaemonName], how: Stop) -> anyhow::R
             let gone = wait_gone(&handle, STOP_TIMEOUT)?;
             anyhow::ensure!(gone, "{daemon} (process {}) cannot be killed", pid.as_raw_nonzero());
         }
-        let _ = std::fs::remove_file(folder.pid(daemon));
     }
     Ok(())
 }

@@ -7,9 +7,15 @@
 //! D/mon.a/ D/osd.0/ D/mds.a/   the daemons' directories
 //! D/pids/osd.0                 process id, while it runs
 //! D/log/osd.0.log              what it logged
+//! D/nbd.sock D/files/          with --demo: the NBD socket and the mount point,
+//! D/s3.env D/dashboard.url     the S3 endpoint with a key, and the dashboard's login link
 //! ```
 
+mod demo;
 mod layout;
+mod mount;
+mod s3;
+mod service;
 mod up;
 
 use crate::admin::Context;
@@ -17,6 +23,7 @@ use crate::background::{self, DaemonName};
 use crate::cli::examples;
 use crate::output::{self};
 use crate::units::parse_size;
+use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use layout::Layout;
 use serde_json::json;
@@ -36,9 +43,9 @@ pub enum DevCommand {
     /// Create a development cluster in a directory, or resume it.
     ///
     /// Prints `ready` once the cluster accepts writes.
-    #[command(after_help = examples!("nacre dev up --dir /tmp/nacre --osds 3 --size 2G --fs"))]
+    #[command(after_help = examples!("nacre dev up --demo", "nacre dev up --dir /tmp/nacre --osds 3 --size 2G --fs"))]
     Up(UpArgs),
-    /// Stop all daemons. The data stays, and `nacre dev up` resumes the cluster.
+    /// Stop all daemons and the demo. The data stays, and `nacre dev up` resumes the cluster.
     Down(DirArgs),
     /// Show each daemon's state, process ID and log file.
     Status(DirArgs),
@@ -52,12 +59,27 @@ pub enum DevCommand {
 
 #[derive(Args)]
 pub struct DirArgs {
-    /// Directory of the development cluster.
+    /// Directory of the development cluster. Default: $NACRE_DEV_DIR, or else nacre/dev in
+    /// $XDG_STATE_HOME or ~/.local/state.
     #[arg(long, value_name = "D")]
-    dir: PathBuf,
+    dir: Option<PathBuf>,
+}
+
+impl DirArgs {
+    fn path(&self) -> anyhow::Result<PathBuf> {
+        self.dir.clone().or_else(default_dir).context("there is no home directory: give --dir")
+    }
+}
+
+fn default_dir() -> Option<PathBuf> {
+    let variable = |name| std::env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from);
+    let state =
+        variable("XDG_STATE_HOME").or_else(|| Some(std::env::home_dir()?.join(".local/state")));
+    variable("NACRE_DEV_DIR").or_else(|| Some(state?.join("nacre/dev")))
 }
 
 #[derive(Args)]
+#[command(group = clap::ArgGroup::new("target").args(["dir", "demo"]).required(true).multiple(true))]
 pub struct UpArgs {
     #[command(flatten)]
     dir: DirArgs,
@@ -67,12 +89,20 @@ pub struct UpArgs {
     /// Number of monitors in a new cluster: 1, 3 or 5. Default: 1.
     #[arg(long, value_parser = odd_mons)]
     mons: Option<u32>,
-    /// Capacity of each OSD in a new cluster, at least 1G. Default: 10G.
+    /// Capacity of each OSD in a new cluster, at least 1G. Default: 10G, or 1400M with --demo.
     #[arg(long, value_parser = parse_size)]
     size: Option<u64>,
     /// Create the file system `files` and two metadata servers, also in an existing cluster.
     #[arg(long)]
     fs: bool,
+    /// Also export the image rbd/demo over NBD, mount a file system, and start an S3 gateway and
+    /// the dashboard. Implies --fs. The mount is skipped where FUSE is not available.
+    #[arg(long)]
+    demo: bool,
+    /// Loopback port of the demo's S3 gateway. If it is 0 or taken, a free port is used. Default:
+    /// the previous port, initially 7480.
+    #[arg(long, value_name = "PORT", requires = "demo")]
+    s3_port: Option<u16>,
 }
 
 #[derive(Args)]
@@ -93,18 +123,19 @@ fn odd_mons(text: &str) -> Result<u32, String> {
 impl DevCommand {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
-            DevCommand::Up(args) => up::up(
-                &args.dir.dir,
-                &up::Wanted { osds: args.osds, mons: args.mons, size: args.size, fs: args.fs },
-            ),
-            DevCommand::Down(args) => {
-                let layout = Layout::open(&args.dir)?;
-                let _lock = layout.lock()?;
-                background::stop_all(&layout.folder(), &layout.daemons())
+            DevCommand::Up(UpArgs { dir, osds, mons, size, fs, demo, s3_port }) => {
+                let wanted = up::Wanted { osds, mons, size, fs: fs || demo, demo, s3_port };
+                up::up(&dir.path()?, &wanted, context.format)
             }
-            DevCommand::Status(args) => status(context, &Layout::open(&args.dir)?),
+            DevCommand::Down(args) => {
+                let layout = Layout::open(&args.path()?)?;
+                let _lock = layout.lock()?;
+                let demo_stopped = demo::stop(&layout);
+                background::stop_all(&layout.folder(), &layout.daemons()).and(demo_stopped)
+            }
+            DevCommand::Status(args) => status(context, &Layout::open(&args.path()?)?),
             DevCommand::Start(args) => {
-                let layout = Layout::open(&args.dir.dir)?;
+                let layout = Layout::open(&args.dir.path()?)?;
                 let _lock = layout.lock()?;
                 layout.check_daemon(&args.daemon)?;
                 if let Some(pid) = background::running(&layout.folder(), &args.daemon) {
@@ -119,7 +150,7 @@ impl DevCommand {
 }
 
 fn signal(args: &DaemonArgs, how: background::Stop) -> anyhow::Result<()> {
-    let layout = Layout::open(&args.dir.dir)?;
+    let layout = Layout::open(&args.dir.path()?)?;
     let _lock = layout.lock()?;
     layout.check_daemon(&args.daemon)?;
     if background::running(&layout.folder(), &args.daemon).is_none() {
@@ -129,12 +160,18 @@ fn signal(args: &DaemonArgs, how: background::Stop) -> anyhow::Result<()> {
 }
 
 fn status(context: &Context, layout: &Layout) -> anyhow::Result<()> {
-    let daemon = |name: &DaemonName| {
-        let pid = background::running(&layout.folder(), name);
+    let row = |name: &str, pid: Option<u32>, log: PathBuf| {
         let state = if pid.is_some() { "running" } else { "stopped" };
-        json!({"daemon": name.to_string(), "state": state, "pid": pid, "log": layout.folder().log(name)})
+        json!({"daemon": name, "state": state, "pid": pid, "log": log})
     };
-    let daemons: Vec<_> = layout.daemons().iter().map(daemon).collect();
+    let folder = layout.folder();
+    let daemon = |name: &DaemonName| {
+        row(&name.to_string(), background::running(&folder, name), folder.log(name))
+    };
+    let mut daemons: Vec<_> = layout.daemons().iter().map(daemon).collect();
+    for service in service::ALL.iter().filter(|service| service.log(layout).exists()) {
+        daemons.push(row(service.name, service.running(layout), service.log(layout)));
+    }
     output::print(context.format, &daemons.into(), |daemons| {
         output::rows(
             daemons,

@@ -1,73 +1,43 @@
-//! Runs every code block of the quick start against a cluster set up as `./x up` does it.
+//! The first minutes with an installed binary: the quick start, the demo and shell completion.
 
-use anyhow::Context as _;
-use nacre_tests::cluster::{Cluster, alone, says, wait_for};
+use anyhow::{Context as _, ensure};
+use nacre_tests::cluster::{Cluster, alive, alone, says, wait_for};
 use nacre_tests::mounts::can_mount;
+use nacre_tests::node::unmount_below;
 use nacre_tests::page::type_page;
-use nacre_tests::sample::noise;
-use serde_json::Value;
+use nacre_tests::tool::{installed, nacre, run};
 use std::fs::{self, File};
-use std::net::{TcpListener, TcpStream};
-use std::path::PathBuf;
-use std::process::Child;
+use std::net::TcpListener;
+use std::os::unix::fs::{MetadataExt as _, symlink};
+use std::process::Command;
 use std::time::Duration;
 
-/// What `./x up` adds to `nacre dev up`. Dropping it removes the mounts and stops the gateways.
-struct Demo {
-    cluster: Cluster,
-    gateways: Vec<Child>,
-}
+const UP: &[&str] = &["dev", "up", "--demo", "--dir", "cluster"];
+const DOWN: &[&str] = &["dev", "down", "--dir", "cluster"];
+
+/// Dropping it removes the mounts.
+struct Demo(Cluster);
 
 impl Demo {
-    fn up() -> anyhow::Result<Demo> {
-        let cluster: Cluster = Cluster::up(&["--size", "1G", "--fs"])?;
-        let dir: PathBuf = cluster.dir();
-        let mut demo: Demo = Demo { cluster, gateways: Vec::new() };
-        demo.cluster.nacre(&["pool", "create", "rbd"])?;
-        demo.cluster.nacre(&["image", "create", "rbd/demo", "--size", "1G"])?;
-
-        let socket: PathBuf = dir.join("nbd.sock");
-        demo.start_gateway(&["nbd", "serve", "--unix", &socket.to_string_lossy()])?;
-
-        let files: PathBuf = dir.join("files");
-        fs::create_dir(&files)?;
-        demo.cluster.nacre(&["fs", "mount", "files", &files.to_string_lossy()])?;
-
-        let user: Value = demo.cluster.json(&["s3", "user", "create", "demo"])?;
-        let access: &str = user["access_key"].as_str().context("no access key")?;
-        let secret: &str = user["secret_key"].as_str().context("no secret key")?;
-        let address: String = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
-        let variables: String = format!(
-            "export AWS_ENDPOINT_URL=http://{address} AWS_DEFAULT_REGION=us-east-1\n\
-             export AWS_ACCESS_KEY_ID={access} AWS_SECRET_ACCESS_KEY={secret}\n"
-        );
-        fs::write(dir.join("s3.env"), variables)?;
-        demo.start_gateway(&["s3", "serve", "--listen", &address])?;
-
-        wait_for("the gateways to listen", Duration::from_secs(60), || {
-            Ok(socket.exists() && TcpStream::connect(&address).is_ok())
-        })?;
-        Ok(demo)
-    }
-
-    fn start_gateway(&mut self, args: &[&str]) -> anyhow::Result<()> {
-        let log: File = File::create(self.cluster.path(&format!("{}.log", args[0])))?;
-        self.gateways
-            .push(self.cluster.command(args).stdout(log.try_clone()?).stderr(log).spawn()?);
-        Ok(())
+    fn up(s3_port: u16) -> anyhow::Result<Demo> {
+        Cluster::up(&["--demo", "--size", "1G", "--s3-port", &s3_port.to_string()]).map(Demo)
     }
 }
 
 impl Drop for Demo {
     fn drop(&mut self) {
-        for mount in [self.cluster.dir().join("files"), self.cluster.path("second")] {
-            let _ = self.cluster.nacre(&["fs", "umount", "--force", &mount.to_string_lossy()]);
-        }
-        for gateway in &mut self.gateways {
-            let _ = gateway.kill();
-            let _ = gateway.wait();
-        }
+        unmount_below(&self.0.path(""));
     }
+}
+
+fn pids(cluster: &Cluster) -> anyhow::Result<Vec<i32>> {
+    cluster.daemons()?.iter().map(|name| cluster.pid(name)).collect()
+}
+
+fn kill(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
+    let pid = cluster.pid(name)?;
+    cluster.signal(name, libc::SIGKILL)?;
+    wait_for("the process to end", Duration::from_secs(60), || Ok(!alive(pid)))
 }
 
 #[test]
@@ -76,19 +46,111 @@ fn every_command_of_the_quick_start_works() -> anyhow::Result<()> {
     if !can_mount() {
         return Ok(());
     }
-    let demo: Demo = Demo::up()?;
-    fs::write(demo.cluster.path("README.md"), noise(1, 4321))?;
-    let output: String = type_page(&demo.cluster, include_str!("../../docs/quickstart.md"))?;
+    let Demo(cluster) = &Demo::up(0)?;
+    let (names, started) = (cluster.daemons()?, pids(cluster)?);
+    let output: String = type_page(cluster, include_str!("../../docs/quickstart.md"))?;
     says(
         &output,
         &[
+            "/login?code=",
             "read 1048576/1048576 bytes",
             "hello from the first mount",
-            "4321 README.md",
+            "3893 numbers.txt",
             "OSD_DOWN",
             "<-- the cause",
             "all, as the client saw it",
         ],
     )?;
-    demo.cluster.assert_no_panic()
+    ensure!(!started.into_iter().any(alive), "'dev down' left a process");
+    for log in names.iter().map(|name| cluster.log(name)) {
+        ensure!(!log.contains("panicked at"), "{log}");
+    }
+    Ok(())
+}
+
+#[test]
+fn the_demo_avoids_a_taken_port_and_restores_only_what_is_missing() -> anyhow::Result<()> {
+    let _alone = alone();
+    if !can_mount() || !installed("curl") {
+        return Ok(());
+    }
+    let taken = TcpListener::bind("127.0.0.1:0")?;
+    let Demo(cluster) = &Demo::up(taken.local_addr()?.port())?;
+    let path = |name: &str| cluster.dir().join(name);
+    let read = |name: &str| fs::read_to_string(path(name));
+    let (variables, started) = (read("s3.env")?, pids(cluster)?);
+    ensure!(!variables.contains(&format!("{} ", taken.local_addr()?)));
+    fs::write(path("files/kept"), "content")?;
+    File::open(path("files/kept"))?.sync_all()?;
+
+    let output = cluster.nacre(UP)?;
+    ensure!(pids(cluster)? == started && read("s3.env")? == variables);
+    let link = read("dashboard.url")?;
+    let (_, secret) = link.trim().split_once("code=").context("no login code")?;
+    ensure!(!output.contains(secret) && !cluster.log("dashboard").contains(secret));
+    for file in ["s3.env", "dashboard.url"] {
+        ensure!(path(file).metadata()?.mode() & 0o077 == 0, "others can read {file}");
+    }
+
+    for name in ["nbd", "s3", "files", "dashboard"] {
+        kill(cluster, name)?;
+    }
+    // A process ID that another program has by now.
+    fs::copy(path("pids/mon.a"), path("pids/dashboard"))?;
+    let demo = cluster.json(UP)?;
+    ensure!(demo["skipped"] == serde_json::json!({}), "{demo}");
+    cluster.assert_alive()?;
+    ensure!(read("s3.env")?.lines().last() == variables.lines().last(), "the key has changed");
+    ensure!(read("files/kept")? == "content");
+    let field = |name: &str| demo[name].as_str().context("a field is missing");
+    says(&run(Command::new("nbdinfo").arg("--size").arg(field("nbd_uri")?))?, &["1073741824"])?;
+    let get = |url: &str| run(Command::new("curl").args(["-sSL", "--noproxy", "*", "-b", "", url]));
+    says(&get(&format!("{}/absent", field("s3_endpoint")?))?, &["<Error>"])?;
+    says(&get(read("dashboard.url")?.trim())?, &["Overview"])?;
+
+    kill(cluster, "files")?;
+    cluster.nacre(DOWN)?;
+    ensure!(cluster.daemons()?.is_empty() && fs::read_dir(path("files"))?.count() == 0);
+    Ok(())
+}
+
+/// What bash offers for the last word of a line.
+fn complete(cluster: &Cluster, line: &str) -> anyhow::Result<String> {
+    const SCRIPT: &str = r#"source <(nacre completions bash)
+        [[ $(complete -p nacre) =~ -F\ ([^ ]+) ]]
+        COMP_WORDS=(nacre "$@") COMP_CWORD=$# COMP_TYPE=9
+        "${BASH_REMATCH[1]}" nacre "${!#}"
+        echo -n "${COMPREPLY[*]}""#;
+    run(Command::new("bash")
+        .args(["-c", SCRIPT, "bash", "--cluster", "cluster/admin.nacre"])
+        .args(line.split(' '))
+        .env("PATH", format!("{}:/usr/bin", cluster.path("").display()))
+        .current_dir(cluster.path("")))
+}
+
+#[test]
+fn bash_completes_commands_and_the_names_of_a_cluster() -> anyhow::Result<()> {
+    let _alone = alone();
+    let cluster = Cluster::up(&["--size", "1G"])?;
+    symlink(nacre(), cluster.path("nacre"))?;
+    cluster.nacre(&["pool", "create", "rbd", "--pg-num", "1"])?;
+    for image in ["rbd/vm1", "rbd/vm$(id)", "rbd/other"] {
+        cluster.nacre(&["image", "create", image, "--size", "1M"])?;
+    }
+    for (line, expected) in [
+        ("ima", "image"),
+        ("dev up --dem", "--demo"),
+        ("pool get r", "rbd"),
+        ("pg ls --pool r", "rbd"),
+        ("image info r", "rbd/"),
+        ("image info rbd/v", "rbd/vm1"),
+        ("image export rbd/o", "rbd/other"),
+        ("image info absent/", ""),
+        ("osd out o", "osd.0 osd.1 osd.2"),
+    ] {
+        assert_eq!(complete(&cluster, &format!("--timeout 60 {line}"))?, expected, "{line}");
+    }
+    cluster.nacre(DOWN)?;
+    assert_eq!(complete(&cluster, "pool get r")?, "");
+    Ok(())
 }

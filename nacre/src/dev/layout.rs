@@ -34,7 +34,7 @@ impl Layout {
         let exists = dir.join(CONFIG).exists();
         anyhow::ensure!(
             exists,
-            "{} contains no dev cluster: create one with 'nacre dev up --dir'",
+            "{} contains no dev cluster: create one with 'nacre dev up --dir', or name another directory with --dir",
             dir.display()
         );
         let root = dir.canonicalize().with_context(|| format!("cannot open {}", dir.display()))?;

@@ -1,10 +1,11 @@
 //! `nacre dev up`: makes or resumes a cluster, one restartable step after the other.
 
+use super::demo;
 use super::layout::{DevConfig, Layout};
 use crate::admin::{Context, image_migration, mds, mon, osd_local, pg};
 use crate::background;
 use crate::daemon::Settings;
-use crate::output::Format;
+use crate::output::{self, Format};
 use anyhow::Context as _;
 use nacre_admin::fs::Create;
 use nacre_admin::pg::Pg;
@@ -20,14 +21,18 @@ pub struct Wanted {
     pub mons: Option<u32>,
     pub size: Option<u64>,
     pub fs: bool,
+    pub demo: bool,
+    pub s3_port: Option<u16>,
 }
 
 const OSDS: u32 = 3;
 const MONS: u32 = 1;
 const SIZE_BYTES: u64 = 10 << 30;
+/// Leaves room for the whole demo image.
+const DEMO_SIZE_BYTES: u64 = 1400 << 20;
 /// One to serve, one to take over.
 const SERVERS: [&str; 2] = ["a", "b"];
-const FILE_SYSTEM: &str = "files";
+pub const FILE_SYSTEM: &str = "files";
 /// Below this the journal and the reserves leave no room for data.
 const SIZE_BYTES_MIN: u64 = 1 << 30;
 /// A dev cluster shares its machine with whatever it is developed for.
@@ -35,7 +40,7 @@ const INDEX_CACHE_BYTES: usize = 16 << 20;
 /// PGs that do not become active by then need an administrator.
 const ACTIVE_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub fn up(dir: &Path, wanted: &Wanted) -> anyhow::Result<()> {
+pub fn up(dir: &Path, wanted: &Wanted, format: Format) -> anyhow::Result<()> {
     let mut layout = match dir.join("dev.json").exists() {
         true => resume(dir, wanted)?,
         false => create(dir, wanted)?,
@@ -64,6 +69,11 @@ pub fn up(dir: &Path, wanted: &Wanted) -> anyhow::Result<()> {
     }
     wait_active(&context)?;
     image_migration::everywhere(&context)?;
+    let demo = wanted.demo.then(|| demo::start(&layout, &context, wanted.s3_port)).transpose()?;
+    if let (Some(demo), Format::Json) = (&demo, format) {
+        output::say(&serde_json::to_string_pretty(demo)?);
+        return Ok(());
+    }
     println!("cluster {} in {}", layout.config.fsid, layout.root.display());
     println!(
         "{} monitors, {} OSDs of {}",
@@ -74,7 +84,10 @@ pub fn up(dir: &Path, wanted: &Wanted) -> anyhow::Result<()> {
     if wanted.fs {
         println!("file system '{FILE_SYSTEM}', {} metadata servers", layout.config.servers.len());
     }
-    println!("export NACRE_CLUSTER={}", layout.admin().display());
+    match demo {
+        Some(demo) => println!("\n{}", demo.text()),
+        None => println!("export NACRE_CLUSTER={}", layout.admin().display()),
+    }
     println!("ready");
     Ok(())
 }
@@ -98,7 +111,13 @@ fn resume(dir: &Path, wanted: &Wanted) -> anyhow::Result<Layout> {
 }
 
 fn create(dir: &Path, wanted: &Wanted) -> anyhow::Result<Layout> {
-    let size_bytes = wanted.size.unwrap_or(SIZE_BYTES);
+    let size_bytes = wanted.size.unwrap_or(if wanted.demo { DEMO_SIZE_BYTES } else { SIZE_BYTES });
+    if wanted.demo && wanted.size.is_none() {
+        eprintln!(
+            "creating a cluster in {}: each OSD reserves 1.6 GB of disk; --size sets another capacity",
+            dir.display()
+        );
+    }
     anyhow::ensure!(
         size_bytes >= SIZE_BYTES_MIN,
         "--size {} is too small: an OSD needs at least {}",

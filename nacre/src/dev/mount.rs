@@ -1,0 +1,82 @@
+//! The demo's mount of the file system, at `D/files`.
+
+use super::layout::Layout;
+use super::service::{MOUNT, nacre, wait_until};
+use super::up::FILE_SYSTEM;
+use anyhow::Context as _;
+use nacre_fuse::{Unmount, unmount};
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// An unmount writes cached data back, which never ends while the cluster cannot serve.
+const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Does not touch the mount, which may not respond.
+fn is_mounted(dir: &Path) -> bool {
+    let escape = |c: char| match c {
+        ' ' | '\t' | '\n' | '\\' => format!("\\{:03o}", u32::from(c)),
+        _ => c.to_string(),
+    };
+    let dir: String = dir.to_string_lossy().chars().map(escape).collect();
+    let table = fs::read("/proc/self/mounts").unwrap_or_default();
+    String::from_utf8_lossy(&table).lines().any(|line| {
+        let mut fields = line.split(' ').skip(1);
+        fields.next() == Some(&dir) && fields.next().is_some_and(|kind| kind.ends_with(".nacre"))
+    })
+}
+
+pub fn start(layout: &Layout) -> anyhow::Result<PathBuf> {
+    let dir = layout.root.join(FILE_SYSTEM);
+    if is_mounted(&dir) {
+        match rustix::fs::statfs(&dir) {
+            Ok(_) => return Ok(dir),
+            Err(_) => unmount(&dir, Unmount::Detach).context("cannot remove the stale mount")?,
+        }
+    }
+    anyhow::ensure!(Path::new("/dev/fuse").exists(), "this machine has no /dev/fuse");
+    fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
+    let mut command = MOUNT.command(layout)?;
+    command.arg(FILE_SYSTEM).arg(&dir).arg("--foreground");
+    MOUNT.start_until(layout, &mut command, || is_mounted(&dir)).inspect_err(|_| {
+        // Files that are put there would seem to be in the cluster.
+        let _ = fs::remove_dir(&dir);
+    })?;
+    Ok(dir)
+}
+
+/// Unmounts. A mount that is in use is only detached, because its process may have unwritten data.
+pub fn stop(layout: &Layout) -> anyhow::Result<()> {
+    let (dir, log) = (layout.root.join(FILE_SYSTEM), MOUNT.log(layout));
+    if is_mounted(&dir) {
+        let stderr = File::options().create(true).append(true).open(&log)?;
+        let mut child = nacre(layout)?.args(["fs", "umount"]).arg(&dir).stderr(stderr).spawn()?;
+        wait_until(UNMOUNT_TIMEOUT, || !matches!(child.try_wait(), Ok(None)));
+        if is_mounted(&dir) {
+            let detached = unmount(&dir, Unmount::Detach);
+            // It would otherwise go on to unmount the next mount at this path.
+            let _ = child.kill();
+            detached.with_context(|| format!("cannot unmount {}", dir.display()))?;
+            eprintln!(
+                "{} is in use or does not respond, and was detached. Its process, and programs \
+                 that use it, wait until the cluster runs again",
+                dir.display()
+            );
+            return Ok(());
+        }
+        if !child.try_wait()?.is_some_and(|status| status.success()) {
+            eprintln!(
+                "warning: {} was not unmounted cleanly: see {}",
+                dir.display(),
+                log.display()
+            );
+        }
+        // The process closes its session with the metadata server, and exits.
+        wait_until(UNMOUNT_TIMEOUT, || MOUNT.running(layout).is_none());
+    }
+    match MOUNT.running(layout) {
+        Some(pid) => eprintln!("process {pid} still serves a detached mount, and was left running"),
+        None => MOUNT.stop(layout)?,
+    }
+    Ok(())
+}
