@@ -12,7 +12,7 @@ use crate::admin::osd_local::{FormatSpec, format_whole_disk};
 use crate::admin::{Context, pg};
 use crate::background::{DaemonName, Folder};
 use crate::daemon::Settings;
-use crate::output;
+use crate::output::{self, progress};
 use crate::units::parse_size;
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
@@ -216,6 +216,7 @@ fn remove(context: &Context, folder: &Folder, id: OsdId, in_place: bool) -> anyh
         eprintln!("{id} is out, and its data is moving to other OSDs");
     }
     let mut report_at = Instant::now() + POLL_PERIOD * 10;
+    let bar = progress::items(0, "drain", "PGs");
     let own = loop {
         // An interrupted attempt may have stopped it.
         if !services::is_running(folder, &daemon[0]) {
@@ -228,17 +229,23 @@ fn remove(context: &Context, folder: &Folder, id: OsdId, in_place: bool) -> anyh
         let Some(first) = waiting.first() else {
             break pgs.iter().filter(holds).map(|pg| pg.pgid.0).collect::<Vec<_>>();
         };
+        let total = bar.length().unwrap_or(0).max(waiting.len() as u64);
+        bar.set_length(total);
+        bar.set_position(total - waiting.len() as u64);
         if Instant::now() >= report_at {
-            eprintln!(
-                "waiting for {} PGs, such as {} ({})",
-                waiting.len(),
-                first.pgid,
-                first.state
-            );
+            bar.suspend(|| {
+                eprintln!(
+                    "waiting for {} PGs, such as {} ({})",
+                    waiting.len(),
+                    first.pgid,
+                    first.state
+                )
+            });
             report_at = Instant::now() + REPORT_PERIOD;
         }
         std::thread::sleep(POLL_PERIOD);
     };
+    drop(bar);
     check_copies(context, id, in_place)?;
     services::stop(folder, &daemon)?;
     let deadline = Instant::now() + PEERING_TIMEOUT;

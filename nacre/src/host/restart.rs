@@ -9,7 +9,7 @@ use super::turn::Turn;
 use crate::admin::{Context, pg};
 use crate::background::{DaemonName, Folder};
 use crate::daemon::Settings;
-use crate::output;
+use crate::output::{self, progress};
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use nacre_admin::pg::Pg;
@@ -119,14 +119,16 @@ impl Restart<'_> {
 
     fn wait(&mut self, mut obstacle: impl FnMut(&mut Self) -> Obstacle) -> anyhow::Result<()> {
         let (began, mut is_reported) = (Instant::now(), false);
+        let bar = progress::waiting("waiting");
         while let Some(reason) = obstacle(self)? {
+            bar.set_message(nacre_admin::text::printable(&reason, 200));
             let seconds = self.args.wait;
             ensure!(
                 began.elapsed().as_secs() < seconds.into(),
                 "gave up after {seconds} s, because {reason}. See `nacre health detail`, then run \
                  this command again"
             );
-            if !is_reported && began.elapsed() >= REPORT_AFTER {
+            if bar.is_hidden() && !is_reported && began.elapsed() >= REPORT_AFTER {
                 eprintln!("waiting: {reason}");
                 is_reported = true;
             }
@@ -142,6 +144,7 @@ impl Restart<'_> {
             eprintln!("restarting {daemon}");
         }
         let (folder, turn) = (&self.folder, &mut self.turn);
+        let _progress = progress::waiting("restarting");
         std::thread::scope(|scope| {
             let restarting = scope.spawn(|| services::restart(folder, daemons));
             // An OSD can take minutes to start. A turn that is lost fails the next step.
