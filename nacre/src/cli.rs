@@ -2,7 +2,7 @@
 
 use crate::admin::{self, Context};
 use crate::output::Format;
-use crate::{csi, daemon, dev, host, node};
+use crate::{crash, csi, daemon, dashboard, dev, host, node, prometheus, support};
 use clap::{Parser, Subcommand};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -71,10 +71,13 @@ enum Command {
     #[command(subcommand)]
     Dev(dev::DevCommand),
     /// Show cluster health, capacity and I/O.
-    Status,
+    Status(admin::status::StatusArgs),
     /// Show the health checks that fail.
     #[command(after_help = examples!("nacre health detail"))]
     Health(admin::status::HealthArgs),
+    /// Print login links for the web dashboard, or serve it on this host.
+    #[command(after_help = examples!("nacre dashboard", "nacre dashboard --local"))]
+    Dashboard(dashboard::DashboardArgs),
     /// Show the cluster's capacity and each pool's usage.
     Df,
     /// Show the versions of daemons and connected clients.
@@ -122,6 +125,18 @@ enum Command {
     Auth(admin::auth::AuthCommand),
     /// Show the cluster log.
     Log(admin::status::LogArgs),
+    /// Show who changed what, and when.
+    #[command(after_help = examples!("nacre audit --who client.admin --since 2h"))]
+    Audit(support::audit::AuditArgs),
+    /// List, show and archive the crash reports of daemons and gateways.
+    #[command(subcommand)]
+    Crash(crash::CrashCommand),
+    /// Collect maps, logs, metrics and crash reports into one archive, without secrets.
+    #[command(after_help = examples!("nacre support-bundle -o bundle.tar.gz"))]
+    SupportBundle(support::bundle::BundleArgs),
+    /// Set up Prometheus for this cluster, or print its metrics.
+    #[command(subcommand)]
+    Prometheus(prometheus::PrometheusCommand),
     /// Read, write and list the objects in a pool.
     #[command(subcommand)]
     Object(admin::object::ObjectCommand),
@@ -144,6 +159,15 @@ enum Command {
     /// Run a daemon in the foreground, logging to stderr.
     #[command(subcommand)]
     Daemon(daemon::DaemonCommand),
+    /// Print the completion script for a shell.
+    ///
+    /// It completes commands, options, and the cluster's pool, image and OSD names. The Debian
+    /// package installs it. Otherwise add `source <(nacre completions bash)` to ~/.bashrc, the same
+    /// for zsh to ~/.zshrc, or `nacre completions fish | source` to config.fish.
+    Completions(crate::completions::CompletionsArgs),
+    /// Write a man page for each command.
+    #[command(after_help = examples!("nacre man-pages /usr/local/share/man/man1"))]
+    ManPages(crate::man_pages::ManPagesArgs),
 }
 
 fn seconds(text: &str) -> Result<f64, String> {
@@ -158,28 +182,30 @@ impl Cli {
     pub fn is_long_running(&self) -> bool {
         match &self.command {
             Command::Daemon(_) | Command::Nbd(_) | Command::Csi(_) => true,
+            Command::Dashboard(args) => args.local,
             Command::Node(command) => command.is_daemon(),
             Command::S3(args) => args.is_long_running(),
             _ => false,
         }
     }
 
-    pub fn run(self) -> anyhow::Result<ExitCode> {
+    pub fn run(self, matches: &clap::ArgMatches) -> anyhow::Result<ExitCode> {
         let context = Context {
             cluster: self.cluster,
             format: if self.json { Format::Json } else { Format::Human },
             timeout: Duration::from_secs_f64(self.timeout),
         };
         let done = |()| ExitCode::SUCCESS;
-        match self.command {
+        support::supervise(&context, matches, || match self.command {
             Command::Init(args) => host::init(&context, &args).map(done),
             Command::Recover(args) => host::recover::run(&context, &args).map(done),
             Command::Join(args) => host::join(&context, &args).map(done),
             Command::Check(args) => Ok(host::check::run(&context, &args)),
             Command::Host(command) => command.run(&context).map(done),
             Command::Dev(command) => command.run(&context).map(done),
-            Command::Status => admin::status::status(&context).map(done),
+            Command::Status(args) => admin::status::status_or_watch(&context, &args).map(done),
             Command::Health(args) => admin::status::health(&context, &args),
+            Command::Dashboard(args) => args.run(&context).map(done),
             Command::Df => admin::status::df(&context).map(done),
             Command::Versions => admin::status::versions(&context).map(done),
             Command::Upgrade(command) => command.run(&context),
@@ -197,6 +223,10 @@ impl Cli {
             Command::Mds(command) => command.run(&context).map(done),
             Command::Auth(command) => command.run(&context).map(done),
             Command::Log(args) => admin::status::log(&context, &args).map(done),
+            Command::Audit(args) => args.run(&context).map(done),
+            Command::Crash(command) => command.run(&context).map(done),
+            Command::SupportBundle(args) => args.run(&context).map(done),
+            Command::Prometheus(command) => command.run(&context).map(done),
             Command::Object(command) => command.run(&context).map(done),
             Command::Image(command) => command.run(&context).map(done),
             Command::Node(command) => command.run(&context).map(done),
@@ -204,7 +234,9 @@ impl Cli {
             Command::Nbd(command) => command.run(&context).map(done),
             Command::S3(args) => args.run(&context).map(done),
             Command::Daemon(command) => command.run().map(done),
-        }
+            Command::Completions(args) => args.run().map(done),
+            Command::ManPages(args) => args.run().map(done),
+        })
     }
 }
 

@@ -13,6 +13,7 @@ mod ready;
 pub mod recovery_files;
 mod save_settings;
 mod settings;
+pub mod web;
 mod wrappers;
 
 use clap::{Args, Subcommand};

@@ -5,22 +5,29 @@ mod admin;
 mod background;
 mod ceph;
 mod cli;
+mod completions;
 #[cfg(target_arch = "x86_64")]
 mod cpu;
+mod crash;
 mod csi;
 mod daemon;
+mod dashboard;
 mod dev;
 mod files;
 mod host;
+mod man_pages;
+mod metrics;
 mod node;
 mod output;
+mod prometheus;
 #[cfg(test)]
 mod reference;
+mod support;
 mod units;
 
 use admin::fs::helper;
-use clap::Parser;
 use clap::error::ErrorKind;
+use clap::{CommandFactory as _, FromArgMatches as _};
 use std::io::Write as _;
 use std::process::ExitCode;
 
@@ -28,11 +35,12 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    completions::complete_if_requested();
     let mut arguments = std::env::args_os();
     if helper::is_called(arguments.next().as_ref()) {
         return failed(&helper::run(arguments));
     }
-    let cli = cli::Cli::try_parse().unwrap_or_else(|error| {
+    let matches = cli::Cli::command().try_get_matches().unwrap_or_else(|error| {
         let unknown =
             matches!(error.kind(), ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument);
         let args: Vec<_> = std::env::args_os().collect();
@@ -42,10 +50,11 @@ fn main() -> ExitCode {
         }
         error.exit()
     });
+    let cli = cli::Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     if !cli.is_long_running() {
         restore_sigpipe();
     }
-    match cli.run() {
+    match cli.run(&matches) {
         Ok(code) => code,
         Err(error) => failed(&error),
     }

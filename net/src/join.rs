@@ -12,6 +12,9 @@
 //! seconds each.
 
 mod pinned;
+mod shared_port;
+
+pub use shared_port::{Joins, is_join};
 
 use crate::tls::{Credentials, Identity, MonAddress};
 use nacre_types::{EntityName, Shares};
@@ -95,7 +98,7 @@ fn hex(bytes: &[u8]) -> String {
 fn unhex<const N: usize>(text: &str) -> Option<[u8; N]> {
     let digit = |byte: u8| char::from(byte).to_digit(16).map(|digit| digit as u8);
     let bytes =
-        text.as_bytes().chunks_exact(2).map(|pair| Some(digit(pair[0])? << 4 | digit(pair[1])?));
+        text.as_bytes().chunks(2).map(|pair| Some(digit(pair[0])? << 4 | digit(*pair.get(1)?)?));
     bytes.collect::<Option<Vec<u8>>>()?.try_into().ok()
 }
 
@@ -185,6 +188,21 @@ async fn read_all(stream: impl AsyncRead + Unpin) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
+async fn reply<F: Future<Output = JoinAnswer>>(
+    mut stream: tokio_rustls::server::TlsStream<TcpStream>,
+    answer: &impl Fn(JoinRequest) -> F,
+) -> io::Result<()> {
+    let request = read_all(&mut stream).await?;
+    let reply = match serde_json::from_slice(&request) {
+        Ok(request) => answer(request).await,
+        Err(error) => {
+            JoinAnswer { error: Some(format!("no request to join: {error}")), ..Default::default() }
+        }
+    };
+    stream.write_all(&serde_json::to_vec(&reply)?).await?;
+    stream.shutdown().await
+}
+
 /// Listens to machines that join, for as long as it is polled. `answer` asks the monitors. Must run
 /// inside a `LocalSet`.
 pub async fn serve<F>(
@@ -212,19 +230,7 @@ where
         let places = places.clone();
         let (acceptor, answer) = (acceptor().map_err(JoinError::Credentials)?, answer.clone());
         tokio::task::spawn_local(async move {
-            let talk = async {
-                let mut stream = acceptor.accept(stream).await?;
-                let request = read_all(&mut stream).await?;
-                let reply = match serde_json::from_slice(&request) {
-                    Ok(request) => answer(request).await,
-                    Err(error) => JoinAnswer {
-                        error: Some(format!("no request to join: {error}")),
-                        ..Default::default()
-                    },
-                };
-                stream.write_all(&serde_json::to_vec(&reply)?).await?;
-                stream.shutdown().await
-            };
+            let talk = async { reply(acceptor.accept(stream).await?, &*answer).await };
             match timeout(PEER_TIMEOUT, talk).await {
                 Ok(Ok(())) => tracing::info!("answered a machine at {from} that wants to join"),
                 Ok(Err(error)) => tracing::debug!("{from} did not ask to join: {error}"),

@@ -3,6 +3,7 @@
 
 pub mod client;
 pub mod clock;
+pub mod direct;
 pub mod join;
 pub mod messenger;
 pub mod private;

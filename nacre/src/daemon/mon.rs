@@ -1,6 +1,7 @@
 //! Starting a monitor: directory, store, messenger, machine, reactor.
 
 use super::ready::WatchReady;
+use super::web::{self, SharedMon};
 use super::wrappers::{ShareMaps, WatchHost};
 use super::{Settings, random_u64, shutdown};
 use anyhow::Context as _;
@@ -9,17 +10,15 @@ use nacre_admin::host::{Admitted, Join};
 use nacre_mon::{Mon, MonConfig};
 use nacre_runtime::clock::Clock;
 use nacre_runtime::driver::{DirLock, MonParts, block_on, connect, run_mon};
-use nacre_runtime::join::{self, JoinAnswer, JoinRequest};
+use nacre_runtime::join::{JoinAnswer, JoinRequest};
 use nacre_runtime::kv::MonStore;
 use nacre_runtime::messenger::{Messenger, MessengerConfig};
 use nacre_runtime::private::check_private;
 use nacre_runtime::tls::{Credentials, MonAddress};
 use nacre_types::EntityName;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
-use tokio::net::TcpListener;
 
 /// How long a machine that joins waits for the monitors.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(8);
@@ -69,11 +68,15 @@ async fn serve(
     tracing::info!("mon.{name} in {} listens on {}", dir.display(), messenger.local_addr());
     let mon = ShareMaps::new(mon, &messenger, dir);
     let probing = tokio::task::spawn_local(mon.probes.clone().run(credentials.clone()));
-    let joining = tokio::task::spawn_local(let_join(settings.listen, credentials));
-    let mut machine = WatchReady::new(mon, |_| true);
+    let (mon, jobs, web_side) = SharedMon::new(mon);
+    web::start(web_side, settings.listen, dir, credentials)?;
+    let mut machine = WatchReady::new(&mon, |_| true);
     let parts = MonParts { clock, messenger: &messenger, store: &mut store };
-    let ended = run_mon(&mut machine, parts, shutdown()).await;
-    joining.abort();
+    let ended = tokio::select! {
+        biased;
+        ended = run_mon(&mut machine, parts, shutdown()) => ended,
+        never = mon.run_jobs(jobs, clock, &messenger) => never,
+    };
     probing.abort();
     messenger.shutdown().await;
     anyhow::ensure!(!ended.failed, "mon.{name} stopped: {}", ended.reason);
@@ -81,24 +84,8 @@ async fn serve(
     Ok(())
 }
 
-/// Serves machines that have a token and no certificate, on the same port number as everybody else,
-/// but by TCP.
-async fn let_join(listen: SocketAddr, credentials: Credentials) {
-    let served = match TcpListener::bind(listen).await {
-        Ok(listener) => {
-            let own = credentials.clone();
-            let answer = move |request| answer_joining(own.clone(), request);
-            join::serve(listener, &credentials, answer).await.map_err(|error| error.to_string())
-        }
-        Err(error) => Err(format!("TCP {listen}: {error}")),
-    };
-    if let Err(error) = served {
-        tracing::warn!("no machine can join at this monitor: {error}");
-    }
-}
-
 /// Asks the monitors in this monitor's own name: what they know of the token counts.
-async fn answer_joining(credentials: Credentials, request: JoinRequest) -> JoinAnswer {
+pub async fn answer_joining(credentials: Credentials, request: JoinRequest) -> JoinAnswer {
     let ask = async {
         let order = Join {
             id: request.id().into(),

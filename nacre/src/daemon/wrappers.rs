@@ -143,6 +143,10 @@ impl<'a> ShareMaps<'a> {
         }
     }
 
+    pub fn mon(&self) -> &Mon {
+        &self.mon.machine
+    }
+
     fn upkeep(&mut self) {
         let peers = self.messenger.expiring_peers().into_iter();
         self.probes.follow(&self.mon.machine);

@@ -169,7 +169,7 @@ impl ClusterCa {
         let validity = Validity::lasting(YEAR);
         (params.not_before, params.not_after) = (validity.not_before, validity.not_after);
         params.distinguished_name = DistinguishedName::new();
-        params.distinguished_name.push(DnType::CommonName, "Nacre S3 gateway");
+        params.distinguished_name.push(DnType::CommonName, "Nacre HTTPS server");
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];

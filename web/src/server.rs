@@ -1,0 +1,257 @@
+//! Routes: logging in and out, pages, and starting actions.
+
+use crate::actions::Action;
+use crate::cache::Cache;
+use crate::client::Clients;
+use crate::history::{History, IDLE_PERIOD, Sample};
+use crate::query::{Query, link};
+use crate::runner::Run;
+use crate::sessions::{Principal, SecretTable, Session, digest, secret};
+use crate::view::{MONITOR_TIMEOUT, View};
+use crate::{format, guard, layout, pages};
+use flate2::{Compression, write::GzEncoder};
+use http::{HeaderName, HeaderValue, Method, StatusCode, header};
+use maud::Markup;
+use nacre_admin::{Command, osd_perf, status};
+use nacre_client::ErrorCode;
+use nacre_http::{Request, Response, response, text};
+use nacre_net::direct::ask_monitor;
+use nacre_net::tls::Credentials;
+use std::cell::{OnceCell, RefCell};
+use std::io::Write as _;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::Semaphore;
+
+const CODE_LIFETIME: Duration = Duration::from_secs(300);
+const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 3600);
+/// Connections and cached replies that no page has used for this long are dropped.
+const IDLE_MAX: Duration = Duration::from_secs(120);
+/// Actions that run at once. More are refused.
+const RUNS_MAX: usize = 8;
+/// Results that a session keeps.
+const RESULTS_MAX: usize = 4;
+/// An action that takes longer continues behind a page that shows its state.
+const RUN_WAIT: Duration = Duration::from_secs(2);
+
+const ASSETS: [(&str, &str, &str); 3] = [
+    ("style.css", "text/css; charset=utf-8", include_str!("../assets/style.css")),
+    ("script.js", "text/javascript; charset=utf-8", include_str!("../assets/script.js")),
+    ("icon.svg", "image/svg+xml", include_str!("../assets/icon.svg")),
+];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Mode {
+    /// HTTPS. A login code works once, for five minutes.
+    Monitor,
+    /// HTTP on loopback. The login code works until the process ends.
+    Local,
+}
+
+pub struct Dashboard {
+    mode: Mode,
+    cookie_name: String,
+    codes: SecretTable<Principal>,
+    sessions: SecretTable<Session>,
+    clients: Clients,
+    run_slots: Arc<Semaphore>,
+    /// Replies from the monitors.
+    pub(crate) cache: Cache,
+    pub(crate) history: RefCell<History>,
+}
+
+impl Dashboard {
+    /// Must be called on a local runtime, in the `nacre` program. `credentials` are used only to
+    /// sample the charts while nobody watches.
+    pub fn start(mode: Mode, port: u16, credentials: Credentials) -> Rc<Dashboard> {
+        let dashboard = Rc::new(Dashboard {
+            mode,
+            // Browsers do not separate cookies by port.
+            cookie_name: format!("nacre-session-{port}"),
+            codes: SecretTable::new(if mode == Mode::Local {
+                Duration::MAX
+            } else {
+                CODE_LIFETIME
+            }),
+            sessions: SecretTable::new(SESSION_LIFETIME),
+            clients: Clients::default(),
+            run_slots: Arc::new(Semaphore::new(RUNS_MAX)),
+            cache: Cache::default(),
+            history: RefCell::default(),
+        });
+        tokio::task::spawn_local(dashboard.clone().background(credentials));
+        dashboard
+    }
+
+    /// The secret of a link to `/login?code=`.
+    pub fn login_code(&self, principal: Principal) -> String {
+        self.codes.insert(Instant::now(), principal.credentials.entity.clone(), principal)
+    }
+
+    async fn background(self: Rc<Dashboard>, credentials: Credentials) {
+        async fn ask<C: Command>(credentials: &Credentials, question: C) -> Option<C::Answer> {
+            let credentials = credentials.current();
+            let reply = ask_monitor(&credentials, None, question.to_json(), MONITOR_TIMEOUT).await;
+            C::answer(&reply.ok()?.json).ok()
+        }
+        loop {
+            tokio::time::sleep(IDLE_PERIOD).await;
+            self.cache.drop_unused(IDLE_MAX);
+            self.clients.drop_unused(IDLE_MAX);
+            if !self.history.borrow().has_sample_within(Instant::now(), IDLE_PERIOD / 2) {
+                let status = ask(&credentials, status::Status {}).await;
+                let latencies = ask(&credentials, osd_perf::Perf {}).await;
+                let sample = Sample::of(status.as_ref(), latencies.as_ref());
+                self.history.borrow_mut().record(Instant::now(), sample);
+            }
+        }
+    }
+
+    pub async fn handle(self: &Rc<Dashboard>, request: Request) -> Response {
+        let mut response = self.route(&request).await;
+        guard::add_headers(&mut response);
+        response
+    }
+
+    async fn route(self: &Rc<Dashboard>, request: &Request) -> Response {
+        let path = request.uri().path().strip_prefix('/').unwrap_or_default();
+        let is_post = request.method() == Method::POST && matches!(path, "action" | "logout");
+        // A link checker's HEAD must not use up a login code.
+        let is_head = request.method() == Method::HEAD && path != "login";
+        if !is_post && !is_head && request.method() != Method::GET {
+            let refused =
+                text(StatusCode::METHOD_NOT_ALLOWED, "this page does not take that method");
+            return with_header(refused, header::ALLOW, "GET");
+        }
+        if self.mode == Mode::Local && !guard::has_loopback_host(request) {
+            return text(StatusCode::FORBIDDEN, "open this dashboard as 127.0.0.1 or localhost");
+        }
+        if let Some((_, kind, body)) = ASSETS.iter().find(|(name, ..)| *name == path) {
+            return response(StatusCode::OK, kind, *body);
+        }
+        let in_url = request.uri().query().unwrap_or_default().as_bytes();
+        let query = Query::parse(if is_post { request.body() } else { in_url });
+        if path == "login" {
+            return self.login(query.get("code"));
+        }
+        let Some((cookie, session)) = self.session(request).await else {
+            return self.login_page("Log in with a link");
+        };
+        // Logging out needs no token, so that compressed pages contain no secret.
+        let has_token =
+            path == "logout" || digest(query.get("token")) == digest(&session.form_token);
+        if is_post && !(has_token && guard::is_same_origin(request)) {
+            let reason =
+                "nothing was changed: this form is from another site or an earlier session";
+            return text(StatusCode::FORBIDDEN, reason);
+        }
+        if is_post && path == "logout" {
+            self.sessions.remove(cookie);
+            return self.with_cookie(redirect("."), "", Duration::ZERO);
+        }
+        let view = match self.clients.of(&session.principal).await {
+            Ok(client) => View::new(self, &session, client, query).await,
+            Err(error) => return text(StatusCode::SERVICE_UNAVAILABLE, &error.to_string()),
+        };
+        // Only the cluster can tell that the credential of a local dashboard is revoked.
+        if let Some(error) = &view.status.error
+            && error.code == ErrorCode::NotPermitted
+            && self.mode == Mode::Local
+        {
+            return self.login_page(&error.message);
+        }
+        let page = match Action::find(view.query.get("do")).filter(|_| is_post) {
+            Some(action) => match self.run(&view, action).await {
+                Ok(id) => return redirect(&link("result", &[("id", &id)])),
+                Err(problem) => pages::action::form(&view, action, Some(problem)),
+            },
+            None => pages::render(&view, path).await,
+        };
+        let may_compress = !matches!(path, "action" | "result")
+            && guard::header(request, "accept-encoding").is_some_and(|all| all.contains("gzip"));
+        let response = html(page.status, layout::page(&view, &page));
+        if may_compress { compressed(response) } else { response }
+    }
+
+    async fn session<'a>(&'a self, request: &'a Request) -> Option<(&'a str, Rc<Session>)> {
+        let (cookie, session) = guard::cookies(request, &self.cookie_name)
+            .find_map(|cookie| Some((cookie, self.sessions.get(Instant::now(), cookie)?)))?;
+        if (session.principal.is_allowed)().await {
+            return Some((cookie, session));
+        }
+        self.sessions.remove(cookie);
+        None
+    }
+
+    fn login(&self, code: &str) -> Response {
+        let Some(principal) = self.codes.get(Instant::now(), code) else {
+            return self.login_page("This link is used up or has expired");
+        };
+        if self.mode == Mode::Monitor {
+            self.codes.remove(code);
+        }
+        let entity = principal.credentials.entity.clone();
+        let session = Session { principal, form_token: secret(), runs: RefCell::default() };
+        let cookie = self.sessions.insert(Instant::now(), entity, session);
+        self.with_cookie(redirect("."), &cookie, SESSION_LIFETIME)
+    }
+
+    fn login_page(&self, heading: &str) -> Response {
+        html(StatusCode::UNAUTHORIZED, layout::login(self.mode, heading))
+    }
+
+    /// `Lax`, because a link from a ticket or an alert must open the page. No GET changes anything.
+    fn with_cookie(&self, response: Response, value: &str, lifetime: Duration) -> Response {
+        let secure = if self.mode == Mode::Monitor { "; Secure" } else { "" };
+        let (name, seconds) = (&self.cookie_name, lifetime.as_secs());
+        let cookie = format!("{name}={value}; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}");
+        with_header(response, header::SET_COOKIE, &cookie)
+    }
+
+    /// Returns the ID of the run, which continues if the browser disconnects.
+    async fn run(
+        self: &Rc<Dashboard>,
+        view: &View<'_>,
+        action: &'static Action,
+    ) -> Result<String, String> {
+        let arguments = action.arguments(&view.query)?;
+        let slot = self.run_slots.clone().try_acquire_owned();
+        let slot = slot.map_err(|_| "Too many actions are running. Try again in a moment.")?;
+        let id = secret();
+        let run = Rc::new(Run { id: id.clone(), action, arguments, result: OnceCell::new() });
+        view.session.runs.borrow_mut().push_front(run.clone());
+        view.session.runs.borrow_mut().truncate(RESULTS_MAX);
+        let (dashboard, client) = (self.clone(), view.client.clone());
+        let task = tokio::task::spawn_local(async move {
+            if run.execute(&client.credentials()).await {
+                dashboard.cache.clear();
+                client.cache.clear();
+            }
+            drop(slot);
+        });
+        let _ = tokio::time::timeout(RUN_WAIT, task).await;
+        Ok(id)
+    }
+}
+
+fn html(status: StatusCode, page: Markup) -> Response {
+    response(status, "text/html; charset=utf-8", format::visible(page.into_string()))
+}
+
+fn redirect(target: &str) -> Response {
+    with_header(text(StatusCode::SEE_OTHER, "see other"), header::LOCATION, target)
+}
+
+fn with_header(mut response: Response, name: HeaderName, value: &str) -> Response {
+    response.headers_mut().insert(name, HeaderValue::from_str(value).expect("our own ASCII text"));
+    response
+}
+
+fn compressed(response: Response) -> Response {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    match encoder.write_all(response.body()).and_then(|()| encoder.finish()) {
+        Ok(body) => with_header(response.map(|_| body.into()), header::CONTENT_ENCODING, "gzip"),
+        Err(_) => response,
+    }
+}

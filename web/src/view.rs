@@ -1,0 +1,159 @@
+//! What one request can read: its parameters, and the cluster as its session sees it.
+
+use crate::actions::{Action, Needs};
+use crate::cache::Data;
+use crate::client::Client;
+use crate::history::Sample;
+use crate::query::{Query, link};
+use crate::server::Dashboard;
+use crate::sessions::Session;
+use maud::{Markup, html};
+use nacre_admin::stale::StaleRead;
+use nacre_admin::status::{Overview, Status};
+use nacre_admin::{Command, auth, osd_perf};
+use nacre_client::{Cluster, ErrorCode, OpError};
+use nacre_explain::{Explanation, Question, Top};
+use nacre_maps::{Access, Caps, OsdMap};
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+const MONITOR_PERIOD: Duration = Duration::from_secs(1);
+/// For what is read from OSDs.
+pub const OSD_PERIOD: Duration = Duration::from_secs(5);
+/// Longer than an election, and short enough to report a lost quorum promptly.
+pub const MONITOR_TIMEOUT: Duration = Duration::from_secs(4);
+
+pub struct View<'a> {
+    pub dashboard: &'a Dashboard,
+    pub session: &'a Session,
+    pub client: Rc<Client>,
+    pub query: Query,
+    pub status: Data<Overview>,
+    pub latencies: Data<osd_perf::Latencies>,
+    /// From any monitor, also one without a quorum.
+    pub osdmap: Option<Rc<OsdMap>>,
+    own_entity: Data<auth::Entity>,
+    began: Instant,
+}
+
+async fn ask<C: Command>(
+    dashboard: &Dashboard,
+    client: &Rc<Client>,
+    began: Instant,
+    question: C,
+) -> Data<C::Answer> {
+    let (key, client) = (question.to_json(), client.clone());
+    let fetch = async move { client.cluster().ask_within(&question, MONITOR_TIMEOUT).await };
+    dashboard.cache.get(key, MONITOR_PERIOD, Some(began), fetch).await
+}
+
+impl<'a> View<'a> {
+    pub async fn new(
+        dashboard: &'a Dashboard,
+        session: &'a Session,
+        client: Rc<Client>,
+        query: Query,
+    ) -> View<'a> {
+        let (began, cluster) = (Instant::now(), client.cluster());
+        let own = async move { cluster.ask(&auth::Get { entity: cluster.entity().into() }).await };
+        let (status, latencies, own_entity) = tokio::join!(
+            ask(dashboard, &client, began, Status {}),
+            ask(dashboard, &client, began, osd_perf::Perf {}),
+            client.cache.get("own entity".into(), OSD_PERIOD, Some(began), own),
+        );
+        let osdmap = client.cluster().current_osdmap();
+        let view = View {
+            dashboard,
+            session,
+            client,
+            query,
+            status,
+            latencies,
+            osdmap,
+            own_entity,
+            began,
+        };
+        if view.status.fresh().is_some() || view.status.error.is_some() {
+            dashboard.history.borrow_mut().record(Instant::now().into_std(), view.sample());
+        }
+        view
+    }
+
+    pub fn sample(&self) -> Sample {
+        Sample::of(self.status.fresh(), self.latencies.fresh())
+    }
+
+    /// Asks the monitors a question that needs only `mon=allow r`. All viewers share the reply.
+    pub async fn ask<C: Command>(&self, question: C) -> Data<C::Answer> {
+        ask(self.dashboard, &self.client, self.began, question).await
+    }
+
+    /// The same for what monitors store, which one of them can answer without a quorum.
+    pub async fn ask_stored<C: Command>(&self, question: C) -> Data<C::Answer> {
+        if self.status.error.is_none() {
+            return self.ask(question).await;
+        }
+        let (json, cluster) = (StaleRead::of(&question).to_json(), self.client.cluster());
+        let key = json.clone();
+        let fetch = async move {
+            let reply = cluster.ask_monitors(&json, MONITOR_TIMEOUT).await?;
+            C::answer(&reply.json)
+                .map_err(|error| OpError::new(ErrorCode::Internal, error.to_string()))
+        };
+        self.dashboard.cache.get(key, MONITOR_PERIOD, Some(self.began), fetch).await
+    }
+
+    /// Reads something that only this entity's viewers share.
+    pub async fn fetch<T: 'static>(
+        &self,
+        key: String,
+        period: Duration,
+        read: impl AsyncFnOnce(Cluster) -> Result<T, OpError> + 'static,
+    ) -> Data<T> {
+        self.client.cache.get(key, period, Some(self.began), read(self.client.cluster())).await
+    }
+
+    /// The same without waiting, for what takes seconds if a daemon does not reply.
+    pub async fn fetch_later<T: 'static>(
+        &self,
+        key: String,
+        period: Duration,
+        read: impl AsyncFnOnce(Cluster) -> Result<T, OpError> + 'static,
+    ) -> Data<T> {
+        self.client.cache.get(key, period, None, read(self.client.cluster())).await
+    }
+
+    pub async fn explain(&self, question: Question) -> Data<Explanation> {
+        let key = format!("explain {question}");
+        let read = async move |cluster| Ok(nacre_explain::explain(&cluster, &question).await);
+        self.fetch_later(key, OSD_PERIOD, read).await
+    }
+
+    pub async fn top(&self) -> Data<Top> {
+        let read = async |cluster| nacre_explain::top(&cluster).await;
+        self.fetch_later("top".into(), OSD_PERIOD, read).await
+    }
+
+    fn may(&self, needs: Needs) -> bool {
+        let Some(own) = &self.own_entity.value else { return false };
+        let (service, access) = match needs {
+            Needs::MonWrite => ("mon", Access::WRITE),
+            Needs::MonAll => ("mon", Access::ALL),
+            Needs::OsdWrite => ("osd", Access::WRITE),
+        };
+        let caps = own.caps.get(service).and_then(|text| text.parse::<Caps>().ok());
+        caps.is_some_and(|caps| caps.allow_somewhere(access))
+    }
+
+    /// A link to an action's form, if the entity may use it. The first value names its subject.
+    pub fn button(&self, label: &str, action: &Action, values: &[(&str, &str)]) -> Markup {
+        let target = link("action", &[&[("do", action.id)], values].concat());
+        let name = values.first().map(|(_, subject)| format!("{label}: {subject}"));
+        html! {
+            @if self.may(action.needs) {
+                a.button.danger[action.is_destructive] href=(target) aria-label=[name] { (label) }
+            }
+        }
+    }
+}
