@@ -9,7 +9,7 @@ use std::process::{Command, ExitCode};
 /// Crates behind the purity line: no threads, sockets, files, clocks, unseeded randomness.
 pub const PURE: &[&str] = &[
     "types", "crush", "maps", "index", "wire", "store", "admin", "mon", "osd", "client", "mds",
-    "bucket", "explain",
+    "bucket", "explain", "metrics",
 ];
 /// What none of them may depend on, directly or through another crate of ours.
 const FORBIDDEN_CRATES: &[&str] = &[
@@ -47,10 +47,11 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("wire", &["types", "crush", "maps", "index"]),
     ("store", &["types", "wire"]),
     ("admin", &["types", "maps"]),
-    ("mon", &["types", "crush", "maps", "wire", "admin"]),
+    ("metrics", &[]),
+    ("mon", &["types", "crush", "maps", "wire", "admin", "metrics"]),
     ("osd", &["types", "crush", "maps", "index", "wire", "store", "admin"]),
     ("client", &["types", "crush", "maps", "index", "wire", "admin"]),
-    ("mds", &["types", "maps", "wire", "admin", "client"]),
+    ("mds", &["types", "maps", "wire", "admin", "client", "metrics"]),
     ("bucket", &["types", "index", "client"]),
     ("explain", &["types", "maps", "admin", "client"]),
 ];
