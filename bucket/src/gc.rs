@@ -124,7 +124,7 @@ impl Store {
         loop {
             cluster.sleep(POLL_PERIOD.min(gc.period)).await;
             if self.pool().is_full() {
-                done(Ok(self.walk_all(Duration::ZERO).await));
+                done(Ok(self.walk_all(Duration::ZERO, &|_| ()).await));
             }
             if cluster.now() >= next
                 && let Some(result) = self.collect_if_due(gc).await.transpose()
@@ -160,14 +160,22 @@ impl Store {
 
     /// Runs one pass now, and stores its result.
     pub async fn collect(&self, gc: Gc) -> Result<GcReport> {
+        self.collect_with_progress(gc, &|_| ()).await
+    }
+
+    /// Like [`Store::collect`]. `progress` receives the completed fraction, by buckets. Lifecycle
+    /// rules count as the first half.
+    pub async fn collect_with_progress(&self, gc: Gc, progress: &dyn Fn(f64)) -> Result<GcReport> {
         let (cluster, mut lifecycle) = (self.pool().cluster(), GcReport::default());
         let began_ms = cluster.wall_ms();
         let agreed_ms = lifecycle.note(|| "reading an OSD's clock".into(), self.agreed_ms().await);
         if let (Some(rules), Some(now_ms)) = (gc.rules, agreed_ms) {
-            let applied = self.apply_all_rules(gc, rules, now_ms, &mut lifecycle).await;
+            let progress = |done| progress(done / 2.0);
+            let applied = self.apply_all_rules(gc, rules, now_ms, &mut lifecycle, &progress).await;
             lifecycle.note(|| "lifecycle rules".into(), applied);
         }
-        let mut report = GcReport { expired: lifecycle.expired, ..self.walk_all(gc.aged).await };
+        let walked = self.walk_all(gc.aged, &|done| progress(0.5 + done / 2.0)).await;
+        let mut report = GcReport { expired: lifecycle.expired, ..walked };
         report.failures.extend(lifecycle.failures);
         let ledgers = self.shared.quotas.ledgers.all().await;
         for ledger in report.note(|| "quotas".into(), ledgers).unwrap_or_default() {
@@ -215,8 +223,11 @@ impl Store {
         rules: RulesReader,
         now_ms: u64,
         report: &mut GcReport,
+        progress: &dyn Fn(f64),
     ) -> Result<()> {
-        for info in self.buckets(None, "", "", usize::MAX).await?.0 {
+        let (buckets, _) = self.buckets(None, "", "", usize::MAX).await?;
+        for (done, info) in buckets.iter().enumerate() {
+            progress(done as f64 / buckets.len() as f64);
             let applied = async {
                 self.apply_rules(&self.bucket(&info.name).await?, gc, rules, now_ms).await
             };

@@ -33,11 +33,11 @@ impl Store {
     /// Looks at every range once. Garbage that is younger than `aged` stays: somebody may be
     /// reading it. So does what a long download holds, unless `aged` is zero.
     pub async fn walk(&self, aged: Duration) -> Result<Walked> {
-        self.walk_all(aged).await.into_result()
+        self.walk_all(aged, &|_| ()).await.into_result()
     }
 
     /// Goes on after a bucket that fails.
-    pub(crate) async fn walk_all(&self, aged: Duration) -> GcReport {
+    pub(crate) async fn walk_all(&self, aged: Duration, progress: &dyn Fn(f64)) -> GcReport {
         let (mut report, shared) = (GcReport::default(), &self.shared);
         for tree in [&shared.users.tree, &shared.keys.tree, &shared.names.tree] {
             let tended = self.tend(tree, aged, &mut report).await;
@@ -49,7 +49,9 @@ impl Store {
             report.note(|| format!("tree '{}'", tree.name()), tended);
         }
         let names = report.note(|| "the list of buckets".into(), shared.names.all().await);
-        for listed in names.unwrap_or_default() {
+        let names = names.unwrap_or_default();
+        for (done, listed) in names.iter().enumerate() {
+            progress(done as f64 / names.len() as f64);
             let known = report.many_versions.len();
             let walked = self.walk_bucket(&listed.name, aged, &mut report).await;
             let what = || format!("bucket '{}'", listed.name);

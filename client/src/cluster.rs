@@ -41,7 +41,12 @@ struct Shared {
     dropped_lingers: RefCell<Vec<u64>>,
     timeout: Cell<Option<Duration>>,
     clock: RefCell<Option<Box<dyn Fn() -> Instant>>>,
+    migration_observer: Cell<Option<MigrationObserver>>,
 }
+
+/// Called with an image's name and size when its migration begins. The result receives the
+/// completed fraction, and is dropped when the migration ends or fails.
+pub type MigrationObserver = fn(&str, u64) -> Box<dyn Fn(f64)>;
 
 impl std::fmt::Debug for Cluster {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -61,6 +66,7 @@ impl Cluster {
             dropped_lingers: RefCell::default(),
             timeout,
             clock: RefCell::default(),
+            migration_observer: Cell::new(None),
         };
         Cluster { shared: Rc::new(shared) }
     }
@@ -275,6 +281,15 @@ impl Cluster {
             return Err(mixed_up());
         };
         Ok(reply)
+    }
+
+    /// Reports the progress of migrations, which any use of an image in an old format may start.
+    pub fn observe_migrations(&self, observer: MigrationObserver) {
+        self.shared.migration_observer.set(Some(observer));
+    }
+
+    pub(crate) fn migration_observer(&self) -> Option<MigrationObserver> {
+        self.shared.migration_observer.get()
     }
 
     /// All pools, by name.

@@ -22,13 +22,14 @@ mod index;
 mod list;
 mod locks;
 mod objecter;
+mod osd_commands;
 mod pool;
 mod request;
 mod slot;
 mod watch;
 
 pub use beacon::{Beacons, Duty};
-pub use cluster::Cluster;
+pub use cluster::{Cluster, MigrationObserver};
 pub use config::ClientConfig;
 pub use event::{ClientEffect, ClientEvent};
 pub use image::{Image, OpenOptions};

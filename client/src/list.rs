@@ -183,11 +183,21 @@ impl Pool {
 
     /// All objects of the pool, in this handle's namespace, whose name starts with `prefix`.
     pub async fn list(&self, prefix: &str) -> Result<Vec<ListedObject>> {
+        self.list_with_progress(prefix, &|_| ()).await
+    }
+
+    /// Like [`Pool::list`]. `progress` receives the fraction of the pool that has been listed.
+    pub async fn list_with_progress(
+        &self,
+        prefix: &str,
+        progress: &dyn Fn(f64),
+    ) -> Result<Vec<ListedObject>> {
         let mut all = Vec::new();
         let mut cursor = Some(ListCursor::default());
         while let Some(at) = cursor {
             let (page, next) = self.list_page(at, 1000, false).await?;
             all.extend(page.into_iter().filter(|object| object.name.starts_with(prefix)));
+            progress(next.as_ref().map_or(1.0, ListCursor::share));
             cursor = next;
         }
         Ok(all)

@@ -10,6 +10,7 @@ mod linger;
 mod maps;
 mod measure;
 mod order;
+mod pool_names;
 mod replies;
 mod route;
 mod servers;

@@ -1,10 +1,12 @@
-//! What is known, and by whom it was said. Answers come as JSON; the views here are the one place
-//! that knows its fields.
+//! What is known, and by whom it was said. An OSD's answer is kept as JSON; the views here read it
+//! with the types of `nacre_admin`.
 
 use nacre_admin::explain::{Boot, Down, Osd, Testimony};
+use nacre_admin::osd_daemon::explain::{self as reported, OsdState, PgState};
 use nacre_client::{MonitorContact, Waiting};
 use nacre_maps::{Fence, OsdMap};
 use nacre_types::{Needs, OsdId, PgId};
+use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -58,18 +60,11 @@ impl Wait {
     /// Reads a wait from an OSD's JSON. Absent fields count as empty or zero; `needs` is `None`
     /// where the record is not understood.
     pub fn read(value: &Value) -> Wait {
-        let text = |name: &str| value[name].as_str().unwrap_or_default().to_string();
-        let numbers: Vec<u64> = list(&value["numbers"], Value::as_u64);
-        let numbers = [numbers.first().copied().unwrap_or(0), numbers.get(1).copied().unwrap_or(0)];
-        let pg = value["pg"].as_str().and_then(|pg| pg.parse().ok());
-        let needs =
-            Needs::from_record(&text("code"), &osds(&value["osds"]), pg, &text("word"), numbers);
-        Wait {
-            on: text("on"),
-            age_ms: value["age_ms"].as_u64().unwrap_or(0),
-            needs,
-            text: text("needs"),
-        }
+        Wait::of(reported::Wait::deserialize(value).unwrap_or_default())
+    }
+
+    fn of(wait: reported::Wait) -> Wait {
+        Wait { needs: wait.reason(), on: wait.on, age_ms: wait.age_ms, text: wait.needs }
     }
 
     /// Whether it is a client's request that waits, not a PG or the OSD itself.
@@ -78,16 +73,8 @@ impl Wait {
     }
 }
 
-fn list<T>(value: &Value, read: impl Fn(&Value) -> Option<T>) -> Vec<T> {
-    value.as_array().into_iter().flatten().filter_map(read).collect()
-}
-
-fn osd_id(value: &Value) -> Option<OsdId> {
-    value.as_u64().and_then(|id| u32::try_from(id).ok()).map(OsdId)
-}
-
-fn osds(value: &Value) -> Vec<OsdId> {
-    list(value, osd_id)
+fn osds(ids: Vec<u32>) -> Vec<OsdId> {
+    ids.into_iter().map(OsdId).collect()
 }
 
 /// An OSD's answer to `explain`.
@@ -95,6 +82,10 @@ fn osds(value: &Value) -> Vec<OsdId> {
 pub struct OsdView(pub Value);
 
 impl OsdView {
+    fn typed(&self) -> OsdState {
+        OsdState::deserialize(&self.0).unwrap_or_default()
+    }
+
     /// Where the OSD stands between its start and its stop, such as `Up`; `unknown` if untold.
     pub fn phase(&self) -> &str {
         self.0["phase"].as_str().unwrap_or("unknown")
@@ -102,47 +93,46 @@ impl OsdView {
 
     /// The epoch of the OSD's osdmap.
     pub fn epoch(&self) -> u64 {
-        self.0["epoch"].as_u64().unwrap_or(0)
+        self.typed().epoch
     }
 
     /// How long ago a monitor last said anything to it.
     pub fn mon_heard_ms(&self) -> u64 {
-        self.0["mon_heard_ms"].as_u64().unwrap_or(0)
+        self.typed().mon_heard_ms
     }
 
     /// Age of the oldest request its disk has not answered.
     pub fn oldest_request_ms(&self) -> u64 {
-        self.0["store"]["oldest_request_ms"].as_u64().unwrap_or(0)
+        self.typed().store.oldest_request_ms.unwrap_or(0)
     }
 
     /// How often its store found data whose checksum fails.
     pub fn checksum_errors(&self) -> u64 {
-        self.0["store"]["checksum_errors"].as_u64().unwrap_or(0)
+        self.typed().store.checksum_errors
     }
 
     /// How full its store is, in thousandths; zero if the size is not told.
     pub fn used_permille(&self) -> u64 {
-        let number = |name: &str| u128::from(self.0["store"][name].as_u64().unwrap_or(0));
-        let data = (number("used_bytes") * 1000).checked_div(number("total_bytes"));
-        data.unwrap_or(0).max(number("index_permille")) as u64
+        let store = self.typed().store;
+        let data = (u128::from(store.used_bytes) * 1000).checked_div(store.total_bytes.into());
+        data.unwrap_or(0).max(store.index_permille.into()) as u64
     }
 
     /// For how long it has not heard that peer, and whether nothing listens there; `None` if it
     /// does not watch it.
     pub fn silence_of(&self, osd: OsdId) -> Option<(u64, bool)> {
-        let peers = self.0["heartbeats"].as_array()?;
-        let peer = peers.iter().find(|peer| osd_id(&peer["osd"]) == Some(osd))?;
-        Some((peer["silent_ms"].as_u64()?, peer["refused"] == true))
+        let peer = self.typed().heartbeats.into_iter().find(|peer| peer.osd == osd.0)?;
+        Some((peer.silent_ms, peer.refused))
     }
 
     /// The OSDs that it watches by heartbeats.
     pub fn peers(&self) -> Vec<OsdId> {
-        list(&self.0["heartbeats"], |peer| osd_id(&peer["osd"]))
+        self.typed().heartbeats.iter().map(|peer| OsdId(peer.osd)).collect()
     }
 
     /// What the OSD as a whole waits for; each PG tells its own waits.
     pub fn waits(&self) -> Vec<Wait> {
-        list(&self.0["waits"], |wait| Some(Wait::read(wait)))
+        self.typed().waits.into_iter().map(Wait::of).collect()
     }
 
     /// What the OSD says of a PG; `None` if its answer does not name it.
@@ -157,14 +147,13 @@ impl OsdView {
 
     /// Whether the entity asked about is known, may read, may write.
     pub fn caps(&self) -> Option<(bool, bool, bool)> {
-        let caps = self.0.get("caps")?;
-        Some((caps["known"] == true, caps["read"] == true, caps["write"] == true))
+        self.typed().caps.map(|caps| (caps.known, caps.read, caps.write))
     }
 
     /// The PGs that hold its recovery slots: those lent to other primaries if `lent`, else its own.
     pub fn slot_holders(&self, lent: bool) -> Vec<String> {
-        let field = if lent { "slots_lent" } else { "recovery_slots" };
-        list(&self.0[field], |pg| pg.as_str().map(String::from))
+        let state = self.typed();
+        if lent { state.slots_lent } else { state.recovery_slots }
     }
 }
 
@@ -173,9 +162,13 @@ impl OsdView {
 pub struct PgView<'a>(&'a Value);
 
 impl PgView<'_> {
+    fn typed(self) -> PgState {
+        PgState::deserialize(self.0).unwrap_or_default()
+    }
+
     /// Which PG it is; `None` if the answer has no readable id.
     pub fn id(&self) -> Option<PgId> {
-        self.0["pgid"].as_str()?.parse().ok()
+        self.typed().pgid.parse().ok()
     }
 
     /// The PG's state in words joined by `+`, such as `active+clean`.
@@ -190,33 +183,33 @@ impl PgView<'_> {
 
     /// Whether the OSD that answered is the PG's primary.
     pub fn is_primary(&self) -> bool {
-        self.0["primary"] == true
+        self.typed().primary
     }
 
     /// The acting set as that OSD sees it, the primary first.
     pub fn acting(&self) -> Vec<OsdId> {
-        osds(&self.0["acting"])
+        osds(self.typed().acting)
     }
 
     /// Whether OSDs that are to be members are being filled.
     pub fn is_backfilling(&self) -> bool {
-        let acting = self.acting();
-        osds(&self.0["up"]).iter().any(|osd| !acting.contains(osd))
+        let PgState { up, acting, .. } = self.typed();
+        up.iter().any(|osd| !acting.contains(osd))
     }
 
     /// Members since it was last clean that are down.
     pub fn past_down(&self) -> Vec<OsdId> {
-        osds(&self.0["past_down"])
+        osds(self.typed().past_down)
     }
 
     /// What the PG and the operations in it wait for.
     pub fn waits(&self) -> Vec<Wait> {
-        list(&self.0["waits"], |wait| Some(Wait::read(wait)))
+        self.typed().waits.into_iter().map(Wait::of).collect()
     }
 
     /// What an operation would wait for that came now.
     pub fn gate(&self) -> Option<Wait> {
-        self.0.get("gate").map(Wait::read)
+        self.typed().gate.map(Wait::of)
     }
 
     /// Whether the object asked about is `unfound`, `missing_here`, `damaged` or `unseen`, as
@@ -227,12 +220,12 @@ impl PgView<'_> {
 
     /// How many of its objects are unfound.
     pub fn unfound(&self) -> u64 {
-        self.0["unfound"].as_u64().unwrap_or(0)
+        self.typed().unfound
     }
 
     /// How many errors scrub has found in the PG that are not repaired.
     pub fn scrub_errors(&self) -> u64 {
-        self.0["scrub_errors"].as_u64().unwrap_or(0)
+        self.typed().scrub_errors
     }
 }
 

@@ -7,10 +7,11 @@ use crate::question::Question;
 use crate::walk::walk;
 use nacre_admin::Word;
 use nacre_admin::explain::Explain;
+use nacre_admin::osd_daemon::explain::Explain as ExplainOsd;
 use nacre_client::{Cluster, ErrorCode};
 use nacre_maps::OsdMap;
 use nacre_types::{ObjectId, OsdId, PgId};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::BTreeSet;
 use std::future::Future;
 use std::pin::Pin;
@@ -164,23 +165,18 @@ async fn ask_osds(
     osds: Vec<OsdId>,
 ) {
     let map = evidence.map.clone();
-    let mut asked = json!({});
-    if let Some(pg) = pg_of(question, map.as_deref()) {
-        asked["pgid"] = pg.to_string().into();
-    }
+    let mut asked =
+        ExplainOsd { pgid: pg_of(question, map.as_deref()).map(Word), ..ExplainOsd::default() };
     if let Some(object) = object_of(question, map.as_deref()) {
-        asked["pool"] = object.pool.0.into();
-        asked["namespace"] = object.namespace.clone().into();
-        asked["object"] = object.name.clone().into();
+        asked.pool = Some(object.pool.0);
+        asked.namespace = Some(object.namespace);
+        asked.object = Some(object.name);
     }
     match question {
-        Question::Operation(op) => {
-            asked["entity"] = op.entity.as_ref().map(ToString::to_string).into()
-        }
-        Question::Request(id) => asked["request"] = id.clone().into(),
+        Question::Operation(op) => asked.entity = op.entity.clone().map(Word),
+        Question::Request(id) => asked.request = Some(id.clone()),
         _ => {}
     }
-    let asked = asked.to_string();
     let ask = |osd: OsdId| {
         let booting =
             [&evidence.leader, &evidence.mon].into_iter().flatten().find_map(|mon| mon.boot(osd));
@@ -189,7 +185,7 @@ async fn ask_osds(
             .map(|boot| boot.address.clone())
             .or(known)
             .filter(|address| !address.is_empty());
-        Box::pin(ask_osd(cluster, osd, address, asked.clone())) as Boxed<'_, OsdAnswer>
+        Box::pin(ask_osd(cluster, osd, address, &asked)) as Boxed<'_, OsdAnswer>
     };
     let osds: Vec<OsdId> = osds.into_iter().take(ASKED_MAX).collect();
     let answers = join(osds.iter().map(|&osd| ask(osd)).collect()).await;
@@ -200,14 +196,11 @@ async fn ask_osd(
     cluster: &Cluster,
     osd: OsdId,
     address: Option<String>,
-    asked: String,
+    asked: &ExplainOsd,
 ) -> OsdAnswer {
     let Some(address) = address else { return OsdAnswer::Silent };
-    match cluster.osd_admin_at(osd, &address, "explain", &asked, ANSWER_WAIT).await {
-        Ok(reply) => match serde_json::from_str::<Value>(&reply.json) {
-            Ok(json) => OsdAnswer::Told(OsdView(json)),
-            Err(error) => OsdAnswer::Refused(format!("cannot parse its reply: {error}")),
-        },
+    match cluster.ask_osd_at(osd, &address, asked, ANSWER_WAIT).await {
+        Ok(report) => OsdAnswer::Told(OsdView(json!(report))),
         Err(error) if error.code == ErrorCode::TimedOut => OsdAnswer::Silent,
         Err(error) => OsdAnswer::Refused(error.message),
     }

@@ -18,11 +18,13 @@ pub use peers::OsdTimes;
 pub(crate) use report::time;
 pub use spread::Spread;
 
+use nacre_admin::osd_daemon::stages::{Sample, Stages};
 use nacre_client::{Cluster, Result};
 use nacre_types::OsdId;
 use peers::Peers;
 use record::Record;
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -106,10 +108,13 @@ pub async fn why_slow(
         Some(name) => (format!("{}/{name}", pool.name()), pool.image_info(name).await?.id),
         None => (pool.name().to_string(), String::new()),
     };
-    let asked =
-        json!({"pool": pool.id().0, "series": series, "max_age_ms": window.as_millis() as u64});
-    let (answers, asked) = ask_osds(cluster, "stages", &asked).await?;
-    Ok(Slowness::add_up(of, window, &answers, asked))
+    let max_age_ms = Some(window.as_millis() as u64);
+    let question = Stages { pool: Some(pool.id().0), series, max_age_ms, ..Stages::default() };
+    let (answers, asked) = ask_osds(cluster, &question).await?;
+    let records = answers.into_iter().flat_map(|(osd, answer)| {
+        answer.records.into_iter().map(move |sample| Record::new(osd, sample))
+    });
+    Ok(Slowness::of_records(of, window, records.collect(), asked))
 }
 
 impl Slowness {
@@ -122,9 +127,18 @@ impl Slowness {
     ) -> Slowness {
         let of_osd = |(&osd, answer): (&OsdId, &Value)| {
             let records = answer["records"].as_array().into_iter().flatten();
-            records.filter_map(move |record| Record::read(osd, record)).collect::<Vec<_>>()
+            let samples = records.filter_map(|record| Sample::deserialize(record).ok());
+            samples.map(|sample| Record::new(osd, sample)).collect::<Vec<_>>()
         };
-        let records: Vec<Record> = answers.iter().flat_map(of_osd).collect();
+        Slowness::of_records(of, window, answers.iter().flat_map(of_osd).collect(), asked)
+    }
+
+    fn of_records(
+        of: String,
+        window: Duration,
+        records: Vec<Record>,
+        asked: OsdsAsked,
+    ) -> Slowness {
         let (told, untold): (Vec<_>, Vec<_>) =
             records.into_iter().partition(|record| record.total_ns.is_some());
         let (writes, reads): (Vec<_>, Vec<_>) = told.into_iter().partition(|record| record.write);

@@ -4,8 +4,10 @@
 //! measured before.
 
 use crate::slow::{OsdsAsked, ask_osds, time};
+use nacre_admin::osd_daemon::stages::{self, ClientLoad, Load};
 use nacre_client::{Cluster, Result};
 use nacre_types::{OsdId, PoolId};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -40,8 +42,8 @@ pub struct TopRow {
 
 /// Who does what now, over about ten seconds.
 pub async fn top(cluster: &Cluster) -> Result<Top> {
-    let (answers, asked) = ask_osds(cluster, "top", &json!({})).await?;
-    let mut top = Top::add_up(&answers, asked);
+    let (answers, asked) = ask_osds(cluster, &stages::Top {}).await?;
+    let mut top = Top::of_loads(answers.into_values(), asked);
     let pools: BTreeMap<PoolId, String> = cluster.pools().await?.into_iter().collect();
     let mut images: BTreeMap<PoolId, BTreeMap<String, String>> = BTreeMap::new();
     for row in &mut top.rows {
@@ -65,19 +67,19 @@ pub async fn top(cluster: &Cluster) -> Result<Top> {
 impl Top {
     /// What OSDs answered to `top`, added up.
     pub fn add_up(answers: &BTreeMap<OsdId, Value>, asked: OsdsAsked) -> Top {
+        Top::of_loads(answers.values().filter_map(|json| Load::deserialize(json).ok()), asked)
+    }
+
+    fn of_loads(loads: impl Iterator<Item = Load>, asked: OsdsAsked) -> Top {
         let mut rows: BTreeMap<(String, u32, String), TopRow> = BTreeMap::new();
-        for answer in answers.values() {
-            let seconds = answer["window_ms"].as_u64().unwrap_or(0).max(1) as f64 / 1000.0;
-            for row in answer["rows"].as_array().into_iter().flatten() {
-                let text = |name: &str| row[name].as_str().unwrap_or_default().to_string();
-                let rate = |name: &str| row[name].as_u64().unwrap_or(0) as f64 / seconds;
-                let pool =
-                    row["pool"].as_u64().and_then(|pool| u32::try_from(pool).ok()).unwrap_or(0);
-                let (client, image) = (text("client"), text("image"));
+        for load in loads {
+            let rate = |count: u64| count as f64 / (load.window_ms.max(1) as f64 / 1000.0);
+            for row in load.rows {
+                let ClientLoad { client, entity, pool, image, .. } = row;
                 let key = (client.clone(), pool, image.clone());
                 let sum = rows.entry(key).or_insert_with(|| TopRow {
                     client,
-                    entity: text("entity"),
+                    entity,
                     pool: PoolId(pool),
                     pool_name: String::new(),
                     image,
@@ -88,17 +90,16 @@ impl Top {
                     written_bytes: 0.0,
                     latency_ns: 0.0,
                 });
-                let latency =
-                    row["client_ns"].as_u64().or(row["osd_ns"].as_u64()).unwrap_or(0) as f64;
-                let (reads, writes) = (rate("reads"), rate("writes"));
+                let latency = row.client_ns.or(row.osd_ns).unwrap_or(0) as f64;
+                let (reads, writes) = (rate(row.reads), rate(row.writes));
                 let (before, here) = (sum.reads + sum.writes, reads + writes);
                 if here > 0.0 {
                     sum.latency_ns = (sum.latency_ns * before + latency * here) / (before + here);
                 }
                 sum.reads += reads;
                 sum.writes += writes;
-                sum.read_bytes += rate("read_bytes");
-                sum.written_bytes += rate("written_bytes");
+                sum.read_bytes += rate(row.read_bytes);
+                sum.written_bytes += rate(row.written_bytes);
             }
         }
         let mut rows: Vec<TopRow> = rows.into_values().collect();

@@ -15,6 +15,7 @@
 //! | `log` | a PG's log, what copies miss, past intervals: in memory, in messages, on the disk |
 //! | `objects` | what operations on objects mean: data, snapshots, watchers, rights |
 //! | `stages` | where the time of measured operations goes |
+//! | `perf` | cumulative performance counters |
 //! | `pg` | what a PG remembers, what PGs share, and what they see of the world |
 //! | `peering` | from the start of an interval to one history that all members agree on |
 //! | `replication` | writes to all members, their commits, read leases |
@@ -32,6 +33,7 @@ mod machine;
 pub mod objects;
 mod operations;
 mod peering;
+mod perf;
 pub mod pg;
 mod recovery;
 mod replication;

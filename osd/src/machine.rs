@@ -16,12 +16,13 @@ mod open;
 mod pg_stats;
 mod receive;
 mod report;
+mod status;
 
 pub use open::OpenError;
 
 use crate::pg::{OsdShared, Pg, PgContext, Requests};
 use crate::stages::StageLog;
-use crate::token::{Purpose, Tokens};
+use crate::token::{PgPurpose, Purpose, Tokens};
 use crate::{OsdConfig, OsdEffect, OsdEvent, Tunables};
 use boot::{Birth, Phase};
 use heartbeat::Heartbeat;
@@ -257,14 +258,17 @@ impl<S: ObjectStore> Osd<S> {
     fn store_event(&mut self, now: Instant, event: StoreEvent, out: &mut Outbox<OsdEffect>) {
         match event {
             StoreEvent::Committed { token } => {
-                let purpose = self.core.tokens.redeem(token);
-                if let Some(Purpose::Pg { pg, interval, what }) = purpose {
+                let Some((purpose, latency)) = self.core.tokens.redeem_timed(token) else { return };
+                if let Purpose::Pg { pg, interval, what } = purpose {
+                    if matches!(what, PgPurpose::Write(_) | PgPurpose::Replica(_)) {
+                        self.core.shared.perf.committed(latency);
+                    }
                     self.with_pg(now, out, pg, |pg, ctx| {
                         if pg.interval() == interval {
                             pg.on_committed(ctx, what);
                         }
                     });
-                } else if purpose == Some(Purpose::Birth) {
+                } else if purpose == Purpose::Birth {
                     self.core.birth.is_durable = true;
                 }
             }

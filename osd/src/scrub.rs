@@ -20,11 +20,12 @@ use crate::log::{Missing, encode_version, persist};
 use crate::pg::state::scrub::{Chunk, Run};
 use crate::pg::{Pg, PgContext};
 use compare::{Copies, Verdict};
+use nacre_admin::osd_daemon::pg::{Scheduled, ScrubKind};
 use nacre_maps::Flag;
 use nacre_types::buggify;
 use nacre_types::{EVersion, Instant, Level, Needs, ObjectId, OsdId, mutant};
 use nacre_wire::messages::{LogLevel, ScrubMap, ScrubRequest};
-use nacre_wire::{ErrorCode, ObjectName, Transaction};
+use nacre_wire::{ObjectName, Transaction};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -323,43 +324,10 @@ impl Pg {
         self.recovery_changed(ctx);
     }
 
-    /// `pg scrub|deep-scrub|repair|list_unfound|mark_unfound_lost` and what `pg query` shows of
-    /// recovery.
-    pub(crate) fn recovery_admin(
-        &mut self,
-        ctx: &mut PgContext<'_>,
-        command: &str,
-        json: &str,
-    ) -> Result<String, (ErrorCode, String)> {
-        if !self.is_primary() || !self.is_active() {
-            return Err((ErrorCode::TryAgain, format!("PG {} is not active here", self.id)));
-        }
-        let name = command.trim_start_matches("pg ").replace('-', "_");
-        let answer = match name.as_str() {
-            "scrub" => {
-                self.scrub.want(ctx.now, false, false);
-                "scrub"
-            }
-            "deep_scrub" => {
-                self.scrub.want(ctx.now, true, false);
-                "deep-scrub"
-            }
-            "repair" => {
-                self.scrub.want(ctx.now, true, true);
-                "repair"
-            }
-            "mark_unfound_lost" => {
-                return self.mark_unfound_lost(ctx, json);
-            }
-            "list_unfound" => return Ok(self.list_unfound(ctx)),
-            _ => {
-                return Err((
-                    ErrorCode::NotSupported,
-                    format!("'{command}' is not a command of a PG"),
-                ));
-            }
-        };
+    /// `pg scrub|deep-scrub|repair`, on the active primary.
+    pub(crate) fn request_scrub(&mut self, ctx: &mut PgContext<'_>, kind: ScrubKind) -> Scheduled {
+        self.scrub.want(ctx.now, kind != ScrubKind::Scrub, kind == ScrubKind::Repair);
         self.recovery_advance(ctx);
-        Ok(format!("{{\"pgid\":\"{}\",\"scheduled\":\"{answer}\"}}", self.id))
+        Scheduled { pgid: self.id.into(), scheduled: kind }
     }
 }

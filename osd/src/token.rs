@@ -48,7 +48,10 @@ pub enum PgPurpose {
 #[derive(Debug, Default)]
 pub struct Tokens {
     last: u64,
-    purposes: BTreeMap<u64, Purpose>,
+    /// The time of the current step.
+    now: Instant,
+    /// Each with the time at which it was issued.
+    purposes: BTreeMap<u64, (Purpose, Instant)>,
     /// By when which token had been issued, now and then: for telling how old a request is.
     marks: VecDeque<(Instant, u64)>,
 }
@@ -61,17 +64,28 @@ impl Tokens {
     /// A token for one store request, never zero and never given before in this run.
     pub fn issue(&mut self, purpose: Purpose) -> u64 {
         self.last += 1;
-        self.purposes.insert(self.last, purpose);
+        self.purposes.insert(self.last, (purpose, self.now));
         self.last
     }
 
     /// What the token was for; every token comes back once.
     pub fn redeem(&mut self, token: u64) -> Option<Purpose> {
-        self.purposes.remove(&token)
+        self.redeem_timed(token).map(|(purpose, _)| purpose)
+    }
+
+    /// The same, with the time that the request took.
+    pub(crate) fn redeem_timed(&mut self, token: u64) -> Option<(Purpose, Duration)> {
+        self.purposes.remove(&token).map(|(purpose, issued)| (purpose, self.now.since(issued)))
+    }
+
+    /// The number of requests that have not completed.
+    pub(crate) fn outstanding(&self) -> usize {
+        self.purposes.len()
     }
 
     /// Called at every step: notes the time now and then.
     pub fn mark(&mut self, now: Instant) {
+        self.now = now;
         if self.marks.back().is_some_and(|&(at, _)| now.since(at) < MARK_INTERVAL) {
             return;
         }

@@ -72,8 +72,18 @@ impl FsckReport {
 
 /// Checks a store that is not mounted. `deep` also reads every block and verifies its checksum.
 pub fn fsck<K: Kv>(disk: &mut dyn DiskSync, kv: &mut K, deep: bool) -> FsckReport {
+    fsck_with_progress(disk, kv, deep, &|_, _| ())
+}
+
+/// Like [`fsck`]. Once the index is read, `progress` receives the bytes checked and their total.
+pub fn fsck_with_progress<K: Kv>(
+    disk: &mut dyn DiskSync,
+    kv: &mut K,
+    deep: bool,
+    progress: &dyn Fn(u64, u64),
+) -> FsckReport {
     let mut check = Check::default();
-    if let Err(error) = check.run(disk, kv, deep) {
+    if let Err(error) = check.run(disk, kv, deep, progress) {
         check.error(error);
     }
     if check.dropped > 0 {
@@ -150,6 +160,7 @@ impl Check {
         disk: &mut dyn DiskSync,
         kv: &mut K,
         deep: bool,
+        progress: &dyn Fn(u64, u64),
     ) -> Result<(), FsckError> {
         let superblock = superblock::inspect(disk).map_err(FsckError::Open)?;
         let replayed = recover(disk, kv, &superblock).map_err(FsckError::Open)?;
@@ -158,12 +169,16 @@ impl Check {
         self.reference_counts(kv)?;
         let first = superblock.data_offset / BLOCK_U64;
         let mut shards = Vec::new();
+        let bytes =
+            |shard: &Shard| shard.blocks.iter().filter(|&&b| b != 0).count() as u64 * BLOCK_U64;
+        let (mut done, mut total) = (0, 0);
         kv.scan(keys::SHARDS.0, keys::SHARDS.1, &mut |key, value| {
             match (keys::parse_shard(key), Shard::decode(Bytes::copy_from_slice(value))) {
                 (Some((number, index)), Some(shard)) => {
                     self.shard(number, index, &shard, first..first + superblock.data_blocks);
                     if deep || shard.shared != 0 || !shard.is_empty() {
                         shards.push((number, index));
+                        total += bytes(&shard);
                     }
                 }
                 _ => self.error(FsckError::Undecodable { key: key.to_vec() }),
@@ -179,6 +194,8 @@ impl Check {
                 if deep {
                     self.checksums(disk, number, index, &shard);
                 }
+                done += bytes(&shard);
+                progress(done, total);
             }
         }
         self.pairs(kv)?;

@@ -39,7 +39,7 @@ mod tests;
 pub use changes::{Changes, KeyRanges};
 pub use disk::{DiskDone, DiskError, DiskRequest, DiskSync};
 pub use format::{FormatError, FormatOptions, format, wipe};
-pub use fsck::{FsckError, FsckReport, fsck};
+pub use fsck::{FsckError, FsckReport, fsck, fsck_with_progress};
 pub use kv::{Kv, KvError, KvOp};
 pub use object_store::{
     OBJECT_INDEX, OMAP_PAGE_BYTES_MAX, OSD_META, ObjectStat, ObjectStore, StoreError, StoreEvent,

@@ -417,7 +417,7 @@ messages! {
     103 ReserveReply Control      mon []                   osd [Osd]               mds []         client []
     104 ScrubRequest Recovery     mon []                   osd [Osd]               mds []         client []
     105 ScrubMap Recovery         mon []                   osd [Osd]               mds []         client []
-    106 PgAdmin Control           mon []                   osd [Client]            mds []         client []
+    106 PgAdmin Control           mon []                   osd [Mon Client]        mds []         client []
     107 PgAdminReply Control      mon []                   osd []                  mds [Osd]      client [Osd]
     // File systems: metadata servers with their clients, one lane for all.
     112 FsAttach Client           mon []                   osd []                  mds [Client]   client []

@@ -26,11 +26,22 @@ impl Image {
 
     /// Clears a range, through the open gate.
     pub(super) async fn clear(&self, offset: u64, length: u64) -> Result<()> {
+        self.clear_with_progress(offset, length, |_| ()).await
+    }
+
+    /// `progress` receives the bytes of the range for which requests have been started.
+    pub(super) async fn clear_with_progress(
+        &self,
+        offset: u64,
+        length: u64,
+        progress: impl Fn(u64),
+    ) -> Result<()> {
         let data = &self.data();
         let (size, bytes) = (self.size(), self.object_bytes());
         let clear = |piece: Piece| {
             // The image's last object is whole up to the image's end.
             let end = piece.object * bytes + piece.offset + piece.length;
+            progress(end - offset);
             let to_end = piece.offset + piece.length == bytes || end == size;
             async move {
                 match (piece.offset, to_end) {

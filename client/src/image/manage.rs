@@ -295,6 +295,11 @@ impl Image {
     /// Changes the size. What is cut off is gone, except from snapshots; what is added reads as
     /// zeroes.
     pub async fn resize(&self, size: u64) -> Result<()> {
+        self.resize_with_progress(size, &|_| ()).await
+    }
+
+    /// Like [`Image::resize`]. While the image shrinks, `progress` receives the completed fraction.
+    pub async fn resize_with_progress(&self, size: u64, progress: &dyn Fn(f64)) -> Result<()> {
         self.check_writable()?;
         check_size(size)?;
         self.ready().await?;
@@ -310,8 +315,12 @@ impl Image {
                 // What was cloned must be cut object by object, the rest only at the edge.
                 let whole = layout.objects(size.max(cloned)).min(layout.objects(before));
                 let edge = (whole * layout.object_bytes()).min(before);
-                self.clear(size, edge - size).await?;
-                data.remove_own(whole..layout.objects(before), &|_| ()).await?;
+                let fraction = |bytes: u64| bytes as f64 / (before - size) as f64;
+                self.clear_with_progress(size, edge - size, |bytes| progress(fraction(bytes)))
+                    .await?;
+                let removed =
+                    |part| progress(fraction(edge - size) + part * fraction(before - edge));
+                data.remove_own(whole..layout.objects(before), &removed).await?;
             }
             let header = Header::update(&self.inner.pool, &self.inner.id, |header| {
                 header.fields.size = size;

@@ -313,7 +313,12 @@ async fn move_data(pool: &Pool, id: &str, header: &Header) -> Result<()> {
     let old_name = |number: u64| format!("{prefix}{number:016x}");
     // It counts before other errors: its write may still arrive.
     let timed_out = Cell::new(None);
-    for batch in numbers.chunks(BATCH_OBJECTS) {
+    let observer = pool.cluster().migration_observer();
+    let report = observer.map(|begin| begin(&header.fields.name, header.fields.size));
+    for (index, batch) in numbers.chunks(BATCH_OBJECTS).enumerate() {
+        if let Some(report) = &report {
+            report((index * BATCH_OBJECTS) as f64 / numbers.len() as f64);
+        }
         let copy = async |&number: &u64| {
             let copied =
                 history::copy(pool, header, &old_name(number), &data_name(id, number, id)).await;

@@ -2,6 +2,7 @@
 
 use super::Objecter;
 use super::call::{Ask, Owner, State};
+use super::pool_names::name_pool;
 use crate::ClientEffect;
 use crate::slot::Reply;
 use nacre_types::{EntityName, Instant, Outbox, mutant};
@@ -100,7 +101,7 @@ impl Objecter {
         &mut self,
         now: Instant,
         seq: u64,
-        reply: OsdOpReply,
+        mut reply: OsdOpReply,
         data: Data,
         epoch: u64,
         stale: bool,
@@ -145,6 +146,9 @@ impl Objecter {
                 retries_ns: ns(call.first_sent_at, call.sent_at),
             };
             self.measure.note(route.osd, times);
+        }
+        if code != ErrorCode::Ok {
+            name_pool(self.following.osdmap.as_deref(), &call.ask, &mut reply.message);
         }
         // A failed request's answers so far are of use to nobody but multi-operation callers, who
         // get them too.

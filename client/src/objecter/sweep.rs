@@ -2,6 +2,7 @@
 //! again.
 
 use super::call::{Ask, Call, State};
+use super::pool_names::name_pool;
 use super::{Objecter, earliest, what};
 use crate::ClientEffect;
 use crate::slot::Reply;
@@ -58,7 +59,8 @@ impl Objecter {
     pub(super) fn timed_out(&self, now: Instant, call: &Call) -> OpError {
         let seconds = now.since(call.started).as_secs_f64();
         let needs = self.needs(call);
-        let text = format!("{} gave up after {seconds:.0} s: {needs}", what(&call.ask));
+        let mut text = format!("{} gave up after {seconds:.0} s: {needs}", what(&call.ask));
+        name_pool(self.following.osdmap.as_deref(), &call.ask, &mut text);
         OpError::new(ErrorCode::TimedOut, text)
     }
 

@@ -1,9 +1,9 @@
 //! Asking all OSDs that are up the same.
 
 use crate::gather::{ASKED_MAX, Boxed, join};
+use nacre_admin::osd_daemon::OsdCommand;
 use nacre_client::{Cluster, ErrorCode, Result};
 use nacre_types::OsdId;
-use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -18,29 +18,26 @@ pub struct OsdsAsked {
     pub others: Vec<(OsdId, String)>,
 }
 
-pub(crate) async fn ask_osds(
+pub(crate) async fn ask_osds<C: OsdCommand>(
     cluster: &Cluster,
-    command: &str,
-    asked: &Value,
-) -> Result<(BTreeMap<OsdId, Value>, OsdsAsked)> {
+    command: &C,
+) -> Result<(BTreeMap<OsdId, C::Answer>, OsdsAsked)> {
     let map = cluster.osdmap().await?;
     let up: Vec<(OsdId, String)> = map
         .osds()
         .filter(|(_, info)| info.up)
         .map(|(osd, info)| (osd, info.address.clone()))
         .collect();
-    let asked = asked.to_string();
     let (mut answers, mut who) = (BTreeMap::new(), OsdsAsked::default());
     for some in up.chunks(ASKED_MAX) {
         let ask = |(osd, address): &(OsdId, String)| {
-            Box::pin(ask_osd(cluster, *osd, address.clone(), command, asked.clone()))
-                as Boxed<'_, Answer>
+            Box::pin(ask_osd(cluster, *osd, address.clone(), command)) as Boxed<'_, _>
         };
         let answers_of_some = join(some.iter().map(ask).collect()).await;
         for ((osd, _), answer) in some.iter().zip(answers_of_some) {
             match answer {
-                Ok(json) => {
-                    answers.insert(*osd, json);
+                Ok(answer) => {
+                    answers.insert(*osd, answer);
                     who.answered.push(*osd);
                 }
                 Err(reason) => who.others.push((*osd, reason)),
@@ -50,20 +47,16 @@ pub(crate) async fn ask_osds(
     Ok((answers, who))
 }
 
-/// JSON, or why there is none.
-type Answer = std::result::Result<Value, String>;
-
-async fn ask_osd(
+/// The answer, or why there is none.
+async fn ask_osd<C: OsdCommand>(
     cluster: &Cluster,
     osd: OsdId,
     address: String,
-    command: &str,
-    asked: String,
-) -> Answer {
-    let reply = cluster.osd_admin_at(osd, &address, command, &asked, ANSWER_WAIT).await;
-    let reply = reply.map_err(|error| match error.code {
+    command: &C,
+) -> std::result::Result<C::Answer, String> {
+    let answer = cluster.ask_osd_at(osd, &address, command, ANSWER_WAIT).await;
+    answer.map_err(|error| match error.code {
         ErrorCode::TimedOut => "it does not answer".to_string(),
         _ => error.message,
-    })?;
-    serde_json::from_str(&reply.json).map_err(|error| format!("cannot parse its reply: {error}"))
+    })
 }

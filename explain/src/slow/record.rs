@@ -1,7 +1,7 @@
 //! One measured operation, as its OSD tells of it.
 
+use nacre_admin::osd_daemon::stages::{MemberTimes, Sample};
 use nacre_types::OsdId;
-use serde_json::Value;
 use std::collections::BTreeMap;
 
 pub(super) struct Record {
@@ -26,22 +26,16 @@ pub(super) struct Member {
 }
 
 impl Record {
-    /// Reads one record of `osd`'s answer to `stages`; `None` if a required field is lacking.
-    pub fn read(osd: OsdId, json: &Value) -> Option<Record> {
-        let stages = json["stages"].as_object()?.iter();
-        Some(Record {
+    /// One record of `osd`'s answer to `stages`.
+    pub fn new(osd: OsdId, sample: Sample) -> Record {
+        Record {
             osd,
-            write: json["write"].as_bool()?,
-            weight: json["weight"].as_u64()?.max(1),
-            total_ns: json["total_ns"].as_u64(),
-            stages: stages.filter_map(|(name, ns)| Some((name.clone(), ns.as_u64()?))).collect(),
-            members: json["members"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .filter_map(Member::read)
-                .collect(),
-        })
+            write: sample.write,
+            weight: sample.weight.max(1),
+            total_ns: sample.total_ns,
+            stages: sample.stages,
+            members: sample.members.iter().map(Member::new).collect(),
+        }
     }
 
     /// Nanoseconds spent in the stage of that name; zero if the record does not name it.
@@ -51,14 +45,12 @@ impl Record {
 }
 
 impl Member {
-    fn read(json: &Value) -> Option<Member> {
-        let own =
-            ["queue_ns", "write_ns", "flush_ns"].iter().filter_map(|name| json[*name].as_u64());
-        let own_ns = own.fold(0, u64::saturating_add);
-        Some(Member {
-            osd: OsdId(json["osd"].as_u64().and_then(|osd| u32::try_from(osd).ok())?),
-            total_ns: json["total_ns"].as_u64()?,
+    fn new(times: &MemberTimes) -> Member {
+        let own_ns = times.queue_ns.saturating_add(times.write_ns).saturating_add(times.flush_ns);
+        Member {
+            osd: OsdId(times.osd),
+            total_ns: times.total_ns,
             own_ns: (own_ns > 0).then_some(own_ns),
-        })
+        }
     }
 }

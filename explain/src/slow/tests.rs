@@ -1,6 +1,7 @@
 //! What OSDs could answer, added up: who is blamed, who is not, and what is said of nothing.
 
 use super::*;
+use serde_json::json;
 
 fn member(osd: u32, total: u64, own: [u64; 3]) -> Value {
     let [queue, write, flush] = own;

@@ -1,14 +1,17 @@
 //! What OSDs reported to this leader: space, PGs, complaints. Bounded by the osdmap: what it does
 //! not know is dropped.
 
+mod latency;
+
 use super::failure::Reports;
 use super::mds_reports::MdsReports;
 use super::mds_work::Servers;
 use super::s3_reports::S3Reports;
 use crate::service::Service;
+use latency::LatencyWindow;
 use nacre_maps::OsdMap;
 use nacre_types::{Instant, OsdId, PgId, PoolId};
-use nacre_wire::messages::{OsdStats, PgStat};
+use nacre_wire::messages::{LatencySums, OsdStats, PgStat};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -47,6 +50,7 @@ pub(crate) struct OsdReport {
     pub rate: Io,
     /// What they did since an instant: the next rate.
     counted: (Instant, Io),
+    latency: Option<LatencyWindow>,
 }
 
 /// What clients and recovery moved.
@@ -89,6 +93,8 @@ pub(crate) struct Memory {
     pub since: Instant,
     pub osds: BTreeMap<OsdId, OsdReport>,
     pub pgs: BTreeMap<PgId, PgReport>,
+    /// Cumulative since this leadership began.
+    pub pool_io: BTreeMap<PoolId, Io>,
     pub reports: Reports,
     /// OSDs that asked to be marked up and are not.
     pub boots: BTreeMap<OsdId, BootAsked>,
@@ -117,6 +123,7 @@ impl Memory {
             since: now,
             osds: BTreeMap::new(),
             pgs: BTreeMap::new(),
+            pool_io: BTreeMap::new(),
             reports: Reports::default(),
             boots: BTreeMap::new(),
             down_since: BTreeMap::new(),
@@ -150,6 +157,8 @@ impl Memory {
                 // Counters begin anew with a run of the OSD.
                 let since = Io::of(&stat).with(Io::of(&old.stat), u64::saturating_sub);
                 moved = moved.with(since, u64::saturating_add);
+                let total = self.pool_io.entry(pg.pool).or_default();
+                *total = total.with(since, u64::saturating_add);
             }
             truncate(&mut stat.state);
             truncate(&mut stat.waiting_for);
@@ -164,7 +173,15 @@ impl Memory {
             rate = counted.1.with(Io::default(), a_second);
             counted = (now, Io::default());
         }
-        self.osds.insert(osd, OsdReport { stats, at: now, rate, counted });
+        let last = self.osds.get(&osd).filter(|last| last.stats.instance == stats.instance);
+        let last = last.and_then(|last| last.latency);
+        let latency = stats.latency.map(|total| LatencyWindow::next(last, now, total));
+        self.osds.insert(osd, OsdReport { stats, at: now, rate, counted, latency });
+    }
+
+    /// An OSD's operations of the last few seconds; none without a fresh report.
+    pub fn latency(&self, now: Instant, osd: OsdId) -> LatencySums {
+        self.osds.get(&osd).and_then(|report| report.latency?.recent(now)).unwrap_or_default()
     }
 
     /// Forgets what is gone from the map, and notes who went down or came up.
@@ -172,6 +189,7 @@ impl Memory {
         let map = &state.osdmap;
         self.pgs.retain(|&pg, _| map.pg_exists(pg));
         self.osds.retain(|&osd, _| map.is_up(osd));
+        self.pool_io.retain(|&pool, _| map.pool(pool).is_some());
         self.reports.retain(map);
         self.boots.retain(|&osd, boot| !map.is_up(osd) && now.since(boot.at) < STALE_AFTER);
         self.down_since.retain(|&osd, _| map.osd(osd).is_some_and(|info| !info.up));

@@ -7,12 +7,12 @@
 use super::Osd;
 use crate::pg::state::pipeline::{ClientOp, Stage};
 use crate::pg::{Pg, PgContext, State};
+use nacre_admin::osd_daemon::explain::{
+    Caps, Explain, Heartbeat, ObjectState, OsdState, PgState, Report, StoreState, Wait,
+};
 use nacre_maps::Access;
 use nacre_store::ObjectStore;
-use nacre_types::{
-    EntityName, Instant, Needs, ObjectId, OsdId, Outbox, PgId, WaitReason, WaitRecord,
-};
-use serde_json::{Value, json};
+use nacre_types::{Instant, Needs, ObjectId, OsdId, Outbox, PgId, PoolId, WaitReason};
 use std::collections::BTreeSet;
 
 /// Waits told of one PG.
@@ -22,32 +22,8 @@ const PGS_MAX: usize = 32;
 /// An operation younger than that is under way, not stuck.
 const YOUNG_MS: u128 = 500;
 
-/// A wait for people and programs.
-pub fn wait_json(now: Instant, wait: &WaitReason) -> Value {
-    let WaitRecord { code, osds, pg, word, numbers } = wait.needs.record();
-    let mut json = json!({
-        "on": wait.on,
-        "age_ms": now.since(wait.since).as_millis() as u64,
-        "needs": wait.needs.to_string(),
-        "code": code,
-    });
-    if !osds.is_empty() {
-        json["osds"] = ids(&osds);
-    }
-    if let Some(pg) = pg {
-        json["pg"] = pg.to_string().into();
-    }
-    if !word.is_empty() {
-        json["word"] = word.into();
-    }
-    if numbers != [0, 0] {
-        json["numbers"] = json!(numbers);
-    }
-    json
-}
-
-fn ids(osds: &[OsdId]) -> Value {
-    osds.iter().map(|osd| osd.0).collect::<Vec<_>>().into()
+pub(super) fn ids<'a>(osds: impl IntoIterator<Item = &'a OsdId>) -> Vec<u32> {
+    osds.into_iter().map(|osd| osd.0).collect()
 }
 
 impl Pg {
@@ -156,72 +132,56 @@ impl Pg {
         waits
     }
 
-    fn explain(&self, ctx: &PgContext<'_>, head: Option<&ObjectId>) -> Value {
+    fn explain(&self, ctx: &PgContext<'_>, head: Option<&ObjectId>) -> PgState {
         let mut waits = self.waits(ctx);
         if let Some(head) = head {
             waits.retain(|wait| !wait.on.starts_with("osd_op"));
             waits.extend(self.operations(Some(head)));
         }
-        let waits: Vec<Value> =
-            waits.iter().take(WAITS_MAX).map(|wait| wait_json(ctx.now, wait)).collect();
-        let mut json = json!({
-            "pgid": self.id.to_string(),
-            "state": self.state_words(ctx),
-            "peering_state": self.state().name(),
-            "primary": self.is_primary(),
-            "clean": self.clean,
-            "up": ids(&self.members.up),
-            "acting": ids(&self.members.acting),
-            "epoch": self.epoch.0,
-            "interval": self.interval().0,
-            "past_down": ids(&self.absent(ctx)),
-            "peers": ids(&self.peers.keys().copied().collect::<Vec<_>>()),
-            "scrub_errors": self.scrub.errors(),
-            "unfound": self.recovery.unfound.len(),
-            "waits": waits,
+        // What an operation would meet that came now.
+        let gate =
+            head.and_then(|_| self.gate(ctx, true).and_then(|()| self.gate(ctx, false)).err());
+        let gate = gate.map(|needs| WaitReason {
+            on: "new operations".into(),
+            since: self.state_since(),
+            needs,
         });
-        if let Some(head) = head {
-            json["object"] = json!({
-                "unfound": self.recovery.unfound.contains(head),
-                "missing_here": self.missing.contains(head),
-                "damaged": self.is_damaged(ctx, head),
-                "unseen": self.reverts_unseen(head),
-            });
-            // What an operation would meet that came now.
-            if let Err(needs) = self.gate(ctx, true).and_then(|()| self.gate(ctx, false)) {
-                let wait =
-                    WaitReason { on: "new operations".into(), since: self.state_since(), needs };
-                json["gate"] = wait_json(ctx.now, &wait);
-            }
+        PgState {
+            pgid: self.id.to_string(),
+            state: self.state_words(ctx),
+            peering_state: self.state().name().into(),
+            primary: self.is_primary(),
+            clean: self.clean,
+            up: ids(&self.members.up),
+            acting: ids(&self.members.acting),
+            epoch: self.epoch.0,
+            interval: self.interval().0,
+            past_down: ids(&self.absent(ctx)),
+            peers: ids(self.peers.keys()),
+            scrub_errors: self.scrub.errors(),
+            unfound: self.recovery.unfound.len() as u64,
+            waits: waits.iter().take(WAITS_MAX).map(|wait| Wait::new(ctx.now, wait)).collect(),
+            object: head.map(|head| ObjectState {
+                unfound: self.recovery.unfound.contains(head),
+                missing_here: self.missing.contains(head),
+                damaged: self.is_damaged(ctx, head),
+                unseen: self.reverts_unseen(head),
+            }),
+            gate: gate.map(|wait| Wait::new(ctx.now, &wait)),
         }
-        json
     }
 }
 
-/// What a question names, as far as it does.
-#[derive(Default)]
-struct Asked {
-    pg: Option<PgId>,
-    object: Option<ObjectId>,
-    request: Option<String>,
-    entity: Option<EntityName>,
-}
-
-impl Asked {
-    fn read(json: &str) -> Asked {
-        let value: Value = serde_json::from_str(json).unwrap_or_default();
-        let text = |name: &str| value.get(name).and_then(Value::as_str);
-        let object = || {
-            let pool = value.get("pool")?.as_u64().and_then(|pool| u32::try_from(pool).ok())?;
-            let namespace = text("namespace").unwrap_or_default();
-            ObjectId::new(nacre_types::PoolId(pool), namespace, text("object")?).ok()
-        };
-        Asked {
-            pg: text("pgid").and_then(|pg| pg.parse().ok()),
-            object: object(),
-            request: text("request").map(String::from),
-            entity: text("entity").and_then(|entity| entity.parse().ok()),
+/// The object that a question names, if it names one.
+fn object_of(asked: &Explain) -> Result<Option<ObjectId>, String> {
+    match (asked.pool, asked.namespace.as_deref(), &asked.object) {
+        (None, None, None) => Ok(None),
+        (Some(pool), namespace, Some(name)) => {
+            ObjectId::new(PoolId(pool), namespace.unwrap_or_default(), name)
+                .map(Some)
+                .map_err(|error| error.to_string())
         }
+        _ => Err("an object needs both of the arguments 'pool' and 'object'".into()),
     }
 }
 
@@ -246,57 +206,59 @@ impl<S: ObjectStore> Osd<S> {
         waits
     }
 
-    pub(crate) fn explain_json(
+    pub(crate) fn explain(
         &mut self,
         now: Instant,
-        question: &str,
+        asked: &Explain,
         out: &mut Outbox<crate::OsdEffect>,
-    ) -> String {
-        let asked = Asked::read(question);
-        let waits: Vec<Value> = self.own_waits().iter().map(|wait| wait_json(now, wait)).collect();
+    ) -> Result<Report, String> {
+        let object = object_of(asked)?;
         let core = &self.core;
         let usage = core.store.usage();
         let millis = |duration: std::time::Duration| duration.as_millis() as u64;
-        let silent = core.heartbeat.watched().map(|(osd, heard, refused)| {
-            json!({"osd": osd.0, "silent_ms": millis(now.since(heard)), "refused": refused})
+        let silent = core.heartbeat.watched().map(|(osd, heard, refused)| Heartbeat {
+            osd: osd.0,
+            silent_ms: millis(now.since(heard)),
+            refused,
         });
         let (slots, lent) = core.shared.slot_holders();
         let names = |pgs: Vec<PgId>| pgs.iter().map(ToString::to_string).collect::<Vec<_>>();
-        let mut json = json!({
-            "osd": core.config.id.0,
-            "phase": core.phase_since.0.name(),
-            "host": core.config.host,
-            "address": core.config.address,
-            "epoch": core.maps.epoch().0,
-            "heard_of": core.maps.heard_of.0,
-            "mon_heard_ms": millis(now.since(core.mon_heard)),
-            "heartbeats": silent.collect::<Vec<_>>(),
-            "store": {
-                "index_permille": core.shared.fullness.index_permille,
-                "total_bytes": usage.total_bytes,
-                "used_bytes": usage.used_bytes,
-                "oldest_request_ms": core.tokens.oldest_age(now).map(millis),
-                "checksum_errors": core.store.stats().checksum_errors,
+        let mut state = OsdState {
+            osd: core.config.id.0,
+            phase: core.phase_since.0.name().into(),
+            host: core.config.host.clone(),
+            address: core.config.address.clone(),
+            epoch: core.maps.epoch().0,
+            heard_of: core.maps.heard_of.0,
+            mon_heard_ms: millis(now.since(core.mon_heard)),
+            heartbeats: silent.collect(),
+            store: StoreState {
+                index_permille: core.shared.fullness.index_permille,
+                total_bytes: usage.total_bytes,
+                used_bytes: usage.used_bytes,
+                oldest_request_ms: core.tokens.oldest_age(now).map(millis),
+                checksum_errors: core.store.stats().checksum_errors,
             },
-            "recovery_slots": names(slots),
-            "slots_lent": names(lent),
-            "held": core.held.len(),
-            "waits": waits,
-        });
+            recovery_slots: names(slots),
+            slots_lent: names(lent),
+            held: core.held.len(),
+            waits: self.own_waits().iter().map(|wait| Wait::new(now, wait)).collect(),
+            caps: None,
+        };
         if core.auth.is_none() {
-            return json.to_string();
+            return Ok(Report { state, pgs: None });
         }
-        if let (Some(entity), Some(object)) = (&asked.entity, &asked.object) {
+        if let (Some(entity), Some(object)) = (&asked.entity, &object) {
             let pool = core.maps.current().pool(object.pool).map_or("", |pool| pool.name.as_str());
             let caps = core.auth.as_ref().and_then(|auth| auth.caps(entity, "osd"));
             let may = |access| caps.is_some_and(|caps| caps.allow(access, pool, &object.namespace));
             let write = Access { read: false, write: true, execute: false };
-            json["caps"] =
-                json!({"known": caps.is_some(), "read": may(Access::READ), "write": may(write)});
+            state.caps =
+                Some(Caps { known: caps.is_some(), read: may(Access::READ), write: may(write) });
         }
         let Osd { core, pgs } = self;
         let ctx = core.ctx(now, out);
-        let head = asked.object.as_ref().map(ObjectId::head);
+        let head = object.as_ref().map(ObjectId::head);
         let is_stuck = |pg: &&Pg| {
             let waits = pg.waits(&ctx);
             match &asked.request {
@@ -310,9 +272,9 @@ impl<S: ObjectStore> Osd<S> {
                 }),
             }
         };
-        let told: Vec<Value> = match asked.pg {
+        let told = match asked.pgid {
             Some(pg) => {
-                pgs.get(&pg).into_iter().map(|pg| pg.explain(&ctx, head.as_ref())).collect()
+                pgs.get(&pg.0).into_iter().map(|pg| pg.explain(&ctx, head.as_ref())).collect()
             }
             None => {
                 let mut stuck: Vec<&Pg> = pgs.values().filter(is_stuck).collect();
@@ -321,7 +283,6 @@ impl<S: ObjectStore> Osd<S> {
                 stuck.into_iter().take(PGS_MAX).map(|pg| pg.explain(&ctx, None)).collect()
             }
         };
-        json["pgs"] = told.into();
-        json.to_string()
+        Ok(Report { state, pgs: Some(told) })
     }
 }

@@ -1,11 +1,12 @@
 //! A PG in words and numbers: for the monitors and for `pg query`.
 
-use super::explain::wait_json;
+use super::explain::ids;
 use crate::pg::state::pipeline::{ClientOp, Stage};
 use crate::pg::{Pg, PgContext, State};
-use nacre_types::OsdId;
+use nacre_admin::osd_daemon::OsdCommand;
+use nacre_admin::osd_daemon::explain::Wait;
+use nacre_admin::osd_daemon::pg::{Detail, Interval, Peer, Query};
 use nacre_wire::messages::PgStat;
-use std::fmt::Write as _;
 use std::time::Duration;
 
 impl Pg {
@@ -62,7 +63,6 @@ impl Pg {
         let omap_bytes =
             ctx.map.pool(self.id.pool).map_or(0, |pool| ctx.store.omap_bytes(self.id, pool.pg_num));
         let counters = self.pipeline.counters;
-        let ids = |osds: &[OsdId]| osds.iter().map(|osd| osd.0).collect();
         PgStat {
             pg: self.id.as_u64(),
             state: self.state_words(ctx),
@@ -110,79 +110,38 @@ impl Pg {
 
     /// `pg query`: everything, as JSON.
     pub fn query_json(&self, ctx: &PgContext<'_>) -> String {
-        let ids =
-            |osds: &[OsdId]| osds.iter().map(|osd| osd.0.to_string()).collect::<Vec<_>>().join(",");
-        let mut json = String::from("{");
-        let mut field = |name: &str, value: String| {
-            let comma = if json.len() > 1 { "," } else { "" };
-            let _ = write!(json, "{comma}{}:{value}", quoted(name));
-        };
-        field("pgid", quoted(&self.id.to_string()));
-        field("state", quoted(&self.state_words(ctx)));
-        field("peering_state", quoted(self.state().name()));
-        field("epoch", self.epoch.0.to_string());
-        field("same_interval_since", self.interval().0.to_string());
-        field("up", format!("[{}]", ids(&self.members.up)));
-        field("acting", format!("[{}]", ids(&self.members.acting)));
-        let backfill: Vec<OsdId> = self.backfill_targets.iter().copied().collect();
-        field("backfill_targets", format!("[{}]", ids(&backfill)));
-        field("last_update", quoted(&self.info.last_update.to_string()));
-        field("last_complete", quoted(&self.info.last_complete.to_string()));
-        field("log_tail", quoted(&self.info.log_tail.to_string()));
-        field("committed_to", quoted(&self.writes.committed_to().to_string()));
-        field("last_epoch_started", self.info.history.last_epoch_started.0.to_string());
-        field("last_epoch_clean", self.info.history.last_epoch_clean.0.to_string());
-        field("objects", self.info.objects.to_string());
-        field("bytes", self.info.bytes.to_string());
-        field("log_entries", self.log.len().to_string());
-        field("missing", self.missing.len().to_string());
-        let peers: Vec<String> = self
-            .peers
-            .iter()
-            .map(|(osd, peer)| {
-                format!(
-                    "{{\"osd\":{},\"last_update\":{},\"missing\":{},\"complete\":{},\"exists\":{}}}",
-                    osd.0,
-                    quoted(&peer.info.last_update.to_string()),
-                    peer.missing.len(),
-                    peer.info.is_complete(),
-                    peer.info.exists
-                )
-            })
-            .collect();
-        field("peers", format!("[{}]", peers.join(",")));
-        let intervals: Vec<String> = self
-            .past
-            .may_have_written(nacre_types::Epoch::ZERO)
-            .map(|i| {
-                format!(
-                    "{{\"first\":{},\"last\":{},\"acting\":[{}]}}",
-                    i.first.0,
-                    i.last.0,
-                    ids(&i.acting)
-                )
-            })
-            .collect();
-        field("past_intervals", format!("[{}]", intervals.join(",")));
-        let waits = self.waits(ctx).iter().map(|wait| wait_json(ctx.now, wait)).collect();
-        field("waiting", serde_json::Value::Array(waits).to_string());
-        json.push('}');
-        json
+        let peers = self.peers.iter().map(|(osd, peer)| Peer {
+            osd: osd.0,
+            last_update: peer.info.last_update.to_string(),
+            missing: peer.missing.len(),
+            complete: peer.info.is_complete(),
+            exists: peer.info.exists,
+        });
+        let past = self.past.may_have_written(nacre_types::Epoch::ZERO);
+        let past =
+            past.map(|i| Interval { first: i.first.0, last: i.last.0, acting: ids(&i.acting) });
+        Query::default().reply(&Detail {
+            pgid: self.id.into(),
+            state: self.state_words(ctx),
+            peering_state: self.state().name().into(),
+            epoch: self.epoch.0,
+            same_interval_since: self.interval().0,
+            up: ids(&self.members.up),
+            acting: ids(&self.members.acting),
+            backfill_targets: ids(&self.backfill_targets),
+            last_update: self.info.last_update.to_string(),
+            last_complete: self.info.last_complete.to_string(),
+            log_tail: self.info.log_tail.to_string(),
+            committed_to: self.writes.committed_to().to_string(),
+            last_epoch_started: self.info.history.last_epoch_started.0,
+            last_epoch_clean: self.info.history.last_epoch_clean.0,
+            objects: self.info.objects,
+            bytes: self.info.bytes,
+            log_entries: self.log.len(),
+            missing: self.missing.len(),
+            peers: peers.collect(),
+            past_intervals: past.collect(),
+            waiting: self.waits(ctx).iter().map(|wait| Wait::new(ctx.now, wait)).collect(),
+        })
     }
-}
-
-/// A JSON string.
-pub(crate) fn quoted(text: &str) -> String {
-    let mut out = String::with_capacity(text.len() + 2);
-    out.push('"');
-    for c in text.chars() {
-        match c {
-            '"' => out.push_str("\\\""),
-            '\\' => out.push_str("\\\\"),
-            c if (c as u32) < 0x20 => drop(write!(out, "\\u{:04x}", c as u32)),
-            c => out.push(c),
-        }
-    }
-    out.push('"');
-    out
 }

@@ -33,7 +33,8 @@ impl<S: ObjectStore> Osd<S> {
             return self.refuse(&from, &packet, &why, out);
         }
         let is_mon = matches!(from.entity, EntityName::Mon(_));
-        if is_mon {
+        // A monitor collects metrics over another connection than that of the subscription.
+        if is_mon && !matches!(packet.message, Message::PgAdmin(_)) {
             self.core.mon_session = Some(from.session);
             self.core.mon_heard = now;
         }

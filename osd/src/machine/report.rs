@@ -214,6 +214,7 @@ impl<S: ObjectStore> Osd<S> {
         if now >= core.timers.reclaim {
             core.timers.reclaim = now + RECLAIM_INTERVAL;
             core.store.reclaim();
+            core.shared.perf.prune(now, |pool| core.maps.current().pool(pool).is_some());
             if core.shared.fullness.index_permille >= core.maps.current().ratios().nearfull_permille
             {
                 core.store.checkpoint();
@@ -240,6 +241,7 @@ impl<S: ObjectStore> Osd<S> {
             pg_count: pgs.len() as u32,
             checksum_errors,
             host: core.host.clone(),
+            latency: Some(core.shared.perf.latency_sums()),
             ..OsdStats::default()
         };
         let ctx = core.ctx(now, out);

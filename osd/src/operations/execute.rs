@@ -4,6 +4,7 @@ use crate::log::{Entry, FoundRequest, decode_version};
 use crate::objects::ops::{
     self, Executed, Execution, LeaseClock, ReadCache, Request, SnapContext, WatchAction,
 };
+use crate::perf::CompletedOp;
 use crate::pg::state::pipeline::{ClientOp, Stage};
 use crate::pg::state::writes::InFlight;
 use crate::pg::{Pg, PgContext, Readiness};
@@ -448,7 +449,17 @@ impl Pg {
             // How long watchers take says nothing of the cluster.
             if !matches!(op.stage, Stage::Notifying { .. }) {
                 let bytes = bytes_read + op.data.bytes.len() as u64;
-                ctx.shared.client_op_took(ctx.now, ctx.now.since(op.received), bytes);
+                let latency = ctx.now.since(op.received);
+                ctx.shared.client_op_took(ctx.now, latency, bytes);
+                let code = ErrorCode::from_raw(reply.code);
+                let bytes = match (op.write, code) {
+                    (false, _) => bytes_read,
+                    (true, ErrorCode::Ok) => op.data.bytes.len() as u64,
+                    (true, _) => 0,
+                };
+                let done =
+                    CompletedOp { object: &op.object, write: op.write, bytes, latency, code };
+                ctx.shared.perf.client_op(ctx.now, &done);
             }
         }
         let packet = ctx.packet(reply).on(self.id).request(op.request).with(data);

@@ -11,6 +11,7 @@ pub use fullness::{Fullness, used_permille};
 pub use throttle::Throttle;
 
 use crate::Tunables;
+use crate::perf::PerfCounters;
 use nacre_types::{Epoch, Instant, OsdId, PgId, Shares, mutant};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -38,6 +39,7 @@ pub struct OsdShared {
     pub fullness: Fullness,
     /// Memory of clients' requests in all PGs, by the tags of their entities.
     pub queued: Shares<u64>,
+    pub(crate) perf: PerfCounters,
 }
 
 /// Another primary's wish for a slot here.
@@ -62,6 +64,7 @@ impl OsdShared {
             scrubbing: None,
             scrub_waiting: VecDeque::new(),
             fullness: Fullness::default(),
+            perf: PerfCounters::default(),
             queued: Shares::new(if mutant!(FloodTaken) {
                 u64::MAX
             } else {

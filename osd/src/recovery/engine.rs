@@ -115,7 +115,7 @@ impl Pg {
                 self.missing.remove(object);
                 self.info.follow(&self.log, &self.missing);
                 ctx.submit_unwatched(t);
-                self.recovery.recovered_objects += 1;
+                self.count_recovered(ctx);
                 self.start_pushes(ctx, object);
                 if !self.recovery.active.contains_key(object) {
                     self.object_recovered(ctx, object);
@@ -124,7 +124,7 @@ impl Pg {
             }
             Some(missing) if missing.holds(missing.reverts_to) => {
                 if self.take_reverted(ctx, object) {
-                    self.recovery.recovered_objects += 1;
+                    self.count_recovered(ctx);
                     self.start_pushes(ctx, object);
                     self.recovery_changed(ctx);
                 } else {
@@ -374,16 +374,22 @@ impl Pg {
         }
         let Some(transfer) = self.transfers.end(number) else { return };
         self.recovery.recovered_bytes += transfer.bytes_sent;
+        ctx.shared.perf.recovery_sent(transfer.bytes_sent);
         if self.is_primary() {
             self.push_done(ctx, &transfer);
         }
+    }
+
+    fn count_recovered(&mut self, ctx: &mut PgContext<'_>) {
+        self.recovery.recovered_objects += 1;
+        ctx.shared.perf.object_recovered();
     }
 
     fn push_done(&mut self, ctx: &mut PgContext<'_>, transfer: &Transfer) {
         let (to, object) = (transfer.to, &transfer.object);
         self.recovery.ways_given.remove(&object.head());
         if transfer.purpose == PushPurpose::Backfill as u32 {
-            self.recovery.recovered_objects += 1;
+            self.count_recovered(ctx);
             return self.backfill_pushed(ctx, to, object);
         }
         if let Some(peer) = self.peers.get_mut(&to) {
@@ -396,7 +402,7 @@ impl Pg {
         };
         transfers.remove(&to);
         if transfers.is_empty() {
-            self.recovery.recovered_objects += 1;
+            self.count_recovered(ctx);
             self.end_object(ctx, object);
         }
     }
@@ -454,9 +460,9 @@ impl Pg {
         if !last {
             return;
         }
-        self.recovery.recovered_objects += 1;
         // Readers go on now; writers when everybody has it.
         let counted = active.counted;
+        self.count_recovered(ctx);
         self.recovery.active.remove(object);
         self.start_pushes(ctx, object);
         match self.recovery.active.get_mut(object) {

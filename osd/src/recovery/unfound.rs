@@ -5,44 +5,18 @@ use crate::log::Entry;
 use crate::objects::stored::remove_object;
 use crate::pg::state::recovery::{Stage, Tried};
 use crate::pg::{Pg, PgContext};
+use nacre_admin::osd_daemon::pg::{
+    LostMode, MarkedLost, NotReverted, Revert, Source, Unfound, UnfoundObject,
+};
 use nacre_maps::OsdInfo;
 use nacre_types::{EVersion, Needs, ObjectId, OsdId};
 use nacre_wire::messages::{LogKind, LogLevel};
 use nacre_wire::{ErrorCode, Transaction};
-use serde_json::{Value, json};
 
 /// Objects told of at once.
 const TOLD_MAX: usize = 1000;
 
-/// What an administrator wants done with unfound objects.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum GiveUp {
-    /// The newest version that somebody has is to be theirs again.
-    Revert,
-    /// They are to be gone.
-    Delete,
-}
-
 type Refusal = (ErrorCode, String);
-
-impl GiveUp {
-    /// Of a command's `mode` and `yes`.
-    fn read(json: &str) -> Result<(GiveUp, bool), Refusal> {
-        let bad = |text: String| (ErrorCode::InvalidArgument, text);
-        let value: Value = serde_json::from_str(json).map_err(|error| bad(error.to_string()))?;
-        let mode = match value.get("mode").and_then(Value::as_str) {
-            Some("revert") => GiveUp::Revert,
-            Some("delete") => GiveUp::Delete,
-            Some(other) => {
-                return Err(bad(format!("mode '{other}' is unknown: use revert or delete")));
-            }
-            None => {
-                return Err(bad("a mode is required: revert or delete".into()));
-            }
-        };
-        Ok((mode, value.get("yes").and_then(Value::as_bool).unwrap_or(false)))
-    }
-}
 
 impl Pg {
     /// Whether an unfound object can go back to the version before, and nobody would miss anything.
@@ -124,7 +98,7 @@ impl Pg {
     }
 
     /// The unfound objects, what was tried, and what could be done.
-    pub(crate) fn list_unfound(&self, ctx: &PgContext<'_>) -> String {
+    pub(crate) fn list_unfound(&self, ctx: &PgContext<'_>) -> Unfound {
         let absent = self.absent(ctx);
         let mut candidates = self.past.participants().clone();
         candidates.extend(&absent);
@@ -132,34 +106,32 @@ impl Pg {
         candidates.remove(&self.me);
         let objects = self.recovery.unfound.iter().take(TOLD_MAX).filter_map(|object| {
             let missing = self.missing.get(object)?;
-            let asked: Vec<Value> = candidates
-                .iter()
-                .map(|&osd| json!({"osd": osd.0, "status": self.asked_of(ctx, osd, object)}))
-                .collect();
-            let revert = match self.revert_outlook(object) {
-                Ok(Outlook { to, harmless, .. }) if to.seq > 0 => {
-                    json!({"to": to.to_string(), "loses_nothing": harmless})
-                }
-                Ok(outlook) => json!({"to": "not existing", "loses_nothing": outlook.harmless}),
-                Err(why) => json!({"impossible": why}),
+            let source = |&osd: &OsdId| Source {
+                osd: osd.0,
+                status: self.asked_of(ctx, osd, object).into(),
             };
-            Some(json!({
-                "object": object.to_string(),
-                "need": missing.need.to_string(),
-                "have": missing.have.to_string(),
-                "damaged": absent.is_empty() && self.is_damaged_here(object),
-                "unreadable_here": missing.unread,
-                "osds": asked,
-                "revert": revert,
-            }))
+            let revert = match self.revert_outlook(object) {
+                Ok(Outlook { to, harmless, .. }) => Revert::Possible {
+                    to: if to.seq > 0 { to.to_string() } else { "not existing".into() },
+                    loses_nothing: harmless,
+                },
+                Err(why) => Revert::Impossible { impossible: why.into() },
+            };
+            Some(UnfoundObject {
+                object: object.to_string(),
+                need: missing.need.to_string(),
+                have: missing.have.to_string(),
+                damaged: absent.is_empty() && self.is_damaged_here(object),
+                unreadable_here: missing.unread,
+                osds: candidates.iter().map(source).collect(),
+                revert,
+            })
         });
-        let objects: Vec<Value> = objects.collect();
-        json!({
-            "pgid": self.id.to_string(),
-            "num_unfound": self.recovery.unfound.len(),
-            "objects": objects,
-        })
-        .to_string()
+        Unfound {
+            pgid: self.id.into(),
+            num_unfound: self.recovery.unfound.len(),
+            objects: objects.collect(),
+        }
     }
 
     fn asked_of(&self, ctx: &PgContext<'_>, osd: OsdId, object: &ObjectId) -> &'static str {
@@ -188,23 +160,27 @@ impl Pg {
     pub(crate) fn mark_unfound_lost(
         &mut self,
         ctx: &mut PgContext<'_>,
-        json: &str,
-    ) -> Result<String, Refusal> {
-        let (mode, sure) = GiveUp::read(json)?;
+        mode: LostMode,
+        sure: bool,
+    ) -> Result<MarkedLost, Refusal> {
         if self.recovery.unfound.is_empty() {
             return Err((ErrorCode::NotFound, format!("PG {} has no unfound objects", self.id)));
         }
         match mode {
-            GiveUp::Revert => self.revert_unfound(ctx, sure),
-            GiveUp::Delete if !sure => {
+            LostMode::Revert => self.revert_unfound(ctx, sure),
+            LostMode::Delete if !sure => {
                 let text = "this deletes the objects on all OSDs permanently: repeat it with --yes-i-really-mean-it";
                 Err((ErrorCode::InvalidArgument, text.into()))
             }
-            GiveUp::Delete => self.delete_unfound(ctx),
+            LostMode::Delete => self.delete_unfound(ctx),
         }
     }
 
-    fn revert_unfound(&mut self, ctx: &mut PgContext<'_>, sure: bool) -> Result<String, Refusal> {
+    fn revert_unfound(
+        &mut self,
+        ctx: &mut PgContext<'_>,
+        sure: bool,
+    ) -> Result<MarkedLost, Refusal> {
         let looked = self
             .recovery
             .unfound
@@ -219,7 +195,7 @@ impl Pg {
                     let why = format!(
                         "reverting to {to} loses writes that clients saw acknowledged, or have read"
                     );
-                    left.push(json!({"object": object.to_string(), "why": why}));
+                    left.push(NotReverted { object: object.to_string(), why });
                 }
                 Ok(outlook) => {
                     let text = format!("PG {}: {object} is reverted to {}", self.id, outlook.to);
@@ -230,24 +206,24 @@ impl Pg {
                 }
                 // It may have gone with its head.
                 Err(_) if !self.recovery.unfound.contains(&object) => reverted += 1,
-                Err(why) => left.push(json!({"object": object.to_string(), "why": why})),
+                Err(why) => left.push(NotReverted { object: object.to_string(), why: why.into() }),
             }
         }
         self.kick(ctx);
         if reverted == 0 {
             let why = left
                 .first()
-                .map(|one| format!("{}: {}", one["object"], one["why"]))
+                .map(|one| format!("{:?}: {}", one.object, one.why))
                 .unwrap_or_default();
             return Err((
                 ErrorCode::InvalidArgument,
                 format!("none of the unfound objects was reverted; {why}"),
             ));
         }
-        Ok(json!({"pgid": self.id.to_string(), "reverted": reverted, "left": left}).to_string())
+        Ok(MarkedLost::Reverted { pgid: self.id.into(), reverted, left })
     }
 
-    fn delete_unfound(&mut self, ctx: &mut PgContext<'_>) -> Result<String, Refusal> {
+    fn delete_unfound(&mut self, ctx: &mut PgContext<'_>) -> Result<MarkedLost, Refusal> {
         let unfound = std::mem::take(&mut self.recovery.unfound);
         for object in &unfound {
             let Some(missing) = self.missing.get(object) else { continue };
@@ -261,7 +237,7 @@ impl Pg {
             self.replicate(ctx, object.clone(), t, vec![entry.encode()], None);
         }
         self.kick(ctx);
-        Ok(json!({"pgid": self.id.to_string(), "deleted": unfound.len()}).to_string())
+        Ok(MarkedLost::Deleted { pgid: self.id.into(), deleted: unfound.len() })
     }
 
     fn store_refusal(

@@ -2,8 +2,8 @@
 
 use super::log::{RECORDS_MAX, Record};
 use super::{Part, StageLog};
+use nacre_admin::osd_daemon::stages::{ClientLoad, Load, MemberTimes, Sample, Samples, Stages};
 use nacre_types::{ClientId, Instant, OsdId, PoolId};
-use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -12,49 +12,15 @@ const TOP_WINDOW: Duration = Duration::from_secs(10);
 /// Clients and images told of, those with most operations.
 const TOP_ROWS_MAX: usize = 256;
 
-/// What is asked for.
-#[derive(Default)]
-struct Asked {
-    pool: Option<PoolId>,
-    series: String,
-    max_age: Option<Duration>,
-}
-
-impl Asked {
-    fn read(json: &str) -> Result<Asked, String> {
-        let value: Value = serde_json::from_str(json).map_err(|error| error.to_string())?;
-        let number = |name: &str| match value.get(name) {
-            None | Some(Value::Null) => Ok(None),
-            Some(number) => {
-                number.as_u64().map(Some).ok_or(format!("{name} is a whole number, not {number}"))
-            }
-        };
-        let pool = number("pool")?.map(|pool| u32::try_from(pool).map(PoolId));
-        Ok(Asked {
-            pool: pool.transpose().map_err(|_| "there is no such pool")?,
-            series: value.get("series").and_then(Value::as_str).unwrap_or_default().into(),
-            max_age: number("max_age_ms")?.map(Duration::from_millis),
-        })
-    }
-
-    fn wants(&self, now: Instant, record: &Record) -> bool {
-        self.pool.is_none_or(|pool| record.of.object.pool == pool)
-            && (self.series.is_empty() || record.series() == self.series)
-            && self.max_age.is_none_or(|age| now.since(record.at) <= age)
-    }
-}
-
 impl StageLog {
     /// The records of a pool and of one series if that is asked for, not older than `max_age_ms`.
-    pub fn stages_json(&self, osd: OsdId, now: Instant, asked: &str) -> Result<String, String> {
-        let asked = Asked::read(asked)?;
-        let wanted = self.records.iter().filter(|record| asked.wants(now, record));
-        let records: Vec<Value> = wanted.map(|record| record.json(now)).collect();
-        Ok(json!({"osd": osd.0, "records": records}).to_string())
+    pub fn samples(&self, osd: OsdId, now: Instant, asked: &Stages) -> Samples {
+        let wanted = self.records.iter().filter(|record| record.matches(now, asked));
+        Samples { osd: osd.0, records: wanted.map(|record| record.sample(now)).collect() }
     }
 
     /// Who does how much, by client, pool and image.
-    pub fn top_json(&self, osd: OsdId, now: Instant) -> String {
+    pub fn top(&self, osd: OsdId, now: Instant) -> Load {
         let window = self.window(now);
         let mut rows: BTreeMap<(ClientId, PoolId, &str), Row> = BTreeMap::new();
         for record in self.records.iter().filter(|record| now.since(record.at) <= window) {
@@ -64,11 +30,11 @@ impl StageLog {
         let mut rows: Vec<_> = rows.into_iter().collect();
         rows.sort_by_key(|(_, row)| std::cmp::Reverse(row.reads + row.writes));
         rows.truncate(TOP_ROWS_MAX);
-        let rows: Vec<Value> = rows
+        let rows = rows
             .into_iter()
-            .map(|((client, pool, image), row)| row.json(client, pool, image))
+            .map(|((client, pool, image), row)| row.load(client, pool, image))
             .collect();
-        json!({"osd": osd.0, "window_ms": window.as_millis() as u64, "rows": rows}).to_string()
+        Load { osd: osd.0, window_ms: window.as_millis() as u64, rows }
     }
 
     fn window(&self, now: Instant) -> Duration {
@@ -82,43 +48,45 @@ impl StageLog {
 }
 
 impl Record {
-    fn json(&self, now: Instant) -> Value {
+    fn matches(&self, now: Instant, asked: &Stages) -> bool {
+        asked.pool.is_none_or(|pool| self.of.object.pool == PoolId(pool))
+            && (asked.series.is_empty() || self.series() == asked.series)
+            && self.of.object.name.starts_with(&asked.prefix)
+            && asked.max_age_ms.is_none_or(|ms| now.since(self.at) <= Duration::from_millis(ms))
+    }
+
+    fn sample(&self, now: Instant) -> Sample {
         let spent = Part::ALL.into_iter().zip(self.spent_ns).filter(|(_, ns)| *ns > 0);
-        let mut stages: Map<String, Value> =
-            spent.map(|(part, ns)| (part.name().to_string(), ns.into())).collect();
-        let mut json = json!({
-            "age_ms": now.since(self.at).as_millis() as u64,
-            "request": self.of.request.to_string(),
-            "entity": self.of.entity.to_string(),
-            "object": self.of.object.name,
-            "write": self.of.write,
-            "bytes": self.of.bytes,
-            "weight": self.weight,
-            "osd_ns": self.osd_ns,
-        });
+        let mut stages: BTreeMap<String, u64> =
+            spent.map(|(part, ns)| (part.name().to_string(), ns)).collect();
         if let (Some(client), Some(network_ns)) = (&self.client, self.network_ns()) {
             let told = [
                 ("client_queue", client.queue_ns),
                 ("retries", client.retries_ns),
                 ("network", network_ns),
             ];
-            stages.extend(told.map(|(name, ns)| (name.to_string(), ns.into())));
-            json["total_ns"] = client.total_ns.into();
+            stages.extend(told.map(|(name, ns)| (name.to_string(), ns)));
         }
-        json["stages"] = stages.into();
-        if !self.members.is_empty() {
-            let members = self.members.iter().map(|member| {
-                json!({
-                    "osd": member.osd.0,
-                    "total_ns": member.total_ns,
-                    "queue_ns": member.own.queue_ns,
-                    "write_ns": member.own.write_ns,
-                    "flush_ns": member.own.flush_ns,
-                })
-            });
-            json["members"] = members.collect();
+        let members = self.members.iter().map(|member| MemberTimes {
+            osd: member.osd.0,
+            total_ns: member.total_ns,
+            queue_ns: member.own.queue_ns,
+            write_ns: member.own.write_ns,
+            flush_ns: member.own.flush_ns,
+        });
+        Sample {
+            age_ms: now.since(self.at).as_millis() as u64,
+            request: self.of.request.to_string(),
+            entity: self.of.entity.to_string(),
+            object: self.of.object.name.clone(),
+            write: self.of.write,
+            bytes: self.of.bytes,
+            weight: self.weight.into(),
+            osd_ns: self.osd_ns,
+            total_ns: self.client.as_ref().map(|client| client.total_ns),
+            stages,
+            members: members.collect(),
         }
-        json
     }
 }
 
@@ -154,19 +122,19 @@ impl Row {
         }
     }
 
-    fn json(&self, client: ClientId, pool: PoolId, image: &str) -> Value {
+    fn load(self, client: ClientId, pool: PoolId, image: &str) -> ClientLoad {
         let mean = |sum: u128, count: u64| sum.checked_div(count.into()).map(|ns| ns as u64);
-        json!({
-            "client": client.to_string(),
-            "entity": self.entity,
-            "pool": pool.0,
-            "image": image,
-            "reads": self.reads,
-            "writes": self.writes,
-            "read_bytes": self.read_bytes,
-            "written_bytes": self.written_bytes,
-            "osd_ns": mean(self.osd_ns, self.reads + self.writes),
-            "client_ns": mean(self.client_ns, self.told),
-        })
+        ClientLoad {
+            client: client.to_string(),
+            entity: self.entity,
+            pool: pool.0,
+            image: image.into(),
+            reads: self.reads,
+            writes: self.writes,
+            read_bytes: self.read_bytes,
+            written_bytes: self.written_bytes,
+            osd_ns: mean(self.osd_ns, self.reads + self.writes),
+            client_ns: mean(self.client_ns, self.told),
+        }
     }
 }

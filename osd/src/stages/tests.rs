@@ -27,12 +27,8 @@ fn op(client: u64, seq: u64, object: &str, write: bool) -> Subject {
     }
 }
 
-fn json(text: &str) -> Value {
-    serde_json::from_str(text).expect("JSON")
-}
-
 fn records(log: &StageLog, now: Instant, asked: Value) -> Vec<Value> {
-    let answer = json(&log.stages_json(ME, now, &asked.to_string()).expect("a good question"));
+    let answer = json!(log.samples(ME, now, &serde_json::from_value(asked).expect("a question")));
     answer["records"].as_array().expect("records").clone()
 }
 
@@ -101,7 +97,7 @@ fn a_member_is_not_believed_more_than_there_was() {
     assert_eq!(log.answered(us(10), op(5, 1, "o", true), &watch), 10_000);
     let record = records(&log, us(10), json!({})).remove(0);
     assert_eq!(record["stages"], json!({"replica_queue": 7000, "replica_write": 3000}));
-    assert_eq!(json(&log.top_json(ME, us(10)))["rows"][0]["osd_ns"], 10_000);
+    assert_eq!(json!(log.top(ME, us(10)))["rows"][0]["osd_ns"], 10_000);
 }
 
 #[test]
@@ -140,7 +136,7 @@ fn what_the_client_saw_completes_a_record() {
     let stages =
         json!({"client_queue": 50_000, "retries": 20_000, "network": 130_000, "read": 300_000});
     assert_eq!(record["stages"], stages);
-    let row = json(&log.top_json(ME, us(300)))["rows"][0].clone();
+    let row = json!(log.top(ME, us(300)))["rows"][0].clone();
     assert_eq!(
         (&row["client_ns"], &row["read_bytes"], &row["image"]),
         (&json!(500_000), &json!(512), &json!("a1"))
@@ -163,7 +159,7 @@ fn a_client_that_says_nonsense_harms_only_its_record() {
         let sum: u64 = stages.map(|ns| ns.as_u64().expect("a number")).sum();
         assert_eq!(sum, record["total_ns"].as_u64().expect("told"));
     }
-    log.top_json(ME, us(300));
+    log.top(ME, us(300));
 }
 
 #[test]
@@ -188,7 +184,7 @@ fn only_so_much_is_kept_and_the_newest_of_it() {
             .request
             .to_string()
     );
-    let top = json(&log.top_json(ME, us(many)));
+    let top = json!(log.top(ME, us(many)));
     assert!(top["rows"].as_array().expect("rows").len() <= 256);
     assert_eq!(
         top["window_ms"],
@@ -216,14 +212,12 @@ fn who_asks_gets_the_pool_the_objects_and_the_time_asked_for() {
     assert_eq!(count(json!({"pool": 2})), 0);
     assert_eq!(count(json!({"max_age_ms": 2000})), 2);
     assert_eq!(count(json!({})), 4);
-    for bad in ["", "{", "{\"pool\":\"rbd\"}", "{\"pool\":99999999999}", "{\"max_age_ms\":-1}"] {
-        log.stages_json(ME, now, bad).expect_err(bad);
-    }
-    let rows = json(&log.top_json(ME, now))["rows"].clone();
+    assert_eq!(count(json!({"prefix": "a1.0"})), 2);
+    let rows = json!(log.top(ME, now))["rows"].clone();
     let told: Vec<_> =
         rows.as_array().expect("rows").iter().map(|row| (&row["image"], &row["writes"])).collect();
     assert_eq!(told[0], (&json!("a1"), &json!(128)), "with those it stands for");
     assert_eq!(rows[0]["written_bytes"], 128 * 4096);
-    let rows = json(&log.top_json(ME, now + std::time::Duration::from_secs(60)))["rows"].clone();
+    let rows = json!(log.top(ME, now + std::time::Duration::from_secs(60)))["rows"].clone();
     assert_eq!(rows, json!([]), "that was a minute ago");
 }

@@ -2,13 +2,16 @@
 //! requests and answers that grow, cursors into other PGs, rights that are gone.
 
 use crate::testing::{CLIENT, Cluster, FSID, MON, PG, POOL, STRANGER, entity, object};
+use crate::{OsdEffect, OsdEvent};
 use bytes::Bytes;
 use nacre_maps::{Incremental, Pool};
-use nacre_types::{ClientId, EntityKind, Epoch, OsdId, PgId, PoolId, RequestId};
-use nacre_wire::messages::Maps;
+use nacre_types::{
+    ClientId, EntityKind, Epoch, Machine as _, OsdId, Outbox, PgId, PoolId, RequestId,
+};
+use nacre_wire::messages::{Maps, PgAdmin};
 use nacre_wire::op::*;
 use nacre_wire::transaction::Pair;
-use nacre_wire::{Data, ErrorCode, Message, ObjectName, Packet};
+use nacre_wire::{Data, ErrorCode, Message, ObjectName, Packet, Peer, SessionId};
 
 fn objects(c: &Cluster) -> usize {
     c.osds.values().map(|osd| osd.store().objects.len()).sum()
@@ -364,5 +367,27 @@ fn each_sender_gets_in_with_what_the_table_says() {
             let allowed = Message::senders(kind, EntityKind::Osd).contains(&entity(from).kind());
             assert_eq!(refused, !allowed, "{} sends {message}", entity(from));
         }
+    }
+}
+
+#[test]
+fn a_monitor_may_read_counters_over_a_second_session_and_change_nothing() {
+    let mut c = Cluster::new(3, 3, 1);
+    let osd = c.osds.get_mut(&OsdId(0)).unwrap();
+    let subscription = osd.core.mon_session;
+    for (command, code) in [("perf", ErrorCode::Ok), ("clear_errors", ErrorCode::NotPermitted)] {
+        let from = Peer { session: SessionId(u64::MAX), entity: entity(MON) };
+        let packet =
+            Packet::new(Epoch::ZERO, PgAdmin { command: command.into(), json: String::new() });
+        let mut out = Outbox::default();
+        osd.step(c.now, OsdEvent::Received { from, packet }, &mut out);
+        let reply = out.drain().find_map(|effect| match effect {
+            OsdEffect::Send {
+                packet: Packet { message: Message::PgAdminReply(reply), .. },
+                ..
+            } => Some(reply.code),
+            _ => None,
+        });
+        assert_eq!((reply, osd.core.mon_session), (Some(code as i32), subscription), "{command}");
     }
 }

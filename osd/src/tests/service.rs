@@ -3,6 +3,8 @@
 
 use super::mon::FakeMon;
 use super::world::{Node, World};
+use nacre_admin::osd_daemon::perf::Perf;
+use nacre_admin::osd_daemon::stages::Stages;
 use nacre_types::{ClientId, ObjectId, OsdId, PgId, PoolId, RequestId};
 use nacre_wire::messages::{PgAdmin, PgAdminReply};
 use nacre_wire::op::*;
@@ -356,6 +358,34 @@ fn administrators_can_look() {
     );
     let reply = ask(&mut hand, "pg query", "{\"pgid\": \"9.9\"}");
     assert_eq!(reply.code, ErrorCode::NotFound as i32);
+    for (command, json, code) in [
+        ("frob", "{}", ErrorCode::NotSupported),
+        ("status", r#"{"verbose": true}"#, ErrorCode::InvalidArgument),
+        ("explain", r#"{"object": "o"}"#, ErrorCode::InvalidArgument),
+        ("scrub", "{}", ErrorCode::InvalidArgument),
+    ] {
+        assert_eq!(ask(&mut hand, command, json).code, code as i32, "{command} {json}");
+    }
+}
+
+#[test]
+fn a_write_counts_once_for_clients_and_as_a_commit_on_every_replica() {
+    let mut hand = Hand::new(3);
+    for _ in 0..4 {
+        assert_eq!(hand.write(&Hand::object("a1.0\x1ea1"), "hello"), ErrorCode::Ok);
+    }
+    let osds = hand.world.slots.iter().filter_map(|slot| slot.osd.as_ref());
+    let mut counters: Vec<_> =
+        osds.map(|osd| osd.perf(hand.world.now, &Perf { images: true })).collect();
+    counters.sort_by_key(|osd| osd.client.writes);
+    let counts: Vec<_> = counters
+        .iter()
+        .map(|osd| (osd.client.writes, osd.client.write_bytes, osd.commits))
+        .collect();
+    assert_eq!(counts, [(0, 0, 4), (0, 0, 4), (4, 20, 4)]);
+    let primary = &counters[2];
+    assert_eq!((primary.pools[0].io, primary.images[0].io), (primary.client, primary.client));
+    assert!((1..=primary.client.write_latency_ns).contains(&primary.commit_latency_ns));
 }
 
 #[test]
@@ -385,8 +415,8 @@ fn measured_write(
     let pg = hand.world.mon.map.object_pg(&object).unwrap();
     let primary = hand.world.mon.map.pg(pg).unwrap().primary().unwrap();
     let osd = hand.world.slots[primary.0 as usize].osd.as_ref().unwrap();
-    let told = osd.core.stages.stages_json(primary, hand.world.now, "{\"pool\":1}").unwrap();
-    (reply, serde_json::from_str(&told).unwrap())
+    let asked = Stages { pool: Some(1), ..Stages::default() };
+    (reply, serde_json::json!(osd.core.stages.samples(primary, hand.world.now, &asked)))
 }
 
 #[test]
@@ -447,8 +477,8 @@ fn what_a_measured_operation_waited_for_the_pg_is_told_apart() {
     hand.reply(requests[1], 10_000);
     let primary = hand.world.mon.map.pg(pg).unwrap().primary().unwrap();
     let osd = hand.world.slots[primary.0 as usize].osd.as_ref().unwrap();
-    let told = osd.core.stages.stages_json(primary, hand.world.now, "{}").unwrap();
-    let told: serde_json::Value = serde_json::from_str(&told).unwrap();
+    let told =
+        serde_json::json!(osd.core.stages.samples(primary, hand.world.now, &Stages::default()));
     let ns = |at: usize, stage: &str| told["records"][at]["stages"][stage].as_u64().unwrap_or(0);
     assert!(
         ns(0, "pg") > 2_900_000_000 && ns(0, "lock") == 0,

@@ -232,6 +232,26 @@ pub struct OsdStats {
     pub checksum_errors: u64,
     #[prost(message, optional, tag = "11")]
     pub host: Option<HostState>,
+    /// Absent if the OSD, or a monitor that forwards its report, is of release 0.1.0.
+    #[prost(message, optional, tag = "12")]
+    pub latency: Option<LatencySums>,
+}
+
+/// Client reads, client writes and local commits since an OSD started, each with their total time.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct LatencySums {
+    #[prost(uint64, tag = "1")]
+    pub reads: u64,
+    #[prost(uint64, tag = "2")]
+    pub read_ns: u64,
+    #[prost(uint64, tag = "3")]
+    pub writes: u64,
+    #[prost(uint64, tag = "4")]
+    pub write_ns: u64,
+    #[prost(uint64, tag = "5")]
+    pub commits: u64,
+    #[prost(uint64, tag = "6")]
+    pub commit_ns: u64,
 }
 
 /// What a daemon sees on its own machine.
