@@ -1,6 +1,7 @@
 //! What people see: tables, JSON, progress bars.
 
-use indicatif::{ProgressBar, ProgressStyle};
+pub mod progress;
+
 use nacre_admin::text::{Table, cell};
 use serde_json::Value;
 use std::io::{IsTerminal, Write};
@@ -56,19 +57,6 @@ pub fn rows(list: &Value, columns: &[(&str, &str)]) -> String {
         table.row(columns.iter().map(|(_, field)| cell(item.get(*field).unwrap_or(&Value::Null))));
     }
     table.render()
-}
-
-/// A bar for long work on bytes; silent where nobody looks.
-pub fn progress(total_bytes: u64, what: &str) -> ProgressBar {
-    if !std::io::stderr().is_terminal() {
-        return ProgressBar::hidden();
-    }
-    let style = "{msg} [{bar:30}] {percent}% {bytes}/{total_bytes} {bytes_per_sec} eta {eta}";
-    let style =
-        ProgressStyle::with_template(style).unwrap_or_else(|_| ProgressStyle::default_bar());
-    ProgressBar::new(total_bytes)
-        .with_style(style.progress_chars("=> "))
-        .with_message(what.to_string())
 }
 
 /// Whether there is a terminal to ask a question at.

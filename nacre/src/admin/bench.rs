@@ -2,13 +2,14 @@
 //! in flight, every latency in a histogram.
 
 use super::Context;
-use crate::output;
+use crate::output::{self, progress};
 use crate::units::parse_size;
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use hdrhistogram::Histogram;
+use nacre_admin::text::human_bytes;
 use nacre_client::OpError;
 use nacre_types::Rng;
 use serde_json::json;
@@ -45,8 +46,13 @@ pub struct BenchArgs {
     #[arg(long, default_value_t = 32, value_parser = clap::value_parser!(u32).range(1..=4096))]
     pub qd: u32,
     /// Duration of the benchmark in seconds.
-    #[arg(long, default_value_t = 10.0)]
+    #[arg(long, default_value_t = 10.0, value_parser = seconds)]
     pub seconds: f64,
+}
+
+fn seconds(text: &str) -> Result<f64, &'static str> {
+    let seconds = text.parse().ok().filter(|&seconds| Duration::try_from_secs_f64(seconds).is_ok());
+    seconds.ok_or("give a number of seconds, such as 10 or 0.5")
 }
 
 fn block_size(text: &str) -> Result<u64, String> {
@@ -104,6 +110,7 @@ where
             work.await.map(|()| began.elapsed())
         }
     };
+    let (bar, mut shown_at) = (progress::timed("bench"), Duration::ZERO);
     let began = Instant::now();
     let duration = Duration::from_secs_f64(args.seconds);
     let mut running: FuturesUnordered<_> = (0..args.qd).map(|_| issue()).collect();
@@ -112,7 +119,18 @@ where
     while let Some(done) = running.next().await {
         latency_us.saturating_record(done?.as_micros() as u64);
         bytes += step;
-        if began.elapsed() < duration {
+        let elapsed = began.elapsed();
+        if elapsed >= shown_at + progress::REDRAW_PERIOD {
+            shown_at = elapsed;
+            let rate = |count: u64| (count as f64 / elapsed.as_secs_f64()) as u64;
+            progress::set_fraction(&bar, elapsed.div_duration_f64(duration));
+            bar.set_message(format!(
+                "{} requests/s, {}/s",
+                rate(latency_us.len()),
+                human_bytes(rate(bytes))
+            ));
+        }
+        if elapsed < duration {
             running.push(issue());
         }
     }
@@ -139,7 +157,7 @@ impl Report {
             format!(
                 "{:.0} requests/s, {}/s\nlatency: mean {:.0} us, p50 {} us, p99 {} us, p99.9 {} us, max {} us",
                 h.len() as f64 / self.seconds,
-                nacre_admin::text::human_bytes((self.bytes as f64 / self.seconds) as u64),
+                human_bytes((self.bytes as f64 / self.seconds) as u64),
                 h.mean(),
                 h.value_at_quantile(0.5),
                 h.value_at_quantile(0.99),

@@ -4,6 +4,7 @@
 use crate::output::{self, Format};
 use anyhow::Context as _;
 use bytes::Bytes;
+use nacre_admin::osd_daemon::OsdCommand;
 use nacre_admin::text::utc;
 use nacre_admin::{Answer as _, Command};
 use nacre_client::Cluster;
@@ -113,6 +114,7 @@ impl Context {
         let credentials = self.credentials()?;
         block_on(async {
             let connection = connect(credentials, self.timeout).await?;
+            connection.cluster().observe_migrations(super::image_migration::show_progress);
             let result = work(connection.cluster()).await;
             connection.shutdown().await;
             result
@@ -149,17 +151,19 @@ impl Context {
         Ok(())
     }
 
-    /// Asks one OSD; answers with its message and JSON.
-    pub fn ask_osd(
+    /// Sends a command to one OSD and prints the answer: as it came with `--json`, else by `text`.
+    pub fn run_on_osd<C: OsdCommand>(
         &self,
         osd: OsdId,
-        command: &str,
-        args: Value,
-    ) -> anyhow::Result<(String, Value)> {
-        self.with_cluster(async |cluster: Cluster| {
-            let reply = cluster.osd_admin(osd, command, &args.to_string()).await?;
-            Ok((reply.message, parse(&reply.json)?))
-        })
+        command: &C,
+        text: impl FnOnce(&C::Answer, &Value) -> String,
+    ) -> anyhow::Result<()> {
+        let reply = self.with_cluster(async |cluster: Cluster| {
+            Ok(cluster.osd_admin(osd, C::WORDS, &command.to_json()).await?)
+        })?;
+        let answer = C::answer(&reply.json)?;
+        output::print(self.format, &parse(&reply.json)?, |json| text(&answer, json));
+        Ok(())
     }
 }
 

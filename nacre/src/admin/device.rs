@@ -122,13 +122,12 @@ fn table(disks: &Value) -> String {
 
 fn erase_index(device: &Path, label: &Label) -> std::io::Result<()> {
     let file = std::fs::File::options().write(true).open(device)?;
-    let (zeroes, bar) = (vec![0; 1 << 20], output::progress(label.index_bytes, "wipe"));
+    let (zeroes, bar) = (vec![0; 1 << 20], output::progress::bytes(label.index_bytes, "wipe"));
     for at in (0..label.index_bytes).step_by(zeroes.len()) {
         let length = (label.index_bytes - at).min(zeroes.len() as u64);
         file.write_all_at(&zeroes[..length as usize], label.index_offset + at)?;
         bar.inc(length);
     }
-    bar.finish_and_clear();
     file.sync_all()
 }
 

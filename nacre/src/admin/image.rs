@@ -127,7 +127,9 @@ impl ImageCommand {
                             return Ok(open.resize(size).await?);
                         }
                         open.check_no_readers(READERS_WAIT).await?;
-                        open.resize(size).await?;
+                        let bar = progress::bytes(before - size, "shrink");
+                        let show = |share| progress::set_fraction(&bar, share);
+                        open.resize_with_progress(size, &show).await?;
                         let late = open.check_no_readers(std::time::Duration::ZERO).await;
                         late.context("the image is shrunk, but a client may have opened it meanwhile")
                     };
@@ -162,7 +164,8 @@ impl ImageCommand {
             }),
             ImageCommand::Flatten { image } => context.with_cluster(async |cluster: Cluster| {
                 anyhow::ensure!(image.snapshot.is_none(), "{image} is a snapshot; only images are flattened");
-                image.with(&cluster, beside_others("image flatten"), flatten).await
+                let work = async |image: &Image| flatten(image, "flatten").await;
+                image.with(&cluster, beside_others("image flatten"), work).await
             }),
             ImageCommand::Import { file, image } => {
                 context.with_cluster(async |cluster: Cluster| import(&cluster, &file, &image).await)
@@ -214,7 +217,7 @@ impl SnapCommand {
                     late.context("the image is rolled back, but a client opened it meanwhile")?;
                     // It is rolled back. This makes later writes faster and needs nobody to wait
                     // for it.
-                    flatten(image).await
+                    flatten(image, "rollback").await
                 };
                 image_of(&snapshot).with(&cluster, to_write("image snap rollback"), work).await
             }),
@@ -250,7 +253,9 @@ fn list(context: &Context, pool: &str) -> anyhow::Result<()> {
             info.is_err_and(|error| error.code == ErrorCode::NotFound)
         };
         let mut images = Vec::new();
-        for name in pool.images().await? {
+        let names = pool.images().await?;
+        for name in progress::items(names.len() as u64, "ls", "images").wrap_iter(names.into_iter())
+        {
             // Somebody may remove it in between.
             match pool.image_info(&name).await {
                 Ok(info) => images
@@ -277,10 +282,9 @@ fn list(context: &Context, pool: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn flatten(image: &Image) -> anyhow::Result<()> {
-    let bar = progress(image.size(), "flatten");
-    let settled =
-        image.settle(&|share| bar.set_position((image.size() as f64 * share) as u64)).await;
+async fn flatten(image: &Image, label: &str) -> anyhow::Result<()> {
+    let bar = progress::bytes(image.size(), label);
+    let settled = image.settle(&|share| progress::set_fraction(&bar, share)).await;
     bar.finish_and_clear();
     Ok(settled?)
 }
@@ -373,9 +377,9 @@ fn remove(context: &Context, spec: &ImageSpec, yes: bool) -> anyhow::Result<()> 
     let question = format!("{spec}, {size}, no snapshots: remove it with all its data?");
     confirm(&question, yes || !output::can_ask())?;
     context.with_cluster(async |cluster: Cluster| {
-        let bar = progress(info.size, "rm");
+        let bar = progress::bytes(info.size, "rm");
         let pool = spec.pool(&cluster).await?;
-        let show = |share| bar.set_position((info.size as f64 * share) as u64);
+        let show = |share| progress::set_fraction(&bar, share);
         pool.remove_image(&spec.image, &to_write("image rm"), &show).await?;
         bar.finish_and_clear();
         Ok(())
@@ -413,7 +417,8 @@ async fn import(cluster: &Cluster, file: &Path, spec: &ImageSpec) -> anyhow::Res
     // The size of a pipe is known at its end: the image grows ahead of it.
     let begun = CreateOptions::new(size.unwrap_or(PIECE_BYTES));
     let image = pool.begin_image(&spec.image, begun, to_write("image import")).await?;
-    let bar = progress(size.unwrap_or(0), "import");
+    let bar =
+        size.map_or_else(|| progress::stream("import"), |size| progress::bytes(size, "import"));
     let filled = async {
         let bytes = fill(&image, input.pieces(PIECE_BYTES), &bar).await?;
         anyhow::ensure!(bytes > 0, "{} is empty", file.display());
@@ -471,7 +476,7 @@ async fn export(cluster: &Cluster, spec: &ImageSpec, file: &Path) -> anyhow::Res
     let copy = async |image: &Image| {
         let size = image.size();
         let mut out = Output::create(file, size)?;
-        let bar = progress(size, "export");
+        let bar = progress::bytes_to(file, size, "export");
         let pieces = stream::iter((0..size).step_by(PIECE_BYTES as usize)).map(|offset| {
             let image = image.clone();
             async move { image.read_segments(offset, PIECE_BYTES.min(size - offset)).await }

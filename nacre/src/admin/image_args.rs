@@ -25,7 +25,7 @@ pub enum ImageCommand {
         #[arg(default_value = "rbd")]
         pool: String,
     },
-    /// Migrate a pool's images from the format of release 869d5aa.
+    /// Migrate a pool's images from the earliest image format, which had no clones.
     ///
     /// Also resumes an interrupted migration, and restores image names that an old client has
     /// removed. An image is unavailable while it is migrated.

@@ -1,7 +1,7 @@
 //! `nacre image migrate`, and the same work for commands that do it unasked.
 
 use super::Context;
-use crate::output;
+use crate::output::{self, progress};
 use nacre_client::image::OWNER_LEASE;
 use nacre_client::{Cluster, OpenOptions, Pool};
 use nacre_volumes::opening::to_write;
@@ -10,6 +10,11 @@ use serde_json::json;
 /// Waits for the lease of a client that has stopped migrating.
 fn options() -> OpenOptions {
     OpenOptions { wait: OWNER_LEASE + OWNER_LEASE / 4, ..to_write("image migrate") }
+}
+
+pub fn show_progress(image: &str, size: u64) -> Box<dyn Fn(f64)> {
+    let bar = progress::bytes(size, &format!("migrate {image}"));
+    Box::new(move |share| progress::set_fraction(&bar, share))
 }
 
 pub fn run(context: &Context, pool: &str, force: bool) -> anyhow::Result<()> {

@@ -57,8 +57,8 @@ fn du_image(context: &Context, spec: &ImageSpec) -> anyhow::Result<()> {
     let usage = context.with_cluster(async |cluster: Cluster| {
         let pool = cluster.image_pool(&spec.pool).await?;
         let size = pool.image_info(&spec.image).await?.size;
-        let bar = progress(size, "du");
-        let show = |share| bar.set_position((size as f64 * share) as u64);
+        let bar = progress::bytes(size, "du");
+        let show = |share| progress::set_fraction(&bar, share);
         let usage = pool.image_usage(&spec.image, &show).await;
         bar.finish_and_clear();
         Ok(usage?)
@@ -88,7 +88,8 @@ fn du_pool(context: &Context, pool: &str) -> anyhow::Result<()> {
             "" => pool.image_namespaces().await?,
             _ => Vec::new(),
         };
-        Ok((pool.images_usage(&|_| ()).await?, namespaces))
+        let bar = progress::fraction("du");
+        Ok((pool.images_usage(&|share| progress::set_fraction(&bar, share)).await?, namespaces))
     })?;
     let list: Vec<Value> = images.iter().map(to_json).collect();
     let total: u64 = images.iter().map(ImageUsage::total).sum();
@@ -139,12 +140,15 @@ pub fn diff(context: &Context, spec: &ImageSpec, from: Option<&str>) -> anyhow::
     }
     context.with_cluster(async |cluster: Cluster| {
         let print = async |image: &Image| {
+            let bar = progress::fraction("diff");
             let mut changes = image.changed(from).await?;
             let mut lines = Lines { format, last: None };
-            lines.begin();
+            bar.suspend(|| lines.begin());
             while let Some(page) = changes.next().await? {
-                lines.print(page);
+                bar.suspend(|| lines.print(page));
+                progress::set_fraction(&bar, changes.share());
             }
+            drop(bar);
             lines.end();
             Ok(())
         };

@@ -84,12 +84,16 @@ async fn find(pool: &Pool, meant: &ImageSpec) -> anyhow::Result<TrashedImage> {
     }
 }
 
-async fn remove(pool: &Pool, image: &TrashedImage) -> anyhow::Result<()> {
-    let bar = progress(image.size, "rm");
-    let show = |share| bar.set_position((image.size as f64 * share) as u64);
-    let removed = pool.purge_trashed(image, &to_write("image trash rm"), &show).await;
-    bar.finish_and_clear();
-    Ok(removed?)
+async fn remove(pool: &Pool, images: &[TrashedImage]) -> anyhow::Result<()> {
+    let total = images.iter().map(|image| image.size).fold(0, u64::saturating_add);
+    let (bar, mut done) = (progress::bytes(total, "rm"), 0_u64);
+    for image in images {
+        let show =
+            |share| bar.set_position(done.saturating_add((image.size as f64 * share) as u64));
+        pool.purge_trashed(image, &to_write("image trash rm"), &show).await?;
+        done = done.saturating_add(image.size);
+    }
+    Ok(())
 }
 
 /// The images whose time is over. If this machine's clock is ahead of the monitors' newest stamp, a
@@ -197,7 +201,7 @@ impl TrashCommand {
                     yes,
                 )?;
                 context.with_cluster(async |cluster: Cluster| {
-                    remove(&cluster.image_pool(&image.pool).await?, &found).await
+                    remove(&cluster.image_pool(&image.pool).await?, &[found]).await
                 })?;
             }
             TrashCommand::Purge { pool, all, yes } => {
@@ -213,11 +217,7 @@ impl TrashCommand {
                     )?;
                 }
                 context.with_cluster(async |cluster: Cluster| {
-                    let pool = cluster.image_pool(&pool).await?;
-                    for image in &images {
-                        remove(&pool, image).await?;
-                    }
-                    Ok(())
+                    remove(&cluster.image_pool(&pool).await?, &images).await
                 })?;
                 output::print(context.format, &json!({"removed": images.len()}), |_| {
                     format!("removed {} images", images.len())

@@ -226,7 +226,9 @@ impl ObjectCommand {
             }
             ObjectCommand::Ls { pool, prefix } => {
                 let listed = context.with_cluster(async |cluster: Cluster| {
-                    Ok(cluster.pool(&pool).await?.list(&prefix).await?)
+                    let (pool, bar) = (cluster.pool(&pool).await?, progress::fraction("ls"));
+                    let show = |share| progress::set_fraction(&bar, share);
+                    Ok(pool.list_with_progress(&prefix, &show).await?)
                 })?;
                 let names: Vec<Value> =
                     listed.iter().map(|object| json!({"name": object.name})).collect();
@@ -237,7 +239,8 @@ impl ObjectCommand {
                 Ok(())
             }
             ObjectCommand::Rm { objects } => context.with_cluster(async |cluster: Cluster| {
-                for spec in &objects {
+                let bar = progress::items(objects.len() as u64, "rm", "objects");
+                for spec in bar.wrap_iter(objects.iter()) {
                     let removed = spec.open(&cluster).await?.remove().await;
                     removed
                         .with_context(|| format!("cannot remove {}/{}", spec.pool, spec.object))?;
@@ -333,7 +336,7 @@ impl OmapCommand {
 /// `get` refuses it.
 async fn put(object: &Object, data: Vec<u8>) -> anyhow::Result<()> {
     let data = Bytes::from(data);
-    let bar = progress(data.len() as u64, "put");
+    let bar = progress::bytes(data.len() as u64, "put");
     let mut at = 0;
     loop {
         let end = data.len().min(at + REQUEST_BYTES_MAX);
@@ -366,7 +369,11 @@ async fn get(object: &Object, file: &Path) -> anyhow::Result<()> {
         object.name()
     );
     let mut output = Output::create(file, size)?;
-    let bar = progress(size, "get");
+    // Erasing a bar could erase a short text that a pipe has printed on the same line.
+    let bar = match size > PIECE_BYTES {
+        true => progress::bytes_to(file, size, "get"),
+        false => indicatif::ProgressBar::hidden(),
+    };
     let mut offset = 0;
     while offset < size {
         let piece = object.read(offset, PIECE_BYTES.min(size - offset)).await?;
@@ -394,7 +401,7 @@ fn bench_objects(context: &Context, args: &ObjectBenchArgs) -> anyhow::Result<()
         let all = args.objects;
         if args.bench.rw.reads() {
             let filled = Bytes::from(vec![0x5a; size as usize]);
-            for at in 0..all {
+            for at in progress::items(all, "prepare", "objects").wrap_iter(0..all) {
                 pool.object(name(at)).write_full(filled.clone()).await?;
             }
         }
@@ -411,7 +418,7 @@ fn bench_objects(context: &Context, args: &ObjectBenchArgs) -> anyhow::Result<()
         })
         .await?;
         let pool = cluster.pool(&args.pool).await?;
-        for at in 0..all {
+        for at in progress::items(all, "clean up", "objects").wrap_iter(0..all) {
             // A write bench may not have touched all of them.
             let _ = pool.object(name(at)).remove().await;
         }

@@ -2,13 +2,14 @@
 
 use super::{Context, osd_local, osd_removal};
 use crate::cli::examples;
-use crate::output;
 use clap::Subcommand;
+use nacre_admin::osd_daemon::perf::Perf;
+use nacre_admin::osd_daemon::status::{ClearErrors, Status};
 use nacre_admin::text::outline;
-use nacre_admin::{Word, fence, osd, pg};
+use nacre_admin::{Word, fence, osd, osd_perf, pg};
+use nacre_client::{ErrorCode, OpError};
 use nacre_maps::Fence;
 use nacre_types::OsdId;
-use serde_json::json;
 use std::process::ExitCode;
 
 #[derive(Subcommand)]
@@ -17,6 +18,16 @@ pub enum OsdCommand {
     Tree,
     /// Show each OSD's capacity and usage.
     Df,
+    /// Show each OSD's mean read, write and commit latency over the last few seconds.
+    ///
+    /// Reads and writes are timed at the primary, from request to reply. The commit latency is the
+    /// time until a write is durable on the OSD's own device. A dash means that the OSD had no such
+    /// operation, or has not reported.
+    #[command(after_help = examples!("nacre osd perf", "nacre osd perf osd.3 --json"))]
+    Perf {
+        /// Show all counters of this OSD since its start instead, also by pool ID and image ID.
+        osd: Option<OsdId>,
+    },
     /// Mark OSDs in, so that CRUSH places data on them again.
     In {
         /// OSD names or numbers, such as osd.3 or 3.
@@ -158,6 +169,8 @@ impl OsdCommand {
         match self {
             OsdCommand::Tree => context.run(&osd::Tree {})?,
             OsdCommand::Df => context.run(&osd::Df {})?,
+            OsdCommand::Perf { osd: Some(osd) } => counters(context, osd)?,
+            OsdCommand::Perf { osd: None } => context.run(&osd_perf::Perf {})?,
             OsdCommand::In { osds } => context.run(&osd::In { ids: ids(osds) })?,
             OsdCommand::Out { osds } => context.run(&osd::Out { ids: ids(osds) })?,
             OsdCommand::Down { osds } => context.run(&osd::Down { ids: ids(osds) })?,
@@ -165,10 +178,9 @@ impl OsdCommand {
                 context.run(&osd::Reweight { id: osd.into(), weight })?
             }
             OsdCommand::ClearErrors { osd } => {
-                let (_, json) = context.ask_osd(osd, "clear_errors", json!({}))?;
-                output::print(context.format, &json, |json| {
-                    format!("cleared {} checksum errors of {osd}", json["cleared"])
-                });
+                context.run_on_osd(osd, &ClearErrors {}, |answer, _| {
+                    format!("cleared {} checksum errors of {osd}", answer.cleared)
+                })?;
             }
             OsdCommand::Rm { osd, confirmed } => {
                 osd_removal::check(context, &[osd], &confirmed)?;
@@ -204,13 +216,25 @@ impl OsdCommand {
             OsdCommand::Blocklist(command) => command.run(context)?,
             OsdCommand::Dump => context.run(&osd::Dump::default())?,
             OsdCommand::Status { osd } => {
-                let (_, json) = context.ask_osd(osd, "status", json!({}))?;
-                output::print(context.format, &json, outline);
+                context.run_on_osd(osd, &Status {}, |_, json| outline(json))?;
             }
             OsdCommand::Format(args) => osd_local::format(context, &args)?,
             OsdCommand::Fsck(args) => return osd_local::fsck(context, &args),
         }
         Ok(ExitCode::SUCCESS)
+    }
+}
+
+fn counters(context: &Context, osd: OsdId) -> anyhow::Result<()> {
+    // Release 0.1.0 takes an unknown command for a PG's, and asks for the PG.
+    let is_old = |error: &OpError| {
+        error.code == ErrorCode::InvalidArgument && error.message.contains("pgid")
+    };
+    match context.run_on_osd(osd, &Perf { images: true }, |_, json| outline(json)) {
+        Err(error) if error.downcast_ref().is_some_and(is_old) => {
+            anyhow::bail!("{osd} runs a release without performance counters: upgrade it")
+        }
+        result => result,
     }
 }
 

@@ -137,6 +137,7 @@ pub fn format_osd(context: &Context, dir: &Path, spec: &FormatSpec) -> anyhow::R
     }
     let registration = osd::New { uuid: uuid::Uuid::new_v4().to_string(), id: None };
     register(context, spec, &registration, |format, credentials| {
+        let _progress = output::progress::waiting("formatting");
         format_directory(dir, format, &KvConfig::default())?;
         spec.settings.save(dir)?;
         credentials.save(&dir.join("keyring.nacre"))?;
@@ -154,6 +155,7 @@ pub fn format_whole_disk(
     registration: &osd::New,
 ) -> anyhow::Result<Label> {
     register(context, spec, registration, |format, credentials| {
+        let _progress = output::progress::waiting("formatting");
         let new = NewWholeDisk::format(staging, format, index_bytes, &KvConfig::default())?;
         spec.settings.save(staging)?;
         credentials.save(&staging.join("keyring.nacre"))?;
@@ -231,7 +233,13 @@ fn check_store(context: &Context, args: &FsckArgs) -> anyhow::Result<ExitCode> {
     let _lock = DirLock::take(&args.path)?;
     let mut disk = open_disk(&args.path, &identity)?;
     let (mut kv, _flushes) = RocksKv::open(&kv_dir(&args.path), &KvConfig::default())?;
-    let report = nacre_store::fsck(&mut disk, &mut kv, !args.shallow);
+    let bar = output::progress::bytes(0, "fsck");
+    let show = |done, total| {
+        bar.set_length(total);
+        bar.set_position(done);
+    };
+    let report = nacre_store::fsck_with_progress(&mut disk, &mut kv, !args.shallow, &show);
+    drop(bar);
     let errors: Vec<String> = report.errors.iter().map(ToString::to_string).collect();
     let json = json!({
         "osd": identity.osd, "fsid": identity.fsid, "objects": report.objects, "blocks_used": report.blocks_used,

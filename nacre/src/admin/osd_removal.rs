@@ -1,6 +1,7 @@
 //! Removing OSDs, with a confirmation that depends on what it would cost.
 
 use super::{Context, pg, replicas};
+use crate::output::progress;
 use anyhow::{bail, ensure};
 use clap::Args;
 use nacre_admin::osd;
@@ -43,6 +44,7 @@ pub fn check(context: &Context, ids: &[OsdId], confirmed: &Confirmation) -> anyh
             && (pg.stat_sum.num_scrub_errors == 0 || pg.is("clean"));
         is_current && is_sound && (pg.is("active") || pg.is("peered"))
     };
+    let bar = progress::waiting("checking replicas");
     let began = Instant::now();
     let (pgs, at_risk) = loop {
         let pgs = pg::list(context, None)?;
@@ -54,6 +56,7 @@ pub fn check(context: &Context, ids: &[OsdId], confirmed: &Confirmation) -> anyh
         if at_risk.is_empty() || began.elapsed() >= PEERING_TIME_MAX {
             break (pgs, at_risk);
         }
+        bar.set_message(format!("waiting for {} PGs", at_risk.len()));
         std::thread::sleep(POLL_PERIOD);
     };
     if let Some(first) = at_risk.first() {

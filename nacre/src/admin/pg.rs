@@ -4,10 +4,15 @@ use super::Context;
 use crate::output;
 use anyhow::Context as _;
 use clap::{Args, Subcommand, ValueEnum};
+use nacre_admin::osd_daemon::OsdCommand;
+use nacre_admin::osd_daemon::pg::{
+    DeepScrub, ListUnfound, LostMode, MarkUnfoundLost, Query, Repair, Scrub,
+};
 use nacre_admin::pg::{self, ForceCreate, Ls, Map, Pg};
 use nacre_admin::text::outline;
+use nacre_admin::{Answer as _, Word};
 use nacre_types::{OsdId, PgId};
-use serde_json::{Value, json};
+use serde_json::json;
 
 #[derive(Subcommand)]
 pub enum PgCommand {
@@ -104,28 +109,32 @@ pub struct Selection {
 
 impl Selection {
     /// Starts a scrub or a repair. A PG that refuses does not stop the others.
-    fn start(&self, context: &Context, command: &str) -> anyhow::Result<()> {
+    fn start<C: OsdCommand>(
+        &self,
+        context: &Context,
+        command: fn(Option<Word<PgId>>) -> C,
+    ) -> anyhow::Result<()> {
         if let Some(pg) = self.pg {
-            let (message, json) = ask_primary(context, pg, command, json!({}))?;
-            output::print(context.format, &json, |_| message);
-            return Ok(());
+            return context.run_on_osd(primary(context, pg)?, &command(Some(pg.into())), |_, _| {
+                String::new()
+            });
         }
         let mut pgs = list(context, self.pool.as_deref())?;
         pgs.retain(|pg| self.osd.is_none_or(|osd| pg.acting.contains(&osd.0)));
         anyhow::ensure!(!pgs.is_empty(), "no PG matches: see `nacre pg ls`");
         let (mut started, mut failed) = (Vec::new(), Vec::new());
         context.with_cluster(async |cluster: nacre_client::Cluster| {
-            for pg in pgs.iter().map(|pg| pg.pgid.0) {
-                match cluster.pg_admin(pg, command, "{}").await {
-                    Ok(reply) if reply.code == 0 => started.push(pg.to_string()),
-                    Ok(reply) => failed.push(format!("{pg}: {}", reply.message)),
+            let bar = output::progress::items(pgs.len() as u64, "start", "PGs");
+            for pg in bar.wrap_iter(pgs.iter().map(|pg| pg.pgid.0)) {
+                match cluster.ask_pg(pg, &command(None)).await {
+                    Ok(_) => started.push(pg.to_string()),
                     Err(error) => failed.push(format!("{pg}: {error}")),
                 }
             }
             Ok(())
         })?;
         output::print(context.format, &json!({"started": started}), |_| {
-            format!("{command} of {} PGs started", started.len())
+            format!("{} of {} PGs started", C::WORDS.replace('_', "-"), started.len())
         });
         anyhow::ensure!(failed.is_empty(), "not started: {}", failed.join("; "));
         Ok(())
@@ -142,27 +151,23 @@ impl PgCommand {
             }
             PgCommand::Map { pg } => context.run(&Map { pgid: pg.into() }),
             PgCommand::Query { pg } => {
-                let answer = ask_primary(context, pg, "query", json!({}))?;
-                output::print(context.format, &answer.1, outline);
-                Ok(())
+                let query = Query { pgid: Some(pg.into()) };
+                context.run_on_osd(primary(context, pg)?, &query, |_, json| outline(json))
             }
-            PgCommand::Scrub(pgs) => pgs.start(context, "scrub"),
-            PgCommand::DeepScrub(pgs) => pgs.start(context, "deep-scrub"),
-            PgCommand::Repair(pgs) => pgs.start(context, "repair"),
+            PgCommand::Scrub(pgs) => pgs.start(context, |pgid| Scrub { pgid }),
+            PgCommand::DeepScrub(pgs) => pgs.start(context, |pgid| DeepScrub { pgid }),
+            PgCommand::Repair(pgs) => pgs.start(context, |pgid| Repair { pgid }),
             PgCommand::ListUnfound { pg } => {
-                let (_, unfound) = ask_primary(context, pg, "list_unfound", json!({}))?;
-                output::print(context.format, &unfound, list_unfound);
-                Ok(())
+                let list = ListUnfound { pgid: Some(pg.into()) };
+                context.run_on_osd(primary(context, pg)?, &list, |unfound, _| unfound.text())
             }
-            PgCommand::MarkUnfoundLost { pg, mode, yes_i_really_mean_it } => {
+            PgCommand::MarkUnfoundLost { pg, mode, yes_i_really_mean_it: yes } => {
                 let mode = match mode {
-                    GiveUp::Revert => "revert",
-                    GiveUp::Delete => "delete",
+                    GiveUp::Revert => LostMode::Revert,
+                    GiveUp::Delete => LostMode::Delete,
                 };
-                let args = json!({"mode": mode, "yes": yes_i_really_mean_it});
-                let (_, done) = ask_primary(context, pg, "mark_unfound_lost", args)?;
-                output::print(context.format, &done, gave_up);
-                Ok(())
+                let mark = MarkUnfoundLost { pgid: Some(pg.into()), mode: mode.into(), yes };
+                context.run_on_osd(primary(context, pg)?, &mark, |done, _| done.text())
             }
             PgCommand::Upmap { pg, osds } => context.run(&pg::Upmap {
                 pgid: pg.into(),
@@ -188,41 +193,6 @@ pub enum GiveUp {
     Delete,
 }
 
-fn list_unfound(unfound: &Value) -> String {
-    let objects = unfound["objects"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let mut text = format!("{} unfound objects\n", unfound["num_unfound"]);
-    for object in objects {
-        let word = |value: &Value| value.as_str().map_or_else(|| value.to_string(), String::from);
-        let revert = &object["revert"];
-        let outlook = match (&revert["to"], revert["loses_nothing"] == true) {
-            (Value::Null, _) => format!("cannot be reverted: {}", word(&revert["impossible"])),
-            (to, true) => format!("reverting it to {} loses nothing a client has seen", word(to)),
-            (to, false) => format!("reverting it to {} loses what clients have seen", word(to)),
-        };
-        text +=
-            &format!("{} needs {}: {outlook}\n", word(&object["object"]), word(&object["need"]));
-        for asked in object["osds"].as_array().into_iter().flatten() {
-            text += &format!("    osd.{}: {}\n", asked["osd"], word(&asked["status"]));
-        }
-    }
-    text.trim_end().into()
-}
-
-fn gave_up(done: &Value) -> String {
-    if let Some(deleted) = done["deleted"].as_u64() {
-        return format!("{deleted} objects deleted");
-    }
-    let mut text = format!("{} objects reverted", done["reverted"]);
-    for left in done["left"].as_array().into_iter().flatten() {
-        text += &format!(
-            "\nleft: {}: {}",
-            left["object"].as_str().unwrap_or_default(),
-            left["why"].as_str().unwrap_or_default()
-        );
-    }
-    text
-}
-
 /// What the monitors know of the PGs, of one pool or of all. Long lists come in pages.
 pub fn list(context: &Context, pool: Option<&str>) -> anyhow::Result<Vec<Pg>> {
     let (mut pgs, mut after) = (Vec::new(), None);
@@ -236,17 +206,11 @@ pub fn list(context: &Context, pool: Option<&str>) -> anyhow::Result<Vec<Pg>> {
     }
 }
 
-/// Sends a PG command to the OSD that serves the PG.
-fn ask_primary(
-    context: &Context,
-    pg: PgId,
-    command: &str,
-    mut args: Value,
-) -> anyhow::Result<(String, Value)> {
+/// The OSD that serves the PG.
+fn primary(context: &Context, pg: PgId) -> anyhow::Result<OsdId> {
     let place = context.ask(&Map { pgid: pg.into() })?;
     let primary = place.acting.first().with_context(|| {
         format!("no OSD serves {pg} now: see 'nacre pg ls' and 'nacre osd tree'")
     })?;
-    args["pgid"] = pg.to_string().into();
-    context.ask_osd(OsdId(*primary), command, args)
+    Ok(OsdId(*primary))
 }

@@ -2,6 +2,7 @@
 
 use super::Context;
 use crate::cli::examples;
+use crate::units::parse_size;
 use clap::{Args, Subcommand};
 use nacre_admin::pool::{Create, EnableApplication, Get, Ls, Rename, Rm, Set};
 use nacre_client::{Cluster, ErrorCode, OpError};
@@ -26,7 +27,7 @@ pub enum PoolCommand {
     /// from size 1, so check both afterwards.
     #[command(after_help = examples!(
         "nacre pool set rbd size 3",
-        "nacre pool set rbd quota_max_bytes 1000000000000",
+        "nacre pool set rbd quota_max_bytes 1T",
     ))]
     Set {
         /// Pool name.
@@ -35,7 +36,8 @@ pub enum PoolCommand {
         /// nosizechange, noscrub, nodeep-scrub, recovery_priority (-10 to 10), and, in seconds, scrub_min_interval,
         /// scrub_max_interval and deep_scrub_interval.
         key: String,
-        /// New value: a number (0 removes a quota), the name of a CRUSH rule, or true or false.
+        /// New value: a number, the name of a CRUSH rule, or true or false. quota_max_bytes also
+        /// takes a size such as 50G. 0 removes a quota.
         #[arg(allow_negative_numbers = true)]
         value: String,
         /// Allow a min_size below a majority of the replicas, which risks data loss, or a rule that
@@ -126,6 +128,10 @@ impl PoolCommand {
             }),
             PoolCommand::Ls => context.run(&Ls { detail: true }),
             PoolCommand::Set { pool, key: var, value, yes_i_really_mean_it: yes } => {
+                let value = match var.as_str() {
+                    "quota_max_bytes" | "target_max_bytes" => quota_bytes(&value)?.to_string(),
+                    _ => value,
+                };
                 context.run(&Set { pool, var, val: value.into(), yes })
             }
             PoolCommand::Get { pool, key } => context.run(&Get { pool, var: Some(key) }),
@@ -142,6 +148,16 @@ impl PoolCommand {
             }
         }
     }
+}
+
+/// Monitors take a plain number. A fraction of a byte must not become 0, which removes the quota.
+fn quota_bytes(text: &str) -> anyhow::Result<u64> {
+    let bytes = text.parse().or_else(|_| parse_size(text)).map_err(anyhow::Error::msg)?;
+    anyhow::ensure!(
+        bytes > 0 || !text.contains('.'),
+        "'{text}' is less than one byte: give a size such as 50G, or 0 for no quota"
+    );
+    Ok(bytes)
 }
 
 /// Fails if images of the pool are open for writing. Only warns if that cannot be found out.

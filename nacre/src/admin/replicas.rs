@@ -7,41 +7,20 @@ use super::{Context, pg};
 use anyhow::{Context as _, bail};
 use futures_util::future::join_all;
 use nacre_admin::osd;
+use nacre_admin::osd_daemon::pg::{Detail, Query};
+use nacre_admin::osd_daemon::status::Status;
 use nacre_admin::pg::Pg;
 use nacre_client::{Cluster, ErrorCode};
 use nacre_types::OsdId;
-use serde::Deserialize;
-use serde_json::json;
 use std::collections::BTreeSet;
 
-/// The part of `pg query` that says how many objects each replica lacks.
-#[derive(Deserialize)]
-struct Query {
-    state: String,
-    acting: Vec<u32>,
-    /// On the primary.
-    missing: u64,
-    peers: Vec<Peer>,
-}
-
-#[derive(Deserialize)]
-struct Peer {
-    osd: u32,
-    missing: u64,
-    complete: bool,
-}
-
-impl Query {
-    fn has_complete_replica(&self, gone: &[OsdId]) -> bool {
-        let is_complete = |osd: u32| match self.acting.first() == Some(&osd) {
-            true => self.missing == 0,
-            false => {
-                self.peers.iter().any(|peer| peer.osd == osd && peer.complete && peer.missing == 0)
-            }
-        };
-        self.state.split('+').any(|word| matches!(word, "active" | "peered"))
-            && self.acting.iter().any(|&osd| !gone.contains(&OsdId(osd)) && is_complete(osd))
-    }
+fn has_complete_replica(pg: &Detail, gone: &[OsdId]) -> bool {
+    let is_complete = |osd: u32| match pg.acting.first() == Some(&osd) {
+        true => pg.missing == 0,
+        false => pg.peers.iter().any(|peer| peer.osd == osd && peer.complete && peer.missing == 0),
+    };
+    pg.state.split('+').any(|word| matches!(word, "active" | "peered"))
+        && pg.acting.iter().any(|&osd| !gone.contains(&OsdId(osd)) && is_complete(osd))
 }
 
 /// The recovering PGs of which no running OSD outside `gone` is known to have every object.
@@ -57,16 +36,15 @@ pub fn incomplete_without(
                 found.push(pg.clone());
                 continue;
             };
-            let args = json!({"pgid": pg.pgid}).to_string();
-            let query: Option<Query> = match cluster.osd_admin(primary, "query", &args).await {
-                Ok(reply) => Some(serde_json::from_str(&reply.json)?),
+            let query = match cluster.ask_osd(primary, &Query { pgid: Some(pg.pgid) }).await {
+                Ok(detail) => Some(detail),
                 // The PG has moved since it was listed.
                 Err(error) if error.code == ErrorCode::NotFound => None,
                 Err(error) => bail!("cannot ask {primary} about PG {}: {error}", pg.pgid),
             };
-            if !query
-                .is_some_and(|query| query.acting == pg.acting && query.has_complete_replica(gone))
-            {
+            if !query.is_some_and(|query| {
+                query.acting == pg.acting && has_complete_replica(&query, gone)
+            }) {
                 found.push(pg.clone());
             }
         }
@@ -88,7 +66,7 @@ fn silent_peers(context: &Context, pgs: &[Pg], osds: &[OsdId]) -> anyhow::Result
     let members = pgs.iter().flat_map(|pg| pg.acting.iter().copied().map(OsdId));
     let peers: BTreeSet<OsdId> = members.filter(|id| !osds.contains(id)).collect();
     context.with_cluster(async |cluster: Cluster| {
-        let probe = async |&id: &OsdId| match cluster.osd_admin(id, "status", "{}").await {
+        let probe = async |&id: &OsdId| match cluster.ask_osd(id, &Status {}).await {
             Err(error) if error.code != ErrorCode::NotPermitted => Some(id),
             _ => None,
         };

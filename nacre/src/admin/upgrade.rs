@@ -66,6 +66,7 @@ impl UpgradeCommand {
 }
 
 fn readiness(context: &Context) -> anyhow::Result<Readiness> {
+    let _progress = output::progress::waiting("checking daemons");
     let until = Instant::now() + SETTLE_TIME;
     loop {
         let readiness = context.ask(&Check {}).map_err(explain_old_leader)?;

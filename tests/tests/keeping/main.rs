@@ -8,7 +8,9 @@ mod interrupted;
 mod machines;
 mod messages;
 mod monitors;
+mod osd_commands;
 mod pools;
+mod progress;
 mod recovery;
 mod tuning;
 

@@ -16,6 +16,12 @@ fn commands_name_what_stands_in_the_way() -> Result<()> {
     typed("pool create rbd --pg-num 4")?;
     typed("image create rbd/vm --size 1M")?;
     says(&typed("image ls")?, &["vm"])?;
+    cluster.fails_saying(&words("object stat rbd/1/absent"), &[" rbd/1/absent: "])?;
+    cluster.fails_saying(&words("object bench rbd --seconds nan"), &["number of seconds"])?;
+    typed("pool set rbd quota_max_bytes 50M")?;
+    cluster.fails_saying(&words("pool set rbd quota_max_bytes 50X"), &["not a size"])?;
+    cluster.fails_saying(&words("pool set rbd quota_max_bytes 0.1"), &["less than one byte"])?;
+    assert_eq!(cluster.json(&words("pool get rbd"))?["quota_max_bytes"], 50 << 20);
     typed("host add")?;
     says(&typed("host ls")?, &["EXPIRES"])?;
     cluster.fails_saying(&words("mon add b=[::1]:6789 --dir b"), &["the monitors use IPv4"])?;

@@ -2,7 +2,7 @@
 
 use super::open;
 use crate::admin::Context;
-use crate::output;
+use crate::output::{self, progress};
 use clap::{Args, Subcommand};
 use nacre_bucket::{DAY, Gc};
 use nacre_client::Cluster;
@@ -63,7 +63,10 @@ impl BucketCommand {
                         output::rows(list, &[("BUCKET", "bucket"), ("OWNER", "owner")])
                     });
                 }
-                BucketCommand::Rm { bucket } => store.remove_bucket(&bucket).await?,
+                BucketCommand::Rm { bucket } => {
+                    let _progress = progress::waiting("removing the bucket");
+                    store.remove_bucket(&bucket).await?;
+                }
             }
             Ok(())
         })
@@ -75,7 +78,11 @@ impl GcArgs {
         context.with_cluster(async |cluster: Cluster| {
             let store = open(&cluster, pool).await?;
             let aged = if self.now { Duration::ZERO } else { AGED };
-            let report = store.collect(Gc { aged, repeats_lifecycle: true, ..GC }).await?;
+            let bar = progress::fraction("gc");
+            let show = |share| progress::set_fraction(&bar, share);
+            let gc = Gc { aged, repeats_lifecycle: true, ..GC };
+            let report = store.collect_with_progress(gc, &show).await?;
+            drop(bar);
             let (walked, expired) = (&report.walked, report.expired);
             let failures: Vec<String> =
                 report.failures.iter().map(|(what, error)| format!("{what}: {error}")).collect();

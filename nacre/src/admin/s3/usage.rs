@@ -27,7 +27,9 @@ impl UsageArgs {
                 account(&store, user.clone()).await?;
             }
             let mut storage = Vec::new();
-            for info in store.buckets(self.user.as_deref(), "", "", usize::MAX).await?.0 {
+            let (buckets, _) = store.buckets(self.user.as_deref(), "", "", usize::MAX).await?;
+            let bar = output::progress::items(buckets.len() as u64, "usage", "buckets");
+            for info in bar.wrap_iter(buckets.into_iter()) {
                 let used = async {
                     store
                         .usage(&QuotaSubject::Bucket(Box::new(store.bucket(&info.name).await?)))
