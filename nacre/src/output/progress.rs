@@ -47,7 +47,7 @@ pub fn fraction(label: &str) -> ProgressBar {
 
 /// Work that runs for a set time. The caller sets the fraction, and its rate as the message.
 pub fn timed(label: &str) -> ProgressBar {
-    show(Some(STEPS), label, "[{wide_bar}] {percent}%, {msg}, {left}")
+    show(Some(STEPS), label, "[{wide_bar}] {percent}%, {msg}, {left}").with_message("0/s")
 }
 
 /// A step whose duration cannot be estimated. The caller may set a reason as the message.
