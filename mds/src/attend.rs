@@ -1,6 +1,7 @@
 //! A server's whole work: it shows the monitors that it is there, and serves what they give to it.
 
 use crate::machine::Config;
+use crate::metrics::Metrics;
 use crate::report::Reporter;
 use crate::serve::{Term, serve};
 use crate::storage::Storage;
@@ -47,10 +48,22 @@ pub async fn attend(
     beacons: &Beacons,
     cache_bytes_max: usize,
     log: Log,
+    told: impl FnMut(&Result<(), OpError>),
+) -> Ended {
+    attend_with_metrics(cluster, beacons, cache_bytes_max, log, Rc::default(), told).await
+}
+
+/// Like [`attend`], and keeps `metrics` current.
+pub async fn attend_with_metrics(
+    cluster: &Cluster,
+    beacons: &Beacons,
+    cache_bytes_max: usize,
+    log: Log,
+    metrics: Rc<Metrics>,
     mut told: impl FnMut(&Result<(), OpError>),
 ) -> Ended {
     let mut served: BTreeMap<u32, Served> = BTreeMap::new();
-    let reporter = Rc::new(Reporter::new(log));
+    let reporter = Rc::new(Reporter::new(log, metrics));
     let mut reporting = Box::pin(reporter.run(cluster, beacons));
     let mut beat = Box::pin(beacons.beat());
     let epoch = || cluster.current_fsmap().map_or(Epoch::ZERO, |map| map.epoch);

@@ -27,6 +27,7 @@ mod execute;
 mod holds;
 mod journal;
 mod machine;
+mod metrics;
 mod paths;
 mod place;
 mod record;
@@ -37,10 +38,11 @@ mod storage;
 mod table;
 mod view;
 
-pub use attend::{Ended, attend};
+pub use attend::{Ended, attend, attend_with_metrics};
 pub use event::{Answer, Effect, Event, Rights, Task};
 pub use journal::Segment;
 pub use machine::{Config, Mds, Problems};
+pub use metrics::Metrics;
 pub use place::Place;
 pub use sessions::LEASE;
 

@@ -262,6 +262,10 @@ impl Mds {
         self.sessions.iter().map(client).collect()
     }
 
+    pub(crate) fn cache(&self) -> &Table {
+        &self.table
+    }
+
     fn start_task(&mut self, purpose: Purpose, what: Task, out: &mut Outbox<Effect>) {
         self.last_task += 1;
         self.tasks.insert(self.last_task, purpose);

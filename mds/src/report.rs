@@ -6,6 +6,7 @@
 
 use crate::attend::Log;
 use crate::machine::Problems;
+use crate::metrics::Metrics;
 use nacre_admin::fs::Report;
 use nacre_admin::status::{Level, LogLast};
 use nacre_admin::text::printable;
@@ -15,6 +16,7 @@ use nacre_wire::messages::{LogLevel, LogLine};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
+use std::rc::Rc;
 use std::time::Duration;
 
 /// How often the server looks for something to send, and how long it gives a line to be committed.
@@ -44,13 +46,14 @@ struct Status {
 /// Shared by all file systems of one server instance.
 pub(crate) struct Reporter {
     log: Log,
+    pub metrics: Rc<Metrics>,
     lines: RefCell<VecDeque<LogLine>>,
     statuses: RefCell<BTreeMap<u32, Status>>,
 }
 
 impl Reporter {
-    pub fn new(log: Log) -> Reporter {
-        Reporter { log, lines: RefCell::default(), statuses: RefCell::default() }
+    pub fn new(log: Log, metrics: Rc<Metrics>) -> Reporter {
+        Reporter { log, metrics, lines: RefCell::default(), statuses: RefCell::default() }
     }
 
     /// Writes to the server's own log.
@@ -97,6 +100,7 @@ impl Reporter {
     /// The server no longer has this file system.
     pub fn forget(&self, fs: u32) {
         self.statuses.borrow_mut().remove(&fs);
+        self.metrics.forget(fs);
     }
 
     /// Sends what there is to send, until it is dropped.

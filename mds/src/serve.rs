@@ -71,6 +71,7 @@ pub(crate) async fn serve(
             mds.raise_level(map.level());
         }
         for event in events.drain(..) {
+            reporter.metrics.count_event(&event);
             mds.step(cluster.now(), event, &mut out);
         }
         for effect in out.take() {
@@ -78,6 +79,7 @@ pub(crate) async fn serve(
                 Effect::Send { to, seq, message } => service.send(to, seq, message),
                 Effect::Close(session) => service.close(session),
                 Effect::Start { task, what } => {
+                    reporter.metrics.count_task(&what);
                     let work = carry_out(cluster, storage, term, reporter, what);
                     tasks.push(Box::pin(async move { (task, work.await) }));
                 }
@@ -92,6 +94,7 @@ pub(crate) async fn serve(
         if cluster.now() >= problems_at {
             problems_at = cluster.now() + PROBLEMS_PERIOD;
             reporter.set_problems(term.config.fs, mds.problems());
+            reporter.metrics.update(term.config.fs, &term.name, &mds);
         }
         if let Some(at) = mds.next_deadline().filter(|&at| at < tick_at) {
             (tick_at, pause) = (at, until(at));

@@ -53,6 +53,17 @@ pub struct Table {
 const ROW_BYTES: usize = 100;
 
 impl Table {
+    /// The loaded inodes and extended attributes.
+    pub fn inode_rows(&self) -> usize {
+        let chunks = self.objects.range(Place::Inodes(0)..=Place::Inodes(u64::MAX));
+        chunks.map(|(_, object)| object.rows.len()).sum()
+    }
+
+    /// The memory of the loaded objects.
+    pub fn cache_bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Whether an object's rows are in memory. Unlike `rows`, this does not count as a use.
     pub fn is_loaded(&self, place: Place) -> bool {
         self.objects.contains_key(&place)

@@ -10,6 +10,7 @@
 mod addresses;
 mod commands_flow;
 mod levels;
+mod metrics;
 mod reads;
 mod receive;
 mod removal;

@@ -12,6 +12,7 @@
 
 pub mod disks;
 pub mod doors;
+mod image_metrics;
 pub mod image_spec;
 pub mod membership;
 pub mod monitors;

@@ -4,6 +4,7 @@
 //! owner, and for that a client of its own for each image: owners that are pushed out are shut out
 //! as clients, so what happens to one image happens to no other.
 
+use crate::image_metrics::{ImageMetrics, Row};
 use crate::image_spec::ImageSpec;
 use crate::membership::Membership;
 use crate::opening::to_write_on;
@@ -16,7 +17,7 @@ use nacre_runtime::host::host_name;
 use nacre_runtime::tls::Credentials;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -37,6 +38,7 @@ pub struct Writers {
     /// Hears of each client that writes, where machines are watched.
     membership: Option<Rc<Membership>>,
     closing: RefCell<JoinSet<()>>,
+    metrics: ImageMetrics,
 }
 
 impl Writers {
@@ -47,8 +49,13 @@ impl Writers {
         membership: Option<Rc<Membership>>,
     ) -> Rc<Writers> {
         let machine = membership.as_ref().map_or_else(host_name, |one| one.name.clone());
-        let closing = RefCell::default();
-        Rc::new(Writers { credentials, timeout, command, machine, membership, closing })
+        let (closing, metrics) = Default::default();
+        Rc::new(Writers { credentials, timeout, command, machine, membership, closing, metrics })
+    }
+
+    /// Adds the I/O counters of the images that are served with these writers.
+    pub fn collect_metrics(&self, samples: &mut nacre_metrics::Samples) {
+        self.metrics.collect(samples);
     }
 
     async fn open(
@@ -166,6 +173,7 @@ pub struct ServedImage {
     /// Why it is lost: somebody took it over. Its users' caches are of no worth any more: only new
     /// ones get it again.
     lost: RefCell<Option<String>>,
+    io: Row,
     writers: Rc<Writers>,
 }
 
@@ -181,6 +189,7 @@ impl ServedImage {
         let mut snapshots = image.info().snapshots.into_iter();
         let snapshot = snapshots.find(|snapshot| Some(&snapshot.name) == spec.snapshot.as_ref());
         Rc::new(ServedImage {
+            io: writers.metrics.row(&spec),
             spec,
             snapshot_id: snapshot.map(|snapshot| snapshot.id),
             ownership,
@@ -360,7 +369,10 @@ impl Export for ServedImage {
     ) -> ExportFuture<'static, Result<Vec<Segment>, Failure>> {
         Box::pin(async move {
             self.check_lost()?;
+            let began = Instant::now();
             let read = self.image().read_segments(offset, u64::from(length)).await;
+            let bytes = if read.is_ok() { length.into() } else { 0 };
+            self.io.borrow_mut().reads.record(began.elapsed(), bytes, read.is_err());
             self.notice_size();
             let segments = read.map_err(failure)?;
             let segment = |segment| match segment {
@@ -378,7 +390,16 @@ impl Export for ServedImage {
         data: Bytes,
         _fua: bool,
     ) -> ExportFuture<'static, Result<(), Failure>> {
-        Box::pin(async move { self.written(self.to_write().await?.write(offset, data).await) })
+        Box::pin(async move {
+            let (began, length) = (Instant::now(), data.len() as u64);
+            let result = match self.to_write().await {
+                Ok(image) => self.written(image.write(offset, data).await),
+                Err(failure) => Err(failure),
+            };
+            let bytes = if result.is_ok() { length } else { 0 };
+            self.io.borrow_mut().writes.record(began.elapsed(), bytes, result.is_err());
+            result
+        })
     }
 
     fn flush(self: Rc<Self>) -> ExportFuture<'static, Result<(), Failure>> {

@@ -25,6 +25,7 @@ mod driver;
 mod identity;
 pub mod kubernetes;
 pub mod loss;
+mod metrics;
 mod names;
 mod node;
 mod nodes;
@@ -38,4 +39,5 @@ mod words;
 
 pub use config::{Config, ConfigError, ControllerConfig, NodeConfig};
 pub use driver::{ServeError, serve};
+pub use metrics::collect_metrics;
 pub use nodes::{FixedNodes, Nodes, may_publish, unknown as unknown_node};

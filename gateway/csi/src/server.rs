@@ -11,7 +11,7 @@ use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::UnixStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -143,7 +143,9 @@ impl UnaryService<Bytes> for OneCall {
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
         let OneCall(services, path) = OneCall(self.0.clone(), std::mem::take(&mut self.1));
         Box::pin(async move {
+            let began = Instant::now();
             let answer = services.answer(&path, request.into_inner()).await;
+            crate::metrics::record(&path, began.elapsed(), &answer);
             answer.map(Response::new).map_err(Refused::into)
         })
     }

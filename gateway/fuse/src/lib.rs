@@ -13,6 +13,7 @@ mod callers;
 mod connection;
 mod execute;
 mod files;
+mod metrics;
 mod mount;
 mod notifier;
 mod open_locks;
@@ -22,6 +23,7 @@ mod server;
 pub use callers::{acts_as_owner, acts_for_group, has_fsetid};
 pub use connection::Connection;
 pub use files::{Answer, Features, FileSystem};
+pub use metrics::collect_metrics;
 pub use mount::{
     MountOptions, Unmount, mount, mount_file, mount_with_syncfs, open_device, unmount, unmount_file,
 };

@@ -14,6 +14,7 @@
 
 use crate::callers::{Fate, fate};
 use crate::execute::execute;
+use crate::metrics::Pending;
 use crate::open_locks::OpenLocks;
 use crate::protocol::{
     ALLOW_IDMAP, ASYNC_DIO, ASYNC_READ, AUTO_INVAL_DATA, BIG_WRITES, DIRECT_IO_ALLOW_MMAP,
@@ -239,16 +240,17 @@ impl<F: FileSystem> Server<F> {
         };
         let (server, signal) = (Rc::clone(self), Rc::new(Notify::new()));
         let heard = signal.clone();
+        let (since, pending) = (Instant::now(), Pending::of(&request.operation));
         let task = tasks.spawn_local(async move {
             let _charge = charge;
             let _panic = AnswerPanic { server: &server, unique };
             let answer =
                 execute(&*server.files, &server.locks, request, is_direct, heard.notified()).await;
+            pending.record(since.elapsed(), &answer);
             if server.under_way.borrow_mut().remove(&unique).is_some() {
                 server.answer(unique, answer);
             }
         });
-        let since = Instant::now();
         let request = UnderWay { kind, caller, since, interrupted: None, signal, task };
         self.under_way.borrow_mut().insert(unique, request);
     }

@@ -56,6 +56,7 @@ impl Drop for Exchange {
     fn drop(&mut self) {
         let (facts, now) = (self.facts.get_mut(), OffsetDateTime::now_utc());
         let (status, received_bytes) = (facts.status.unwrap_or(ABANDONED), self.payload.received());
+        self.shared.metrics.record(facts, status, received_bytes, self.began.elapsed());
         let traffic = Traffic {
             requests: 1,
             errors: u64::from(status >= 400),

@@ -37,6 +37,7 @@ mod level;
 mod lifecycle;
 mod lock;
 mod memory;
+mod metrics;
 mod operations;
 mod origin;
 mod outgoing;

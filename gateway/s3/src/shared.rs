@@ -3,6 +3,7 @@
 use crate::access_log::AccessLog;
 use crate::config::Config;
 use crate::memory::Budget;
+use crate::metrics::Metrics;
 use crate::origin::Network;
 use crate::rates::Rates;
 use crate::tls::Certificates;
@@ -39,6 +40,7 @@ pub struct SharedState {
     pub(crate) rates: Rates,
     pub(crate) access_log: Option<AccessLog>,
     pub(crate) transport: Transport,
+    pub(crate) metrics: Metrics,
     /// Tells this process from all other gateways.
     id: u64,
     requests: AtomicU64,
@@ -58,6 +60,7 @@ impl SharedState {
             rates: Rates::default(),
             access_log,
             transport,
+            metrics: Metrics::default(),
             id: std::hash::RandomState::new().hash_one(std::process::id()),
             requests: AtomicU64::new(0),
             traffic: Mutex::default(),
@@ -103,6 +106,11 @@ impl SharedState {
             });
         }
         Ok(())
+    }
+
+    /// Adds the request counters of all workers.
+    pub fn collect_metrics(&self, samples: &mut nacre_metrics::Samples) {
+        self.metrics.collect(samples);
     }
 
     /// Writes the rest of the access log, after all servers have stopped.

@@ -1,0 +1,81 @@
+//! Counts the reads and writes of each image that this process serves.
+
+use crate::image_spec::ImageSpec;
+use nacre_metrics::{Samples, Totals, table};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+/// Open images beyond this number share one row, whose labels are empty.
+const IMAGES_MAX: usize = 200;
+/// A closed image is collected this often, a minute in all, so that its last values are scraped.
+const COLLECTIONS_AFTER_CLOSE: u32 = 12;
+
+#[derive(Default)]
+pub(crate) struct ImageIo {
+    pub reads: Totals,
+    pub writes: Totals,
+    collections_since_close: u32,
+}
+
+pub(crate) type Row = Rc<RefCell<ImageIo>>;
+
+/// By pool with namespace, and image.
+#[derive(Default)]
+pub(crate) struct ImageMetrics(RefCell<BTreeMap<(String, String), Row>>);
+
+impl ImageMetrics {
+    pub fn row(&self, spec: &ImageSpec) -> Row {
+        let (mut rows, mut key) = (self.0.borrow_mut(), (spec.pool.clone(), spec.image.clone()));
+        if rows.len() >= IMAGES_MAX && !rows.contains_key(&key) {
+            rows.retain(|_, row| Rc::strong_count(row) > 1);
+            if rows.len() >= IMAGES_MAX {
+                key = Default::default();
+            }
+        }
+        let row = rows.entry(key).or_default();
+        row.borrow_mut().collections_since_close = 0;
+        row.clone()
+    }
+
+    pub fn collect(&self, samples: &mut Samples) {
+        self.0.borrow_mut().retain(|_, row| {
+            let count = &mut row.borrow_mut().collections_since_close;
+            *count += u32::from(Rc::strong_count(row) == 1);
+            *count <= COLLECTIONS_AFTER_CLOSE
+        });
+        for ((pool, image), row) in self.0.borrow().iter() {
+            let (pool, namespace) = pool.split_once('/').unwrap_or((pool, ""));
+            let ImageIo { reads, writes, .. } = &*row.borrow();
+            for (metric, value) in [
+                (table::ceph_rbd_read_ops, reads.count()),
+                (table::ceph_rbd_read_bytes, reads.bytes),
+                (table::ceph_rbd_read_latency_sum, reads.duration.as_nanos() as u64),
+                (table::ceph_rbd_read_latency_count, reads.count()),
+                (table::ceph_rbd_write_ops, writes.count()),
+                (table::ceph_rbd_write_bytes, writes.bytes),
+                (table::ceph_rbd_write_latency_sum, writes.duration.as_nanos() as u64),
+                (table::ceph_rbd_write_latency_count, writes.count()),
+                (table::nacre_image_errors_total, reads.errors + writes.errors),
+            ] {
+                samples.add_u64(metric, &[pool, namespace, image], value);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn images_beyond_the_limit_share_a_row_until_others_are_closed() {
+        let metrics = ImageMetrics::default();
+        let row = |number: usize| metrics.row(&format!("rbd/{number}").parse().unwrap());
+        let open: Vec<Row> = (0..2 * IMAGES_MAX).map(row).collect();
+        assert_eq!(metrics.0.borrow().len(), IMAGES_MAX + 1);
+        assert!(Rc::ptr_eq(&row(0), &open[0]) && Rc::ptr_eq(&row(1000), &open[IMAGES_MAX]));
+        drop(open);
+        assert!(!Rc::ptr_eq(&row(1000), &row(1001)));
+    }
+}
