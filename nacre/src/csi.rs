@@ -3,6 +3,7 @@
 //! `nacre node serve`'s.
 
 use crate::admin::Context;
+use crate::metrics::gateways;
 use clap::Args;
 use nacre_csi::ControllerConfig;
 use nacre_csi::kubernetes::{Account, Kubernetes};
@@ -50,6 +51,7 @@ impl CsiArgs {
         }
         block_on(async move {
             let connection = connect(credentials, timeout).await?;
+            let pusher = gateways::csi(connection.cluster(), &self.pool);
             let images = Rc::new(Catalogue { cluster: connection.cluster(), pool: self.pool });
             tokio::task::spawn_local(Watcher::new(images.clone(), kubernetes).run());
             let purged = images.clone();
@@ -65,6 +67,7 @@ impl CsiArgs {
             let config = doors::driver(&self.socket, Some(controller), None);
             tracing::info!("serving on {}", self.socket.display());
             nacre_csi::serve(config, volumes, crate::daemon::shutdown()).await?;
+            pusher.finish().await;
             connection.shutdown().await;
             Ok(())
         })?

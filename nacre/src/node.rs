@@ -7,6 +7,7 @@ mod roster;
 pub use identity::Identity;
 
 use crate::admin::Context;
+use crate::metrics::gateways;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use nacre_node::keeper::{Keeper, keep};
@@ -179,6 +180,8 @@ fn serve(context: &Context, args: ServeArgs) -> anyhow::Result<()> {
         let config =
             Config { folder: args.place.devices(), names: args.names, driver: args.driver };
         let node = Node::start(config, disks, keeper, found)?;
+        let pusher =
+            gateways::node(connection.cluster(), args.node_name.clone(), node.clone(), writers);
         let member = membership.clone().map(|membership| {
             let node = node.clone();
             tokio::task::spawn_local(async move {
@@ -225,6 +228,7 @@ fn serve(context: &Context, args: ServeArgs) -> anyhow::Result<()> {
             member.abort();
             membership.sign_off().await;
         }
+        pusher.finish().await;
         // Images stay this machine's, for the next daemon.
         std::process::exit(0)
     })?

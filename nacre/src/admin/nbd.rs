@@ -9,6 +9,7 @@
 
 use super::Context;
 use crate::cli::examples;
+use crate::metrics::gateways;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use nacre_client::image::Ownership;
@@ -91,10 +92,18 @@ impl NbdCommand {
                 let local = server.serve_tcp(*address).await?;
                 tracing::info!("serving on {local}");
             }
+            let pusher = gateways::nbd(
+                connection.cluster(),
+                &args.listen,
+                &args.unix,
+                server.clone(),
+                writers.clone(),
+            );
             let _ = sd_notify::notify(false, &[sd_notify::NotifyState::Ready]);
             crate::daemon::shutdown().await;
             server.stop().await;
             writers.closed().await;
+            pusher.finish().await;
             connection.shutdown().await;
             Ok(())
         })?

@@ -11,9 +11,11 @@
 
 use super::ready::Told;
 use super::{Settings, host_name, shutdown};
+use crate::metrics::Pusher;
 use anyhow::ensure;
 use nacre_client::{Beacons, OpError};
-use nacre_mds::{Ended, attend};
+use nacre_mds::{Ended, Metrics, attend_with_metrics};
+use nacre_metrics::Source;
 use nacre_runtime::driver::{ConnectError, Connection, DirLock, block_on, connect_mds};
 use nacre_runtime::messenger::BindError;
 use nacre_runtime::private::check_private;
@@ -108,14 +110,19 @@ async fn serve(settings: Settings, credentials: Credentials) -> anyhow::Result<(
                 }
             }
         };
+        let metrics = Rc::new(Metrics::default());
+        let pusher = push(&connection, metrics.clone());
+        let work =
+            attend_with_metrics(&cluster, &beacons, CACHE_BYTES_MAX, Rc::new(log), metrics, tell);
         let shut_out = tokio::select! {
-            ended = attend(&cluster, &beacons, CACHE_BYTES_MAX, Rc::new(log), tell) => Some(ended),
+            ended = work => Some(ended),
             () = &mut stop => None,
         };
         let Some(ended) = shut_out else {
             if let Err(error) = beacons.farewell().await {
                 tracing::warn!("cannot notify the monitors that {me} is stopping: {error}");
             }
+            pusher.finish().await;
             connection.shutdown().await;
             break;
         };
@@ -144,6 +151,11 @@ async fn serve(settings: Settings, credentials: Credentials) -> anyhow::Result<(
     }
     tracing::info!("{me} stopped in order");
     Ok(())
+}
+
+fn push(connection: &Connection, metrics: Rc<Metrics>) -> Pusher {
+    let name = connection.cluster().entity().to_string().replacen("mds.", "", 1);
+    Pusher::start(connection.cluster(), Source::Mds, &name, move |samples| metrics.collect(samples))
 }
 
 fn log(level: LogLevel, text: &str) {

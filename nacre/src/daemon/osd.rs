@@ -5,7 +5,9 @@ use super::ready::{MoreTime, WatchReady};
 use super::recovery_files::KeepCopy;
 use super::wrappers::{WatchHost, space};
 use super::{Lineage, RENUMBER_HINT, Settings, random_u64, shutdown};
+use crate::metrics::{ServeMetrics, disk_occupation};
 use anyhow::Context as _;
+use nacre_admin::osd_daemon::perf::Perf;
 use nacre_osd::{Osd, OsdConfig, Tunables};
 use nacre_runtime::clock::Clock;
 use nacre_runtime::disk::DiskRing;
@@ -80,10 +82,12 @@ async fn serve(
         })?;
     let address = settings.advertised(messenger.local_addr())?;
     let mut flushes = opened.flushes;
+    let data_path = opened.disk.path().to_owned();
     let mut disk = DiskRing::start(opened.disk).context("cannot start disk I/O")?;
     tracing::info!("{id} listens on {address}; disk: {}", disk.describe());
     let clock = Clock::start();
     let (instance, host) = (random_u64(), settings.host.clone().unwrap_or_else(host_name));
+    let occupation = disk_occupation(&host, &data_path);
     let mut lineage = is_whole_disk.then(|| Lineage::load(&dir)).transpose()?;
     if let Some(lineage) = &mut lineage {
         lineage.record_start(instance)?;
@@ -111,7 +115,12 @@ async fn serve(
     let machine =
         WatchHost::new(machine, WatchBoot::set_host_state, &dir, credentials, scratch_bytes)?;
     let machine = KeepCopy::new(machine, &dir)?;
-    let mut machine = WatchReady::new(machine, |kept| kept.host.machine.osd.is_up());
+    let machine = ServeMetrics::new(
+        machine,
+        |kept, now| kept.host.machine.osd.perf(now, &Perf::default()),
+        occupation,
+    );
+    let mut machine = WatchReady::new(machine, |served| served.machine.host.machine.osd.is_up());
     let parts = OsdParts { clock, messenger: &messenger, disk: &mut disk, flushes: &mut flushes };
     let ended = run_osd(&mut machine, parts, shutdown()).await;
     messenger.shutdown().await;

@@ -7,6 +7,7 @@
 
 use super::super::Context;
 use crate::daemon::{host_name, log, shutdown};
+use crate::metrics::gateways;
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use futures_util::future::{FutureExt as _, maybe_done};
@@ -150,6 +151,10 @@ impl MountArgs {
             });
             let served = Rc::new(Served::new(session.files.clone()));
             let never = std::future::pending();
+            let push = |session: &Session, evictions| {
+                gateways::mount(session.connection.cluster(), &self.dir, &self.name, evictions)
+            };
+            let (mut pusher, mut evictions) = (push(&session, 0), 0);
             let resuming = async {
                 loop {
                     session.running.join_next().await;
@@ -157,6 +162,8 @@ impl MountArgs {
                     session = self.attach_anew(&credentials, timeout, session.files.id()).await;
                     session.files.set_page_cache(pages.clone());
                     served.resume(session.files.clone());
+                    evictions += 1;
+                    pusher = push(&session, evictions);
                 }
             };
             let ended = tokio::select! {
@@ -168,6 +175,7 @@ impl MountArgs {
                 let error = std::io::Error::from_raw_os_error(errno as i32);
                 tracing::error!("written data was lost: {error}");
             }
+            pusher.finish().await;
             session.connection.shutdown().await;
             Ok(())
         })?

@@ -5,6 +5,7 @@ use super::buckets::GC;
 use super::certificate::{Certificate, Source};
 use super::{background, open, open_or_make};
 use crate::admin::Context;
+use crate::metrics::gateways;
 use anyhow::Context as _;
 use clap::Args;
 use nacre_bucket::{Error, Gc, Store};
@@ -210,6 +211,7 @@ impl ServeArgs {
             let scheme = if certificate.is_some() { "https" } else { "http" };
             tracing::info!("serving buckets of pool {pool} on {scheme}://{address}");
         }
+        let pusher = gateways::s3(connection.cluster(), &addresses, pool, state.clone());
         let (stop, stopping) = watch::channel(false);
         let parts = Parts {
             credentials,
@@ -246,6 +248,7 @@ impl ServeArgs {
             let _ = tokio::task::spawn_blocking(|| worker.join()).await;
         }
         background::finish(&store, &state).await;
+        pusher.finish().await;
         connection.shutdown().await;
         Ok(())
     }

@@ -1,0 +1,25 @@
+//! How metrics reach Prometheus, whose only targets are the monitors.
+//!
+//! ```text
+//!  MDS, gateway, mount --push--> any monitor <--ask-- exporter --ask--> every OSD
+//!                                     ^                  ^
+//!                   its own metrics   +--- Prometheus ---+   everything else
+//! ```
+//!
+//! The exporter is the leader, or without one the first monitor by name that responds. The labels of
+//! a series never name the exporter, so the series continues when that changes.
+
+pub mod gateways;
+mod gather;
+mod osd;
+mod process;
+mod protocol;
+mod push;
+mod reports;
+mod routes;
+mod token;
+
+pub use osd::{ServeMetrics, disk_occupation};
+pub use protocol::{fetch, fetch_token};
+pub use push::Pusher;
+pub use routes::Routes;

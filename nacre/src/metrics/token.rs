@@ -1,0 +1,45 @@
+//! Scrape tokens, `ENTITY.SIGNATURE`. They open `/metrics` and `/sd`, and nothing else.
+//!
+//! The signature is an HMAC of the entity's name and creation, keyed with the CA's key. So every
+//! monitor can check it without a quorum, nothing is stored, and removing the entity revokes it.
+
+use nacre_mon::Mon;
+use nacre_types::EntityName;
+use ring::hmac;
+
+/// `None` if the monitor does not know the entity.
+fn key_and_message(mon: &Mon, entity: &EntityName) -> Option<(hmac::Key, String)> {
+    let key = hmac::Key::new(hmac::HMAC_SHA256, mon.authority()?.1.as_bytes());
+    let created_ms = mon.authmap().entities.get(entity)?.created_ms;
+    let first_issue = mon.authmap().first_issues.get(entity).unwrap_or(&0);
+    Some((key, format!("nacre scrape token {entity} {created_ms} {first_issue}")))
+}
+
+pub fn issue(mon: &Mon, entity: &EntityName) -> Option<String> {
+    let (key, message) = key_and_message(mon, entity)?;
+    let signature = hmac::sign(&key, message.as_bytes());
+    let hex = signature.as_ref().iter().map(|byte| format!("{byte:02x}"));
+    Some(format!("{entity}.{}", hex.collect::<String>()))
+}
+
+/// A well-formed token, which may not be valid.
+pub struct Token {
+    entity: EntityName,
+    signature: Vec<u8>,
+}
+
+impl Token {
+    /// Parses the value of an `Authorization` header.
+    pub fn parse(header: &str) -> Option<Token> {
+        let (entity, hex) = header.strip_prefix("Bearer ")?.rsplit_once('.')?;
+        let byte = |at: usize| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
+        let signature = (0..hex.len()).step_by(2).map(byte).collect::<Option<_>>()?;
+        Some(Token { entity: entity.parse().ok()?, signature })
+    }
+
+    pub fn is_valid(&self, mon: &Mon) -> bool {
+        key_and_message(mon, &self.entity).is_some_and(|(key, message)| {
+            hmac::verify(&key, message.as_bytes(), &self.signature).is_ok()
+        })
+    }
+}
