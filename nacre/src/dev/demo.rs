@@ -47,7 +47,7 @@ pub fn start(layout: &Layout, context: &Context, s3_port: Option<u16>) -> anyhow
         dir: layout.root.clone(),
         credentials: layout.admin(),
         nbd_uri,
-        mount: mount::start(layout).map_err(|error| skip("mount", error)).ok(),
+        mount: mount::start(layout, context).map_err(|error| skip("mount", error)).ok(),
         s3_endpoint: s3::start(layout, s3_port).map_err(|error| skip("s3", error)).ok(),
         dashboard_link_file: start_dashboard(layout).map_err(|error| skip("dashboard", error)).ok(),
         skipped,

@@ -3,8 +3,12 @@
 use super::layout::Layout;
 use super::service::{MOUNT, nacre, wait_until};
 use super::up::FILE_SYSTEM;
+use crate::admin::Context;
 use anyhow::Context as _;
+use nacre_client::Cluster;
+use nacre_client::fs::{Changes, Errno, FileSystem, layout::ROOT};
 use nacre_fuse::{Unmount, unmount};
+use rustix::process::{getegid, geteuid};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -26,7 +30,26 @@ fn is_mounted(dir: &Path) -> bool {
     })
 }
 
-pub fn start(layout: &Layout) -> anyhow::Result<PathBuf> {
+/// Gives this user the top directory. In a new file system, only root can write to it.
+async fn take_ownership(cluster: Cluster, timeout: Duration) -> anyhow::Result<()> {
+    let files = FileSystem::open(&cluster, FILE_SYSTEM, "nacre dev up").await?;
+    let session = files.clone();
+    tokio::task::spawn_local(async move { session.run().await });
+    let change = async {
+        if files.attributes(ROOT).await?.uid == 0 {
+            let (uid, gid) = (Some(geteuid().as_raw()), Some(getegid().as_raw()));
+            files.change(ROOT, Changes { uid, gid, ..Changes::default() }).await?;
+        }
+        files.unmount().await
+    };
+    let changed = tokio::time::timeout(timeout, change).await;
+    changed
+        .context("no metadata server responds: see 'nacre fs status'")?
+        .map_err(|Errno(errno)| std::io::Error::from_raw_os_error(errno.cast_signed()))
+        .context("cannot change the owner of the file system")
+}
+
+pub fn start(layout: &Layout, context: &Context) -> anyhow::Result<PathBuf> {
     let dir = layout.root.join(FILE_SYSTEM);
     if is_mounted(&dir) {
         match rustix::fs::statfs(&dir) {
@@ -35,6 +58,9 @@ pub fn start(layout: &Layout) -> anyhow::Result<PathBuf> {
         }
     }
     anyhow::ensure!(Path::new("/dev/fuse").exists(), "this machine has no /dev/fuse");
+    if !geteuid().is_root() {
+        context.with_cluster(|cluster| take_ownership(cluster, context.timeout))?;
+    }
     fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
     let mut command = MOUNT.command(layout)?;
     command.arg(FILE_SYSTEM).arg(&dir).arg("--foreground");
