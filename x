@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # The project's front door.
-#   ./x up      a running cluster on this machine, an image on it, served over NBD
+#   ./x up      a running cluster on this machine, with an image, a mount, S3 and the dashboard
 #   ./x down    stops it (the data stays; `./x up` resumes it)
 #   ./x test    what CI runs: lints, and all tests but the long suites
 #   ./x suites  the long suites; `--list` names them
 #   ./x build   the release binary
+#   ./x package a Debian package of it, or of $NACRE_BIN; prints its path last
 #   ./x check   formatting and lints
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")"
@@ -16,9 +17,11 @@ DEV_DIR="${NACRE_DEV_DIR:-${XDG_STATE_HOME:-$HOME/.local/state}/nacre/dev}"
 
 BUILD_PACKAGES=(build-essential pkg-config protobuf-compiler libclang-dev)
 UP_PACKAGES=(libnbd-bin qemu-utils)
-LINT_PACKAGES=(git pycodestyle pyflakes3 shellcheck)
-TEST_PACKAGES=(acl attr ceph-base fio git libnbd-bin openssl qemu-utils fuse3 e2fsprogs xfsprogs btrfs-progs mount
+DEB_PACKAGES=(binutils dpkg-dev git)
+LINT_PACKAGES=(git node-typescript pycodestyle pyflakes3 shellcheck)
+TEST_PACKAGES=(acl attr ceph-base curl fio git libnbd-bin openssl qemu-utils fuse3 e2fsprogs xfsprogs btrfs-progs mount
     iproute2 nftables python3 python3-boto3 python3-libnbd rclone restic rsync s3cmd sqlite3)
+OPTIONAL_TEST_PACKAGES=(awscli chromium chromium-driver python3-selenium)
 
 say() { printf '\033[1m==> %s\033[0m\n' "$*" >&2; }
 die() { printf 'x: %s\n' "$*" >&2; exit 1; }
@@ -36,12 +39,14 @@ provided() {
         acl) has setfacl ;;
         attr) has setfattr ;;
         ceph-base) has crushtool ;;
+        chromium-driver) has chromedriver ;;
         fuse3) has fusermount3 ;;
         e2fsprogs) has mkfs.ext4 ;;
         xfsprogs) has mkfs.xfs ;;
         btrfs-progs) has mkfs.btrfs ;;
         mount) has mount && has losetup ;;
         iproute2) has ip ;;
+        node-typescript) has tsc ;;
         nftables) has nft ;;
         python3-libnbd) /usr/bin/python3 -c 'import nbd' 2>/dev/null ;;
         # The tests of the manual run with only /usr/bin in their PATH.
@@ -70,14 +75,33 @@ need() {
     "${root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "${missing[@]}" >&2
 }
 
-# Like `need`, for a package that some distributions do not have. Its tests say that they are skipped.
+# Like `need`, for packages that some distributions do not have. Their tests say that they are skipped.
 want() {
+    local available=() package
+    for package in "$@"; do
+        provided "$package" && continue
+        if has apt-cache && [[ $(LC_ALL=C apt-cache policy "$package") == *"Candidate: "[0-9]* ]]; then
+            available+=("$package")
+        else
+            say "there is no package $package: the tests that use it are skipped"
+        fi
+    done
+    need "${available[@]}"
+}
+
+# Like `need`, for a server that the tests start themselves. Debian would start it on all interfaces.
+need_server() {
     provided "$1" && return
-    if has apt-cache && [[ $(LC_ALL=C apt-cache policy "$1") == *"Candidate: "[0-9]* ]]; then
+    if ! has apt-get || ! has systemctl; then
         need "$1"
-    else
-        say "there is no package $1: the tests that use it are skipped"
+        return
     fi
+    local root=()
+    [ "$(id -u)" = 0 ] || root=(sudo)
+    "${root[@]}" systemctl --quiet mask "$1" || die "please install as root: apt-get install $1"
+    need "$1"
+    "${root[@]}" systemctl --quiet unmask "$1"
+    "${root[@]}" systemctl --quiet disable "$1"
 }
 
 need_rust() {
@@ -148,98 +172,21 @@ up() {
     [ "$(id -u)" = 0 ] || need fuse3
     build
     say "starting a cluster in $DEV_DIR"
-    if [ ! -e "$DEV_DIR/dev.json" ] && [ $# = 0 ]; then
-        say "its three OSDs reserve 4.7 GB of disk and store about 1.2 GiB; './x up --size 10G' makes larger ones"
-    fi
-    [ -e "$DEV_DIR/dev.json" ] || [[ " $*" == *' --size'* ]] || set -- --size 1400M "$@"
-    "$NACRE" dev up --dir "$DEV_DIR" --fs "$@"
-    export NACRE_CLUSTER="$DEV_DIR/admin.nacre"
-    local pool image=rbd/demo socket="$DEV_DIR/nbd.sock"
-    pool=$("$NACRE" pool ls --json)
-    grep -q '"rbd"' <<<"$pool" || "$NACRE" pool create rbd
-    "$NACRE" image info "$image" >/dev/null 2>&1 || "$NACRE" image create "$image" --size 1G
-    if ! nbdinfo --size "nbd+unix:///$image?socket=$socket" >/dev/null 2>&1; then
-        rm -f "$socket"
-        background nbd serve --unix "$socket"
-        local _try
-        for _try in $(seq 100); do
-            [ -S "$socket" ] && nbdinfo --size "nbd+unix:///$image?socket=$socket" >/dev/null 2>&1 && break
-            kill -0 "$(cat "$DEV_DIR/pids/nbd")" 2>/dev/null || die "the NBD gateway ended: see $DEV_DIR/log/nbd.log"
-            sleep 0.1
-        done
-    fi
-    mount_files
-    serve_s3
-    cat <<TRY
-
-A cluster of three OSDs runs in $DEV_DIR, with an image served over NBD, a mounted file
-system, and an S3 endpoint.
-Things to try:
-
-    export NACRE_CLUSTER=$NACRE_CLUSTER PATH=$(dirname "$NACRE"):\$PATH
-    nacre status
-    nacre osd tree
-    nbdinfo 'nbd+unix:///$image?socket=$socket'
-    qemu-img info 'nbd+unix:///$image?socket=$socket'
-    nacre dev kill osd.1 --dir $DEV_DIR && nacre status
-    nacre dev start osd.1 --dir $DEV_DIR
-    nacre image bench $image --rw randwrite --bs 4k --qd 32 --seconds 10
-    (cd $DEV_DIR/files && git init project)
-    . $DEV_DIR/s3.env && aws --endpoint-url \$AWS_ENDPOINT_URL s3 mb s3://photos
-
-    ./x down          # stops it; the data stays
-TRY
-}
-
-# A gateway with its log and pid where those of the daemons are.
-background() {
-    setsid "$NACRE" "$@" </dev/null >"$DEV_DIR/log/$1.log" 2>&1 &
-    echo $! >"$DEV_DIR/pids/$1"
-}
-
-mount_files() {
-    local files="$DEV_DIR/files"
-    # A mount whose process was killed is in the way.
-    [ -d "$files" ] || "$NACRE" fs umount --lazy "$files" 2>/dev/null || true
-    mkdir -p "$files"
-    mountpoint -q "$files" && return
-    "$NACRE" fs mount files "$files" --log "$DEV_DIR/log/files.log" || say "going on without a mounted file system"
-}
-
-serve_s3() {
-    local keys="$DEV_DIR/s3.env" port="${NACRE_S3_PORT:-7480}" made
-    key() { grep -o "\"$1\": *\"[^\"]*\"" <<<"$made" | cut -d'"' -f4; }
-    if [ ! -s "$keys" ]; then
-        made=$("$NACRE" s3 user create demo --json 2>/dev/null || "$NACRE" s3 key create demo --json)
-        (umask 077 && cat >"$keys" <<KEYS
-export AWS_ENDPOINT_URL=http://127.0.0.1:$port AWS_DEFAULT_REGION=us-east-1
-export AWS_ACCESS_KEY_ID=$(key access_key) AWS_SECRET_ACCESS_KEY=$(key secret_key)
-KEYS
-        )
-    fi
-    kill -0 "$(cat "$DEV_DIR/pids/s3" 2>/dev/null || echo none)" 2>/dev/null && return
-    background s3 serve --listen "127.0.0.1:$port"
-    local _try
-    for _try in $(seq 50); do
-        (: <"/dev/tcp/127.0.0.1/$port") 2>/dev/null && return
-        kill -0 "$(cat "$DEV_DIR/pids/s3")" 2>/dev/null || break
-        sleep 0.1
-    done
-    say "the S3 endpoint did not start, see $DEV_DIR/log/s3.log; NACRE_S3_PORT names another port"
+    "$NACRE" dev up --demo --dir "$DEV_DIR" ${NACRE_S3_PORT:+--s3-port "$NACRE_S3_PORT"} "$@"
 }
 
 down() {
-    local files="$DEV_DIR/files" gateway
-    if mountpoint -q "$files"; then
-        # Whoever is still in there sees it until they leave.
-        "$NACRE" fs umount "$files" 2>/dev/null || "$NACRE" fs umount --lazy "$files"
-    fi
-    for gateway in nbd s3; do
-        [ -f "$DEV_DIR/pids/$gateway" ] || continue
-        kill "$(cat "$DEV_DIR/pids/$gateway")" 2>/dev/null || true
-        rm -f "$DEV_DIR/pids/$gateway"
-    done
+    # The binary of an earlier release would leave the mount and the gateways behind.
+    [[ ! -x $NACRE || $("$NACRE" dev up --help) == *--demo* ]] || build
     "$NACRE" dev down --dir "$DEV_DIR"
+}
+
+package() {
+    need "${DEB_PACKAGES[@]}"
+    need_rust
+    [ -n "${NACRE_BIN:-}" ] || build
+    say "building the Debian package"
+    deploy/debian/build "${NACRE_BIN:-$NACRE}" "$CARGO_TARGET_DIR/debian"
 }
 
 check() {
@@ -256,7 +203,8 @@ TEST_BUILD=(--workspace --exclude nacre-benches --features nacre-xtask/mutants)
 
 run_tests() {
     need "${BUILD_PACKAGES[@]}" "${LINT_PACKAGES[@]}" "${TEST_PACKAGES[@]}"
-    want awscli
+    need_server prometheus
+    want "${OPTIONAL_TEST_PACKAGES[@]}"
     need_rust
     own_target
     rocksdb
@@ -273,13 +221,16 @@ run_tests() {
     say "3/3 running the tests (after $SECONDS s)"
     "$xtask" test "$artifacts" "lints=$lints" \
         "simulator sweep=$(printf %q "$xtask") sim --seeds ${NACRE_SIM_SEEDS:-40} --minutes ${NACRE_SIM_MINUTES:-25}" \
+        "metrics=NACRE_BIN=$(printf %q "$CARGO_TARGET_DIR/debug/nacre") tests/metrics/run" \
         "examples in docs=cargo test --quiet --doc ${TEST_BUILD[*]}"
 }
 
 suites() {
     [ "${1:-}" != --list ] || exec tests/suites --list
     need "${TEST_PACKAGES[@]}"
-    want awscli
+    need_server prometheus
+    need_server prometheus-node-exporter
+    want "${OPTIONAL_TEST_PACKAGES[@]}" ceph-grafana-dashboards lintian mmdebstrap
     build
     PATH=$(dirname "$NACRE"):$PATH tests/suites "$@"
 }
@@ -290,6 +241,7 @@ case "${1:-help}" in
     test) run_tests ;;
     suites) shift; suites "$@" ;;
     build) build ;;
+    package) package ;;
     check) check ;;
-    *) sed -n '2,8s/^# \{0,1\}//p' "$0"; [ "${1:-help}" = help ] || exit 2 ;;
+    *) sed -n '2,9s/^# \{0,1\}//p' "$0"; [ "${1:-help}" = help ] || exit 2 ;;
 esac

@@ -22,6 +22,7 @@ mod renumber;
 mod restart;
 mod services;
 mod turn;
+mod unit_files;
 
 pub use machine::{choose_address, daemons};
 pub use services::FOLDER;
@@ -294,7 +295,7 @@ fn finish_init(
         };
         format!(
             "Cluster {fsid} runs, with {said}.\nPools keep three copies on three machines. For the next machine:\n{file}\n    \
-             nacre host add"
+             nacre host add\n\nFor a login link to the dashboard:\n\n    nacre dashboard"
         )
     });
     Ok(())

@@ -28,14 +28,18 @@ const TESTS: &[(&str, &str, Runs)] = &[
     ("guide/rust.md", "tests/outside-crate", Runs::Numbers(&[1, 2, 3])),
     ("guide/rust.md", "tests/tests/library/examples.rs", Runs::Language("rust")),
     ("guide/s3.md", "tests/tests/s3.rs", Runs::Plain),
+    ("operations/dashboard.md", "tests/web/test_access.py", Runs::Plain),
     ("operations/disks.md", "tests/tests/whole_disks/converting.rs", Runs::Plain),
     ("operations/filesystem-clients.md", "tests/tests/manual.rs", Runs::Language("console")),
     ("operations/images.md", "tests/tests/manual.rs", Runs::Plain),
     ("operations/install-manual.md", "tests/tests/manual.rs", Runs::Plain),
     ("operations/maintenance.md", "tests/tests/manual.rs", Runs::Plain),
+    ("operations/monitoring.md", "tests/metrics/run", Runs::Plain),
     ("operations/s3.md", "tests/tests/manual.rs", Runs::Plain),
+    ("operations/support.md", "tests/tests/support/main.rs", Runs::Plain),
     ("operations/troubleshooting.md", "tests/tests/manual.rs", Runs::Plain),
     ("operations/install.md", "tests/tests/hosts.rs", Runs::HostPrompts),
+    ("operations/install.md", "tests/package/run", Runs::Numbers(&[1, 2])),
     ("operations/upgrade.md", "tests/tests/upgrade/rolling.rs", Runs::HostPrompts),
 ];
 /// Languages of blocks that show output or the content of a file.

@@ -2,6 +2,7 @@
 //! and their folder is the usual one, else in the background.
 
 use super::machine::daemons;
+use super::unit_files::{self, LOCAL_UNITS};
 use crate::admin::{Context, force_quorum};
 use crate::background::{self, DaemonName, Folder, READY_TIMEOUT, REPORT_AFTER, Until};
 use crate::daemon::UP;
@@ -9,16 +10,14 @@ use anyhow::{Context as _, ensure};
 use nacre_admin::status::Fsid;
 use nacre_client::{ErrorCode, OpError};
 use nacre_runtime::clock::Clock;
-use nacre_runtime::driver::{block_on, connect, mount_osd, replace_file, unmount_osd};
+use nacre_runtime::driver::{block_on, connect, mount_osd, unmount_osd};
 use nacre_runtime::tls::Credentials;
-use std::fs::{File, Permissions};
-use std::os::unix::fs::PermissionsExt as _;
+use std::fs::File;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 const SYSTEMD: &str = "/run/systemd/system";
-const UNITS: &str = "/etc/systemd/system";
 pub const FOLDER: &str = "/var/lib/nacre";
 const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// How long `host start` asks whether a daemon was removed. Without a quorum there is no reply.
@@ -28,62 +27,11 @@ fn has_systemd(folder: &Folder) -> bool {
     Path::new(SYSTEMD).exists() && folder.0 == Path::new(FOLDER)
 }
 
-/// Orders the units, so that at a shutdown the other daemons can still tell this host's monitor.
-const MON_TARGET: &str = "nacre-mon.target";
-
-fn unit(kind: &str, program: &str) -> String {
-    let order = match kind {
-        "mon" => format!("Wants={MON_TARGET}\nBefore={MON_TARGET}"),
-        _ => format!("After={MON_TARGET}"),
-    };
-    format!(
-        "[Unit]\n\
-         Description=Nacre {kind} %i\n\
-         After=network-online.target\n\
-         Wants=network-online.target remote-fs-pre.target\n\
-         Before=remote-fs-pre.target\n\
-         {order}\n\
-         RequiresMountsFor={FOLDER}\n\
-         StartLimitIntervalSec=0\n\n\
-         [Service]\n\
-         Type=notify\n\
-         ExecStart={program} daemon {kind} --dir {FOLDER}/{kind}.%i\n\
-         Restart=on-failure\n\
-         RestartSec=5\n\
-         LimitNOFILE=65536\n\n\
-         [Install]\n\
-         WantedBy=multi-user.target\n"
-    )
-}
-
-/// The unit as release 0.1.0 wrote it. It gives up after five quick failures.
-fn old_unit(kind: &str, program: &str) -> String {
-    let added = ["Before=", "RequiresMountsFor=", "StartLimitIntervalSec=", "RestartSec="];
-    let unit = unit(kind, program).replace(" remote-fs-pre.target", "");
-    let is_old =
-        |line: &&str| !line.contains(MON_TARGET) && !added.iter().any(|key| line.starts_with(key));
-    unit.split_inclusive('\n').filter(is_old).collect()
-}
-
-/// Writes the unit for a kind of daemon if there is none, or only an unedited one of release 0.1.0.
 fn install_unit(kind: &str) -> anyhow::Result<()> {
-    let path = Path::new(UNITS).join(format!("nacre-{kind}@.service"));
-    let program = if path.exists() {
-        let text = std::fs::read_to_string(&path).unwrap_or_default();
-        let command = text.lines().find_map(|line| line.strip_prefix("ExecStart="));
-        match command.and_then(|command| command.split_once(" daemon ")) {
-            Some((program, _)) if text == old_unit(kind, program) => program.to_string(),
-            _ => return Ok(()),
-        }
-    } else {
-        std::env::current_exe()?.display().to_string()
-    };
-    let target = (Path::new(UNITS).join(MON_TARGET), "[Unit]\nDescription=Nacre monitors\n".into());
-    for (path, text) in [target, (path, unit(kind, &program))] {
-        replace_file(&path, &text)?;
-        std::fs::set_permissions(&path, Permissions::from_mode(0o644))?;
+    if unit_files::install(kind)? {
+        systemctl(&["daemon-reload"])?;
     }
-    systemctl(&["daemon-reload"]).map(drop)
+    Ok(())
 }
 
 /// Starts daemons and waits until they serve.
@@ -105,7 +53,7 @@ pub fn start_until(folder: &Folder, wanted: &[DaemonName], until: Until) -> anyh
         systemctl(&["enable", "--now", &unit_name(daemon)])?;
     }
     // systemctl does not make the links durable that enable a unit.
-    for dir in [Path::new(UNITS).join("multi-user.target.wants"), UNITS.into()] {
+    for dir in [Path::new(LOCAL_UNITS).join("multi-user.target.wants"), LOCAL_UNITS.into()] {
         if let Ok(dir) = File::open(dir) {
             dir.sync_all()?;
         }

@@ -79,7 +79,9 @@ fn upgrade_under_load() -> Result<Option<Duration>> {
     let writer = Writer::start(socket.clone(), "rbd/vm1", 16_384, 4, None);
     writer.wait_writes(100, TIMEOUT)?;
     for (host, line) in lines_of(include_str!("../../../docs/operations/upgrade.md")) {
-        machines.types(host, line)?;
+        // These machines share one root. The suite `package` runs apt itself.
+        let line = line.replace("apt install ./nacre.deb", "install -m 755 nacre /usr/bin/nacre");
+        machines.types(host, &line)?;
         writer.wait_writes(10, TIMEOUT)?;
         files.wait_progress()?;
     }
