@@ -241,6 +241,11 @@ impl Messenger {
         self.inner.stats()
     }
 
+    /// The size of all frames that have arrived.
+    pub fn bytes_received(&self) -> u64 {
+        self.inner.counters.bytes_received.get()
+    }
+
     /// Sends what is queued, tells every peer, and closes the endpoint. Takes about a second at
     /// most.
     pub async fn shutdown(&self) {

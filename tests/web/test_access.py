@@ -43,6 +43,7 @@ WITHOUT_SUBJECT = [
     ("crash-archive", dict(id="absent")),
     ("fs-evict", dict(fs="absent", id="1", confirm="1")),
     ("bucket-quota", dict(bucket="absent", size="1G", objects="5", pool="s3")),
+    ("bucket-quota-remove", dict(bucket="absent", pool="s3")),
 ]
 
 
@@ -153,6 +154,14 @@ class Access(ClusterTest):
                 self.assertIn(response.status, [200, 404])
                 self.assertNotIn("\0", response.page)
                 self.assertNotIn("panicked", text_of(response.page))
+
+    def test_an_oversized_listing_is_refused(self):
+        self.nacre("pool", "create", "tenant")
+        Path(self.dir, "value").write_bytes(b"x" * 1_000_000)
+        for number in range(18):
+            self.nacre("object", "omap", "set", "tenant/image_directory", f"name.{number}",
+                       "--file", "value")
+        self.session().sees("images?pool=tenant", "more than 16 MiB")
 
     def test_an_own_certificate_serves_names_and_the_clusters_serves_addresses(self):
         session, name = self.session(), "storage.example"

@@ -23,6 +23,8 @@ pub enum Input {
     Choice(&'static [&'static str]),
     /// Text, with the pools as suggestions.
     Pool,
+    /// One of the pools that are labelled for S3.
+    S3Pool,
 }
 
 pub struct Field {

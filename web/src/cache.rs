@@ -12,8 +12,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// Beyond it, the least recently used entry is dropped.
+/// Beyond either, the least recently used entries are dropped.
 const ENTRIES_MAX: usize = 96;
+const BYTES_MAX: u64 = 32 << 20;
 /// A value is stale this long after its refresh was due.
 const STALE_AFTER: Duration = Duration::from_secs(9);
 /// A refresh that took time `t` is followed by a pause of this many `t`, up to `PAUSE_MAX`.
@@ -24,6 +25,9 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(60);
 const WAIT_FOR_MISSING: Duration = Duration::from_secs(1);
 /// How long a page waits for a refresh of data that it has.
 const WAIT_FOR_REFRESH: Duration = Duration::from_millis(20);
+
+/// A value, with the bytes that were received to get it.
+pub type Fetched<T> = Result<(T, u64), OpError>;
 
 /// What a page has of one reply.
 pub struct Data<T> {
@@ -42,6 +46,7 @@ impl<T> Data<T> {
 #[derive(Default)]
 struct State {
     value: Option<(Instant, Rc<dyn Any>)>,
+    bytes: u64,
     error: Option<OpError>,
     fetching_since: Option<Instant>,
     due: Option<Instant>,
@@ -57,15 +62,15 @@ impl State {
         }
     }
 
-    fn finish<T: 'static>(&mut self, result: Result<T, OpError>, period: Duration) {
+    fn finish<T: 'static>(&mut self, result: Fetched<T>, period: Duration) {
         let now = Instant::now();
         let took = self.fetching_since.take().map_or(Duration::ZERO, |since| now - since);
         self.due = Some(now + period);
         match result {
-            Ok(value) => {
+            Ok((value, bytes)) => {
                 self.due = Some(now + period.max((took * PAUSE_FACTOR).min(PAUSE_MAX)));
                 self.value = Some((now, Rc::new(value)));
-                self.error = None;
+                (self.bytes, self.error) = (bytes, None);
             }
             Err(error) => {
                 if matches!(error.code, ErrorCode::NotPermitted | ErrorCode::NotFound) {
@@ -89,7 +94,7 @@ impl Cache {
         key: String,
         period: Duration,
         page_began: Option<Instant>,
-        fetch: impl Future<Output = Result<T, OpError>> + 'static,
+        fetch: impl Future<Output = Fetched<T>> + 'static,
     ) -> Data<T> {
         let Some(entry) = self.entry(key) else {
             let error = OpError::new(ErrorCode::Busy, "too many queries are in progress");
@@ -112,7 +117,9 @@ impl Cache {
 
     fn entry(&self, key: String) -> Option<watch::Sender<State>> {
         let (now, mut entries) = (Instant::now(), self.0.borrow_mut());
-        if entries.len() >= ENTRIES_MAX && !entries.contains_key(&key) {
+        while (entries.len() >= ENTRIES_MAX && !entries.contains_key(&key))
+            || entries.values().map(|(_, one)| one.borrow().bytes).sum::<u64>() > BYTES_MAX
+        {
             let idle = entries.iter().filter(|(_, (_, one))| one.borrow().fetching_since.is_none());
             let oldest = idle.min_by_key(|(_, (used, _))| *used)?.0.clone();
             entries.remove(&oldest);
@@ -135,7 +142,7 @@ impl Cache {
 async fn refresh<T: 'static>(
     entry: watch::Sender<State>,
     period: Duration,
-    fetch: impl Future<Output = Result<T, OpError>>,
+    fetch: impl Future<Output = Fetched<T>>,
 ) {
     let result = match timeout(FETCH_TIMEOUT, AssertUnwindSafe(fetch).catch_unwind()).await {
         Ok(Ok(result)) => result,
@@ -157,7 +164,7 @@ mod tests {
         let (cache, queries) = (Cache::default(), Rc::new(Cell::new(0)));
         let view = || {
             let queries = queries.clone();
-            let fetch = async move { Ok(queries.replace(queries.get() + 1)) };
+            let fetch = async move { Ok((queries.replace(queries.get() + 1), 0)) };
             cache.get("status".into(), HOUR, Some(Instant::now()), fetch)
         };
         let views = async { futures_util::future::join_all((0..64).map(|_| view())).await };
@@ -166,9 +173,19 @@ mod tests {
     }
 
     #[test]
+    fn large_values_push_out_old_ones() {
+        let cache = Cache::default();
+        for key in 0..10 {
+            let entry = cache.entry(key.to_string()).unwrap();
+            entry.send_modify(|state| state.finish(Ok(((), BYTES_MAX / 2)), HOUR));
+        }
+        assert_eq!(cache.0.borrow().len(), 3);
+    }
+
+    #[test]
     fn a_failure_makes_the_value_stale_and_a_refusal_hides_it() {
         let mut state = State::default();
-        state.finish(Ok(7), HOUR);
+        state.finish(Ok((7, 0)), HOUR);
         state.finish::<i32>(Err(OpError::new(ErrorCode::TimedOut, "no quorum")), HOUR);
         let data = state.data::<i32>(HOUR);
         assert_eq!((data.fresh(), data.value.as_deref()), (None, Some(&7)));

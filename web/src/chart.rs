@@ -74,7 +74,9 @@ impl Chart {
                     }
                 }
                 .y aria-hidden="true" {
-                    @if highest.is_some() { @for value in [top, top / 2, 0] { span { (shown(Some(value))) } } }
+                    @if highest.is_some() {
+                        @for value in [top, top / 2, 0] { span { (shown(Some(value))) } }
+                    }
                 }
                 svg viewBox={ "0 0 " (COLUMNS) " " (HEIGHT) } preserveAspectRatio="none" role="img"
                     aria-label={ (self.title) " since " (ago(0)) ", highest value " (shown(highest)) } {
@@ -90,7 +92,9 @@ impl Chart {
                     }
                 }
                 @if highest.is_none() { p.blank { "No data in this period" } }
-                .x aria-hidden="true" { span { (ago(0)) } span { (ago(COLUMNS / 2)) } span { "now" } }
+                .x aria-hidden="true" {
+                    span { (ago(0)) } span { (ago(COLUMNS / 2)) } span { "now" }
+                }
             }
         }
     }

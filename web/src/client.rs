@@ -1,19 +1,23 @@
 //! The viewers' connections to the cluster: one for each entity, closed when it is idle.
 
-use crate::cache::Cache;
+use crate::cache::{Cache, Fetched};
 use crate::sessions::Principal;
-use nacre_client::Cluster;
+use nacre_client::{Cluster, ErrorCode, OpError};
 use nacre_net::client::{ConnectError, Connection, connect};
 use nacre_net::tls::{Credentials, MonAddress};
 use nacre_types::EntityName;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::rc::Rc;
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 /// Beyond it, the least recently used connection is closed.
 const CLIENTS_MAX: usize = 64;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
+/// A tenant decides how large its listings are, and must not exhaust a monitor's memory.
+const QUERY_BYTES_MAX: u64 = 16 << 20;
 
 pub struct Client {
     principal: Rc<Principal>,
@@ -26,6 +30,23 @@ pub struct Client {
 impl Client {
     pub fn cluster(&self) -> Cluster {
         self.connection.cluster()
+    }
+
+    /// Runs a query, and cancels it if the connection receives too much meanwhile.
+    pub async fn query<T>(
+        self: Rc<Client>,
+        read: impl AsyncFnOnce(Cluster) -> Result<T, OpError>,
+    ) -> Fetched<T> {
+        let received = || self.connection.messenger().bytes_received();
+        let (before, mut read) = (received(), pin!(read(self.cluster())));
+        std::future::poll_fn(|cx| match received() - before {
+            bytes @ ..=QUERY_BYTES_MAX => read.as_mut().poll(cx).map_ok(|value| (value, bytes)),
+            _ => {
+                let reason = "this is more than 16 MiB of data: use the command line";
+                Poll::Ready(Err(OpError::new(ErrorCode::TooLarge, reason)))
+            }
+        })
+        .await
     }
 
     /// With the monitors of the newest monmap.
@@ -45,7 +66,7 @@ impl Clients {
         let known = self.0.borrow().get(entity).cloned();
         // It may belong to a removed entity of the same name.
         if let Some(client) = known
-            && (Rc::ptr_eq(&client.principal, principal) || (client.principal.is_allowed)().await)
+            && (client.principal.is_allowed)()
         {
             client.used.set(Instant::now());
             return Ok(client);

@@ -59,8 +59,12 @@ pub fn login(mode: Mode, heading: &str) -> Markup {
         main.login.card {
             img src="icon.svg" alt="Nacre" width="48" height="48";
             h1 { (heading) }
-            p { "Run this command where you have a credential file, and open the link that it prints." }
-            (command(if mode == Mode::Local { "nacre dashboard --local" } else { "nacre dashboard" }))
+            p {
+                "Run this command where you have a credential file, and open the link that it prints."
+            }
+            (command(if mode == Mode::Local { "nacre dashboard --local" } else {
+                "nacre dashboard"
+            }))
             p.muted { "A session lasts 12 hours, or until its server restarts." }
         }
     };
@@ -74,16 +78,19 @@ pub fn page(view: &View<'_>, page: &Page) -> Markup {
         main #main tabindex="-1" {
             #offline role="alert" data-keep {}
             div {
-                @if let Some(error) = &view.status.error {
+                @if view.status.error.is_some() {
                     p.notice.bad {
                         b { "The monitors do not reply. " }
-                        "This page shows the last known state. " (widgets::prose(&error.message))
+                        "This page shows the last known state. "
+                        @if page.section != "." { a href="." { "See why" } }
                     }
                 }
             }
             .heading {
                 div { h1 { (page.title) } p.summary { (page.summary) } }
-                .buttons { @if !page.command.is_empty() { (command(&page.command)) } (page.buttons) }
+                .buttons {
+                    @if !page.command.is_empty() { (command(&page.command)) } (page.buttons)
+                }
             }
             (page.body)
         }

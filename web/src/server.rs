@@ -135,7 +135,7 @@ impl Dashboard {
         if path == "login" {
             return self.login(query.get("code"));
         }
-        let Some((cookie, session)) = self.session(request).await else {
+        let Some((cookie, session)) = self.session(request) else {
             return self.login_page("Log in with a link");
         };
         // Logging out needs no token, so that compressed pages contain no secret.
@@ -174,10 +174,10 @@ impl Dashboard {
         if may_compress { compressed(response) } else { response }
     }
 
-    async fn session<'a>(&'a self, request: &'a Request) -> Option<(&'a str, Rc<Session>)> {
+    fn session<'a>(&'a self, request: &'a Request) -> Option<(&'a str, Rc<Session>)> {
         let (cookie, session) = guard::cookies(request, &self.cookie_name)
             .find_map(|cookie| Some((cookie, self.sessions.get(Instant::now(), cookie)?)))?;
-        if (session.principal.is_allowed)().await {
+        if (session.principal.is_allowed)() {
             return Some((cookie, session));
         }
         self.sessions.remove(cookie);

@@ -1,7 +1,6 @@
 //! Login codes and sessions. They exist only in this process's memory, so they need no quorum.
 
 use crate::runner::Run;
-use futures_util::future::LocalBoxFuture;
 use nacre_net::tls::Credentials;
 use nacre_types::EntityName;
 use std::cell::RefCell;
@@ -15,17 +14,14 @@ const ENTRIES_MAX: usize = 256;
 /// The entity that a session acts as.
 pub struct Principal {
     pub(crate) credentials: Credentials,
-    pub(crate) is_allowed: Box<dyn Fn() -> LocalBoxFuture<'static, bool>>,
+    pub(crate) is_allowed: Box<dyn Fn() -> bool>,
 }
 
 impl Principal {
     /// `is_allowed` runs before each request. It must be false once the credential is revoked or
     /// may not read from the monitors, because principals share the monitors' replies.
-    pub fn new<F>(credentials: Credentials, is_allowed: impl Fn() -> F + 'static) -> Principal
-    where
-        F: Future<Output = bool> + 'static,
-    {
-        Principal { credentials, is_allowed: Box::new(move || Box::pin(is_allowed())) }
+    pub fn new(credentials: Credentials, is_allowed: impl Fn() -> bool + 'static) -> Principal {
+        Principal { credentials, is_allowed: Box::new(is_allowed) }
     }
 }
 

@@ -43,9 +43,9 @@ async fn ask<C: Command>(
     began: Instant,
     question: C,
 ) -> Data<C::Answer> {
-    let (key, client) = (question.to_json(), client.clone());
-    let fetch = async move { client.cluster().ask_within(&question, MONITOR_TIMEOUT).await };
-    dashboard.cache.get(key, MONITOR_PERIOD, Some(began), fetch).await
+    let key = question.to_json();
+    let read = async move |cluster: Cluster| cluster.ask_within(&question, MONITOR_TIMEOUT).await;
+    dashboard.cache.get(key, MONITOR_PERIOD, Some(began), client.clone().query(read)).await
 }
 
 impl<'a> View<'a> {
@@ -55,8 +55,10 @@ impl<'a> View<'a> {
         client: Rc<Client>,
         query: Query,
     ) -> View<'a> {
-        let (began, cluster) = (Instant::now(), client.cluster());
-        let own = async move { cluster.ask(&auth::Get { entity: cluster.entity().into() }).await };
+        let began = Instant::now();
+        let own = client.clone().query(async |cluster| {
+            cluster.ask(&auth::Get { entity: cluster.entity().into() }).await
+        });
         let (status, latencies, own_entity) = tokio::join!(
             ask(dashboard, &client, began, Status {}),
             ask(dashboard, &client, began, osd_perf::Perf {}),
@@ -94,13 +96,13 @@ impl<'a> View<'a> {
         if self.status.error.is_none() {
             return self.ask(question).await;
         }
-        let (json, cluster) = (StaleRead::of(&question).to_json(), self.client.cluster());
+        let json = StaleRead::of(&question).to_json();
         let key = json.clone();
-        let fetch = async move {
+        let fetch = self.client.clone().query(async move |cluster| {
             let reply = cluster.ask_monitors(&json, MONITOR_TIMEOUT).await?;
             C::answer(&reply.json)
                 .map_err(|error| OpError::new(ErrorCode::Internal, error.to_string()))
-        };
+        });
         self.dashboard.cache.get(key, MONITOR_PERIOD, Some(self.began), fetch).await
     }
 
@@ -111,7 +113,7 @@ impl<'a> View<'a> {
         period: Duration,
         read: impl AsyncFnOnce(Cluster) -> Result<T, OpError> + 'static,
     ) -> Data<T> {
-        self.client.cache.get(key, period, Some(self.began), read(self.client.cluster())).await
+        self.client.cache.get(key, period, Some(self.began), self.client.clone().query(read)).await
     }
 
     /// The same without waiting, for what takes seconds if a daemon does not reply.
@@ -121,7 +123,7 @@ impl<'a> View<'a> {
         period: Duration,
         read: impl AsyncFnOnce(Cluster) -> Result<T, OpError> + 'static,
     ) -> Data<T> {
-        self.client.cache.get(key, period, None, read(self.client.cluster())).await
+        self.client.cache.get(key, period, None, self.client.clone().query(read)).await
     }
 
     pub async fn explain(&self, question: Question) -> Data<Explanation> {
@@ -130,9 +132,15 @@ impl<'a> View<'a> {
         self.fetch_later(key, OSD_PERIOD, read).await
     }
 
+    /// For a query to every OSD: about 20 requests per second, however large the cluster is.
+    pub fn all_osds_period(&self) -> Duration {
+        let osds = self.status.value.as_ref().map_or(0, |status| status.osdmap.num_up_osds);
+        OSD_PERIOD * (osds as u32 / 100).max(1)
+    }
+
     pub async fn top(&self) -> Data<Top> {
         let read = async |cluster| nacre_explain::top(&cluster).await;
-        self.fetch_later("top".into(), OSD_PERIOD, read).await
+        self.fetch_later("top".into(), self.all_osds_period(), read).await
     }
 
     fn may(&self, needs: Needs) -> bool {

@@ -69,7 +69,9 @@ pub fn usage(used: u64, total: u64) -> Markup {
         _ => "",
     };
     html! {
-        @if total == 0 { "–" } @else { span.usage { (bar(share, class)) (format!("{:.0}%", share * 100.0)) } }
+        @if total == 0 { "–" } @else {
+            span.usage { (bar(share, class)) (format!("{:.0}%", share * 100.0)) }
+        }
     }
 }
 
@@ -111,7 +113,8 @@ pub fn tabs<'a>(
 ) -> Markup {
     html! {
         .tabs { @for (value, label) in all {
-            a href=(link("", &[(name, value)])) aria-current=[(value == current).then_some("true")] { (label) }
+            a href=(link("", &[(name, value)]))
+            aria-current=[(value == current).then_some("true")] { (label) }
         } }
     }
 }
@@ -122,7 +125,8 @@ pub fn search(query: &Query, label: &str) -> Markup {
             @for (name, value) in query.iter().filter(|(name, _)| !["q", "page"].contains(name)) {
                 input type="hidden" name=(name) value=(value);
             }
-            input type="search" name="q" value=(query.get("q")) placeholder=(label) aria-label=(label);
+            input type="search" name="q" value=(query.get("q")) placeholder=(label)
+            aria-label=(label);
             button { "Search" }
         }
     }
@@ -152,11 +156,28 @@ pub fn paged<'a, T>(query: &Query, items: &'a [T], rows: usize) -> (&'a [T], Mar
     (&items[start..end], links)
 }
 
+/// For a page's second list, which shows only its first rows.
+pub fn omitted(rows: usize) -> Markup {
+    html! { @if rows > PAGE_ROWS { p.muted { (rows - PAGE_ROWS) " more: search by name." } } }
+}
+
 pub fn explanation(explanation: &Explanation) -> Markup {
+    html! { (causes(explanation)) (steps(explanation)) }
+}
+
+pub fn causes(explanation: &Explanation) -> Markup {
     html! {
         ol.chain { @for (index, link) in explanation.chain.iter().enumerate() {
             li { @if index > 0 { "because " } (link.says) }
         } }
+        @if !explanation.unseen.is_empty() {
+            p.muted { "Not checked: " (explanation.unseen.join("; ")) }
+        }
+    }
+}
+
+pub fn steps(explanation: &Explanation) -> Markup {
+    html! {
         @for step in &explanation.steps {
             p.step {
                 span { (prose(&step.text)) }
@@ -164,7 +185,6 @@ pub fn explanation(explanation: &Explanation) -> Markup {
                 @if let Some(line) = &step.command { (command(line)) }
             }
         }
-        @if !explanation.unseen.is_empty() { p.muted { "Not checked: " (explanation.unseen.join("; ")) } }
     }
 }
 
@@ -174,9 +194,13 @@ impl<T> Data<T> {
         html! {
             div {
                 @match (self.stale, &self.error) {
-                    (Some(age), _) => p.notice.warn { "Not current: last updated " (format::ago(age)) "." },
+                    (Some(age), _) => p.notice.warn {
+                        "Not current: last updated " (format::ago(age)) "."
+                    },
                     (None, Some(error)) => p.notice.unknown { "Not available: " (error.message) },
-                    (None, None) => @if self.value.is_none() { p.muted data-loading { "Loading…" } },
+                    (None, None) => @if self.value.is_none() {
+                        p.muted data-loading { "Loading…" }
+                    },
                 }
             }
         }
@@ -185,7 +209,9 @@ impl<T> Data<T> {
     pub fn show(&self, render: impl FnOnce(&T) -> Markup) -> Markup {
         html! {
             (self.note())
-            div.stale[self.stale.is_some()] { @if let Some(value) = &self.value { (render(value)) } }
+            div.stale[self.stale.is_some()] {
+                @if let Some(value) = &self.value { (render(value)) }
+            }
         }
     }
 }

@@ -5,6 +5,7 @@
 mod certificates;
 mod handle;
 mod login;
+mod viewers;
 
 pub use handle::{MonHandle, SharedMon};
 
@@ -39,9 +40,12 @@ const BIND_RETRY: Duration = Duration::from_secs(5);
 const TLS_HANDSHAKE: u8 = 22;
 /// Local commands in progress. More wait in their queue.
 const COMMANDS_MAX: usize = 32;
+/// On a busy host, the monitor runs first.
+const NICENESS: i32 = 5;
 
 struct Server {
     mon: MonHandle,
+    viewers: viewers::Viewers,
     credentials: Credentials,
     certificates: Certificates,
     joins: Joins,
@@ -57,7 +61,7 @@ pub fn start(
     dir: &Path,
     credentials: Credentials,
 ) -> std::io::Result<()> {
-    let WebSide { mon, mut commands } = side;
+    let WebSide { mon, viewers, mut commands } = side;
     let certificates = Certificates::new(mon.clone(), listen.ip(), dir);
     // Before the monitor reports that it is ready.
     let bound = bind(listen);
@@ -66,6 +70,7 @@ pub fn start(
             dashboard: Dashboard::start(Mode::Monitor, listen.port(), credentials.clone()),
             metrics: Routes::new(mon.clone(), credentials.clone()),
             mon,
+            viewers,
             credentials,
             certificates,
             joins: Joins::default(),
@@ -83,6 +88,8 @@ pub fn start(
         }
     };
     let thread = move || {
+        // On Linux this affects only the calling thread. It is only an optimization.
+        let _ = rustix::process::nice(NICENESS);
         if let Err(error) = block_on(run()) {
             tracing::error!("cannot start the HTTPS server: {error}");
         }
@@ -157,7 +164,7 @@ impl Server {
             if let Some(error) = self.bind_error.borrow().clone() {
                 return refusal(ErrorCode::Io, error);
             }
-            return login::login(&self.mon, &self.dashboard, local).await;
+            return login::login(&self.mon, self.viewers.clone(), &self.dashboard, local).await;
         }
         let reply = self.metrics.local_command(&local.from.entity, &local.command).await;
         reply.unwrap_or_else(|| refusal(ErrorCode::NotSupported, "unknown local command"))

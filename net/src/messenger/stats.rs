@@ -31,6 +31,10 @@ pub struct MessengerStats {
 pub(super) struct Counter(Cell<u64>);
 
 impl Counter {
+    pub fn get(&self) -> u64 {
+        self.0.get()
+    }
+
     pub fn add(&self, n: u64) {
         self.0.set(self.0.get() + n);
     }
@@ -45,6 +49,7 @@ pub(super) struct Counters {
     pub protocol_errors: Counter,
     pub frames_sent: Counter,
     pub frames_received: Counter,
+    pub bytes_received: Counter,
 }
 
 impl Inner {

@@ -128,6 +128,7 @@ fn deliver(
     urgent: bool,
 ) -> Result<(), End> {
     inner.counters.frames_received.add(1);
+    inner.counters.bytes_received.add((frame.body.len() + frame.payload.len()) as u64);
     let header = frame.header;
     let refuse = |code: ErrorCode, message: String| {
         inner.log.warn(|| format!("{}: {message}", peer.entity));

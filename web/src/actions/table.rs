@@ -1,7 +1,7 @@
 //! Every action. Only commands that act on the cluster alone belong here: they run on the
 //! dashboard's host, so none may read or write a local file.
 
-use super::Input::{self, Choice, Optional, Pool, Required};
+use super::Input::{self, Choice, Optional, Pool, Required, S3Pool};
 use super::{Action, Field, Needs};
 
 const fn field(name: &'static str, label: &'static str, hint: &'static str, input: Input) -> Field {
@@ -16,6 +16,8 @@ const CODE: Field = field("code", "Health check", "Such as OSD_DOWN", Required);
 const OSD: Field = field("osd", "OSD", "Such as osd.3", Required);
 const FLAG: Field = field("flag", "Flag", "", Choice(FLAGS));
 const POOL: Field = field("pool", "Pool", "", Pool);
+const S3_POOL: Field = field("pool", "Pool", "", S3Pool);
+const BUCKET: Field = field("bucket", "Bucket", "", Required);
 const NAME: Field = field("name", "Name", "", Required);
 const SIZE: Field = field("size", "Size", "Such as 500M, 20G or 2T", Required);
 const IMAGE: Field = field("image", "Image", "POOL/IMAGE", Required);
@@ -81,7 +83,7 @@ actions! {
         [
             field("pool", "Name", "", Required),
             field("size", "Replicas", "Usually 3", Optional),
-            field("pgs", "PGs", "Chosen from the number of OSDs; cannot be changed later", Optional),
+            field("pgs", "PGs", "Usually chosen for you. It cannot be changed later", Optional),
         ];
     POOL_SET "pool-set" "pools" MonWrite PLAIN "Change pool setting"
         "Changing the size, which is the number of replicas, copies or deletes replicas."
@@ -110,7 +112,8 @@ actions! {
         "image snap rm {snapshot}" [SNAPSHOT];
     IMAGE_CLONE "image-clone" "images" OsdWrite PLAIN "Clone snapshot"
         "Creates a copy-on-write image in the same pool and namespace."
-        "image clone {snapshot} {image}" [SNAPSHOT, field("image", "New image", "POOL/IMAGE", Required)];
+        "image clone {snapshot} {image}"
+        [SNAPSHOT, field("image", "New image", "POOL/IMAGE", Required)];
     IMAGE_TRASH "image-trash" "images" OsdWrite CONFIRM "Move image to trash"
         "It can be restored for 24 hours. After that it is deleted, with its snapshots."
         "image trash mv {image} --keep=24" [IMAGE];
@@ -128,15 +131,23 @@ actions! {
         [field("id", "Client ID", "", Required), field("fs", "File system", "", Required)];
 
     S3_USER_CREATE "s3-user-create" "buckets" OsdWrite PLAIN "Create S3 account"
-        "Shows the account's first access key. Buckets are created with an S3 client."
-        "s3 user create {name} --pool={pool}" [NAME, POOL];
+        "Shows its first access key, and creates the pool if necessary. S3 clients create buckets."
+        "s3 user create {name} --pool={pool}" [NAME, S3_POOL];
     S3_KEY_CREATE "s3-key-create" "buckets" OsdWrite PLAIN "Create access key"
         "Creates another key for an account. Copy its secret: it cannot be looked up later."
-        "s3 key create {name} --pool={pool}" [field("name", "Account", "", Required), POOL];
+        "s3 key create {name} --pool={pool}" [field("name", "Account", "", Required), S3_POOL];
     BUCKET_QUOTA "bucket-quota" "buckets" OsdWrite PLAIN "Set bucket quota"
         "The quota counts all versions, and the parts of incomplete uploads."
         "s3 quota set --bucket={bucket} --size={size} --objects={objects} --pool={pool}"
-        [field("bucket", "Bucket", "", Required), SIZE, field("objects", "Objects", "", Optional), POOL];
+        [
+            BUCKET,
+            field("size", "Size", "Such as 20G. Empty keeps the current limit", Optional),
+            field("objects", "Objects", "Empty keeps the current limit", Optional),
+            S3_POOL,
+        ];
+    BUCKET_QUOTA_REMOVE "bucket-quota-remove" "buckets" OsdWrite PLAIN "Remove bucket quota"
+        "Removes the limits on both size and objects."
+        "s3 quota rm --bucket={bucket} --pool={pool}" [BUCKET, S3_POOL];
 
     PG_SCRUB "pg-scrub" "pgs" OsdWrite PLAIN "Deep-scrub PG"
         "Reads all replicas and compares them."

@@ -23,7 +23,8 @@ fn row(view: &View<'_>, entity: &Entity) -> Markup {
         td.wrap { @for (service, caps) in &entity.caps { code { (service) "=" (caps) } " " } }
         td { (time(entity.created_ms)) }
         td.n { @if is_client(entity) && !is_own {
-            (view.button("Change", &AUTH_CAPS, &values)) " " (view.button("Revoke", &AUTH_REVOKE, &values[..1]))
+            (view.button("Change", &AUTH_CAPS, &values))
+            " " (view.button("Revoke", &AUTH_REVOKE, &values[..1]))
         } }
     }
 }
@@ -39,7 +40,10 @@ pub async fn list(view: &View<'_>) -> Page {
         html! { (table("entities", &headings, shown.iter().map(|one| row(view, one)))) (pager) }
     });
     let body = html! {
-        .toolbar { (tabs("kind", kind, [("", "Clients"), ("daemons", "Daemons")])) (search(&view.query, "Entity name")) }
+        .toolbar {
+            (tabs("kind", kind, [("", "Clients"), ("daemons", "Daemons")]))
+            (search(&view.query, "Entity name"))
+        }
         .card { (entities) }
         (card("Add a user", html! {
             p.step { "A private key is created where it is used. For a read-only viewer, run:" }

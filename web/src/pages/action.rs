@@ -50,13 +50,20 @@ fn field(view: &View<'_>, field: &Field) -> Markup {
         Some(view.query.get(field.name)).filter(|value| !value.contains(format::is_control));
     let is_optional = matches!(field.input, Input::Optional);
     let pools = matches!(field.input, Input::Pool).then_some("pools");
+    let choices: Option<Vec<String>> = match field.input {
+        Input::Choice(all) => Some(all.iter().map(ToString::to_string).collect()),
+        Input::S3Pool => Some(super::buckets::pools(view))
+            .filter(|all| !all.is_empty())
+            .or(Some(vec![super::buckets::DEFAULT_POOL.into()])),
+        _ => None,
+    };
     html! {
         label {
             (field.label) @if is_optional { " (optional)" }
-            @if let Input::Choice(all) = field.input {
+            @if let Some(all) = choices {
                 select name=(field.name) required {
                     option value="" { "Choose…" }
-                    @for choice in all { option selected[Some(*choice) == value] { (choice) } }
+                    @for choice in all { option selected[Some(&*choice) == value] { (choice) } }
                 }
             } @else {
                 input name=(field.name) value=[value] list=[pools] required[!is_optional]
@@ -65,7 +72,9 @@ fn field(view: &View<'_>, field: &Field) -> Markup {
             @if !field.hint.is_empty() { small { (field.hint) } }
         }
         @if pools.is_some() {
-            datalist #pools { @for name in super::pool_names(view, |_| true) { option value=(name) {} } }
+            datalist #pools {
+                @for name in super::pool_names(view, |_| true) { option value=(name) {} }
+            }
         }
     }
 }

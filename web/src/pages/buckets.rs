@@ -1,16 +1,17 @@
 //! S3 buckets and accounts of one pool. Access keys are never read.
 
-use crate::actions::table::{BUCKET_QUOTA, S3_KEY_CREATE, S3_USER_CREATE};
+use crate::actions::table::{BUCKET_QUOTA, BUCKET_QUOTA_REMOVE, S3_KEY_CREATE, S3_USER_CREATE};
 use crate::format::{self, bytes, count, number, or_dash, time};
 use crate::layout::Page;
 use crate::view::{OSD_PERIOD, View};
-use crate::widgets::{PAGE_ROWS, card, empty, matcher, paged, search, table, tabs, usage};
+use crate::widgets::{self, PAGE_ROWS, card, empty, matcher, paged, search, table, tabs, usage};
 use futures_util::{StreamExt as _, stream};
 use maud::{Markup, html};
 use nacre_bucket::{BucketInfo, Error, Limits, QuotaSubject, Store, User};
 use nacre_client::{Cluster, ErrorCode, OpError};
 use std::time::Duration;
 
+pub const DEFAULT_POOL: &str = "s3";
 /// Counting a bucket reads one header for each range of its index.
 const USAGE_PERIOD: Duration = Duration::from_secs(15);
 const COUNTED_AT_ONCE: usize = 4;
@@ -39,13 +40,20 @@ async fn usage_of(store: &Store, bucket: &str) -> Option<Usage> {
     Some(Usage { bytes: used.bytes, objects: used.objects, quota })
 }
 
+/// Opening a store creates its indexes, so other pools are never opened.
+pub fn pools(view: &View<'_>) -> Vec<String> {
+    super::pool_names(view, |uses| uses.iter().any(|name| name == "rgw"))
+}
+
 pub async fn list(view: &View<'_>) -> Page {
-    // Opening a store creates its indexes, so other pools are never opened.
-    let pools = super::pool_names(view, |uses| uses.iter().any(|name| name == "rgw"));
+    let pools = pools(view);
     let wanted = view.query.get("pool");
     let pool = pools.iter().find(|name| *name == wanted || wanted.is_empty());
-    let buttons =
-        view.button("Create account", &S3_USER_CREATE, &[("pool", pool.map_or("s3", |pool| pool))]);
+    let buttons = view.button(
+        "Create account",
+        &S3_USER_CREATE,
+        &[("pool", pool.map_or(DEFAULT_POOL, |pool| pool))],
+    );
     let page = Page { section: "buckets", title: "Buckets".into(), buttons, ..Page::default() };
     let Some(pool) = pool else {
         let advice =
@@ -70,7 +78,9 @@ pub async fn list(view: &View<'_>) -> Page {
             (tabs("pool", pool, pools.iter().map(|name| (name.as_str(), name.as_str()))))
             (search(&view.query, "Bucket or account"))
         }
-        (listed.show(|(_, users)| html! { .card { (buckets) } (card("Accounts", accounts(view, pool, users))) }))
+        (listed.show(|(_, users)| html! {
+            .card { (buckets) } (card("Accounts", accounts(view, pool, users)))
+        }))
     };
     let summary = listed.fresh().map(|(buckets, users)| {
         format!("{} and {}.", count(buckets.len(), "bucket"), count(users.len(), "account"))
@@ -95,19 +105,28 @@ async fn buckets(view: &View<'_>, pool: &str, all: &[BucketInfo]) -> Markup {
     let rows = shown.iter().enumerate().map(|(index, bucket)| {
         let used = counted.value.as_ref().and_then(|all| all.get(index)?.as_ref());
         let quota = used.map(|used| used.quota).unwrap_or_default();
-        let objects = quota.objects.map(|limit| limit.to_string()).unwrap_or_default();
+        let subject = [("bucket", bucket.name.as_str()), ("pool", pool)];
         html! {
             td { b { (bucket.name) } }
             td { (bucket.owner) }
             td.n { (or_dash(used.map(|used| number(used.objects)))) }
             td.n { (or_dash(used.map(|used| bytes(used.bytes)))) }
             td { @if let Some(used) = used {
-                @if let Some(limit) = quota.bytes { (usage(used.bytes, limit)) " of " (bytes(limit)) " " }
-                @if let Some(limit) = quota.objects { (usage(used.objects, limit)) " of " (number(limit)) " objects" }
+                @if let Some(limit) = quota.bytes {
+                    (usage(used.bytes, limit)) " of " (bytes(limit)) " "
+                }
+                @if let Some(limit) = quota.objects {
+                    (usage(used.objects, limit)) " of " (number(limit)) " objects"
+                }
                 @if quota == Limits::default() { "none" }
             } }
             td { (time(bucket.created_ms)) }
-            td.n { (view.button("Set quota", &BUCKET_QUOTA, &[("bucket", &bucket.name), ("pool", pool), ("objects", &objects)])) }
+            td.n {
+                @if quota != Limits::default() {
+                    (view.button("Remove quota", &BUCKET_QUOTA_REMOVE, &subject)) " "
+                }
+                (view.button("Set quota", &BUCKET_QUOTA, &subject))
+            }
         }
     });
     let headings = ["Bucket", "Owner", ">Objects", ">Size", "Quota", "Created (UTC)", ">Actions"];
@@ -124,6 +143,6 @@ fn accounts(view: &View<'_>, pool: &str, all: &[User]) -> Markup {
     });
     html! {
         (table("accounts", &["Account", "Created (UTC)", ">Actions"], rows))
-        @if found.len() > PAGE_ROWS { p.muted { (found.len() - PAGE_ROWS) " more: search by name." } }
+        (widgets::omitted(found.len()))
     }
 }

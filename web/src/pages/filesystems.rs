@@ -25,7 +25,11 @@ pub async fn list(view: &View<'_>) -> Page {
         let pools = listed.value.iter().flat_map(|all| &all.0).find(|one| one.id == fs.id);
         html! {
             td { b { (fs.name) } }
-            td { (fs.mds.as_ref().map_or_else(|| badge(Tone::Bad, "none"), |name| html! { "mds." (name) })) }
+            td {
+                (fs.mds.as_ref().map_or_else(|| badge(Tone::Bad, "none"), |name| html! {
+                    "mds." (name)
+                }))
+            }
             td { (or_dash(pools.map(|one| &one.metadata_pool))) }
             td { (or_dash(pools.map(|one| one.data_pools.join(", ")))) }
             td.n { (or_dash(pools.and_then(|one| stored(&one.data_pools)))) }
@@ -35,7 +39,9 @@ pub async fn list(view: &View<'_>) -> Page {
     let server = |server: &fs::Server| {
         html! {
             td { "mds." (server.name) }
-            td { (badge(running, if server.filesystems.is_empty() { "standby" } else { "active" })) }
+            td {
+                (badge(running, if server.filesystems.is_empty() { "standby" } else { "active" }))
+            }
             td { (server.host) }
             td { (server.address) }
         }
@@ -45,7 +51,8 @@ pub async fn list(view: &View<'_>) -> Page {
     let body = html! {
         (status.show(|status| html! {
             .card { (table("file systems", &headings, status.filesystems.iter().map(file_system))) }
-            (card("Metadata servers", table("metadata servers", &["Server", "State", "Host", "Address"],
+            (card("Metadata servers",
+                table("metadata servers", &["Server", "State", "Host", "Address"],
                 status.servers.iter().map(server))))
         }))
         @if has_any { (card("Mounts", mounts(view).await)) }
@@ -81,16 +88,22 @@ async fn mounts(view: &View<'_>) -> Markup {
     view.fetch_later("mounts".into(), 2 * OSD_PERIOD, read).await.show(|(listed, problem)| {
         let clients = listed.as_ref().map_or(&[][..], |listed| &listed.clients);
         let (shown, pager) = paged(&view.query, clients, PAGE_ROWS);
-        let rows = shown.iter().map(|client| html! {
-            td { (client.id) }
-            td { (client.filesystem) }
-            td { (client.entity) }
-            td.wrap { (client.mount) }
-            td { (client.state) @if client.read_only { ", read-only" } }
-            td.n { (number(client.num_writing)) }
-            td.n { (view.button("Evict", &FS_EVICT, &[("id", &client.id.to_string()), ("fs", &client.filesystem)])) }
+        let rows = shown.iter().map(|client| {
+            html! {
+                td { (client.id) }
+                td { (client.filesystem) }
+                td { (client.entity) }
+                td.wrap { (client.mount) }
+                td { (client.state) @if client.read_only { ", read-only" } }
+                td.n { (number(client.num_writing)) }
+                td.n {
+                    (view.button("Evict", &FS_EVICT,
+                        &[("id", &client.id.to_string()), ("fs", &client.filesystem)]))
+                }
+            }
         });
-        let headings = ["ID", "File system", "Entity", "Mount", "State", ">Files being written", ">Actions"];
+        let headings =
+            ["ID", "File system", "Entity", "Mount", "State", ">Files being written", ">Actions"];
         html! {
             @if !problem.is_empty() { p.notice.unknown { (problem) } }
             @if listed.is_some() { (table("mounts", &headings, rows)) (pager) }

@@ -2,7 +2,7 @@
 
 use crate::actions::table::{MUTE, UNMUTE};
 use crate::view::View;
-use crate::widgets::{Tone, badge, explanation, prose, severity};
+use crate::widgets::{Tone, badge, causes, explanation, prose, severity, steps};
 use maud::{Markup, html};
 use nacre_admin::status::{Finding, Health};
 use nacre_explain::{Cause, Question};
@@ -15,8 +15,13 @@ pub async fn all(view: &View<'_>) -> Markup {
     if view.status.error.is_some() {
         let cause = view.explain(Question::Monitors).await;
         return html! {
-            section.card.finding.bad { h2 { "Why the monitors do not reply" } (cause.show(explanation)) }
+            section.card.finding.bad {
+                h2 { "Why the monitors do not reply" } (cause.show(explanation))
+            }
         };
+    }
+    if view.status.fresh().is_some_and(|status| status.health.checks.is_empty()) {
+        return Markup::default();
     }
     let health = view.ask(Health { detail: true }).await;
     let mut findings: Vec<_> = health.value.iter().flat_map(|all| &all.checks).collect();
@@ -65,13 +70,18 @@ async fn one(view: &View<'_>, code: &str, finding: &Finding) -> Markup {
                     dd {
                         @for line in shown { p { (line.message) } }
                         @if !more.is_empty() {
-                            details { summary { "Show more" } @for line in more { p { (line.message) } } }
+                            details {
+                                summary { "Show more" } @for line in more { p { (line.message) } }
+                            }
                         }
                     }
                 }
-                @if let Some(cause) = cause { dt { "Cause" } dd { (explanation(cause)) } }
+                @if let Some(cause) = cause { dt { "Cause" } dd { (causes(cause)) } }
                 dt { "Fix" }
-                dd { (prose(&finding.fix)) }
+                dd {
+                    @if let Some(cause) = cause { (steps(cause)) }
+                    p.muted[cause.is_some()] { (prose(&finding.fix)) }
+                }
             }
         }
     }

@@ -75,7 +75,10 @@ fn host_map(disks: &[Disk<'_>], disks_max: usize) -> Markup {
             .host {
                 h3 {
                     @if name.is_empty() { "Never started" } @else { (name) }
-                    small { (bytes(disks.iter().map(|disk| disk.info.capacity_bytes).fold(0, u64::saturating_add))) }
+                    small {
+                        (bytes(disks.iter().map(|disk| disk.info.capacity_bytes).fold(0,
+                            u64::saturating_add)))
+                    }
                 }
                 .disks { @for disk in disks.iter().take(disks_max) {
                     a.disk.(disk.tone.class()) href={ "osd?id=" (disk.id.0) } {
@@ -90,7 +93,11 @@ fn host_map(disks: &[Disk<'_>], disks_max: usize) -> Markup {
             }
         } }
         @if shown.len() < hosts.len() {
-            p.muted { (shown.len()) " of " (hosts.len()) " hosts, those with problems first. " a href="hosts" { "Search all" } }
+            p.muted {
+                (shown.len())
+                " of "
+                (hosts.len()) " hosts, those with problems first. " a href="hosts" { "Search all" }
+            }
         }
     }
 }
@@ -148,7 +155,8 @@ pub async fn list(view: &View<'_>) -> Page {
     };
     let buttons = html! {
         @for flag in view.osdmap.iter().flat_map(|map| map.flags().iter()) {
-            (view.button(&format!("Clear {}", flag.as_str()), &FLAG_UNSET, &[("flag", flag.as_str())]))
+            (view.button(&format!("Clear {}", flag.as_str()), &FLAG_UNSET,
+                &[("flag", flag.as_str())]))
         }
         (view.button("Set flag", &FLAG_SET, &[]))
         (view.button("Add host", &HOST_ADD, &[]))

@@ -39,14 +39,14 @@ async fn directory(cluster: Cluster, path: String) -> Result<Vec<(String, String
     Ok(names)
 }
 
-/// One image that cannot be read does not hide the others.
+/// One image that cannot be read does not hide the others. Viewing never starts a migration.
 async fn headers(
     cluster: Cluster,
     path: String,
     names: Vec<String>,
 ) -> Result<BTreeMap<String, Result<ImageInfo, OpError>>, OpError> {
     let pool = cluster.image_pool(&path).await?;
-    let headers = join_all(names.iter().map(|name| pool.image_info(name))).await;
+    let headers = join_all(names.iter().map(|name| pool.migrated_image_info(name))).await;
     Ok(names.into_iter().zip(headers).collect())
 }
 
@@ -116,7 +116,9 @@ async fn image_table(view: &View<'_>, path: &str, all: &[(String, String)]) -> M
             td.wrap {
                 a href=(link("image", &[("name", &image)])) { (name) } " "
                 @if header.is_some_and(Result::is_err) { (badge(Tone::Bad, "unreadable")) }
-                @if info.is_some_and(|info| info.incomplete || info.removing) { (badge(Tone::Warn, "incomplete")) }
+                @if info.is_some_and(|info| info.incomplete || info.removing) {
+                    (badge(Tone::Warn, "incomplete"))
+                }
             }
             td.n { (or_dash(info.map(|info| bytes(info.size)))) }
             td.n { (or_dash(info.map(|info| info.snapshots.len()))) }
@@ -137,15 +139,20 @@ async fn trash(view: &View<'_>, path: &str) -> Markup {
     view.fetch(format!("trash {path}"), OSD_PERIOD, read).await.show(|all| {
         let matches = widgets::matcher(&view.query);
         let found: Vec<_> = all.iter().filter(|image| matches(&image.name)).collect();
-        let rows = found.iter().take(PAGE_ROWS).map(|image| html! {
-            td.wrap { (image.name) }
-            td.n { (bytes(image.size)) }
-            td { (time(image.since_ms)) }
-            td.n { (view.button("Restore", &IMAGE_RESTORE, &[("image", &format!("{path}/{}", image.id))])) }
+        let rows = found.iter().take(PAGE_ROWS).map(|image| {
+            html! {
+                td.wrap { (image.name) }
+                td.n { (bytes(image.size)) }
+                td { (time(image.since_ms)) }
+                td.n {
+                    (view.button("Restore", &IMAGE_RESTORE,
+                        &[("image", &format!("{path}/{}", image.id))]))
+                }
+            }
         });
         html! {
             (table("images in the trash", &["Image", ">Size", "Since (UTC)", ">Actions"], rows))
-            @if found.len() > PAGE_ROWS { p.muted { (found.len() - PAGE_ROWS) " more: search by name." } }
+            (widgets::omitted(found.len()))
         }
     })
 }
@@ -156,45 +163,56 @@ pub async fn one(view: &View<'_>) -> Option<Page> {
     let (own_path, own_name) = (path.to_owned(), name.to_owned());
     let read = async move |cluster: Cluster| {
         let pool = cluster.image_pool(&own_path).await?;
-        Ok((pool.image_info(&own_name).await?, pool.image_owners(&own_name).await))
+        Ok((pool.migrated_image_info(&own_name).await?, pool.image_owners(&own_name).await))
     };
-    let body = view.fetch(format!("image {image}"), OSD_PERIOD, read).await.show(|(info, owners)| {
-        let writer = owners.as_ref().ok().map(|owners| {
-            let live = owners.iter().find(|owner| !owner.lease_left.is_zero());
-            live.map_or("none".into(), |owner| format!("{} {}", owner.who, owner.place))
-        });
-        let facts = widgets::facts(&[
-            ("Size", bytes(info.size)),
-            ("Object size", bytes(info.object_bytes)),
-            ("Created (UTC)", time(info.created_ms)),
-            ("Clone", if info.parent.is_some() { "yes" } else { "no" }.into()),
-            ("Writer", or_dash(writer)),
-        ]);
-        let (snapshots, pager) = paged(&view.query, &info.snapshots, PAGE_ROWS);
-        let rows = snapshots.iter().map(|snapshot| {
-            let name = format!("{image}@{}", snapshot.name);
-            html! {
-                td.wrap { (snapshot.name) }
-                td.n { (bytes(snapshot.size)) }
-                td { (time(snapshot.created_ms)) }
-                td.n {
-                    (view.button("Clone", &IMAGE_CLONE, &[("snapshot", &name), ("image", &format!("{path}/"))])) " "
-                    (view.button("Delete", &SNAPSHOT_DELETE, &[("snapshot", &name)]))
+    let body =
+        view.fetch(format!("image {image}"), OSD_PERIOD, read).await.show(|(info, owners)| {
+            let writer = owners.as_ref().ok().map(|owners| {
+                let live = owners.iter().find(|owner| !owner.lease_left.is_zero());
+                live.map_or("none".into(), |owner| format!("{} {}", owner.who, owner.place))
+            });
+            let facts = widgets::facts(&[
+                ("Size", bytes(info.size)),
+                ("Object size", bytes(info.object_bytes)),
+                ("Created (UTC)", time(info.created_ms)),
+                ("Clone", if info.parent.is_some() { "yes" } else { "no" }.into()),
+                ("Writer", or_dash(writer)),
+            ]);
+            let (snapshots, pager) = paged(&view.query, &info.snapshots, PAGE_ROWS);
+            let rows = snapshots.iter().map(|snapshot| {
+                let name = format!("{image}@{}", snapshot.name);
+                html! {
+                    td.wrap { (snapshot.name) }
+                    td.n { (bytes(snapshot.size)) }
+                    td { (time(snapshot.created_ms)) }
+                    td.n {
+                        (view.button("Clone", &IMAGE_CLONE,
+                            &[("snapshot", &name), ("image", &format!("{path}/"))]))
+                        " "
+                        (view.button("Delete", &SNAPSHOT_DELETE, &[("snapshot", &name)]))
+                    }
                 }
+            });
+            let snapshots =
+                table("snapshots", &["Snapshot", ">Size", "Created (UTC)", ">Actions"], rows);
+            html! {
+                (card("Details", facts))
+                (card("Snapshots", html! { (snapshots) (pager) }))
+                (card("Use it", html! {
+                    p.step {
+                        "Map it as a block device:"
+                        (command(&format::command(&["image", "map", image])))
+                    }
+                    p.step {
+                        "Measure the space it takes:"
+                        (command(&format::command(&["image", "du", image])))
+                    }
+                }))
             }
         });
-        let snapshots = table("snapshots", &["Snapshot", ">Size", "Created (UTC)", ">Actions"], rows);
-        html! {
-            (card("Details", facts))
-            (card("Snapshots", html! { (snapshots) (pager) }))
-            (card("Use it", html! {
-                p.step { "Map it as a block device:" (command(&format::command(&["image", "map", image]))) }
-                p.step { "Measure the space it takes:" (command(&format::command(&["image", "du", image]))) }
-            }))
-        }
-    });
     let buttons = html! {
-        @for (label, action) in [("Snapshot", &SNAPSHOT_CREATE), ("Grow", &IMAGE_RESIZE), ("Move to trash", &IMAGE_TRASH)] {
+        @for (label, action) in [("Snapshot", &SNAPSHOT_CREATE), ("Grow", &IMAGE_RESIZE),
+            ("Move to trash", &IMAGE_TRASH)] {
             (view.button(label, action, &[("image", image)]))
         }
     };

@@ -2,7 +2,7 @@
 
 use crate::format::{self, count, micros, nanos, number, or_dash, rate};
 use crate::layout::Page;
-use crate::view::{OSD_PERIOD, View};
+use crate::view::View;
 use crate::widgets::{PAGE_ROWS, bar, card, empty, paged, table, tabs};
 use maud::{Markup, html};
 use nacre_admin::osd_perf::Latencies;
@@ -21,12 +21,15 @@ pub async fn page(view: &View<'_>) -> Page {
         "" => busiest.or(pools.first()).cloned().unwrap_or_default(),
         pool => pool.into(),
     };
-    let own_pool = pool.clone();
+    let (own_pool, period) = (pool.clone(), 2 * view.all_osds_period());
     let read = async move |cluster| why_slow(&cluster, &own_pool, None, WINDOW).await;
     let body = html! {
         div { @if !pool.is_empty() {
-            .toolbar { (tabs("pool", &pool, pools.iter().map(|name| (name.as_str(), name.as_str())))) }
-            (view.fetch_later(format!("stages {pool}"), 2 * OSD_PERIOD, read).await.show(|slowness| html! {
+            .toolbar {
+                (tabs("pool", &pool, pools.iter().map(|name| (name.as_str(), name.as_str()))))
+            }
+            (view.fetch_later(format!("stages {pool}"), period,
+                read).await.show(|slowness| html! {
                 (silent(&slowness.asked))
                 .columns {
                     (card("Writes, last 10 minutes", stages(slowness.writes.as_ref())))
@@ -38,11 +41,9 @@ pub async fn page(view: &View<'_>) -> Page {
         (card("Slowest OSDs", view.latencies.show(slowest)))
     };
     let summary = view.latencies.fresh().map(|now| {
-        let [read, write] =
-            [now.read_latency_us, now.write_latency_us].map(|mean| or_dash(mean.map(micros)));
-        format!(
-            "Mean latency at the OSDs: read {read}, write {write}. Stages and clients are sampled."
-        )
+        let [read, write] = [now.read_latency_us, now.write_latency_us]
+            .map(|mean| mean.map_or("idle".into(), micros));
+        format!("Mean latency at the OSDs now: reads {read}, writes {write}.")
     });
     Page {
         section: "latency",
@@ -61,7 +62,9 @@ pub async fn page(view: &View<'_>) -> Page {
 fn silent(asked: &OsdsAsked) -> Markup {
     html! {
         @if let Some((osd, reason)) = asked.others.first() {
-            p.notice.unknown { "No data from " (count(asked.others.len(), "OSD")) ". " (osd) ": " (reason) }
+            p.notice.unknown {
+                "No data from " (count(asked.others.len(), "OSD")) ". " (osd) ": " (reason)
+            }
         }
     }
 }
@@ -77,7 +80,11 @@ fn stages(times: Option<&Times>) -> Markup {
         }
     });
     html! {
-        p { "Median " b { (nanos(times.total.p50_ns as f64)) } ", p99 " b { (nanos(times.total.p99_ns as f64)) } }
+        p {
+            "Median "
+            b { (nanos(times.total.p50_ns as f64)) }
+            ", p99 " b { (nanos(times.total.p99_ns as f64)) }
+        }
         p.muted { (times.blame.says) }
         (table("stages", &["Stage", "Share", ">Mean", ">p99"], rows))
     }
@@ -85,13 +92,18 @@ fn stages(times: Option<&Times>) -> Markup {
 
 fn clients(view: &View<'_>, top: &Top) -> Markup {
     let (shown, pager) = paged(&view.query, &top.rows, PAGE_ROWS);
-    let rows = shown.iter().map(|row| html! {
-        td { (row.entity) }
-        td.wrap { (row.pool_name) @if !row.image.is_empty() { "/" (row.image_name.as_ref().unwrap_or(&row.image)) } }
-        td.n { (number(row.reads.ceil() as u64)) }
-        td.n { (number(row.writes.ceil() as u64)) }
-        td.n { (rate((row.read_bytes + row.written_bytes) as u64)) }
-        td.n { (nanos(row.latency_ns)) }
+    let rows = shown.iter().map(|row| {
+        html! {
+            td { (row.entity) }
+            td.wrap {
+                (row.pool_name)
+                @if !row.image.is_empty() { "/" (row.image_name.as_ref().unwrap_or(&row.image)) }
+            }
+            td.n { (number(row.reads.ceil() as u64)) }
+            td.n { (number(row.writes.ceil() as u64)) }
+            td.n { (rate((row.read_bytes + row.written_bytes) as u64)) }
+            td.n { (nanos(row.latency_ns)) }
+        }
     });
     let headings = ["Client", "Pool or image", ">Reads/s", ">Writes/s", ">Throughput", ">Latency"];
     html! { (silent(&top.asked)) (table("sampled clients", &headings, rows)) (pager) }

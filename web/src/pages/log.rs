@@ -55,7 +55,9 @@ pub async fn page(view: &View<'_>) -> Option<Page> {
         summary: summary.into(),
         command: format::command(command),
         body: html! {
-            .toolbar { (tabs("tab", tab, TABS)) @if report.is_empty() { (search(&view.query, "Text")) } }
+            .toolbar {
+                (tabs("tab", tab, TABS)) @if report.is_empty() { (search(&view.query, "Text")) }
+            }
             .card { (list) }
         },
         ..Page::default()
@@ -65,7 +67,8 @@ pub async fn page(view: &View<'_>) -> Option<Page> {
 async fn lines(view: &View<'_>, level: Option<Level>) -> Markup {
     view.ask_stored(LogLast { num: Some(LINES), level: level.map(Into::into) }).await.show(|lines| {
         let matches = matcher(&view.query);
-        let found = lines.0.iter().rev().filter(|line| matches(&line.message) || matches(&line.who));
+        let found =
+            lines.0.iter().rev().filter(|line| matches(&line.message) || matches(&line.who));
         let found: Vec<_> = found.collect();
         let (shown, pager) = paged(&view.query, &found, PAGE_ROWS);
         let rows = shown.iter().map(|line| html! {
@@ -103,15 +106,31 @@ async fn changes(view: &View<'_>) -> Markup {
 async fn crashes(view: &View<'_>) -> Markup {
     view.ask_stored(crash::Ls { new: false }).await.show(|crashes| {
         let matches = matcher(&view.query);
-        let found = crashes.0.iter().rev().filter(|one| matches(&one.entity_name) || matches(&one.report.message));
+        let found = crashes
+            .0
+            .iter()
+            .rev()
+            .filter(|one| matches(&one.entity_name) || matches(&one.report.message));
         let found: Vec<_> = found.collect();
         let (shown, pager) = paged(&view.query, &found, PAGE_ROWS);
-        let rows = shown.iter().map(|crash::Crash { entity_name, archived, report, .. }| html! {
-            td { a href=(link("log", &[("tab", "crashes"), ("report", &report.crash_id)])) { (time(report.timestamp_ms)) } }
-            td { (entity_name) }
-            td.wrap { (report.message) }
-            td.n { @if *archived { "archived" } @else { (view.button("Archive", &CRASH_ARCHIVE, &[("id", &report.crash_id)])) } }
+        let rows = shown.iter().map(|crash::Crash { entity_name, archived, report, .. }| {
+            html! {
+                td {
+                    a href=(link("log", &[("tab", "crashes"), ("report", &report.crash_id)])) {
+                        (time(report.timestamp_ms))
+                    }
+                }
+                td { (entity_name) }
+                td.wrap { (report.message) }
+                td.n {
+                    @if *archived { "archived" } @else {
+                        (view.button("Archive", &CRASH_ARCHIVE, &[("id", &report.crash_id)]))
+                    }
+                }
+            }
         });
-        html! { (table("crash reports", &["Time (UTC)", "Daemon", "Message", ">Actions"], rows)) (pager) }
+        html! {
+            (table("crash reports", &["Time (UTC)", "Daemon", "Message", ">Actions"], rows)) (pager)
+        }
     })
 }

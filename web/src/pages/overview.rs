@@ -43,7 +43,7 @@ pub async fn page(view: &View<'_>) -> Page {
         tokio::join!(findings::all(view), hosts::worst(view), log::latest(view));
     let body = html! {
         (view.status.show(tiles))
-        (findings)
+        div { (findings) }
         (charts(view))
         .columns { (card("Hosts and disks", map)) (card("Latest events", events)) }
     };
@@ -73,7 +73,9 @@ fn summary(status: &Overview) -> String {
 
 fn tile(page: &str, title: &str, value: &str, unit: &str, detail: Markup) -> Markup {
     html! {
-        a.card.tile href=(page) { span { (title) } span { b { (value) } " " (unit) } span { (detail) } }
+        a.card.tile href=(page) {
+            span { (title) } span { b { (value) } " " (unit) } span { (detail) }
+        }
     }
 }
 
@@ -109,8 +111,10 @@ fn tiles(status: &Overview) -> Markup {
     let left = data.degraded_objects + data.misplaced_objects;
     html! {
         .tiles {
-            (tile("hosts", "Monitors", &in_quorum.to_string(), &format!("of {mons} in quorum"), quorum))
-            (tile("hosts", "OSDs", &osds.num_up_osds.to_string(), &format!("of {} up", osds.num_osds), up))
+            (tile("hosts", "Monitors", &in_quorum.to_string(), &format!("of {mons} in quorum"),
+                quorum))
+            (tile("hosts", "OSDs", &osds.num_up_osds.to_string(),
+                &format!("of {} up", osds.num_osds), up))
             (tile("pgs", "Placement groups", &number(pgs_with(Tone::Good)),
                 &format!("of {} clean", number(data.num_pgs)), clean))
             (tile("pools", "Raw capacity", &used, &format!("of {total}"),
@@ -134,7 +138,10 @@ fn charts(view: &View<'_>) -> Markup {
     let range = samples.last().map_or(Duration::ZERO, |(age, _)| *age).max(Duration::from_secs(20));
     html! {
         section {
-            .toolbar { h2 { "Activity" } (tabs("range", name, RANGES.map(|(name, label, _)| (name, label)))) }
+            .toolbar {
+                h2 { "Activity" }
+                (tabs("range", name, RANGES.map(|(name, label, _)| (name, label))))
+            }
             .columns { @for chart in CHARTS { (chart.render(&samples, &view.sample(), range)) } }
         }
     }

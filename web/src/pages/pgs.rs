@@ -62,7 +62,9 @@ fn rows(view: &View<'_>, listed: &pg::Page) -> Markup {
     html! {
         (table("PGs", &headings, rows))
         (pager)
-        @if listed.next_after.is_some() { p.muted { "There are more: " code { "nacre pg ls" } " lists all." } }
+        @if listed.next_after.is_some() {
+            p.muted { "There are more: " code { "nacre pg ls" } " lists all." }
+        }
     }
 }
 

@@ -60,7 +60,10 @@ pub async fn list(view: &View<'_>) -> Page {
             td.n { (or_dash(stats.map(|stats| bytes(stats.max_avail)))) }
             td.n { (quota(pool)) }
             td { (stats.map_or_else(|| usage(0, 0), fullness)) }
-            td.n { (view.button("Change", &POOL_SET, &name)) " " (view.button("Delete", &POOL_DELETE, &name)) }
+            td.n {
+                (view.button("Change", &POOL_SET, &name))
+                " " (view.button("Delete", &POOL_DELETE, &name))
+            }
         }
     });
     let headings = [
@@ -77,7 +80,9 @@ pub async fn list(view: &View<'_>) -> Page {
     ];
     let body = html! {
         .toolbar { (search(&view.query, "Pool name")) }
-        .card { (df.note()) @if view.osdmap.is_some() { (table("pools", &headings, rows)) (pager) } }
+        .card {
+            (df.note()) @if view.osdmap.is_some() { (table("pools", &headings, rows)) (pager) }
+        }
     };
     let (title, command) = ("Pools".into(), "nacre df".into());
     let buttons = view.button("Create pool", &POOL_CREATE, &[]);

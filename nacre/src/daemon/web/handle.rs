@@ -1,10 +1,11 @@
 //! The link between a monitor's thread and its web thread.
 
+use super::viewers::{Incarnation, Viewers};
 use crate::daemon::wrappers::ShareMaps;
 use nacre_mon::{Mon, MonEffect, MonEvent};
 use nacre_runtime::clock::Clock;
 use nacre_runtime::messenger::Messenger;
-use nacre_types::{EntityName, Instant, Machine, Outbox, RequestId};
+use nacre_types::{Instant, Machine, Outbox, RequestId};
 use nacre_wire::messages::{Command, CommandReply};
 use nacre_wire::{Address, ErrorCode, Message, Packet, Peer};
 use serde::Deserialize;
@@ -46,21 +47,6 @@ impl MonHandle {
     }
 }
 
-/// Distinguishes an entity from an earlier one of the same name, whose credentials are revoked.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub struct Incarnation {
-    created_ms: u64,
-    pub first_issue: u64,
-}
-
-impl Incarnation {
-    pub fn of(mon: &Mon, entity: &EntityName) -> Option<Incarnation> {
-        let auth = mon.authmap();
-        let first_issue = auth.first_issues.get(entity).copied().unwrap_or(0);
-        Some(Incarnation { created_ms: auth.entities.get(entity)?.created_ms, first_issue })
-    }
-}
-
 /// A command whose prefix starts with `local `. The web thread answers it, without a quorum.
 pub struct LocalCommand {
     pub from: Peer,
@@ -78,12 +64,14 @@ pub fn refusal(code: ErrorCode, message: impl Into<String>) -> CommandReply {
 /// A monitor that its reactor and the web thread's jobs use in turn.
 pub struct SharedMon<'a> {
     mon: RefCell<ShareMaps<'a>>,
+    viewers: Viewers,
     commands: mpsc::Sender<LocalCommand>,
 }
 
 /// What the web thread gets of a [`SharedMon`].
 pub struct WebSide {
     pub(super) mon: MonHandle,
+    pub(super) viewers: Viewers,
     pub(super) commands: mpsc::Receiver<LocalCommand>,
 }
 
@@ -92,8 +80,10 @@ pub struct Jobs(mpsc::Receiver<Job>);
 impl<'a> SharedMon<'a> {
     pub fn new(mon: ShareMaps<'a>) -> (SharedMon<'a>, Jobs, WebSide) {
         let (jobs, commands) = (mpsc::channel(QUEUE_MAX), mpsc::channel(QUEUE_MAX));
-        let web = WebSide { mon: MonHandle(jobs.0), commands: commands.1 };
-        (SharedMon { mon: RefCell::new(mon), commands: commands.0 }, Jobs(jobs.1), web)
+        let viewers = Viewers::default();
+        let web =
+            WebSide { mon: MonHandle(jobs.0), viewers: viewers.clone(), commands: commands.1 };
+        (SharedMon { mon: RefCell::new(mon), viewers, commands: commands.0 }, Jobs(jobs.1), web)
     }
 
     /// Runs one job for each turn of the reactor. Never returns.
@@ -121,8 +111,12 @@ impl<'a> SharedMon<'a> {
         }
         let head = serde_json::from_str::<Head>(&command.json).ok();
         let Head { prefix } = head.filter(|head| head.prefix.starts_with("local "))?;
-        let Some(incarnation) = Incarnation::of(self.mon.borrow().mon(), &from.entity) else {
-            let text = format!("{} is not known to this monitor", from.entity);
+        let Some(incarnation) = Incarnation::of(self.mon.borrow().mon().authmap(), &from.entity)
+        else {
+            let text = format!(
+                "{} is not known here: it was removed, or this monitor is behind",
+                from.entity
+            );
             return Some(Err(refusal(ErrorCode::NotPermitted, text)));
         };
         let (from, command, request) = (from.clone(), command.clone(), packet.request);
@@ -148,6 +142,7 @@ impl Machine for &SharedMon<'_> {
             return;
         }
         self.mon.borrow_mut().step(now, event, out);
+        self.viewers.follow(self.mon.borrow().mon().authmap());
     }
 
     fn next_deadline(&self) -> Option<Instant> {

@@ -1,10 +1,9 @@
 //! Dashboard logins at a monitor. The client has proved its identity over QUIC, and the monitor
 //! issues a credential of the same entity for the session. That credential never leaves the host.
 
-use super::handle::{Incarnation, LocalCommand, MonHandle, refusal};
+use super::handle::{LocalCommand, MonHandle, refusal};
+use super::viewers::{Incarnation, Viewers};
 use anyhow::Context as _;
-use nacre_maps::Access;
-use nacre_mon::Mon;
 use nacre_runtime::tls::{ClusterCa, Credentials, Identity, MonAddress};
 use nacre_types::EntityName;
 use nacre_web::{Dashboard, Principal};
@@ -12,14 +11,16 @@ use nacre_wire::ErrorCode;
 use nacre_wire::messages::CommandReply;
 
 /// Replies with a single-use login code.
-pub async fn login(mon: &MonHandle, dashboard: &Dashboard, local: &LocalCommand) -> CommandReply {
+pub async fn login(
+    mon: &MonHandle,
+    viewers: Viewers,
+    dashboard: &Dashboard,
+    local: &LocalCommand,
+) -> CommandReply {
     let (entity, incarnation) = (local.from.entity.clone(), local.incarnation);
-    let (handle, name) = (mon.clone(), entity.clone());
-    let is_allowed = move || {
-        let (handle, name) = (handle.clone(), name.clone());
-        async move { handle.with(move |mon, _| may_view(mon, &name, incarnation)).await }
-    };
-    if !is_allowed().await {
+    let name = entity.clone();
+    let is_allowed = move || viewers.contains(&name, incarnation);
+    if !is_allowed() {
         let text =
             format!("{entity} may not use the dashboard: that needs a client with mon 'allow r'");
         return refusal(ErrorCode::NotPermitted, text);
@@ -31,12 +32,6 @@ pub async fn login(mon: &MonHandle, dashboard: &Dashboard, local: &LocalCommand)
         }
         Err(error) => refusal(ErrorCode::Internal, error.to_string()),
     }
-}
-
-fn may_view(mon: &Mon, entity: &EntityName, incarnation: Incarnation) -> bool {
-    matches!(entity, EntityName::Client(_))
-        && Incarnation::of(mon, entity) == Some(incarnation)
-        && mon.authmap().caps(entity, "mon").is_some_and(|caps| caps.allow_anywhere(Access::READ))
 }
 
 async fn issue(
