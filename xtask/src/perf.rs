@@ -4,15 +4,18 @@
 mod ageing;
 mod buckets;
 mod clones;
+mod dashboard;
 mod endpoint;
 mod files;
 mod images;
 mod keys;
 mod library;
 mod meter;
+mod metrics;
 mod monitors;
 mod recovery;
 mod side;
+mod startup;
 mod versus;
 
 use anyhow::{Context as _, bail, ensure};
@@ -39,6 +42,12 @@ usage:
       lists of 1,000 keys in a bucket of ten thousand, and in one of N, ten million unless given
   cargo xtask perf library  [--seconds S] [--size 1G] [--rounds N]
       4 KiB random reads and writes through the Rust library, in turns with `nacre image bench`
+  cargo xtask perf dashboard [--seconds S] [--rounds N] [--views N]
+      with 1,000 OSDs and 10,000 images: page times, commands beside 64 viewers, memory after N views
+  cargo xtask perf metrics  [--seconds S] [--size 1G] [--rounds N]
+      4 KiB writes with and without scraping, and the CPU time of one scrape
+  cargo xtask perf startup  [--seconds S] [--size 1G]
+      the start of a new cluster, and memory when idle and after random writes
   cargo xtask perf versus   --peer PROGRAM [--seconds S] [--size 1G] [--rounds N]
       the same loads on this build and on another one
   --set KEY=VALUE   a setting of our OSDs, as `nacre config set osd` takes it";
@@ -51,6 +60,7 @@ pub struct Args {
     snapshots: u32,
     subscribers: u32,
     keys: u64,
+    views: u32,
     rounds: usize,
     peer: Option<String>,
     /// Settings of our OSDs.
@@ -65,6 +75,7 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
         snapshots: 100,
         subscribers: 100,
         keys: 10_000_000,
+        views: 100_000,
         rounds: if what == "s3" { 5 } else { 10 },
         peer: None,
         set: Vec::new(),
@@ -78,6 +89,7 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
             "--snapshots" => args.snapshots = value.parse().context("--snapshots")?,
             "--subscribers" => args.subscribers = value.parse().context("--subscribers")?,
             "--keys" => args.keys = value.parse().context("--keys")?,
+            "--views" => args.views = value.parse().context("--views")?,
             "--rounds" => args.rounds = value.parse().context("--rounds")?,
             "--peer" => args.peer = Some(value.into()),
             "--set" => {
@@ -93,11 +105,15 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     ensure!(args.rounds >= 2, "--rounds must be at least 2");
     let has_peer = matches!(what, "images" | "recovery" | "files" | "s3" | "versus");
     ensure!(has_peer || args.peer.is_none(), "'{what}' has no peer");
-    ensure!(what != "monitors" || args.set.is_empty(), "'monitors' takes no settings of OSDs");
+    let has_settings = !matches!(what, "monitors" | "dashboard");
+    ensure!(has_settings || args.set.is_empty(), "'{what}' takes no settings of OSDs");
     nacre_tests::tool::use_binary(crate::release::nacre()?);
     match what {
         "ageing" => ageing::run(&args),
         "clones" => clones::run(&args),
+        "dashboard" => dashboard::run(&args),
+        "metrics" => metrics::run(&args),
+        "startup" => startup::run(&args),
         "recovery" => recovery::run(&args),
         "monitors" => monitors::run(&args),
         "files" => files::run_all(&args),

@@ -84,3 +84,9 @@ impl DiskCounters {
         Ok(DiskCounters { written_bytes: field(6)? * 512, flushes: field(15)? })
     }
 }
+
+pub fn resident_mib(pid: i32) -> anyhow::Result<f64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
+    let kib = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
+    Ok(kib.context("no VmRSS")?.trim().parse::<f64>()? / 1024.0)
+}
