@@ -344,4 +344,10 @@ impl<S: ObjectStore> Osd<S> {
     pub fn is_up(&self) -> bool {
         self.core.phase == Phase::Up
     }
+
+    /// Whether the entity is a monitor that has not been removed.
+    pub fn is_monitor(&self, entity: &nacre_types::EntityName) -> bool {
+        matches!(entity, nacre_types::EntityName::Mon(_))
+            && self.core.auth.as_ref().is_some_and(|auth| auth.contains(entity))
+    }
 }

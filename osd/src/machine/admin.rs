@@ -51,7 +51,7 @@ impl<S: ObjectStore> Osd<S> {
             // no secret.
             return Ok(());
         }
-        let trusted = matches!(entity, EntityName::Mon(_)) && command.access == Access::READ;
+        let trusted = self.is_monitor(entity) && command.access == Access::READ;
         let caps = self.core.auth.as_ref().and_then(|auth| auth.caps(entity, "osd"));
         if trusted || caps.is_some_and(|caps| caps.allow_anywhere(command.access)) {
             return Ok(());
