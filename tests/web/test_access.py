@@ -125,6 +125,8 @@ class Access(ClusterTest):
         viewer = self.session(self.credential("outsider", "mon=allow r"))
         viewer.sees("images", "Not available")
         self.assertNotIn("payroll", viewer.request("images").page)
+        self.session().sees("log?tab=audit", "payroll")
+        self.assertNotIn("payroll", viewer.request("log?tab=audit").page)
         without_mon = self.credential("data", "osd=allow r")
         for options in [[], ["--local"]]:
             with self.assertRaisesRegex(AssertionError, "allow r"):

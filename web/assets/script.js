@@ -36,7 +36,9 @@ function update(node, next) {
  * @returns {Promise<Document>}
  */
 async function load(url) {
-  const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MS) });
+  const deadline = new AbortController();
+  setTimeout(() => deadline.abort(), TIMEOUT_MS);
+  const response = await fetch(url, { signal: deadline.signal });
   if (response.status === 401) location.reload();
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
   if (!page.getElementById("main")) throw new Error(`unexpected reply: ${response.status}`);

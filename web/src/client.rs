@@ -22,7 +22,7 @@ const QUERY_BYTES_MAX: u64 = 16 << 20;
 pub struct Client {
     principal: Rc<Principal>,
     connection: Connection,
-    /// Replies that depend on the entity's OSD capabilities.
+    /// Replies that depend on the entity's capabilities.
     pub cache: Cache,
     used: Cell<Instant>,
 }

@@ -86,24 +86,26 @@ impl<'a> View<'a> {
         Sample::of(self.status.fresh(), self.latencies.fresh())
     }
 
-    /// Asks the monitors a question that needs only `mon=allow r`. All viewers share the reply.
+    /// Asks the monitors a question whose reply is the same for every entity with
+    /// `mon=allow r`. All viewers share it.
     pub async fn ask<C: Command>(&self, question: C) -> Data<C::Answer> {
         ask(self.dashboard, &self.client, self.began, question).await
     }
 
-    /// The same for what monitors store, which one of them can answer without a quorum.
+    /// Asks for what monitors store, which one of them can answer without a quorum. The reply is
+    /// not shared: audit entries and crash reports depend on who asks.
     pub async fn ask_stored<C: Command>(&self, question: C) -> Data<C::Answer> {
-        if self.status.error.is_none() {
-            return self.ask(question).await;
-        }
-        let json = StaleRead::of(&question).to_json();
+        let json = match self.status.error {
+            None => question.to_json(),
+            Some(_) => StaleRead::of(&question).to_json(),
+        };
         let key = json.clone();
-        let fetch = self.client.clone().query(async move |cluster| {
+        let read = async move |cluster: Cluster| {
             let reply = cluster.ask_monitors(&json, MONITOR_TIMEOUT).await?;
             C::answer(&reply.json)
                 .map_err(|error| OpError::new(ErrorCode::Internal, error.to_string()))
-        });
-        self.dashboard.cache.get(key, MONITOR_PERIOD, Some(self.began), fetch).await
+        };
+        self.fetch(key, MONITOR_PERIOD, read).await
     }
 
     /// Reads something that only this entity's viewers share.

@@ -28,18 +28,23 @@ struct Issued {
     config: Arc<ServerConfig>,
 }
 
+struct Own {
+    last_read: Result<Vec<u8>, ErrorKind>,
+    /// From the last content that was valid.
+    config: Option<Arc<ServerConfig>>,
+}
+
 pub struct Certificates {
     mon: MonHandle,
     listen: IpAddr,
     own_file: PathBuf,
     issued: RefCell<Option<Issued>>,
-    /// What reading the file last returned, and the last configuration that was valid.
-    own: RefCell<(Result<Vec<u8>, ErrorKind>, Option<Arc<ServerConfig>>)>,
+    own: RefCell<Own>,
 }
 
 impl Certificates {
     pub fn new(mon: MonHandle, listen: IpAddr, dir: &Path) -> Certificates {
-        let own = RefCell::new((Err(ErrorKind::NotFound), None));
+        let own = RefCell::new(Own { last_read: Err(ErrorKind::NotFound), config: None });
         Certificates { mon, listen, own_file: dir.join(OWN_FILE), issued: RefCell::default(), own }
     }
 
@@ -86,7 +91,7 @@ impl Certificates {
     /// Read for each connection, so that a renewed certificate needs no restart.
     fn own(&self) -> Option<Arc<ServerConfig>> {
         let read = std::fs::read(&self.own_file).map_err(|error| error.kind());
-        let (last_read, config) = &mut *self.own.borrow_mut();
+        let Own { last_read, config } = &mut *self.own.borrow_mut();
         if read != *last_read {
             let loaded = match &read {
                 Ok(pem) => server_config(pem).map(Some),
