@@ -11,6 +11,7 @@
 
 pub mod gateways;
 mod gather;
+mod liveness;
 mod osd;
 mod process;
 mod protocol;

@@ -95,6 +95,8 @@ impl ConfigArgs {
                 "tls_config": tls,
             })
         });
+        // Without static targets, a cluster that is down when Prometheus starts raises no alert.
+        let addresses: Vec<_> = issued.mons.iter().map(|mon| &mon.address).collect();
         Ok(json!({
             "global": {"scrape_interval": "15s", "evaluation_interval": "15s"},
             "rule_files": [rules],
@@ -104,6 +106,7 @@ impl ConfigArgs {
                 "honor_labels": true,
                 "authorization": authorization,
                 "tls_config": tls,
+                "static_configs": [{"targets": addresses, "labels": {"cluster": issued.fsid}}],
                 "http_sd_configs": discovery.collect::<Value>(),
             }],
         }))

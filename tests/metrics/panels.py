@@ -9,6 +9,8 @@ VARIABLES = {
     "job": "nacre", "__rate_interval": "1m", "topk": "15", "osd": "osd.0", "pool": "rbd",
     "pool_name": "rbd", "image": "disk", "ceph_hosts": "dev-0",
 }
+# "OSD Size Summary" has one query for each size class, and the test's OSDs are all in the first.
+LARGER_OSDS = re.compile(r"count\(ceph_osd_stat_bytes\{.*\} >= \d")
 
 
 def queries(dashboard):
@@ -18,7 +20,7 @@ def queries(dashboard):
     for panel in dashboard.get("panels", []):
         yield from queries(panel)
         for target in panel.get("targets", []):
-            if target.get("expr"):
+            if target.get("expr") and not LARGER_OSDS.match(target["expr"]):
                 yield panel["title"], target["expr"]
 
 

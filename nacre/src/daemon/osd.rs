@@ -117,7 +117,10 @@ async fn serve(
     let machine = KeepCopy::new(machine, &dir)?;
     let machine = ServeMetrics::new(
         machine,
-        |kept, now| kept.host.machine.osd.perf(now, &Perf::default()),
+        |kept, now, sender| {
+            let osd = &kept.host.machine.osd;
+            osd.is_monitor(sender).then(|| osd.perf(now, &Perf::default()))
+        },
         occupation,
     );
     let mut machine = WatchReady::new(machine, |served| served.machine.host.machine.osd.is_up());

@@ -1,5 +1,6 @@
 //! One scrape: a monitor's own samples, and on the exporter those of all other processes.
 
+use super::liveness::{self, Liveness};
 use super::protocol::{Command, OSD_COMMAND, PeerReply, Received};
 use super::{process, reports};
 use crate::daemon::web::MonHandle;
@@ -39,6 +40,7 @@ struct State {
     /// Kept while this monitor is the exporter, which saves a handshake with each OSD.
     messenger: Option<Messenger>,
     round: u64,
+    liveness: Liveness,
     last: Option<(Scope, Instant, Bytes)>,
 }
 
@@ -72,15 +74,21 @@ impl Gatherer {
         }
         let mut exposition = Exposition::default();
         expose_monitor(&mut exposition, &self.credentials.entity, &self.local().await);
-        let (is_exporter, targets) = self.mon.with(targets).await;
-        let kept = state.messenger.take();
-        if is_exporter || scope == Scope::All {
-            let bind = || Messenger::bind(MessengerConfig::new(self.credentials.clone(), None));
-            let (messenger, reports) = (kept.map_or_else(bind, Ok)?, reports());
-            state.round += 1;
-            let replies = ask(&messenger, state.round, targets, scope, timeout).await;
-            expose_replies(&mut exposition, replies, reports);
-            state.messenger = is_exporter.then_some(messenger);
+        let (is_exporter, mut targets) = self.mon.with(targets).await;
+        let with_samples = is_exporter || scope == Scope::All;
+        targets.retain(|daemon, _| with_samples || matches!(daemon, EntityName::Mon(_)));
+        let bind = || Messenger::bind(MessengerConfig::new(self.credentials.clone(), None));
+        let messenger = state.messenger.take().map_or_else(bind, Ok)?;
+        let (now, mut pushed) = (Instant::now(), reports());
+        state.round += 1;
+        let question = Command::Peer { with_monitor: scope == Scope::All, with_samples };
+        let replies = ask(&messenger, state.round, targets, &question, timeout).await;
+        state.messenger = is_exporter.then_some(messenger);
+        expose_replies(&mut exposition, replies, &mut pushed);
+        state.liveness.update(now, &pushed);
+        if with_samples {
+            state.liveness.expose(now, &mut exposition);
+            reports::expose(&mut exposition, pushed);
         }
         let text = Bytes::from(exposition.finish());
         state.last = Some((scope, Instant::now(), text.clone()));
@@ -112,7 +120,7 @@ async fn ask(
     messenger: &Messenger,
     round: u64,
     mut pending: BTreeMap<EntityName, Address>,
-    scope: Scope,
+    for_monitors: &Command,
     timeout: Duration,
 ) -> BTreeMap<EntityName, Bytes> {
     // Events since the last round.
@@ -122,7 +130,7 @@ async fn ask(
         let message: Message = if let Address::Osd { .. } = address {
             PgAdmin { command: OSD_COMMAND.into(), json: String::new() }.into()
         } else {
-            let json = Command::Peer { with_monitor: scope == Scope::All }.to_json();
+            let json = for_monitors.to_json();
             messages::Command { json, input: Bytes::new() }.into()
         };
         messenger.send(address.clone(), Packet::new(Epoch::ZERO, message).request(request));
@@ -153,21 +161,20 @@ async fn ask(
 fn expose_replies(
     exposition: &mut Exposition,
     replies: BTreeMap<EntityName, Bytes>,
-    mut pushed: Vec<Received>,
+    pushed: &mut Vec<Received>,
 ) {
     for (daemon, json) in replies {
         if let EntityName::Osd(_) = daemon {
             let json = Some(json).filter(|json| json.len() <= OSD_REPLY_BYTES_MAX);
             let samples = json.and_then(|json| serde_json::from_slice::<Samples>(&json).ok());
             let samples = samples.filter(|samples| samples.validate(Source::Osd).is_ok());
-            expose_daemon(exposition, &daemon, &reports::liveness(samples.is_some()));
+            expose_daemon(exposition, &daemon, &liveness::sample(samples.is_some()));
             expose_daemon(exposition, &daemon, &samples.unwrap_or_default());
         } else if let Ok(reply) = serde_json::from_slice::<PeerReply>(&json) {
             expose_monitor(exposition, &daemon, &reply);
             pushed.extend(reply.reports);
         }
     }
-    reports::expose(exposition, pushed);
 }
 
 fn expose_monitor(exposition: &mut Exposition, monitor: &EntityName, reply: &PeerReply) {

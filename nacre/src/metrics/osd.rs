@@ -12,23 +12,26 @@ use rustix::fs::{major, minor};
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::Path;
 
+/// `None` if the entity may not read them.
+type ReadCounters<M> = fn(&M, Instant, &EntityName) -> Option<Counters>;
+
 /// Adds what only the process knows to the OSD's counters. Passes all other events through.
 pub struct ServeMetrics<M> {
     pub machine: M,
-    counters: fn(&M, Instant) -> Counters,
+    counters: ReadCounters<M>,
     constant: Samples,
 }
 
 impl<M> ServeMetrics<M> {
-    pub fn new(machine: M, counters: fn(&M, Instant) -> Counters, constant: Samples) -> Self {
+    pub fn new(machine: M, counters: ReadCounters<M>, constant: Samples) -> Self {
         ServeMetrics { machine, counters, constant }
     }
 
     #[cold]
-    fn reply(&self, now: Instant) -> PgAdminReply {
+    fn reply(&self, counters: &Counters) -> PgAdminReply {
         let mut samples = self.constant.clone();
         process::collect(&mut samples);
-        collect(&(self.counters)(&self.machine, now), &mut samples);
+        collect(counters, &mut samples);
         let json = serde_json::to_string(&samples).expect("it has no maps");
         PgAdminReply { json, ..PgAdminReply::default() }
     }
@@ -40,10 +43,11 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Machine for ServeMetrics<
 
     fn step(&mut self, now: Instant, event: OsdEvent, out: &mut Outbox<OsdEffect>) {
         if let OsdEvent::Received { from, packet } = &event
-            && let (EntityName::Mon(_), Message::PgAdmin(admin)) = (&from.entity, &packet.message)
+            && let Message::PgAdmin(admin) = &packet.message
             && admin.command == OSD_COMMAND
+            && let Some(counters) = (self.counters)(&self.machine, now, &from.entity)
         {
-            let packet = Packet::new(Epoch::ZERO, self.reply(now)).request(packet.request);
+            let packet = Packet::new(Epoch::ZERO, self.reply(&counters)).request(packet.request);
             return out.push(OsdEffect::Send { to: Address::Session(from.session), packet });
         }
         self.machine.step(now, event, out);

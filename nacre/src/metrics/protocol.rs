@@ -18,7 +18,7 @@ pub enum Command {
     Push(Report),
     /// From another monitor. The reply is a [`PeerReply`].
     #[serde(rename = "local metrics peer")]
-    Peer { with_monitor: bool },
+    Peer { with_monitor: bool, with_samples: bool },
     /// The reply is the text of all metrics.
     #[serde(rename = "local metrics show")]
     Show,

@@ -2,16 +2,16 @@
 //! checked against the table, labelled with the sender's entity, and bounded for each entity.
 
 use super::protocol::{Received, Report};
-use nacre_metrics::{Exposition, LABEL_BYTES_MAX, Samples, Source, table};
+use nacre_metrics::{Exposition, LABEL_BYTES_MAX, Source};
 use nacre_types::EntityName;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// Four missed pushes: the process counts as down, and its samples are dropped.
-const FRESH_MS: u64 = 20_000;
+pub const FRESH_MS: u64 = 20_000;
 /// For this long, a process is reported as down.
-const RETENTION: Duration = Duration::from_secs(15 * 60);
+pub const RETENTION: Duration = Duration::from_secs(15 * 60);
 /// Of all reports, as text. Each counts as at least `REPORT_BYTES_MIN`, which bounds their number.
 const BYTES_MAX: usize = 32 << 20;
 const ENTITY_BYTES_MAX: usize = BYTES_MAX / 2;
@@ -96,7 +96,7 @@ fn validate(entity: &EntityName, report: &Report) -> Result<usize, String> {
     Ok(exposition.finish().len().max(json_bytes * JSON_WEIGHT).max(REPORT_BYTES_MIN))
 }
 
-fn daemon_name(report: &Report) -> String {
+pub fn daemon_name(report: &Report) -> String {
     format!("{}.{}", report.source.push_prefix().unwrap_or_default(), report.name)
 }
 
@@ -108,25 +108,14 @@ fn expose_samples(exposition: &mut Exposition, entity: &str, report: &Report) {
     exposition.add(&labels, samples);
 }
 
-pub fn liveness(is_up: bool) -> Samples {
-    let mut samples = Samples::default();
-    samples.add(table::nacre_daemon_up, &[], is_up);
-    samples
-}
-
 /// Adds the reports of all monitors. A process that has changed its monitor has several, of which
-/// the newest counts. Likewise the newest report under a name decides whether that daemon is up.
+/// the newest counts.
 pub fn expose(exposition: &mut Exposition, mut all: Vec<Received>) {
     all.sort_by_key(|received| received.age_ms);
-    let (mut instances, mut names) = (BTreeSet::new(), BTreeSet::new());
+    let mut instances = BTreeSet::new();
     for Received { entity, age_ms, report } in &all {
-        let (daemon, is_fresh) = (&*daemon_name(report), *age_ms < FRESH_MS);
-        if instances.insert((entity, report.instance)) && is_fresh {
+        if instances.insert((entity, report.instance)) && *age_ms < FRESH_MS {
             expose_samples(exposition, entity, report);
-        }
-        if names.insert((entity, report.source, &report.name)) && report.samples.is_some() {
-            let labels = [("ceph_daemon", daemon), ("instance", daemon), ("entity", entity)];
-            exposition.add(&labels, &liveness(is_fresh));
         }
     }
 }
@@ -134,6 +123,8 @@ pub fn expose(exposition: &mut Exposition, mut all: Vec<Received>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::metrics::liveness::Liveness;
+    use nacre_metrics::{Samples, table};
 
     fn report(instance: u64, requests: Option<u64>) -> Report {
         let samples = requests.map(|requests| {
@@ -148,7 +139,13 @@ mod tests {
     fn values(reports: &[(u64, Report)]) -> Vec<u64> {
         let received = |(age_ms, report)| Received { entity: "client.a".into(), age_ms, report };
         let mut exposition = Exposition::default();
-        expose(&mut exposition, reports.iter().cloned().map(received).collect());
+        let reports: Vec<_> = reports.iter().cloned().map(received).collect();
+        let (mut liveness, now) = (Liveness::default(), Instant::now());
+        liveness.update(now, &reports);
+        // The monitors that had the reports are gone.
+        liveness.update(now, &[]);
+        liveness.expose(now, &mut exposition);
+        expose(&mut exposition, reports);
         let text = exposition.finish();
         text.lines().filter_map(|line| line.split_once("} ")?.1.parse().ok()).collect()
     }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use http::{HeaderValue, Method, StatusCode, header};
 use nacre_http::{Request, Response, response, text};
 use nacre_maps::Access;
+use nacre_metrics::Samples;
 use nacre_mon::Mon;
 use nacre_runtime::tls::Credentials;
 use nacre_types::EntityName;
@@ -114,11 +115,16 @@ impl Routes {
                     .map_err(invalid)?;
                 Ok(Bytes::new())
             }
-            Command::Peer { with_monitor } => {
+            Command::Peer { with_monitor, with_samples } => {
                 self.require(sender, Access::ALL, "allow *").await?;
                 let mut reply =
                     if with_monitor { self.gatherer.local().await } else { PeerReply::default() };
                 reply.reports = self.reports.borrow().list(Instant::now());
+                for received in reply.reports.iter_mut().filter(|_| !with_samples) {
+                    if let Some(samples) = &mut received.report.samples {
+                        *samples = Samples::default();
+                    }
+                }
                 Ok(serde_json::to_vec(&reply).expect("it has no maps").into())
             }
             Command::Show => {
@@ -162,9 +168,6 @@ fn scrape_timeout(request: &Request) -> Option<Duration> {
 
 /// The monitors, in the format of Prometheus's HTTP service discovery.
 fn targets(mon: &Mon) -> Value {
-    let target = |(name, address): (String, String)| {
-        let labels = json!({"instance": format!("mon.{name}"), "cluster": mon.osdmap().fsid()});
-        json!({"targets": [address], "labels": labels})
-    };
-    mon.monitors().into_iter().map(target).collect()
+    let addresses: Vec<_> = mon.monitors().into_iter().map(|(_, address)| address).collect();
+    json!([{"targets": addresses, "labels": {"cluster": mon.osdmap().fsid()}}])
 }
