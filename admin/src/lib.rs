@@ -6,19 +6,27 @@
 //! needs. Names of fields are what programs see in JSON: Ceph's, where Ceph has the thing.
 
 mod arguments;
+pub mod audit;
 pub mod auth;
 pub mod config;
+pub mod crash;
 pub mod crush;
 pub mod explain;
 pub mod fence;
+pub mod follow;
 pub mod fs;
 pub mod fs_clients;
 pub mod host;
 pub mod mon;
+pub mod mute;
 pub mod osd;
+pub mod osd_daemon;
+pub mod osd_perf;
 pub mod pg;
 pub mod pool;
+pub mod redact;
 pub mod s3;
+pub mod stale;
 pub mod status;
 pub mod table;
 #[cfg(test)]

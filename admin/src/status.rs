@@ -196,7 +196,7 @@ pub struct Findings {
     pub status: Severity,
     /// By their codes, such as `OSD_DOWN`.
     pub checks: BTreeMap<String, Finding>,
-    /// Codes that are not to be told of; there is no such command yet.
+    /// The codes of the muted checks, which do not count for `status`.
     pub mutes: Vec<String>,
 }
 
@@ -251,7 +251,11 @@ impl Answer for Findings {
     fn text(&self) -> String {
         let mut text = format!("{}\n", self.status);
         for (code, finding) in &self.checks {
-            let mark = if finding.severity == Severity::Error { "[ERR]" } else { "[WRN]" };
+            let mark = match finding.severity {
+                _ if finding.muted => "[MUTED]",
+                Severity::Error => "[ERR]",
+                _ => "[WRN]",
+            };
             text.push_str(&format!("{mark} {code}: {}\n", finding.summary.message));
             let Some(detail) = &finding.detail else { continue };
             detail.iter().for_each(|line| text.push_str(&format!("    {}\n", line.message)));

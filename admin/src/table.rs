@@ -3,8 +3,8 @@
 
 use crate::arguments::{Arguments, shown};
 use crate::{
-    Answer, Misread, auth, config, crush, explain, fence, fs, host, mon, osd, pg, pool, s3, status,
-    upgrade,
+    Answer, Misread, audit, auth, config, crash, crush, explain, fence, follow, fs, host, mon,
+    mute, osd, osd_perf, pg, pool, s3, stale, status, upgrade,
 };
 use nacre_maps::Access;
 use serde::de::DeserializeOwned;
@@ -101,6 +101,11 @@ commands! {
         "versions"                         READ  MUM Versions(status::Versions) -> status::AllRunning;
         "upgrade check"                    READ  MUM UpgradeCheck(upgrade::Check) -> upgrade::Readiness;
         "log last"                         READ  MUM LogLast(status::LogLast) -> status::LogLines;
+        "log from"                         READ  MUM LogFrom(follow::LogFrom) -> status::LogLines;
+        "audit ls"                         READ  MUM AuditLs(audit::Ls) -> audit::Entries;
+        "crash ls"                         READ  MUM CrashLs(crash::Ls) -> crash::Crashes;
+        "crash info"                       READ  MUM CrashInfo(crash::Info) -> crash::Crash;
+        "stale-read"                       READ  MUM StaleRead(stale::StaleRead) -> stale::StaleReply;
         "explain"                          READ  MUM Explain(explain::Explain) -> explain::Testimony;
         "quorum_status"                    READ  MUM QuorumStatus(mon::QuorumStatus) -> mon::Quorum;
         "mon stat"                         READ  MUM MonStat(mon::Stat) -> mon::Counts;
@@ -108,6 +113,7 @@ commands! {
         "mon recovery-copy"                ALL   MUM RecoveryCopy(mon::RecoveryCopy) -> mon::CopyTag;
         "osd tree"                         READ  MUM OsdTree(osd::Tree) -> osd::Hierarchy;
         "osd df"                           READ  MUM OsdDf(osd::Df) -> osd::Fullness;
+        "osd perf"                         READ  MUM OsdPerf(osd_perf::Perf) -> osd_perf::Latencies;
         "osd stat"                         READ  MUM OsdStat(osd::Stat) -> osd::Counts;
         "osd dump"                         READ  MUM OsdDump(osd::Dump) -> osd::Map;
         "osd ls"                           READ  MUM OsdLs(osd::Ls) -> osd::Ids;
@@ -142,6 +148,12 @@ commands! {
     /// Commands that change the cluster's state.
     Change {
         "log"                              WRITE MUM Log(status::Log) -> ();
+        "audit report"                     WRITE MUM AuditReport(audit::Report) -> ();
+        "crash post"                       WRITE MUM CrashPost(crash::Report) -> ();
+        "crash archive"                    WRITE LOG CrashArchive(crash::Archive) -> ();
+        "crash archive-all"                WRITE LOG CrashArchiveAll(crash::ArchiveAll) -> ();
+        "health mute"                      WRITE LOG HealthMute(mute::Mute) -> ();
+        "health unmute"                    WRITE LOG HealthUnmute(mute::Unmute) -> ();
         "upgrade finish"                   WRITE LOG UpgradeFinish(upgrade::Finish) -> upgrade::Finished;
         "upgrade require-clients"          WRITE LOG RequireClients(upgrade::RequireClients) -> ();
         "mon add"                          ALL   LOG MonAdd(mon::Add) -> mon::Added;

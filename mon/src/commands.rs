@@ -1,16 +1,20 @@
 //! Commands: what people and programs ask of the monitors. The types are `nacre_admin`'s; here is
 //! what each does.
 
+mod audit;
 pub(crate) mod auth;
 mod capacity;
 mod config;
+mod crash;
 mod crush;
 pub(crate) mod fence;
 mod fs;
 pub(crate) mod host;
 mod margin;
 mod mon;
+mod mute;
 pub(crate) mod osd;
+mod osd_perf;
 mod pg;
 pub(crate) mod pool;
 mod reply;
@@ -107,6 +111,11 @@ pub(crate) fn look(
             told(asked, &upgrade::readiness(&Draft::new(state, context.wall_ms), &view.census))
         }
         Question::LogLast(asked) => told(asked, &status::log_last(state, asked)),
+        Question::LogFrom(asked) => told(asked, &status::log_from(state, asked)),
+        Question::AuditLs(asked) => told(asked, &audit::ls(state, context, asked)?),
+        Question::CrashLs(asked) => told(asked, &crash::ls(state, asked)),
+        Question::CrashInfo(asked) => told(asked, &crash::info(state, context, asked)?),
+        Question::StaleRead(asked) => look(state, context, &plain_question(&asked.question)?),
         Question::Explain(asked) => told(asked, &crate::explain::explain(state, context, asked)),
         Question::QuorumStatus(asked) => told(asked, &mon::quorum_status(state, view)),
         Question::MonStat(asked) => told(asked, &mon::stat(state, view)),
@@ -117,6 +126,7 @@ pub(crate) fn look(
         }
         Question::OsdTree(asked) => told(asked, &osd::tree(map)),
         Question::OsdDf(asked) => told(asked, &osd::df(state, context)),
+        Question::OsdPerf(asked) => told(asked, &osd_perf::latencies(state, context)),
         Question::OsdStat(asked) => told(asked, &osd::stat(map)),
         Question::OsdDump(asked) => told(asked, &osd::dump(state, asked)?),
         Question::OsdLs(asked) => told(asked, &osd::ls(map)),
@@ -156,6 +166,20 @@ pub(crate) fn look(
     }
 }
 
+/// The question inside a `stale-read`, whose sender is only known to have `allow r`.
+fn plain_question(json: &str) -> Result<Question, Failure> {
+    use Question::{MdsBeacon, MdsReport, StaleRead};
+    match Request::parse(json).map_err(|misread| Failure::invalid(misread.to_string()))? {
+        Request::Question(question)
+            if question.rules().access == Access::READ
+                && !matches!(question, StaleRead(_) | MdsBeacon(_) | MdsReport(_)) =>
+        {
+            Ok(question)
+        }
+        _ => Err(Failure::invalid("'stale-read' takes a read-only command that needs 'allow r'")),
+    }
+}
+
 /// Does what a command changes; `input` came along with it.
 pub(crate) fn change(
     draft: &mut Draft<'_>,
@@ -165,6 +189,12 @@ pub(crate) fn change(
 ) -> Result<Reply, Failure> {
     match order {
         Change::Log(order) => did(order, status::log(draft, context, order)),
+        Change::AuditReport(order) => did(order, audit::report(draft, context, order)),
+        Change::CrashPost(order) => did(order, crash::post(draft, context, order)),
+        Change::CrashArchive(order) => did(order, crash::archive(draft, order)),
+        Change::CrashArchiveAll(order) => did(order, crash::archive_all(draft)),
+        Change::HealthMute(order) => did(order, mute::mute(draft, context, order)),
+        Change::HealthUnmute(order) => did(order, mute::unmute(draft, order)),
         Change::UpgradeFinish(order) => did(order, upgrade::finish(draft, &context.quorum.census)),
         Change::RequireClients(order) => {
             did(order, upgrade::require_clients(draft, &context.quorum.census, order))
@@ -273,6 +303,7 @@ pub(crate) fn permit_change(
         Change::SnapRm(order) => Ok(may_write(&order.pool, &order.namespace)),
         Change::FenceAdd(order) => fence::permits(service, entity, order),
         Change::AuthRenew(_) => Ok(true),
+        Change::AuditReport(_) | Change::CrashPost(_) => Ok(audit::may_report(service, entity)),
         Change::S3RequireLevel(order) => Ok(s3::is_gateway(service, entity, &order.pool)),
         Change::S3Certify(order) => Ok(s3::is_gateway(service, entity, &order.pool)),
         _ => Ok(false),

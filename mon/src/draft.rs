@@ -2,6 +2,9 @@
 //! Everything that looks at the state while deciding a change looks through the draft, so that two
 //! changes in one batch see each other.
 
+mod support;
+
+use crate::service::support::SupportChange;
 use crate::service::{
     Answer, AuthChange, AuthChangeEntry, Batch, ConfigChange, JoinToken, Service, TokenChange,
 };
@@ -23,6 +26,7 @@ pub(crate) struct Draft<'a> {
     config: BTreeMap<(String, String), Option<String>>,
     tokens: BTreeMap<String, Option<JoinToken>>,
     log: Vec<LogLine>,
+    support: Vec<SupportChange>,
     monmap: Option<MonMap>,
     fsmap: Option<FsMap>,
     /// A change of the Raft group that goes with the monmap's.
@@ -40,6 +44,7 @@ pub(crate) struct Mark {
     config: BTreeMap<(String, String), Option<String>>,
     tokens: BTreeMap<String, Option<JoinToken>>,
     log: usize,
+    support: usize,
     monmap: Option<MonMap>,
     fsmap: Option<FsMap>,
     change: Option<(ConfChangeType, u64)>,
@@ -57,6 +62,7 @@ impl<'a> Draft<'a> {
             config: BTreeMap::new(),
             tokens: BTreeMap::new(),
             log: Vec::new(),
+            support: Vec::new(),
             monmap: None,
             fsmap: None,
             change: None,
@@ -79,6 +85,7 @@ impl<'a> Draft<'a> {
             config: self.config.clone(),
             tokens: self.tokens.clone(),
             log: self.log.len(),
+            support: self.support.len(),
             monmap: self.monmap.clone(),
             fsmap: self.fsmap.clone(),
             change: self.change,
@@ -91,6 +98,7 @@ impl<'a> Draft<'a> {
         (self.tokens, self.monmap, self.change) = (mark.tokens, mark.monmap, mark.change);
         self.fsmap = mark.fsmap;
         self.log.truncate(mark.log);
+        self.support.truncate(mark.support);
     }
 
     // The osdmap.
@@ -325,6 +333,7 @@ impl<'a> Draft<'a> {
             && self.config.is_empty()
             && self.tokens.is_empty()
             && self.log.is_empty()
+            && self.support.is_empty()
             && self.monmap.is_none()
             && self.fsmap.is_none()
             && self.change.is_none()
@@ -381,6 +390,7 @@ impl<'a> Draft<'a> {
                 .collect(),
             tokens: self.tokens.into_iter().map(|(id, token)| TokenChange { id, token }).collect(),
             log: self.log,
+            support: self.support,
             monmap: self.monmap.map(|monmap| monmap.encode()),
             fsmap: self.fsmap.map(|fsmap| fsmap.encode()),
             answers: self.answers,

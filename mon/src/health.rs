@@ -2,11 +2,13 @@
 //! with what to do.
 
 pub mod codes;
+pub(crate) mod crashes;
 mod fences;
 mod files;
 mod hosts;
 mod levels;
 mod limits;
+pub(crate) mod mutes;
 mod osds;
 mod risks;
 mod s3;
@@ -26,6 +28,9 @@ pub(crate) struct Check {
     pub count: u64,
     pub items: Vec<String>,
     pub fix: &'static str,
+    /// How bad it is, at least 1; usually `count`. A mute ends when it rises.
+    pub extent: u64,
+    pub muted: bool,
 }
 
 /// Items listed under one code.
@@ -34,7 +39,12 @@ const ITEMS_MAX: usize = 50;
 const QUIET: Duration = Duration::from_secs(10);
 
 pub(crate) fn overall(checks: &[Check]) -> Severity {
-    checks.iter().map(|check| check.severity).max().unwrap_or(Severity::Ok)
+    checks
+        .iter()
+        .filter(|check| !check.muted)
+        .map(|check| check.severity)
+        .max()
+        .unwrap_or(Severity::Ok)
 }
 
 struct Found(Vec<Check>);
@@ -49,11 +59,27 @@ impl Found {
             items.truncate(ITEMS_MAX);
             items.push(format!("and {more} more"));
         }
-        self.0.push(Check { code, severity, summary, count, items, fix });
+        self.0.push(Check {
+            code,
+            severity,
+            summary,
+            count,
+            items,
+            fix,
+            extent: count,
+            muted: false,
+        });
+    }
+
+    /// For the last finding, if it can get worse without gaining items.
+    fn set_extent(&mut self, extent: u64) {
+        if let Some(check) = self.0.last_mut() {
+            check.extent = extent.max(1);
+        }
     }
 }
 
-fn plural(count: usize, one: &str, many: &str) -> String {
+pub(crate) fn plural(count: usize, one: &str, many: &str) -> String {
     if count == 1 { format!("1 {one}") } else { format!("{count} {many}") }
 }
 
@@ -82,6 +108,8 @@ pub(crate) fn checks(state: &Service, context: &Context<'_>) -> Vec<Check> {
     risks::unplaced_osds(state, &mut found);
     risks::shared_hosts(state, &mut found);
     risks::unscrubbed(state, context, &mut found);
+    crashes::recent(state, context, &mut found);
+    mutes::mark(state, context, &mut found.0);
     found.0
 }
 
@@ -137,6 +165,7 @@ fn osds(state: &Service, context: &Context<'_>, found: &mut Found) {
         map.flags().iter().filter(|&flag| flag != Flag::Full).map(Flag::as_str).collect();
     if !flags.is_empty() {
         found.add(&codes::OSDMAP_FLAGS, format!("{} flag(s) set", flags.join(",")), Vec::new());
+        found.set_extent(flags.len() as u64);
     }
     let orphans: Vec<String> = map
         .crush()
@@ -159,6 +188,7 @@ fn osds(state: &Service, context: &Context<'_>, found: &mut Found) {
             format!("OSD count {within} < pool size {widest}"),
             Vec::new(),
         );
+        found.set_extent((widest - within) as u64);
     }
     let slow: Vec<String> = context
         .memory
@@ -273,6 +303,7 @@ fn pgs(state: &Service, context: &Context<'_>, found: &mut Found) {
     let mut with_unfound = Vec::new();
     let (mut unfound, mut misplaced, mut scrub_errors) = (0_u64, 0_u64, 0_u64);
     let (mut objects, mut degraded_objects) = (0_u64, 0_u64);
+    let mut lacking_replicas = 0;
     for pg in map.pgs() {
         let is = memory.pg_state(context.now, map, pg);
         if is == "unknown" && map.pool(pg.pool).is_some_and(is_new) {
@@ -291,6 +322,8 @@ fn pgs(state: &Service, context: &Context<'_>, found: &mut Found) {
         }
         if has("degraded") || has("undersized") {
             degraded.push(item.clone());
+            let size = map.pool(pg.pool).map_or(0, |pool| u64::from(pool.size));
+            lacking_replicas += size.saturating_sub(acting.len() as u64).max(1);
         }
         if has("inconsistent")
             || has("recovery_unfound")
@@ -321,6 +354,7 @@ fn pgs(state: &Service, context: &Context<'_>, found: &mut Found) {
             count(&degraded)
         );
         found.add(&codes::PG_DEGRADED, summary, degraded);
+        found.set_extent(lacking_replicas);
     }
     if misplaced > 0 {
         let summary = format!("{misplaced} objects misplaced");
@@ -328,10 +362,12 @@ fn pgs(state: &Service, context: &Context<'_>, found: &mut Found) {
     }
     if unfound > 0 {
         found.add(&codes::OBJECT_UNFOUND, format!("{unfound} objects unfound"), with_unfound);
+        found.set_extent(unfound);
     }
     if scrub_errors > 0 {
         let summary = format!("{scrub_errors} scrub errors");
         found.add(&codes::OSD_SCRUB_ERRORS, summary, Vec::new());
+        found.set_extent(scrub_errors);
     }
     if !damaged.is_empty() {
         let summary = format!("Possible data damage: {}", count(&damaged));

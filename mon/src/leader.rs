@@ -37,6 +37,8 @@ use std::time::Duration;
 const BATCH_WORK_MAX: usize = 2_000;
 /// Bulk input in one batch.
 const BATCH_INPUT_BYTES_MAX: usize = 4 << 20;
+/// While there is a mute, all health checks run this often.
+const MUTE_REVIEW_PERIOD: Duration = Duration::from_secs(1);
 
 /// Where an answer goes.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -99,6 +101,9 @@ pub(crate) enum Work {
 impl Work {
     fn input_bytes(&self) -> usize {
         match self {
+            Work::Command(command) if matches!(command.order, Change::CrashPost(_)) => {
+                nacre_admin::crash::REPORT_BYTES_MAX
+            }
             Work::Command(command) => command.input.len(),
             Work::Log(lines) => lines.iter().map(|line| line.text.len()).sum(),
             _ => 0,
@@ -149,6 +154,7 @@ pub(crate) struct Leader {
     in_flight: Option<InFlight>,
     nonce: u64,
     next_upkeep: Instant,
+    next_mute_review: Instant,
     pub reads: VecDeque<ReadWork>,
     /// The round asked for, if its proof is out: round, when asked, index to reach once proven.
     pub proof: Option<(u64, Instant, Option<u64>)>,
@@ -174,6 +180,7 @@ impl Leader {
             // Unlike any other leadership's.
             nonce: (term << 32) ^ (raft_id << 24),
             next_upkeep: now + Duration::from_millis(500),
+            next_mute_review: now,
             reads: VecDeque::new(),
             proof: None,
             read_rounds: 0,
@@ -270,6 +277,13 @@ impl Leader {
         if upkeep {
             self.next_upkeep = context.now + Duration::from_millis(500);
             upkeep::look_after(&mut draft, &mut self.memory, context);
+        }
+        if self.next_mute_review <= context.now {
+            self.next_mute_review = context.now + MUTE_REVIEW_PERIOD;
+            crate::health::mutes::review(
+                &mut draft,
+                &context.context(&self.memory, context.me, None),
+            );
         }
         self.batch_at = (!self.queue.is_empty()).then_some(context.now);
         if draft.is_empty() {

@@ -6,6 +6,7 @@ mod batch;
 mod encode;
 mod history;
 mod parse;
+pub(crate) mod support;
 
 pub(crate) use batch::{
     Answer, AuthChange, AuthChangeEntry, Batch, ConfigChange, JoinToken, TokenChange,
@@ -49,6 +50,7 @@ pub(crate) struct Service {
     pub ca_cert_pem: String,
     /// Of machines that may join, by their id.
     pub tokens: BTreeMap<String, JoinToken>,
+    pub support: support::Support,
     log: VecDeque<LogLine>,
     audit: VecDeque<LogLine>,
     /// Number of the newest line of either.
@@ -80,6 +82,7 @@ impl Service {
             ca_key_pem,
             ca_cert_pem,
             tokens: BTreeMap::new(),
+            support: support::Support::default(),
             log: VecDeque::new(),
             audit: VecDeque::new(),
             log_seq: 0,
@@ -157,6 +160,9 @@ impl Service {
                 Some(token) => self.tokens.insert(change.id.clone(), token.clone()),
                 None => self.tokens.remove(&change.id),
             };
+        }
+        for change in &batch.support {
+            self.support.apply(change.clone());
         }
         for line in &batch.log {
             self.log_seq += 1;

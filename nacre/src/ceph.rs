@@ -5,7 +5,12 @@ use std::ffi::OsString;
 /// Ceph's words, and those of `nacre` that do the same.
 const WORDS: &[(&str, &str)] = &[
     ("-s", "status"),
-    ("-w", "log"),
+    ("-w", "log --follow"),
+    ("--watch", "log --follow"),
+    ("crash archive-all", "crash archive --all"),
+    ("crash ls-new", "crash ls --new"),
+    ("crash stat", "crash ls"),
+    ("report", "support-bundle"),
     ("log last", "log"),
     ("osd pool", "pool"),
     ("osd lspools", "pool ls"),
@@ -53,7 +58,13 @@ mod tests {
         let find = |words: &str| {
             words
                 .split(' ')
-                .try_fold(&root, |command, word| command.find_subcommand(word))
+                .try_fold(&root, |command, word| match word.strip_prefix("--") {
+                    Some(flag) => command
+                        .get_arguments()
+                        .any(|arg| arg.get_long() == Some(flag))
+                        .then_some(command),
+                    None => command.find_subcommand(word),
+                })
                 .is_some()
         };
         for (ceph, ours) in WORDS {

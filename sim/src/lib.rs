@@ -18,6 +18,7 @@ pub mod releases;
 pub mod run;
 pub mod scenario;
 pub mod shrink;
+pub mod support;
 pub mod trace;
 pub mod upgrade;
 pub mod workload;

@@ -111,7 +111,8 @@ pub fn is_evidence(bug: Mutant, caught: &Caught) -> bool {
 
 /// Who speaks, by how they say it.
 fn checker_of(failure: &str) -> &'static str {
-    let signs: [(&str, &str); 32] = [
+    let signs: [(&str, &str); 33] = [
+        ("support: ", "support model"),
         ("lifecycle: ", "lifecycle"),
         ("quotas: ", "quotas"),
         ("levels: ", "levels"),
@@ -190,6 +191,9 @@ fn way(bug: Mutant) -> Way {
             Way::Scenario(include_str!("../../tests/scenarios/scrub-errors-outlast-restarts.txt"))
         }
         Mutant::OneReporter => Way::Scenario(include_str!("mutants/one-reporter.txt")),
+        Mutant::CrashReposted | Mutant::WorseStaysMuted => {
+            Way::Probe(|print| crate::support::run(1, print))
+        }
         Mutant::LockNotChecked => Way::Probe(probes::locks),
         Mutant::NotifyLost => Way::Probe(probes::watches),
         Mutant::SnapsetDropped => Way::Probe(probes::whiteouts),

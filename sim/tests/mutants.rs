@@ -85,6 +85,8 @@ const QUICK: &[&str] = &[
     "survivor-behind",
     "removal-forgotten",
     "monmap-ignored",
+    "crash-reposted",
+    "worse-stays-muted",
 ];
 
 #[test]

@@ -100,3 +100,10 @@ fn seeds_that_once_failed() {
         check(options);
     }
 }
+
+#[test]
+fn crash_reports_mutes_and_logs_outlast_monitor_crashes() {
+    for seed in 1..=8 {
+        assert_eq!(nacre_sim::support::run(seed, false), Ok(()), "seed {seed}");
+    }
+}

@@ -136,6 +136,9 @@ mutants! {
     LevelUnchecked "level-unchecked" "a daemon below the cluster's level is given maps",
     SuperblockUnmarked "superblock-unmarked" "an OSD stores maps of a new level on a device that the old release opens",
     MonitorUnmarked "monitor-unmarked" "a monitor confirms a level that it has not written to its store",
+    // Crash reports and mutes.
+    CrashReposted "crash-reposted" "an archived crash report that is submitted again counts as new",
+    WorseStaysMuted "worse-stays-muted" "a mute is kept although its finding got worse",
     // Forced quorums.
     SurvivorBehind "survivor-behind" "a forced quorum starts from an older osdmap than the OSDs have",
     RemovalForgotten "removal-forgotten" "a monitor that a forced quorum has removed starts again",

@@ -5,29 +5,31 @@ use crate::draft::Draft;
 use crate::health;
 use crate::leader::PoolUse;
 use crate::service::Service;
+use nacre_admin::follow::LogFrom;
 use nacre_admin::status::{
     Finding, Findings, Health, InState, Level, Line, Log, LogLast, LogLine, LogLines, Mons, Osds,
     Overview, Pgs, PoolSpace, PoolStats, Space, Summary, Totals,
 };
-use nacre_wire::messages::LogLevel;
+use nacre_wire::messages::{self, LogLevel};
 
 const LOG_DEFAULT: u64 = 20;
 const LOG_MAX: u64 = 1_000;
 
 fn findings(checks: Vec<health::Check>, detail: bool) -> Findings {
     let status = health::overall(&checks);
+    let mutes = checks.iter().filter(|check| check.muted).map(|check| check.code.into()).collect();
     let finding = |check: health::Check| {
         let lines = check.items.into_iter().map(|message| Line { message });
         let finding = Finding {
             severity: check.severity,
             summary: Summary { message: check.summary, count: check.count },
             fix: check.fix.into(),
-            muted: false,
+            muted: check.muted,
             detail: detail.then(|| lines.collect()),
         };
         (check.code.to_string(), finding)
     };
-    Findings { status, checks: checks.into_iter().map(finding).collect(), mutes: Vec::new() }
+    Findings { status, checks: checks.into_iter().map(finding).collect(), mutes }
 }
 
 pub(super) fn health(state: &Service, context: &Context<'_>, asked: &Health) -> Findings {
@@ -126,6 +128,15 @@ pub(super) fn log_last(state: &Service, asked: &LogLast) -> LogLines {
     let num = asked.num.unwrap_or(LOG_DEFAULT).min(LOG_MAX) as usize;
     let least = asked.level.map_or(Level::Debug, |level| level.0);
     let wanted = state.newest_lines().filter(|line| level(line.level) >= least).take(num);
+    oldest_first(wanted)
+}
+
+pub(super) fn log_from(state: &Service, asked: &LogFrom) -> LogLines {
+    let wanted = || state.newest_lines().take_while(|line| line.seq >= asked.seq);
+    oldest_first(wanted().skip(wanted().count().saturating_sub(LOG_MAX as usize)))
+}
+
+fn oldest_first<'a>(wanted: impl Iterator<Item = &'a messages::LogLine>) -> LogLines {
     let mut lines: Vec<LogLine> = wanted
         .map(|line| LogLine {
             seq: line.seq,

@@ -92,6 +92,15 @@ fn listed(mut items: Vec<String>, separator: &str) -> String {
     items.join(separator)
 }
 
+/// `Busy` at the first level, whose monitors would drop what `action` stores.
+pub(super) fn require_finished(draft: &Draft<'_>, action: &str) -> Result<(), Failure> {
+    if draft.flags().level() > Level::FIRST {
+        return Ok(());
+    }
+    let text = format!("{action} needs a finished upgrade: run `nacre upgrade finish` first");
+    Err(Failure::new(ErrorCode::Busy, text))
+}
+
 /// `Busy` unless all daemons that run know the newest level.
 pub(crate) fn check_ready(draft: &Draft<'_>, census: &Census) -> Result<(), Failure> {
     let Readiness { level, blockers, is_begun, .. } = readiness(draft, census);

@@ -216,6 +216,10 @@ codes! {
         "Some PGs have several replicas on one host, although there are enough hosts"
         "They stop when that host fails"
         "run `nacre crush create-rule hosts --type host` and `nacre pool set POOL rule hosts`";
+    RECENT_CRASH Warning "operations/support.md#crash-reports"
+        "A daemon or gateway reported a crash within the last 14 days, and the report is not archived"
+        "It can crash again"
+        "read the report with `nacre crash show ID`, then run `nacre crash archive ID`";
     RECOVERY_COPY_STALE Warning "operations/maintenance.md#recover-from-the-loss-of-all-monitors"
         "An OSD cannot fetch or store its copy of the monitors' state"
         "If all monitors are lost, recovery from that OSD fails or misses recent changes"

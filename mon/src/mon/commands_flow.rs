@@ -41,7 +41,8 @@ impl Mon {
             let text = "this monitor has too many pending commands: try again later";
             return refuse(self, ErrorCode::TryAgain, text.into(), out);
         }
-        if let Some(reply) = self.explain_here(now, from, &command) {
+        let local = self.explain_here(now, from, &command);
+        if let Some(reply) = local.or_else(|| self.stale_read(now, from, &command)) {
             let packet = self.packet(reply).request(packet.request);
             return out.push(MonEffect::Send { to: Address::Session(from.session), packet });
         }
@@ -82,6 +83,14 @@ impl Mon {
         let led_ms = now.since(self.led_at).as_millis() as u64;
         let told = crate::explain::here(&self.service, &context, &self.signs, led_ms, asked);
         Some(reply_of(Reply::of(&told)))
+    }
+
+    /// With a leader, a `stale-read` takes its turn like any other question.
+    fn stale_read(&self, now: Instant, from: &Peer, command: &Command) -> Option<CommandReply> {
+        let is_local = self.leader_name().is_none()
+            && command.json.contains("\"stale-read\"")
+            && matches!(commands::parse(command), Ok(Request::Question(Question::StaleRead(_))));
+        is_local.then(|| self.old_answer(now, from.entity.clone(), command))?.map(reply_of)
     }
 
     /// Gives what is outstanding to whoever leads.
@@ -297,9 +306,13 @@ impl Mon {
     }
 
     /// A reading command without quorum still gets what this monitor knows, marked as old.
-    fn old_answer(&self, now: Instant, command: &Outstanding) -> Option<CommandReply> {
-        let entity = command.entity.parse().ok()?;
-        let Ok(Request::Question(question)) = commands::parse(&command.command) else {
+    fn old_answer(
+        &self,
+        now: Instant,
+        entity: EntityName,
+        command: &Command,
+    ) -> Option<Result<Reply, Failure>> {
+        let Ok(Request::Question(question)) = commands::parse(command) else {
             return None;
         };
         commands::permit_question(&self.service, &entity, &question).ok()?;
@@ -313,7 +326,7 @@ impl Mon {
             entity: &entity,
             cert_pem: None,
         };
-        commands::look(&self.service, &context, &question).ok().map(|reply| reply_of(Ok(reply)))
+        Some(commands::look(&self.service, &context, &question))
     }
 
     fn too_late(&self, now: Instant, command: &Outstanding) -> CommandReply {
@@ -340,7 +353,10 @@ impl Mon {
             };
             let mut text =
                 format!("the {mons} monitors have no quorum (more than half is needed); {who}");
-            if let Some(old) = self.old_answer(now, command) {
+            if let Ok(entity) = command.entity.parse()
+                && let Some(Ok(old)) = self.old_answer(now, entity, &command.command)
+            {
+                let old = reply_of(Ok(old));
                 let age = now.since(self.led_at).as_secs();
                 text.push_str(&format!("; mon.{} has had no leader for {age} s", self.config.name));
                 return CommandReply { code: ErrorCode::NoQuorum as i32, message: text, ..old };

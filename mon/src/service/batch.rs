@@ -4,6 +4,7 @@
 //! A batch holds effects, not intentions, so that monitors of different versions agree on its
 //! outcome, and it names the state it was made for: applied to any other it does nothing.
 
+use super::support::SupportChange;
 use bytes::Bytes;
 use nacre_types::{ClientId, RequestId};
 use nacre_wire::messages::{CommandReply, LogLine};
@@ -42,6 +43,8 @@ pub(crate) struct Batch {
     /// The level that a monitor must know to apply it.
     #[prost(uint32, tag = "12")]
     pub level: u32,
+    #[prost(message, repeated, tag = "13")]
+    pub support: Vec<SupportChange>,
 }
 
 /// An absent token removes.

@@ -1,5 +1,6 @@
 //! The replicated state as the bytes of a checkpoint.
 
+use super::support::{self, SupportChange};
 use super::{Answer, History, JoinToken, Service};
 use bytes::Bytes;
 use nacre_maps::{AuthMap, ConfigMap, FsMap, MapError, MonMap, OsdMap};
@@ -42,6 +43,8 @@ struct ServiceBytes {
     /// Absent in what was written before there were file systems.
     #[prost(bytes = "bytes", optional, tag = "16")]
     fsmap: Option<Bytes>,
+    #[prost(message, repeated, tag = "17")]
+    support: Vec<SupportChange>,
 }
 
 impl Service {
@@ -72,6 +75,7 @@ impl Service {
             answers: self.answer_order.iter().map(answer).collect(),
             tokens: self.tokens.clone(),
             fsmap: Some(self.fsmap.encode()),
+            support: self.support.to_changes(),
         };
         bytes.encode_to_vec().into()
     }
@@ -99,6 +103,8 @@ impl Service {
         service.history = history;
         service.config = ConfigMap::decode(&raw.config).map_err(text)?;
         service.tokens = raw.tokens;
+        support::check_known(&raw.support)?;
+        raw.support.into_iter().for_each(|change| service.support.apply(change));
         if let Some(bytes) = &raw.fsmap {
             service.fsmap = FsMap::decode(bytes).map_err(text)?;
         }

@@ -2,6 +2,7 @@
 
 use super::harness::World;
 use super::risks::{check, report, world};
+use super::support::{ask, crash};
 use crate::health_codes;
 use nacre_types::{Epoch, Level, OsdId, PgId, PoolId};
 use nacre_wire::Packet;
@@ -238,6 +239,21 @@ fn an_osd_whose_osdmaps_are_gone_does_not_hide_the_next() {
         }
     }
     assert!(check(&mut world, "OSDMAP_HISTORY_NEAR_FULL").contains("osd.2"));
+}
+
+#[test]
+fn a_crash_is_reported_until_it_is_archived_or_two_weeks_old() {
+    let mut world = world(&["h1"]);
+    ask(&mut world, "osd.0", &crash("first")).unwrap();
+    assert!(check(&mut world, "RECENT_CRASH").contains("osd.0 crashed"));
+    world.ok(json!({"prefix": "crash archive", "id": "first"}));
+    assert_eq!(check(&mut world, "RECENT_CRASH"), "");
+    ask(&mut world, "osd.0", &crash("second")).unwrap();
+    for (days, is_raised) in [(13, true), (14, false)] {
+        world.wall_ahead_ms = days * 86_400_000;
+        world.run(Duration::from_secs(1));
+        assert_eq!(check(&mut world, "RECENT_CRASH").contains("second"), is_raised);
+    }
 }
 
 #[test]

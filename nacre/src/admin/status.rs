@@ -1,16 +1,52 @@
 //! `nacre status`, `nacre health`, `nacre df`, `nacre versions`, `nacre log`.
 
 use super::Context;
+use crate::cli::examples;
 use crate::output;
-use clap::Args;
+use crate::support::{follow, run_new_command, times};
+use clap::{Args, Subcommand};
 use nacre_admin::Answer as _;
+use nacre_admin::mute::{Mute, Unmute};
 use nacre_admin::status::{Df, Health, Level, LogLast, Severity, Status, Versions};
 use nacre_client::{ErrorCode, OpError};
 use serde_json::json;
 use std::process::ExitCode;
+use std::time::Duration;
+
+#[derive(Args)]
+pub struct StatusArgs {
+    /// Keep showing the status until interrupted.
+    #[arg(short, long)]
+    watch: bool,
+    /// Seconds between updates.
+    #[arg(long, requires = "watch", default_value_t = 2, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=3600))]
+    interval: u64,
+}
+
+#[derive(Subcommand)]
+enum MuteCommand {
+    /// Exclude a failing check from the cluster's health for a while.
+    ///
+    /// The mute ends early if the finding gets worse, or if the check passes.
+    #[command(after_help = examples!("nacre health mute OSD_DOWN 4h"))]
+    Mute {
+        /// Code from `nacre health`, such as OSD_DOWN.
+        code: String,
+        /// How long, such as 30m, 4h or 2d.
+        #[arg(default_value = "1d", value_parser = times::seconds)]
+        duration: u64,
+    },
+    /// End a mute.
+    Unmute {
+        /// Code from `nacre health`, such as OSD_DOWN.
+        code: String,
+    },
+}
 
 #[derive(Args)]
 pub struct HealthArgs {
+    #[command(subcommand)]
+    command: Option<MuteCommand>,
     /// Add `detail` to list every finding with its fix.
     #[arg(value_parser = ["detail"])]
     detail: Option<String>,
@@ -28,13 +64,34 @@ pub struct LogArgs {
     /// Show only lines of this level or higher: debug, info, warn or error.
     #[arg(long, value_name = "LEVEL")]
     level: Option<Level>,
+    /// Keep printing new lines until interrupted.
+    #[arg(short, long)]
+    follow: bool,
 }
 
-pub fn status(context: &Context) -> anyhow::Result<()> {
+pub fn status_or_watch(context: &Context, args: &StatusArgs) -> anyhow::Result<()> {
+    if args.watch {
+        return follow::status(context, Duration::from_secs(args.interval));
+    }
     context.run(&Status {})
 }
 
 pub fn health(context: &Context, args: &HealthArgs) -> anyhow::Result<ExitCode> {
+    if let Some(command) = &args.command {
+        anyhow::ensure!(
+            !args.check && args.detail.is_none(),
+            "`detail` and --check cannot be used with `mute` or `unmute`"
+        );
+        match command {
+            MuteCommand::Mute { code, duration } => {
+                run_new_command(context, &Mute { code: code.clone(), seconds: *duration })?
+            }
+            MuteCommand::Unmute { code } => {
+                run_new_command(context, &Unmute { code: code.clone() })?
+            }
+        }
+        return Ok(ExitCode::SUCCESS);
+    }
     let question = Health { detail: args.detail.is_some() };
     if !args.check {
         return context.run(&question).map(|()| ExitCode::SUCCESS);
@@ -69,5 +126,6 @@ pub fn versions(context: &Context) -> anyhow::Result<()> {
 }
 
 pub fn log(context: &Context, args: &LogArgs) -> anyhow::Result<()> {
-    context.run(&LogLast { num: Some(args.lines), level: args.level.map(Into::into) })
+    let last = LogLast { num: Some(args.lines), level: args.level.map(Into::into) };
+    if args.follow { follow::log(context, &last) } else { context.run(&last) }
 }

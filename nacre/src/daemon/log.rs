@@ -2,7 +2,9 @@
 //! the process goes on, and what cannot be written is dropped.
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use std::collections::VecDeque;
 use std::io::{self, IsTerminal as _, StderrLock, Write};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tracing_subscriber::EnvFilter;
@@ -15,6 +17,27 @@ const PATIENCE: Duration = Duration::from_millis(10);
 
 /// Lines lost since the last that was written.
 static DROPPED: AtomicU64 = AtomicU64::new(0);
+
+/// The last lines, for a crash report.
+static RECENT: Mutex<VecDeque<String>> = Mutex::new(VecDeque::new());
+const RECENT_LINES_MAX: usize = 200;
+
+/// The last lines, or none if the lock stays taken: its holder may be the thread that crashed.
+pub fn recent() -> Vec<String> {
+    let lines =
+        (0..10).find_map(|_| RECENT.try_lock().inspect_err(|_| std::thread::sleep(PATIENCE)).ok());
+    lines.map(|lines| lines.iter().cloned().collect()).unwrap_or_default()
+}
+
+fn remember(line: &[u8]) {
+    let line = String::from_utf8_lossy(&line[..line.len().min(PIECE_BYTES)]).trim_end().to_owned();
+    if let Ok(mut lines) = RECENT.lock() {
+        if lines.len() == RECENT_LINES_MAX {
+            lines.pop_front();
+        }
+        lines.push_back(line);
+    }
+}
 
 /// Sends the log of this process to stderr, as much of it as $NACRE_LOG says.
 pub fn start() {
@@ -33,6 +56,7 @@ struct Lines;
 
 impl Write for Lines {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        remember(line);
         let mut stderr = io::stderr().lock();
         let dropped = DROPPED.load(Ordering::Relaxed);
         let gap = match dropped {

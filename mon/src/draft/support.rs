@@ -1,0 +1,46 @@
+//! Crash reports and mutes as a draft leaves them.
+
+use super::Draft;
+use crate::service::support::{Effect, StoredCrash, StoredMute, SupportChange};
+use nacre_types::Level;
+use std::collections::BTreeMap;
+
+impl Draft<'_> {
+    /// The caller has checked the level.
+    pub fn change_support(&mut self, key: &str, effect: Effect) {
+        assert!(self.flags().level() > Level::FIRST, "older monitors would drop the change");
+        self.support.push(SupportChange { key: key.into(), effect: Some(effect) });
+    }
+
+    /// The reports by ID, each with whether it is archived.
+    pub fn crashes(&self) -> BTreeMap<&str, (&StoredCrash, bool)> {
+        let stored = self.state.support.crashes.iter();
+        let mut crashes: BTreeMap<_, _> =
+            stored.map(|(id, crash)| (id.as_str(), (crash, crash.archived))).collect();
+        for SupportChange { key, effect } in &self.support {
+            match effect {
+                Some(Effect::AddCrash(crash)) => {
+                    crashes.insert(key, (crash, false));
+                }
+                Some(Effect::ArchiveCrash(())) => {
+                    crashes.entry(key).and_modify(|(_, archived)| *archived = true);
+                }
+                Some(Effect::RemoveCrash(())) => {
+                    crashes.remove(key.as_str());
+                }
+                _ => {}
+            }
+        }
+        crashes
+    }
+
+    pub fn mute(&self, code: &str) -> Option<&StoredMute> {
+        let mut changes = self.support.iter().rev().filter(|change| change.key == code);
+        let changed = changes.find_map(|change| match &change.effect {
+            Some(Effect::Mute(mute)) => Some(Some(mute)),
+            Some(Effect::Unmute(())) => Some(None),
+            _ => None,
+        });
+        changed.unwrap_or_else(|| self.state.support.mutes.get(code))
+    }
+}
