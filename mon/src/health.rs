@@ -310,6 +310,19 @@ fn pgs(state: &Service, context: &Context<'_>, found: &mut Found) {
             continue;
         }
         let stat = memory.pgs.get(&pg).map(|report| &report.stat);
+        if let Some(stat) = stat {
+            unfound = unfound.saturating_add(stat.unfound);
+            if stat.unfound > 0 {
+                with_unfound.push(format!("pg {pg} has {} unfound objects", stat.unfound));
+            }
+            misplaced = misplaced.saturating_add(stat.misplaced);
+            scrub_errors = scrub_errors.saturating_add(stat.scrub_errors);
+            degraded_objects = degraded_objects.saturating_add(stat.degraded);
+            objects = objects.saturating_add(stat.objects);
+        }
+        if is == "active+clean" {
+            continue;
+        }
         let has = |word: &str| is.split('+').any(|known| known == word);
         let acting: Vec<u32> =
             map.pg(pg).map(|p| p.acting.iter().map(|id| id.0).collect()).unwrap_or_default();
@@ -331,16 +344,6 @@ fn pgs(state: &Service, context: &Context<'_>, found: &mut Found) {
             || has("failed_repair")
         {
             damaged.push(item);
-        }
-        if let Some(stat) = stat {
-            unfound = unfound.saturating_add(stat.unfound);
-            if stat.unfound > 0 {
-                with_unfound.push(format!("pg {pg} has {} unfound objects", stat.unfound));
-            }
-            misplaced = misplaced.saturating_add(stat.misplaced);
-            scrub_errors = scrub_errors.saturating_add(stat.scrub_errors);
-            degraded_objects = degraded_objects.saturating_add(stat.degraded);
-            objects = objects.saturating_add(stat.objects);
         }
     }
     let count = |items: &Vec<String>| plural(items.len(), "pg", "pgs");

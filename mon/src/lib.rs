@@ -22,6 +22,7 @@ mod health;
 mod leader;
 mod mon;
 pub mod options;
+mod osd_hosts;
 mod placement;
 mod quorum;
 mod records;

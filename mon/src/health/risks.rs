@@ -36,14 +36,13 @@ pub(super) fn unplaced_osds(state: &Service, found: &mut Found) {
 
 pub(super) fn shared_hosts(state: &Service, found: &mut Found) {
     let map = &state.osdmap;
-    let host = |id: OsdId| map.osd(id).map(|info| info.host.as_str());
+    let osd_hosts = crate::osd_hosts::OsdHosts::of(map);
     let members = map.osds().filter(|(_, info)| info.booted && info.is_in());
     let hosts: BTreeSet<&str> = members.map(|(_, info)| info.host.as_str()).collect();
     let mut items = Vec::new();
     for (id, pool) in map.pools().filter(|(_, pool)| pool.size as usize <= hosts.len()) {
         let stops = |up: &[OsdId]| {
-            let beside = |osd: OsdId| up.iter().filter(|&&other| host(other) == host(osd)).count();
-            let most = up.iter().map(|&osd| beside(osd)).max().unwrap_or(0);
+            let most = osd_hosts.replicas(up).map(|(_, count)| count).max().unwrap_or(0);
             most > 1 && up.len() - most < pool.min_size as usize
         };
         let places = (0..pool.pg_num).filter_map(|seed| map.pg(PgId::new(id, seed)));
