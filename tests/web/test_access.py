@@ -116,7 +116,8 @@ class Access(ClusterTest):
             self.assertIn("absent", output)
         self.assertRegex(self.nacre("audit", "--who", "client.operator"), "pool rm.*vms")
         reader.sees("images", "clone")
-        reader.sees("buckets", "team")
+        self.nacre("s3", "quota", "set", "--user", "team", "--size", "3G")
+        reader.sees("buckets", "team 0% of 3 GiB")
         self.assertNotIn("action?", reader.request("pools").page)
 
     def test_a_viewer_sees_only_what_its_capabilities_allow(self):
@@ -131,6 +132,21 @@ class Access(ClusterTest):
         for options in [[], ["--local"]]:
             with self.assertRaisesRegex(AssertionError, "allow r"):
                 self.link(without_mon, *options)
+
+    def test_a_tenant_starts_in_its_namespace(self):
+        self.nacre("image", "namespace", "create", "rbd/team")
+        self.nacre("image", "create", "rbd/team/own-disk", "--size", "8M")
+        tenant = self.credential("tenant", "mon=allow r", "osd=allow rwx pool=rbd namespace=team")
+        self.session(tenant).sees("images", "own-disk")
+
+    def test_a_dead_osd_that_is_still_marked_up_is_not_shown_as_healthy(self):
+        self.nacre("osd", "set", "nodown")
+        self.dev("kill", "osd.2")
+        self.addCleanup(self.dev, "start", "osd.2")
+        self.addCleanup(self.nacre, "osd", "unset", "nodown")
+        session = self.session()
+        session.sees("hosts", "osd.2 is not responding")
+        session.sees("", "Margin: unknown")
 
     def test_revoking_ends_sessions_and_links_also_if_the_name_returns(self):
         old = self.credential("leaver", "mon=allow r")

@@ -18,6 +18,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
 
+pub const UNRESPONSIVE: &str = "OSD_UNRESPONSIVE";
 const MONITOR_PERIOD: Duration = Duration::from_secs(1);
 /// For what is read from OSDs.
 pub const OSD_PERIOD: Duration = Duration::from_secs(5);
@@ -82,6 +83,12 @@ impl<'a> View<'a> {
         view
     }
 
+    /// How many OSDs are marked up, and do not respond. What they last reported may be outdated.
+    pub fn unresponsive_count(&self) -> u64 {
+        let finding = self.status.fresh().and_then(|status| status.health.checks.get(UNRESPONSIVE));
+        finding.map_or(0, |finding| finding.summary.count)
+    }
+
     pub fn sample(&self) -> Sample {
         Sample::of(self.status.fresh(), self.latencies.fresh())
     }
@@ -143,6 +150,18 @@ impl<'a> View<'a> {
     pub async fn top(&self) -> Data<Top> {
         let read = async |cluster| nacre_explain::top(&cluster).await;
         self.fetch_later("top".into(), self.all_osds_period(), read).await
+    }
+
+    /// The `POOL` or `POOL/NAMESPACE` of each OSD capability that names one.
+    pub fn granted_paths(&self) -> Vec<String> {
+        let caps = self.own_entity.value.as_ref().and_then(|own| own.caps.get("osd"));
+        let path = |grant: &str| {
+            let value = |key: &str| grant.split(' ').find_map(|word| word.strip_prefix(key));
+            let namespace = value("namespace=").filter(|name| !name.is_empty());
+            let pool = value("pool=")?;
+            Some(namespace.map_or(pool.into(), |name| format!("{pool}/{name}")))
+        };
+        caps.iter().flat_map(|caps| caps.split(',')).filter_map(path).collect()
     }
 
     fn may(&self, needs: Needs) -> bool {

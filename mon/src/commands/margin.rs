@@ -3,9 +3,10 @@
 use super::QuorumView;
 use crate::osd_hosts::OsdHosts;
 use crate::service::Service;
+use nacre_admin::status::Findings;
 
 /// One line for `status`.
-pub(super) fn next_failure(state: &Service, view: &QuorumView) -> String {
+pub(super) fn next_failure(state: &Service, view: &QuorumView, health: &Findings) -> String {
     let map = &state.osdmap;
     let hosts = OsdHosts::of(map);
     let mut stopped_by = vec![0_usize; hosts.names.len()];
@@ -21,6 +22,9 @@ pub(super) fn next_failure(state: &Service, view: &QuorumView) -> String {
         }
     }
     let mut costs = Vec::new();
+    if let Some(silent) = health.checks.get("OSD_UNRESPONSIVE") {
+        costs.push(format!("unknown, because {}", silent.summary.message));
+    }
     if stopped > 0 {
         costs.push(format!("{stopped} PGs have too few OSDs already"));
     }

@@ -44,10 +44,11 @@ pub(super) fn status(state: &Service, context: &Context<'_>) -> Overview {
     let sum = |field: fn(&PoolUse) -> u64| usage.values().map(field).sum::<u64>();
     let (used, total) = context.memory.space();
     let io = context.memory.rate(context.now);
+    let health = findings(health::checks(state, context), false);
     Overview {
         fsid: state.fsid().into(),
-        health: findings(health::checks(state, context), false),
-        next_failure: margin::next_failure(state, view),
+        next_failure: margin::next_failure(state, view, &health),
+        health,
         election_epoch: view.term,
         quorum: mon::ranks(state, view),
         quorum_names: view.in_quorum.clone(),

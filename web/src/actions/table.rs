@@ -137,7 +137,7 @@ actions! {
         "Creates another key for an account. Copy its secret: it cannot be looked up later."
         "s3 key create {name} --pool={pool}" [field("name", "Account", "", Required), S3_POOL];
     BUCKET_QUOTA "bucket-quota" "buckets" OsdWrite PLAIN "Set bucket quota"
-        "The quota counts all versions, and the parts of incomplete uploads."
+        "The quota counts all versions, and the parts of incomplete uploads. 0 allows nothing."
         "s3 quota set --bucket={bucket} --size={size} --objects={objects} --pool={pool}"
         [
             BUCKET,

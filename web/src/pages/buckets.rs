@@ -1,6 +1,7 @@
 //! S3 buckets and accounts of one pool. Access keys are never read.
 
 use crate::actions::table::{BUCKET_QUOTA, BUCKET_QUOTA_REMOVE, S3_KEY_CREATE, S3_USER_CREATE};
+use crate::cache::Data;
 use crate::format::{self, bytes, count, number, or_dash, time};
 use crate::layout::Page;
 use crate::view::{OSD_PERIOD, View};
@@ -15,6 +16,12 @@ pub const DEFAULT_POOL: &str = "s3";
 /// Counting a bucket reads one header for each range of its index.
 const USAGE_PERIOD: Duration = Duration::from_secs(15);
 const COUNTED_AT_ONCE: usize = 4;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Kind {
+    Bucket,
+    Account,
+}
 
 struct Usage {
     bytes: u64,
@@ -34,10 +41,50 @@ async fn with_store<T>(
     })
 }
 
-async fn usage_of(store: &Store, bucket: &str) -> Option<Usage> {
-    let subject = QuotaSubject::Bucket(Box::new(store.bucket(bucket).await.ok()?));
-    let (used, quota) = (store.usage(&subject).await.ok()?, store.quota(&subject).await.ok()?);
+async fn usage_of(store: &Store, kind: Kind, name: &str) -> Option<Usage> {
+    let subject = match kind {
+        Kind::Bucket => QuotaSubject::Bucket(Box::new(store.bucket(name).await.ok()?)),
+        Kind::Account => QuotaSubject::Account(name.into()),
+    };
+    let quota = store.quota(&subject).await.ok()?;
+    // An account's usage is shown only against its quota, and needs a count of all its buckets.
+    if kind == Kind::Account && quota == Limits::default() {
+        return Some(Usage { bytes: 0, objects: 0, quota });
+    }
+    let used = store.usage(&subject).await.ok()?;
     Some(Usage { bytes: used.bytes, objects: used.objects, quota })
+}
+
+/// In the order of the names.
+async fn usages(
+    view: &View<'_>,
+    pool: &str,
+    kind: Kind,
+    names: Vec<String>,
+) -> Data<Vec<Option<Usage>>> {
+    let (key, own_pool) = (format!("usage {kind:?} {pool:?} {names:?}"), pool.to_owned());
+    let read = async move |store: Store| {
+        let counts = stream::iter(&names).map(|name| usage_of(&store, kind, name));
+        Ok(counts.buffered(COUNTED_AT_ONCE).collect().await)
+    };
+    view.fetch(key, USAGE_PERIOD, |cluster| with_store(cluster, own_pool, read)).await
+}
+
+fn quota_cell(used: Option<&Usage>) -> Markup {
+    let Some(used) = used else { return html! { td { "–" } } };
+    // A limit of 0 allows nothing.
+    let bar = |used: u64, limit: u64| if limit == 0 { usage(1, 1) } else { usage(used, limit) };
+    html! {
+        td {
+            @if let Some(limit) = used.quota.bytes {
+                (bar(used.bytes, limit)) " of " (bytes(limit)) " "
+            }
+            @if let Some(limit) = used.quota.objects {
+                (bar(used.objects, limit)) " of " (count(limit as usize, "object"))
+            }
+            @if used.quota == Limits::default() { "none" }
+        }
+    }
 }
 
 /// Opening a store creates its indexes, so other pools are never opened.
@@ -69,17 +116,19 @@ pub async fn list(view: &View<'_>) -> Page {
             with_store(cluster, own_pool, read)
         })
         .await;
-    let buckets = match &listed.value {
-        Some(listed) => buckets(view, pool, &listed.0).await,
-        None => Markup::default(),
+    let (buckets, accounts) = match &listed.value {
+        Some(listed) => {
+            tokio::join!(buckets(view, pool, &listed.0), accounts(view, pool, &listed.1))
+        }
+        None => Default::default(),
     };
     let body = html! {
         .toolbar {
             (tabs("pool", pool, pools.iter().map(|name| (name.as_str(), name.as_str()))))
             (search(&view.query, "Bucket or account"))
         }
-        (listed.show(|(_, users)| html! {
-            .card { (buckets) } (card("Accounts", accounts(view, pool, users)))
+        (listed.show(|_| html! {
+            .card { (buckets) } (card("Accounts", accounts))
         }))
     };
     let summary = listed.fresh().map(|(buckets, users)| {
@@ -95,13 +144,7 @@ async fn buckets(view: &View<'_>, pool: &str, all: &[BucketInfo]) -> Markup {
         all.iter().filter(|one| matches(&one.name) || matches(&one.owner)).collect();
     let (shown, pager) = paged(&view.query, &found, PAGE_ROWS);
     let names: Vec<String> = shown.iter().map(|bucket| bucket.name.clone()).collect();
-    let (key, own_pool) = (format!("usage {pool:?} {names:?}"), pool.to_owned());
-    let read = async move |store: Store| {
-        let counts = stream::iter(&names).map(|name| usage_of(&store, name));
-        Ok(counts.buffered(COUNTED_AT_ONCE).collect::<Vec<_>>().await)
-    };
-    let counted =
-        view.fetch(key, USAGE_PERIOD, |cluster| with_store(cluster, own_pool, read)).await;
+    let counted = usages(view, pool, Kind::Bucket, names).await;
     let rows = shown.iter().enumerate().map(|(index, bucket)| {
         let used = counted.value.as_ref().and_then(|all| all.get(index)?.as_ref());
         let quota = used.map(|used| used.quota).unwrap_or_default();
@@ -111,15 +154,7 @@ async fn buckets(view: &View<'_>, pool: &str, all: &[BucketInfo]) -> Markup {
             td { (bucket.owner) }
             td.n { (or_dash(used.map(|used| number(used.objects)))) }
             td.n { (or_dash(used.map(|used| bytes(used.bytes)))) }
-            td { @if let Some(used) = used {
-                @if let Some(limit) = quota.bytes {
-                    (usage(used.bytes, limit)) " of " (bytes(limit)) " "
-                }
-                @if let Some(limit) = quota.objects {
-                    (usage(used.objects, limit)) " of " (number(limit)) " objects"
-                }
-                @if quota == Limits::default() { "none" }
-            } }
+            (quota_cell(used))
             td { (time(bucket.created_ms)) }
             td.n {
                 @if quota != Limits::default() {
@@ -129,20 +164,26 @@ async fn buckets(view: &View<'_>, pool: &str, all: &[BucketInfo]) -> Markup {
             }
         }
     });
-    let headings = ["Bucket", "Owner", ">Objects", ">Size", "Quota", "Created (UTC)", ">Actions"];
+    let headings =
+        ["Bucket", "Owner", ">Objects", ">Size", "Bucket quota", "Created (UTC)", ">Actions"];
     html! { (counted.note()) (table("buckets", &headings, rows)) (pager) }
 }
 
-fn accounts(view: &View<'_>, pool: &str, all: &[User]) -> Markup {
+async fn accounts(view: &View<'_>, pool: &str, all: &[User]) -> Markup {
     let matches = matcher(&view.query);
     let found: Vec<_> = all.iter().filter(|user| matches(&user.name)).collect();
-    let rows = found.iter().take(PAGE_ROWS).map(|user| html! {
+    let names = found.iter().take(PAGE_ROWS).map(|user| user.name.clone()).collect();
+    let counted = usages(view, pool, Kind::Account, names).await;
+    let rows = found.iter().take(PAGE_ROWS).enumerate().map(|(index, user)| html! {
         td { b { (user.name) } }
+        (quota_cell(counted.value.as_ref().and_then(|all| all.get(index)?.as_ref())))
         td { (time(user.created_ms)) }
         td.n { (view.button("New key", &S3_KEY_CREATE, &[("name", &user.name), ("pool", pool)])) }
     });
     html! {
-        (table("accounts", &["Account", "Created (UTC)", ">Actions"], rows))
+        (counted.note())
+        (table("accounts", &["Account", "Quota of all its buckets", "Created (UTC)", ">Actions"],
+            rows))
         (widgets::omitted(found.len()))
     }
 }

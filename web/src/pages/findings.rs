@@ -1,11 +1,12 @@
 //! Failing health checks, each with its cause and its fix.
 
 use crate::actions::table::{MUTE, UNMUTE};
-use crate::view::View;
+use crate::view::{UNRESPONSIVE, View};
 use crate::widgets::{Tone, badge, causes, explanation, prose, severity, steps};
 use maud::{Markup, html};
 use nacre_admin::status::{Finding, Health};
 use nacre_explain::{Cause, Question};
+use nacre_types::OsdId;
 use std::cmp::Reverse;
 
 /// Lines of detail that are shown without a click.
@@ -31,6 +32,20 @@ pub async fn all(view: &View<'_>) -> Markup {
         cards.push(one(view, code, finding).await);
     }
     health.show(|_| html! { @for card in cards { (card) } })
+}
+
+/// The OSDs that health names as marked up and not responding.
+pub async fn unresponsive(view: &View<'_>) -> Vec<OsdId> {
+    if view.unresponsive_count() == 0 {
+        return Vec::new();
+    }
+    let health = view.ask(Health { detail: true }).await;
+    let lines = health.fresh().and_then(|all| all.checks.get(UNRESPONSIVE)?.detail.as_ref());
+    lines
+        .into_iter()
+        .flatten()
+        .filter_map(|line| line.message.split(' ').next()?.parse().ok())
+        .collect()
 }
 
 /// The OSD or PG that a line of detail starts with.

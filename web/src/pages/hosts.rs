@@ -27,7 +27,18 @@ struct Disk<'a> {
     state: &'static str,
 }
 
-fn disks<'a>(view: &'a View<'_>, df: &'a Data<Fullness>) -> Vec<Disk<'a>> {
+impl Disk<'_> {
+    /// As `nacre osd df` has it: without the journal, once the OSD has reported.
+    fn size(&self) -> u64 {
+        self.space.map_or(self.info.capacity_bytes, |space| space.kb.saturating_mul(1024))
+    }
+}
+
+async fn disks<'a>(view: &'a View<'_>, df: &'a Data<Fullness>) -> Vec<Disk<'a>> {
+    let silent = super::findings::unresponsive(view).await;
+    // A finding names only its first OSDs.
+    let is_unknown =
+        view.status.fresh().is_none() || (silent.len() as u64) < view.unresponsive_count();
     let Some(map) = &view.osdmap else { return Vec::new() };
     let spaces: BTreeMap<_, _> =
         df.fresh().into_iter().flat_map(|df| &df.nodes).map(|one| (one.id, one)).collect();
@@ -41,7 +52,8 @@ fn disks<'a>(view: &'a View<'_>, df: &'a Data<Fullness>) -> Vec<Disk<'a>> {
         let (tone, state) = match (info.up, info.is_in()) {
             (false, true) => (Tone::Bad, "down"),
             (false, false) => (Tone::Bad, "down, out"),
-            _ if view.status.fresh().is_none() => (Tone::Unknown, "unknown"),
+            _ if silent.contains(&id) => (Tone::Bad, "not responding"),
+            _ if is_unknown => (Tone::Unknown, "unknown"),
             (true, false) => (Tone::Warn, "out"),
             _ if permille >= map.ratios().full_permille => (Tone::Bad, "full"),
             _ if permille >= map.ratios().nearfull_permille => (Tone::Warn, "nearly full"),
@@ -76,7 +88,7 @@ fn host_map(disks: &[Disk<'_>], disks_max: usize) -> Markup {
                 h3 {
                     @if name.is_empty() { "Never started" } @else { (name) }
                     small {
-                        (bytes(disks.iter().map(|disk| disk.info.capacity_bytes).fold(0,
+                        (bytes(disks.iter().map(|disk| disk.size()).fold(0,
                             u64::saturating_add)))
                     }
                 }
@@ -104,7 +116,7 @@ fn host_map(disks: &[Disk<'_>], disks_max: usize) -> Markup {
 
 /// The map for the overview.
 pub async fn worst(view: &View<'_>) -> Markup {
-    host_map(&disks(view, &view.ask(Df {}).await), OVERVIEW_DISKS)
+    host_map(&disks(view, &view.ask(Df {}).await).await, OVERVIEW_DISKS)
 }
 
 fn in_or_out(view: &View<'_>, disk: &Disk<'_>) -> Markup {
@@ -115,7 +127,7 @@ fn in_or_out(view: &View<'_>, disk: &Disk<'_>) -> Markup {
 
 pub async fn list(view: &View<'_>) -> Page {
     let df = view.ask(Df {}).await;
-    let mut disks = disks(view, &df);
+    let mut disks = disks(view, &df).await;
     let all = format!("{} on {}", count(disks.len(), "OSD"), count(by_host(&disks).len(), "host"));
     let summary = match disks.first() {
         _ if view.status.fresh().is_none() => "The state of the OSDs is unknown.".into(),
@@ -138,7 +150,7 @@ pub async fn list(view: &View<'_>) -> Page {
             td { (badge(disk.tone, disk.state)) }
             td { (disk.info.host) }
             td { (disk.space.map_or(&disk.info.device_class, |space| &space.device_class)) }
-            td.n { (bytes(disk.info.capacity_bytes)) }
+            td.n { (bytes(disk.size())) }
             td { (disk.space.map_or_else(|| usage(0, 0), |space| usage(space.kb_used, space.kb))) }
             td.n { (or_dash(disk.space.map(|space| space.pgs))) }
             td.n { (or_dash(latencies.and_then(|one| one.commit_latency_us).map(micros))) }
@@ -184,14 +196,14 @@ fn monitors(view: &View<'_>) -> Markup {
 pub async fn osd(view: &View<'_>) -> Option<Page> {
     let id: OsdId = view.query.get("id").parse().ok()?;
     let df = view.ask(Df {}).await;
-    let disk = disks(view, &df).into_iter().find(|disk| disk.id == id)?;
+    let disk = disks(view, &df).await.into_iter().find(|disk| disk.id == id)?;
     let reported = |text: fn(&OsdSpace) -> String| or_dash(disk.space.map(text));
     let facts = widgets::facts(&[
         ("Host", disk.info.host.clone()),
         ("Address", disk.info.address.clone()),
         ("Version", disk.info.version.clone()),
         ("Class", reported(|space| space.device_class.clone())),
-        ("Size", bytes(disk.info.capacity_bytes)),
+        ("Size", bytes(disk.size())),
         ("Used", reported(|space| bytes(space.kb_used * 1024))),
         ("Objects", reported(|space| number(space.objects))),
         ("PGs", reported(|space| space.pgs.to_string())),

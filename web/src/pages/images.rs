@@ -54,7 +54,9 @@ pub async fn list(view: &View<'_>) -> Page {
     let is_other = |name: &String| name == "cephfs" || name == "rgw";
     let mut paths = super::pool_names(view, |uses| uses.is_empty() || !uses.iter().all(is_other));
     let page = Page { section: "images", title: "Images".into(), ..Page::default() };
-    let default = paths.iter().find(|name| *name == "rbd").or(paths.first());
+    let mut granted = view.granted_paths();
+    granted.retain(|path| paths.iter().any(|pool| path.split('/').next() == Some(pool)));
+    let default = granted.first().or(paths.iter().find(|name| *name == "rbd")).or(paths.first());
     let path = match (view.query.get("pool"), default) {
         ("", Some(first)) => first.clone(),
         ("", None) => {
@@ -73,7 +75,9 @@ pub async fn list(view: &View<'_>) -> Page {
         trash(view, &path),
     );
     let namespaces = namespaces.value.iter().flat_map(|all| all.iter().take(NAMESPACES_SHOWN));
-    paths.extend(namespaces.map(|name| format!("{pool}/{name}")));
+    paths.extend(namespaces.map(|name| format!("{pool}/{name}")).chain(granted));
+    paths.sort();
+    paths.dedup();
     let images = image_table(view, &path, names.value.as_deref().map_or(&[], Vec::as_slice)).await;
     let body = html! {
         .toolbar {

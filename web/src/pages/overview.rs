@@ -42,7 +42,7 @@ pub async fn page(view: &View<'_>) -> Page {
     let (findings, map, events) =
         tokio::join!(findings::all(view), hosts::worst(view), log::latest(view));
     let body = html! {
-        (view.status.show(tiles))
+        (view.status.show(|status| tiles(status, view.unresponsive_count())))
         div { (findings) }
         (charts(view))
         .columns { (card("Hosts and disks", map)) (card("Latest events", events)) }
@@ -79,7 +79,7 @@ fn tile(page: &str, title: &str, value: &str, unit: &str, detail: Markup) -> Mar
     }
 }
 
-fn tiles(status: &Overview) -> Markup {
+fn tiles(status: &Overview, unresponsive: u64) -> Markup {
     let (osds, data) = (&status.osdmap, &status.pgmap);
     let (in_quorum, mons) = (status.quorum_names.len(), status.monmap.num_mons);
     let quorum = match mons.saturating_sub(in_quorum) {
@@ -89,18 +89,21 @@ fn tiles(status: &Overview) -> Markup {
         ),
         down => badge(Tone::Warn, &format!("{down} down")),
     };
-    let up =
-        match [osds.num_up_osds, osds.num_in_osds].map(|some| osds.num_osds.saturating_sub(some)) {
-            _ if osds.num_osds == 0 => badge(Tone::Unknown, "none yet"),
-            [0, 0] => badge(Tone::Good, "all in"),
-            [0, out] => badge(Tone::Warn, &format!("{out} out")),
-            [down, _] => badge(Tone::Bad, &format!("{down} down")),
-        };
+    let up = match [osds.num_up_osds, osds.num_in_osds]
+        .map(|some| osds.num_osds.saturating_sub(some))
+    {
+        _ if osds.num_osds == 0 => badge(Tone::Unknown, "none yet"),
+        [0, _] if unresponsive > 0 => badge(Tone::Bad, &format!("{unresponsive} not responding")),
+        [0, 0] => badge(Tone::Good, "all in"),
+        [0, out] => badge(Tone::Warn, &format!("{out} out")),
+        [down, _] => badge(Tone::Bad, &format!("{down} down")),
+    };
     let pgs_with = |tone: Tone| -> u64 {
         let states = data.pgs_by_state.iter().filter(|state| pgs::tone(&state.state_name) == tone);
         states.map(|state| state.count).sum()
     };
     let clean = match [Tone::Bad, Tone::Unknown, Tone::Warn].map(pgs_with) {
+        [0, 0, 0] if unresponsive > 0 => badge(Tone::Unknown, "as last reported"),
         [0, 0, 0] => badge(Tone::Good, &count(data.num_objects as usize, "object")),
         [0, 0, unclean] => badge(Tone::Warn, &format!("{unclean} not clean")),
         [0, unknown, _] => badge(Tone::Unknown, &format!("{unknown} unknown")),

@@ -93,6 +93,9 @@ pub async fn list(view: &View<'_>) -> Page {
         view.ask(question).await.show(|listed| rows(view, listed))
     };
     let summary = pgs.map(|pgs| match unclean.iter().map(|one| one.count).sum() {
+        0 if view.unresponsive_count() > 0 => {
+            "Some OSDs do not respond, so these states may be outdated.".into()
+        }
         0 => format!("All {} PGs are active and clean.", number(pgs.num_pgs)),
         unclean => format!("{} of {} PGs need attention.", number(unclean), number(pgs.num_pgs)),
     });
