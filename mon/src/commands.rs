@@ -113,7 +113,7 @@ pub(crate) fn look(
         Question::LogLast(asked) => told(asked, &status::log_last(state, asked)),
         Question::LogFrom(asked) => told(asked, &status::log_from(state, asked)),
         Question::AuditLs(asked) => told(asked, &audit::ls(state, context, asked)?),
-        Question::CrashLs(asked) => told(asked, &crash::ls(state, asked)),
+        Question::CrashLs(asked) => told(asked, &crash::ls(state, context, asked)),
         Question::CrashInfo(asked) => told(asked, &crash::info(state, context, asked)?),
         Question::StaleRead(asked) => look(state, context, &plain_question(&asked.question)?),
         Question::Explain(asked) => told(asked, &crate::explain::explain(state, context, asked)),

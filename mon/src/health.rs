@@ -30,6 +30,8 @@ pub(crate) struct Check {
     pub fix: &'static str,
     /// How bad it is, at least 1; usually `count`. A mute ends when it rises.
     pub extent: u64,
+    /// Hashes of the daemons, hosts, pools or flags that it names. A mute ends at a new one.
+    pub subjects: Vec<u64>,
     pub muted: bool,
 }
 
@@ -54,6 +56,7 @@ impl Found {
         let codes::Code { name: code, severity, fix, .. } = *code;
         let count = items.len().max(1) as u64;
         let mut items = items;
+        let subjects = mutes::hashes(items.iter().filter_map(|item| mutes::subject(item)));
         if items.len() > ITEMS_MAX {
             let more = items.len() - ITEMS_MAX;
             items.truncate(ITEMS_MAX);
@@ -67,6 +70,7 @@ impl Found {
             items,
             fix,
             extent: count,
+            subjects,
             muted: false,
         });
     }
@@ -165,7 +169,9 @@ fn osds(state: &Service, context: &Context<'_>, found: &mut Found) {
         map.flags().iter().filter(|&flag| flag != Flag::Full).map(Flag::as_str).collect();
     if !flags.is_empty() {
         found.add(&codes::OSDMAP_FLAGS, format!("{} flag(s) set", flags.join(",")), Vec::new());
-        found.set_extent(flags.len() as u64);
+        if let Some(check) = found.0.last_mut() {
+            check.subjects = mutes::hashes(flags.into_iter());
+        }
     }
     let orphans: Vec<String> = map
         .crush()

@@ -11,7 +11,7 @@ use nacre_types::mutant;
 use nacre_wire::ErrorCode;
 use nacre_wire::messages::LogLevel;
 
-/// Beyond either limit the oldest report is removed, an archived one first.
+/// Beyond either limit the oldest archived report is removed, or else the second oldest.
 const PER_ENTITY_MAX: usize = 10;
 /// Of all daemons together, and as many of all clients.
 const PER_KIND_MAX: usize = 100;
@@ -34,9 +34,16 @@ fn unknown(id: &str) -> Failure {
     Failure::not_found(format!("there is no crash report '{id}': `nacre crash ls` lists them"))
 }
 
-pub(super) fn ls(state: &Service, asked: &Ls) -> Crashes {
+pub(super) fn ls(state: &Service, context: &Context<'_>, asked: &Ls) -> Crashes {
     let wanted = state.support.crashes.iter().filter(|(_, crash)| !(asked.new && crash.archived));
     let mut crashes: Vec<Crash> = wanted.map(|(id, crash)| summary(id, crash)).collect();
+    if !audit::sees_all_tenants(state, context.entity) {
+        // A panic's message can quote another tenant's names.
+        let reader = context.entity.to_string();
+        for crash in crashes.iter_mut().filter(|crash| crash.entity_name != reader) {
+            crash.report.message = "(hidden from this credential)".into();
+        }
+    }
     crashes.sort_by_key(|crash| crash.report.timestamp_ms);
     Crashes(crashes)
 }
@@ -103,8 +110,13 @@ pub(super) fn post(
 fn make_room(draft: &mut Draft<'_>, limit: usize, counts: impl Fn(&str) -> bool) {
     let mut group = draft.crashes();
     group.retain(|_, (crash, _)| counts(&crash.entity));
-    let oldest = group.iter().min_by_key(|(_, (crash, archived))| (!archived, crash.received_ms));
-    if let Some(id) = oldest.filter(|_| group.len() >= limit).map(|(id, _)| id.to_string()) {
+    let mut by_age: Vec<_> =
+        group.iter().map(|(id, (crash, archived))| (!archived, crash.received_ms, *id)).collect();
+    by_age.sort_unstable();
+    if by_age.len() >= limit {
+        // The first new report of a crash loop may be the cause of the others.
+        let (is_new, ..) = by_age[0];
+        let id = by_age[usize::from(is_new)].2.to_string();
         draft.change_support(&id, Effect::RemoveCrash(()));
     }
 }

@@ -37,7 +37,13 @@ pub(super) fn mute(
     let (by, term) = (context.entity.to_string(), context.quorum.term);
     draft.change_support(
         code,
-        Effect::Mute(StoredMute { by, until_ms, extent: check.extent, term }),
+        Effect::Mute(StoredMute {
+            by,
+            until_ms,
+            extent: check.extent,
+            term,
+            subjects: check.subjects.clone(),
+        }),
     );
     Ok(Done::new(format!("Muted {code} until {} UTC, or until it gets worse.", utc(until_ms))))
 }

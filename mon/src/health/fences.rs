@@ -30,5 +30,6 @@ pub(super) fn blocklist(state: &Service, found: &mut Found) {
             "the blocklist is filling up: at its limit, takeovers and evictions fail".into(),
             items,
         );
+        found.set_extent((fences.len() * 10 / RUNS_MAX) as u64);
     }
 }

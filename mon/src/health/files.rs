@@ -56,6 +56,7 @@ pub(super) fn standbys(state: &Service, context: &Context<'_>, found: &mut Found
             format!("too few standby metadata servers: {idle} of {wanted}"),
             Vec::new(),
         );
+        found.set_extent(wanted - idle as u64);
     }
 }
 

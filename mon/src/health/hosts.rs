@@ -38,10 +38,14 @@ pub(super) fn reported(state: &Service, context: &Context<'_>, found: &mut Found
         (&codes::OSD_INDEX_DISK_LOW, &osds, HostState::is_index_low),
     ] {
         let low = daemons.iter().filter(|(_, host)| is_low(host));
+        // It rises whenever free space halves.
+        let extent =
+            low.clone().map(|(_, host)| u64::from(host.dir_free_bytes.leading_zeros())).sum();
         let low: Vec<String> = low.map(|(who, host)| space(who, host)).collect();
         if !low.is_empty() {
             let count = plural(low.len(), "daemon is", "daemons are");
             found.add(code, format!("{count} low on space for metadata"), low);
+            found.set_extent(extent);
         }
     }
     let soon = 1..context.wall_ms.saturating_add(CERTIFICATE_NOTICE_MS);
@@ -51,10 +55,13 @@ pub(super) fn reported(state: &Service, context: &Context<'_>, found: &mut Found
     let item = |(who, &end): (&String, &u64)| {
         format!("the certificate of {} expires at {}", printable(who, PATH_BYTES_MAX), utc(end))
     };
+    let left = expiring.values().map(|end| end.saturating_sub(context.wall_ms));
+    let extent = left.map(|left| u64::from(left.leading_zeros())).sum();
     let items: Vec<String> = expiring.into_iter().map(item).collect();
     if !items.is_empty() {
         let count = plural(items.len(), "certificate expires", "certificates expire");
         found.add(&codes::CERT_EXPIRES, format!("{count} within 90 days"), items);
+        found.set_extent(extent);
     }
 }
 
@@ -70,6 +77,8 @@ pub(super) fn bad_disks(state: &Service, context: &Context<'_>, found: &mut Foun
     if !items.is_empty() {
         let count = plural(items.len(), "disk returns", "disks return");
         found.add(&codes::OSD_TOO_MANY_REPAIRS, format!("{count} bad data"), items);
+        let errors = context.memory.osds.values().map(|report| report.stats.checksum_errors);
+        found.set_extent(errors.filter(|errors| *errors >= limit).fold(0, u64::saturating_add));
     }
 }
 

@@ -9,12 +9,14 @@ use nacre_maps::{LISTED_SNAPS_MAX, OWNED_SNAPS_MAX, SNAP_OWNERS_MAX};
 use nacre_types::NAMESPACE_BYTES_MAX;
 
 const WARN_PERCENT: usize = 80;
+const MUTE_STEP_PERCENT: usize = 5;
 
 pub(super) fn tables(state: &Service, found: &mut Found) {
-    let mut items = Vec::new();
+    let (mut items, mut extent) = (Vec::new(), 0);
     let mut check = |used: usize, most: usize, what: &dyn Fn() -> String| {
         if used * 100 >= most * WARN_PERCENT {
             items.push(format!("{used} of {most} {}", what()));
+            extent += used * 100 / most / MUTE_STEP_PERCENT;
         }
     };
     check(state.auth.entities.len(), ENTITIES_MAX, &|| "entities".into());
@@ -38,6 +40,7 @@ pub(super) fn tables(state: &Service, found: &mut Found) {
     if !items.is_empty() {
         let count = plural(items.len(), "limit is", "limits are");
         found.add(&codes::LIMIT_NEAR_FULL, format!("{count} nearly reached"), items);
+        found.set_extent(extent as u64);
     }
 }
 
@@ -50,5 +53,6 @@ pub(super) fn osdmaps(state: &Service, found: &mut Found) {
             format!("the osdmaps kept for OSDs that are down are at {percent} % of their limit");
         let item = format!("{id} has been down since epoch {since}");
         found.add(&codes::OSDMAP_HISTORY_NEAR_FULL, summary, vec![item]);
+        found.set_extent((percent / MUTE_STEP_PERCENT) as u64);
     }
 }

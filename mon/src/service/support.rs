@@ -45,6 +45,9 @@ pub(crate) struct StoredMute {
     /// The Raft term in which it began.
     #[prost(uint64, tag = "4")]
     pub term: u64,
+    /// The `Check::subjects` that have failed ever since.
+    #[prost(fixed64, repeated, tag = "5")]
+    pub subjects: Vec<u64>,
 }
 
 /// A change that a client says it has made.

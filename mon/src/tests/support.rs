@@ -74,6 +74,10 @@ fn reports_are_bounded_and_clients_cannot_displace_those_of_daemons() {
         (all.len(), all.iter().filter(|crash| crash.entity_name == "client.t10").count()),
         (101, 10)
     );
+    assert!(all.iter().any(|crash| crash.report.crash_id == "10-0"), "the first of a loop stays");
+    for crash in ask(&mut world, "client.t10", &crash::Ls::default()).unwrap().0 {
+        assert_eq!(crash.report.message.contains("hidden"), crash.entity_name != "client.t10");
+    }
     let info = crash::Info { id: "long".into() };
     let kept = ask(&mut world, ADMIN, &info).unwrap().report;
     assert!(
@@ -133,6 +137,14 @@ fn a_mute_ends_with_its_time_or_its_finding_or_when_that_gets_worse() {
     flag(&mut world, "unset", "noout");
     flag(&mut world, "set", "noout");
     assert!(!is_muted(&mut world, CODE), "a new incident");
+
+    mute(&mut world, CODE, 600).unwrap();
+    // A new leader does not take a passing check for the end of a mute.
+    world.crash(0);
+    world.start(0);
+    flag(&mut world, "unset", "noout");
+    flag(&mut world, "set", "nodown");
+    assert!(!is_muted(&mut world, CODE), "as many flags, but another one");
 }
 
 #[test]
@@ -236,7 +248,7 @@ fn the_stored_bytes_are_fixed() {
         backtrace: "b".into(),
         log: "l".into(),
     };
-    let mute = StoredMute { by: "e".into(), until_ms: 1, extent: 2, term: 3 };
+    let mute = StoredMute { by: "e".into(), until_ms: 1, extent: 2, term: 3, subjects: vec![4] };
     let claim = Claim {
         entity: "e".into(),
         at_ms: 1,
@@ -248,7 +260,7 @@ fn the_stored_bytes_are_fixed() {
         (Effect::AddCrash(crash), b"\x12\x1b\x0a\x01e\x10\x01\x18\x01\x20\x02\x2a\x01p\x32\x01h\x3a\x01v\x42\x01m\x4a\x01b\x52\x01l"),
         (Effect::ArchiveCrash(()), b"\x1a\x00"),
         (Effect::RemoveCrash(()), b"\x22\x00"),
-        (Effect::Mute(mute.clone()), b"\x2a\x09\x0a\x01e\x10\x01\x18\x02\x20\x03"),
+        (Effect::Mute(mute.clone()), b"\x2a\x13\x0a\x01e\x10\x01\x18\x02\x20\x03\x2a\x08\x04\0\0\0\0\0\0\0"),
         (Effect::Unmute(()), b"\x32\x00"),
         (Effect::AddClaim(claim), b"\x3a\x0d\x0a\x01e\x10\x01\x18\x01\x22\x01c\x2a\x01a"),
     ];
