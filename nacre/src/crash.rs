@@ -7,7 +7,7 @@
 //! ```
 
 pub mod recorder;
-mod signals;
+pub mod signals;
 pub mod spool;
 pub mod submit;
 mod systemd;

@@ -8,11 +8,13 @@ use nacre_admin::text::utc;
 use nacre_runtime::clock::Clock;
 use std::backtrace::Backtrace;
 use std::io::{self, Write as _};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
 /// A panic so soon after a recorded one is usually its consequence, and is only logged.
 const PANIC_INTERVAL_MIN: Duration = Duration::from_secs(60);
+/// The disk that takes the report may be the one that hangs.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The end of the IDs of all reports from this run of a systemd service.
 pub fn invocation_tag() -> Option<String> {
@@ -57,14 +59,20 @@ pub fn install(spool: &Spool, process: &str) -> io::Result<()> {
     let (own, name) = (spool.clone(), process.to_owned());
     let (print, last) = (std::panic::take_hook(), Mutex::new(None::<Instant>));
     std::panic::set_hook(Box::new(move |panic| {
+        print(panic);
         let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
         if last.is_none_or(|at| at.elapsed() >= PANIC_INTERVAL_MIN) {
             *last = Some(Instant::now());
             let place = panic.location().map(ToString::to_string).unwrap_or_default();
             let message = format!("panic: {} ({place})", panic.payload_as_str().unwrap_or("?"));
-            save(&own, new_report(&name, message), || Backtrace::force_capture().to_string());
+            let (spool, report) = (own.clone(), new_report(&name, message));
+            let (backtrace, (done, ended)) = (Backtrace::force_capture(), mpsc::channel::<()>());
+            let _ = std::thread::Builder::new().spawn(move || {
+                save(&spool, report, || backtrace.to_string());
+                drop(done);
+            });
+            let _ = ended.recv_timeout(SAVE_TIMEOUT);
         }
-        print(panic);
     }));
     // A package upgrade deletes the running binary. Its symbols stay loaded after their first use.
     if std::env::current_exe().is_ok_and(|program| program.starts_with("/usr/bin")) {

@@ -78,6 +78,21 @@ pub fn on_fatal(report: impl FnOnce(&str, &dyn Fn() -> String) + Send + 'static)
     if is_installed { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
+/// Never returns once a thread has had a fatal signal: memory may be corrupt, and a daemon must not
+/// store or acknowledge anything while the report is saved.
+pub fn halt_if_dying() {
+    while IS_DYING.load(Ordering::Relaxed) {
+        std::thread::park();
+    }
+}
+
+/// The first process of a container ignores signals that have no handler.
+#[allow(unsafe_code)]
+extern "C" fn exit(signal: c_int) {
+    // SAFETY: async-signal-safe.
+    unsafe { libc::_exit(128 + signal) }
+}
+
 #[allow(unsafe_code)]
 extern "C" fn handle(signal: c_int) {
     // A panic that aborts has its report already.
@@ -86,7 +101,10 @@ extern "C" fn handle(signal: c_int) {
         std::thread::sleep(Duration::from_secs(REPORT_SECONDS_MAX.into()));
     } else if !is_reported && let Some(thread) = TO_THREAD.get() {
         // SAFETY: async-signal-safe, and uses no memory.
-        unsafe { libc::alarm(REPORT_SECONDS_MAX) };
+        unsafe {
+            libc::signal(libc::SIGALRM, exit as extern "C" fn(c_int) as usize);
+            libc::alarm(REPORT_SECONDS_MAX);
+        }
         if exchange(thread, signal as u8) {
             let _ = BACKTRACE.set(Backtrace::force_capture());
             exchange(thread, 0);

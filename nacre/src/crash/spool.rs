@@ -13,7 +13,8 @@ use std::path::{Path, PathBuf};
 
 const PENDING: &str = "json";
 const POSTED: &str = "posted";
-/// Beyond it the oldest is removed, a posted one first.
+/// Beyond it the oldest is removed, a posted one first. The first of a crash loop stays, because
+/// it may be the cause of the others.
 const REPORTS_MAX: usize = 10;
 /// Leaves room for JSON's quotes and indentation.
 const FILE_BYTES_MAX: u64 = 8 * REPORT_BYTES_MAX as u64;
@@ -27,7 +28,8 @@ fn gateways_dir() -> PathBuf {
         |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let home = variable("HOME").filter(|_| !rustix::process::geteuid().is_root());
     let own = home.map(|home| home.join(".local/state/nacre/gateways"));
-    variable("NACRE_CRASH_DIR").or(own).unwrap_or_else(|| "/var/crash/nacre".into())
+    // Not in /var/crash, which every user can write to on Ubuntu.
+    variable("NACRE_CRASH_DIR").or(own).unwrap_or_else(|| "/var/lib/nacre-crash".into())
 }
 
 /// The spools of `dir` and of the directories in it.
@@ -79,7 +81,9 @@ impl Spool {
         created.with_context(|| format!("cannot create {}", dir.display()))?;
         let file = dir.join(&report.crash_id).with_extension(PENDING);
         replace_file(&file, &serde_json::to_string_pretty(&report)?)?;
-        for old in self.files()?.iter().rev().skip(REPORTS_MAX) {
+        let files = self.files()?;
+        let first = files.iter().find(|file| is(file, PENDING));
+        for old in files.iter().rev().filter(|file| Some(*file) != first).skip(REPORTS_MAX - 1) {
             fs::remove_file(old).with_context(|| format!("cannot remove {}", old.display()))?;
         }
         Ok(())

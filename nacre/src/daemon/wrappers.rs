@@ -101,6 +101,7 @@ impl<M: Machine> Machine for WatchHost<M> {
     type Effect = M::Effect;
 
     fn step(&mut self, now: Instant, event: M::Event, out: &mut Outbox<M::Effect>) {
+        crate::crash::signals::halt_if_dying();
         if now >= self.next_look {
             self.next_look = now + SAMPLE_PERIOD / 4;
             if let Ok(host) = self.samples.try_recv() {
