@@ -169,7 +169,9 @@ fn status(context: &Context, layout: &Layout) -> anyhow::Result<()> {
         row(&name.to_string(), background::running(&folder, name), folder.log(name))
     };
     let mut daemons: Vec<_> = layout.daemons().iter().map(daemon).collect();
-    for service in service::ALL.iter().filter(|service| service.log(layout).exists()) {
+    // Programs pass the names in the JSON to `dev start`, which takes only daemons.
+    let services = service::ALL.iter().filter(|_| context.format == output::Format::Human);
+    for service in services.filter(|service| service.log(layout).exists()) {
         daemons.push(row(service.name, service.running(layout), service.log(layout)));
     }
     output::print(context.format, &daemons.into(), |daemons| {

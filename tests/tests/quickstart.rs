@@ -110,7 +110,7 @@ fn the_demo_avoids_a_taken_port_and_restores_only_what_is_missing() -> anyhow::R
 
     kill(cluster, "files")?;
     cluster.nacre(DOWN)?;
-    ensure!(cluster.daemons()?.is_empty() && fs::read_dir(path("files"))?.count() == 0);
+    ensure!(cluster.daemons()?.is_empty() && !path("files").try_exists()?);
     Ok(())
 }
 

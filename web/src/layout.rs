@@ -60,7 +60,7 @@ pub fn login(mode: Mode, heading: &str) -> Markup {
             img src="icon.svg" alt="Nacre" width="48" height="48";
             h1 { (heading) }
             p {
-                "Run this command where you have a credential file, and open the link that it prints."
+                "Run this where you have a credential file, and open the link that it prints."
             }
             (command(if mode == Mode::Local { "nacre dashboard --local" } else {
                 "nacre dashboard"

@@ -100,6 +100,8 @@ pub fn stop(layout: &Layout) -> anyhow::Result<()> {
         // The process closes its session with the metadata server, and exits.
         wait_until(UNMOUNT_TIMEOUT, || MOUNT.running(layout).is_none());
     }
+    // The next mount would hide files that are put there. This fails unless it is empty.
+    let _ = fs::remove_dir(&dir);
     match MOUNT.running(layout) {
         Some(pid) => eprintln!("process {pid} still serves a detached mount, and was left running"),
         None => MOUNT.stop(layout)?,

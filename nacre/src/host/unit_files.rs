@@ -25,7 +25,10 @@ fn unit(kind: &str, program: &str) -> String {
 /// The unit as it was written before there were crash reports.
 fn unit_without_crash_hook(kind: &str, program: &str) -> String {
     let unit = unit(kind, program);
-    unit.split_inclusive('\n').filter(|line| !line.starts_with("ExecStopPost=")).collect()
+    let added = ["ExecStopPost=", "ConditionFileIsExecutable="];
+    unit.split_inclusive('\n')
+        .filter(|line| !added.iter().any(|key| line.starts_with(key)))
+        .collect()
 }
 
 /// The unit as release 0.1.0 wrote it. It gives up after five quick failures.
