@@ -15,6 +15,11 @@ pub const LEASE_OVER: Duration = Duration::from_millis(3_100);
 pub const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// The silence after which a client is shut out while somebody waits for what it holds.
 pub const SILENCE_MAX_WANTED: Duration = Duration::from_secs(10);
+/// The silence after which a client that has announced a successor is evicted, unless another
+/// waits for it. An upgrade may have to download the new release first.
+pub const SILENCE_MAX_SUSPENDED: Duration = Duration::from_secs(300);
+/// The same while another client waits. Replacing a pod can take longer than 10 s.
+pub const SILENCE_MAX_SUSPENDED_WANTED: Duration = Duration::from_secs(60);
 /// Requests of one client at a time.
 pub const REQUESTS_MAX: usize = 4096;
 /// Inodes that one client may hold, so that none fills the server's memory. Beyond, it has to ask
@@ -27,6 +32,14 @@ pub struct Asked {
     pub op: FsOp,
     /// The client takes an early answer.
     pub early: bool,
+}
+
+/// How far the fence of a session's dead owner is, for which its successor waits.
+#[derive(Debug)]
+pub enum Fencing {
+    Requested,
+    Refused { retry_at: Instant, why: String },
+    Done,
 }
 
 /// What a server has in memory of one mount. It outlasts the client's connections.
@@ -56,6 +69,9 @@ pub struct Session {
     pub read_only: bool,
     /// It has had the right to write at some time, so it may have data to lose.
     pub was_writable: bool,
+    /// It has announced a successor since it last attached.
+    pub is_suspended: bool,
+    pub fencing: Option<Fencing>,
 }
 
 impl Session {
@@ -76,6 +92,8 @@ impl Session {
             evicted: false,
             read_only: false,
             was_writable: false,
+            is_suspended: false,
+            fencing: None,
         }
     }
 
@@ -93,6 +111,12 @@ impl Session {
     /// When it is evicted unless it is heard before. Silence counts only from `available_since`,
     /// when the server's last outage ended.
     pub fn patience(&self, available_since: Instant) -> Instant {
-        self.heard.max(available_since) + if self.wanted { SILENCE_MAX_WANTED } else { SILENCE_MAX }
+        let silence = match (self.wanted, self.is_suspended) {
+            (true, false) => SILENCE_MAX_WANTED,
+            (true, true) => SILENCE_MAX_SUSPENDED_WANTED,
+            (false, true) => SILENCE_MAX_SUSPENDED,
+            (false, false) => SILENCE_MAX,
+        };
+        self.heard.max(available_since) + silence
     }
 }

@@ -15,6 +15,11 @@ pub(super) struct Early {
 }
 
 impl Early {
+    /// Continues with a predecessor's requests, after `durable` earlier ones.
+    pub(super) fn restore(&mut self, durable: u64, kept: impl Iterator<Item = FsRedo>) {
+        *self = Early { kept: kept.map(|redo| (u64::MAX, redo)).collect(), durable };
+    }
+
     /// Takes note of any answer.
     pub(super) fn answered(&mut self, seq: u64, op: &FsOp, reply: &FsReply) {
         if let Some(early) = reply.early {

@@ -4,7 +4,6 @@
 //! belongs to an owner that other threads or processes may share and rely on. Closing the file
 //! releases it.
 
-use super::locks::Locks;
 use super::{Answer, Errno, FileSystem, Mount};
 use futures_util::future::{Either, select};
 use nacre_wire::errno::EAGAIN;
@@ -172,9 +171,8 @@ impl Mount {
 
     /// The locks to claim from a new server. The last one may have carried out the unlocks and
     /// downgrades that have no reply yet, and granted those ranges to other clients.
-    pub(super) fn locks_to_claim(&self) -> Vec<FsLock> {
-        let mut claims = Locks::default();
-        self.locks.borrow().held().for_each(|(_, lock)| claims.put(0, lock));
+    pub(super) fn locks_to_claim(&self, of_file: Option<u64>) -> Vec<FsLock> {
+        let mut claims = self.locks.borrow().copy_held(of_file);
         for pending in self.pending.borrow().values() {
             let FsOp::Lock(FsLocking { lock, .. }) = &pending.op else { continue };
             let covers = |held: &FsLock| {

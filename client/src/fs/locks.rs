@@ -11,7 +11,7 @@ type Request = (u64, u64);
 /// Who may have a lock: a session and its owner; `flock` and `fcntl` do not know of each other.
 type Owner = (u64, u64, bool);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Held {
     session: u64,
     lock: FsLock,
@@ -87,6 +87,17 @@ impl Locks {
     /// The lock that is in the way of another.
     pub fn conflict(&self, session: u64, lock: &FsLock) -> Option<&FsLock> {
         self.conflicts(session, lock).next().map(|held| &held.lock)
+    }
+
+    /// The sessions whose locks are in the way of another.
+    pub fn blockers(&self, session: u64, lock: &FsLock) -> impl Iterator<Item = u64> {
+        self.conflicts(session, lock).map(|held| held.session)
+    }
+
+    /// A table with the locks that are held on one file, or on all.
+    pub(super) fn copy_held(&self, of_file: Option<u64>) -> Locks {
+        let files = self.held.range(of_file.map_or(0..=u64::MAX, |ino| ino..=ino));
+        Locks { held: files.map(|(&ino, held)| (ino, held.clone())).collect(), waiting: Vec::new() }
     }
 
     fn conflicts(&self, session: u64, lock: &FsLock) -> impl Iterator<Item = &Held> {

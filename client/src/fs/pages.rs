@@ -139,6 +139,12 @@ impl Pages {
         self.append_until = now.map(|now| now + APPEND_GAP_MAX);
     }
 
+    /// Adds an opening by a predecessor, which has left no record of the kernel's pages.
+    pub(super) fn inherit(&mut self, is_writer: bool, now: Instant) {
+        self.writers += u32::from(is_writer);
+        self.mark_stale(now);
+    }
+
     /// Marks all pages as wrong.
     pub(super) fn mark_stale(&mut self, now: Instant) {
         self.cached.clear();

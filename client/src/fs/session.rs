@@ -6,7 +6,8 @@
 //!        +----- session closed, other server, other run --------------------+
 //! ```
 
-use super::{Answer, Errno, Link, Mount};
+use super::{Answer, Errno, Link, Mount, subvolume};
+use crate::ErrorCode;
 use crate::fs::nodes::Node;
 use crate::fs::work::Work;
 use nacre_types::{Epoch, Instant};
@@ -121,8 +122,7 @@ impl Mount {
         if let Some(errno) = self.dead.get() {
             return Err(errno);
         }
-        let seq = self.next_seq.get();
-        self.next_seq.set(seq + 1);
+        let seq = self.request_number(&op);
         let slot = Rc::new(Slot::default());
         if let Some(ino) = tells_size(&op)
             && let Some(node) = self.nodes.borrow_mut().get_mut(ino)
@@ -131,6 +131,7 @@ impl Mount {
         }
         self.send(seq, &op);
         self.pending.borrow_mut().insert(seq, Pending { op, slot: slot.clone() });
+        self.save_request(&self.pending.borrow()[&seq].op, None);
         let mut asked = Asked { mount: self, seq, slot, done: false };
         let (answer, used) = poll_fn(|cx| match asked.slot.answer.take() {
             Some(answer) => Poll::Ready(answer),
@@ -155,7 +156,7 @@ impl Mount {
         // A lock may be waited for without end, and the server keeps no answer for it.
         let open = pending.iter().find(|(_, open)| !matches!(open.op, FsOp::Lock(_)));
         let needed = kept.kept().map(|redo| redo.seq).chain(open.map(|(&seq, _)| seq));
-        let answered_below = needed.fold(seq, u64::min);
+        let answered_below = needed.chain(self.oldest_repeatable()).fold(seq, u64::min);
         let early = self.takes_early.get() && kept.kept().len() + pending.len() < FS_REDOS_MAX;
         link.send(seq, FsRequest { answered_below, op: Some(op.clone()), early });
     }
@@ -168,12 +169,27 @@ impl Mount {
             match self.server() {
                 Some(server) => self.speak(server, epoch).await,
                 None if map.is_some_and(|map| !map.file_systems.contains_key(&self.fs)) => {
-                    self.die(Errno(EIO));
+                    self.reopen().await;
                 }
                 // Nobody serves it now.
                 None => drop(self.cluster.fsmap_after(epoch, None).await),
             }
             self.link.take();
+        }
+    }
+
+    /// For a tree that is not in the fsmap: a file system was removed, a subvolume may be closed.
+    async fn reopen(&self) {
+        if !self.naming.is_subvolume() {
+            return self.die(Errno(EIO));
+        }
+        match subvolume::open(&self.cluster, self.fs).await {
+            Err(error) if matches!(error.code, ErrorCode::NotFound | ErrorCode::NotPermitted) => {
+                *self.refusal.borrow_mut() = Some(error.message);
+                self.die(Errno(EIO));
+            }
+            Err(_) => self.cluster.sleep(ALIVE_PERIOD).await,
+            Ok(()) => self.cluster.sleep(RETRY).await,
         }
     }
 
@@ -276,15 +292,14 @@ impl Mount {
                             self.lease_until.set(sent_at + lease);
                             self.wake_all();
                         }
+                        Message::FsSnapshots(snapshots) => {
+                            self.receive_snapshots(&link, &snapshots)
+                        }
                         // Of a time before this attachment: what they say of holds is void, and all
                         // that is open is asked again.
                         Message::FsReply(_) | Message::FsRecall(_) if !attached => {}
                         Message::FsReply(reply) => self.answered(packet.request.seq, reply),
-                        Message::FsRecall(recall) => {
-                            let to = FsHold::try_from(recall.hold).unwrap_or(FsHold::Nothing);
-                            let (ino, grant) = (recall.ino, recall.grant);
-                            self.start(Work::GiveBack { ino, to, grant });
-                        }
+                        Message::FsRecall(recall) => self.receive_recall(recall),
                         _ => {}
                     }
                 }
@@ -305,7 +320,7 @@ impl Mount {
     }
 
     /// What this client says of itself. Whatever it kept without writing it has let go.
-    fn attachment(&self, run: u64) -> FsAttach {
+    fn attachment(&self, run: u64) -> Message {
         self.lease_until.set(Instant::ZERO);
         self.let_go();
         let held = |(ino, node): (u64, &mut Node)| {
@@ -317,10 +332,11 @@ impl Mount {
             Some(FsSeen { inode, hold: node.hold as i32, grant: 0 })
         };
         let held = self.nodes.borrow_mut().iter_mut().filter_map(held).collect();
-        let locks = self.locks_to_claim();
+        let locks = self.locks_to_claim(None);
         let again = self.was_attached.get();
         let redo = self.early.borrow().kept().cloned().collect();
-        FsAttach { fs: self.fs, run, held, locks, place: self.place.clone(), again, redo }
+        let place = self.place.clone();
+        self.greeting(FsAttach { fs: self.fs, run, held, locks, place, again, redo })
     }
 
     /// Keeps only what is written here. Of the rest others may have made something else.
@@ -340,6 +356,7 @@ impl Mount {
         self.can_extend.set(true);
         // A server answers an attachment when all before it is durable.
         self.early.borrow_mut().durable_through(u64::MAX);
+        self.save_redos();
         self.epoch.set(self.epoch.get().max(Epoch(answer.epoch)));
         let mut nodes = self.nodes.borrow_mut();
         for held in &answer.held {
@@ -388,6 +405,7 @@ impl Mount {
         self.epoch.set(self.epoch.get().max(Epoch(reply.epoch)));
         self.early.borrow_mut().answered(seq, &op, &reply);
         let used = self.learn(&op, &reply);
+        self.save_request(&op, Some(&reply));
         if slot.abandoned.get() {
             // The cancelled request gets no reply, and a second cancellation would not find it.
             if let (FsOp::Cancel(cancel), 0) = (&op, reply.errno) {

@@ -24,6 +24,11 @@ const PLACE_BYTES_MAX: usize = 256;
 pub(super) struct Attaching {
     seq: u64,
     attach: FsAttach,
+    is_takeover: bool,
+}
+
+fn refuse<T>(errno: u32, message: &str) -> Result<T, (u32, String)> {
+    Err((errno, message.into()))
 }
 
 impl Mds {
@@ -33,21 +38,34 @@ impl Mds {
         seq: u64,
         client: u64,
         rights: Rights,
-        mut attach: FsAttach,
+        attach: FsAttach,
         out: &mut Outbox<Effect>,
     ) {
-        let refuse = |out: &mut Outbox<Effect>, errno: u32, message: &str| {
-            let message = FsAttached { errno, message: message.into(), ..FsAttached::default() };
-            out.push(Effect::Send { to: from.session, seq, message: message.into() });
-        };
+        let checked = self.check_attachment(from, rights, &attach);
+        match checked.and_then(|()| self.connect(from, client, rights, &attach)) {
+            Ok(id) => self.begin_attaching(id, seq, attach, false, out),
+            Err((errno, message)) => {
+                let message = FsAttached { errno, message, ..FsAttached::default() }.into();
+                out.push(Effect::Send { to: from.session, seq, message });
+            }
+        }
+    }
+
+    /// The error is the errno and the message of the refusal.
+    pub(super) fn check_attachment(
+        &self,
+        from: &Peer,
+        rights: Rights,
+        attach: &FsAttach,
+    ) -> Result<(), (u32, String)> {
         if !self.is_active() || self.now >= self.speaks_until {
-            return refuse(out, EAGAIN, "the metadata server is starting");
+            return refuse(EAGAIN, "the metadata server is starting");
         }
         if attach.fs != self.config.fs || attach.run != self.config.run {
-            return refuse(out, EAGAIN, "another metadata server has this file system");
+            return refuse(EAGAIN, "another metadata server has this file system");
         }
         if !matches!(from.entity, EntityName::Client(_)) {
-            return refuse(out, EPERM, "only clients mount file systems");
+            return refuse(EPERM, "only clients mount file systems");
         }
         if !rights.read {
             let (entity, pool) = (&from.entity, &self.data_pool);
@@ -55,16 +73,27 @@ impl Mds {
                 "{entity} lacks the cap 'osd=allow rw pool={pool}' ('allow r' for a read-only mount): \
                  an administrator grants it with `nacre auth caps {entity}`"
             );
-            return refuse(out, EPERM, &text);
+            return refuse(EPERM, &text);
         }
         if attach.redo.len() > FS_REDOS_MAX {
-            return refuse(out, EINVAL, "it claims more early answers than a client may have");
+            return refuse(EINVAL, "it claims more early answers than a client may have");
         }
+        Ok(())
+    }
+
+    /// Finds or begins the client's session, and moves it to this connection.
+    pub(super) fn connect(
+        &mut self,
+        from: &Peer,
+        client: u64,
+        rights: Rights,
+        attach: &FsAttach,
+    ) -> Result<u64, (u32, String)> {
         let mut cut = PLACE_BYTES_MAX.min(attach.place.len());
         while !attach.place.is_char_boundary(cut) {
             cut -= 1;
         }
-        attach.place.truncate(cut);
+        let place = &attach.place[..cut];
         let known = self
             .sessions
             .iter()
@@ -73,13 +102,12 @@ impl Mds {
             Some((&id, session)) if !session.evicted => id,
             None if !attach.again => {
                 if self.sessions.len() >= SESSIONS_MAX {
-                    return refuse(out, EAGAIN, "too many clients have this file system mounted");
+                    return refuse(EAGAIN, "too many clients have this file system mounted");
                 }
-                self.begin_session(from.entity.clone(), client, &attach.place)
+                self.begin_session(from.entity.clone(), client, place)
             }
             _ => {
                 return refuse(
-                    out,
                     ESTALE,
                     "this client was evicted: see the log of the metadata server",
                 );
@@ -91,12 +119,23 @@ impl Mds {
         session.connection = Some(from.session);
         session.heard = self.now;
         session.set_writable(rights.write);
-        session.place.clone_from(&attach.place);
+        (session.place, session.is_suspended) = (place.into(), false);
         // All that was not answered is asked again, and what was on its way is void.
         session.waiting.clear();
         self.locks.cancel_all(id);
         self.outgoing.values_mut().for_each(|all| all.retain(|outgoing| outgoing.session != id));
-        self.attaching.insert(id, Attaching { seq, attach });
+        Ok(id)
+    }
+
+    pub(super) fn begin_attaching(
+        &mut self,
+        id: u64,
+        seq: u64,
+        attach: FsAttach,
+        is_takeover: bool,
+        out: &mut Outbox<Effect>,
+    ) {
+        self.attaching.insert(id, Attaching { seq, attach, is_takeover });
         self.go_on_attaching(id, out);
     }
 
@@ -111,11 +150,13 @@ impl Mds {
 
     /// Looks at what a client says it has done and holds.
     pub(super) fn go_on_attaching(&mut self, id: u64, out: &mut Outbox<Effect>) {
-        let Some(Attaching { seq, mut attach }) = self.attaching.remove(&id) else { return };
+        let Some(Attaching { seq, mut attach, is_takeover }) = self.attaching.remove(&id) else {
+            return;
+        };
         match self.redo(id, &mut attach.redo, out) {
             Ok(None) => {}
             Ok(Some(wait)) => {
-                self.attaching.insert(id, Attaching { seq, attach });
+                self.attaching.insert(id, Attaching { seq, attach, is_takeover });
                 return self.wait(wait, (id, ATTACH));
             }
             Err(why) => return self.evict(id, &why, out),
@@ -128,11 +169,15 @@ impl Mds {
             for &(ino, level) in &claims {
                 let Ok(Some(inode)) = view.find_inode(ino) else { continue };
                 let others = view.holds.possible(ino, id);
-                if level == FsHold::Exclusive as i32 {
-                    if inode.writer == id && others == FsHold::Exclusive {
-                        held.push((ino, FsHold::Exclusive));
-                    }
-                } else if inode.nlink > 0 || view.holds.is_absent(id) || view.holds.is_held(ino) {
+                let (is_exclusive, is_absent) =
+                    (level == FsHold::Exclusive as i32, view.holds.is_absent(id));
+                // A successor claims all that its predecessor may have been writing.
+                let has_kept =
+                    !is_takeover || is_absent || view.holds.level(ino, id) == FsHold::Exclusive;
+                let exists = inode.nlink > 0 || is_absent || view.holds.is_held(ino);
+                if is_exclusive && has_kept && inode.writer == id && others == FsHold::Exclusive {
+                    held.push((ino, FsHold::Exclusive));
+                } else if exists && (is_takeover || !is_exclusive) {
                     held.push((ino, FsHold::Open));
                 }
             }
@@ -141,7 +186,7 @@ impl Mds {
         let held = match checked {
             Ok(held) => held,
             Err(Stop::Load(places)) => {
-                self.attaching.insert(id, Attaching { seq, attach });
+                self.attaching.insert(id, Attaching { seq, attach, is_takeover });
                 places.iter().for_each(|&place| self.load(place, out));
                 return self.wait(Wait::Load(places[0]), (id, ATTACH));
             }
@@ -162,14 +207,17 @@ impl Mds {
         }
         let read_only = self.sessions.get(&id).is_some_and(|session| session.read_only);
         let may_hold = |lock: &&FsLock| !read_only || lock.kind != FsLockKind::Write as i32;
+        // A lock whose grant died with the predecessor would never be released.
+        let unlocked = if is_takeover { self.locks.end_session(id) } else { Vec::new() };
         for lock in attach.locks.iter().filter(may_hold) {
-            if self.holds.is_absent(id) {
+            if is_takeover || self.holds.is_absent(id) {
                 self.locks.reclaim(id, lock);
             } else {
                 // This server knows the session's locks: a claim that conflicts is outdated.
                 let _ = self.locks.set((id, ATTACH), lock, false);
             }
         }
+        unlocked.into_iter().for_each(|ino| self.grant_locks(ino));
         self.came_back(id);
         self.sessions.entry(id).and_modify(|session| session.wanted = false);
         let message = FsAttached {
@@ -229,6 +277,13 @@ impl Mds {
         awaits
     }
 
+    /// Gives the shorter timeout to the clients whose locks are in the way of this one.
+    pub(super) fn want_lock(&mut self, id: u64, lock: &FsLock) {
+        for holder in self.locks.blockers(id, lock) {
+            self.sessions.entry(holder).and_modify(|session| session.wanted = true);
+        }
+    }
+
     /// The server could not reply until `now`. Clients get their whole timeout again, and so does
     /// a reclaim window that was open.
     pub(super) fn restart_timeouts(&mut self, now: Instant) {
@@ -285,6 +340,9 @@ impl Mds {
             }
         }
         if silent {
+            let waiting: Vec<(u64, FsLock)> =
+                self.locks.waiting().map(|(id, lock)| (id, lock.clone())).collect();
+            waiting.iter().for_each(|(id, lock)| self.want_lock(*id, lock));
             let waits: Vec<Wait> =
                 self.waits.keys().filter(|wait| matches!(wait, Wait::Inode(_))).copied().collect();
             waits.into_iter().for_each(|wait| self.wake(wait));
