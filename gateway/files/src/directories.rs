@@ -31,6 +31,16 @@ impl Directories {
         self.last.get()
     }
 
+    /// Gives out no handle that a former process has used.
+    pub fn continue_after(&self, last: u64) {
+        self.last.set(last);
+    }
+
+    /// Adds a handle of a former process.
+    pub fn restore(&self, handle: u64) {
+        self.open.borrow_mut().insert(handle, None);
+    }
+
     /// Whether it was opened in the present session.
     pub fn is_open(&self, handle: u64) -> bool {
         self.open.borrow().contains_key(&handle)

@@ -12,9 +12,11 @@
 mod attributes;
 mod directories;
 mod failed_writes;
+mod locks;
 mod open_files;
 mod owners;
 mod pages;
+mod saved;
 mod served;
 mod space;
 mod writers;

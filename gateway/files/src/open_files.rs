@@ -18,13 +18,20 @@ const O_WRONLY: u32 = 1;
 const O_RDWR: u32 = 2;
 pub const O_APPEND: u32 = 0o2000;
 
+/// Whether a file that is open with these flags can change cached pages.
+pub fn may_write_pages(flags: u32) -> bool {
+    // A file that cannot be read cannot be mapped.
+    let only_appends = flags & O_APPEND != 0 && flags & O_ACCMODE == O_WRONLY;
+    flags & O_ACCMODE != O_RDONLY && !only_appends
+}
+
 /// One opening of a file. Dropping it releases the file, also if the request that opens it is
 /// cancelled halfway.
 pub struct OpenFile {
     /// The session in which it was opened. Its calls fail once that session has ended.
     pub files: Files,
-    ino: u64,
-    flags: u32,
+    pub ino: u64,
+    pub flags: u32,
     is_page_writer: bool,
     pub writers: Writers,
     pub failed_writes: Cell<Failures>,
@@ -65,9 +72,7 @@ impl OpenFile {
         if self.is_writable() && self.files.is_read_only() {
             return Err(Errno::ROFS);
         }
-        // A file that cannot be read cannot be mapped.
-        let only_appends = self.bypasses_cache() && self.flags & O_ACCMODE == O_WRONLY;
-        if self.is_writable() && !only_appends {
+        if may_write_pages(self.flags) {
             self.files.add_writer(self.ino).await.map_err(errno)?;
             self.is_page_writer = true;
         }
@@ -124,12 +129,7 @@ impl OpenFiles {
     /// Completes the opening of a file, and gives it a handle.
     pub async fn add(&self, mut file: OpenFile) -> Answer<Opened> {
         file.prepare().await?;
-        {
-            let mut inodes = self.inodes.borrow_mut();
-            let inode = inodes.entry(file.ino).or_default();
-            inode.opens += 1;
-            inode.read_write_opens += u32::from(file.flags & O_ACCMODE == O_RDWR);
-        }
+        self.count(&file);
         let direct_io = file.bypasses_cache();
         loop {
             self.last.set(self.last.get().wrapping_add(1));
@@ -141,9 +141,29 @@ impl OpenFiles {
         }
     }
 
+    fn count(&self, file: &OpenFile) {
+        let mut inodes = self.inodes.borrow_mut();
+        let inode = inodes.entry(file.ino).or_default();
+        inode.opens += 1;
+        inode.read_write_opens += u32::from(file.flags & O_ACCMODE == O_RDWR);
+    }
+
+    /// Gives out no handle that a former process has used.
+    pub fn continue_after(&self, last: u64) {
+        self.last.set(last as u32);
+    }
+
+    /// Adds a handle of a former process, which the client has reopened.
+    pub fn restore(&self, handle: u64, mut file: OpenFile) {
+        file.is_page_writer = may_write_pages(file.flags);
+        self.count(&file);
+        self.by_handle.borrow_mut().insert(handle, Rc::new(file));
+    }
+
     /// `EIO` if the session of the file has ended: its locks and buffers are gone.
     pub fn get(&self, handle: u64) -> Answer<Rc<OpenFile>> {
-        let file = self.by_handle.borrow().get(&handle).cloned().ok_or(Errno::BADF)?;
+        // The handles of a lost session are not passed to the next process.
+        let file = self.by_handle.borrow().get(&handle).cloned().ok_or(Errno::IO)?;
         if file.files.is_lost() { Err(Errno::IO) } else { Ok(file) }
     }
 

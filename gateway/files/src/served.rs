@@ -1,26 +1,31 @@
 //! Each request of the kernel.
 
+mod sessions;
+
 use crate::attributes::{entry, errno, stat, when};
 use crate::directories::Directories;
 use crate::failed_writes::{Attempt, KernelSizes};
+use crate::locks::{of_lock, to_lock};
 use crate::open_files::{O_APPEND, OpenFile, OpenFiles};
 use crate::owners::Owners;
+use crate::saved::{Kind, Saved};
 use crate::space::Space;
 use crate::xattrs;
 use bytes::Bytes;
 use nacre_client::fs::{
-    Changes, Errno as FsErrno, FileSystem as Files, NewNode, WriteMode, WriteSource, layout,
+    Changes, Errno as FsErrno, FileSystem as Files, NewNode, WriteMode, WriteSource, acl, layout,
 };
 use nacre_fuse::protocol::{
-    Caller, DATA_BYTES_MAX, DirectoryEntry, Entry, Errno, Found, KEEP_SIZE, Lock, LockKind, Opened,
+    Caller, DATA_BYTES_MAX, DirectoryEntry, Entry, Errno, Found, KEEP_SIZE, Lock, Opened,
     PUNCH_HOLE, Place, RENAME_WHITEOUT, SeekTo, SetAttributes, SetTime, SetXattr, Stat, Statfs,
-    Write, XattrMode, ZERO_RANGE,
+    Write, ZERO_RANGE,
 };
 use nacre_fuse::{Answer, Features, FileSystem, has_fsetid};
-use nacre_wire::errno::{ENODATA, ENOENT, ESTALE};
-use nacre_wire::messages::{FsInode, FsLock, FsLockKind};
+use nacre_wire::errno::{ENOENT, ESTALE};
+use nacre_wire::messages::FsInode;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::rc::Rc;
 
 /// `.` and `..` stand before all names.
 const DOT: u64 = 1;
@@ -35,8 +40,6 @@ const O_TRUNC: u32 = 0o1000;
 const O_DSYNC: u32 = 0o10_000;
 /// Set beside `O_DSYNC` by `O_SYNC`.
 const O_SYNC_METADATA: u32 = 0o4_000_000;
-/// Rights of files that have more than mode bits: a write takes them away.
-const CAPABILITY: &[u8] = b"security.capability";
 const PAGE_BYTES: u64 = 4096;
 
 /// A file system, served to one mount.
@@ -49,29 +52,13 @@ pub struct Served {
     space: Space,
     owners: Owners,
     sizes: KernelSizes,
+    /// The directory that is mounted.
+    root: u64,
+    /// If the mount outlives this process.
+    saved: Option<Rc<Saved>>,
 }
 
 impl Served {
-    /// Serves a mount from its first session with the metadata server; `resume` brings later ones.
-    pub fn new(files: Files) -> Served {
-        let (open_files, losses, directories, space, owners, sizes) = Default::default();
-        Served { files: RefCell::new(files), open_files, losses, directories, space, owners, sizes }
-    }
-
-    /// Goes on with a new session after the last was lost. Files that are open answer `EIO` until
-    /// they are closed: their locks are gone, and so is what was not written.
-    pub fn resume(&self, files: Files) {
-        let lost = self.files.replace(files).unsynced();
-        // The root stands for all there is.
-        self.losses.borrow_mut().extend(lost.into_iter().flat_map(|ino| [ino, layout::ROOT]));
-        self.directories.forget_all();
-    }
-
-    /// Fails once for an inode that may have lost changes with a former session.
-    fn report_loss(&self, node: u64) -> Answer<()> {
-        if self.losses.borrow_mut().remove(&node) { Err(Errno::IO) } else { Ok(()) }
-    }
-
     /// The present session.
     pub fn files(&self) -> Files {
         self.files.borrow().clone()
@@ -120,10 +107,7 @@ impl Served {
     async fn drop_rights(&self, inode: &FsInode, with_mode: bool) -> Answer<()> {
         let node = inode.ino;
         if inode.xattrs > 0 {
-            match self.files().set_xattr(node, &Bytes::from_static(CAPABILITY), None, 0).await {
-                Ok(()) | Err(FsErrno(ENODATA)) => {}
-                Err(other) => return Err(errno(other)),
-            }
+            xattrs::drop_capability(&self.files(), node).await?;
         }
         let mode = without_set_id(inode.mode);
         if with_mode && mode != inode.mode {
@@ -154,43 +138,27 @@ fn write_mode(file: &OpenFile, write: &Write) -> WriteMode {
 }
 
 fn new_node(caller: Caller, mode: u32, umask: u32) -> NewNode {
-    NewNode { mode: mode & !umask, uid: caller.uid, gid: caller.gid, ..NewNode::default() }
-}
-
-fn to_lock(ino: u64, lock: Lock) -> FsLock {
-    let kind = match lock.kind {
-        LockKind::Shared => FsLockKind::Read,
-        LockKind::Exclusive => FsLockKind::Write,
-        LockKind::Unlock => FsLockKind::Unlocked,
-    };
-    FsLock {
-        ino,
-        owner: lock.owner,
-        start: lock.start,
-        end: lock.end,
-        kind: kind as i32,
-        flock: lock.is_flock,
-        pid: lock.pid,
-    }
-}
-
-fn of_lock(lock: &FsLock) -> Lock {
-    let is_write = lock.kind == FsLockKind::Write as i32;
-    Lock {
-        owner: lock.owner,
-        start: lock.start,
-        end: lock.end,
-        kind: if is_write { LockKind::Exclusive } else { LockKind::Shared },
-        pid: lock.pid,
-        is_flock: lock.flock,
-    }
+    let mode = acl::creation_mode(mode, umask);
+    NewNode { mode, uid: caller.uid, gid: caller.gid, ..NewNode::default() }
 }
 
 impl FileSystem for Served {
     fn features(&self) -> Features {
         // Without `invalidates` the kernel requests attributes before each read, so that no read is
         // served from its cache once the lease has expired, even if this process is frozen.
-        Features { idmapped: true, by_handle: true, ..Features::default() }
+        Features { acls: true, idmapped: true, by_handle: true, ..Features::default() }
+    }
+
+    fn root(&self) -> u64 {
+        self.root
+    }
+
+    async fn run_request<T>(&self, request: u64, node: u64, work: impl Future<Output = T>) -> T {
+        self.run_repeatably(request, node, work).await
+    }
+
+    fn request_answered(&self, request: u64) {
+        self.files.borrow().call_answered(request);
     }
 
     async fn lookup(&self, _: Caller, parent: u64, name: Bytes) -> Answer<Found> {
@@ -198,6 +166,7 @@ impl FileSystem for Served {
         // The kernel looks these two up to resolve a file handle (open_by_handle_at(2)).
         let found = match &name[..] {
             b"." => Some(files.attributes(parent).await.map_err(errno)?).filter(|i| i.nlink > 0),
+            b".." if parent == self.root => Some(files.attributes(parent).await.map_err(errno)?),
             b".." => {
                 let above = files.attributes(parent).await.map_err(errno)?.parent;
                 Some(files.attributes(above).await.map_err(errno)?)
@@ -386,14 +355,16 @@ impl FileSystem for Served {
         let file = OpenFile::new(files.clone(), inode.ino, flags);
         // Another machine may have made it just now, and the kernel has not judged who may open it.
         // `ESTALE` has the kernel look the name up again.
-        let is_as_asked = caller.uid == inode.uid && (inode.mode ^ (mode & !umask)) & 0o777 == 0;
+        let is_as_asked = caller.uid == inode.uid
+            && ((inode.mode ^ (mode & !umask)) & 0o777 == 0
+                || xattrs::inherits(&files, parent, mode, inode.mode).await);
         if !layout::is_file(&inode) || !exclusive && !is_as_asked {
             return Err(errno(FsErrno(ESTALE)));
         }
         if flags & O_TRUNC != 0 && inode.size > 0 {
             inode = files.truncate(inode.ino, 0).await.map_err(errno)?;
         }
-        let opened = self.open_files.add(file).await?;
+        let opened = self.add_file(file).await?;
         Ok((self.entry(&inode), opened))
     }
 
@@ -409,7 +380,7 @@ impl FileSystem for Served {
         let node = new_node(caller, mode, umask);
         let files = self.files();
         let inode = files.create_unnamed(parent, node).await.map_err(errno)?;
-        let opened = self.open_files.add(OpenFile::new(files, inode.ino, flags)).await?;
+        let opened = self.add_file(OpenFile::new(files, inode.ino, flags)).await?;
         Ok((self.entry(&inode), opened))
     }
 
@@ -418,7 +389,7 @@ impl FileSystem for Served {
         // A file that has lost its name was replaced or removed: a new lookup will tell which.
         let stale = |error| errno(if error == FsErrno(ENOENT) { FsErrno(ESTALE) } else { error });
         let keep_cache = files.open_node(node).await.map_err(stale)?;
-        Ok(Opened { keep_cache, ..self.open_files.add(OpenFile::new(files, node, flags)).await? })
+        Ok(Opened { keep_cache, ..self.add_file(OpenFile::new(files, node, flags)).await? })
     }
 
     async fn read(&self, node: u64, handle: u64, offset: u64, length: u32) -> Answer<Bytes> {
@@ -475,8 +446,12 @@ impl FileSystem for Served {
 
     async fn release(&self, node: u64, handle: u64, flock_owner: Option<u64>) -> Answer<()> {
         let file = self.open_files.remove(handle)?;
-        let Some(owner) = flock_owner else { return Ok(()) };
-        file.files.unlock_all(node, owner, true).await.map_err(errno)
+        let unlocked = match flock_owner {
+            Some(owner) => file.files.unlock_all(node, owner, true).await.map_err(errno),
+            None => Ok(()),
+        };
+        self.save(|saved| saved.closed(Kind::File, handle));
+        unlocked
     }
 
     async fn sync(&self, node: u64, handle: u64, data_only: bool) -> Answer<()> {
@@ -486,12 +461,14 @@ impl FileSystem for Served {
 
     async fn sync_all(&self) -> Answer<()> {
         self.files().sync_all().await.map_err(errno)?;
-        self.report_loss(layout::ROOT)
+        self.report_loss(self.root)
     }
 
     async fn open_directory(&self, node: u64, _: u32) -> Answer<Opened> {
         self.files().open_node(node).await.map_err(errno)?;
-        Ok(Opened { handle: self.directories.open(), ..Opened::default() })
+        let handle = self.directories.open();
+        self.save(|saved| saved.opened(&self.files(), Kind::Directory, handle, node, 0));
+        Ok(Opened { handle, ..Opened::default() })
     }
 
     async fn read_directory(
@@ -515,7 +492,7 @@ impl FileSystem for Served {
             if offset < DOT {
                 listed.push(dot(b".", inode.ino, DOT));
             }
-            listed.push(dot(b"..", inode.parent, DOT_DOT));
+            listed.push(dot(b"..", if node == self.root { node } else { inode.parent }, DOT_DOT));
         }
         let mut left = room as usize;
         let mut after = if offset <= DOT_DOT { 0 } else { offset };
@@ -549,6 +526,7 @@ impl FileSystem for Served {
     async fn release_directory(&self, node: u64, handle: u64) -> Answer<()> {
         if self.directories.close(handle) {
             self.files().release(node);
+            self.save(|saved| saved.closed(Kind::Directory, handle));
         }
         Ok(())
     }
@@ -558,40 +536,31 @@ impl FileSystem for Served {
         if !self.directories.is_open(handle) {
             return Err(Errno::IO);
         }
-        match node {
-            layout::ROOT => self.files().sync_all().await.map_err(errno)?,
-            _ => self.files().sync_names().await.map_err(errno)?,
+        match node == self.root {
+            true => self.files().sync_all().await.map_err(errno)?,
+            false => self.files().sync_names().await.map_err(errno)?,
         }
         self.report_loss(node)
     }
 
     async fn xattr(&self, node: u64, name: Bytes) -> Answer<Bytes> {
-        xattrs::check_visible(&name)?;
-        self.files().xattr(node, &name).await.map_err(errno)
+        xattrs::get(&self.files(), node, &name).await
     }
 
     async fn list_xattrs(&self, node: u64) -> Answer<Vec<Bytes>> {
-        let all = self.files().xattrs(node).await.map_err(errno)?;
-        Ok(all.into_iter().map(|(name, _)| name).filter(|name| xattrs::is_visible(name)).collect())
+        xattrs::list(&self.files(), node).await
     }
 
-    async fn set_xattr(&self, _: Caller, node: u64, set: SetXattr) -> Answer<()> {
-        xattrs::check_settable(&set.name)?;
-        let flags = match set.mode {
-            XattrMode::Either => 0,
-            XattrMode::Create => 1,
-            XattrMode::Replace => 2,
-        };
-        self.files().set_xattr(node, &set.name, Some(set.value), flags).await.map_err(errno)
+    async fn set_xattr(&self, caller: Caller, node: u64, set: SetXattr) -> Answer<()> {
+        xattrs::set(&self.files(), &self.owners, caller, node, set).await
     }
 
-    async fn remove_xattr(&self, _: Caller, node: u64, name: Bytes) -> Answer<()> {
-        xattrs::check_visible(&name)?;
-        self.files().set_xattr(node, &name, None, 0).await.map_err(errno)
+    async fn remove_xattr(&self, caller: Caller, node: u64, name: Bytes) -> Answer<()> {
+        xattrs::remove(&self.files(), &self.owners, caller, node, &name).await
     }
 
-    async fn statfs(&self, _: u64) -> Answer<Statfs> {
-        self.space.statfs(&self.files()).await
+    async fn statfs(&self, node: u64) -> Answer<Statfs> {
+        self.space.statfs(&self.files(), node).await
     }
 
     async fn allocate(
@@ -621,13 +590,19 @@ impl FileSystem for Served {
                 if needed > 0 && !self.space.has_room(&files, needed).await {
                     return Err(Errno::NOSPC);
                 }
-                files.touch(node).await.map_err(errno)?;
             }
-            PUNCH_HOLE | ZERO_RANGE => files.zero(node, offset, length).await.map_err(errno)?,
+            PUNCH_HOLE | ZERO_RANGE => {}
             _ => return Err(Errno::OPNOTSUPP),
         }
+        // First, so that a call that a quota refuses changes nothing.
         if !keeps_size {
             files.grow(node, end).await.map_err(errno)?;
+        }
+        match mode & !KEEP_SIZE {
+            0 => files.touch(node).await.map_err(errno)?,
+            _ => files.zero(node, offset, length).await.map_err(errno)?,
+        }
+        if !keeps_size {
             self.sizes.raised(node, end);
         }
         Ok(())

@@ -8,6 +8,7 @@ use std::fs;
 
 /// Signals that by themselves end nobody: CHLD, CONT, STOP, TSTP, TTIN, TTOU, URG, WINCH.
 const HARMLESS: u64 = 1 << 16 | 1 << 17 | 1 << 18 | 1 << 19 | 1 << 20 | 1 << 21 | 1 << 22 | 1 << 27;
+const CAP_SYS_ADMIN: u64 = 1 << 21;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Fate {
@@ -31,9 +32,13 @@ pub(crate) fn fate(pid: u32) -> Fate {
     }
 }
 
+/// Whether the [thread](crate::protocol::Caller::pid) is known to have `CAP_SYS_ADMIN`.
+pub fn has_sys_admin(pid: u32) -> bool {
+    capabilities(pid).is_some_and(|capabilities| capabilities & CAP_SYS_ADMIN != 0)
+}
+
 /// Whether the thread `pid` is known not to have `CAP_SYS_ADMIN`.
 pub(crate) fn lacks_sys_admin(pid: u32) -> bool {
-    const CAP_SYS_ADMIN: u64 = 1 << 21;
     capabilities(pid).is_some_and(|capabilities| capabilities & CAP_SYS_ADMIN == 0)
 }
 

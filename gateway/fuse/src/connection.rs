@@ -46,11 +46,23 @@ impl Connection {
 
     /// The bytes of the next request; `None` when the mount is gone.
     pub(crate) async fn next_message(&self) -> io::Result<Option<Bytes>> {
+        self.receive_with(|device| {
+            let mut buffer = self.buffer.borrow_mut();
+            let length = rustix::io::read(device, &mut buffer[..])?;
+            Ok(Bytes::copy_from_slice(&buffer[..length]))
+        })
+        .await
+    }
+
+    /// The same for a caller that does the read(2) itself.
+    pub(crate) async fn receive_with(
+        &self,
+        read: impl Fn(BorrowedFd<'_>) -> rustix::io::Result<Bytes>,
+    ) -> io::Result<Option<Bytes>> {
         loop {
             let mut ready = self.device.ready(INTEREST).await?;
-            let mut buffer = self.buffer.borrow_mut();
-            match rustix::io::read(self.device.as_fd(), &mut buffer[..]) {
-                Ok(length) => return Ok(Some(Bytes::copy_from_slice(&buffer[..length]))),
+            match read(self.device.as_fd()) {
+                Ok(message) => return Ok(Some(message)),
                 Err(Errno::NODEV) => return Ok(None),
                 Err(Errno::AGAIN) => ready.clear_ready(),
                 // NOENT: the request was interrupted before it was read.

@@ -3,8 +3,10 @@
 use crate::callers::lacks_sys_admin;
 use crate::open_locks::OpenLocks;
 use crate::protocol::{
-    DATA_BYTES_MAX, DirectoryEntry, Errno, Lock, NAME_BYTES_MAX, Operation, Request, SYNCFS, length,
+    DATA_BYTES_MAX, DirectoryEntry, Errno, Found, Lock, NAME_BYTES_MAX, Operation, Request, SYNCFS,
+    length,
 };
+use crate::root::swap;
 use crate::{Answer, FileSystem};
 use bytes::Bytes;
 
@@ -22,7 +24,13 @@ pub(crate) async fn execute<F: FileSystem>(
         return Err(Errno::NAMETOOLONG);
     }
     let answer = match operation {
-        Operation::Lookup { name } => copy(&files.lookup(caller, node, name).await?.encode()),
+        Operation::Lookup { name } => {
+            let mut found = files.lookup(caller, node, name).await?;
+            if let Found::Entry(entry) = &mut found {
+                entry.node = swap(entry.node, files.root());
+            }
+            copy(&found.encode())
+        }
         Operation::GetAttributes { handle } => {
             copy(&files.attributes(node, handle).await?.encode())
         }
@@ -82,7 +90,10 @@ pub(crate) async fn execute<F: FileSystem>(
             for lock in locks.released(node, marked) {
                 unlocked = unlocked.and(files.set_lock(node, handle, lock, false).await);
             }
-            done(unlocked.and(files.release(node, handle, flock_owner).await)?)
+            let released = files.release(node, handle, flock_owner).await;
+            // Only now: the next server needs the owners to repeat this request.
+            locks.save(node, marked);
+            done(unlocked.and(released)?)
         }
         Operation::Sync { handle, data_only } => done(files.sync(node, handle, data_only).await?),
         Operation::OpenDirectory { flags } => {

@@ -56,6 +56,21 @@ pub trait FileSystem: 'static {
         Features::default()
     }
 
+    /// The directory that is mounted, if that is not the node
+    /// [`ROOT`](crate::protocol::ROOT). The server swaps the two numbers.
+    fn root(&self) -> u64 {
+        crate::protocol::ROOT
+    }
+
+    /// Runs all that is done for a request about `node`. With a [`Handoff`](crate::Handoff), the
+    /// next server runs it again under the same number unless it was answered.
+    async fn run_request<T>(&self, _request: u64, _node: u64, work: impl Future<Output = T>) -> T {
+        work.await
+    }
+
+    /// The kernel has the reply to a request.
+    fn request_answered(&self, _request: u64) {}
+
     async fn lookup(&self, caller: Caller, parent: u64, name: Bytes) -> Answer<Found>;
 
     /// The kernel has forgotten a node, so many of its entries at once. Files without a name that

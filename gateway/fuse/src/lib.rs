@@ -13,19 +13,23 @@ mod callers;
 mod connection;
 mod execute;
 mod files;
+mod handoff;
 mod metrics;
 mod mount;
 mod notifier;
 mod open_locks;
 pub mod protocol;
+mod root;
 mod server;
 
-pub use callers::{acts_as_owner, acts_for_group, has_fsetid};
+pub use callers::{acts_as_owner, acts_for_group, has_fsetid, has_sys_admin};
 pub use connection::Connection;
 pub use files::{Answer, Features, FileSystem};
+pub use handoff::{Handoff, RowKey};
 pub use metrics::collect_metrics;
 pub use mount::{
-    MountOptions, Unmount, mount, mount_file, mount_with_syncfs, open_device, unmount, unmount_file,
+    MountOptions, Unmount, mount, mount_file, mount_minor, mount_with_syncfs, open_device, unmount,
+    unmount_file,
 };
 pub use notifier::Notifier;
-pub use server::{Ended, Options, serve};
+pub use server::{Ended, Options, serve, serve_with_handoff};

@@ -137,6 +137,15 @@ fn device_options(device: &OwnedFd, mode: &str) -> String {
     )
 }
 
+/// The minor device number of what [`mount`] has mounted on `path`. It sends that mount no request.
+pub fn mount_minor(path: &Path) -> io::Result<Option<u32>> {
+    let found = match absolute(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        path => table::find(&path?)?,
+    };
+    Ok(found.filter(|mounted| mounted.kind == KIND).map(|mounted| mounted.device_minor))
+}
+
 /// How a mount is taken down.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Unmount {

@@ -8,7 +8,8 @@ use crate::protocol::notification;
 use rustix::io::Errno;
 use std::collections::VecDeque;
 use std::io;
-use std::os::fd::{BorrowedFd, OwnedFd};
+use std::os::fd::BorrowedFd;
+use std::panic::RefUnwindSafe;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use tokio::sync::oneshot;
@@ -32,8 +33,10 @@ pub struct Notifier {
 /// Ends the threads when it is dropped.
 struct Last(Arc<Shared>);
 
+type Writer = Box<dyn Fn(&[u8]) -> io::Result<()> + Send + Sync + RefUnwindSafe>;
+
 struct Shared {
-    device: OwnedFd,
+    write: Writer,
     queue: Mutex<Queue>,
     wake: Condvar,
 }
@@ -50,8 +53,16 @@ impl Notifier {
     /// For what is mounted with `device`, whether it is served yet or not.
     pub fn new(device: BorrowedFd<'_>) -> io::Result<Notifier> {
         let device = device.try_clone_to_owned()?;
-        let shared = Shared { device, queue: Mutex::default(), wake: Condvar::new() };
-        Ok(Notifier { last: Arc::new(Last(Arc::new(shared))) })
+        Ok(Notifier::with_writer(move |message| Ok(rustix::io::write(&device, message).map(drop)?)))
+    }
+
+    /// One whose threads call `write` to pass a message to the device.
+    pub fn with_writer(
+        write: impl Fn(&[u8]) -> io::Result<()> + Send + Sync + RefUnwindSafe + 'static,
+    ) -> Notifier {
+        let shared =
+            Shared { write: Box::new(write), queue: Mutex::default(), wake: Condvar::new() };
+        Notifier { last: Arc::new(Last(Arc::new(shared))) }
     }
 
     /// The kernel's attributes of `node` are old, and its pages from `offset` on: `length` bytes,
@@ -132,11 +143,11 @@ impl Shared {
     }
 
     fn tell(&self, message: &[u8]) -> io::Result<()> {
-        match rustix::io::write(&self.device, message) {
-            Ok(_) => Ok(()),
+        let Err(error) = (self.write)(message) else { return Ok(()) };
+        match Errno::from_io_error(&error) {
             // The kernel does not know the node or name, or there is no mount any more.
-            Err(Errno::NOENT | Errno::NODEV | Errno::NOTCONN) => Ok(()),
-            Err(error) => Err(error.into()),
+            Some(Errno::NOENT | Errno::NODEV | Errno::NOTCONN) => Ok(()),
+            _ => Err(error),
         }
     }
 }

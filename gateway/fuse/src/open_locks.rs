@@ -12,9 +12,11 @@
 //! server marks a handle in its upper half, where the file system has nothing.
 
 use crate::Answer;
+use crate::handoff::{Handoff, LOCK_OWNERS};
 use crate::protocol::{Errno, Lock, LockKind, Opened, Operation};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
+use std::rc::Rc;
 use std::time::SystemTime;
 
 const MARK_SHIFT: u32 = 32;
@@ -36,6 +38,7 @@ pub(crate) struct OpenLocks {
     flock_handles: RefCell<HashMap<(u64, u64), u64>>,
     /// By marked handle: the owner for which flock(2) was called.
     flock_owners: RefCell<HashMap<u64, u64>>,
+    handoff: Option<Rc<Handoff>>,
 }
 
 impl OpenLocks {
@@ -46,7 +49,48 @@ impl OpenLocks {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let last_mark = Cell::new(now.as_micros() as u32);
         let (owners, flock_handles, flock_owners) = Default::default();
-        OpenLocks { last_mark, owners, flock_handles, flock_owners }
+        OpenLocks { last_mark, owners, flock_handles, flock_owners, handoff: None }
+    }
+
+    /// Continues with what a former server has [saved](Self::save).
+    pub fn with_handoff(handoff: Rc<Handoff>) -> OpenLocks {
+        let mut locks = OpenLocks::new();
+        for ((_, node, marked), row) in handoff.number_rows(LOCK_OWNERS) {
+            let Some((&[has_flock, is_last, owner], ranges)) = row.as_chunks::<3>().0.split_first()
+            else {
+                continue;
+            };
+            if has_flock == 1 {
+                locks.flock_owners.get_mut().insert(marked, owner);
+            }
+            // A closed file may still claim to be the last. The newer one has the higher handle.
+            if is_last == 1 {
+                let last = locks.flock_handles.get_mut().entry((node, owner)).or_insert(marked);
+                *last = std::cmp::max_by_key(*last, marked, |marked| *marked as u32);
+            }
+            for &[owner, start, end] in ranges {
+                let taken = Taken { marked, owner, start, end };
+                locks.owners.get_mut().entry(node).or_default().push(taken);
+            }
+        }
+        OpenLocks { handoff: Some(handoff), ..locks }
+    }
+
+    /// Stages what is known of an open file for the next server: whether it has a flock(2) owner,
+    /// whether it used that last, and the owner; then owner, start and end of each range.
+    pub fn save(&self, node: u64, marked: u64) {
+        let Some(handoff) = &self.handoff else { return };
+        let flock = self.flock_owners.borrow().get(&marked).copied();
+        let last = flock.and_then(|owner| self.flock_handles.borrow().get(&(node, owner)).copied());
+        let mut row =
+            vec![flock.is_some().into(), (last == Some(marked)).into(), flock.unwrap_or(0)];
+        let owners = self.owners.borrow();
+        let own = owners.get(&node).into_iter().flatten().filter(|taken| taken.marked == marked);
+        row.extend(own.flat_map(|taken| [taken.owner, taken.start, taken.end]));
+        match row == [0; 3] {
+            true => handoff.remove((LOCK_OWNERS, node, marked)),
+            false => handoff.put_numbers((LOCK_OWNERS, node, marked), &row),
+        }
     }
 
     /// Puts a new mark into the handle of a file that was just opened. `OVERFLOW` if the file
@@ -100,6 +144,11 @@ impl OpenLocks {
 
     /// `lock` was taken through that open file.
     pub fn taken(&self, node: u64, marked: u64, lock: &Lock) {
+        self.note(node, marked, lock);
+        self.save(node, marked);
+    }
+
+    fn note(&self, node: u64, marked: u64, lock: &Lock) {
         if lock.is_flock {
             self.flock_owners.borrow_mut().insert(marked, lock.owner);
             self.flock_handles.borrow_mut().insert((node, lock.owner), marked);
@@ -118,7 +167,12 @@ impl OpenLocks {
 
     /// All locks of an owner have gone, through whichever open file it took them.
     pub fn flushed(&self, node: u64, owner: u64) {
-        self.retain(node, |taken| taken.owner != owner);
+        let mut changed = Vec::new();
+        self.retain(node, |taken| {
+            changed.extend((taken.owner == owner).then_some(taken.marked));
+            taken.owner != owner
+        });
+        changed.into_iter().for_each(|marked| self.save(node, marked));
     }
 
     /// Forgets an open file's owner of flock(2) locks, and returns it unless a newer open file has

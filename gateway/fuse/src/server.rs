@@ -14,6 +14,7 @@
 
 use crate::callers::{Fate, fate};
 use crate::execute::execute;
+use crate::handoff::{Handoff, REQUESTS};
 use crate::metrics::Pending;
 use crate::open_locks::OpenLocks;
 use crate::protocol::{
@@ -22,10 +23,11 @@ use crate::protocol::{
     INIT_EXT, Init, InitReply, MAJOR, MAX_PAGES, MINOR_LEAST, Operation, PARALLEL_DIROPS,
     POSIX_ACL, POSIX_LOCKS, READDIRPLUS, READDIRPLUS_AUTO, Request, SETXATTR_EXT,
 };
+use crate::root::translate;
 use crate::{Answer, Connection, Features, FileSystem};
 use bytes::Bytes;
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
@@ -47,6 +49,8 @@ const LOOK_PERIOD: Duration = Duration::from_millis(500);
 const UNSEEN_PATIENCE: Duration = Duration::from_secs(5);
 /// For requests under way when serving stops.
 const STOP_PATIENCE: Duration = Duration::from_secs(10);
+/// The same where the next server repeats them. All callers wait meanwhile.
+const HANDOFF_PATIENCE: Duration = Duration::from_millis(200);
 
 /// How `serve` treats a mount. The default is a new mount with 256 MiB for its requests.
 #[derive(Clone, Copy, Debug)]
@@ -87,6 +91,30 @@ pub async fn serve<F: FileSystem>(
     options: Options,
     shutdown: impl Future<Output = ()>,
 ) -> io::Result<Ended> {
+    run(device, files, options, None, shutdown).await
+}
+
+/// Like [`serve`], for a mount that outlives this process. It first repeats the requests that a
+/// former server has left in `handoff`. The file system must number its handles in rising order.
+pub async fn serve_with_handoff<F: FileSystem>(
+    device: OwnedFd,
+    files: Rc<F>,
+    handoff: Rc<Handoff>,
+    shutdown: impl Future<Output = ()>,
+) -> io::Result<Ended> {
+    run(device, files, Options::default(), Some(handoff), shutdown).await
+}
+
+async fn run<F: FileSystem>(
+    device: OwnedFd,
+    files: Rc<F>,
+    options: Options,
+    handoff: Option<Rc<Handoff>>,
+    shutdown: impl Future<Output = ()>,
+) -> io::Result<Ended> {
+    let patience = if handoff.is_some() { HANDOFF_PATIENCE } else { STOP_PATIENCE };
+    let left = handoff.iter().flat_map(|handoff| handoff.rows(REQUESTS));
+    let mut left: VecDeque<Bytes> = left.map(|(_, message)| message).collect();
     let connection = Connection::new(device)?;
     if options.taken_over && connection.resend().is_err() {
         tracing::warn!(
@@ -96,7 +124,8 @@ pub async fn serve<F: FileSystem>(
     let server = Rc::new(Server {
         connection,
         files,
-        locks: OpenLocks::new(),
+        locks: handoff.clone().map_or_else(OpenLocks::new, OpenLocks::with_handoff),
+        handoff,
         under_way: RefCell::default(),
     });
     let memory = Arc::new(Semaphore::new(options.memory_bytes as usize));
@@ -122,12 +151,13 @@ pub async fn serve<F: FileSystem>(
                     server.start(&mut tasks, request, is_direct, charge);
                 }
             }
-            next = server.connection.next_message(), if !full => match next?
+            next = server.next_message(&mut left), if !full => match next?
                 .inspect(|message| is_direct = Request::is_direct_read(message))
                 .map(Request::decode)
             {
                 None => return Ok(Ended::Unmounted),
                 Some(Ok(request)) => {
+                    let request = translate(request, server.files.root());
                     if let Some(request) = server.answer_at_once(request) {
                         match memory.clone().try_acquire_many_owned(bytes(&request)) {
                             Ok(charge) => server.start(&mut tasks, request, is_direct, charge),
@@ -153,7 +183,7 @@ pub async fn serve<F: FileSystem>(
         stays
     });
     let rest = async { while tasks.join_next().await.is_some() {} };
-    let _ = tokio::time::timeout(STOP_PATIENCE, rest).await;
+    let _ = tokio::time::timeout(patience, rest).await;
     Ok(Ended::Stopped)
 }
 
@@ -194,10 +224,22 @@ struct Server<F> {
     connection: Connection,
     files: Rc<F>,
     locks: OpenLocks,
+    handoff: Option<Rc<Handoff>>,
     under_way: RefCell<HashMap<u64, UnderWay>>,
 }
 
 impl<F: FileSystem> Server<F> {
+    /// What a former server has `left` comes first. `None` when the mount is gone.
+    async fn next_message(&self, left: &mut VecDeque<Bytes>) -> io::Result<Option<Bytes>> {
+        match (left.pop_front(), &self.handoff) {
+            (Some(message), _) => Ok(Some(message)),
+            (None, Some(handoff)) => {
+                self.connection.receive_with(|device| handoff.receive(device)).await
+            }
+            (None, None) => self.connection.next_message().await,
+        }
+    }
+
     /// What needs no task; the request if it does.
     fn answer_at_once(&self, request: Request) -> Option<Request> {
         match &request.operation {
@@ -244,8 +286,10 @@ impl<F: FileSystem> Server<F> {
         let task = tasks.spawn_local(async move {
             let _charge = charge;
             let _panic = AnswerPanic { server: &server, unique };
-            let answer =
-                execute(&*server.files, &server.locks, request, is_direct, heard.notified()).await;
+            let (files, node) = (&*server.files, request.node);
+            let work =
+                std::pin::pin!(execute(files, &server.locks, request, is_direct, heard.notified()));
+            let answer = files.run_request(unique, node, work).await;
             pending.record(since.elapsed(), &answer);
             if server.under_way.borrow_mut().remove(&unique).is_some() {
                 server.answer(unique, answer);
@@ -256,6 +300,9 @@ impl<F: FileSystem> Server<F> {
     }
 
     fn answer(&self, unique: u64, answer: Answer<Bytes>) {
+        if let Some(handoff) = &self.handoff {
+            handoff.commit();
+        }
         let sent = match answer {
             Ok(answer) => self.connection.answer(unique, &[&answer]),
             Err(errno) => self.connection.refuse(unique, errno.code()),
@@ -263,6 +310,11 @@ impl<F: FileSystem> Server<F> {
         if let Err(error) = sent {
             tracing::error!(unique, %error, "the kernel rejected a reply");
         }
+        if let Some(handoff) = &self.handoff {
+            // It needs no commit of its own: the next server learns from the kernel that it is done.
+            handoff.remove((REQUESTS, unique, 0));
+        }
+        self.files.request_answered(unique);
     }
 
     /// The caller of a request has a signal. If the request is not known it was answered meanwhile.
