@@ -169,6 +169,10 @@ impl<'de> Deserializer<'de> for Argument<'_> {
         }
     }
 
+    fn deserialize_u8<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misread> {
+        visitor.visit_u8(self.number("a whole number below 256")?)
+    }
+
     fn deserialize_u32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misread> {
         visitor.visit_u32(self.number("a whole number below 2^32")?)
     }
@@ -202,7 +206,7 @@ impl<'de> Deserializer<'de> for Argument<'_> {
     }
 
     forward_to_deserialize_any! {
-        i8 i16 i32 i64 i128 u8 u16 u128 f32 char str bytes byte_buf unit unit_struct newtype_struct tuple tuple_struct
+        i8 i16 i32 i64 i128 u16 u128 f32 char str bytes byte_buf unit unit_struct newtype_struct tuple tuple_struct
         struct enum identifier ignored_any
     }
 }

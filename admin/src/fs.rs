@@ -74,6 +74,7 @@ pub struct Status {
 pub struct Standing {
     /// Of the fsmap.
     pub epoch: u64,
+    /// Includes the open subvolumes, as `FILE_SYSTEM/SUBVOLUME`.
     pub filesystems: Vec<Served>,
     pub servers: Vec<Server>,
 }
@@ -115,11 +116,18 @@ impl Answer for Standing {
         }
         let mut servers = Table::new(&["SERVER", "HOST", "ADDRESS", "SERVES", "LAST HEARD"]);
         for server in &self.servers {
+            let (subvolumes, mut serves): (Vec<_>, Vec<_>) =
+                server.filesystems.iter().cloned().partition(|name| name.contains('/'));
+            match subvolumes.len() {
+                0 => {}
+                1 => serves.push("1 subvolume".into()),
+                count => serves.push(format!("{count} subvolumes")),
+            }
             servers.row([
                 format!("mds.{}", server.name),
                 server.host.clone(),
                 server.address.clone(),
-                if server.filesystems.is_empty() { dash() } else { list(&server.filesystems) },
+                if serves.is_empty() { dash() } else { list(&serves) },
                 server.heard_ms.map_or_else(dash, |ms| format!("{ms} ms ago")),
             ]);
         }
@@ -153,4 +161,7 @@ pub struct Report {
     pub unfenced: Vec<String>,
     /// Clients that do not release a recalled capability.
     pub unreleased: Vec<String>,
+    /// File systems and subvolumes with damage that a scrub has not repaired.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub damaged: Vec<String>,
 }

@@ -3,8 +3,8 @@
 
 use crate::arguments::{Arguments, shown};
 use crate::{
-    Answer, Misread, audit, auth, config, crash, crush, explain, fence, follow, fs, host, mon,
-    mute, osd, osd_perf, pg, pool, s3, stale, status, upgrade,
+    Answer, Misread, audit, auth, config, crash, crush, explain, fence, follow, fs, fs_tree, host,
+    mon, mute, osd, osd_perf, pg, pool, s3, schedule, stale, status, subvolume, upgrade,
 };
 use nacre_maps::Access;
 use serde::de::DeserializeOwned;
@@ -105,6 +105,7 @@ commands! {
         "audit ls"                         READ  MUM AuditLs(audit::Ls) -> audit::Entries;
         "crash ls"                         READ  MUM CrashLs(crash::Ls) -> crash::Crashes;
         "crash info"                       READ  MUM CrashInfo(crash::Info) -> crash::Crash;
+        "schedule ls"                      WRITE MUM ScheduleLs(schedule::Ls) -> schedule::Schedules;
         "stale-read"                       READ  MUM StaleRead(stale::StaleRead) -> stale::StaleReply;
         "explain"                          READ  MUM Explain(explain::Explain) -> explain::Testimony;
         "quorum_status"                    READ  MUM QuorumStatus(mon::QuorumStatus) -> mon::Quorum;
@@ -140,6 +141,10 @@ commands! {
         "host ls"                          READ  MUM HostLs(host::Ls) -> host::Tokens;
         "fs ls"                            READ  MUM FsLs(fs::Ls) -> fs::FileSystems;
         "fs status"                        READ  MUM FsStatus(fs::Status) -> fs::Standing;
+        "fs subvolume ls"                  READ  MUM SubvolumeLs(subvolume::Ls) -> subvolume::Page;
+        "fs subvolume info"                READ  MUM SubvolumeInfo(subvolume::Info) -> subvolume::Subvolume;
+        "fs subvolume snapshot ls"         READ  MUM SubvolumeSnapshots(subvolume::LsSnapshots) -> subvolume::SnapshotPage;
+        "fs tree get"                      READ  MUM TreeGet(fs_tree::Get) -> fs_tree::Tree;
         "mds beacon"                       READ  MUM MdsBeacon(fs::Beacon) -> ();
         "mds report"                       READ  MUM MdsReport(fs::Report) -> ();
         "s3 root-key"                      ALL   MUM S3RootKey(s3::GetRootKey) -> s3::RootKey;
@@ -152,6 +157,9 @@ commands! {
         "crash post"                       WRITE MUM CrashPost(crash::Report) -> ();
         "crash archive"                    WRITE LOG CrashArchive(crash::Archive) -> ();
         "crash archive-all"                WRITE LOG CrashArchiveAll(crash::ArchiveAll) -> ();
+        "schedule add"                     WRITE LOG ScheduleAdd(schedule::Add) -> ();
+        "schedule rm"                      WRITE LOG ScheduleRm(schedule::Rm) -> ();
+        "schedule report"                  WRITE MUM ScheduleReport(schedule::Report) -> ();
         "health mute"                      WRITE LOG HealthMute(mute::Mute) -> ();
         "health unmute"                    WRITE LOG HealthUnmute(mute::Unmute) -> ();
         "upgrade finish"                   WRITE LOG UpgradeFinish(upgrade::Finish) -> upgrade::Finished;
@@ -181,6 +189,25 @@ commands! {
         "osd pool application enable"      WRITE LOG PoolEnableApplication(pool::EnableApplication) -> ();
         "fs create"                        WRITE LOG FsCreate(fs::Create) -> fs::Created;
         "fs rm"                            WRITE LOG FsRm(fs::Rm) -> ();
+        "fs subvolume create"              WRITE LOG SubvolumeCreate(subvolume::Create) -> subvolume::Subvolume;
+        "fs subvolume resize"              WRITE LOG SubvolumeResize(subvolume::Resize) -> subvolume::Subvolume;
+        "fs subvolume metadata set"        WRITE MUM SubvolumeSetMetadata(subvolume::SetMetadata) -> subvolume::Subvolume;
+        "fs subvolume authorize"           ALL   LOG SubvolumeAuthorize(subvolume::Authorize) -> ();
+        "fs subvolume deauthorize"         ALL   LOG SubvolumeDeauthorize(subvolume::Deauthorize) -> ();
+        "fs subvolume rm"                  WRITE LOG SubvolumeRm(subvolume::Rm) -> subvolume::Subvolume;
+        "fs subvolume snapshot create"     WRITE MUM SubvolumeSnapshot(subvolume::CreateSnapshot) -> subvolume::Snapshot;
+        "fs subvolume snapshot rm"         WRITE MUM SubvolumeRmSnapshot(subvolume::RmSnapshot) -> ();
+        "fs subvolume snapshot clone"      WRITE LOG SubvolumeClone(subvolume::CloneSnapshot) -> subvolume::Subvolume;
+        "fs trash restore"                 WRITE LOG SubvolumeRestore(subvolume::Restore) -> subvolume::Subvolume;
+        "fs trash purge"                   WRITE LOG SubvolumePurge(subvolume::Purge) -> subvolume::Subvolume;
+        "fs tree open"                     WRITE MUM TreeOpen(fs_tree::Open) -> fs_tree::Opened;
+        "fs tree update"                   WRITE MUM TreeUpdate(fs_tree::Update) -> ();
+        "fs tree set-size"                 WRITE LOG TreeSetSize(fs_tree::SetSize) -> ();
+        "fs tree purged"                   WRITE MUM TreePurged(fs_tree::Purged) -> ();
+        "fs tree require-level"            WRITE MUM TreeRequireLevel(fs_tree::RequireLevel) -> ();
+        "fs tree snapshot begin"           WRITE MUM TreeBeginSnapshot(fs_tree::BeginSnapshot) -> subvolume::Snapshot;
+        "fs tree snapshot commit"          WRITE MUM TreeCommitSnapshot(fs_tree::CommitSnapshot) -> subvolume::Snapshot;
+        "fs tree snapshot drop"            WRITE MUM TreeDropSnapshot(fs_tree::DropSnapshot) -> ();
         "selfmanaged-snap create"          WRITE MUM SnapCreate(pool::SnapCreate) -> pool::Snap;
         "selfmanaged-snap rm"              WRITE MUM SnapRm(pool::SnapRm) -> ();
         "osd force-create-pg"              WRITE LOG PgForceCreate(pg::ForceCreate) -> ();

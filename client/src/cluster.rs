@@ -150,6 +150,12 @@ impl Cluster {
         self.shared.timeout.get()
     }
 
+    /// With more than `count` sessions to OSDs, one that was opened for a command is closed after
+    /// its reply. This bounds the memory of a client that queries every OSD.
+    pub fn limit_command_sessions(&self, count: usize) {
+        self.shared.objecter.borrow_mut().command_sessions_max = count;
+    }
+
     /// The newest osdmap there is here.
     pub fn current_osdmap(&self) -> Option<Rc<OsdMap>> {
         self.shared.objecter.borrow().osdmap()
@@ -476,6 +482,24 @@ impl Cluster {
         let (to, packet) = (nacre_wire::Address::AnyMon, nacre_wire::Packet::new(epoch, message));
         self.shared.effects.borrow_mut().push(ClientEffect::Send { to, packet });
         self.wake_driver();
+    }
+
+    /// Sends a command to a metadata server once. The result receives the reply.
+    pub(crate) fn send_to_server(
+        &self,
+        name: &str,
+        address: &str,
+        command: impl Into<nacre_wire::Message>,
+    ) -> Rc<LinkShared> {
+        let Shared { objecter, effects, .. } = &*self.shared;
+        let reply = objecter.borrow_mut().send_to_server(
+            name,
+            address,
+            command.into(),
+            &mut effects.borrow_mut(),
+        );
+        self.wake_driver();
+        reply
     }
 
     pub(crate) fn add_link(&self, name: &str, address: &str) -> Rc<LinkShared> {

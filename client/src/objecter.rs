@@ -13,6 +13,7 @@ mod order;
 mod pool_names;
 mod replies;
 mod route;
+mod server_commands;
 mod servers;
 mod sweep;
 mod unanswered;
@@ -91,11 +92,14 @@ pub struct Objecter {
     /// Calls to each PG that has any, by the present map.
     by_pg: BTreeMap<PgId, BTreeSet<u64>>,
     sessions: BTreeMap<SessionId, OsdId>,
+    /// See [`crate::Cluster::limit_command_sessions`].
+    pub(crate) command_sessions_max: usize,
     mon_session: Option<SessionId>,
     /// The monitor of that session is of no use.
     leaves_monitor: bool,
     /// Sessions with metadata servers, by name.
     links: BTreeMap<String, Link>,
+    server_commands: server_commands::ServerCommands,
     /// File systems that this process serves, if it is a metadata server, and the sessions in which
     /// clients speak to them.
     services: BTreeMap<u32, Rc<ServiceShared>>,
@@ -130,9 +134,11 @@ impl Objecter {
             by_object: BTreeMap::new(),
             by_pg: BTreeMap::new(),
             sessions: BTreeMap::new(),
+            command_sessions_max: usize::MAX,
             mon_session: None,
             leaves_monitor: false,
             links: BTreeMap::new(),
+            server_commands: server_commands::ServerCommands::default(),
             services: BTreeMap::new(),
             served: BTreeMap::new(),
             lingers: BTreeMap::new(),

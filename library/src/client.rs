@@ -1,7 +1,7 @@
 //! Connecting, and administration.
 
 use crate::error::check_size;
-use crate::fs::{FileSystem, Mount};
+use crate::fs::{FileSystem, Mount, Subvolumes};
 use crate::image::OpenImage;
 use crate::opening::{Backend, Openings};
 use crate::order::Order;
@@ -172,12 +172,26 @@ impl Client {
 
     /// Opens a file system. Each call makes a new connection, which the cluster lists as a mount.
     pub async fn file_system(&self, name: &str) -> Result<FileSystem> {
+        self.mount(name, None).await
+    }
+
+    /// Like [`Client::file_system`], for one subvolume. Paths start at its root.
+    pub async fn open_subvolume(&self, file_system: &str, name: &str) -> Result<FileSystem> {
+        self.mount(file_system, Some(name)).await
+    }
+
+    /// A handle that manages the subvolumes of a file system. This sends no request.
+    pub fn subvolumes(&self, file_system: &str) -> Subvolumes {
+        Subvolumes::new(self.reactor.clone(), file_system)
+    }
+
+    async fn mount(&self, name: &str, subvolume: Option<&str>) -> Result<FileSystem> {
         let check_open = || match self.reactor.is_closed() {
             true => Err(Error::closed("connection")),
             false => Ok(()),
         };
         check_open()?;
-        let mount = Mount::start(&self.reactor, name).await?;
+        let mount = Mount::start(&self.reactor, name, subvolume).await?;
         let mut mounts = self.mounts();
         check_open()?;
         mounts.retain(|(_, stopped)| !matches!(*stopped.borrow(), Some(Ok(()))));

@@ -20,10 +20,14 @@ mod file_system;
 mod metadata;
 mod mount;
 mod path;
+mod subvolumes;
 
 pub use directory::{DirEntry, ReadDir};
 pub use file::{File, OpenOptions};
 pub use file_system::FileSystem;
 pub use metadata::Metadata;
 pub(crate) use mount::Mount;
+pub use nacre_admin::subvolume::{Snapshot, Subvolume};
+pub use nacre_client::fs::subvolume::NewSubvolume;
 pub(crate) use path::ELOOP;
+pub use subvolumes::Subvolumes;

@@ -16,6 +16,7 @@
 //! | Objects | [`Client::pool`], [`Object`] |
 //! | Block images | [`Pool::open_image`], [`Image`] |
 //! | Files | [`Client::file_system`], [`fs::FileSystem`] |
+//! | Subvolumes | [`Client::subvolumes`], [`Client::open_subvolume`] |
 //! | The cluster | [`Client::command`], [`admin`] |
 //!
 //! All handles are `Clone + Send + Sync`, and all futures are `Send`.

@@ -67,6 +67,16 @@ impl AuthMap {
         self.caps(entity, "osd").is_some_and(|caps| caps.allow(needed, pool, namespace))
     }
 
+    /// Whether an entity may create, resize, snapshot and remove the subvolumes in a data pool:
+    /// it is an administrator, or has `rwx` on all namespaces of the pool.
+    pub fn manages_subvolumes(&self, entity: &EntityName, data_pool: &str) -> bool {
+        let changes = Access { execute: false, ..Access::ALL };
+        let uses_files = matches!(entity, EntityName::Client(_) | EntityName::Mds(_));
+        // No namespace has a NUL in its name, so only a grant for all of them matches.
+        self.caps(entity, "mon").is_some_and(|caps| caps.allow_anywhere(changes))
+            || uses_files && self.allow_object(entity, Access::ALL, data_pool, "\0")
+    }
+
     /// The whole map as the monitors send it to daemons, with caps in their text form.
     pub fn encode(&self) -> Bytes {
         let entity = |(name, entry): (&EntityName, &AuthEntry)| EntityBytes {

@@ -3,7 +3,9 @@
 //! A cap is a comma-separated list of grants: `allow rw pool=rbd namespace=tenant-a, allow r`.
 //! Letters are `r` read, `w` write, `x` call server-side methods (locks, watches), `*` everything.
 //! Without `pool=` a grant holds for all pools, without `namespace=` for all namespaces.
+//! A grant with `snap=ID` only lets a clone inherit objects from that snapshot.
 
+use nacre_types::SnapId;
 use std::fmt;
 use std::str::FromStr;
 
@@ -30,11 +32,19 @@ impl Access {
     }
 }
 
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct Grant {
     access: Access,
     pool: Option<String>,
     namespace: Option<String>,
+    snap: Option<u64>,
+}
+
+impl Grant {
+    fn is_for(&self, pool: &str, namespace: &str, snap: Option<u64>) -> bool {
+        (self.pool.as_deref(), self.namespace.as_deref(), self.snap)
+            == (Some(pool), Some(namespace), snap)
+    }
 }
 
 /// A parsed cap. The default grants nothing.
@@ -54,7 +64,39 @@ pub struct CapsError {
 impl Caps {
     /// May do everything.
     pub fn all() -> Caps {
-        Caps { grants: vec![Grant { access: Access::ALL, pool: None, namespace: None }] }
+        Caps { grants: vec![Grant { access: Access::ALL, ..Grant::default() }] }
+    }
+
+    /// May read everything.
+    pub fn read_only() -> Caps {
+        Caps { grants: vec![Grant { access: Access::READ, ..Grant::default() }] }
+    }
+
+    /// Adds or replaces the grant for exactly this pool, namespace and snapshot.
+    pub fn grant(&mut self, access: Access, pool: &str, namespace: &str, snap: Option<u64>) {
+        self.revoke(pool, namespace, snap);
+        let (pool, namespace) = (Some(pool.into()), Some(namespace.into()));
+        self.grants.push(Grant { access, pool, namespace, snap });
+    }
+
+    /// Removes the grants for exactly this pool, namespace and snapshot.
+    pub fn revoke(&mut self, pool: &str, namespace: &str, snap: Option<u64>) {
+        self.grants.retain(|grant| !grant.is_for(pool, namespace, snap));
+    }
+
+    /// Whether a grant is for exactly this pool and namespace.
+    pub fn names(&self, pool: &str, namespace: &str) -> bool {
+        self.grants.iter().any(|grant| grant.is_for(pool, namespace, None))
+    }
+
+    /// Whether a grant is for exactly this snapshot of a namespace.
+    pub fn names_snapshot(&self, pool: &str, namespace: &str, snap: u64) -> bool {
+        self.grants.iter().any(|grant| grant.is_for(pool, namespace, Some(snap)))
+    }
+
+    /// Whether any grant has `snap=`, which level 1 cannot parse.
+    pub fn has_snapshots(&self) -> bool {
+        self.grants.iter().any(|grant| grant.snap.is_some())
     }
 
     /// Whether some grant applies to a pool, or to a namespace of it.
@@ -71,6 +113,7 @@ impl Caps {
     pub fn allow(&self, needed: Access, pool: &str, namespace: &str) -> bool {
         self.grants.iter().any(|grant| {
             grant.access.includes(needed)
+                && grant.snap.is_none()
                 && grant.pool.as_deref().is_none_or(|only| only == pool)
                 && grant.namespace.as_deref().is_none_or(|only| only == namespace)
         })
@@ -111,17 +154,26 @@ impl FromStr for Caps {
                     other => return Err(error(format!("'{other}' is not one of r, w, x, *"))),
                 }
             }
-            let mut grant = Grant { access, pool: None, namespace: None };
+            let mut grant = Grant { access, ..Grant::default() };
             for word in words {
                 match word.split_once('=') {
                     Some(("pool", name)) if !name.is_empty() => grant.pool = Some(name.into()),
                     Some(("namespace", name)) => grant.namespace = Some(name.into()),
+                    Some(("snap", id)) => {
+                        let id = id.parse().ok().filter(|id| (1..SnapId::HEAD.0).contains(id));
+                        let wrong = || error(format!("'{word}' has no snapshot ID"));
+                        grant.snap = Some(id.ok_or_else(wrong)?);
+                    }
                     _ => {
                         return Err(error(format!(
                             "'{word}' is neither pool=NAME nor namespace=NAME"
                         )));
                     }
                 }
+            }
+            let is_narrow = grant.pool.is_some() && grant.namespace.is_some();
+            if grant.snap.is_some() && !(is_narrow && access == Access::READ) {
+                return Err(error("snap= needs 'allow r', a pool and a namespace".into()));
             }
             grants.push(grant);
         }
@@ -149,6 +201,9 @@ impl fmt::Display for Caps {
             if let Some(namespace) = &grant.namespace {
                 write!(f, " namespace={namespace}")?;
             }
+            if let Some(snap) = grant.snap {
+                write!(f, " snap={snap}")?;
+            }
         }
         Ok(())
     }
@@ -171,6 +226,21 @@ mod tests {
         assert!(caps.allow_somewhere(rw) && !caps.allow_somewhere(Access::ALL));
         assert!(Caps::all().allow(Access::ALL, "x", "y"));
         assert!(!Caps::default().allow(Access::READ, "x", ""));
+    }
+
+    #[test]
+    fn a_snapshot_grant_allows_nothing_else() {
+        let text = "allow r pool=a namespace=n snap=7";
+        let caps: Caps = text.parse().unwrap();
+        assert_eq!(caps.to_string(), text);
+        assert!(caps.names_snapshot("a", "n", 7));
+        assert!(!caps.names_snapshot("a", "n", 8) && !caps.names_snapshot("a", "m", 7));
+        assert!(!caps.allow(Access::READ, "a", "n") && !caps.allow_anywhere(Access::READ));
+        for bad in
+            ["rw pool=a namespace=n snap=7", "r pool=a snap=7", "r pool=a namespace=n snap=0"]
+        {
+            assert!(format!("allow {bad}").parse::<Caps>().is_err(), "{bad}");
+        }
     }
 
     #[test]

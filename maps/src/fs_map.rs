@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct FsMap {
     pub epoch: Epoch,
-    /// By number; a number is never used again.
+    /// File systems and open subvolumes, by number; a number is never used again.
     pub file_systems: BTreeMap<u32, FileSystem>,
     /// Numbers given so far.
     pub last_id: u32,
@@ -36,6 +36,13 @@ pub struct FileSystem {
     pub server: Option<Serving>,
     /// Osdmap epoch from which on former servers are shut out.
     pub fenced_in: Epoch,
+}
+
+impl FileSystem {
+    /// Whether this entry is an open subvolume. Its name is then `FILE_SYSTEM/SUBVOLUME`.
+    pub fn is_subvolume(&self) -> bool {
+        self.name.contains('/')
+    }
 }
 
 /// One run of a server.
@@ -98,7 +105,25 @@ struct MdsInfoBytes {
 impl FsMap {
     /// The file system of that name, with its number.
     pub fn by_name(&self, name: &str) -> Option<(u32, &FileSystem)> {
-        self.file_systems.iter().find(|(_, fs)| fs.name == name).map(|(&id, fs)| (id, fs))
+        self.without_subvolumes().find(|(_, fs)| fs.name == name)
+    }
+
+    /// The file systems themselves, with their numbers.
+    pub fn without_subvolumes(&self) -> impl Iterator<Item = (u32, &FileSystem)> {
+        self.file_systems.iter().filter(|(_, fs)| !fs.is_subvolume()).map(|(&id, fs)| (id, fs))
+    }
+
+    /// The number of open subvolumes.
+    pub fn open_subvolumes(&self) -> usize {
+        self.file_systems.values().filter(|fs| fs.is_subvolume()).count()
+    }
+
+    /// The number of servers that serve no file system itself. They may serve subvolumes.
+    pub fn standbys(&self) -> usize {
+        let is_standby = |(name, info): &(&String, &MdsInfo)| {
+            self.served_by(name, info.instance).all(|(_, fs)| fs.is_subvolume())
+        };
+        self.servers.iter().filter(is_standby).count()
     }
 
     /// The file systems that one run of a server serves.

@@ -1,18 +1,22 @@
 //! A server's whole work: it shows the monitors that it is there, and serves what they give to it.
 
+use crate::budget::CacheBudget;
 use crate::machine::Config;
 use crate::metrics::Metrics;
 use crate::report::Reporter;
 use crate::serve::{Term, serve};
 use crate::storage::Storage;
+use crate::subvolume;
+use futures_util::future::{AbortHandle, Abortable, LocalBoxFuture, abortable};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use nacre_admin::fs_tree::Tree;
 use nacre_client::{Beacons, Cluster, Duty, ErrorCode, OpError};
 use nacre_types::{Epoch, Instant};
 use nacre_wire::messages::LogLevel;
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::future::{Future, poll_fn};
-use std::pin::Pin;
 use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
@@ -38,8 +42,11 @@ pub enum Ended {
 struct Served {
     run: u64,
     speaks_until: Rc<Cell<Instant>>,
-    work: Pin<Box<dyn Future<Output = Infallible>>>,
+    work: AbortHandle,
 }
+
+/// The work on all trees. Only those that were woken are polled.
+type Works = FuturesUnordered<Abortable<LocalBoxFuture<'static, ()>>>;
 
 /// Works until the run is over. `told` hears of each beacon whether it was answered. Dropping it is
 /// a crash, which loses nothing that was answered.
@@ -63,6 +70,7 @@ pub async fn attend_with_metrics(
     mut told: impl FnMut(&Result<(), OpError>),
 ) -> Ended {
     let mut served: BTreeMap<u32, Served> = BTreeMap::new();
+    let (mut works, cache) = (Works::new(), CacheBudget::new(cache_bytes_max));
     let reporter = Rc::new(Reporter::new(log, metrics));
     let mut reporting = Box::pin(reporter.run(cluster, beacons));
     let mut beat = Box::pin(beacons.beat());
@@ -88,14 +96,12 @@ pub async fn attend_with_metrics(
             if !looks {
                 break;
             }
-            look(cluster, beacons, cache_bytes_max, &reporter, &mut served);
+            look(cluster, beacons, &cache, &reporter, &mut served, &works);
             if let Some(why) = reason_to_step_down(cluster, &reporter, &served) {
                 return Poll::Ready(Ended::Failed(why));
             }
         }
-        for served in served.values_mut() {
-            let Poll::Pending = served.work.as_mut().poll(cx);
-        }
+        while let Poll::Ready(Some(_)) = works.poll_next_unpin(cx) {}
         let Poll::Pending = reporting.as_mut().poll(cx);
         Poll::Pending
     })
@@ -115,23 +121,28 @@ fn reason_to_step_down(
         reason = Some(failure.filter(|(since, _)| cluster.now() >= *since + STEP_DOWN_AFTER)?.1);
     }
     let map = cluster.current_fsmap()?;
-    let mut servers = map.servers.iter();
-    reason.filter(|_| servers.any(|(name, info)| map.served_by(name, info.instance).count() == 0))
+    // A damaged subvolume alone must not take down one standby after another.
+    let has_file_system = map.without_subvolumes().any(|(id, _)| served.contains_key(&id));
+    reason.filter(|_| has_file_system && map.standbys() > 0)
 }
 
 /// Begins what is new, ends what is over, and lets all others speak on.
 fn look(
     cluster: &Cluster,
     beacons: &Beacons,
-    cache_bytes_max: usize,
+    cache: &Rc<CacheBudget>,
     reporter: &Rc<Reporter>,
     served: &mut BTreeMap<u32, Served>,
+    works: &Works,
 ) {
     let duties = beacons.duties();
     let is_over = |&fs: &u32, served: &mut Served| {
-        !duties.iter().any(|duty| (duty.fs, duty.run) == (fs, served.run))
+        duties.binary_search_by_key(&(fs, served.run), |duty| (duty.fs, duty.run)).is_err()
     };
-    served.extract_if(.., is_over).for_each(|(fs, _)| reporter.forget(fs));
+    for (fs, over) in served.extract_if(.., is_over) {
+        over.work.abort();
+        reporter.forget(fs);
+    }
     for duty in duties {
         let until = duty.last_answered_beacon_sent_at + Duty::HOLDS;
         let served = served.entry(duty.fs).or_insert_with(|| {
@@ -145,33 +156,63 @@ fn look(
                 run: duty.run,
                 fenced_in: duty.fenced_in,
                 hash_key,
-                cache_bytes_max,
+                cache_bytes_max: cache.bytes_max(),
             };
             let map = cluster.current_fsmap();
             let name = map.and_then(|map| Some(map.file_systems.get(&duty.fs)?.name.clone()));
-            let term = Term { name: name.unwrap_or_default(), config, speaks_until: until };
-            let work = Box::pin(keep_serving(cluster, term, reporter.clone()));
+            let term = Term {
+                name: name.unwrap_or_default(),
+                config,
+                speaks_until: until,
+                cache: cache.clone(),
+            };
+            let (running, work) =
+                abortable(keep_serving(cluster, term, reporter.clone()).boxed_local());
+            works.push(running);
             Served { run: duty.run, speaks_until, work }
         });
         served.speaks_until.set(until);
     }
 }
 
-/// Serves one file system. If that cannot be loaded, it reports why and tries again.
-async fn keep_serving(cluster: Cluster, term: Term, reporter: Rc<Reporter>) -> Infallible {
-    loop {
-        let why = open_and_serve(&cluster, &term, &reporter).await;
-        reporter.fail(term.config.fs, &term.name, cluster.now(), &why);
+/// Serves one tree, until it is closed or purged. After a failure it reports why and tries again.
+async fn keep_serving(cluster: Cluster, term: Term, reporter: Rc<Reporter>) {
+    let fail = |why: &str| reporter.fail(term.config.fs, &term.name, cluster.now(), why);
+    let close = loop {
+        match open(&cluster, &term).await {
+            Ok((tree, storage)) if tree.subvolume.as_ref().is_some_and(|one| one.purging) => {
+                match subvolume::purge(&cluster, &storage, &term).await {
+                    Ok(()) => return,
+                    Err(error) => fail(&format!("its purge failed: {error}")),
+                }
+            }
+            Ok((tree, storage)) => {
+                let why = match serve(&cluster, &storage, &term, &tree, &reporter).await {
+                    Ok(close) => break close,
+                    Err(why) => why,
+                };
+                fail(&why);
+                if tree.subvolume.is_some() {
+                    let wait =
+                        subvolume::wait_after_failure(&cluster, &storage, &term, &why, LOAD_RETRY);
+                    let Some(close) = wait.await else { continue };
+                    break close;
+                }
+            }
+            // The beacons report an outage of the monitors.
+            Err(error) if matches!(error.code, ErrorCode::NoQuorum | ErrorCode::TimedOut) => {}
+            Err(error) => fail(&error.to_string()),
+        }
         cluster.sleep(LOAD_RETRY).await;
-    }
+    };
+    subvolume::commit(&cluster, &close).await;
 }
 
-async fn open_and_serve(cluster: &Cluster, term: &Term, reporter: &Reporter) -> String {
-    let fs = term.config.fs;
-    let Some(map) = cluster.current_fsmap() else { return "there is no fsmap".into() };
-    let Some(info) = map.file_systems.get(&fs) else { return "it does not exist".into() };
-    match Storage::open(cluster, info, fs).await {
-        Ok(storage) => serve(cluster, &storage, term, reporter).await,
-        Err(error) => error.to_string(),
-    }
+async fn open(cluster: &Cluster, term: &Term) -> Result<(Tree, Storage), OpError> {
+    // What this server reads tells the OSDs of that epoch.
+    cluster.wait_for_map(term.config.fenced_in).await?;
+    let tree = nacre_client::fs::subvolume::tree(cluster, term.config.fs).await?;
+    cluster.wait_for_map(Epoch(tree.osdmap_epoch)).await?;
+    let storage = Storage::open_tree(cluster, &tree).await?;
+    Ok((tree, storage))
 }

@@ -125,8 +125,11 @@ impl Reporter {
             report.failed.extend(status.failure.iter().map(|(_, text)| text.clone()));
             report.unfenced.extend_from_slice(&status.problems.unfenced);
             report.unreleased.extend_from_slice(&status.problems.unreleased);
+            report.damaged.extend_from_slice(&status.problems.damaged);
         }
-        for items in [&mut report.failed, &mut report.unfenced, &mut report.unreleased] {
+        for items in
+            [&mut report.failed, &mut report.unfenced, &mut report.unreleased, &mut report.damaged]
+        {
             items.truncate(MESSAGE_LINES_MAX);
         }
         report

@@ -19,7 +19,9 @@ mod pg;
 pub(crate) mod pool;
 mod reply;
 mod s3;
+mod schedule;
 mod status;
+pub(crate) mod subvolume;
 pub(crate) mod upgrade;
 
 pub(crate) use reply::{Done, Failure, Reply};
@@ -38,6 +40,7 @@ use nacre_wire::frame::BODY_BYTES_MAX;
 use nacre_wire::messages::CommandReply;
 use prost::Message as _;
 use std::sync::Arc;
+use subvolume::{access, create, removal, serving, snapshots};
 
 /// Longest answer. The rest of a message's body is for what another monitor wraps it in.
 const ANSWER_BYTES_MAX: usize = BODY_BYTES_MAX - (64 << 10);
@@ -100,6 +103,7 @@ pub(crate) fn look(
     question: &Question,
 ) -> Result<Reply, Failure> {
     let (map, view) = (&state.osdmap, &context.quorum);
+    let draft = || Draft::new(state, context.wall_ms);
     match question {
         Question::Status(asked) => told(asked, &status::status(state, context)),
         Question::Health(asked) => told(asked, &status::health(state, context, asked)),
@@ -107,12 +111,11 @@ pub(crate) fn look(
         Question::Fsid(asked) => told(asked, &ClusterId { fsid: state.fsid().into() }),
         Question::Version(asked) => told(asked, &Running { version: context.version.into() }),
         Question::Versions(asked) => told(asked, &upgrade::versions(state, context)),
-        Question::UpgradeCheck(asked) => {
-            told(asked, &upgrade::readiness(&Draft::new(state, context.wall_ms), &view.census))
-        }
+        Question::UpgradeCheck(asked) => told(asked, &upgrade::readiness(&draft(), &view.census)),
         Question::LogLast(asked) => told(asked, &status::log_last(state, asked)),
         Question::LogFrom(asked) => told(asked, &status::log_from(state, asked)),
         Question::AuditLs(asked) => told(asked, &audit::ls(state, context, asked)?),
+        Question::ScheduleLs(asked) => told(asked, &schedule::ls(state, context)),
         Question::CrashLs(asked) => told(asked, &crash::ls(state, context, asked)),
         Question::CrashInfo(asked) => told(asked, &crash::info(state, context, asked)?),
         Question::StaleRead(asked) => look(state, context, &plain_question(&asked.question)?),
@@ -158,6 +161,12 @@ pub(crate) fn look(
         Question::HostLs(asked) => told(asked, &host::ls(state)),
         Question::FsLs(asked) => told(asked, &fs::ls(state)),
         Question::FsStatus(asked) => told(asked, &fs::status(state, context, asked)?),
+        Question::SubvolumeLs(asked) => told(asked, &subvolume::ls(&draft(), context, asked)?),
+        Question::SubvolumeInfo(asked) => told(asked, &subvolume::info(&draft(), context, asked)?),
+        Question::SubvolumeSnapshots(asked) => {
+            told(asked, &snapshots::ls(&draft(), context, asked)?)
+        }
+        Question::TreeGet(asked) => told(asked, &serving::get(&draft(), context, asked)?),
         // The leader has taken it in by now: see `Leader::hear`.
         Question::MdsBeacon(asked) => told(asked, &()),
         Question::MdsReport(asked) => told(asked, &()),
@@ -190,6 +199,9 @@ pub(crate) fn change(
     match order {
         Change::Log(order) => did(order, status::log(draft, context, order)),
         Change::AuditReport(order) => did(order, audit::report(draft, context, order)),
+        Change::ScheduleAdd(order) => did(order, schedule::add(draft, context, order)),
+        Change::ScheduleRm(order) => did(order, schedule::rm(draft, order)),
+        Change::ScheduleReport(order) => did(order, schedule::report(draft, order)),
         Change::CrashPost(order) => did(order, crash::post(draft, context, order)),
         Change::CrashArchive(order) => did(order, crash::archive(draft, order)),
         Change::CrashArchiveAll(order) => did(order, crash::archive_all(draft)),
@@ -231,6 +243,27 @@ pub(crate) fn change(
         Change::PoolEnableApplication(order) => did(order, pool::enable_application(draft, order)),
         Change::FsCreate(order) => did(order, fs::create(draft, context, order)),
         Change::FsRm(order) => did(order, fs::rm(draft, order)),
+        Change::SubvolumeCreate(order) => did(order, create::create(draft, order)),
+        Change::SubvolumeResize(order) => did(order, subvolume::resize(draft, order)),
+        Change::SubvolumeSetMetadata(order) => did(order, subvolume::set_metadata(draft, order)),
+        Change::SubvolumeAuthorize(order) => did(order, access::authorize(draft, order)),
+        Change::SubvolumeDeauthorize(order) => did(order, access::deauthorize(draft, order)),
+        Change::SubvolumeRm(order) => did(order, removal::rm(draft, context, order)),
+        Change::SubvolumeSnapshot(order) => did(order, snapshots::create(draft, order)),
+        Change::SubvolumeRmSnapshot(order) => did(order, snapshots::rm(draft, order)),
+        Change::SubvolumeClone(order) => did(order, create::clone(draft, order)),
+        Change::SubvolumeRestore(order) => did(order, removal::restore(draft, order)),
+        Change::SubvolumePurge(order) => did(order, removal::purge(draft, context, order)),
+        Change::TreeOpen(order) => did(order, serving::open(draft, context, order)),
+        Change::TreeUpdate(order) => did(order, serving::update(draft, context, order)),
+        Change::TreeSetSize(order) => did(order, serving::set_size(draft, context, order)),
+        Change::TreePurged(order) => did(order, removal::purged(draft, context, order)),
+        Change::TreeRequireLevel(order) => {
+            did(order, serving::require_level(draft, context, order))
+        }
+        Change::TreeBeginSnapshot(order) => did(order, snapshots::begin(draft, context, order)),
+        Change::TreeCommitSnapshot(order) => did(order, snapshots::commit(draft, context, order)),
+        Change::TreeDropSnapshot(order) => did(order, snapshots::discard(draft, context, order)),
         Change::SnapCreate(order) => did(order, pool::snap_create(draft, order)),
         Change::SnapRm(order) => did(order, pool::snap_rm(draft, order)),
         Change::PgForceCreate(order) => did(order, pg::force_create(draft, context, order)),
@@ -306,7 +339,7 @@ pub(crate) fn permit_change(
         Change::AuditReport(_) | Change::CrashPost(_) => Ok(audit::may_report(service, entity)),
         Change::S3RequireLevel(order) => Ok(s3::is_gateway(service, entity, &order.pool)),
         Change::S3Certify(order) => Ok(s3::is_gateway(service, entity, &order.pool)),
-        _ => Ok(false),
+        _ => access::permits(&Draft::new(service, service.at_ms), entity, order),
     };
     if allowed || host::permits(service, entity, order) || as_client()? {
         Ok(())

@@ -2,8 +2,10 @@
 //! Everything that looks at the state while deciding a change looks through the draft, so that two
 //! changes in one batch see each other.
 
+mod catalogue;
 mod support;
 
+use crate::service::catalogue::{Catalogue, CatalogueChange};
 use crate::service::support::SupportChange;
 use crate::service::{
     Answer, AuthChange, AuthChangeEntry, Batch, ConfigChange, JoinToken, Service, TokenChange,
@@ -27,6 +29,9 @@ pub(crate) struct Draft<'a> {
     tokens: BTreeMap<String, Option<JoinToken>>,
     log: Vec<LogLine>,
     support: Vec<SupportChange>,
+    catalogue_changes: Vec<CatalogueChange>,
+    /// The state's catalogue with those changes, once there are any.
+    catalogue: Option<Catalogue>,
     monmap: Option<MonMap>,
     fsmap: Option<FsMap>,
     /// A change of the Raft group that goes with the monmap's.
@@ -45,6 +50,7 @@ pub(crate) struct Mark {
     tokens: BTreeMap<String, Option<JoinToken>>,
     log: usize,
     support: usize,
+    catalogue_changes: usize,
     monmap: Option<MonMap>,
     fsmap: Option<FsMap>,
     change: Option<(ConfChangeType, u64)>,
@@ -63,6 +69,8 @@ impl<'a> Draft<'a> {
             tokens: BTreeMap::new(),
             log: Vec::new(),
             support: Vec::new(),
+            catalogue_changes: Vec::new(),
+            catalogue: None,
             monmap: None,
             fsmap: None,
             change: None,
@@ -86,6 +94,7 @@ impl<'a> Draft<'a> {
             tokens: self.tokens.clone(),
             log: self.log.len(),
             support: self.support.len(),
+            catalogue_changes: self.catalogue_changes.len(),
             monmap: self.monmap.clone(),
             fsmap: self.fsmap.clone(),
             change: self.change,
@@ -99,6 +108,7 @@ impl<'a> Draft<'a> {
         self.fsmap = mark.fsmap;
         self.log.truncate(mark.log);
         self.support.truncate(mark.support);
+        self.truncate_catalogue(mark.catalogue_changes);
     }
 
     // The osdmap.
@@ -202,6 +212,12 @@ impl<'a> Draft<'a> {
             Some(changed) => changed.as_ref(),
             None => self.state.auth.entities.get(entity),
         }
+    }
+
+    /// All entities as the draft leaves them.
+    pub fn entities(&self) -> BTreeSet<EntityName> {
+        let all = self.state.auth.entities.keys().chain(self.auth.keys());
+        all.filter(|entity| self.auth(entity).is_some()).cloned().collect()
     }
 
     /// Replaces an entity's entry in the authmap; `None` removes the entity.
@@ -334,6 +350,7 @@ impl<'a> Draft<'a> {
             && self.tokens.is_empty()
             && self.log.is_empty()
             && self.support.is_empty()
+            && self.catalogue_changes.is_empty()
             && self.monmap.is_none()
             && self.fsmap.is_none()
             && self.change.is_none()
@@ -391,6 +408,7 @@ impl<'a> Draft<'a> {
             tokens: self.tokens.into_iter().map(|(id, token)| TokenChange { id, token }).collect(),
             log: self.log,
             support: self.support,
+            catalogue: self.catalogue_changes,
             monmap: self.monmap.map(|monmap| monmap.encode()),
             fsmap: self.fsmap.map(|fsmap| fsmap.encode()),
             answers: self.answers,

@@ -12,6 +12,7 @@ pub(crate) mod mutes;
 mod osds;
 mod risks;
 mod s3;
+mod schedules;
 
 use crate::commands::Context;
 use crate::service::Service;
@@ -113,6 +114,7 @@ pub(crate) fn checks(state: &Service, context: &Context<'_>) -> Vec<Check> {
     risks::shared_hosts(state, &mut found);
     risks::unscrubbed(state, context, &mut found);
     crashes::recent(state, context, &mut found);
+    schedules::failed(state, context, &mut found);
     mutes::mark(state, context, &mut found.0);
     found.0
 }

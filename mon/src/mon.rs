@@ -14,6 +14,7 @@ mod metrics;
 mod reads;
 mod receive;
 mod removal;
+mod schedules;
 
 use crate::census::{Census, Reports};
 use crate::checkpoint::{self, Checkpoints};
@@ -345,6 +346,8 @@ impl Mon {
 
     /// Carries out what Raft wants until it wants nothing, and whatever follows from that.
     fn settle(&mut self, now: Instant, out: Out<'_>) {
+        let read_rounds = |mon: &Mon| mon.leader.as_ref().map(|leader| leader.read_rounds);
+        let next_round = read_rounds(self).map(|rounds| rounds + 1);
         loop {
             let mut moved = false;
             while let Some(output) = self.quorum.next() {
@@ -356,7 +359,10 @@ impl Mon {
             }
             self.follow_leadership(now, out);
             self.hand_over_commands(now, out);
+            let before = read_rounds(self);
             self.serve_reads(now, out);
+            // The first new proof goes out in this step, or a read would wait for the next tick.
+            moved |= before != next_round && read_rounds(self) == next_round;
             moved |= self.propose(now, out);
             let limits = &self.config.checkpoint;
             let early = if buggify("mon: early checkpoint") { 2 } else { u64::MAX };

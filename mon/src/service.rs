@@ -3,9 +3,11 @@
 //! the same state everywhere.
 
 mod batch;
+pub(crate) mod catalogue;
 mod encode;
 mod history;
 mod parse;
+pub(crate) mod schedule;
 pub(crate) mod support;
 
 pub(crate) use batch::{
@@ -51,6 +53,7 @@ pub(crate) struct Service {
     /// Of machines that may join, by their id.
     pub tokens: BTreeMap<String, JoinToken>,
     pub support: support::Support,
+    pub catalogue: catalogue::Catalogue,
     log: VecDeque<LogLine>,
     audit: VecDeque<LogLine>,
     /// Number of the newest line of either.
@@ -83,6 +86,7 @@ impl Service {
             ca_cert_pem,
             tokens: BTreeMap::new(),
             support: support::Support::default(),
+            catalogue: catalogue::Catalogue::default(),
             log: VecDeque::new(),
             audit: VecDeque::new(),
             log_seq: 0,
@@ -91,13 +95,14 @@ impl Service {
         }
     }
 
-    /// The maps, the settings and the CA, without history, log, answers and tokens.
+    /// The maps, the catalogue, the settings and the CA, without history, log, answers and tokens.
     pub fn essentials(&self) -> Service {
         let (key, cert) = (self.ca_key_pem.clone(), self.ca_cert_pem.clone());
         let maps =
             Service::new(self.osdmap.clone(), self.monmap.clone(), self.auth.clone(), key, cert);
         let (config, fsmap) = (self.config.clone(), self.fsmap.clone());
-        Service { version: self.version, hash: self.hash, at_ms: self.at_ms, config, fsmap, ..maps }
+        let (version, hash, at_ms) = (self.version, self.hash, self.at_ms);
+        Service { version, hash, at_ms, config, fsmap, catalogue: self.catalogue.clone(), ..maps }
     }
 
     /// The id of the cluster.
@@ -164,6 +169,9 @@ impl Service {
         for change in &batch.support {
             self.support.apply(change.clone());
         }
+        for change in &batch.catalogue {
+            self.catalogue.apply(change.clone());
+        }
         for line in &batch.log {
             self.log_seq += 1;
             self.keep_line(LogLine { seq: self.log_seq, ..line.clone() });
@@ -224,6 +232,7 @@ impl Service {
         let ids: std::collections::BTreeSet<u64> =
             self.monmap.mons.values().map(|mon| mon.raft_id).collect();
         assert_eq!(ids.len(), self.monmap.mons.len(), "Raft numbers are unique");
+        self.catalogue.check(&self.fsmap);
         for (id, fs) in &self.fsmap.file_systems {
             assert!(*id <= self.fsmap.last_id, "file system {id} has a number that was given");
             let is_there = fs.server.is_none() || self.fsmap.server_of(*id).is_some();

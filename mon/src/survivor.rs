@@ -7,6 +7,7 @@
 //! An OSD that does not answer may have later osdmaps, and writes of that time. Its history cannot be
 //! joined with the one that goes on from here, so it is removed.
 
+use crate::commands::subvolume::removal;
 use crate::commands::{host, osd};
 use crate::draft::Draft;
 use crate::error::OpenError;
@@ -25,6 +26,8 @@ use raft::{GetEntriesContext, Storage as _};
 use std::collections::BTreeMap;
 
 pub(crate) const SKIP: u64 = GENERATION_EPOCHS;
+/// More subvolumes than the lost changes can have created.
+const SUBVOLUME_IDS_SKIPPED: u32 = 1_000_000;
 
 /// The issue numbers of the committed state.
 struct Issues {
@@ -211,6 +214,10 @@ impl Survivor {
         let pools = &service.osdmap;
         service.fsmap.file_systems.retain(|_, fs| pools.pool(fs.metadata_pool).is_some());
         service.fsmap.file_systems.values_mut().for_each(|fs| fs.run += SKIP);
+        // A new subvolume must not find the objects of one that was created in those changes.
+        if !service.fsmap.file_systems.is_empty() {
+            service.fsmap.last_id = service.fsmap.last_id.saturating_add(SUBVOLUME_IDS_SKIPPED);
+        }
         let Service { monmap, auth, config, fsmap, .. } = service;
         for epoch in [&mut monmap.epoch, &mut auth.epoch, &mut config.epoch, &mut fsmap.epoch] {
             *epoch = Epoch(epoch.0 + SKIP);
@@ -218,6 +225,7 @@ impl Survivor {
         let mut draft = Draft::new(service, wall_ms);
         others.iter().for_each(|name| draft.set_auth(EntityName::Mon(name.clone()), None));
         host::remove_joining(&mut draft);
+        removal::after_lost_changes(&mut draft, SKIP);
         // OSDs that were removed in the changes that are lost, also if their IDs were used again.
         let is_kept = |id| service.osdmap.osd(id).is_some_and(|info| known.contains(&info.uuid));
         for entity in service.auth.entities.keys() {

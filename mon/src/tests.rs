@@ -17,6 +17,7 @@ mod quorum;
 mod recovery;
 mod risks;
 mod s3;
+mod schedules;
 mod servers;
 mod support;
 mod words;

@@ -70,6 +70,20 @@ pub struct Load {
     pub osd: u32,
     pub window_ms: u64,
     pub rows: Vec<ClientLoad>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<FileLoad>,
+}
+
+/// One client's operations on objects that are named like the data of one file.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FileLoad {
+    /// The ID of the file system or subvolume.
+    pub tree: u32,
+    pub ino: u64,
+    /// The number of the client instance.
+    pub instance: u64,
+    pub load: ClientLoad,
 }
 
 /// One client's operations on one image, or on the other objects of a pool.

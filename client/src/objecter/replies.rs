@@ -43,6 +43,10 @@ impl Objecter {
                 if self.sessions.get(&from.session) != Some(&osd) {
                     self.sessions.retain(|_, of| *of != osd);
                     self.sessions.insert(from.session, osd);
+                    let is_command = matches!(packet.message, Message::PgAdminReply(_));
+                    if is_command && self.sessions.len() > self.command_sessions_max {
+                        out.push(ClientEffect::CloseSession(from.session));
+                    }
                 }
                 Some(osd)
             }
@@ -240,7 +244,10 @@ fn verify(reply: &OsdOpReply, data: &Data) -> Result<(), String> {
 /// What metadata servers say, and nobody else.
 fn is_from_servers(message: &Message) -> bool {
     use Message::*;
-    matches!(message, FsAttached(_) | FsReply(_) | FsRecall(_) | FsAlive(_) | FsAdminReply(_))
+    matches!(
+        message,
+        FsAttached(_) | FsSnapshots(_) | FsReply(_) | FsRecall(_) | FsAlive(_) | FsAdminReply(_)
+    )
 }
 
 /// The message kinds a client gets; anything else is ignored.

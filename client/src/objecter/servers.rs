@@ -68,6 +68,7 @@ impl Objecter {
     pub(super) fn send_on_links(&mut self, out: &mut Outbox<ClientEffect>) {
         let epoch = self.following.epoch();
         let client = self.config.client_id;
+        let mut closed = Vec::new();
         self.links.retain(|name, link| {
             while let Some((seq, message)) = link.shared.outbox.borrow_mut().pop_front() {
                 let packet = Packet::new(epoch, message).request(RequestId { client, seq });
@@ -78,9 +79,11 @@ impl Objecter {
                 && let Some(session) = link.session
             {
                 out.push(ClientEffect::CloseSession(session));
+                closed.push(name.clone());
             }
             !link.shared.dropped.get()
         });
+        closed.iter().for_each(|name| self.fail_commands(name));
         self.services.retain(|_, service| {
             for said in service.outbox.take() {
                 out.push(match said {
@@ -96,6 +99,7 @@ impl Objecter {
     }
 
     pub(super) fn server_said(&mut self, name: &str, session: SessionId, packet: Packet) {
+        let Some(packet) = self.take_command_reply(name, packet) else { return };
         let Some(link) = self.links.get_mut(name) else { return };
         if link.session.is_some_and(|known| known > session) {
             return;
@@ -112,7 +116,7 @@ impl Objecter {
         packet: Packet,
         out: &mut Outbox<ClientEffect>,
     ) {
-        if let Message::FsAttach(attach) = &packet.message {
+        if let Some(attach) = packet.message.fs_attachment() {
             self.served.insert(from.session, attach.fs);
         }
         let fs = match &packet.message {
@@ -122,7 +126,7 @@ impl Objecter {
         if let Some(service) = fs.and_then(|fs| self.services.get(fs)) {
             service.inbox.borrow_mut().push_back(Heard::Packet { from, packet });
             self.to_wake.extend(service.waker.take());
-        } else if let Message::FsAttach(attach) = &packet.message {
+        } else if let Some(attach) = packet.message.fs_attachment() {
             let refused = FsAttached {
                 errno: EAGAIN,
                 message: format!("file system {} is not served here now", attach.fs),
@@ -143,10 +147,8 @@ impl Objecter {
 
     /// Whether the session was one with a metadata server or with a client of one.
     pub(super) fn link_closed(&mut self, session: SessionId) -> bool {
-        if let Some(link) = self.links.values_mut().find(|link| link.session == Some(session)) {
-            link.session = None;
-            link.shared.inbox.borrow_mut().push_back(None);
-            self.to_wake.extend(link.shared.waker.take());
+        if let Some((name, _)) = self.links.iter().find(|(_, link)| link.session == Some(session)) {
+            self.link_failed(&name.clone());
             return true;
         }
         let Some(fs) = self.served.remove(&session) else { return false };
@@ -158,6 +160,7 @@ impl Objecter {
     }
 
     pub(super) fn link_failed(&mut self, name: &str) {
+        self.fail_commands(name);
         let Some(link) = self.links.get_mut(name) else { return };
         link.session = None;
         link.shared.inbox.borrow_mut().push_back(None);

@@ -23,17 +23,31 @@ pub(crate) struct Mount {
 }
 
 impl Mount {
-    pub async fn start(client: &Reactor<Session>, name: &str) -> Result<Arc<Reactor<Mount>>> {
+    pub async fn start(
+        client: &Reactor<Session>,
+        name: &str,
+        subvolume: Option<&str>,
+    ) -> Result<Arc<Reactor<Mount>>> {
         let (credentials, timeout) = (client.credentials.clone(), client.timeout);
-        let name = name.to_owned();
-        let attach = async move |cluster: Cluster| Mount::attach(&cluster, &name, timeout).await;
+        let (name, subvolume) = (name.to_owned(), subvolume.map(String::from));
+        let attach = async move |cluster: Cluster| {
+            Mount::attach(&cluster, &name, subvolume.as_deref(), timeout).await
+        };
         Ok(Arc::new(Reactor::start(move || Ok(credentials), timeout, attach).await?))
     }
 
-    async fn attach(cluster: &Cluster, name: &str, timeout: Duration) -> Result<Mount> {
+    async fn attach(
+        cluster: &Cluster,
+        name: &str,
+        subvolume: Option<&str>,
+        timeout: Duration,
+    ) -> Result<Mount> {
         let (program, host) = program_and_host();
         let place = format!("{host}:{program}[{}]", std::process::id());
-        let files = FileSystem::open(cluster, name, &place).await?;
+        let files = match subvolume {
+            Some(subvolume) => FileSystem::open_subvolume(cluster, name, subvolume, &place).await?,
+            None => FileSystem::open(cluster, name, &place).await?,
+        };
         let running = files.clone();
         tokio::task::spawn_local(async move { running.run().await });
         let Ok(root) = tokio::time::timeout(timeout, files.attributes(layout::ROOT)).await else {

@@ -5,7 +5,7 @@ use crate::draft::Draft;
 use crate::service::Service;
 use nacre_admin::auth::{Caps as SetCaps, Entities, Entity, Get, GetOrCreate, Issued, Mon, Rm};
 use nacre_maps::{Access, AuthEntry, Caps, MonMap};
-use nacre_types::EntityName;
+use nacre_types::{EntityName, Level};
 use nacre_wire::ErrorCode;
 use std::collections::BTreeMap;
 
@@ -29,11 +29,14 @@ pub(crate) fn mons(monmap: &MonMap) -> Vec<Mon> {
     monmap.mons.iter().map(mon).collect()
 }
 
-fn no_entity(entity: &EntityName) -> Failure {
+pub(super) fn no_entity(entity: &EntityName) -> Failure {
     Failure::not_found(format!("there is no entity {entity}: `nacre auth ls` lists them"))
 }
 
-fn read_caps(given: &BTreeMap<String, String>) -> Result<BTreeMap<String, Caps>, Failure> {
+fn read_caps(
+    draft: &Draft<'_>,
+    given: &BTreeMap<String, String>,
+) -> Result<BTreeMap<String, Caps>, Failure> {
     let mut caps: BTreeMap<String, Caps> = BTreeMap::new();
     for (service, text) in given {
         if !SERVICES.contains(&service.as_str()) {
@@ -51,6 +54,10 @@ fn read_caps(given: &BTreeMap<String, String>) -> Result<BTreeMap<String, Caps>,
         let cap =
             text.parse().map_err(|e: nacre_maps::CapsError| Failure::invalid(e.to_string()))?;
         caps.insert(service.clone(), cap);
+    }
+    if draft.flags().level() == Level::FIRST && caps.values().any(Caps::has_snapshots) {
+        let text = "snap= in a cap needs a finished upgrade: run `nacre upgrade finish`";
+        return Err(Failure::new(ErrorCode::NotSupported, text));
     }
     // In Ceph this makes a mount read-only. Here it would leave it writable.
     if caps.get("mds").is_some_and(|mds| !mds.allow_somewhere(Access::WRITE))
@@ -86,7 +93,7 @@ pub(super) fn get_or_create(
     order: &GetOrCreate,
 ) -> Result<Done<Issued>, Failure> {
     let entity = &order.entity.0;
-    let caps = order.caps.as_ref().map(read_caps).transpose()?;
+    let caps = order.caps.as_ref().map(|caps| read_caps(draft, caps)).transpose()?;
     let entry = match draft.auth(entity) {
         Some(entry) if caps.as_ref().is_some_and(|caps| entry.caps != *caps) => {
             let text =
@@ -95,11 +102,7 @@ pub(super) fn get_or_create(
         }
         Some(entry) => entry.clone(),
         None => {
-            if draft.state.auth.entities.len() >= ENTITIES_MAX {
-                return Err(Failure::invalid(format!(
-                    "there are {ENTITIES_MAX} entities already: remove some"
-                )));
-            }
+            check_count(draft.state)?;
             if let EntityName::Osd(id) = entity
                 && draft.osd(*id).is_none()
             {
@@ -114,6 +117,34 @@ pub(super) fn get_or_create(
         }
     };
     Ok(issued(draft, context, show(entity, &entry)))
+}
+
+/// Creates an entity or extends its caps, within the limits.
+pub(super) fn store(
+    draft: &mut Draft<'_>,
+    entity: &EntityName,
+    entry: AuthEntry,
+) -> Result<(), Failure> {
+    match draft.auth(entity) {
+        Some(known) if *known == entry => return Ok(()),
+        Some(_) => {}
+        None => check_count(draft.state)?,
+    }
+    if entry.caps.values().any(|caps| caps.to_string().len() > CAP_BYTES_MAX) {
+        return Err(Failure::invalid(format!(
+            "the caps of {entity} would be longer than {CAP_BYTES_MAX} bytes: use another client"
+        )));
+    }
+    check_room(draft.state)?;
+    draft.set_auth(entity.clone(), Some(entry));
+    Ok(())
+}
+
+fn check_count(state: &Service) -> Result<(), Failure> {
+    if state.auth.entities.len() < ENTITIES_MAX {
+        return Ok(());
+    }
+    Err(Failure::invalid(format!("there are {ENTITIES_MAX} entities already: remove some")))
 }
 
 fn check_room(state: &Service) -> Result<(), Failure> {
@@ -147,7 +178,7 @@ pub(super) fn caps(
     order: &SetCaps,
 ) -> Result<Done, Failure> {
     let entity = &order.entity.0;
-    let caps = read_caps(&order.caps)?;
+    let caps = read_caps(draft, &order.caps)?;
     let entry = draft.auth(entity).ok_or_else(|| no_entity(entity))?;
     if entity == context.entity
         && !caps.get("mon").is_some_and(|caps| caps.allow_anywhere(nacre_maps::Access::ALL))

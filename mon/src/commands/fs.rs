@@ -1,6 +1,7 @@
 //! File systems: made, listed, removed. Who serves them is the leader's affair
 //! (`leader/mds_work.rs`).
 
+use super::subvolume::removal;
 use super::{Context, Done, Failure, pool};
 use crate::draft::Draft;
 use crate::service::Service;
@@ -30,7 +31,15 @@ fn check_name(name: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-fn no_file_system(name: &str) -> Failure {
+/// Takes the ID of a new file system or subvolume.
+pub(super) fn next_id(draft: &mut Draft<'_>) -> Result<u32, Failure> {
+    let map = draft.fsmap_mut();
+    let used_up = || Failure::new(ErrorCode::TooLarge, "all file system IDs have been used");
+    map.last_id = map.last_id.checked_add(1).ok_or_else(used_up)?;
+    Ok(map.last_id)
+}
+
+pub(super) fn no_file_system(name: &str) -> Failure {
     let shown: String = name.chars().take(80).collect();
     Failure::not_found(format!("there is no file system '{shown}': `nacre fs ls` lists them"))
 }
@@ -57,7 +66,7 @@ pub(super) fn create(
         let known = Created { id, metadata_pool, data_pool };
         return Ok(Done::new(format!("file system '{name}' already exists")).with(known));
     }
-    if draft.fsmap().file_systems.len() >= FILE_SYSTEMS_MAX {
+    if draft.fsmap().without_subvolumes().count() >= FILE_SYSTEMS_MAX {
         return Err(Failure::invalid(format!("there are {FILE_SYSTEMS_MAX} file systems already")));
     }
     let metadata_pool = empty_pool(draft, context, &order.metadata_pool, &format!("{name}.meta"))?;
@@ -66,9 +75,7 @@ pub(super) fn create(
         return Err(Failure::invalid("metadata and data need a pool each"));
     }
     let fenced_in = if draft.changes_osdmap() { draft.epoch() } else { draft.state.osdmap.epoch() };
-    let map = draft.fsmap_mut();
-    map.last_id += 1;
-    let id = map.last_id;
+    let id = next_id(draft)?;
     let made = nacre_maps::FileSystem {
         name: name.clone(),
         metadata_pool,
@@ -77,7 +84,7 @@ pub(super) fn create(
         server: None,
         fenced_in,
     };
-    map.file_systems.insert(id, made);
+    draft.fsmap_mut().file_systems.insert(id, made);
     context.memory.servers.assign(draft, context.now);
     let pool_name = |id: PoolId| draft.pool(id).map_or_else(String::new, |pool| pool.name.clone());
     let (metadata_pool, data_pool) = (pool_name(metadata_pool), pool_name(data_pool));
@@ -135,6 +142,7 @@ pub(super) fn rm(draft: &mut Draft<'_>, order: &Rm) -> Result<Done, Failure> {
     }
     let pools = [fs.metadata_pool, fs.data_pool];
     let pools = pools.map(|id| draft.pool(id).map_or_else(String::new, |pool| pool.name.clone()));
+    removal::remove_file_system(draft, id)?;
     draft.fsmap_mut().file_systems.remove(&id);
     Ok(Done::new(format!(
         "file system '{name}' removed; its pools '{}' and '{}' are left: `nacre pool rm`",
@@ -144,7 +152,7 @@ pub(super) fn rm(draft: &mut Draft<'_>, order: &Rm) -> Result<Done, Failure> {
 
 pub(super) fn ls(state: &Service) -> FileSystems {
     let name = |id: PoolId| pool_name(&state.osdmap, id);
-    let systems = state.fsmap.file_systems.iter().map(|(&id, fs)| FileSystem {
+    let systems = state.fsmap.without_subvolumes().map(|(id, fs)| FileSystem {
         id,
         name: fs.name.clone(),
         metadata_pool: name(fs.metadata_pool),
@@ -172,7 +180,8 @@ pub(super) fn status(
     if let Some(name) = asked.name.as_ref().filter(|name| map.by_name(name).is_none()) {
         return Err(no_file_system(name));
     }
-    let is_asked = |name: &String| asked.name.as_ref().is_none_or(|only| only == name);
+    let is_asked =
+        |name: &String| asked.name.as_ref().is_none_or(|only| name.split('/').next() == Some(only));
     let systems = map.file_systems.iter().filter(|(_, fs)| is_asked(&fs.name));
     let served = systems.map(|(&id, fs)| {
         let Epoch(fenced_in) = fs.fenced_in;
@@ -201,16 +210,10 @@ pub(super) fn status(
 
 /// For `nacre status`.
 pub(super) fn overview(map: &FsMap) -> status::Files {
-    let systems = map.file_systems.iter().map(|(&id, fs)| status::FileSystem {
+    let systems = map.without_subvolumes().map(|(id, fs)| status::FileSystem {
         id,
         name: fs.name.clone(),
         mds: server(map, id),
     });
-    let idle =
-        |(name, info): &(&String, &MdsInfo)| map.served_by(name, info.instance).next().is_none();
-    status::Files {
-        epoch: map.epoch.0,
-        filesystems: systems.collect(),
-        standby: map.servers.iter().filter(idle).count(),
-    }
+    status::Files { epoch: map.epoch.0, filesystems: systems.collect(), standby: map.standbys() }
 }

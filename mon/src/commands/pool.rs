@@ -480,6 +480,12 @@ pub(super) fn snap_rm(draft: &mut Draft<'_>, order: &SnapRm) -> Result<Done, Fai
                 "pool '{name}' has no snapshot {snap} in namespace '{namespace}'"
             )));
         }
+        if super::snapshots::is_listed(draft, id, snap.0) {
+            let text = format!(
+                "snapshot {snap} of pool '{name}' belongs to a file system: remove it there"
+            );
+            return Err(Failure::new(ErrorCode::Busy, text));
+        }
         draft.pool_mut(id).ok_or_else(|| no_pool(name))?.remove_snap(snap);
     }
     Ok(Done::new(format!("snapshot {snap} of pool '{name}' removed")))

@@ -169,6 +169,15 @@ pub(super) fn require_clients(
         return Err(Failure::new(ErrorCode::Busy, text));
     }
     refuse_older_clients(draft, census, order.level, order.pool.as_deref())?;
+    let needs_level = |(id, fs): (u32, &nacre_maps::FileSystem)| {
+        Some(fs.data_pool) == pool && draft.catalogue().trees().any(|tree| tree == id)
+    };
+    if level == Level::FIRST && draft.fsmap().without_subvolumes().any(needs_level) {
+        return Err(Failure::invalid(
+            "the level of this pool cannot be lowered: its file system has used snapshots, quotas or \
+             ACLs, which older clients would break",
+        ));
+    }
     match pool.and_then(|id| draft.pool_mut(id)) {
         Some(pool)
             if level < pool.client_level()

@@ -52,6 +52,11 @@ codes! {
         "A daemon is marked up, but a monitor cannot open a new connection to it"
         "New clients cannot use it"
         "if the daemon is not running, run `nacre host start` on its host. Otherwise open the UDP port that `nacre health detail` names in that host's firewall";
+    FS_DAMAGED Error "operations/filesystem-scrub.md"
+        "A scrub found damage in a file system or subvolume, and has not repaired it"
+        "Some files may be unreachable or fail with I/O errors"
+        "list the damage with `nacre fs scrub status FS`, then repair it with \
+         `nacre fs scrub start FS --repair`";
     FS_DATA_LOST Warning "operations/filesystem-clients.md#lost-data"
         "A mount lost buffered data within the last three days"
         "The named files are incomplete"
@@ -67,7 +72,7 @@ codes! {
         "fix the cause that `nacre health detail` names; the server keeps retrying, and mounts \
          wait";
     LIMIT_NEAR_FULL Warning "reference/limits.md"
-        "The number of entities, pools or snapshots is at 80 % of a limit"
+        "The number of entities, pools, subvolumes or snapshots is at 80 % of a limit"
         "At the limit, no more can be created"
         "remove some of what `nacre health detail` names";
     MDS_ALL_DOWN Error "operations/install-manual.md#3-metadata-servers"
@@ -220,6 +225,10 @@ codes! {
         "A daemon or gateway reported a crash within the last 14 days, and the report is not archived"
         "It can crash again"
         "read the report with `nacre crash show ID`, then run `nacre crash archive ID`";
+    SNAPSHOT_SCHEDULE_FAILED Warning "guide/schedules.md#failures"
+        "A snapshot schedule's last run failed or is overdue, or its owner can no longer run it"
+        "Recent changes may be in no snapshot"
+        "read the cause with `nacre schedule ls`";
     RECOVERY_COPY_STALE Warning "operations/maintenance.md#recover-from-the-loss-of-all-monitors"
         "An OSD cannot fetch or store its copy of the monitors' state"
         "If all monitors are lost, recovery from that OSD fails or misses recent changes"

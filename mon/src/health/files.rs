@@ -5,6 +5,7 @@ use crate::commands::Context;
 use crate::leader::mds_work::LIVELY;
 use crate::options::mon_number;
 use crate::service::Service;
+use crate::service::catalogue::Stage;
 use nacre_admin::fs_clients::{LOSS_PREFIX, LOSSES_CLEARED};
 use nacre_admin::text::utc;
 use nacre_types::EntityName;
@@ -47,9 +48,7 @@ pub(super) fn standbys(state: &Service, context: &Context<'_>, found: &mut Found
     let map = &state.fsmap;
     let me = EntityName::Mon(context.quorum.me.clone());
     let wanted = mon_number(&state.config, &me, "mon_mds_standby_wanted");
-    let servers = map.servers.iter();
-    let idle = servers.filter(|(name, info)| map.served_by(name, info.instance).next().is_none());
-    let idle = idle.count();
+    let idle = map.standbys();
     if idle < map.servers.len() && (idle as u64) < wanted {
         found.add(
             &codes::MDS_INSUFFICIENT_STANDBY,
@@ -69,6 +68,19 @@ pub(super) fn reported(state: &Service, context: &Context<'_>, found: &mut Found
             format!("{} cannot be served", plural(failed.len(), "file system", "file systems")),
             failed,
         );
+    }
+    let mut damaged = reports.items(context.now, map, |report| &report.damaged);
+    for (id, subvolume) in state.catalogue.subvolumes().filter(|(_, one)| one.is_damaged) {
+        if subvolume.stage() == Stage::Active
+            && !map.file_systems.contains_key(&id)
+            && let Some(fs) = map.file_systems.get(&subvolume.fs)
+        {
+            damaged.push(format!("a scrub found damage in '{}/{}'", fs.name, subvolume.name));
+        }
+    }
+    if !damaged.is_empty() {
+        let count = plural(damaged.len(), "file system is", "file systems are");
+        found.add(&codes::FS_DAMAGED, format!("{count} damaged"), damaged);
     }
     let unfenced = reports.items(context.now, map, |report| &report.unfenced);
     if !unfenced.is_empty() {

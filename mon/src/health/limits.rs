@@ -3,6 +3,7 @@
 use super::{Found, codes, plural};
 use crate::commands::auth::{AUTHMAP_BYTES_MAX, ENTITIES_MAX};
 use crate::commands::pool::POOLS_MAX;
+use crate::service::catalogue::{CATALOGUE_BYTES_MAX, OPEN_MAX, SUBVOLUMES_MAX};
 use crate::service::{Service, longest_down};
 use nacre_admin::text::printable;
 use nacre_maps::{LISTED_SNAPS_MAX, OWNED_SNAPS_MAX, SNAP_OWNERS_MAX};
@@ -22,6 +23,11 @@ pub(super) fn tables(state: &Service, found: &mut Found) {
     check(state.auth.entities.len(), ENTITIES_MAX, &|| "entities".into());
     check(state.auth.encode().len(), AUTHMAP_BYTES_MAX, &|| "bytes of entities and caps".into());
     check(state.osdmap.pools().count(), POOLS_MAX, &|| "pools".into());
+    check(state.catalogue.subvolumes().count(), SUBVOLUMES_MAX, &|| "subvolumes".into());
+    check(state.fsmap.open_subvolumes(), OPEN_MAX, &|| "open subvolumes".into());
+    check(state.catalogue.bytes(), CATALOGUE_BYTES_MAX, &|| {
+        "bytes of subvolume and snapshot records".into()
+    });
     for (_, pool) in state.osdmap.pools() {
         let (name, counts) = (&pool.name, || pool.snap_counts());
         check(counts().count(), SNAP_OWNERS_MAX, &|| {

@@ -44,6 +44,7 @@ impl MdsReports {
             failed: bounded(&report.failed),
             unfenced: bounded(&report.unfenced),
             unreleased: bounded(&report.unreleased),
+            damaged: bounded(&report.damaged),
         };
         self.0.retain(|name, (_, known)| is_current(map, name, known));
         self.0.insert(name.clone(), (now, report));

@@ -48,6 +48,15 @@ struct Heard {
     at: Instant,
 }
 
+/// What a server that could take another tree has already.
+struct Load {
+    serving: Serving,
+    file_systems: usize,
+    /// File systems and subvolumes.
+    trees: usize,
+    since: Option<Instant>,
+}
+
 /// What one leadership knows of the metadata servers.
 pub(crate) struct Servers {
     /// When this leadership began.
@@ -161,26 +170,43 @@ impl Servers {
     }
 
     /// Gives each file system without a server the one that serves the fewest, of those the one
-    /// that has been there longest.
+    /// that has been there longest. Subvolumes count as load, but a file system itself goes to a
+    /// standby first.
     pub fn assign(&self, draft: &mut Draft<'_>, now: Instant) {
         let map = draft.fsmap();
         let waiting = map.file_systems.iter().filter(|(_, fs)| fs.server.is_none());
         let waiting: Vec<u32> = waiting.map(|(&id, _)| id).collect();
+        if waiting.is_empty() {
+            return;
+        }
+        let fit = map.servers.iter().filter(|(name, info)| self.is_fit(now, name, info));
+        let load = |(name, info): (&String, &MdsInfo)| {
+            let served = || map.served_by(name, info.instance);
+            Load {
+                serving: Serving { name: name.clone(), instance: info.instance },
+                file_systems: served().filter(|(_, fs)| !fs.is_subvolume()).count(),
+                trees: served().count(),
+                since: self.heard.get(name).map(|heard| heard.since),
+            }
+        };
+        let mut loads: Vec<Load> = fit.map(load).collect();
         for id in waiting {
-            let map = draft.fsmap();
-            let order = |(name, info): &(&String, &MdsInfo)| {
-                let since = self.heard.get(*name).map(|heard| heard.since);
-                (map.served_by(name, info.instance).count(), since)
+            let is_subvolume = draft.catalogue().subvolume(id).is_some();
+            let order = |load: &&mut Load| match is_subvolume {
+                true => (load.trees, load.file_systems, load.since),
+                false => (load.file_systems, load.trees, load.since),
             };
-            let fit = map.servers.iter().filter(|(name, info)| self.is_fit(now, name, info));
-            let Some((name, info)) = fit.min_by_key(order) else { return };
-            let serving = Serving { name: name.clone(), instance: info.instance };
+            let Some(load) = loads.iter_mut().min_by_key(order) else { return };
             let Some(fs) = draft.fsmap_mut().file_systems.get_mut(&id) else { continue };
             fs.run += 1;
-            let text =
-                format!("mds.{} serves file system '{}', run {}", serving.name, fs.name, fs.run);
-            fs.server = Some(serving);
-            draft.log(LogLevel::Info, "mon", text);
+            fs.server = Some(load.serving.clone());
+            load.trees += 1;
+            if !is_subvolume {
+                load.file_systems += 1;
+                let name = &load.serving.name;
+                let text = format!("mds.{name} serves file system '{}', run {}", fs.name, fs.run);
+                draft.log(LogLevel::Info, "mon", text);
+            }
         }
     }
 }

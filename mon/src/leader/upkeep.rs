@@ -3,6 +3,7 @@
 //! metadata servers.
 
 use super::{Frame, Memory, mds_work, system_disks};
+use crate::commands::subvolume::removal;
 use crate::draft::Draft;
 use crate::options::{mon_number, mon_text};
 use crate::placement;
@@ -22,6 +23,7 @@ pub(crate) fn look_after(draft: &mut Draft<'_>, memory: &mut Memory, frame: &Fra
     watch_quotas(draft, memory);
     watch_starts(draft, memory);
     expire_blocklist(draft);
+    removal::expire(draft);
     mds_work::look_after(draft, memory, frame.now);
 }
 

@@ -226,7 +226,12 @@ impl Mon {
         match to_sign {
             Some((entity, csr)) => self.sign(work, entity, csr, out),
             None => {
-                let wait = Duration::from_millis(self.config.batch.wait_ms);
+                // A mount or a snapshot waits for several of these in a row.
+                let is_urgent = ["fs subvolume ", "fs tree "]
+                    .iter()
+                    .any(|words| work.order.rules().words.starts_with(words));
+                let wait_ms = if is_urgent { 0 } else { self.config.batch.wait_ms };
+                let wait = Duration::from_millis(wait_ms);
                 leader.push(now, Work::Command(Box::new(work)), wait);
             }
         }

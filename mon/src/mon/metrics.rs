@@ -198,12 +198,12 @@ fn pgs(
 
 fn file_systems(state: &Service, samples: &mut Samples) {
     let map = &state.fsmap;
-    for (id, fs) in &map.file_systems {
-        let [id, metadata, data] = [*id, fs.metadata_pool.0, fs.data_pool.0].map(|n| n.to_string());
+    for (id, fs) in map.without_subvolumes() {
+        let [id, metadata, data] = [id, fs.metadata_pool.0, fs.data_pool.0].map(|n| n.to_string());
         samples.add(table::ceph_fs_metadata, &[&id, &fs.name, &metadata, &data], 1);
     }
     for (name, info) in &map.servers {
-        let mut all = map.file_systems.iter();
+        let mut all = map.without_subvolumes();
         let served = all.find(|(_, fs)| fs.server.as_ref().is_some_and(|one| one.name == *name));
         let fs = served.map_or("-1".into(), |(id, _)| id.to_string());
         let labels = [&*format!("mds.{name}"), &fs, &info.host, &info.address];

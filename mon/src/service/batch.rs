@@ -4,6 +4,7 @@
 //! A batch holds effects, not intentions, so that monitors of different versions agree on its
 //! outcome, and it names the state it was made for: applied to any other it does nothing.
 
+use super::catalogue::CatalogueChange;
 use super::support::SupportChange;
 use bytes::Bytes;
 use nacre_types::{ClientId, RequestId};
@@ -45,6 +46,8 @@ pub(crate) struct Batch {
     pub level: u32,
     #[prost(message, repeated, tag = "13")]
     pub support: Vec<SupportChange>,
+    #[prost(message, repeated, tag = "14")]
+    pub catalogue: Vec<CatalogueChange>,
 }
 
 /// An absent token removes.

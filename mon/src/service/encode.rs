@@ -1,5 +1,6 @@
 //! The replicated state as the bytes of a checkpoint.
 
+use super::catalogue::{self, CatalogueChange};
 use super::support::{self, SupportChange};
 use super::{Answer, History, JoinToken, Service};
 use bytes::Bytes;
@@ -45,6 +46,8 @@ struct ServiceBytes {
     fsmap: Option<Bytes>,
     #[prost(message, repeated, tag = "17")]
     support: Vec<SupportChange>,
+    #[prost(message, repeated, tag = "18")]
+    catalogue: Vec<CatalogueChange>,
 }
 
 impl Service {
@@ -76,6 +79,7 @@ impl Service {
             tokens: self.tokens.clone(),
             fsmap: Some(self.fsmap.encode()),
             support: self.support.to_changes(),
+            catalogue: self.catalogue.to_changes(),
         };
         bytes.encode_to_vec().into()
     }
@@ -105,6 +109,8 @@ impl Service {
         service.tokens = raw.tokens;
         support::check_known(&raw.support)?;
         raw.support.into_iter().for_each(|change| service.support.apply(change));
+        catalogue::check_known(&raw.catalogue)?;
+        raw.catalogue.into_iter().for_each(|change| service.catalogue.apply(change));
         if let Some(bytes) = &raw.fsmap {
             service.fsmap = FsMap::decode(bytes).map_err(text)?;
         }

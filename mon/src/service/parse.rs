@@ -43,6 +43,7 @@ impl Service {
 
     fn parse_parts(&self, batch: Batch) -> Result<Parsed, String> {
         super::support::check_known(&batch.support)?;
+        super::catalogue::check_known(&batch.catalogue)?;
         let text = |error: MapError| error.to_string();
         let step = |bytes: Bytes| Ok((self.osdmap.apply(&Incremental::decode(&bytes)?)?, bytes));
         let auth = batch.auth.iter().map(decode_auth).collect::<Option<_>>();

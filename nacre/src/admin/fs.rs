@@ -3,6 +3,9 @@
 mod clients;
 pub mod helper;
 mod mount;
+mod quota;
+mod scrub;
+mod subvolume;
 
 use super::Context;
 use crate::cli::examples;
@@ -28,7 +31,7 @@ pub enum FsCommand {
     },
     /// List file systems and their pools.
     Ls,
-    /// Show file systems and their metadata servers.
+    /// Show file systems, open subvolumes and their metadata servers.
     Status {
         /// Show only this file system.
         name: Option<String>,
@@ -41,6 +44,18 @@ pub enum FsCommand {
     /// List and evict the clients that have mounted a file system.
     #[command(subcommand)]
     Client(clients::ClientCommand),
+    /// Manage subvolumes: trees with a size, credentials and snapshots of their own.
+    #[command(subcommand)]
+    Subvolume(subvolume::SubvolumeCommand),
+    /// List, restore and purge removed subvolumes.
+    #[command(subcommand)]
+    Trash(subvolume::trash::TrashCommand),
+    /// Show and set directory quotas.
+    #[command(subcommand)]
+    Quota(quota::QuotaCommand),
+    /// Check a file system's metadata, and repair it.
+    #[command(subcommand)]
+    Scrub(scrub::ScrubCommand),
     /// Remove a file system, which destroys all its files.
     ///
     /// Its pools remain. Delete them with `nacre pool rm` to free the space.
@@ -62,6 +77,10 @@ impl FsCommand {
             FsCommand::Mount(args) => args.run(context),
             FsCommand::Umount(args) => args.run(),
             FsCommand::Client(command) => command.run(context),
+            FsCommand::Subvolume(command) => command.run(context),
+            FsCommand::Trash(command) => command.run(context),
+            FsCommand::Quota(command) => command.run(context),
+            FsCommand::Scrub(command) => command.run(context),
             FsCommand::Ls => context.run(&Ls {}),
             FsCommand::Status { name } => context.run(&Status { name }),
             FsCommand::Rm { name, yes_i_really_mean_it: yes } => context.run(&Rm { name, yes }),

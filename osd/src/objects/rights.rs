@@ -3,10 +3,10 @@
 //! Looked at when a request comes, before anything of it is kept, and again when its turn has come:
 //! it may have waited for long, and rights are taken away at once.
 
-use nacre_maps::{Access, AuthMap, OsdMap};
+use nacre_maps::{Access, AuthMap, Caps, OsdMap};
 use nacre_types::{ClientId, EntityName, ObjectId, PoolId, mutant};
 use nacre_wire::ErrorCode;
-use nacre_wire::op::{Effect, ObjectOp, ObjectOpKind, OsdOp};
+use nacre_wire::op::{Effect, ObjectOp, ObjectOpKind, OsdOp, Source};
 
 /// What a request needs to be allowed.
 fn access(op: &OsdOp) -> Access {
@@ -53,8 +53,17 @@ pub(crate) fn check(
     let reads = Access { read: true, ..Access::default() };
     let allowed = auth.is_some_and(|auth| {
         let mut sources = op.ops.iter().flat_map(inherits);
+        // A rollback would lead from the granted snapshot to another.
+        let at_snapshot = |source: &Source| {
+            let names =
+                |caps: &Caps| caps.names_snapshot(&info.name, &source.namespace, source.snap);
+            source.rollbacks.is_empty() && auth.caps(entity, "osd").is_some_and(names)
+        };
         auth.allow_object(entity, access(op), &info.name, namespace)
-            && sources.all(|source| auth.allow_object(entity, reads, &info.name, &source.namespace))
+            && sources.all(|source| {
+                auth.allow_object(entity, reads, &info.name, &source.namespace)
+                    || at_snapshot(&source)
+            })
     });
     if allowed || mutant!(RightsUnchecked) {
         return Ok(());

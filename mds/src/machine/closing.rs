@@ -1,0 +1,43 @@
+//! When a machine may be dropped without a fence, so that its subvolume can close.
+
+use super::Mds;
+use nacre_admin::text::printable;
+
+/// Mounts that a refusal names.
+const NAMED_MAX: usize = 5;
+
+impl Mds {
+    pub(crate) fn is_mounted(&self) -> bool {
+        !self.sessions.is_empty() && !nacre_types::mutant!(MountedSubvolumeClosed)
+    }
+
+    /// The first mounts, such as `client.web at h1:/mnt`.
+    pub(crate) fn describe_mounts(&self) -> String {
+        let sessions = self.sessions.values().take(NAMED_MAX);
+        let mut mounts: Vec<String> = sessions
+            .map(|one| format!("{} at {}", one.entity, printable(&one.place, 256)))
+            .collect();
+        if self.sessions.len() > NAMED_MAX {
+            mounts.push(format!("and {} more", self.sessions.len() - NAMED_MAX));
+        }
+        mounts.join(", ")
+    }
+
+    /// Whether all changes are durable, and no request to the cluster is in flight.
+    pub(crate) fn is_quiescent(&self) -> bool {
+        self.is_active()
+            && self.tasks.is_empty()
+            && self.open.is_empty()
+            && self.farewells.is_empty()
+            && !self.has_snapshot_work()
+    }
+
+    /// Whether the next server has no journal to replay.
+    pub(crate) fn is_written_back(&self) -> bool {
+        self.settling.is_none() && !self.table.has_changes()
+    }
+
+    pub(crate) fn set_cache_limit(&mut self, bytes: usize) {
+        self.config.cache_bytes_max = bytes;
+    }
+}

@@ -1,0 +1,215 @@
+//! `nacre fs subvolume`: trees with a size, credentials and snapshots of their own.
+
+mod snapshot;
+pub mod trash;
+
+use crate::admin::{Context, auth};
+use crate::cli::examples;
+use crate::output;
+use crate::units::parse_size;
+use anyhow::Context as _;
+use clap::{Args, Subcommand};
+use nacre_admin::Answer as _;
+use nacre_admin::subvolume::{Authorize, Deauthorize, Page, Subvolume, by_id};
+use nacre_client::Cluster;
+use nacre_client::fs::subvolume::{NewSubvolume, Subvolumes};
+use nacre_types::EntityName;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// An existing subvolume.
+#[derive(Args)]
+pub struct Target {
+    /// File system name.
+    fs: String,
+    /// Subvolume name, or its ID, such as @7.
+    name: String,
+}
+
+#[derive(Subcommand)]
+pub enum SubvolumeCommand {
+    /// Create an empty subvolume.
+    #[command(after_help = examples!("nacre fs subvolume create files web --size 10G --uid 1000"))]
+    Create {
+        /// File system name.
+        fs: String,
+        /// Name of the new subvolume.
+        name: String,
+        /// Most bytes that its files may have, such as 10G.
+        #[arg(long, value_parser = parse_limit, default_value = "unlimited")]
+        size: u64,
+        /// User ID that owns its root directory. Default: 0.
+        #[arg(long)]
+        uid: Option<u32>,
+        /// Group ID of its root directory. Default: 0.
+        #[arg(long)]
+        gid: Option<u32>,
+        /// Permissions of its root directory, in octal. Default: 755.
+        #[arg(long, value_parser = parse_mode)]
+        mode: Option<u32>,
+    },
+    /// List subvolumes. The usage of an open one can be 30 s old.
+    Ls {
+        /// File system name.
+        fs: String,
+    },
+    /// Show a subvolume and its present usage.
+    Info(Target),
+    /// Change a subvolume's size, also while it is mounted.
+    ///
+    /// A size below its usage is refused.
+    #[command(after_help = examples!("nacre fs subvolume resize files web 20G"))]
+    Resize {
+        #[command(flatten)]
+        target: Target,
+        /// New size, such as 20G, or `unlimited`.
+        #[arg(value_parser = parse_limit)]
+        size: u64,
+    },
+    /// Give a client access to one subvolume, and create the client if necessary.
+    ///
+    /// The client keeps its access to other subvolumes.
+    #[command(after_help = examples!(
+        "nacre fs subvolume authorize files web client.web -o web.nacre",
+    ))]
+    Authorize {
+        #[command(flatten)]
+        target: Target,
+        /// Entity name, such as client.web.
+        entity: EntityName,
+        /// Allow only reading.
+        #[arg(long)]
+        read_only: bool,
+        /// Also write a credential file for the client to this path.
+        #[arg(short, long, value_name = "FILE")]
+        output: Option<PathBuf>,
+    },
+    /// Revoke a client's access to a subvolume, also for its running mounts.
+    Deauthorize {
+        #[command(flatten)]
+        target: Target,
+        /// Entity name, such as client.web.
+        entity: EntityName,
+    },
+    /// Move a subvolume and its snapshots to the trash, which frees its name.
+    ///
+    /// A mounted subvolume is refused. Its clones are not affected.
+    #[command(after_help = examples!("nacre fs subvolume rm files web --keep 168"))]
+    Rm {
+        #[command(flatten)]
+        target: Target,
+        /// Keep it in the trash for this many hours.
+        #[arg(long, value_name = "HOURS", default_value_t = 24)]
+        #[arg(value_parser = clap::value_parser!(u32).range(1..))]
+        keep: u32,
+        /// Delete it permanently instead.
+        #[arg(long, conflicts_with = "keep")]
+        now: bool,
+        /// Keep the snapshots that commands took until you remove them, even after the deletion.
+        #[arg(long)]
+        retain_snapshots: bool,
+    },
+    /// Create, list, clone and remove the snapshots of a subvolume.
+    #[command(subcommand)]
+    Snapshot(snapshot::SnapshotCommand),
+}
+
+/// A size, with 0 for no limit. The number 0 is refused, because it reads as the opposite.
+fn parse_limit(text: &str) -> Result<u64, String> {
+    if matches!(text, "unlimited" | "inf" | "infinite") {
+        return Ok(0);
+    }
+    match parse_size(text).map_err(|error| error.to_string())? {
+        0 => Err("give a size above 0, or 'unlimited'".into()),
+        size => Ok(size),
+    }
+}
+
+fn parse_mode(text: &str) -> Result<u32, String> {
+    u32::from_str_radix(text, 8).map_err(|_| "give octal digits, such as 750".into())
+}
+
+/// Connects, and runs `work` on the subvolumes of a file system.
+fn call<T>(
+    context: &Context,
+    fs: &str,
+    work: impl AsyncFnOnce(Subvolumes) -> nacre_client::Result<T>,
+) -> anyhow::Result<T> {
+    context.with_cluster(async |cluster: Cluster| Ok(work(Subvolumes::new(&cluster, fs)).await?))
+}
+
+fn print(context: &Context, json: &impl Serialize, text: String) -> anyhow::Result<()> {
+    output::print(context.format, &serde_json::to_value(json)?, |_| text);
+    Ok(())
+}
+
+fn print_list(context: &Context, mut subvolumes: Vec<Subvolume>) -> anyhow::Result<()> {
+    subvolumes.sort_by(|a, b| a.name.cmp(&b.name));
+    let page = Page { subvolumes, next: None };
+    print(context, &page.subvolumes, page.text())
+}
+
+fn print_ready(context: &Context, subvolume: &Subvolume) -> anyhow::Result<()> {
+    let text = format!("subvolume '{}' is ready, size {}", subvolume.name, subvolume.size_text());
+    print(context, subvolume, text)
+}
+
+impl SubvolumeCommand {
+    pub fn run(self, context: &Context) -> anyhow::Result<()> {
+        match self {
+            SubvolumeCommand::Create { fs, name, size, uid, gid, mode } => {
+                let new = NewSubvolume { size, uid, gid, mode, ..NewSubvolume::default() };
+                print_ready(context, &call(context, &fs, async |all| all.create(&name, new).await)?)
+            }
+            SubvolumeCommand::Ls { fs } => {
+                print_list(context, call(context, &fs, async |all| all.list().await)?)
+            }
+            SubvolumeCommand::Info(Target { fs, name }) => {
+                let found = call(context, &fs, async |all| all.info(&name).await)?;
+                print(context, &found, found.text())
+            }
+            SubvolumeCommand::Resize { target: Target { fs, name }, size } => {
+                let resized = call(context, &fs, async |all| all.resize(&name, size).await)?;
+                let text = format!("the size of '{}' is now {}", resized.name, resized.size_text());
+                print(context, &resized, text)
+            }
+            SubvolumeCommand::Authorize {
+                target: Target { fs, name },
+                entity,
+                read_only,
+                output,
+            } => {
+                context.run(&Authorize { fs, name, entity: entity.clone().into(), read_only })?;
+                let Some(path) = output else { return Ok(()) };
+                let credentials = auth::issue(context, &entity, BTreeMap::new())?;
+                credentials
+                    .save(&path)
+                    .with_context(|| format!("cannot write {}", path.display()))?;
+                eprintln!("wrote the credentials of {entity} to {}", path.display());
+                Ok(())
+            }
+            SubvolumeCommand::Deauthorize { target: Target { fs, name }, entity } => {
+                context.run(&Deauthorize { fs, name, entity: entity.into() })
+            }
+            SubvolumeCommand::Rm { target: Target { fs, name }, keep, now, retain_snapshots } => {
+                let keep = Duration::from_secs(if now { 0 } else { 3600 * u64::from(keep) });
+                let removed = call(context, &fs, async |all| {
+                    all.remove(&name, keep, retain_snapshots).await
+                })?;
+                let text = match removed.expires_ms.map(nacre_admin::text::utc) {
+                    Some(time) => format!(
+                        "subvolume '{}' is in the trash until {time} UTC. To undo this: nacre fs trash \
+                         restore {fs} {}",
+                        removed.name,
+                        by_id(removed.id)
+                    ),
+                    None => trash::purge_text(&removed),
+                };
+                print(context, &removed, text)
+            }
+            SubvolumeCommand::Snapshot(command) => command.run(context),
+        }
+    }
+}

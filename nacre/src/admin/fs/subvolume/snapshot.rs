@@ -1,0 +1,81 @@
+//! `nacre fs subvolume snapshot`: snapshots of a whole subvolume, and clones of them.
+
+use super::{Target, call, parse_limit, print, print_ready};
+use crate::admin::Context;
+use crate::cli::examples;
+use clap::Subcommand;
+use nacre_admin::Answer as _;
+use nacre_admin::subvolume::{Metadata, SnapshotPage};
+use serde_json::json;
+
+#[derive(Subcommand)]
+pub enum SnapshotCommand {
+    /// Take a snapshot. Mounts can read it in .snap, but cannot remove it.
+    #[command(after_help = examples!("nacre fs subvolume snapshot create files web monday"))]
+    Create {
+        #[command(flatten)]
+        target: Target,
+        /// Name of the new snapshot.
+        snapshot: String,
+    },
+    /// List the snapshots of a subvolume's root directory.
+    Ls(Target),
+    /// Create a writable subvolume from a snapshot, without copying data.
+    #[command(after_help = examples!("nacre fs subvolume snapshot clone files web monday staging"))]
+    Clone {
+        #[command(flatten)]
+        source: Target,
+        /// Snapshot name.
+        snapshot: String,
+        /// Name of the new subvolume.
+        target: String,
+        /// Size of the clone, or `unlimited`. Default: the source's size at the snapshot.
+        #[arg(long, value_parser = parse_limit)]
+        size: Option<u64>,
+    },
+    /// Remove a snapshot. If it has clones, its space is freed with the last of them.
+    Rm {
+        #[command(flatten)]
+        target: Target,
+        /// Snapshot name.
+        snapshot: String,
+    },
+}
+
+impl SnapshotCommand {
+    pub fn run(self, context: &Context) -> anyhow::Result<()> {
+        match self {
+            SnapshotCommand::Create { target: Target { fs, name }, snapshot } => {
+                // The call would return an old snapshot, which a user must not take for a new one.
+                let taken = call(context, &fs, async |all| {
+                    if all.snapshots(&name).await?.iter().any(|one| one.name == snapshot) {
+                        return Ok(None);
+                    }
+                    all.create_snapshot(&name, &snapshot, Metadata::new()).await.map(Some)
+                })?;
+                let Some(taken) = taken else {
+                    anyhow::bail!(
+                        "snapshot '{snapshot}' of '{name}' already exists: choose another name"
+                    );
+                };
+                print(context, &taken, format!("created snapshot '{snapshot}' of '{name}'"))
+            }
+            SnapshotCommand::Ls(Target { fs, name }) => {
+                let snapshots = call(context, &fs, async |all| all.snapshots(&name).await)?;
+                let page = SnapshotPage { snapshots, next: None };
+                print(context, &page.snapshots, page.text())
+            }
+            SnapshotCommand::Clone { source: Target { fs, name }, snapshot, target, size } => {
+                let clone = call(context, &fs, async |all| {
+                    all.clone_snapshot(&name, &snapshot, &target, size, Metadata::new()).await
+                })?;
+                print_ready(context, &clone)
+            }
+            SnapshotCommand::Rm { target: Target { fs, name }, snapshot } => {
+                call(context, &fs, async |all| all.remove_snapshot(&name, &snapshot).await)?;
+                let text = format!("removed snapshot '{snapshot}' of '{name}'");
+                print(context, &json!({"subvolume": name, "snapshot": snapshot}), text)
+            }
+        }
+    }
+}
