@@ -66,6 +66,16 @@ impl Cluster {
         run(&mut self.command(args))
     }
 
+    /// A `nacre` command, split at spaces, that must succeed.
+    pub fn line(&self, line: &str) -> anyhow::Result<String> {
+        self.nacre(&line.split(' ').collect::<Vec<_>>())
+    }
+
+    /// A `nacre` command, split at spaces, that must fail and print all of these words.
+    pub fn line_fails(&self, line: &str, words: &[&str]) -> anyhow::Result<()> {
+        self.fails_saying(&line.split(' ').collect::<Vec<_>>(), words)
+    }
+
     pub fn json(&self, args: &[&str]) -> anyhow::Result<Value> {
         let out = self.nacre(&[args, &["--json"]].concat())?;
         serde_json::from_str(&out).with_context(|| format!("{args:?} answered no JSON: {out}"))

@@ -1,6 +1,6 @@
 //! Mounts of a cluster's file system, with the credential that the manual prescribes.
 
-use crate::cluster::{Cluster, alone, send_signal, wait_for};
+use crate::cluster::{Cluster, alone, fails, says, send_signal, wait_for};
 use crate::mounts::can_mount;
 use crate::tool::run;
 use anyhow::Context as _;
@@ -10,17 +10,37 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
+/// How long a test waits for something that must happen.
+pub const TIMEOUT: Duration = Duration::from_secs(120);
+/// The administrator's credential, for [`Mounted::with_credential`].
+pub const ADMIN: &str = "cluster/admin.nacre";
 const MANUAL_CAPS: &str = "allow rw pool=files.data";
 
 /// Runs a test on a cluster with a file system, where this machine lets us mount.
 pub fn with_files(test: impl FnOnce(&Cluster) -> anyhow::Result<()>) -> anyhow::Result<()> {
+    with_options(&[], test)
+}
+
+/// Like [`with_files`], with more options for `nacre dev up`.
+pub fn with_options(
+    options: &[&str],
+    test: impl FnOnce(&Cluster) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
     let _alone = alone();
     if !can_mount() {
         return Ok(());
     }
-    let cluster = Cluster::up(&["--size", "1G", "--fs"])?;
+    let cluster = Cluster::up(&[&["--size", "1G", "--fs"], options].concat())?;
     test(&cluster)?;
     cluster.assert_no_panic()
+}
+
+/// Kills every MDS and starts it again, so that its successor replays the journal.
+pub fn restart_mds(cluster: &Cluster) -> anyhow::Result<()> {
+    let mut servers = cluster.daemons()?;
+    servers.retain(|daemon| daemon.starts_with("mds."));
+    servers.iter().try_for_each(|server| cluster.dev("kill", server))?;
+    servers.iter().try_for_each(|server| cluster.dev("start", server))
 }
 
 /// A file system of a cluster, mounted here. It is unmounted by force when this is dropped.
@@ -70,11 +90,38 @@ impl<'a> Mounted<'a> {
     }
 
     pub fn with_caps(cluster: &'a Cluster, name: &str, osd: &str) -> anyhow::Result<Mounted<'a>> {
-        let (dir, credential) = prepare(cluster, name, osd)?;
-        let log = cluster.path(&format!("{name}.log"));
-        let (at, log) = (dir.to_string_lossy(), log.to_string_lossy());
+        let (_, credential) = prepare(cluster, name, osd)?;
+        Mounted::with_credential(cluster, name, &credential, &[])
+    }
+
+    /// Mounts a subvolume as its tenant `client.NAME`, whose credential is `NAME.nacre`.
+    pub fn subvolume(
+        cluster: &'a Cluster,
+        name: &str,
+        subvolume: &str,
+    ) -> anyhow::Result<Mounted<'a>> {
+        let file = format!("{name}.nacre");
+        if !cluster.path(&file).exists() {
+            cluster.line(&format!(
+                "fs subvolume authorize files {subvolume} client.{name} -o {file}"
+            ))?;
+        }
+        Mounted::with_credential(cluster, name, &file, &["--subvolume", subvolume])
+    }
+
+    /// Mounts with a credential file of the test's folder and more options for `nacre fs mount`.
+    pub fn with_credential(
+        cluster: &'a Cluster,
+        name: &str,
+        credential: &str,
+        options: &[&str],
+    ) -> anyhow::Result<Mounted<'a>> {
+        let (dir, log) = (cluster.path(name), cluster.path(&format!("{name}.log")));
+        // It may exist, with a dead mount on it.
+        let _ = fs::create_dir(&dir);
         let mut mount = Command::new(cluster.command(&[]).get_program());
-        run(mount.args(["--cluster", &credential, "fs", "mount", "files", &at, "--log", &log]))?;
+        mount.arg("--cluster").arg(cluster.path(credential)).args(["fs", "mount", "files"]);
+        run(mount.arg(&dir).arg("--log").arg(log).args(options))?;
         Ok(Mounted { cluster, dir })
     }
 
@@ -90,6 +137,30 @@ impl<'a> Mounted<'a> {
 
     pub fn path(&self, name: &str) -> PathBuf {
         self.dir.join(name)
+    }
+
+    /// Runs a bash script in the mount's root. Every command of it must succeed.
+    pub fn sh(&self, script: &str) -> anyhow::Result<String> {
+        run(&mut self.shell(script))
+    }
+
+    /// Runs a bash script that must fail and print all of these words.
+    pub fn sh_fails(&self, script: &str, words: &[&str]) -> anyhow::Result<()> {
+        says(&fails(&mut self.shell(script))?, words).with_context(|| script.to_owned())
+    }
+
+    fn shell(&self, script: &str) -> Command {
+        let mut shell = Command::new("bash");
+        shell.args(["-eo", "pipefail", "-c", script]).current_dir(&self.dir).env("LC_ALL", "C");
+        shell
+    }
+
+    /// Reads an extended attribute that holds a number, such as `ceph.dir.rbytes`.
+    pub fn number(&self, name: &str, xattr: &str) -> anyhow::Result<u64> {
+        let mut value = [0; 32];
+        let length = rustix::fs::getxattr(self.path(name), xattr, &mut value[..])
+            .with_context(|| format!("cannot read {xattr} of '{name}'"))?;
+        Ok(std::str::from_utf8(&value[..length])?.parse()?)
     }
 
     /// The process that serves this mount: its command line has this test's own directory.
