@@ -9,7 +9,7 @@ const MARK: &str = "[redacted]";
 /// A secret follows these directly.
 const PREFIXES: &[&str] =
     &["nacre1.", "nacre-recovery-1.", "bearer ", ": basic ", "login#", "?code=", "&code="];
-/// A secret follows these after `=` or `:`.
+/// A secret follows these after `=` or `:`, or as the value of a flag.
 const LABELS: &[&str] = &[
     "secret",
     "token",
@@ -23,6 +23,7 @@ const LABELS: &[&str] = &[
     "accesskey",
     "secretkey",
 ];
+const FLAG_BYTES_MAX: usize = 64;
 /// 128 bits in hexadecimal digits.
 const RANDOM_CHARS_MIN: usize = 32;
 /// More than an RSA key of 8,192 bits.
@@ -82,8 +83,11 @@ fn pem_body(text: &str, start: usize) -> Range<usize> {
 fn labelled_value(text: &str, label_end: usize) -> Range<usize> {
     let gap = until(text, label_end, |c| !" \t\"'\\=:".contains(c));
     let (start, gap) = (gap.end, &text[gap]);
+    let is_word = |byte: &&u8| byte.is_ascii_alphanumeric() || **byte == b'-';
+    let label = text.as_bytes()[..label_end].iter().rev().take(FLAG_BYTES_MAX).take_while(is_word);
+    let is_flag = text[label_end - label.count()..].starts_with("--") && !gap.is_empty();
     // `::` is a path in a backtrace.
-    if gap.matches(['=', ':']).count() != 1 {
+    if gap.matches(['=', ':']).count() != 1 && !is_flag {
         start..start
     } else if text[start..].starts_with(MARK) {
         start..start + MARK.len()
@@ -132,6 +136,8 @@ mod tests {
             ("/login?code=", "c0de", "&next=1"),
             ("AWS_SECRET_ACCESS_KEY=", "abc", ""),
             ("{\"password\": \"", "two words", "\"}"),
+            ("mysql --password ", "abc", " db"),
+            ("é--secret-key '", "a b", "'"),
             ("root_key: [", "1, 2, 3", "]"),
             ("é", "00112233445566778899aabbccddeeff", "é"),
             ("", "q3Vx+Lm0/ZtR8yKp-Wc2_NdH7uBs+Ef5/GjA1oXi9Ts", "="),
