@@ -7,7 +7,7 @@ use crate::background;
 use crate::daemon::Settings;
 use crate::output::{self, Format};
 use anyhow::Context as _;
-use nacre_admin::fs::Create;
+use nacre_admin::fs::{Create, Ls};
 use nacre_admin::pg::Pg;
 use nacre_admin::text::human_bytes;
 use std::collections::BTreeMap;
@@ -64,7 +64,7 @@ pub fn up(dir: &Path, wanted: &Wanted, format: Format) -> anyhow::Result<()> {
         make_servers(&mut layout, &context)?;
     }
     background::start(&layout.folder(), &stopped(&layout, layout.servers()))?;
-    if wanted.fs {
+    if wanted.fs && !context.ask(&Ls {})?.0.iter().any(|fs| fs.name == FILE_SYSTEM) {
         context.ask(&Create { name: FILE_SYSTEM.into(), ..Create::default() })?;
     }
     wait_active(&context)?;
