@@ -15,6 +15,8 @@ use std::time::{Duration, Instant};
 
 /// Beyond it, the least recently used connection is closed.
 const CLIENTS_MAX: usize = 64;
+/// Some pages query every OSD, and each open session takes memory in the monitor.
+const OSD_SESSIONS_MAX: usize = 32;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// A tenant decides how large its listings are, and must not exhaust a monitor's memory.
 const QUERY_BYTES_MAX: u64 = 16 << 20;
@@ -77,6 +79,7 @@ impl Clients {
             cache: Cache::default(),
             used: Cell::new(Instant::now()),
         });
+        client.cluster().limit_command_sessions(OSD_SESSIONS_MAX);
         let mut all = self.0.borrow_mut();
         if all.len() >= CLIENTS_MAX {
             let oldest = all.values().map(|client| client.used.get()).min();

@@ -20,5 +20,6 @@ mod sessions;
 mod view;
 mod widgets;
 
+pub use runner::run_nacre;
 pub use server::{Dashboard, Mode};
 pub use sessions::Principal;

@@ -26,26 +26,26 @@ pub struct Run {
 impl Run {
     /// Returns whether the command succeeded.
     pub async fn execute(&self, credentials: &Credentials) -> bool {
-        let result = match tokio::time::timeout(TIMEOUT, nacre(credentials, &self.arguments)).await
-        {
-            Ok(Ok(Output { status, stdout, stderr })) => {
-                let all = [stdout, stderr].concat();
-                let (kept, cut) = all.split_at(all.len().min(OUTPUT_BYTES_MAX));
-                let note = if cut.is_empty() { "" } else { "\n(truncated)" };
-                let text = String::from_utf8_lossy(kept).into_owned() + note;
-                if status.success() { Ok(text) } else { Err(text) }
-            }
-            Ok(Err(error)) => Err(format!("Cannot start the command: {error}")),
-            Err(_) => {
-                Err("Stopped after 10 minutes. Run the command in a terminal to finish.".into())
-            }
-        };
+        let result =
+            match tokio::time::timeout(TIMEOUT, run_nacre(credentials, &self.arguments)).await {
+                Ok(Ok(Output { status, stdout, stderr })) => {
+                    let all = [stdout, stderr].concat();
+                    let (kept, cut) = all.split_at(all.len().min(OUTPUT_BYTES_MAX));
+                    let note = if cut.is_empty() { "" } else { "\n(truncated)" };
+                    let text = String::from_utf8_lossy(kept).into_owned() + note;
+                    if status.success() { Ok(text) } else { Err(text) }
+                }
+                Ok(Err(error)) => Err(format!("Cannot start the command: {error}")),
+                Err(_) => {
+                    Err("Stopped after 10 minutes. Run the command in a terminal to finish.".into())
+                }
+            };
         self.result.get_or_init(|| result).is_ok()
     }
 }
 
 /// The credential is passed in memory, and never written to a disk.
-pub async fn nacre(credentials: &Credentials, arguments: &[String]) -> io::Result<Output> {
+pub async fn run_nacre(credentials: &Credentials, arguments: &[String]) -> io::Result<Output> {
     let mut file = File::from(memfd_create("credential", MemfdFlags::CLOEXEC)?);
     fchmod(&file, Mode::RUSR)?;
     file.write_all(credentials.to_toml().as_bytes())?;

@@ -1,15 +1,18 @@
-//! File systems, their metadata servers and their mounts.
+//! File systems, their subvolumes, metadata servers and mounts.
 
 use crate::actions::table::{FS_CREATE, FS_EVICT};
 use crate::format::{bytes, count, number, or_dash};
 use crate::layout::Page;
 use crate::runner;
 use crate::view::{OSD_PERIOD, View};
-use crate::widgets::{PAGE_ROWS, Tone, badge, card, paged, table};
+use crate::widgets::{PAGE_ROWS, Tone, badge, card, paged, table, usage};
 use maud::{Markup, html};
 use nacre_admin::fs_clients::Clients;
 use nacre_admin::{fs, status};
-use nacre_client::{ErrorCode, OpError};
+use nacre_client::fs::Subvolumes;
+use nacre_client::{Cluster, ErrorCode, OpError};
+use nacre_types::Level;
+use std::cmp::Reverse;
 
 pub async fn list(view: &View<'_>) -> Page {
     let (status, listed, df) = tokio::join!(
@@ -50,18 +53,21 @@ pub async fn list(view: &View<'_>) -> Page {
     let has_any = status.value.as_ref().is_none_or(|status| !status.filesystems.is_empty());
     let body = html! {
         (status.show(|status| html! {
-            .card { (table("file systems", &headings, status.filesystems.iter().map(file_system))) }
+            .card { (table("file systems", &headings, file_systems(status).map(file_system))) }
             (card("Metadata servers",
                 table("metadata servers", &["Server", "State", "Host", "Address"],
                 status.servers.iter().map(server))))
         }))
-        @if has_any { (card("Mounts", mounts(view).await)) }
+        @if has_any {
+            (card("Subvolumes, the fullest first", subvolumes(view).await))
+            (card("Mounts", mounts(view).await))
+        }
     };
-    let summary = status.fresh().map(|fs::Standing { filesystems, servers, .. }| {
+    let summary = status.fresh().map(|status| {
         format!(
             "{} and {}.",
-            count(filesystems.len(), "file system"),
-            count(servers.len(), "metadata server")
+            count(file_systems(status).count(), "file system"),
+            count(status.servers.len(), "metadata server")
         )
     });
     Page {
@@ -75,12 +81,51 @@ pub async fn list(view: &View<'_>) -> Page {
     }
 }
 
+/// The status also lists open subvolumes, as `FS/NAME`.
+fn file_systems(status: &fs::Standing) -> impl Iterator<Item = &fs::Served> {
+    status.filesystems.iter().filter(|fs| !fs.name.contains('/'))
+}
+
+async fn subvolumes(view: &View<'_>) -> Markup {
+    let read = async |cluster: Cluster| {
+        let mut all = Vec::new();
+        if cluster.osdmap().await?.level() > Level::FIRST {
+            for fs in cluster.ask(&fs::Ls {}).await?.0 {
+                all.extend(Subvolumes::new(&cluster, &fs.name).list().await?);
+            }
+        }
+        all.sort_by_key(|one| {
+            Reverse((one.bytes_used.saturating_mul(100).checked_div(one.size), one.bytes_used))
+        });
+        Ok(all)
+    };
+    view.fetch_later("subvolumes".into(), OSD_PERIOD, read).await.show(|all| {
+        let rows = all.iter().take(PAGE_ROWS).map(|one| {
+            html! {
+                td.wrap { (one.filesystem) "/" (one.name) }
+                td { (usage(one.bytes_used, one.size)) }
+                td.n { (bytes(one.bytes_used)) }
+                td.n { (number(one.files_used)) }
+                td.n { (number(one.snapshots)) }
+                td { (or_dash(one.mds.as_ref().map(|name| format!("mds.{name}")))) }
+            }
+        });
+        let headings = ["Subvolume", "Used", ">Data", ">Files", ">Snapshots", "Metadata server"];
+        html! {
+            (table("subvolumes", &headings, rows))
+            @if all.len() > PAGE_ROWS {
+                p.muted { (all.len() - PAGE_ROWS) " more: see " code { "nacre fs subvolume ls" } }
+            }
+        }
+    })
+}
+
 async fn mounts(view: &View<'_>) -> Markup {
     let credentials = view.client.credentials();
     // The command follows metadata servers through failovers, and lists what it can.
     let read = async move |_| {
         let arguments = ["fs", "client", "ls", "--json", "--timeout=4"].map(String::from);
-        let output = runner::nacre(&credentials, &arguments).await;
+        let output = runner::run_nacre(&credentials, &arguments).await;
         let output = output.map_err(|error| OpError::new(ErrorCode::Io, error.to_string()))?;
         let clients = serde_json::from_slice::<Clients>(&output.stdout).ok();
         Ok((clients, String::from_utf8_lossy(&output.stderr).into_owned()))
