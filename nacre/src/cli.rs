@@ -123,6 +123,9 @@ enum Command {
     /// Manage entities, their capabilities and their credentials.
     #[command(subcommand)]
     Auth(admin::auth::AuthCommand),
+    /// Take periodic snapshots of images and subvolumes.
+    #[command(subcommand)]
+    Schedule(crate::schedule::ScheduleCommand),
     /// Show the cluster log.
     Log(admin::status::LogArgs),
     /// Show who changed what, and when.
@@ -223,6 +226,7 @@ impl Cli {
             Command::Mds(command) => command.run(&context).map(done),
             Command::Auth(command) => command.run(&context).map(done),
             Command::Log(args) => admin::status::log(&context, &args).map(done),
+            Command::Schedule(command) => command.run(&context).map(done),
             Command::Audit(args) => args.run(&context).map(done),
             Command::Crash(command) => command.run(&context).map(done),
             Command::SupportBundle(args) => args.run(&context).map(done),

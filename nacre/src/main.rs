@@ -22,6 +22,7 @@ mod output;
 mod prometheus;
 #[cfg(test)]
 mod reference;
+mod schedule;
 mod support;
 mod units;
 

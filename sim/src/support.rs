@@ -1,5 +1,6 @@
-//! Crash reports, mutes, audit entries and a follower of the log, while monitors crash in the middle
-//! of the commands. The checker compares the monitors' replies with a model after every command.
+//! Crash reports, mutes, schedules, audit entries and a follower of the log, while monitors crash in
+//! the middle of the commands. The checker compares the monitors' replies with a model after every
+//! command.
 
 use crate::cluster::SimCluster;
 use crate::options::{Faults, Options};
@@ -8,7 +9,7 @@ use crate::trace::Trace;
 use nacre_admin::follow::{Cursor, Event};
 use nacre_admin::mute::Mute;
 use nacre_admin::status::{Health, Log};
-use nacre_admin::{Command, audit, crash, osd};
+use nacre_admin::{Command, Word, audit, crash, osd, schedule};
 use nacre_types::Rng;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -25,6 +26,8 @@ struct Model {
     /// Whether each report is archived.
     crashes: BTreeMap<String, bool>,
     is_muted: bool,
+    /// The interval of each schedule.
+    schedules: BTreeMap<String, u64>,
     audit: Vec<String>,
     log: Vec<String>,
 }
@@ -82,7 +85,7 @@ impl Run {
 
     fn act(&mut self, round: u64) -> Result<(), String> {
         let (expected, text) = (&mut self.expected, round.to_string());
-        match self.rng.below(7) {
+        match self.rng.below(8) {
             // A daemon that dies before it has marked a report submits it again.
             0 | 1 => {
                 let crash_id = self.rng.below(5).to_string();
@@ -107,6 +110,23 @@ impl Run {
                 expected.audit.push(text.clone());
                 self.change(audit::Report { command: "image rm".into(), arguments: text })
             }
+            6 => {
+                let name = format!("subvolume/f/{}", self.rng.below(2));
+                let (target, every_minutes) = (Word(name.parse()?), round + 1);
+                if expected.schedules.remove(&name).is_some() && self.rng.chance(1, 2) {
+                    return self.change(schedule::Rm { target });
+                }
+                expected.schedules.insert(name.clone(), every_minutes);
+                self.change(schedule::Add {
+                    target,
+                    name,
+                    every_minutes,
+                    keep: 1,
+                    keep_daily: 0,
+                    keep_weekly: 0,
+                    keep_monthly: 0,
+                })
+            }
             _ => {
                 expected.log.push(text.clone());
                 self.change(Log { text })
@@ -118,6 +138,8 @@ impl Run {
         let (cluster, seen) = (&mut self.cluster, &mut self.seen);
         let crashes = ask(cluster, crash::Ls::default())?.0.into_iter();
         seen.crashes = crashes.map(|crash| (crash.report.crash_id, crash.archived)).collect();
+        let schedules = ask(cluster, schedule::Ls {})?.0.into_iter();
+        seen.schedules = schedules.map(|one| (one.rules.name, one.rules.every_minutes)).collect();
         seen.is_muted = ask(cluster, Health::default())?.mutes == [CODE];
         let entries =
             ask(cluster, audit::Ls { num: Some(audit::ENTRIES_MAX), ..audit::Ls::default() })?.0;

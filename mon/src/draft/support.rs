@@ -1,9 +1,10 @@
-//! Crash reports and mutes as a draft leaves them.
+//! Crash reports, mutes and schedules as a draft leaves them.
 
 use super::Draft;
+use crate::service::schedule::StoredSchedule;
 use crate::service::support::{Effect, StoredCrash, StoredMute, SupportChange};
 use nacre_types::Level;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 impl Draft<'_> {
     /// The caller has checked the level.
@@ -42,5 +43,21 @@ impl Draft<'_> {
             _ => None,
         });
         changed.unwrap_or_else(|| self.state.support.mutes.get(code))
+    }
+
+    pub fn schedule(&self, target: &str) -> Option<&StoredSchedule> {
+        let last = self.support.iter().rev().filter(|change| change.key == target);
+        let mut last = last.filter_map(|change| match &change.effect {
+            Some(Effect::SetSchedule(schedule)) => Some(Some(schedule)),
+            Some(Effect::RemoveSchedule(())) => Some(None),
+            _ => None,
+        });
+        last.next().unwrap_or_else(|| self.state.support.schedules.get(target))
+    }
+
+    pub fn schedule_count(&self) -> usize {
+        let changed = self.support.iter().map(|change| &change.key);
+        let keys: BTreeSet<&String> = self.state.support.schedules.keys().chain(changed).collect();
+        keys.into_iter().filter(|key| self.schedule(key).is_some()).count()
     }
 }

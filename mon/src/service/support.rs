@@ -1,6 +1,8 @@
-//! Replicated state from level 2: crash reports, health mutes, and the changes that clients report
-//! to the audit log. At level 1 it is empty, and adds no byte to a batch or a checkpoint.
+//! Replicated state from level 2: crash reports, health mutes, snapshot schedules, and the changes
+//! that clients report to the audit log. At level 1 it is empty, and adds no byte to a batch or a
+//! checkpoint.
 
+use super::schedule::StoredSchedule;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -68,10 +70,10 @@ pub(crate) struct Claim {
 /// One effect of a batch. A checkpoint holds the changes that build the state from nothing.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct SupportChange {
-    /// A crash ID or a health code; empty for a claim.
+    /// A crash ID, a health code or a schedule's target; empty for a claim.
     #[prost(string, tag = "1")]
     pub key: String,
-    #[prost(oneof = "Effect", tags = "2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "Effect", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
     pub effect: Option<Effect>,
 }
 
@@ -89,12 +91,17 @@ pub(crate) enum Effect {
     Unmute(()),
     #[prost(message, tag = "7")]
     AddClaim(Claim),
+    #[prost(message, tag = "8")]
+    SetSchedule(StoredSchedule),
+    #[prost(message, tag = "9")]
+    RemoveSchedule(()),
 }
 
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(crate) struct Support {
     pub crashes: BTreeMap<String, StoredCrash>,
     pub mutes: BTreeMap<String, StoredMute>,
+    pub schedules: BTreeMap<String, StoredSchedule>,
     /// Indexed by `Claim::by_admin`, then by entity.
     claims: [BTreeMap<String, VecDeque<Claim>>; 2],
 }
@@ -110,6 +117,8 @@ impl Support {
             Some(Effect::Mute(mute)) => drop(self.mutes.insert(key, mute)),
             Some(Effect::Unmute(())) => drop(self.mutes.remove(&key)),
             Some(Effect::AddClaim(claim)) => self.add_claim(claim),
+            Some(Effect::SetSchedule(schedule)) => drop(self.schedules.insert(key, schedule)),
+            Some(Effect::RemoveSchedule(())) => drop(self.schedules.remove(&key)),
             // `Service::parse` and `Service::decode` refuse it.
             None => {}
         }
@@ -139,7 +148,9 @@ impl Support {
             self.crashes.clone().into_iter().map(|(id, crash)| (id, Effect::AddCrash(crash)));
         let mutes = self.mutes.clone().into_iter().map(|(code, mute)| (code, Effect::Mute(mute)));
         let claims = self.claims().map(|claim| (String::new(), Effect::AddClaim(claim.clone())));
-        let all = crashes.chain(mutes).chain(claims);
+        let schedules =
+            self.schedules.clone().into_iter().map(|(id, one)| (id, Effect::SetSchedule(one)));
+        let all = crashes.chain(mutes).chain(claims).chain(schedules);
         all.map(|(key, effect)| SupportChange { key, effect: Some(effect) }).collect()
     }
 }
@@ -148,6 +159,6 @@ impl Support {
 pub(super) fn check_known(changes: &[SupportChange]) -> Result<(), String> {
     match changes.iter().all(|change| change.effect.is_some()) {
         true => Ok(()),
-        false => Err("it has an unknown kind of crash, mute or audit record".into()),
+        false => Err("it has an unknown kind of crash, mute, schedule or audit record".into()),
     }
 }

@@ -154,6 +154,10 @@ fn programs_find_what_they_found() {
         json!({"prefix": "fs status"}),
         json!({"prefix": "status"}),
     ] {
+        // So that the last status has findings about OSDs and PGs that have not reported.
+        if order["prefix"] == "fs create" {
+            world.run(Duration::from_secs(12));
+        }
         let leader = world.elect();
         let beacon = json!({"prefix": "mds beacon", "instance": 7, "address": "10.1.0.9:6800", "host": "h1"});
         assert_eq!(world.command_as("mds.a", leader, beacon, b"").code, 0);

@@ -1,10 +1,12 @@
 //! A monitor's TCP port: the dashboard, metrics, and hosts that join.
 //!
-//! It is served by a thread of its own, so that no request delays Raft.
+//! It is served by a thread of its own, so that no request delays Raft. That thread also starts
+//! the runs of snapshot schedules.
 
 mod certificates;
 mod handle;
 mod login;
+mod schedules;
 mod viewers;
 
 pub use handle::{MonHandle, SharedMon};
@@ -77,6 +79,7 @@ pub fn start(
             bind_error: RefCell::default(),
         });
         spawn_local(server.clone().listen(listen, bound));
+        spawn_local(schedules::run_forever(server.mon.clone()));
         let slots = Arc::new(Semaphore::new(COMMANDS_MAX));
         while let Some(local) = commands.recv().await {
             let (slot, server) = (slots.clone().acquire_owned().await, server.clone());

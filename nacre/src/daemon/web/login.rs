@@ -34,7 +34,7 @@ pub async fn login(
     }
 }
 
-async fn issue(
+pub async fn issue(
     mon: &MonHandle,
     entity: EntityName,
     incarnation: Incarnation,

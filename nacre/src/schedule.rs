@@ -1,0 +1,127 @@
+//! `nacre schedule`: periodic snapshots of images and subvolumes.
+
+mod retention;
+mod run;
+
+use crate::admin::Context;
+use crate::cli::examples;
+use crate::support::{run_new_command, times};
+use anyhow::Context as _;
+use clap::{Args, Subcommand};
+use nacre_admin::Word;
+use nacre_admin::schedule::{Add, Ls, Rm, Target};
+use nacre_client::fs::Subvolumes;
+use nacre_client::{Cluster, ErrorCode, OpError};
+
+#[derive(Subcommand)]
+pub enum ScheduleCommand {
+    /// Take snapshots at an interval, and remove old ones. Replaces the target's schedule.
+    #[command(after_help = examples!("nacre schedule add --image rbd/db --every 1h --keep 24 --keep-daily 7"))]
+    Add {
+        #[command(flatten)]
+        target: TargetArgs,
+        /// The interval, from 1m to 4w, such as 15m, 6h or 1d.
+        #[arg(long, value_name = "DURATION", value_parser = minutes)]
+        every: u64,
+        /// Number of newest snapshots to keep.
+        #[arg(long, value_name = "COUNT")]
+        keep: u64,
+        /// Also keep the last snapshot of this many days (UTC).
+        #[arg(long, value_name = "COUNT", default_value_t = 0)]
+        keep_daily: u64,
+        /// Also keep the last snapshot of this many weeks.
+        #[arg(long, value_name = "COUNT", default_value_t = 0)]
+        keep_weekly: u64,
+        /// Also keep the last snapshot of this many months.
+        #[arg(long, value_name = "COUNT", default_value_t = 0)]
+        keep_monthly: u64,
+    },
+    /// List the schedules, with their last snapshot or error.
+    Ls,
+    /// Remove a schedule. Its snapshots stay.
+    Rm(TargetArgs),
+    /// Run your schedules that are due. The leading monitor does this automatically.
+    Run,
+}
+
+#[derive(Args)]
+#[group(required = true, multiple = false)]
+pub struct TargetArgs {
+    /// The image, as POOL/IMAGE or POOL/NAMESPACE/IMAGE.
+    #[arg(long, value_name = "POOL/IMAGE")]
+    image: Option<String>,
+    /// The subvolume, after the name of its file system.
+    #[arg(long, value_name = "FS/NAME")]
+    subvolume: Option<String>,
+}
+
+impl ScheduleCommand {
+    pub fn run(self, context: &Context) -> anyhow::Result<()> {
+        match self {
+            ScheduleCommand::Add { target, every, keep, keep_daily, keep_weekly, keep_monthly } => {
+                let (name, target) = (target.name(), Word(target.resolve(context)?));
+                let add = Add {
+                    target,
+                    name,
+                    every_minutes: every,
+                    keep,
+                    keep_daily,
+                    keep_weekly,
+                    keep_monthly,
+                };
+                run_new_command(context, &add)
+            }
+            ScheduleCommand::Ls => run_new_command(context, &Ls {}),
+            ScheduleCommand::Rm(target) => remove(context, &target),
+            ScheduleCommand::Run => context.with_cluster(run::all_due),
+        }
+    }
+}
+
+/// The schedule of a removed target is found by its last name.
+fn remove(context: &Context, target: &TargetArgs) -> anyhow::Result<()> {
+    let is_missing = |error: &OpError| error.code == ErrorCode::NotFound;
+    let id = match target.resolve(context) {
+        Err(error) if error.downcast_ref().is_some_and(is_missing) => None,
+        result => Some(result?),
+    };
+    let (all, name) = (context.ask(&Ls {})?.0, target.name());
+    let by_id = all.iter().find(|one| Some(&one.rules.target.0) == id.as_ref());
+    let by_name =
+        all.iter().find(|one| one.rules.name == name && (id.is_none() || one.target_missing));
+    let found = by_id
+        .or(by_name)
+        .with_context(|| format!("{name} has no schedule: see `nacre schedule ls`"))?;
+    context.run(&Rm { target: found.rules.target.clone() })
+}
+
+impl TargetArgs {
+    fn path(&self) -> &str {
+        self.image.as_deref().or(self.subvolume.as_deref()).unwrap_or_default()
+    }
+
+    fn name(&self) -> String {
+        format!("{} {}", if self.image.is_some() { "image" } else { "subvolume" }, self.path())
+    }
+
+    fn resolve(&self, context: &Context) -> anyhow::Result<Target> {
+        let parts = self.path().rsplit_once('/');
+        let (parent, name) = parts.context("write --image POOL/IMAGE or --subvolume FS/NAME")?;
+        context.with_cluster(async |cluster: Cluster| {
+            if self.image.is_none() {
+                let id = Subvolumes::new(&cluster, parent).get(name).await?.id;
+                return Ok(Target::Subvolume { filesystem: parent.into(), id });
+            }
+            let pool = cluster.image_pool(parent).await?;
+            let id = pool.image_info(name).await?.id;
+            Ok(Target::Image { pool: pool.id().0, namespace: pool.namespace().into(), id })
+        })
+    }
+}
+
+fn minutes(text: &str) -> Result<u64, String> {
+    match times::seconds(text)? {
+        seconds if seconds % 60 == 0 => Ok(seconds / 60),
+        _ => Err("the interval must be a whole number of minutes".into()),
+    }
+}
