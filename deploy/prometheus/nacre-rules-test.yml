@@ -107,6 +107,19 @@ tests:
         eval_time: 20m
         exp_samples: []
 
+  - name: a dead OSD that is marked out
+    interval: 1m
+    input_series:
+      - {series: 'up{job="nacre"}', values: '1x20'}
+      - {series: 'ceph_osd_up{ceph_daemon="osd.1"}', values: '0x20'}
+      - {series: 'ceph_osd_in{ceph_daemon="osd.1"}', values: '1x10 0x9'}
+      - {series: 'ceph_osd_metadata{ceph_daemon="osd.1",hostname="h1"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="NacreOSDDownAndOut"}', value: 1}
+
   - name: a failing disk
     interval: 1m
     input_series:

@@ -66,6 +66,7 @@ groups:
         expr: >-
           (ceph_osd_up == 0) * on (cluster, ceph_daemon) group_left (hostname)
           topk by (cluster, ceph_daemon) (1, ceph_osd_metadata)
+          unless on (cluster, ceph_daemon) ceph_osd_in == 0
           unless on (cluster) nacre_health_muted{name="OSD_DOWN"}
         for: 1m
         labels: {severity: warning}
@@ -74,6 +75,17 @@ groups:
           description: >-
             Run `nacre explain osd {{ $labels.ceph_daemon }}`. If its disk has failed, run `nacre
             osd rm {{ $labels.ceph_daemon }}`.
+
+      # Health ignores such an OSD once its data has moved, so there is no check to mute.
+      - alert: NacreOSDDownAndOut
+        expr: ceph_osd_up == 0 and on (cluster, ceph_daemon) ceph_osd_in == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.ceph_daemon }} is down and out"
+          description: >-
+            Start it, or run `nacre osd rm {{ $labels.ceph_daemon }}`. Until then, silence this alert
+            in Alertmanager: `nacre health mute` does not apply.
 
       - alert: NacreHostDown
         expr: nacre:health_failing{name="OSD_HOST_DOWN"}
