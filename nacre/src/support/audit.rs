@@ -13,6 +13,11 @@ use std::time::Duration;
 const REPORTED: &[&str] = &[
     "fs client clear-losses",
     "fs client evict",
+    "fs quota set",
+    "fs scrub start",
+    "fs scrub undo",
+    "fs subvolume snapshot create",
+    "fs subvolume snapshot rm",
     "image clone",
     "image create",
     "image flatten",
