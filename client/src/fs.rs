@@ -10,11 +10,14 @@
 //! Whoever mounts spawns [`FileSystem::run`] beside its own work: it keeps the session, gives back
 //! what others want, and writes what was buffered.
 
+pub mod acl;
+pub mod admin;
 mod content;
 mod data;
 mod dirty;
 mod early;
 mod give;
+mod handoff;
 mod holes;
 mod kernel_size;
 pub mod layout;
@@ -23,12 +26,17 @@ mod locking;
 pub mod locks;
 mod losses;
 mod names;
+mod naming;
 mod nodes;
 mod open;
 mod overtaken;
 mod pages;
 mod pins;
+mod quiesce;
+mod quota;
 mod session;
+mod snap_dir;
+pub mod subvolume;
 mod times;
 mod work;
 mod write_back;
@@ -36,22 +44,24 @@ mod xattr;
 
 pub use content::Content;
 pub use data::{WriteMode, WriteSource};
+pub use handoff::{HandoffError, HandoffKey, HandoffStore, Reopen};
 pub use link::{Link, Service};
 pub use locking::Releasing;
 pub use names::{Changes, Entry, NewNode, When};
+pub use naming::Naming;
+pub use subvolume::Subvolumes;
 
 use crate::{Cluster, ErrorCode, OpError, Pool, Result};
 use early::Early;
 use layout::namespace;
 use locks::Locks;
-use nacre_maps::FileSystem as FileSystemInfo;
 use nacre_types::mutant;
-use nacre_types::{Epoch, Instant};
+use nacre_types::{Epoch, Instant, PoolId};
 use nacre_wire::messages::FsInode;
 use nodes::{Node, Nodes};
 use pins::Pins;
 use session::Pending;
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::Future;
 use std::ops::Range;
@@ -100,7 +110,11 @@ struct Mount {
     fs: u32,
     /// Where it is mounted, for people.
     place: String,
+    /// Without a snapshot context: objects are reached through [`Mount::content`].
     data: Pool,
+    naming: Naming,
+    snapshots: RefCell<quiesce::Snapshots>,
+    handoff: OnceCell<handoff::Handoff>,
     nodes: RefCell<Nodes>,
     pending: RefCell<BTreeMap<u64, Pending>>,
     next_seq: Cell<u64>,
@@ -145,18 +159,37 @@ impl FileSystem {
             Some(map) => map,
             None => cluster.fsmap_after(Epoch::ZERO, cluster.timeout()).await?,
         };
-        let Some((fs, info)) = map.by_name(name) else {
+        let Some((fs, info)) = map.by_name(name).filter(|(_, info)| !info.is_subvolume()) else {
             let text = format!("there is no file system '{name}': see `nacre fs ls`");
             return Err(OpError::new(ErrorCode::NotFound, text));
         };
-        let data = data_pool(cluster, info).await?;
+        let data = data_pool(cluster, info.data_pool, name).await?;
+        Ok(FileSystem::new(fs, &data, Naming::default(), place))
+    }
+
+    /// Like [`open`](Self::open), for a subvolume of the file system `fs`.
+    pub async fn open_subvolume(
+        cluster: &Cluster,
+        fs: &str,
+        name: &str,
+        place: &str,
+    ) -> Result<FileSystem> {
+        let tree = Subvolumes::new(cluster, fs).open(name).await?;
+        let data = data_pool(cluster, PoolId(tree.data_pool), fs).await?;
+        Ok(FileSystem::new(tree.id, &data, Naming::data(&tree), place))
+    }
+
+    fn new(fs: u32, data: &Pool, naming: Naming, place: &str) -> FileSystem {
         // I/O waits for the cluster, as for a disk: it does not fail.
         let data = data.with_namespace(&namespace(fs)).with_timeout(None);
         let mount = Mount {
-            cluster: cluster.clone(),
+            cluster: data.cluster().clone(),
             fs,
             place: place.into(),
             data,
+            naming,
+            snapshots: RefCell::default(),
+            handoff: OnceCell::new(),
             nodes: RefCell::default(),
             pending: RefCell::default(),
             next_seq: Cell::new(1),
@@ -182,7 +215,7 @@ impl FileSystem {
             releasing: RefCell::default(),
             local_times: RefCell::default(),
         };
-        Ok(FileSystem { mount: Rc::new(mount) })
+        FileSystem { mount: Rc::new(mount) }
     }
 
     /// Who is told before somebody else writes to a file.
@@ -228,10 +261,10 @@ impl FileSystem {
     }
 }
 
-async fn data_pool(cluster: &Cluster, info: &FileSystemInfo) -> Result<Pool> {
+async fn data_pool(cluster: &Cluster, id: PoolId, fs: &str) -> Result<Pool> {
     let map = cluster.osdmap().await?;
-    let Some(pool) = map.pool(info.data_pool) else {
-        let text = format!("the data pool of file system '{}' does not exist any more", info.name);
+    let Some(pool) = map.pool(id) else {
+        let text = format!("the data pool of file system '{fs}' does not exist any more");
         return Err(OpError::new(ErrorCode::NotFound, text));
     };
     cluster.pool(&pool.name).await

@@ -28,6 +28,15 @@ pub struct SnapContext {
     pub rollbacks: Vec<Rollback>,
 }
 
+impl SnapContext {
+    /// The context that preserves these snapshots, given in any order.
+    pub fn of(ids: impl IntoIterator<Item = u64>) -> SnapContext {
+        let mut snaps: Vec<u64> = ids.into_iter().collect();
+        snaps.sort_unstable_by(|a, b| b.cmp(a));
+        SnapContext { seq: snaps.first().copied().unwrap_or(0), snaps, rollbacks: Vec::new() }
+    }
+}
+
 /// A handle of a pool: where to read and write, and how. Cheap to clone and to derive others from.
 #[derive(Clone, Debug)]
 pub struct Pool {
@@ -98,6 +107,15 @@ impl Pool {
     #[must_use]
     pub fn with_snap_context(&self, context: SnapContext) -> Pool {
         Pool { snap_context: Rc::new(context), ..self.clone() }
+    }
+
+    /// The snapshots that writes through this handle preserve.
+    pub fn snap_context(&self) -> &SnapContext {
+        &self.snap_context
+    }
+
+    pub(crate) fn reads_head(&self) -> bool {
+        self.read_snap.is_head()
     }
 
     /// Reads see the state at that snapshot.

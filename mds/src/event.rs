@@ -1,11 +1,13 @@
 //! What happens to a metadata server and what it does.
 
-use crate::journal::Segment;
+use crate::journal::{Batch, Segment};
 use crate::place::Place;
+use crate::scrub::objects::{DataQuery, DataReply};
 use bytes::Bytes;
+use nacre_admin::subvolume::Snapshot;
 use nacre_types::{EntityName, Epoch, Instant};
 use nacre_wire::messages::LogLevel;
-use nacre_wire::{Message, Peer, SessionId};
+use nacre_wire::{Message, OpError, Peer, SessionId};
 
 /// Whoever may read a file system's data may mount it; whoever may write that may change it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -113,6 +115,41 @@ pub enum Task {
         entity: EntityName,
         client: u64,
     },
+    /// Fences a client instance whose process has ended.
+    FencePredecessor {
+        entity: EntityName,
+        client: u64,
+    },
+    /// Removes a generation of a file that will never be read again. Its data ends before `to`.
+    PurgeData {
+        ino: u64,
+        generation: u64,
+        to: u64,
+    },
+    /// Has the monitors refuse level 1 clients from now on.
+    RequireLevel {
+        run: u64,
+    },
+    Snapshot(SnapshotTask),
+    /// Lists or measures data objects for a scrub.
+    QueryData(DataQuery),
+}
+
+/// A task for snapshots. Its failure is [`Answer::Refused`].
+#[derive(Clone, PartialEq, Debug)]
+pub enum SnapshotTask {
+    /// Allocates a pending snapshot at the monitors, and returns it.
+    Begin { run: u64, snapshot: Box<Snapshot> },
+    /// Adds a snapshot to the context of all later writes.
+    Preserve { metadata_snap: u64, data_snap: u64 },
+    /// Marks a snapshot ready.
+    Commit { run: u64, snapshot: Box<Snapshot> },
+    /// Removes a snapshot, and returns those that remain.
+    Drop { tree: u32, run: u64, id: u64 },
+    /// Returns the changes in the journal at a snapshot of the metadata pool.
+    Replay { snap: u64 },
+    /// Returns the rows of an object at that snapshot.
+    Load { snap: u64, place: Place },
 }
 
 impl Task {
@@ -132,4 +169,8 @@ pub enum Answer {
     Bytes(Option<Bytes>),
     /// The osdmap from which on it holds.
     Epoch(Epoch),
+    Snapshots(Vec<Snapshot>),
+    Changes(Batch),
+    Data(DataReply),
+    Refused(OpError),
 }

@@ -184,6 +184,19 @@ impl Replay {
     }
 }
 
+/// Adds a later batch. Its rows are copied, so that they do not keep their segment in memory.
+pub fn merge(changes: &mut Batch, batch: Batch) {
+    let copy = |bytes: Bytes| Bytes::copy_from_slice(&bytes);
+    for (place, changed) in batch {
+        match (changes.entry(place).or_insert_with(|| Changed::Rows(Default::default())), changed) {
+            (Changed::Rows(all), Changed::Rows(rows)) => {
+                all.extend(rows.into_iter().map(|(key, value)| (copy(key), value.map(copy))));
+            }
+            (merged, _) => *merged = Changed::Gone,
+        }
+    }
+}
+
 fn decode(body: Bytes) -> Option<Batch> {
     let mut batch = Batch::new();
     for change in Body::decode(body).ok()?.changes {

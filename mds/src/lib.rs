@@ -22,6 +22,7 @@
 //! [`attend`] drives it as a client of the cluster, under whatever driver that has.
 
 mod attend;
+mod budget;
 mod event;
 mod execute;
 mod holds;
@@ -32,18 +33,22 @@ mod paths;
 mod place;
 mod record;
 mod report;
+mod scrub;
 mod serve;
 mod sessions;
 mod storage;
+mod subvolume;
 mod table;
+mod usage;
 mod view;
 
 pub use attend::{Ended, attend, attend_with_metrics};
-pub use event::{Answer, Effect, Event, Rights, Task};
+pub use event::{Answer, Effect, Event, Rights, SnapshotTask, Task};
 pub use journal::Segment;
 pub use machine::{Config, Mds, Problems};
 pub use metrics::Metrics;
 pub use place::Place;
+pub use scrub::objects::{DataCursor, DataObject, DataQuery, DataReply};
 pub use sessions::LEASE;
 
 #[cfg(test)]

@@ -10,18 +10,29 @@
 //! An answer waits for the changes of others that it has read, for earlier answers to the same
 //! client, and for its own changes unless it is an early one ([`early`]).
 
+mod activity;
 mod admin;
 mod attach;
+mod closing;
+mod counting;
 mod early;
 mod evict;
 mod holding;
+mod inspect;
+mod lineage;
 mod losses;
 mod naming;
 mod problems;
 mod purge;
+mod quota_commands;
+mod quotas;
 mod requests;
+mod reservations;
+mod scrub;
 mod settle;
+mod snapshots;
 mod start;
+mod takeover;
 
 pub use problems::Problems;
 
@@ -35,6 +46,7 @@ use crate::table::{Changed, Table};
 use crate::view::Outcome;
 use attach::Attaching;
 use bytes::Bytes;
+use nacre_admin::fs_tree::Layout;
 use nacre_client::fs::locks::Locks;
 use nacre_types::Level;
 use nacre_types::mutant;
@@ -89,6 +101,11 @@ enum Wait {
     Reclaim,
     /// All clients of the server before this one have reclaimed their locks, or are evicted.
     Locks,
+    /// The snapshot that is being taken or removed is done.
+    SnapshotJob,
+    SnapshotRead(snapshots::Read),
+    /// Fewer snapshots are being read.
+    SnapshotReader,
 }
 
 /// What a task was for.
@@ -98,11 +115,16 @@ enum Purpose {
     Load(Place),
     Journal(u64),
     Save(Place),
-    Head { obsolete: Vec<Segment> },
+    Head { obsolete: Vec<Segment>, level: Level },
     Forgotten,
     Purge(Purging),
     Cut(u64),
     Evict(u64),
+    Scrub,
+    FencePredecessor(u64, u64),
+    RequireLevel,
+    Snapshot,
+    SnapshotRead(snapshots::Read),
 }
 
 /// A goodbye: the batch it waits for, the connection, the request.
@@ -144,6 +166,12 @@ pub struct Mds {
     is_full: bool,
     /// The format of the head.
     level: Level,
+    /// The format of the head that is durable.
+    head_level: Level,
+    /// Present for a subvolume.
+    layout: Option<Layout>,
+    snapshots: snapshots::Snapshots,
+    quotas: quotas::Quotas,
     starting: Option<Starting>,
     /// Until when what clients kept from the server before may count.
     reclaim_until: Instant,
@@ -168,9 +196,14 @@ pub struct Mds {
     losses: losses::Losses,
     /// Replies and log lines that wait for the paths of their files.
     naming: Vec<naming::Job>,
+    inspections: Vec<inspect::Job>,
+    activity: activity::RequestCounts,
+    scrub: scrub::Scrubber,
     /// Rows of answers that have arrived: they go with the next batch.
     obsolete: Vec<Bytes>,
     connections: BTreeMap<SessionId, u64>,
+    /// Connections of level 1 clients.
+    old_connections: BTreeSet<SessionId>,
     holds: Holds,
     locks: Locks,
     waits: BTreeMap<Wait, Vec<Request>>,
@@ -205,6 +238,10 @@ impl Mds {
             available_since: now,
             is_full: false,
             level: Level::FIRST,
+            head_level: Level::FIRST,
+            layout: None,
+            snapshots: snapshots::Snapshots::default(),
+            quotas: quotas::Quotas::default(),
             starting: Some(Starting::default()),
             reclaim_until: now,
             hash_key: [0; 16],
@@ -224,8 +261,12 @@ impl Mds {
             former_writers: BTreeMap::new(),
             losses: losses::Losses::default(),
             naming: Vec::new(),
+            inspections: Vec::new(),
+            activity: activity::RequestCounts::default(),
+            scrub: scrub::Scrubber::default(),
             obsolete: Vec::new(),
             connections: BTreeMap::new(),
+            old_connections: BTreeSet::new(),
             holds: Holds::of_run(config.run),
             locks: Locks::default(),
             waits: BTreeMap::new(),
@@ -275,6 +316,11 @@ impl Mds {
     fn done(&mut self, task: u64, result: Result<Answer, String>, out: &mut Outbox<Effect>) {
         let Some(purpose) = self.tasks.remove(&task) else { return };
         let answer = match (result, &purpose) {
+            (result, &Purpose::FencePredecessor(id, client)) => {
+                return self.predecessor_fenced(id, client, result);
+            }
+            (result, Purpose::RequireLevel) => return self.level_required(result.map(drop), out),
+            (result, Purpose::Scrub) => return self.scrub_task_done(task, result, out),
             (Ok(answer), _) => answer,
             // What cannot be read is lost for whoever wants it; all else goes on.
             (Err(why), Purpose::Load(place)) => {
@@ -300,7 +346,9 @@ impl Mds {
             (Purpose::Load(place), Answer::Rows(rows)) => self.loaded(place, rows, out),
             (Purpose::Journal(batch), _) => self.written(batch),
             (Purpose::Save(place), _) => self.saved(place, out),
-            (Purpose::Head { obsolete }, _) => self.head_written(obsolete, out),
+            (Purpose::Head { obsolete, level }, _) => self.head_written(obsolete, level, out),
+            (Purpose::Snapshot, answer) => self.snapshot_task_done(answer, out),
+            (Purpose::SnapshotRead(read), answer) => self.snapshot_was_read(read, answer, out),
             (Purpose::Forgotten, _) => {}
             (Purpose::Purge(purging), _) => self.purged(purging),
             (Purpose::Cut(ino), _) => self.was_cut(ino, out),
@@ -320,6 +368,7 @@ impl Mds {
         if outcome.rows.is_empty() && outcome.ended.is_empty() {
             return None;
         }
+        self.notify_scrub(&outcome);
         let batch = self.open_batch();
         if self.open.is_empty() {
             self.open_since = self.now;
@@ -338,7 +387,9 @@ impl Mds {
             for (key, value) in rows {
                 self.open_bytes += key.len() + value.as_ref().map_or(0, Bytes::len) + 24;
                 self.table.change(place, key.clone(), value.clone());
-                if let (Place::Inodes(_), Some(ino)) = (place, key::number(&key)) {
+                if let (Place::Inodes(_), Some(ino)) = (place, key::number(&key))
+                    && !key::is_derived(&key)
+                {
                     self.table.changed_by(ino, batch, outcome.session);
                 }
                 if matches!(place, Place::Purge(_)) {
@@ -374,9 +425,12 @@ impl Mds {
             BATCHES_MAX.. => true,
             _ => self.open_bytes < BATCH_BYTES,
         };
-        if self.open.is_empty() || waits {
-            return;
+        if !self.open.is_empty() && !waits && !self.snapshots.blocks_journal() {
+            self.write_batch(out);
         }
+    }
+
+    fn write_batch(&mut self, out: &mut Outbox<Effect>) {
         if self.is_batch_full() {
             self.wake(Wait::Room);
         }
@@ -425,6 +479,9 @@ impl Mds {
                 }
                 let to = self.sessions.get(&session).and_then(|session| session.connection);
                 if let Some(to) = to {
+                    if matches!(message, Message::FsAttached(_)) {
+                        self.send_snapshots(to, out);
+                    }
                     out.push(Effect::Send { to, seq, message });
                 }
             }
@@ -473,19 +530,31 @@ impl Machine for Mds {
                 self.log_losses(out);
                 self.continue_naming(out);
             }
+            Event::Received { from, message: Message::FsQuiesced(done), .. } => {
+                self.quiesced(from.session, done, out);
+            }
             Event::Received { from, seq, client, rights, message } => {
                 self.received(&from, seq, client, rights, message, out);
             }
             Event::Admin { from, seq, rights, is_admin, json } => {
-                self.admin(&from, seq, rights, is_admin, &json, out);
+                if !self.snapshot_command(admin::Caller { to: from.session, seq }, &json, out) {
+                    self.admin(&from, seq, rights, is_admin, &json, out);
+                }
             }
-            Event::Closed(connection) => self.closed(connection),
+            Event::Closed(connection) => {
+                self.old_connections.remove(&connection);
+                self.closed(connection);
+            }
             Event::Done { task, result } => self.done(task, result, out),
         }
         if self.is_active() {
+            self.look_at_quotas(out);
             while let Some(request) = self.ready.pop_front() {
                 self.run(request, out);
             }
+            self.continue_snapshots(out);
+            self.continue_inspections(out);
+            self.continue_scrub(out);
             self.settle(out);
             self.purge(out);
         }
@@ -497,8 +566,10 @@ impl Machine for Mds {
     }
 
     fn next_deadline(&self) -> Option<Instant> {
-        let gathers = !self.open.is_empty() && self.writing.is_empty();
-        Some(if gathers { self.open_since + BATCH_AGE } else { self.now + TICK })
+        let gathers =
+            !self.open.is_empty() && self.writing.is_empty() && !self.snapshots.blocks_journal();
+        let tick = if gathers { self.open_since + BATCH_AGE } else { self.now + TICK };
+        Some(tick.min(self.scrub_deadline()))
     }
 
     fn check(&self) {

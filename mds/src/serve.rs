@@ -1,11 +1,14 @@
 //! Drives the machine as a client of the cluster: packets, time and the ends of tasks go in.
 
+use crate::budget::CacheBudget;
 use crate::event::{Answer, Effect, Event, Task};
 use crate::machine::{Config, Mds};
 use crate::report::Reporter;
 use crate::storage::Storage;
+use crate::subvolume::Control;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use nacre_admin::fs_tree::{Tree, Update};
 use nacre_client::fs::Service;
 use nacre_client::{Cluster, Heard};
 use nacre_maps::Flag;
@@ -35,25 +38,28 @@ pub(crate) struct Term {
     pub config: Config,
     /// Until when it may speak: moved on whenever the monitors say that it still serves.
     pub speaks_until: Rc<Cell<Instant>>,
+    pub cache: Rc<CacheBudget>,
 }
 
 type Running<'a> = Pin<Box<dyn Future<Output = (u64, Result<Answer, String>)> + 'a>>;
 
-/// Serves a file system. It returns only if that cannot be loaded, and says why. Dropping it is a
-/// crash, which loses nothing that was answered.
+/// Serves a tree. It returns the command that closes an unused subvolume, or why the tree cannot be
+/// loaded. Dropping it is a crash, which loses nothing that was answered.
 pub(crate) async fn serve(
     cluster: &Cluster,
     storage: &Storage,
     term: &Term,
+    tree: &Tree,
     reporter: &Reporter,
-) -> String {
-    // What this server reads tells the OSDs of that epoch.
-    if let Err(error) = cluster.wait_for_map(term.config.fenced_in).await {
-        return error.to_string();
-    }
+) -> Result<Update, String> {
     let service = Service::open(cluster, term.config.fs);
-    let mut mds =
-        Mds::new(term.config.clone(), cluster.now()).with_names(&term.name, storage.data_pool());
+    let mut mds = Mds::new(term.config.clone(), cluster.now())
+        .with_names(&term.name, storage.data_pool())
+        .with_tree(tree);
+    let size = tree.subvolume.as_ref().map(|layout| layout.size);
+    let mut control =
+        size.map(|size| Control::new(cluster, storage, &service, term, size, &mut mds));
+    let mut cache = term.cache.join();
     let (mut was_active, mut problems_at) = (false, cluster.now());
     let mut tasks: FuturesUnordered<Running<'_>> = FuturesUnordered::new();
     let mut out = Outbox::new();
@@ -85,9 +91,13 @@ pub(crate) async fn serve(
                 }
                 Effect::Log { level, text } => reporter.log(level, &text),
                 Effect::ClusterLog { level, text } => reporter.cluster_log(level, &text),
-                Effect::Stop(why) => return why,
+                Effect::Stop(why) => return Err(why),
             }
         }
+        if let Some(close) = control.as_mut().and_then(|control| control.review(&mds)) {
+            return Ok(close);
+        }
+        mds.set_cache_limit(cache.update(mds.cache().cache_bytes()));
         if mds.is_active() && !std::mem::replace(&mut was_active, true) {
             reporter.recover(term.config.fs);
         }
@@ -106,10 +116,22 @@ pub(crate) async fn serve(
             while events.len() < PACKETS_PER_TURN
                 && let Poll::Ready(heard) = service.poll_next(cx)
             {
+                if let Heard::Packet { from, packet } = &heard
+                    && packet.message.fs_attachment().is_some()
+                {
+                    mds.set_client_level(from.session, packet.level);
+                }
+                if control.as_mut().is_some_and(|control| control.intercepts(&heard, &mut mds)) {
+                    events.push(tick());
+                    continue;
+                }
                 match refusal(storage, &heard) {
                     Some((session, seq, refused)) => service.send(session, seq, refused.into()),
                     None => events.push(event_of(storage, heard)),
                 }
+            }
+            if let Some(control) = &mut control {
+                control.poll(cx, &mut mds);
             }
             if tick_at < Instant::MAX && pause.as_mut().poll(cx).is_ready() {
                 tick_at = Instant::MAX;
@@ -150,11 +172,8 @@ async fn carry_out(
 
 /// The reply to a client that attaches while it is fenced or of too low a level, and where it goes.
 fn refusal(storage: &Storage, heard: &Heard) -> Option<(SessionId, u64, FsAttached)> {
-    let Heard::Packet { from, packet: packet @ Packet { message: Message::FsAttach(_), .. } } =
-        heard
-    else {
-        return None;
-    };
+    let Heard::Packet { from, packet } = heard else { return None };
+    packet.message.fs_attachment()?;
     // The server before may have fenced it, and died before it had recorded the eviction.
     let (errno, message) = match storage.is_fenced(&from.entity, packet.request.client) {
         true => (ESTALE, "this client is on the blocklist".into()),

@@ -1,13 +1,18 @@
 //! Carries out what the machine asks of the cluster.
 
+mod moved;
+mod snapshots;
+
 use crate::event::{Answer, Rights, Task};
 use crate::place::Place;
 use crate::record::namespace;
 use bytes::Bytes;
-use nacre_client::fs::Content;
+use nacre_admin::fs_tree::{RequireLevel, Tree};
+use nacre_client::fs::{Content, Naming};
 use nacre_client::{Cluster, ErrorCode, Object, ObjectRequest, OpError, Pool};
-use nacre_maps::{Access, Fence, FileSystem};
-use nacre_types::{EntityName, Epoch, Level, PoolId};
+use nacre_maps::{Access, Fence};
+use nacre_types::{EntityName, Epoch, Level, PoolId, mutant};
+use std::cell::RefCell;
 use std::time::Duration;
 
 const HEAD: &str = "head";
@@ -17,29 +22,65 @@ const ROWS_AT_ONCE: usize = 1000;
 const BYTES_AT_ONCE: usize = 1 << 20;
 /// An evicted client's run is over: a day is longer than any packet lives.
 const EVICTION: Duration = Duration::from_secs(24 * 3600);
+/// Only the packets in flight remain of a process that has ended. Longer fences would use up those
+/// that one entity may have.
+const PREDECESSOR_FENCE: Duration = Duration::from_secs(15 * 60);
 /// Pause before something is tried again that the cluster could not do.
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Where a file system lies.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Storage {
     cluster: Cluster,
+    tree: u32,
+    is_subvolume: bool,
+    /// Without a snapshot context, so not for writing.
     metadata: Pool,
     data: Pool,
+    /// Both pools with their snapshot contexts.
+    preserving: RefCell<(Pool, Pool)>,
+    pub metadata_naming: Naming,
+    pub data_naming: Naming,
+    moved: moved::Moved,
 }
 
 impl Storage {
     /// Finds the pools; a file system has a namespace in each.
-    pub async fn open(cluster: &Cluster, info: &FileSystem, fs: u32) -> Result<Storage, OpError> {
+    pub async fn open_tree(cluster: &Cluster, tree: &Tree) -> Result<Storage, OpError> {
         let map = cluster.osdmap().await?;
         let place = async |id: PoolId| {
             let name = map.pool(id).map_or_else(|| id.0.to_string(), |pool| pool.name.clone());
             let pool = cluster.pool(&name).await?;
             // Nobody gains by an operation that gives up: it would have to be tried again.
-            Ok(pool.with_namespace(&namespace(fs)).with_timeout(None))
+            Ok(pool.with_namespace(&namespace(tree.id)).with_timeout(None))
         };
-        let (metadata, data) = (place(info.metadata_pool).await?, place(info.data_pool).await?);
-        Ok(Storage { cluster: cluster.clone(), metadata, data })
+        let metadata: Pool = place(PoolId(tree.metadata_pool)).await?;
+        let data: Pool = place(PoolId(tree.data_pool)).await?;
+        let storage = Storage {
+            cluster: cluster.clone(),
+            tree: tree.id,
+            is_subvolume: tree.subvolume.is_some(),
+            preserving: RefCell::new((metadata.clone(), data.clone())),
+            metadata,
+            data,
+            metadata_naming: Naming::metadata(tree),
+            data_naming: Naming::data(tree),
+            moved: moved::Moved::default(),
+        };
+        if !mutant!(SnapshotsForgotten) {
+            storage.preserve_table(&tree.snapshots);
+        }
+        Ok(storage)
+    }
+
+    /// The metadata pool, with the present snapshot context.
+    pub fn metadata(&self) -> Pool {
+        self.preserving.borrow().0.clone()
+    }
+
+    /// The data pool, with the present snapshot context.
+    pub fn data(&self) -> Pool {
+        self.preserving.borrow().1.clone()
     }
 
     /// The name of the pool that holds file data.
@@ -62,6 +103,9 @@ impl Storage {
     /// Why a client that knows the level `known` may not mount. A file system's client level is
     /// that of its data pool.
     pub fn refuses_level(&self, client: &EntityName, known: Level) -> Option<String> {
+        if self.is_subvolume && known == Level::FIRST {
+            return Some(Level::new(2).refusal(client, known, "a subvolume"));
+        }
         let map = self.cluster.current_osdmap()?;
         let of_pool = || map.pool(self.data.id())?.refuses_level(client, known);
         map.refuses_level(client, known).or_else(of_pool)
@@ -88,11 +132,12 @@ impl Storage {
     async fn once(&self, task: &Task) -> Result<Answer, OpError> {
         match task {
             Task::ReadHead => {
-                let head = self.metadata.object(HEAD).read(0, HEAD_BYTES_MAX).await;
+                self.load_moved().await?;
+                let head = self.named(HEAD).read(0, HEAD_BYTES_MAX).await;
                 Ok(Answer::Bytes(found(head)?))
             }
             Task::WriteHead(bytes) => {
-                self.metadata.object(HEAD).write_full(bytes.clone()).await?;
+                self.named(HEAD).write_full(bytes.clone()).await?;
                 Ok(Answer::Done)
             }
             Task::Load(place) => {
@@ -100,41 +145,72 @@ impl Storage {
                 Ok(Answer::Rows(found(rows)?.unwrap_or_default()))
             }
             Task::Save { place, rows } => {
-                save(&self.object(*place), rows).await?;
+                self.save_rows(*place, rows).await?;
                 Ok(Answer::Done)
             }
-            Task::RemoveObject(place) => done(self.object(*place).remove().await),
+            Task::RemoveObject(place) => done(self.remove_rows(*place).await),
             Task::ReadJournal(segment) => {
-                let object = self.metadata.object(segment.object_name());
+                let object = self.named(&segment.object_name());
                 let bytes = object.read(0, crate::journal::SEGMENT_BYTES_MAX as u64).await;
                 Ok(Answer::Bytes(found(bytes)?))
             }
             Task::WriteJournal { segment, offset, bytes } => {
-                let object = self.metadata.object(segment.object_name());
+                let object = self.metadata_naming.own(&self.metadata(), &segment.object_name());
                 object.write(*offset, bytes.clone()).await?;
                 Ok(Answer::Done)
             }
-            Task::RemoveJournal(segment) => {
-                done(self.metadata.object(segment.object_name()).remove().await)
-            }
+            Task::RemoveJournal(segment) => done(
+                self.metadata_naming.own(&self.metadata(), &segment.object_name()).remove().await,
+            ),
             Task::RemoveData { ino, generation, from, to } => {
-                Content::of(&self.data, *ino, *generation).cut(*from, *to).await?;
+                self.content(*ino, *generation).cut(*from, *to).await?;
                 Ok(Answer::Done)
             }
-            Task::Evict { entity, client } => Ok(Answer::Epoch(self.evict(entity, *client).await?)),
+            Task::PurgeData { ino, generation, to } => {
+                done(self.content(*ino, *generation).purge(*to).await)
+            }
+            Task::Evict { entity, client } => {
+                self.fence(entity, *client, EVICTION).await.map(Answer::Epoch)
+            }
+            Task::FencePredecessor { entity, client } => {
+                self.fence(entity, *client, PREDECESSOR_FENCE).await.map(Answer::Epoch)
+            }
+            &Task::RequireLevel { run } => {
+                self.cluster.ask(&RequireLevel { tree: self.tree, run }).await?;
+                Ok(Answer::Done)
+            }
+            Task::QueryData(query) => {
+                query.run(&self.data(), &self.data_naming).await.map(Answer::Data)
+            }
+            Task::Snapshot(task) => self.snapshot_task(task).await,
         }
     }
 
-    fn object(&self, place: Place) -> Object {
-        self.metadata.object(place.object_name())
+    fn named(&self, plain: &str) -> Object {
+        self.metadata_naming.object(&self.metadata(), plain)
     }
 
-    async fn evict(&self, entity: &EntityName, client: u64) -> Result<Epoch, OpError> {
+    /// The object that has the rows of a place.
+    pub fn object(&self, place: Place) -> Object {
+        self.named(&self.name_of(place))
+    }
+
+    /// The objects of one generation of a file.
+    pub fn content(&self, ino: u64, generation: u64) -> Content<'static> {
+        Content::named(self.data(), &self.data_naming, ino, generation)
+    }
+
+    async fn fence(
+        &self,
+        entity: &EntityName,
+        client: u64,
+        lasts: Duration,
+    ) -> Result<Epoch, OpError> {
         let fence = Fence::run(entity.clone(), client);
-        let added = self.cluster.blocklist_add(&fence, EVICTION).await;
+        let added = self.cluster.blocklist_add(&fence, lasts).await;
         let map = self.cluster.osdmap().await?;
         // An administrator's fence serves as well, if it lasts long enough.
-        let needed_ms = self.cluster.wall_ms() + EVICTION.as_millis() as u64 / 2;
+        let needed_ms = self.cluster.wall_ms() + lasts.as_millis() as u64 / 2;
         let suffices =
             |(set, &until_ms): (&Fence, &u64)| set.covers(&fence) && until_ms >= needed_ms;
         match added {

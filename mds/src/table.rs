@@ -43,6 +43,7 @@ pub struct Table {
     growing: Changes,
     growing_bytes: usize,
     sealed: VecDeque<(Changes, usize)>,
+    settled_count: u64,
     bytes: usize,
     clock: Cell<u64>,
     /// Inodes whose last change is not durable: its batch, and the session that made it.
@@ -92,8 +93,24 @@ impl Table {
         Some(&object.rows)
     }
 
-    /// Takes what was read of an object; changes that wait go on top.
-    pub fn loaded(&mut self, place: Place, read: impl IntoIterator<Item = (Bytes, Bytes)>) {
+    /// The objects in memory.
+    pub fn places(&self) -> impl Iterator<Item = Place> {
+        self.objects.keys().copied()
+    }
+
+    /// Whether the removal of an object is not settled yet.
+    pub fn is_ending(&self, place: Place) -> bool {
+        let mut all = self.sealed.iter().map(|(changes, _)| changes).chain([&self.growing]);
+        all.any(|changes| changes.get(&place) == Some(&Changed::Gone))
+    }
+
+    /// How many sealed tables have been written to their objects.
+    pub fn settled_count(&self) -> u64 {
+        self.settled_count
+    }
+
+    /// What was read of an object, with the changes that are not settled.
+    pub fn overlay(&self, place: Place, read: impl IntoIterator<Item = (Bytes, Bytes)>) -> Rows {
         let mut rows: Rows = read.into_iter().collect();
         for changes in self.sealed.iter().map(|(changes, _)| changes).chain([&self.growing]) {
             match changes.get(&place) {
@@ -109,6 +126,12 @@ impl Table {
                 None => {}
             }
         }
+        rows
+    }
+
+    /// Takes what was read of an object; changes that wait go on top.
+    pub fn loaded(&mut self, place: Place, read: impl IntoIterator<Item = (Bytes, Bytes)>) {
+        let rows = self.overlay(place, read);
         let bytes = rows.iter().map(|(key, value)| row_bytes(key, value)).sum();
         let object = Object { rows, used: self.clock.clone(), bytes };
         self.bytes += bytes;
@@ -185,6 +208,7 @@ impl Table {
     /// The oldest sealed table lies in its objects.
     pub fn settled(&mut self) {
         self.sealed.pop_front();
+        self.settled_count += 1;
     }
 
     /// Counts looks at objects.
@@ -202,7 +226,8 @@ impl Table {
             .objects
             .iter()
             .filter(|(place, object)| {
-                object.used.get() < since && !matches!(place, Place::Main | Place::Purge(_))
+                object.used.get() < since
+                    && !matches!(place, Place::Main | Place::Purge(_) | Place::Inodes(0))
             })
             .map(|(&place, object)| (object.used.get(), place))
             .collect();

@@ -428,6 +428,10 @@ messages! {
     117 FsAlive Client            mon []                   osd []                  mds [Client]   client [Mds]
     118 FsAdmin Client            mon []                   osd []                  mds [Client]   client []
     119 FsAdminReply Client       mon []                   osd []                  mds []         client [Mds]
+    120 FsSnapshots Client        mon []                   osd []                  mds []         client [Mds]
+    121 FsQuiesced Client         mon []                   osd []                  mds [Client]   client []
+    122 FsTakeOver Client         mon []                   osd []                  mds [Client]   client []
+    123 FsSuspend Client          mon []                   osd []                  mds [Client]   client []
 }
 
 #[cfg(test)]

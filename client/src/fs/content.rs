@@ -1,8 +1,10 @@
 //! The objects of one file, and how ranges of them go: for its writer and for metadata servers.
 
 use super::layout::{DATA_OBJECT_BYTES, data_object, data_prefix};
+use super::naming::{Naming, unless_absent};
 use crate::{ErrorCode, ListCursor, Object, Pool, Result};
 use futures_util::{StreamExt as _, stream};
+use std::borrow::Cow;
 use std::ops::Range;
 
 /// Objects that are removed at once.
@@ -15,7 +17,8 @@ const PAGE_COST: u64 = 16;
 
 /// One generation of a file's data.
 pub struct Content<'a> {
-    pool: &'a Pool,
+    pool: Cow<'a, Pool>,
+    naming: Naming,
     ino: u64,
     generation: u64,
 }
@@ -23,11 +26,22 @@ pub struct Content<'a> {
 impl Content<'_> {
     /// `pool` is the data pool, with the file system's namespace.
     pub fn of(pool: &Pool, ino: u64, generation: u64) -> Content<'_> {
-        Content { pool, ino, generation }
+        Content { pool: Cow::Borrowed(pool), naming: Naming::default(), ino, generation }
     }
 
-    fn object(&self, index: u64) -> Object {
-        self.pool.object(data_object(self.ino, self.generation, index))
+    /// Like [`of`](Self::of), in any tree.
+    pub fn named(pool: Pool, naming: &Naming, ino: u64, generation: u64) -> Content<'static> {
+        Content { pool: Cow::Owned(pool), naming: naming.clone(), ino, generation }
+    }
+
+    /// One of the file's objects, with what it inherits.
+    pub fn object(&self, index: u64) -> Object {
+        self.naming.object(&self.pool, &data_object(self.ino, self.generation, index))
+    }
+
+    /// Removes a generation that will never be read again, so what it inherits need not be hidden.
+    pub async fn purge(self, end: u64) -> Result<()> {
+        Content { naming: self.naming.without_sources(), ..self }.cut(0, end).await
     }
 
     /// Removes all bytes from an offset on. None lies past `end`.
@@ -68,7 +82,8 @@ impl Content<'_> {
             None => (Vec::new(), objects),
         };
         let removals = stream::iter(listed.into_iter().chain(blind))
-            .map(|index| async move { unless_absent(self.object(index).remove().await) })
+            .map(|index| data_object(self.ino, self.generation, index))
+            .map(|name| async move { self.naming.erase(&self.pool, &name).await })
             .buffer_unordered(REMOVALS_AT_ONCE);
         removals.fold(Ok(()), |all, one| async move { all.and(one) }).await
     }
@@ -76,7 +91,8 @@ impl Content<'_> {
     /// Which of these objects exist; `None` where finding out costs more than removing them all.
     pub(super) async fn existing(&self, objects: &Range<u64>) -> Result<Option<Vec<u64>>> {
         let count = objects.end.saturating_sub(objects.start);
-        if count <= BLIND_REMOVALS_MAX {
+        // A listing shows neither inherited objects nor those of snapshots.
+        if count <= BLIND_REMOVALS_MAX || self.naming.inherits() || !self.pool.reads_head() {
             return Ok(None);
         }
         let prefix = data_prefix(self.ino, self.generation);
@@ -84,7 +100,7 @@ impl Content<'_> {
         let (mut found, mut cursor) = (Vec::new(), ListCursor::default());
         for _ in 0..count / PAGE_COST {
             let (page, next) = self.pool.list_page(cursor, PAGE_NAMES, false).await?;
-            let own = page.iter().filter_map(|object| index(&object.name));
+            let own = page.iter().filter_map(|object| index(self.naming.plain(&object.name)?));
             found.extend(own.filter(|index| objects.contains(index)));
             match next {
                 Some(next) => cursor = next,
@@ -92,12 +108,5 @@ impl Content<'_> {
             }
         }
         Ok(None)
-    }
-}
-
-fn unless_absent(result: Result<()>) -> Result<()> {
-    match result {
-        Err(error) if error.code == ErrorCode::NotFound => Ok(()),
-        result => result,
     }
 }

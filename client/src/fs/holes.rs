@@ -205,7 +205,7 @@ impl FileSystem {
             return Ok(None);
         }
         let is_stored = mount.until_flushed(ino).await.is_ok();
-        let content = Content::of(&mount.data, ino, inode.generation);
+        let content = mount.content(ino, inode.generation)?;
         find(is_stored.then_some(&content), inode.size).await
     }
 
@@ -234,7 +234,7 @@ impl FileSystem {
         let before = state();
         let measured = pin!(async {
             mount.until_flushed(ino).await?;
-            measure(&Content::of(&mount.data, ino, inode.generation), inode.size).await
+            measure(&mount.content(ino, inode.generation)?, inode.size).await
         });
         let allocation = match select(measured, pin!(mount.cluster.sleep(COUNT_TIMEOUT))).await {
             Either::Left((Ok(allocation), _)) => allocation,

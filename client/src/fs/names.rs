@@ -2,11 +2,12 @@
 
 use super::nodes::{Node, Nodes};
 use super::session::{Use, tells_size};
+use super::snap_dir::is_snap_dir;
 use super::work::Work;
 use super::{Answer, Errno, FileSystem, Mount};
 use crate::fs::layout::{REGULAR, TYPE_MASK, is_directory};
 use bytes::Bytes;
-use nacre_wire::errno::{EAGAIN, EEXIST, EIO, ENOENT, ESTALE};
+use nacre_wire::errno::{EAGAIN, EEXIST, EIO, ENOENT, EPERM, ESTALE};
 use nacre_wire::messages::{
     FsChange, FsHold, FsInode, FsLink, FsList, FsLook, FsMake, FsName, FsOp, FsRemove, FsRename,
     FsReply,
@@ -65,6 +66,13 @@ fn name_at(parent: u64, name: &Bytes) -> FsName {
 impl FileSystem {
     /// What stands under a name; `None` if nothing does.
     pub async fn lookup(&self, parent: u64, name: &Bytes) -> Answer<Option<FsInode>> {
+        match self.lookup_real(parent, name).await? {
+            None => self.lookup_virtual(parent, name).await,
+            found => Ok(found),
+        }
+    }
+
+    pub(super) async fn lookup_real(&self, parent: u64, name: &Bytes) -> Answer<Option<FsInode>> {
         if let Some(known) = self.mount.known(parent, name) {
             return Ok(known);
         }
@@ -86,7 +94,7 @@ impl FileSystem {
                 nodes.get(ino).filter(|node| node.hold >= FsHold::Shared && mount.has_lease());
             node.map(|node| node.inode.clone())
         };
-        let inode = match held {
+        let inode = match held.filter(|_| !is_snap_dir(ino)) {
             Some(inode) => inode,
             None => mount.last_of(&mount.ask(FsOp::Look(FsLook { ino })).await?)?,
         };
@@ -108,6 +116,7 @@ impl FileSystem {
 
     /// Makes a directory, symlink or special file, or a file that is not opened.
     pub async fn make(&self, parent: u64, name: &Bytes, node: NewNode) -> Answer<FsInode> {
+        self.refuse_virtual(parent, name, EEXIST).await?;
         let make = make_op(name_at(parent, name), node, FsHold::Nothing);
         self.mount.last_of(&self.mount.ask(FsOp::Make(make)).await?)
     }
@@ -121,6 +130,7 @@ impl FileSystem {
         node: NewNode,
         exclusive: bool,
     ) -> Answer<FsInode> {
+        self.refuse_virtual(parent, name, EEXIST).await?;
         let hold =
             if node.mode & TYPE_MASK == REGULAR { FsHold::Exclusive } else { FsHold::Nothing };
         let make = make_op(name_at(parent, name), node, hold);
@@ -128,7 +138,11 @@ impl FileSystem {
             match self.mount.ask_for(FsOp::Make(make.clone())).await {
                 Ok((reply, used)) => {
                     let inode = self.mount.last_of(&reply)?;
-                    self.mount.opened(inode.ino);
+                    // A repeated reply grants nothing if another client has taken the file.
+                    match reply.repeated && used.is_none() {
+                        true => drop(self.open_node(inode.ino).await?),
+                        false => self.mount.opened(inode.ino),
+                    }
                     drop(used);
                     return Ok(inode);
                 }
@@ -157,12 +171,17 @@ impl FileSystem {
 
     /// Gives an inode that is no directory another name, a hard link, and answers the inode.
     pub async fn link(&self, ino: u64, parent: u64, name: &Bytes) -> Answer<FsInode> {
+        self.refuse_virtual(parent, name, EEXIST).await?;
         let link = FsLink { ino, to: name_at(parent, name) };
         self.mount.last_of(&self.mount.ask(FsOp::Link(link)).await?)
     }
 
     /// `unlink`, or `rmdir` of a directory.
     pub async fn remove(&self, parent: u64, name: &Bytes, directory: bool) -> Answer<()> {
+        if is_snap_dir(parent) && directory {
+            return self.remove_snapshot(parent, name).await;
+        }
+        self.refuse_virtual(parent, name, EPERM).await?;
         let closed = self.mount.close_for_good(parent, name).await.map_or(0, Closing::asked);
         let remove = FsRemove { at: name_at(parent, name), directory, closed };
         self.mount.ask(FsOp::Remove(remove)).await.map(drop)
@@ -170,6 +189,8 @@ impl FileSystem {
 
     /// `flags` are those of `renameat2`.
     pub async fn rename(&self, from: (u64, &Bytes), to: (u64, &Bytes), flags: u32) -> Answer<()> {
+        self.refuse_virtual(from.0, from.1, EPERM).await?;
+        self.refuse_virtual(to.0, to.1, EPERM).await?;
         // Programs replace a file by a new one without `fsync`, and expect one of the two after a
         // crash.
         let known = |(dir, name): (u64, &Bytes)| self.mount.nodes.borrow().get(dir)?.find(name);
@@ -243,7 +264,7 @@ impl Drop for Closing {
 impl Mount {
     /// What is known of a name without a question: `Some(None)` if nothing stands there.
     fn known(&self, parent: u64, name: &Bytes) -> Option<Option<FsInode>> {
-        if !self.has_lease() {
+        if !self.has_lease() || is_snap_dir(parent) {
             return None;
         }
         let nodes = self.nodes.borrow();

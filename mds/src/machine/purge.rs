@@ -84,7 +84,7 @@ impl Mds {
             let Some((&(ino, generation), &(to, _))) = ready else { break };
             self.purges.data.remove(&(ino, generation));
             self.purges.running += 1;
-            let what = Task::RemoveData { ino, generation, from: 0, to };
+            let what = Task::PurgeData { ino, generation, to };
             self.start_task(Purpose::Purge(Purging::Data { ino, generation }), what, out);
         }
         // Who has not come back yet may have any of them open.
@@ -109,13 +109,15 @@ impl Mds {
         let (inode, ..) = self.try_out(0, |view| view.find_inode(ino));
         let is_emptied = inode.is_ok() && self.purges.emptied.remove(&ino);
         match inode {
+            // The orphan row is damage, which a scrub repairs.
+            Ok(Some(inode)) if inode.nlink > 0 => {}
             Ok(Some(inode))
                 if !is_emptied && is_file(&inode) && inode.limit.max(inode.size) > 0 =>
             {
                 self.purges.orphans.remove(&ino);
                 self.purges.running += 1;
                 let to = inode.limit.max(inode.size);
-                let what = Task::RemoveData { ino, generation: inode.generation, from: 0, to };
+                let what = Task::PurgeData { ino, generation: inode.generation, to };
                 self.start_task(Purpose::Purge(Purging::Inode(ino)), what, out);
             }
             Ok(_) => {

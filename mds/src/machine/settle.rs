@@ -40,6 +40,12 @@ pub(super) struct Settling {
 
 impl Mds {
     pub(super) fn settle(&mut self, out: &mut Outbox<Effect>) {
+        if self.settling.is_none() && self.head_level < self.level {
+            // Counts as settling nothing, because heads are written one after the other.
+            let tail = self.journal.segment;
+            self.settling = Some(Settling { needs: 0, left: Vec::new(), running: 0, tail });
+            self.write_head(Vec::new(), out);
+        }
         let due = self.table.growing_bytes() >= TABLE_BYTES
             || self.growing_since.is_some_and(|since| self.now.since(since) >= TABLE_AGE);
         if self.settling.is_none() && due && self.table.has_changes() {
@@ -103,7 +109,7 @@ impl Mds {
     /// Says where the journal begins; what is obsolete then goes.
     fn write_head(&mut self, obsolete: Vec<Segment>, out: &mut Outbox<Effect>) {
         let what = Task::WriteHead(self.head());
-        self.start_task(Purpose::Head { obsolete }, what, out);
+        self.start_task(Purpose::Head { obsolete, level: self.level }, what, out);
     }
 
     /// From its next write on, the head closes the file system to releases below `level`.
@@ -117,7 +123,13 @@ impl Mds {
             .into()
     }
 
-    pub(super) fn head_written(&mut self, obsolete: Vec<Segment>, out: &mut Outbox<Effect>) {
+    pub(super) fn head_written(
+        &mut self,
+        obsolete: Vec<Segment>,
+        level: Level,
+        out: &mut Outbox<Effect>,
+    ) {
+        self.head_level = level;
         for segment in obsolete {
             self.start_task(Purpose::Forgotten, Task::RemoveJournal(segment), out);
         }

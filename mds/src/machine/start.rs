@@ -38,7 +38,7 @@ enum Step {
     Head,
     Journal(Segment),
     Objects(Place),
-    NewHead,
+    NewHead(Level),
 }
 
 impl Starting {
@@ -84,7 +84,10 @@ impl Mds {
                 self.table.loaded(place, rows);
                 self.next_object(&mut starting, out);
             }
-            (Step::NewHead, _) => return self.started(out),
+            (&Step::NewHead(level), _) => {
+                self.head_level = level;
+                return self.started(out);
+            }
             (step, answer) => unreachable!("{step:?} is answered by {answer:?}"),
         }
         self.starting = Some(starting);
@@ -171,12 +174,13 @@ impl Mds {
             return out.push(Effect::Stop("the main object is damaged".into()));
         }
         self.journals.push(JournalRecord { run: self.config.run, first: 0 });
-        starting.step = Step::NewHead;
+        starting.step = Step::NewHead(self.level);
         let head = self.head();
         self.start_task(Purpose::Start, Task::WriteHead(head), out);
     }
 
     fn started(&mut self, out: &mut Outbox<Effect>) {
+        self.drop_inherited_sessions();
         let main = self.table.rows(Place::Main).expect("it was read");
         let rows: Vec<(Bytes, Bytes)> =
             main.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
@@ -234,6 +238,8 @@ impl Mds {
     fn make_root(&mut self) {
         self.hash_key = self.config.hash_key;
         let (hash_key, now) = (self.hash_key, self.wall_ns);
+        let (uid, gid, mode) =
+            self.layout.as_ref().map_or((0, 0, 0o755), |of| (of.uid, of.gid, of.mode));
         self.table.begin(Place::of_inode(ROOT));
         let (_, mut outcome, _) = self.try_out(0, |view| {
             view.set(Place::Main, key::HASH_KEY.into(), Some(Bytes::copy_from_slice(&hash_key)));
@@ -241,7 +247,9 @@ impl Mds {
             view.set(Place::Main, key::NEXT_INODE.into(), Some(next));
             view.set_inode(&FsInode {
                 ino: ROOT,
-                mode: DIRECTORY | 0o755,
+                mode: DIRECTORY | mode,
+                uid,
+                gid,
                 nlink: 2,
                 change: 1,
                 atime: now,

@@ -1,14 +1,17 @@
 //! A machine, the objects it keeps its records in, and clients that speak to it by hand.
 
+mod catalogue;
+
 use crate::event::{Answer, Effect, Event, Rights, Task};
 use crate::journal::SEGMENT_BYTES_MAX;
 use crate::machine::{Config, Mds};
 use crate::place::Place;
 use bytes::Bytes;
-use nacre_types::{EntityName, Epoch, Instant, Machine as _, Outbox, Rng};
+use nacre_admin::fs_tree::Tree;
+use nacre_types::{EntityName, Epoch, Instant, Level, Machine as _, Outbox, Rng};
 use nacre_wire::messages::{
     FsAdminReply, FsAlive, FsAttach, FsHold, FsLock, FsOp, FsRecall, FsRedo, FsReply, FsRequest,
-    FsSeen,
+    FsSeen, FsSnapshots,
 };
 use nacre_wire::{Message, Peer, SessionId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -28,11 +31,16 @@ pub struct Objects {
     pub stuck: BTreeSet<u64>,
     /// The monitors refuse every fence.
     pub refuses_fences: bool,
+    pub data: super::scrub::DataPool,
+    pub unreadable: BTreeSet<Place>,
+    pub catalogue: catalogue::Catalogue,
 }
 
 impl Objects {
     fn carry_out(&mut self, task: &Task) -> Answer {
+        self.data.apply(task);
         match task {
+            Task::QueryData(query) => return Answer::Data(self.data.answer(query)),
             Task::ReadHead => return Answer::Bytes(self.head.clone()),
             Task::WriteHead(bytes) => self.head = Some(bytes.clone()),
             Task::Load(place) => {
@@ -63,7 +71,12 @@ impl Objects {
             Task::RemoveData { ino, generation, from, to } => {
                 self.removed.push((*ino, *generation, *from, *to));
             }
-            Task::Evict { client, .. } => {
+            Task::PurgeData { ino, generation, to } => {
+                self.removed.push((*ino, *generation, 0, *to))
+            }
+            Task::RequireLevel { .. } => {}
+            Task::Snapshot(task) => return self.snapshot_task(task),
+            Task::Evict { client, .. } | Task::FencePredecessor { client, .. } => {
                 self.evicted.push(*client);
                 return Answer::Epoch(Epoch(self.evicted.len() as u64));
             }
@@ -75,12 +88,13 @@ impl Objects {
 /// One client: what it has asked and not been answered, what came.
 #[derive(Default)]
 pub struct Client {
-    number: u64,
+    pub number: u64,
     connection: u64,
     seq: u64,
     open: BTreeMap<u64, FsOp>,
     answers: BTreeMap<u64, FsReply>,
     pub recalls: VecDeque<FsRecall>,
+    pub snapshots: FsSnapshots,
     /// What it says it holds when it comes back.
     pub held: Vec<FsSeen>,
     pub locks: Vec<FsLock>,
@@ -115,7 +129,8 @@ pub struct World {
     pub is_full: bool,
     pub cluster_log: Vec<String>,
     admin_reply: Option<FsAdminReply>,
-    mds: Mds,
+    pub mds: Mds,
+    level: Level,
     run: u64,
     last_connection: u64,
     tasks: Vec<(u64, Task)>,
@@ -136,6 +151,7 @@ impl World {
             cluster_log: Vec::new(),
             admin_reply: None,
             mds: Mds::new(config(1), now).with_names("files", "files.data"),
+            level: Level::FIRST,
             run: 1,
             last_connection: 0,
             tasks: Vec::new(),
@@ -153,11 +169,19 @@ impl World {
             }
         }
         self.run += 1;
-        self.mds = Mds::new(config(self.run), self.now);
+        let tree = Tree { snapshots: self.objects.catalogue.table.clone(), ..Tree::default() };
+        self.mds = Mds::new(config(self.run), self.now).with_tree(&tree);
+        self.mds.raise_level(self.level);
         for client in &mut self.clients {
             client.attached = false;
         }
         self.attach_all();
+    }
+
+    /// Finishes the upgrade, also for later servers.
+    pub fn raise_level(&mut self) {
+        self.level = Level::NEWEST;
+        self.mds.raise_level(self.level);
     }
 
     fn attach_all(&mut self) {
@@ -198,7 +222,7 @@ impl World {
         open.into_iter().for_each(|seq| self.send_request(at, seq));
     }
 
-    fn send(&mut self, at: usize, seq: u64, message: Message) {
+    pub fn send(&mut self, at: usize, seq: u64, message: Message) {
         let client = &self.clients[at];
         let entity = EntityName::Client(format!("c{at}"));
         let from = Peer { session: SessionId(client.connection), entity };
@@ -263,10 +287,15 @@ impl World {
         self.tasks.remove(at);
         self.now = self.now + Duration::from_micros(300);
         let result = match &what {
-            Task::RemoveData { ino, .. } if self.objects.stuck.contains(ino) => {
+            Task::RemoveData { ino, .. } | Task::PurgeData { ino, .. }
+                if self.objects.stuck.contains(ino) =>
+            {
                 Err("an object is unfound".to_string())
             }
-            Task::Evict { .. } if self.objects.refuses_fences => Err("not permitted".to_string()),
+            Task::Evict { .. } | Task::FencePredecessor { .. } if self.objects.refuses_fences => {
+                Err("not permitted".to_string())
+            }
+            Task::Load(place) if self.objects.unreadable.contains(place) => Err("unfound".into()),
             what => Ok(self.objects.carry_out(what)),
         };
         self.step(Event::Done { task, result });
@@ -335,6 +364,7 @@ impl World {
                 client.kept.retain(|(batch, _)| *batch > reply.durable);
                 client.answers.insert(seq, reply);
             }
+            Message::FsSnapshots(snapshots) => client.snapshots = snapshots,
             Message::FsRecall(recall) => client.recalls.push_back(recall),
             _ => {}
         }

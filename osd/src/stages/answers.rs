@@ -2,8 +2,10 @@
 
 use super::log::{RECORDS_MAX, Record};
 use super::{Part, StageLog};
-use nacre_admin::osd_daemon::stages::{ClientLoad, Load, MemberTimes, Sample, Samples, Stages};
-use nacre_types::{ClientId, Instant, OsdId, PoolId};
+use nacre_admin::osd_daemon::stages::{
+    ClientLoad, FileLoad, Load, MemberTimes, Sample, Samples, Stages,
+};
+use nacre_types::{ClientId, Instant, OsdId, PoolId, TAG_END};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -34,7 +36,23 @@ impl StageLog {
             .into_iter()
             .map(|((client, pool, image), row)| row.load(client, pool, image))
             .collect();
-        Load { osd: osd.0, window_ms: window.as_millis() as u64, rows }
+        let files = self.file_loads(now, window);
+        Load { osd: osd.0, window_ms: window.as_millis() as u64, rows, files }
+    }
+
+    /// The load by client and file. There are at most as many rows as records.
+    fn file_loads(&self, now: Instant, window: Duration) -> Vec<FileLoad> {
+        let mut rows: BTreeMap<(ClientId, PoolId, (u32, u64)), Row> = BTreeMap::new();
+        for record in self.records.iter().filter(|record| now.since(record.at) <= window) {
+            let Some(file) = record.file() else { continue };
+            let key = (record.of.request.client, record.of.object.pool, file);
+            rows.entry(key).or_default().add(record);
+        }
+        let loads = rows.into_iter().map(|((client, pool, (tree, ino)), row)| {
+            let load = row.load(client, pool, "");
+            FileLoad { tree, ino, instance: client.number, load }
+        });
+        loads.collect()
     }
 
     fn window(&self, now: Instant) -> Duration {
@@ -48,6 +66,13 @@ impl StageLog {
 }
 
 impl Record {
+    /// The tree and the inode, if the object is `INODE.GENERATION.INDEX` in a namespace `fsID`.
+    fn file(&self) -> Option<(u32, u64)> {
+        let tree = self.of.object.namespace.strip_prefix("fs")?.parse().ok()?;
+        let ino = self.of.object.name.split(TAG_END).next()?.rsplit('.').nth(2)?;
+        Some((tree, u64::from_str_radix(ino, 16).ok()?))
+    }
+
     fn matches(&self, now: Instant, asked: &Stages) -> bool {
         asked.pool.is_none_or(|pool| self.of.object.pool == PoolId(pool))
             && (asked.series.is_empty() || self.series() == asked.series)

@@ -12,6 +12,7 @@
 //!
 //! Errors are Linux errno numbers, since that is what programs get to see.
 
+use super::{FsSetQuota, FsUnreserve};
 use bytes::Bytes;
 
 /// What a client may do with an inode without asking, in steps. Whoever has the file open holds at
@@ -225,7 +226,8 @@ pub struct FsRequest {
     pub answered_below: u64,
     #[prost(
         oneof = "FsOp",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, \
+                26, 27, 28"
     )]
     pub op: Option<FsOp>,
     /// The client takes an answer that is not durable yet.
@@ -300,6 +302,15 @@ pub enum FsOp {
     /// Reports buffered data that the client dropped. The reply is empty.
     #[prost(message, tag = "22")]
     Lost(FsLost),
+    /// Returns the inode, and an encoded `FsUsage` as the value of one extended attribute.
+    #[prost(message, tag = "26")]
+    Usage(FsLook),
+    /// Returns the directory once no unused reservation exceeds the new quota.
+    #[prost(message, tag = "27")]
+    SetQuota(FsSetQuota),
+    /// Lowers the limit of a file that the session is writing. The reply is empty.
+    #[prost(message, tag = "28")]
+    Unreserve(FsUnreserve),
 }
 
 /// Names the inode whose attributes, or whose xattrs, are asked for.
@@ -369,7 +380,7 @@ pub struct FsRemove {
     #[prost(bool, tag = "2")]
     pub directory: bool,
     /// An inode that the client has not open, nor any write to it under way: if it is that, it need
-    /// not be kept for this client.
+    /// not be kept for this client. In a `.snap`, the inode of the snapshot that is meant.
     #[prost(uint64, tag = "3")]
     pub closed: u64,
 }
@@ -430,6 +441,9 @@ pub struct FsExtend {
     pub ino: u64,
     #[prost(uint64, tag = "2")]
     pub limit: u64,
+    /// Near a quota, any limit from here on will do; less is `EDQUOT`. Absent means `limit`.
+    #[prost(uint64, optional, tag = "3")]
+    pub needed: Option<u64>,
 }
 
 /// A client dropped data that a program had written to a file.

@@ -89,14 +89,22 @@ fn golden_bytes_of_file_messages() {
         (message.kind(), message.encode().iter().map(|b| format!("{b:02x}")).collect())
     };
     let request = |op: FsOp| FsRequest { answered_below: 1, op: Some(op), early: false }.into();
-    let extend = FsOp::Extend(FsExtend { ino: 2, limit: 3 });
+    let extend = FsOp::Extend(FsExtend { ino: 2, limit: 3, needed: None });
     assert_eq!(hex(request(extend)), (114, "0801aa010408021003".into()));
+    let quota = crate::messages::FsSetQuota { ino: 2, max_bytes: Some(3), max_files: Some(0) };
+    assert_eq!(hex(request(FsOp::SetQuota(quota))), (114, "0801da0106080210031800".into()));
+    let lower = crate::messages::FsUnreserve { ino: 2, limit: Some(3), recall: 4 };
+    assert_eq!(hex(request(FsOp::Unreserve(lower))), (114, "0801e20106080210031804".into()));
     let lost = FsOp::Lost(FsLost { ino: 2, errno: 28, bytes: 4 });
     assert_eq!(hex(request(lost)), (114, "0801b201060802101c1804".into()));
     let admin = FsAdmin { fs: 1, json: "{}".into() };
     assert_eq!(hex(admin.into()), (118, "080112027b7d".into()));
     let reply = FsAdminReply { code: 1, message: "m".into(), json: "[]".into() };
     assert_eq!(hex(reply.into()), (119, "080112016d1a025b5d".into()));
+    let snapshots = vec![FsSnapshot { id: 7, number: 3 }];
+    let pause = FsSnapshots { snapshots, quiesce: FsQuiesce::Pause as i32, round: 4 };
+    assert_eq!(hex(pause.into()), (120, "0a040807100310021804".into()));
+    assert_eq!(hex(FsQuiesced { round: 4, errno: 28 }.into()), (121, "0804101c".into()));
 }
 
 #[test]

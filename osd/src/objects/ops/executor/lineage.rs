@@ -180,7 +180,9 @@ impl Executor<'_> {
         }
         let mut newest = None;
         if context.seq > seen {
-            if seen < context.after {
+            // A new object was nothing at every snapshot, and needs no list of them.
+            let has_past = self.view.stored.is_some() || self.inherits != State::Nothing;
+            if seen < context.after && has_past {
                 let text =
                     format!("the object has seen snapshots up to {seen}: list all that are newer");
                 fail(ErrorCode::SnapsWanted, text)?;

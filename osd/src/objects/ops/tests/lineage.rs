@@ -259,3 +259,18 @@ fn series_agree_with_a_model() {
         }
     }
 }
+
+#[test]
+fn only_an_object_with_a_past_needs_the_whole_list_of_snapshots() {
+    let mut bench = Bench::new();
+    let mut change = |series: &str, sources: Vec<Source>, seq: u64, after: u64| {
+        let pair = nacre_wire::transaction::Pair { key: "k".into(), value: "v".into() };
+        let ops = [ObjectOpKind::Inherit(Inherit { sources }), ObjectOpKind::SetXattr(pair)];
+        let context = SnapContext { seq, snaps: &[seq], after, rollbacks: &[] };
+        bench.run_in(&name(series, 0), context, &ops, &Data::default()).code
+    };
+    assert_eq!(change("a", Vec::new(), 5, 4), ErrorCode::Ok);
+    assert_eq!(change("a", Vec::new(), 9, 8), ErrorCode::SnapsWanted);
+    let source = Source { series: "a".into(), snap: 6, end: u64::MAX, ..Source::default() };
+    assert_eq!(change("b", vec![source], 9, 8), ErrorCode::SnapsWanted);
+}

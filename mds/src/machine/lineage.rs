@@ -1,0 +1,39 @@
+//! What the monitors' catalogue says about the tree, and the first start of a clone.
+
+use super::Mds;
+use crate::place::{Place, key};
+use crate::view::Outcome;
+use bytes::Bytes;
+use nacre_admin::fs_tree::Tree;
+use nacre_types::Level;
+
+/// The row of a clone's `main` with the ID of the tree that the stored sessions belong to.
+const SESSIONS_OWNER: &[u8] = b"t";
+
+impl Mds {
+    /// Takes the tree's layout and snapshots. Call it before the first step.
+    pub(crate) fn with_tree(mut self, tree: &Tree) -> Mds {
+        if tree.subvolume.is_some() || !tree.snapshots.is_empty() {
+            self.raise_level(Level::new(2));
+        }
+        self.snapshots.set_table(tree.snapshots.clone());
+        Mds { layout: tree.subvolume.clone(), ..self }
+    }
+
+    /// A clone starts with the sessions of its source. Their files count as those of lost writers.
+    pub(super) fn drop_inherited_sessions(&mut self) {
+        let own = Bytes::copy_from_slice(&self.config.fs.to_be_bytes());
+        let main = self.table.rows(Place::Main).expect("it was read");
+        let is_clone = self.layout.as_ref().is_some_and(|layout| !layout.sources.is_empty());
+        if !is_clone || main.get(SESSIONS_OWNER) == Some(&own) {
+            return;
+        }
+        let is_of_session = |key: &&Bytes| {
+            matches!(key.first(), Some(&(key::SESSIONS | key::ANSWERS | key::NUMBERS)))
+        };
+        let removed = main.keys().filter(is_of_session).map(|key| (key.clone(), None));
+        let rows = removed.chain([(SESSIONS_OWNER.into(), Some(own))]).collect();
+        self.commit(Outcome { rows: [(Place::Main, rows)].into(), ..Outcome::default() });
+        self.former_writers.clear();
+    }
+}

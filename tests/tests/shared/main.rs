@@ -1,0 +1,11 @@
+//! Shared file systems through the real binary and the kernel: ACLs, quotas, subvolumes, snapshots
+//! and scrub. The fixtures are in `nacre_tests::files`.
+
+mod acls;
+mod diagnosis;
+mod mounts;
+mod quotas;
+mod schedules;
+mod scrub;
+mod snapshots;
+mod subvolumes;
