@@ -3,19 +3,23 @@
 //! None of them waits or has side effects. Whatever is lacking ends them with a [`Stop`], and they
 //! run again from the start.
 
+mod acl;
 mod change;
 mod data;
 mod list;
 mod make;
+mod quota;
 mod remove;
 mod rename;
 mod xattr;
 
 use crate::record::NAME_BYTES_MAX;
+use crate::usage;
 use crate::view::{Step, Stop, View};
 use bytes::Bytes;
+use nacre_types::mutant;
 use nacre_wire::errno::{EINVAL, ENAMETOOLONG, ENOENT};
-use nacre_wire::messages::{FsHold, FsInode, FsName, FsOp, FsXattr};
+use nacre_wire::messages::{FsExtend, FsHold, FsInode, FsName, FsOp, FsWant, FsXattr};
 
 /// How a client will hold an inode that it is told of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -64,6 +68,22 @@ impl Done {
 
 /// Runs one request. Locks and what is given back are the machine's own affair.
 pub fn execute(view: &mut View<'_>, op: &FsOp) -> Step<Done> {
+    let mut done = dispatch(view, op)?;
+    match op {
+        FsOp::Rename(rename) if rename.flags == rename::EXCHANGE && mutant!(ExchangeUncounted) => {}
+        FsOp::Make(_) | FsOp::MakeUnnamed(_) | FsOp::Link(_) | FsOp::Rename(_) => {
+            usage::account_within_quotas(view)?;
+        }
+        FsOp::Extend(FsExtend { limit: 1.., .. }) | FsOp::Hold(FsWant { limit: 1.., .. }) => {
+            usage::account_within_quotas(view)?;
+        }
+        _ => usage::account(view)?,
+    }
+    done.redoable &= !view.accounting.is_near_quota;
+    Ok(done)
+}
+
+fn dispatch(view: &mut View<'_>, op: &FsOp) -> Step<Done> {
     match op {
         FsOp::Look(look) => Ok(Done::seen([view.current(look.ino)?])),
         FsOp::Lookup(at) => lookup(view, at),
@@ -79,7 +99,10 @@ pub fn execute(view: &mut View<'_>, op: &FsOp) -> Step<Done> {
         FsOp::Written(written) => data::written(view, written),
         FsOp::GetXattrs(look) => xattr::all(view, look.ino),
         FsOp::SetXattr(set) => xattr::set(view, set),
+        FsOp::Usage(look) => quota::report(view, look.ino),
+        FsOp::SetQuota(set) => set_quota(view, set),
         FsOp::Give(_)
+        | FsOp::Unreserve(_)
         | FsOp::Lock(_)
         | FsOp::TestLock(_)
         | FsOp::Cancel(_)
@@ -90,6 +113,7 @@ pub fn execute(view: &mut View<'_>, op: &FsOp) -> Step<Done> {
 }
 
 pub use data::{give, settle_writer};
+pub use quota::set_quota;
 pub use remove::forget;
 pub use rename::leaves_whiteout;
 pub use xattr::is_system;
@@ -105,7 +129,7 @@ fn lookup(view: &mut View<'_>, at: &FsName) -> Step<Done> {
 }
 
 /// What may be a name. `.` and `..` are the kernel's.
-fn check_name(name: &[u8]) -> Step<()> {
+pub fn check_name(name: &[u8]) -> Step<()> {
     if name.len() > NAME_BYTES_MAX {
         return Err(Stop::Errno(ENAMETOOLONG));
     }

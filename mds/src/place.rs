@@ -6,11 +6,18 @@
 //! | | `s` session | who it is |
 //! | | `a` session | its next inode number; the rest of that chunk is its own |
 //! | | `r` session, request | what a request did, until its answer has arrived |
+//! | | `q` | how far the tree is counted |
+//! | | `u` number | the charge of an unlinked file that is open |
+//! | | `w` number | nothing: the file has a reservation |
 //! | `inodes.CHUNK` | number | the inode |
+//! | | number, `a`, 0 or 1 | the access ACL; the default ACL |
+//! | | number, `l`, directory, name | a back-link: the generation in which it was counted |
+//! | | number, `q`; number, `t` | a directory's quota; its totals |
 //! | | number, `x`, name | an extended attribute |
 //! | `names.DIRECTORY.LAYER.FRAGMENT` | position, name | number, type |
 //! | `purge.SHARD` | number, generation | up to where data of that generation is to be removed |
 //! | | number, -1 | an inode without a name, which goes when nobody has it open |
+//! | `undo.PAGE` | number | what one scrub repair replaced |
 //!
 //! Numbers in keys are big-endian, so that rows sort as they count. Inode numbers are never used
 //! again, and so neither are the objects named for them.
@@ -28,6 +35,7 @@ pub enum Place {
     Inodes(u64),
     Names { dir: u64, layer: u32, fragment: u64 },
     Purge(u64),
+    Undo(u64),
 }
 
 impl Place {
@@ -53,6 +61,7 @@ impl Place {
             Place::Inodes(chunk) => format!("inodes.{chunk:x}"),
             Place::Names { dir, layer, fragment } => format!("names.{dir:x}.{layer}.{fragment:x}"),
             Place::Purge(shard) => format!("purge.{shard:x}"),
+            Place::Undo(page) => format!("undo.{page:x}"),
         }
     }
 
@@ -63,6 +72,7 @@ impl Place {
             Place::Inodes(chunk) => (2, chunk, 0, 0),
             Place::Names { dir, layer, fragment } => (3, dir, layer, fragment),
             Place::Purge(shard) => (4, shard, 0, 0),
+            Place::Undo(page) => (9, page, 0, 0),
         }
     }
 
@@ -73,6 +83,7 @@ impl Place {
             2 => Some(Place::Inodes(a)),
             3 => Some(Place::Names { dir: a, layer: b, fragment: c }),
             4 => Some(Place::Purge(a)),
+            9 => Some(Place::Undo(a)),
             _ => None,
         }
     }
@@ -81,6 +92,7 @@ impl Place {
 /// Keys of rows.
 pub mod key {
     use super::Bytes;
+    use std::ops::{Range, RangeInclusive};
 
     /// The row of `main` with the key by which names are hashed.
     pub const HASH_KEY: &[u8] = b"k";
@@ -94,7 +106,11 @@ pub mod key {
     pub const ANSWERS: u8 = b'r';
     /// The first byte of the keys that `numbers` makes.
     pub const NUMBERS: u8 = b'a';
+    /// The row of `main` with the `CountRecord`. Without it, the tree has no totals.
+    pub const COUNT: &[u8] = b"q";
     const XATTRS: u8 = b'x';
+    const BACK_LINKS: u8 = b'l';
+    const TOTALS: u8 = b't';
 
     /// The row of `main` that says who a session is: a `SessionRecord`.
     pub fn session(session: u64) -> Bytes {
@@ -120,6 +136,65 @@ pub mod key {
     /// of all of them.
     pub fn xattr(ino: u64, name: &[u8]) -> Bytes {
         joined(&[&ino.to_be_bytes(), &[XATTRS], name])
+    }
+
+    /// The row of an inode's access ACL or default ACL.
+    pub fn acl(ino: u64, is_default: bool) -> Bytes {
+        joined(&[&ino.to_be_bytes(), &[b'a', is_default.into()]])
+    }
+
+    /// The row that leads from an inode to one of its names.
+    pub fn back_link(ino: u64, dir: u64, name: &[u8]) -> Bytes {
+        joined(&[&ino.to_be_bytes(), &[BACK_LINKS], &dir.to_be_bytes(), name])
+    }
+
+    /// All back-links of an inode.
+    pub fn back_links(ino: u64) -> Range<Bytes> {
+        back_link(ino, 0, &[])..joined(&[&ino.to_be_bytes(), &[BACK_LINKS + 1]])
+    }
+
+    /// The back-links of an inode to one directory.
+    pub fn back_links_in(ino: u64, dir: u64) -> Range<Bytes> {
+        back_link(ino, dir, &[])..back_link(ino, dir.saturating_add(1), &[])
+    }
+
+    /// The directory and the name, if a key in a chunk is that of a back-link.
+    pub fn back_link_parts(key: &[u8]) -> Option<(u64, &[u8])> {
+        let rest = key.get(8..)?.strip_prefix(&[BACK_LINKS])?;
+        Some((number(rest)?, &rest[8..]))
+    }
+
+    /// The row with a directory's `TotalsRecord`.
+    pub fn totals(dir: u64) -> Bytes {
+        joined(&[&dir.to_be_bytes(), &[TOTALS]])
+    }
+
+    /// The row with a directory's `QuotaRecord`.
+    pub fn quota(dir: u64) -> Bytes {
+        joined(&[&dir.to_be_bytes(), b"q"])
+    }
+
+    /// Whether a row in a chunk follows from other rows. Changing it does not change its inode.
+    pub fn is_derived(key: &[u8]) -> bool {
+        matches!(key.get(8), Some(&(BACK_LINKS | TOTALS)))
+    }
+
+    /// The row of `main` with a file's `UnlinkedRecord`.
+    pub fn unlinked(ino: u64) -> Bytes {
+        joined(&[b"u", &ino.to_be_bytes()])
+    }
+
+    pub fn all_unlinked() -> RangeInclusive<Bytes> {
+        unlinked(0)..=unlinked(u64::MAX)
+    }
+
+    /// The row of `main` that lists a file whose limit is above its size.
+    pub fn reserving(ino: u64) -> Bytes {
+        joined(&[b"w", &ino.to_be_bytes()])
+    }
+
+    pub fn all_reserving() -> RangeInclusive<Bytes> {
+        reserving(0)..=reserving(u64::MAX)
     }
 
     /// The row of a name in a fragment of its directory; such rows sort by position.

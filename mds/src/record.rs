@@ -1,6 +1,9 @@
 //! What rows hold, besides inodes ([`nacre_wire::messages::FsInode`]).
 
+use crate::usage::Amount;
 use bytes::Bytes;
+use nacre_types::mutant;
+use prost::Message as _;
 
 pub use nacre_client::fs::layout::*;
 
@@ -50,6 +53,105 @@ pub struct JournalRecord {
     /// The first segment that is needed.
     #[prost(uint64, tag = "2")]
     pub first: u64,
+}
+
+/// How far the tree is counted.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct CountRecord {
+    /// Totals and back-links of any other generation do not count.
+    #[prost(uint64, tag = "1")]
+    pub generation: u64,
+    /// The count continues in this directory, after the position `after`.
+    #[prost(uint64, tag = "2")]
+    pub next_ino: u64,
+    #[prost(uint64, tag = "3")]
+    pub after: u64,
+    /// Inodes from this number on were created after the count began.
+    #[prost(uint64, tag = "4")]
+    pub end_ino: u64,
+}
+
+impl CountRecord {
+    pub fn is_done(&self) -> bool {
+        self.next_ino >= self.end_ino
+    }
+}
+
+/// The sum of everything below a directory.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct TotalsRecord {
+    #[prost(uint64, tag = "1")]
+    pub generation: u64,
+    /// The sizes of the `files`.
+    #[prost(uint64, tag = "2")]
+    pub bytes: u64,
+    /// Inodes with a name, other than directories.
+    #[prost(uint64, tag = "3")]
+    pub files: u64,
+    #[prost(uint64, tag = "4")]
+    pub subdirs: u64,
+    /// The bytes between the sizes and the limits of files.
+    #[prost(uint64, tag = "5")]
+    pub reserved: u64,
+    /// The sizes of unlinked files that are open.
+    #[prost(uint64, tag = "6")]
+    pub unlinked: u64,
+    /// The latest ctime that anything has had here.
+    #[prost(sint64, tag = "7")]
+    pub ctime: i64,
+}
+
+impl TotalsRecord {
+    /// Zeroes unless the row decodes and has this generation.
+    pub fn of_row(row: Option<&Bytes>, generation: u64) -> TotalsRecord {
+        let stored = row.and_then(|row| TotalsRecord::decode(&row[..]).ok());
+        let none = TotalsRecord { generation, ..TotalsRecord::default() };
+        stored.filter(|stored| stored.generation == generation).unwrap_or(none)
+    }
+
+    /// What users are shown as used.
+    pub fn used(&self) -> Amount {
+        let files = Amount { bytes: self.bytes, files: self.files };
+        files.plus(Amount { bytes: self.unlinked, files: self.subdirs })
+    }
+
+    /// What counts against a quota.
+    pub fn charged(&self) -> Amount {
+        let bytes = if mutant!(QuotaUnreserved) { 0 } else { self.reserved };
+        self.used().plus(Amount { bytes, files: 0 })
+    }
+}
+
+/// The limits of a directory, with 0 for none.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct QuotaRecord {
+    #[prost(uint64, tag = "1")]
+    pub max_bytes: u64,
+    /// Of files and directories together.
+    #[prost(uint64, tag = "2")]
+    pub max_files: u64,
+}
+
+/// What an unlinked file that is open is charged, and to which directory.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct UnlinkedRecord {
+    #[prost(uint64, tag = "1")]
+    pub generation: u64,
+    #[prost(uint64, tag = "2")]
+    pub home: u64,
+    #[prost(uint64, tag = "3")]
+    pub size: u64,
+    #[prost(uint64, tag = "4")]
+    pub reserved: u64,
+}
+
+impl UnlinkedRecord {
+    /// Its part in the totals of this generation.
+    pub fn charge(&self, generation: u64) -> TotalsRecord {
+        let none = TotalsRecord::default();
+        let own = TotalsRecord { unlinked: self.size, reserved: self.reserved, ..none };
+        if self.generation == generation { own } else { none }
+    }
 }
 
 /// Where a name stands: its value in a directory's rows.

@@ -3,8 +3,9 @@
 
 use crate::holds::Holds;
 use crate::place::{CHUNK_INODES, Place, key};
-use crate::record::{NameRecord, is_directory};
+use crate::record::{CountRecord, NameRecord, is_directory};
 use crate::table::{Rows, Table};
+use crate::usage::{Accounting, Shortage};
 use bytes::Bytes;
 use nacre_types::mutant;
 use nacre_wire::errno::{EIO, ENOENT, ENOTDIR, ESTALE};
@@ -20,6 +21,8 @@ const FRAGMENT_NAMES: u64 = 4096;
 /// `..`.
 const POSITION_BITS: u32 = 63;
 const POSITION_MIN: u64 = 3;
+/// Enough for eight billion names in a directory. An inode with more layers is damaged.
+pub const LAYERS_MAX: u32 = 7;
 
 /// Why a request did not run to its end.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -32,6 +35,10 @@ pub enum Stop {
     Recall { ino: u64, to: FsHold },
     /// Data past the end of a file has to go first.
     Cut(u64),
+    /// Unused reservations have to be taken back first.
+    Quota(Shortage),
+    /// Level 1 clients have to be excluded first. If they cannot be, it fails with this errno.
+    Level(u32),
 }
 
 /// The result of a part of a request: a value, or why the request stops there.
@@ -41,6 +48,7 @@ pub type Step<T> = Result<T, Stop>;
 #[derive(Clone, Debug)]
 pub struct Found {
     pub record: NameRecord,
+    dir: u64,
     place: Place,
     key: Bytes,
 }
@@ -75,6 +83,7 @@ pub struct View<'a> {
     pub is_redo: bool,
     /// The cluster refuses what needs space.
     pub is_full: bool,
+    pub accounting: Accounting,
 }
 
 impl<'a> View<'a> {
@@ -98,6 +107,7 @@ impl<'a> View<'a> {
             batch: 0,
             is_redo: false,
             is_full: false,
+            accounting: Accounting::default(),
         }
     }
 
@@ -134,6 +144,32 @@ impl<'a> View<'a> {
     /// Notes in the outcome that a row is set, or with `None` removed.
     pub fn set(&mut self, place: Place, key: Bytes, value: Option<Bytes>) {
         self.outcome.rows.entry(place).or_default().insert(key, value);
+    }
+
+    /// Like `set`, but leaves a row alone that has this value already.
+    pub fn update(&mut self, place: Place, key: Bytes, value: Option<Bytes>) -> Step<()> {
+        if self.row(place, &key)? != value {
+            self.set(place, key, value);
+        }
+        Ok(())
+    }
+
+    /// How far the tree is counted. `None` at level 1, which has no totals and no back-links.
+    pub fn count(&mut self) -> Option<CountRecord> {
+        CountRecord::decode(self.row(Place::Main, &key::COUNT.into()).ok()??).ok()
+    }
+
+    /// The generation of the totals and back-links that count.
+    pub fn generation(&mut self) -> Option<u64> {
+        self.count().map(|count| count.generation)
+    }
+
+    /// Records that an inode has a name, or that it no longer has it.
+    pub fn set_back_link(&mut self, ino: u64, dir: u64, name: &[u8], exists: bool) {
+        if let Some(generation) = self.generation() {
+            let value = exists.then(|| Bytes::copy_from_slice(&generation.to_be_bytes()));
+            self.set(Place::of_inode(ino), key::back_link(ino, dir, name), value);
+        }
     }
 
     fn number(&mut self, key: &Bytes) -> Step<Option<u64>> {
@@ -185,7 +221,7 @@ impl<'a> View<'a> {
             return Ok(None);
         };
         // Damage is its own affair: everything else goes on.
-        FsInode::decode(bytes).map(Some).map_err(|_| Stop::Errno(EIO))
+        decode_inode(ino, bytes).map(Some).ok_or(Stop::Errno(EIO))
     }
 
     /// An inode that has to exist, else `ESTALE`. Nobody is asked, so its writer may know better.
@@ -255,7 +291,7 @@ impl<'a> View<'a> {
         for place in places {
             if let Some(value) = self.row(place, &key)? {
                 let record = NameRecord::decode(&value).ok_or(Stop::Errno(EIO))?;
-                return Ok(Some(Found { record, place, key }));
+                return Ok(Some(Found { record, dir: dir.ino, place, key }));
             }
         }
         Ok(None)
@@ -264,7 +300,7 @@ impl<'a> View<'a> {
     /// Adds a name that is not there, and counts it.
     pub fn add_name(&mut self, dir: &mut FsInode, name: &[u8], record: NameRecord) -> Step<()> {
         let mut layer = 0;
-        while dir.entries >= FRAGMENT_NAMES << (3 * layer) {
+        while layer < LAYERS_MAX && dir.entries >= FRAGMENT_NAMES << (3 * layer) {
             layer += 1;
         }
         let position = self.position(name);
@@ -275,6 +311,7 @@ impl<'a> View<'a> {
         }
         self.need([place])?;
         self.set(place, key::name(position, name), Some(record.encode()));
+        self.set_back_link(record.ino, dir.ino, name, true);
         dir.entries += 1;
         Ok(())
     }
@@ -282,12 +319,15 @@ impl<'a> View<'a> {
     /// Removes a name that was found, and counts that in `dir`, which the caller has to store.
     pub fn remove_name(&mut self, dir: &mut FsInode, found: &Found) {
         self.set(found.place, found.key.clone(), None);
+        self.set_back_link(found.record.ino, found.dir, &found.key[8..], false);
         dir.entries = dir.entries.saturating_sub(1);
     }
 
     /// Puts something else under a name.
     pub fn replace_name(&mut self, found: &Found, record: NameRecord) {
         self.set(found.place, found.key.clone(), Some(record.encode()));
+        self.set_back_link(found.record.ino, found.dir, &found.key[8..], false);
+        self.set_back_link(record.ino, found.dir, &found.key[8..], true);
     }
 
     /// Names after a position in the order of their positions, at least `least` of them if there
@@ -327,6 +367,11 @@ impl<'a> View<'a> {
             from = end;
         }
     }
+}
+
+/// Reads the row of an inode. `None` if it is damaged.
+pub fn decode_inode(ino: u64, row: Bytes) -> Option<FsInode> {
+    FsInode::decode(row).ok().filter(|inode| inode.ino == ino && inode.layers <= LAYERS_MAX)
 }
 
 /// The fragment of a layer that a position lies in: each layer has eight times as many as the one

@@ -481,11 +481,8 @@ fn attributes_that_would_have_no_effect_are_refused() -> anyhow::Result<()> {
         assert_eq!(fs::metadata(mount.path("true"))?.mode() & 0o777, 0o755);
         let set = |name: &str| setxattr(mount.path("true"), name, b"1", XattrFlags::empty());
         assert_eq!(set("system.nfs4_acl"), Err(Errno::OPNOTSUPP));
-        assert_eq!(set("ceph.quota.max_bytes"), Err(Errno::OPNOTSUPP));
+        assert_eq!(set("ceph.file.layout"), Err(Errno::OPNOTSUPP));
         assert_eq!(set("user.note"), Ok(()));
-        assert!(
-            run(Command::new("setfacl").args(["-m", "u:1234:-"]).arg(mount.path("true"))).is_err()
-        );
         Ok(())
     })
 }

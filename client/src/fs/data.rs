@@ -2,14 +2,14 @@
 
 use super::holes::Allocation;
 use super::kernel_size::QUEUE_TIME_MAX;
-use super::layout::{DATA_OBJECT_BYTES, FILE_BYTES_MAX, data_object, is_directory};
+use super::layout::{DATA_OBJECT_BYTES, FILE_BYTES_MAX, is_directory};
 use super::names::GONE;
 use super::nodes::Node;
 use super::pages::PAGE_BYTES;
 use super::session::Use;
 use super::times::next_ctime;
 use super::write_back::Refusal;
-use super::{Answer, Content, Errno, FileSystem, Mount};
+use super::{Answer, Errno, FileSystem, Mount};
 use crate::{ErrorCode, OpError};
 use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt as _, stream};
@@ -118,6 +118,9 @@ impl FileSystem {
     ) -> Answer<FsInode> {
         let (mount, arrived) = (&self.mount, self.mount.cluster.now());
         let mut copy = KernelCopy { mount, ino, is_wrong: mode.source == WriteSource::Cached };
+        if let Some(inode) = mount.begin_saved_write(ino).await? {
+            return Ok(inode);
+        }
         match mode.source {
             // A recall waits for it, and it cannot be repeated once there is space.
             WriteSource::Mapping => {}
@@ -171,6 +174,9 @@ impl FileSystem {
 
     /// Cuts a file, or lets it grow by a hole.
     pub async fn truncate(&self, ino: u64, size: u64) -> Answer<FsInode> {
+        if let Some(inode) = self.mount.begin_saved_removal(ino) {
+            return Ok(inode);
+        }
         self.resize(ino, size, true).await
     }
 
@@ -189,12 +195,15 @@ impl FileSystem {
 
     /// Makes a range read as zeroes; the file keeps its size.
     pub async fn zero(&self, ino: u64, offset: u64, length: u64) -> Answer<()> {
+        if self.mount.begin_saved_removal(ino).is_some() {
+            return Ok(());
+        }
         let used = self.mount.using_uncut(ino, 0).await?;
         let (mount, end) = (self.mount.clone(), offset.saturating_add(length));
         let zeroing = async move {
             mount.unbuffer(ino, offset..end).await?;
             let inode = mount.with_node(ino, |node| mount.modified(node)).ok_or(GONE)?;
-            let content = Content::of(&mount.data, ino, inode.generation);
+            let content = mount.content_to_change(ino, inode.generation).await?;
             let zeroed = content.zero(offset.min(inode.size), end.min(inode.size)).await;
             mount.with_node(ino, |node| node.allocation = Allocation::Unknown);
             zeroed.map_err(|error| errno_of(&error))
@@ -219,7 +228,11 @@ fn padded(bytes: Bytes, length: usize) -> Bytes {
 }
 
 pub(super) fn errno_of(error: &OpError) -> Errno {
-    Errno(error.code.errno() as u32)
+    match error.code {
+        // The snapshot that was being read has been removed.
+        ErrorCode::Canceled => GONE,
+        code => Errno(code.errno() as u32),
+    }
 }
 
 impl Mount {
@@ -254,9 +267,10 @@ impl Mount {
         if length == 0 {
             return Ok(Bytes::new());
         }
+        let content = self.content(ino, inode.generation)?;
         let pieces = stream::iter(parts(range.start, length))
             .map(|(index, at, length)| {
-                let object = self.data.object(data_object(ino, inode.generation, index));
+                let object = content.object(index);
                 async move {
                     let bytes = match object.read(at, length).await {
                         Ok(bytes) => bytes,
@@ -384,7 +398,9 @@ impl Mount {
             if node.dirty.bytes() >= DIRTY_BYTES_DUE && !node.is_refused() {
                 self.start_flush(node);
             }
-            return Ok((self.modified(node), range));
+            let inode = self.modified(node);
+            self.save_write(node, &range);
+            return Ok((inode, range));
         }
     }
 
@@ -398,6 +414,7 @@ impl Mount {
 
     /// Removes a range from the buffer, and waits until no write to it is in flight.
     async fn unbuffer(&self, ino: u64, range: Range<u64>) -> Answer<()> {
+        self.save_removal(ino, &range);
         let remove = |node: &mut Node| {
             self.change_buffer(node, |node| node.dirty.remove(range.start, range.end));
         };
@@ -433,7 +450,8 @@ impl Mount {
     async fn using_uncut(self: &Rc<Mount>, ino: u64, limit: u64) -> Answer<Use> {
         loop {
             let used = self.using(ino, FsHold::Exclusive, limit).await?;
-            if self.with_node(ino, |node| node.cutting) != Some(true) {
+            // The server may have taken the reservation back meanwhile.
+            if self.with_node(ino, |node| node.cutting || node.inode.limit < limit) != Some(true) {
                 return Ok(used);
             }
             drop(used);
@@ -522,7 +540,7 @@ impl Mount {
             return Ok(());
         }
         let generation = self.nodes.borrow().get(ino).ok_or(GONE)?.inode.generation;
-        let content = Content::of(&self.data, ino, generation);
+        let content = self.content_to_change(ino, generation).await?;
         content.cut(size, old).await.map_err(|error| errno_of(&error))
     }
 }

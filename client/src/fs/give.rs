@@ -18,6 +18,9 @@ const UNTOLD_MAX: Duration = Duration::from_secs(1);
 impl Mount {
     /// Somebody else needs an inode: it goes back, after all that is under way with it.
     pub(super) async fn give_back(self: &Rc<Mount>, ino: u64, to: FsHold, grant: u64) {
+        if to == FsHold::Exclusive {
+            return self.unreserve(ino, grant).await;
+        }
         // A second recall of the same inode waits for the first.
         let is_ready = |node: &Node| !node.giving && !node.recalled && !node.must_wait_for_space();
         while self.until(ino, is_ready).await.is_ok() {

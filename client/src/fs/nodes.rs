@@ -54,6 +54,10 @@ pub(super) struct Node {
     pub(super) cuts: u64,
     /// When the last one has ended.
     pub(super) cut_at: Option<Instant>,
+    /// The limit that the latest write needs.
+    pub(super) needed: u64,
+    /// Its extended attributes, valid while it is held and has this `change`.
+    pub(super) xattrs: Option<(u64, Vec<(Bytes, Bytes)>)>,
     /// Open files and directories.
     pub(super) opens: u32,
     /// Operations that rely on what is held: it is given back after them.
@@ -108,6 +112,8 @@ impl Node {
             cutting: false,
             cut_at: None,
             cuts: 0,
+            needed: 0,
+            xattrs: None,
             opens: 0,
             uses: 0,
             recalled: false,
@@ -224,6 +230,7 @@ impl Nodes {
             let hold = FsHold::try_from(seen.hold).unwrap_or(FsHold::Nothing);
             if node.hold < FsHold::Shared {
                 node.names.clear();
+                node.xattrs = None;
                 node.allocation = Allocation::Unknown;
             }
             if !is_writer {

@@ -10,7 +10,7 @@ use crate::ErrorCode;
 use futures_util::future::select;
 use futures_util::{StreamExt as _, stream};
 use nacre_types::mutant;
-use nacre_wire::errno::{EBADF, EINVAL, EIO, ENOENT};
+use nacre_wire::errno::{EBADF, EDQUOT, EINVAL, EIO, ENOENT};
 use nacre_wire::messages::{FsExtend, FsHold, FsLeave, FsOp, FsWant};
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -183,18 +183,31 @@ impl Mount {
             // one's grant, with pages locked that this recall has to drop.
             let may_go_on = |node: &Node| suffices(node) || !self.awaits_grant(ino);
             self.until(ino, |node| !node.is_leaving() && may_go_on(node)).await?;
-            let known = self.with_node(ino, |node| (suffices(node), node.hold, node.inode.size));
+            let known = self.with_node(ino, |node| {
+                node.needed = if limit > 0 || node.uses == 0 { limit } else { node.needed };
+                (suffices(node), node.hold, node.inode.size)
+            });
             let (is_enough, held, size) = known.unwrap_or((false, FsHold::Nothing, 0));
             let extends = held == FsHold::Exclusive && self.can_extend.get() && may_extend;
             let used = if !is_enough && !extends {
                 // A limit never is below the size, and a full cluster refuses to raise one.
-                let limit = if limit <= size && held < FsHold::Exclusive { 0 } else { wish(limit) };
-                let want = FsWant { ino, hold: level as i32, limit };
-                self.ask_for(FsOp::Hold(want)).await?.1.ok_or(GONE)?
+                let ahead = if limit <= size && held < FsHold::Exclusive { 0 } else { wish(limit) };
+                let ask =
+                    |limit| self.ask_for(FsOp::Hold(FsWant { ino, hold: level as i32, limit }));
+                match ask(ahead).await {
+                    Err(Errno(EDQUOT)) => {
+                        let used = ask(0).await?.1.ok_or(GONE)?;
+                        if !self.nodes.borrow().get(ino).is_some_and(suffices) {
+                            self.extend(ino, limit).await?;
+                        }
+                        used
+                    }
+                    reply => reply?.1.ok_or(GONE)?,
+                }
             } else if self.has_lease() {
                 let used = self.with_node(ino, |node| Use::begin(self, node)).ok_or(GONE)?;
                 if !is_enough {
-                    may_extend = self.extend(ino, wish(limit)).await?;
+                    may_extend = self.extend(ino, limit).await?;
                 }
                 used
             } else {
@@ -209,8 +222,9 @@ impl Mount {
 
     /// Raises the limit of a file that is in use here. The server does that during a recall, too.
     /// False if the capability has to be requested instead, which raises the limit as well.
-    async fn extend(self: &Rc<Mount>, ino: u64, limit: u64) -> Answer<bool> {
-        match self.ask(FsOp::Extend(FsExtend { ino, limit })).await {
+    async fn extend(self: &Rc<Mount>, ino: u64, needed: u64) -> Answer<bool> {
+        let extend = FsExtend { ino, limit: wish(needed), needed: Some(needed) };
+        match self.ask(FsOp::Extend(extend)).await {
             Ok(_) => return Ok(true),
             // A server of an earlier release.
             Err(Errno(EINVAL)) => self.can_extend.set(false),

@@ -1,10 +1,10 @@
 //! Writing buffered data to the OSDs.
 //!
-//! A full cluster or a reached quota may pass. Data that is refused for that reason stays buffered
-//! and is tried again; `fsync` and `close` fail with `ENOSPC` meanwhile. Any other error loses the
-//! data, which [`losses`](super::losses) reports.
+//! A full cluster or a reached pool quota may pass. Data that is refused for that reason stays
+//! buffered and is tried again; `fsync` and `close` fail with `ENOSPC` meanwhile. Any other error
+//! loses the data, which [`losses`](super::losses) reports.
 
-use super::layout::{DATA_OBJECT_BYTES, data_object};
+use super::layout::DATA_OBJECT_BYTES;
 use super::nodes::Node;
 use super::work::Work;
 use super::{Answer, Errno, Mount};
@@ -54,10 +54,10 @@ impl Node {
     }
 }
 
-/// Splits pieces into groups that an OSD accepts as one request.
+/// Splits pieces into groups that an OSD accepts as one request, with room for a clone's `Inherit`.
 fn requests(pieces: &[Piece]) -> Vec<&[Piece]> {
     let objects = pieces.chunk_by(|a, b| a.0 / DATA_OBJECT_BYTES == b.0 / DATA_OBJECT_BYTES);
-    objects.flat_map(|object| object.chunks(OBJECT_OPS_MAX)).collect()
+    objects.flat_map(|object| object.chunks(OBJECT_OPS_MAX - 1)).collect()
 }
 
 fn end_of(pieces: &[Piece]) -> u64 {
@@ -167,12 +167,16 @@ impl Mount {
     }
 
     async fn store(&self, ino: u64, generation: u64, pieces: &[Piece]) -> Outcome {
+        let Ok(content) = self.content_to_change(ino, generation).await else {
+            let lost_bytes = pieces.iter().map(|(_, piece)| piece.len()).sum();
+            return Outcome { lost_bytes, ..Outcome::default() };
+        };
         let send = async |group: &'_ [Piece]| {
             let write = |request: ObjectRequest, (offset, piece): &Piece| {
                 request.write(offset % DATA_OBJECT_BYTES, piece.clone())
             };
-            let name = data_object(ino, generation, group[0].0 / DATA_OBJECT_BYTES);
-            self.data.object(name).run(group.iter().fold(ObjectRequest::new(), write)).await
+            let object = content.object(group[0].0 / DATA_OBJECT_BYTES);
+            object.run(group.iter().fold(ObjectRequest::new(), write)).await
         };
         let sends = stream::iter(requests(pieces)).map(|group| {
             let sent = send(group);
@@ -250,7 +254,7 @@ mod tests {
         let piece = |at: u64| (at * 4096, Bytes::from_static(b"x"));
         let pieces: Vec<Piece> = (0..1024 + 257).map(piece).collect();
         let lengths: Vec<usize> = requests(&pieces).iter().map(|group| group.len()).collect();
-        assert_eq!(lengths, [256, 256, 256, 256, 256, 1]);
+        assert_eq!(lengths, [255, 255, 255, 255, 4, 255, 2]);
         assert_eq!(requests(&pieces[1000..1030]).len(), 2);
     }
 }

@@ -1,16 +1,20 @@
-//! What `df` shows: the bytes that can still be written before a write is refused.
+//! What `df` shows: the bytes that can still be written before a write is refused. Below a quota,
+//! the nearest one stands in for the pool.
 
 use nacre_admin::osd::Df as OsdDf;
 use nacre_admin::status::Df;
 use nacre_client::fs::FileSystem as Files;
 use nacre_fuse::Answer;
 use nacre_fuse::protocol::{Errno, Statfs};
+use nacre_wire::messages::FsUsage;
 use std::cell::Cell;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 /// How long figures from the monitors are reused.
 const LIFETIME: Duration = Duration::from_secs(2);
+/// How long `df` waits for the metadata server.
+const QUOTA_TIMEOUT: Duration = Duration::from_secs(10);
 const BLOCK_BYTES: u64 = 4096;
 
 #[derive(Clone, Copy)]
@@ -19,24 +23,53 @@ struct Usage {
     free_bytes: u64,
 }
 
-/// The usage of a mount's data pool, and when the monitors reported it.
+/// The figures that a mount has last received.
 #[derive(Default)]
-pub struct Space(Cell<Option<(Instant, Usage)>>);
+pub struct Space {
+    pool: Cell<Option<(Instant, Usage)>>,
+    /// With the inode that they were requested for.
+    quotas: Cell<Option<(u64, FsUsage)>>,
+}
 
 impl Space {
-    /// Whether `bytes` more would fit. True if that is not known.
+    /// Whether `bytes` more would fit the pool. True if that is not known.
     pub async fn has_room(&self, files: &Files, bytes: u64) -> bool {
         let fits = |space: Statfs| bytes.div_ceil(BLOCK_BYTES) <= space.blocks_available;
-        self.statfs(files).await.map_or(true, fits)
+        self.of_pool(files).await.map_or(true, fits)
+    }
+
+    /// What statfs(2) reports for an inode.
+    pub async fn statfs(&self, files: &Files, ino: u64) -> Answer<Statfs> {
+        let mut statfs = self.of_pool(files).await?;
+        let quotas = self.quotas(files, ino).await.unwrap_or_default();
+        if let Some(room) = quotas.space {
+            statfs.blocks = room.max.div_ceil(BLOCK_BYTES);
+            statfs.blocks_free = statfs.blocks.saturating_sub(room.used.div_ceil(BLOCK_BYTES));
+            statfs.blocks_available = statfs.blocks_available.min(room.free / BLOCK_BYTES);
+        }
+        if let Some(room) = quotas.inodes {
+            (statfs.files, statfs.files_free) = (room.max, room.free);
+        }
+        Ok(statfs)
+    }
+
+    /// `df` must not hang while the metadata server is unreachable.
+    async fn quotas(&self, files: &Files, ino: u64) -> Option<FsUsage> {
+        if files.is_server_reachable()
+            && let Ok(Ok(usage)) = tokio::time::timeout(QUOTA_TIMEOUT, files.usage(ino)).await
+        {
+            self.quotas.set(Some((ino, usage)));
+        }
+        self.quotas.get().filter(|(of, _)| *of == ino).map(|(_, usage)| usage)
     }
 
     /// While the monitors are unreachable, the last figures stand.
-    pub async fn statfs(&self, files: &Files) -> Answer<Statfs> {
-        let usage = match self.0.get() {
+    async fn of_pool(&self, files: &Files) -> Answer<Statfs> {
+        let usage = match self.pool.get() {
             Some((at, usage)) if at.elapsed() < LIFETIME => usage,
             last => {
                 let usage = usage(files).await.or_else(|errno| Ok(last.ok_or(errno)?.1))?;
-                self.0.set(Some((Instant::now(), usage)));
+                self.pool.set(Some((Instant::now(), usage)));
                 usage
             }
         };
@@ -46,7 +79,6 @@ impl Space {
             blocks: usage.stored_bytes.div_ceil(BLOCK_BYTES) + free,
             blocks_free: free,
             blocks_available: free,
-            // There is no limit but space.
             files: u32::MAX.into(),
             files_free: u32::MAX.into(),
         })

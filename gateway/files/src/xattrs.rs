@@ -1,31 +1,108 @@
-//! Which extended attributes a mount supports.
+//! The extended attributes of a mount: stored ones, POSIX ACLs, and those for quotas.
 //!
-//! The kernel passes any name through. `cp -a`, `mv` and `sed -i` set a mode by writing
-//! `system.posix_acl_access` and call chmod(2) only if that is refused, so storing a `system.*`
-//! attribute without acting on it leaves files with wrong permissions.
+//! The kernel passes any name through. A name that would have no effect is refused, because tools
+//! such as `cp -a` fall back to another call only after a refusal.
 
+mod quotas;
+
+use crate::attributes::errno;
+use crate::owners::Owners;
+use bytes::Bytes;
+use nacre_client::fs::acl::{self, Acl};
+use nacre_client::fs::{Errno as FsErrno, FileSystem as Files};
 use nacre_fuse::Answer;
-use nacre_fuse::protocol::Errno;
+use nacre_fuse::protocol::{Caller, Errno, SetXattr, XattrMode};
+use nacre_wire::errno::ENODATA;
+use quotas::Virtual;
 
 /// The namespaces that only store a value, as on ext4.
 const STORED_NAMESPACES: [&[u8]; 3] = [b"user.", b"trusted.", b"security."];
+const CAPABILITY: &[u8] = b"security.capability";
 
 /// Whether programs may list, read and remove an attribute. Earlier releases stored any name, and
 /// those outside `system.` stay readable.
-pub fn is_visible(name: &[u8]) -> bool {
-    !name.starts_with(b"system.")
+fn is_visible(name: &[u8]) -> bool {
+    !name.starts_with(b"system.") || acl::is_acl(name)
 }
 
-/// `EOPNOTSUPP` unless the attribute [is visible](is_visible).
-pub fn check_visible(name: &[u8]) -> Answer<()> {
-    if is_visible(name) { Ok(()) } else { Err(Errno::OPNOTSUPP) }
-}
-
-/// `EOPNOTSUPP` for a namespace that would have no effect, `EINVAL` for a bare prefix.
-pub fn check_settable(name: &[u8]) -> Answer<()> {
-    match STORED_NAMESPACES.iter().find_map(|prefix| name.strip_prefix(*prefix)) {
+/// getxattr(2).
+pub async fn get(files: &Files, ino: u64, name: &[u8]) -> Answer<Bytes> {
+    match Virtual::named(files, name) {
+        Some(which) => which.get(files, ino).await,
+        None if is_visible(name) => files.xattr(ino, name).await.map_err(errno),
         None => Err(Errno::OPNOTSUPP),
-        Some([]) => Err(Errno::INVAL),
-        Some(_) => Ok(()),
     }
+}
+
+/// listxattr(2). It omits the attributes for quotas, so that copies do not carry them along.
+pub async fn list(files: &Files, ino: u64) -> Answer<Vec<Bytes>> {
+    let names = files.xattrs(ino).await.map_err(errno)?.into_iter().map(|(name, _)| name);
+    Ok(names.filter(|name| is_visible(name) && Virtual::named(files, name).is_none()).collect())
+}
+
+/// setxattr(2).
+pub async fn set(
+    files: &Files,
+    owners: &Owners,
+    by: Caller,
+    ino: u64,
+    set: SetXattr,
+) -> Answer<()> {
+    if let Some(which) = Virtual::named(files, &set.name) {
+        return which.set(files, by, ino, &set.value, set.mode).await;
+    }
+    let flags = if acl::is_acl(&set.name) {
+        let inode = files.attributes(ino).await.map_err(errno)?;
+        owners.check(&inode, by.pid)?;
+        let clears = set.kill_sgid || owners.lacks_group(&inode, inode.gid, by.pid);
+        if clears { acl::CLEAR_SETGID } else { 0 }
+    } else {
+        match (STORED_NAMESPACES.iter().find_map(|one| set.name.strip_prefix(*one)), set.mode) {
+            (None, _) => return Err(Errno::OPNOTSUPP),
+            (Some([]), _) => return Err(Errno::INVAL),
+            (_, XattrMode::Either) => 0,
+            (_, XattrMode::Create) => 1,
+            (_, XattrMode::Replace) => 2,
+        }
+    };
+    files.set_xattr(ino, &set.name, Some(set.value), flags).await.map_err(errno)
+}
+
+/// removexattr(2).
+pub async fn remove(
+    files: &Files,
+    owners: &Owners,
+    by: Caller,
+    ino: u64,
+    name: &Bytes,
+) -> Answer<()> {
+    if let Some(which) = Virtual::named(files, name) {
+        return which.set(files, by, ino, b"0", XattrMode::Replace).await;
+    }
+    if !is_visible(name) {
+        return Err(Errno::OPNOTSUPP);
+    }
+    if acl::is_acl(name) {
+        owners.check(&files.attributes(ino).await.map_err(errno)?, by.pid)?;
+    }
+    files.set_xattr(ino, name, None, 0).await.map_err(errno)
+}
+
+/// Removes a file's capabilities. Each write calls this, so it asks the cache first.
+pub async fn drop_capability(files: &Files, ino: u64) -> Answer<()> {
+    let removal = async {
+        files.xattr(ino, CAPABILITY).await?;
+        files.set_xattr(ino, &Bytes::from_static(CAPABILITY), None, 0).await
+    };
+    match removal.await {
+        Ok(()) | Err(FsErrno(ENODATA)) => Ok(()),
+        Err(other) => Err(errno(other)),
+    }
+}
+
+/// Whether a file that is created in `dir` with `mode` gets the permissions of `found` from the
+/// directory's default ACL.
+pub async fn inherits(files: &Files, dir: u64, mode: u32, found: u32) -> bool {
+    let default = files.xattr(dir, acl::DEFAULT).await.ok().and_then(|acl| Acl::decode(&acl));
+    default.is_some_and(|acl| acl.inherited_permissions(mode) == found & 0o777)
 }

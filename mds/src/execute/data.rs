@@ -8,14 +8,16 @@
 use super::{Done, Want};
 use crate::place::{Place, key};
 use crate::record::{FILE_BYTES_MAX, FIRST_LIMIT, is_directory, is_file};
+use crate::usage;
 use crate::view::{Step, Stop, View};
 use bytes::Bytes;
 use nacre_types::mutant;
-use nacre_wire::errno::{EBADF, EFBIG, EINVAL, EISDIR, ENOSPC, ESTALE};
+use nacre_wire::errno::{EBADF, EDQUOT, EFBIG, EINVAL, EISDIR, ENOSPC, ESTALE};
 use nacre_wire::messages::{FsExtend, FsHold, FsInode, FsWant, FsWritten};
 
 /// A client asks to hold an inode at some level. With `Exclusive`, which only regular files have,
-/// it becomes the writer, and the file's limit rises to what it asks for.
+/// it becomes the writer, and the file's limit rises to what it asks for. Near a quota that fails
+/// with `EDQUOT`: the client then asks for no limit, and for what it needs with `extend`.
 pub fn hold(view: &mut View<'_>, want: &FsWant) -> Step<Done> {
     let level = FsHold::try_from(want.hold).map_err(|_| Stop::Errno(EINVAL))?;
     let mut inode = match level {
@@ -45,7 +47,11 @@ pub fn hold(view: &mut View<'_>, want: &FsWant) -> Step<Done> {
             inode.writer = view.session;
             inode.limit = inode.size;
         }
-        inode.limit = inode.limit.max(want.limit);
+        let added = want.limit.saturating_sub(inode.limit);
+        if added > 0 && added > usage::spare_bytes(view, &inode)? / 2 {
+            return Err(Stop::Errno(EDQUOT));
+        }
+        inode.limit += added;
         view.set_inode(&inode);
     }
     Ok(Done { seen: vec![(inode, Want::Level(level))], ..Done::default() })
@@ -55,6 +61,16 @@ pub fn hold(view: &mut View<'_>, want: &FsWant) -> Step<Done> {
 /// room to grow to every request. A full cluster grants that much, as a limit takes no space.
 fn truncation_limit(size: u64) -> u64 {
     if size == 0 { 0 } else { size + size.clamp(FIRST_LIMIT, 1 << 30) }
+}
+
+/// The limit of an empty file at this inode. Near a quota it leaves room for many more files.
+pub fn first_limit(view: &mut View<'_>, inode: &FsInode) -> Step<u64> {
+    if view.is_redo {
+        return Ok(FIRST_LIMIT);
+    }
+    let limit = FIRST_LIMIT.min(usage::spare_bytes(view, inode)? / 8);
+    view.accounting.is_near_quota |= limit < FIRST_LIMIT;
+    Ok(limit)
 }
 
 /// Raises the limit for a file's writer. It recalls nothing and grants nothing, so a writer can
@@ -70,7 +86,10 @@ pub fn extend(view: &mut View<'_>, extend: &FsExtend) -> Step<Done> {
     if extend.limit > FILE_BYTES_MAX {
         return Err(Stop::Errno(EFBIG));
     }
-    inode.limit = inode.limit.max(extend.limit);
+    let needed = extend.needed.map_or(extend.limit, |needed| needed.min(extend.limit));
+    // Half of what is left stays for other writers.
+    let offered = inode.limit.saturating_add(usage::spare_bytes(view, &inode)? / 2);
+    inode.limit = inode.limit.max(offered.clamp(needed, extend.limit));
     // Also if it is unchanged: the reply to a repeated request must wait for the journal too.
     view.set_inode(&inode);
     Ok(Done { seen: vec![(inode, Want::Unchanged)], ..Done::default() })
@@ -97,7 +116,7 @@ fn note(view: &mut View<'_>, inode: &mut FsInode, written: &FsWritten) -> Step<(
         let end = Bytes::copy_from_slice(&inode.limit.to_be_bytes());
         view.set(Place::of_purge(inode.ino), key, Some(end));
         inode.generation += 1;
-        (inode.size, inode.limit) = (0, FIRST_LIMIT);
+        (inode.size, inode.limit) = (0, first_limit(view, inode)?);
     }
     if written.size > inode.limit {
         return Err(Stop::Errno(EINVAL));
@@ -126,7 +145,7 @@ pub fn give(view: &mut View<'_>, ino: u64, written: Option<&FsWritten>) -> Step<
     }
     inode.writer = 0;
     view.set_inode(&inode);
-    Ok(())
+    usage::account(view)
 }
 
 /// All past the end of a file is gone, and its last writer as well.
@@ -134,5 +153,5 @@ pub fn settle_writer(view: &mut View<'_>, ino: u64) -> Step<()> {
     let Some(mut inode) = view.find_inode(ino)? else { return Ok(()) };
     (inode.limit, inode.writer) = (inode.size, 0);
     view.set_inode(&inode);
-    Ok(())
+    usage::account(view)
 }

@@ -1,10 +1,12 @@
 //! New inodes and new names.
 
-use super::{Done, Want, changed, check_name, names_changed};
+use super::data::first_limit;
+use super::{Done, Want, acl, changed, check_name, names_changed};
 use crate::place::{Place, key};
 use crate::record::{
-    DIRECTORY, FIRST_LIMIT, NameRecord, REGULAR, SET_GROUP_ID, SYMLINK, TYPE_MASK, is_directory,
+    DIRECTORY, NameRecord, REGULAR, SET_GROUP_ID, SYMLINK, TYPE_MASK, is_directory,
 };
+use crate::usage;
 use crate::view::{Step, Stop, View, fragment};
 use bytes::Bytes;
 use nacre_wire::errno::{EEXIST, EINVAL, EMLINK, ENAMETOOLONG, ENOENT, EPERM};
@@ -91,7 +93,7 @@ pub fn new_inode(view: &mut View<'_>, make: &FsMake, dir: &FsInode) -> Step<FsIn
         view.outcome.begun.push(fragment(ino, 0, 0));
     }
     let is_writer = kind == REGULAR && make.hold == FsHold::Exclusive as i32;
-    Ok(FsInode {
+    let mut inode = FsInode {
         ino,
         mode,
         uid: make.uid,
@@ -106,10 +108,12 @@ pub fn new_inode(view: &mut View<'_>, make: &FsMake, dir: &FsInode) -> Step<FsIn
         btime: view.now,
         parent: dir.ino,
         target: make.target.clone(),
-        limit: if is_writer { FIRST_LIMIT } else { 0 },
+        limit: if is_writer { first_limit(view, dir)? } else { 0 },
         writer: if is_writer { view.session } else { 0 },
         ..FsInode::default()
-    })
+    };
+    acl::inherit(view, dir, &mut inode, make.mode)?;
+    Ok(inode)
 }
 
 /// Gives an inode another name: `EPERM` for a directory. A file without any name gets one only from
@@ -128,7 +132,10 @@ pub fn link(view: &mut View<'_>, link: &FsLink) -> Step<Done> {
         return Err(Stop::Errno(EMLINK));
     }
     let had_name = inode.nlink > 0;
-    if !had_name {
+    let home = usage::home(view, &inode)?;
+    if had_name {
+        usage::check_same_quota(view, &inode, &dir)?;
+    } else {
         // The kernel lets only a file have one that never had a name.
         if view.holds.level(link.ino, view.session) == FsHold::Nothing {
             return Err(Stop::Errno(ENOENT));
@@ -139,7 +146,7 @@ pub fn link(view: &mut View<'_>, link: &FsLink) -> Step<Done> {
     view.add_name(&mut dir, &link.to.name, record)?;
     names_changed(view, &mut dir);
     inode.nlink += 1;
-    inode.parent = dir.ino;
+    inode.parent = home.unwrap_or(dir.ino);
     changed(view, &mut inode);
     view.set_inode(&inode);
     view.set_inode(&dir);

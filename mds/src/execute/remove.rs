@@ -4,6 +4,7 @@ use super::make::set_orphan;
 use super::{Done, Want, changed, check_name, names_changed};
 use crate::place::{Place, key};
 use crate::record::{is_directory, is_file};
+use crate::usage;
 use crate::view::{Step, Stop, View, fragments};
 use nacre_wire::errno::{EISDIR, ENOENT, ENOTDIR, ENOTEMPTY};
 use nacre_wire::messages::{FsHold, FsInode, FsRemove};
@@ -22,7 +23,7 @@ pub fn remove(view: &mut View<'_>, remove: &FsRemove) -> Step<Done> {
     }
     view.remove_name(&mut dir, &found);
     if is_directory(&inode) {
-        dir.nlink -= 1;
+        dir.nlink = dir.nlink.saturating_sub(1).max(2);
     }
     names_changed(view, &mut dir);
     view.set_inode(&dir);
@@ -35,15 +36,20 @@ pub fn unlinked(view: &mut View<'_>, inode: &mut FsInode, closed: u64) -> Step<W
     changed(view, inode);
     inode.nlink = if is_directory(inode) { 0 } else { inode.nlink.saturating_sub(1) };
     if inode.nlink > 0 {
+        inode.parent = usage::home(view, inode)?.unwrap_or(inode.parent);
         view.set_inode(inode);
         return Ok(Want::Keep);
     }
     // Who has not come back since this server took over may have it open.
-    let others = view.holds.any_absent()
-        || !view.holds.others_at_most(inode.ino, view.session, FsHold::Nothing);
+    let is_shared = !view.holds.others_at_most(inode.ino, view.session, FsHold::Nothing);
+    let others = view.holds.any_absent() || is_shared;
     // Whoever was asked for it writes back first, and gives it back by itself.
     let is_closed = closed == inode.ino && !view.holds.is_recalled(inode.ino, view.session)
         || view.holds.level(inode.ino, view.session) == FsHold::Nothing;
+    // A client replays its requests before it says what it has open.
+    if is_closed && !is_shared && (!view.is_redo || closed == inode.ino) {
+        view.accounting.closed = inode.ino;
+    }
     let has_data = is_file(inode) && inode.limit.max(inode.size) > 0;
     if is_closed && !others && !has_data && inode.xattrs == 0 {
         // Nothing else is left of it.

@@ -4,12 +4,13 @@ use super::make::new_inode;
 use super::remove::unlinked;
 use super::{Done, Want, changed, check_name, names_changed};
 use crate::record::{NameRecord, ROOT, is_directory};
+use crate::usage;
 use crate::view::{Step, Stop, View};
 use nacre_wire::errno::{EEXIST, EINVAL, EISDIR, ENOENT, ENOTDIR, ENOTEMPTY};
 use nacre_wire::messages::{FsInode, FsMake, FsRename};
 
 const NO_REPLACE: u32 = 1;
-const EXCHANGE: u32 = 2;
+pub const EXCHANGE: u32 = 2;
 const WHITEOUT: u32 = 4;
 /// `S_IFCHR`. A whiteout is a character device 0:0 without permissions.
 const CHARACTER_DEVICE: u32 = 0o020_000;
@@ -65,6 +66,10 @@ pub fn rename(view: &mut View<'_>, rename: &FsRename) -> Step<Done> {
         },
         None => {}
     }
+    moved.parent = parent_after(view, &moved, &from, to.as_ref().unwrap_or(&from))?;
+    if let Some(other) = other.as_mut().filter(|_| exchanges) {
+        other.parent = parent_after(view, other, to.as_ref().unwrap_or(&from), &from)?;
+    }
 
     match &target {
         Some(target) => view.replace_name(target, source.record),
@@ -85,9 +90,9 @@ pub fn rename(view: &mut View<'_>, rename: &FsRename) -> Step<Done> {
     // A directory has a link from each one in it.
     let moves = u32::from(is_directory(&moved));
     let replaces = u32::from(other.as_ref().is_some_and(is_directory));
-    from.nlink = from.nlink - moves + if exchanges { replaces } else { 0 };
+    from.nlink = from.nlink.saturating_sub(moves).max(2) + if exchanges { replaces } else { 0 };
     let into = to.as_mut().unwrap_or(&mut from);
-    into.nlink = into.nlink + moves - replaces;
+    into.nlink = into.nlink.saturating_add(moves).saturating_sub(replaces).max(2);
     names_changed(view, &mut from);
     if let Some(to) = &mut to {
         names_changed(view, to);
@@ -95,7 +100,6 @@ pub fn rename(view: &mut View<'_>, rename: &FsRename) -> Step<Done> {
     }
     view.set_inode(&from);
     let to = to.unwrap_or_else(|| from.clone());
-    moved.parent = to.ino;
     changed(view, &mut moved);
     view.set_inode(&moved);
     let from_ino = from.ino;
@@ -110,7 +114,6 @@ pub fn rename(view: &mut View<'_>, rename: &FsRename) -> Step<Done> {
     }
     if let Some(mut other) = other.take() {
         let want = if exchanges {
-            other.parent = from_ino;
             changed(view, &mut other);
             view.set_inode(&other);
             Want::Keep
@@ -120,6 +123,16 @@ pub fn rename(view: &mut View<'_>, rename: &FsRename) -> Step<Done> {
         done.seen.push((other, want));
     }
     Ok(done)
+}
+
+/// The parent of an inode once one of its names has moved. A file that is charged to a third
+/// directory stays there.
+fn parent_after(view: &mut View<'_>, inode: &FsInode, from: &FsInode, to: &FsInode) -> Step<u64> {
+    if is_directory(inode) || inode.nlink <= 1 {
+        return Ok(to.ino);
+    }
+    usage::check_same_quota(view, from, to)?;
+    Ok(usage::home(view, inode)?.filter(|&home| home != from.ino).unwrap_or(to.ino))
 }
 
 /// No directory may come to lie in itself.

@@ -1,8 +1,9 @@
 //! Extended attributes.
 
-use super::{Done, changed};
+use super::{Done, acl, changed};
 use crate::place::{Place, key};
 use crate::view::{Step, Stop, View};
+use nacre_client::fs::acl::is_acl;
 use nacre_wire::errno::{EEXIST, EINVAL, ENODATA, ENOSPC, EOPNOTSUPP, ERANGE};
 use nacre_wire::messages::FsXattr;
 
@@ -12,8 +13,8 @@ const BYTES_MAX: usize = 64 << 10;
 const CREATE: u32 = 1;
 const REPLACE: u32 = 2;
 
-/// Whether a name is in the `system` namespace, whose attributes (such as POSIX ACLs) the file
-/// system would have to enforce. It enforces none, and tools use `chmod` only if they are refused.
+/// Whether a name is in the `system` namespace, whose attributes the file system has to enforce.
+/// Only POSIX ACLs are supported, from level 2 on.
 pub fn is_system(name: &[u8]) -> bool {
     name.starts_with(b"system.")
 }
@@ -24,6 +25,7 @@ pub fn all(view: &mut View<'_>, ino: u64) -> Step<Done> {
     let inode = view.inode(ino)?;
     let mut xattrs = Vec::new();
     if inode.xattrs > 0 {
+        xattrs = acl::all(view, &inode)?;
         for (name, value) in rows(view, ino)?.into_iter().filter(|(name, _)| !is_system(name)) {
             xattrs.push(FsXattr { ino, name, value: Some(value), flags: 0 });
         }
@@ -43,6 +45,9 @@ fn rows(view: &mut View<'_>, ino: u64) -> Step<Vec<(bytes::Bytes, bytes::Bytes)>
 pub fn set(view: &mut View<'_>, set: &FsXattr) -> Step<Done> {
     if set.name.is_empty() || set.name.len() > NAME_BYTES_MAX {
         return Err(Stop::Errno(if set.name.is_empty() { EINVAL } else { ERANGE }));
+    }
+    if is_acl(&set.name) && view.generation().is_some() {
+        return acl::set(view, set);
     }
     if set.value.is_some() && is_system(&set.name) {
         return Err(Stop::Errno(EOPNOTSUPP));
@@ -67,7 +72,8 @@ pub fn set(view: &mut View<'_>, set: &FsXattr) -> Step<Done> {
     let (place, key) = (Place::of_inode(set.ino), key::xattr(set.ino, &set.name));
     view.set(place, key, set.value.clone());
     let count = old.len() + usize::from(!exists) - usize::from(set.value.is_none());
-    inode.xattrs = count as u32;
+    let acls = view.rows(place)?.range(key::acl(set.ino, false)..=key::acl(set.ino, true));
+    inode.xattrs = (count + acls.count()) as u32;
     changed(view, &mut inode);
     view.set_inode(&inode);
     Ok(Done::seen([inode]).once())

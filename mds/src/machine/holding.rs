@@ -103,6 +103,7 @@ impl Mds {
             Err(Refused::Cycle) => self.refuse(request, EDEADLK, 0),
             Err(Refused::Invalid) => self.refuse(request, EINVAL, 0),
             Err(Refused::Held(lock)) => {
+                self.want_lock(request.0, &locking.lock);
                 let reply = FsReply { errno: EAGAIN, lock: Some(lock), ..FsReply::default() };
                 self.reply(request, reply, 0);
             }
@@ -117,6 +118,7 @@ impl Mds {
     }
 
     pub(super) fn test_lock(&mut self, request: Request, lock: &FsLock) {
+        self.want_lock(request.0, lock);
         let lock = self.locks.conflict(request.0, lock).cloned();
         self.reply(request, FsReply { lock, ..FsReply::default() }, 0);
     }

@@ -1,5 +1,6 @@
 //! One request, from its arrival to its answer.
 
+use super::quotas::{COMMAND, COUNT, RESERVATION, SHRINK};
 use super::{Effect, Loading, Mds, Purpose, Request, Wait};
 use crate::event::{Rights, Task};
 use crate::execute::{Done, Want, execute, is_system, leaves_whiteout};
@@ -12,7 +13,7 @@ use nacre_types::Outbox;
 use nacre_types::mutant;
 use nacre_wire::errno::{EINVAL, EIO, ENOSPC, EROFS};
 use nacre_wire::messages::{
-    FsEarly, FsEntry, FsHold, FsInode, FsLockKind, FsOp, FsReply, FsRequest, FsSeen,
+    FsEarly, FsEntry, FsHold, FsInode, FsLockKind, FsOp, FsReply, FsRequest, FsSeen, FsWritten,
 };
 use nacre_wire::{Message, Peer};
 use prost::Message as _;
@@ -32,6 +33,10 @@ impl Mds {
     ) {
         match message {
             Message::FsAttach(attach) => self.attach(from, seq, client, rights, attach, out),
+            Message::FsTakeOver(takeover) => {
+                self.take_over(from, seq, client, rights, takeover, out)
+            }
+            Message::FsSuspend(_) => self.suspend(from),
             Message::FsAlive(alive) => self.alive(from, rights, alive, out),
             Message::FsRequest(request) => match self.connections.get(&from.session) {
                 Some(&session) => self.request(session, seq, request, out),
@@ -60,6 +65,7 @@ impl Mds {
             let reply = FsReply { errno: EINVAL, ..FsReply::default() };
             return self.answer(0, id, seq, reply.into());
         };
+        self.activity.count(self.now, id, &op);
         session.waiting.insert(seq, Asked { op, early: request.early });
         self.ready.push_back((id, seq));
     }
@@ -70,8 +76,13 @@ impl Mds {
         if id == PURGE.0 {
             return self.purges.look_at(seq);
         }
-        if id == CUT {
-            return self.was_cut(seq, out);
+        match id {
+            CUT => return self.was_cut(seq, out),
+            COUNT => return self.count(out),
+            RESERVATION => return self.pursue_reservation(seq, out),
+            COMMAND => return self.run_quota_command(seq, out),
+            SHRINK => return self.prepare_shrink(out),
+            _ => {}
         }
         if seq == ATTACH {
             return self.go_on_attaching(id, out);
@@ -94,11 +105,15 @@ impl Mds {
         if read_only && writes(&op) {
             return self.refuse(request, EROFS, 0);
         }
+        if self.serve_snapshot(request, &op, out) {
+            return;
+        }
         if needs_all_locks(&op) && self.awaits_locks() {
             return self.wait(Wait::Locks, request);
         }
         match &op {
             FsOp::Give(give) => return self.give(request, give, out),
+            FsOp::Unreserve(response) => return self.unreserve(request, response, out),
             FsOp::Lock(locking) => return self.lock(request, locking),
             FsOp::TestLock(lock) => return self.test_lock(request, lock),
             FsOp::Cancel(cancel) => return self.cancel(request, cancel.seq),
@@ -117,8 +132,7 @@ impl Mds {
         if self.is_full && takes_space(&op) {
             return self.refuse(request, ENOSPC, 0);
         }
-        let lacks_room = self.is_batch_full() || self.table.unsettled_bytes() > UNSETTLED_BYTES_MAX;
-        if changes(&op) && lacks_room {
+        if changes(&op) && self.lacks_room() {
             return self.wait(Wait::Room, request);
         }
         // An older client takes the old name for absent while it may cache that directory.
@@ -129,9 +143,16 @@ impl Mds {
             self.wait(Wait::Inode(rename.from.parent), request);
             return self.recall(rename.from.parent, 0, FsHold::Open);
         }
-        let (result, outcome, batch) = self.try_out(id, |view| execute(view, &op));
-        match result {
+        let reclaimed = self.quotas.reservations.reclaimed(request);
+        let (result, outcome, batch) = self.try_out(id, |view| {
+            view.accounting.reclaimed = reclaimed;
+            execute(view, &op)
+        });
+        match result.and_then(|done| self.keep_snapshots_reachable(done)) {
             Ok(done) => {
+                if let FsOp::Written(FsWritten { ino, emptied: true, .. }) = op {
+                    self.quotas.reservations.limit_told(ino);
+                }
                 let is_early = early && done.redoable && self.may_answer_early(id);
                 let own = self.take_effect(request, &done, outcome);
                 let early = is_early.then_some(FsEarly { batch: own, wall_ns: self.wall_ns });
@@ -147,6 +168,11 @@ impl Mds {
         }
     }
 
+    /// Whether changes have to wait for the journal, or for settling.
+    pub(super) fn lacks_room(&self) -> bool {
+        self.is_batch_full() || self.table.unsettled_bytes() > UNSETTLED_BYTES_MAX
+    }
+
     /// Runs something on a view of the present state.
     pub(super) fn try_out<T>(
         &mut self,
@@ -155,8 +181,11 @@ impl Mds {
     ) -> (Step<T>, Outcome, u64) {
         let mut view = View::new(&self.table, &self.holds, session, self.wall_ns, self.hash_key);
         view.is_full = self.is_full;
+        view.accounting = self.accounting();
         let result = what(&mut view);
-        (result, view.outcome, view.batch)
+        let View { outcome, batch, accounting, .. } = view;
+        self.note_freed(accounting.freed);
+        (result, outcome, batch)
     }
 
     /// Something is lacking: sees to it, and lets the request wait.
@@ -183,6 +212,8 @@ impl Mds {
                 self.wait(Wait::Cut(ino), request);
                 self.cut(ino, out);
             }
+            Stop::Quota(shortage) => self.relieve(request, &shortage, out),
+            Stop::Level(errno) => self.require_level(request, errno, out),
         }
     }
 
@@ -215,6 +246,7 @@ impl Mds {
         for request in self.waits.remove(&Wait::Load(place)).into_iter().flatten() {
             match request {
                 (CUT, ino) => self.not_cut(ino),
+                (COUNT, _) => self.quotas.counting.skip(place),
                 (id, ATTACH) => self.disclaim(id, place, out),
                 request => self.refuse(request, EIO, 0),
             }
@@ -261,6 +293,9 @@ impl Mds {
     /// Tells a client of an inode, and gives it what it may hold.
     fn seen(&mut self, session: u64, inode: FsInode, want: Want) -> FsSeen {
         let ino = inode.ino;
+        if want != Want::Keep {
+            self.quotas.reservations.limit_told(ino);
+        }
         let level = match want {
             Want::Drop => {
                 self.release(ino, session, FsHold::Nothing);
@@ -284,6 +319,7 @@ impl Mds {
 
     /// Answers once all that the answer depends on is durable.
     pub(super) fn reply(&mut self, request: Request, reply: FsReply, batch: u64) {
+        self.quotas.reservations.forget(request);
         let (id, seq) = request;
         let Some(session) = self.sessions.get_mut(&id) else { return };
         if session.waiting.remove(&seq).is_some() {
@@ -292,6 +328,9 @@ impl Mds {
     }
 
     pub(super) fn refuse(&mut self, request: Request, errno: u32, batch: u64) {
+        if let (COMMAND, number) = request {
+            return self.finish_quota_command(number, batch, Err(errno));
+        }
         self.reply(request, FsReply { errno, ..FsReply::default() }, batch);
     }
 
@@ -355,6 +394,7 @@ fn writes(op: &FsOp) -> bool {
         FsOp::Give(_) | FsOp::TestLock(_) | FsOp::Cancel(_) | FsOp::Leave(_) | FsOp::Sync(_) => {
             false
         }
+        FsOp::Unreserve(_) => false,
         op => changes(op),
     }
 }
@@ -381,5 +421,8 @@ fn takes_space(op: &FsOp) -> bool {
 
 /// Whether a request makes changes that have to be settled.
 fn changes(op: &FsOp) -> bool {
-    !matches!(op, FsOp::Look(_) | FsOp::Lookup(_) | FsOp::List(_) | FsOp::GetXattrs(_))
+    !matches!(
+        op,
+        FsOp::Look(_) | FsOp::Lookup(_) | FsOp::List(_) | FsOp::GetXattrs(_) | FsOp::Usage(_)
+    )
 }

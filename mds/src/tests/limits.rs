@@ -14,7 +14,7 @@ fn a_writer_raises_its_limit_while_its_capability_is_recalled() {
     let mut world = World::new(1, 2);
     let made = make(&mut world, 0, "a").seen[1].clone();
     let ino = made.inode.ino;
-    let extend = |limit: u64| FsOp::Extend(FsExtend { ino, limit });
+    let extend = |limit: u64| FsOp::Extend(FsExtend { ino, limit, needed: None });
     let look = world.begin(1, FsOp::Look(FsLook { ino }));
     assert_eq!(world.clients[0].recalls.len(), 1);
     for asked in [3 * FIRST_LIMIT, 3 * FIRST_LIMIT, 1] {
@@ -45,7 +45,10 @@ fn a_full_cluster_lets_a_file_shrink_and_not_grow() {
     world.is_full = true;
     world.tick(Duration::from_millis(1));
     assert_eq!(world.ask(0, hold(4)).errno, ENOSPC);
-    assert_eq!(world.ask(0, FsOp::Extend(FsExtend { ino, limit: 4 * MIB })).errno, ENOSPC);
+    assert_eq!(
+        world.ask(0, FsOp::Extend(FsExtend { ino, limit: 4 * MIB, needed: None })).errno,
+        ENOSPC
+    );
     assert_eq!(world.ask(0, hold(1)).errno, 0);
     assert_eq!(world.ask(0, resize(MIB)).seen[0].inode.size, MIB);
 }
