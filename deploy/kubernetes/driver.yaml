@@ -1,4 +1,4 @@
-# Nacre's CSI driver: block volumes for pods. docs/guide/kubernetes.md says what comes first.
+# Nacre's CSI driver: block and shared volumes. docs/guide/kubernetes.md says what comes first.
 #
 #   controller  makes, grows, snapshots and removes volumes: two copies, of which one works
 #   node        on each machine: makes volumes devices, and mounts them

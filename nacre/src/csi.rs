@@ -11,7 +11,9 @@ use nacre_node::Local;
 use nacre_runtime::driver::{block_on, connect};
 use nacre_volumes::doors;
 use nacre_volumes::roster::ClusterNodes;
-use nacre_volumes::volumes::{CHANGEABLE, Catalogue, ClusterVolumes, PARAMETERS};
+use nacre_volumes::volumes::{
+    CHANGEABLE, Catalogue, ClusterVolumes, PARAMETERS, SHARED_PARAMETERS,
+};
 use nacre_volumes::watch::Watcher;
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -59,7 +61,7 @@ impl CsiArgs {
             let images = Local::new(images);
             let words = |words: &[&str]| words.iter().map(|&name| name.to_owned()).collect();
             let controller = ControllerConfig {
-                parameters: words(PARAMETERS),
+                parameters: words(&[PARAMETERS, SHARED_PARAMETERS].concat()),
                 changeable: words(CHANGEABLE),
                 nodes: Some(Arc::new(ClusterNodes(images.clone()))),
             };

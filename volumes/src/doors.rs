@@ -7,7 +7,7 @@ use super::volumes::ClusterVolumes;
 use anyhow::Context as _;
 use nacre_csi::NodeConfig;
 use nacre_gateway::listener::UnixSocket;
-use nacre_node::{Local, Mounts, Node, control};
+use nacre_node::{Local, Mounts, Node, Shares, control};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::sync::{oneshot, watch};
@@ -59,12 +59,33 @@ pub fn open(
     devices: Local<Node>,
     ready: impl FnOnce() + Send + 'static,
 ) -> anyhow::Result<Open> {
+    start(doors, volumes, devices, None, ready)
+}
+
+/// Like [`open`], and serves shared volumes as well.
+pub fn open_with_shares(
+    doors: Doors,
+    volumes: ClusterVolumes,
+    devices: Local<Node>,
+    shares: Arc<dyn Shares>,
+    ready: impl FnOnce() + Send + 'static,
+) -> anyhow::Result<Open> {
+    start(doors, volumes, devices, Some(shares), ready)
+}
+
+fn start(
+    doors: Doors,
+    volumes: ClusterVolumes,
+    devices: Local<Node>,
+    shares: Option<Arc<dyn Shares>>,
+    ready: impl FnOnce() + Send + 'static,
+) -> anyhow::Result<Open> {
     let (stop, stopped) = watch::channel(false);
     let (end, ended) = oneshot::channel();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let serve = move || {
-        let served =
-            runtime.block_on(serve(doors, Arc::new(volumes), Arc::new(devices), stopped, ready));
+        let (volumes, devices) = (Arc::new(volumes), Arc::new(devices));
+        let served = runtime.block_on(serve(doors, volumes, devices, shares, stopped, ready));
         let _ = end.send(served);
         // Work on volumes that nobody waits for ends with the process.
         runtime.shutdown_background();
@@ -77,13 +98,18 @@ async fn serve(
     doors: Doors,
     volumes: Arc<ClusterVolumes>,
     devices: Arc<Local<Node>>,
+    shares: Option<Arc<dyn Shares>>,
     stopped: watch::Receiver<bool>,
     ready: impl FnOnce(),
 ) -> anyhow::Result<()> {
     let socket = UnixSocket::bind(&doors.control).await?;
     ready();
     // One for all doors: no two of them work on one volume at a time.
-    let mounts = Arc::new(Mounts::new(volumes.clone(), devices.clone()));
+    let mounts = Mounts::new(volumes.clone(), devices.clone());
+    let mounts = Arc::new(match shares {
+        Some(shares) => mounts.with_shares(shares),
+        None => mounts,
+    });
     let stop = || {
         let mut stopped = stopped.clone();
         async move {

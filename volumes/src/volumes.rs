@@ -4,6 +4,8 @@
 //! record of it, and changes in one step. A snapshot is an image, too: a clone, so that it costs
 //! nothing and depends on nobody. What was asked for is in the image's metadata, so that a request
 //! that comes again is told from another one of the same name.
+//!
+//! A shared volume is a subvolume instead. Its id, or the parameter `fsName`, selects that kind.
 
 mod catalogue;
 mod groups;
@@ -11,15 +13,18 @@ mod id;
 mod making;
 mod notes;
 mod removal;
+mod shared;
 mod snapshots;
 
 pub use catalogue::{CHANGEABLE, Catalogue, PARAMETERS};
 pub use id::VolumeId;
 pub(crate) use notes::clear_formatting;
+pub use shared::SHARED_PARAMETERS;
 
 use nacre_client::{ErrorCode, OpError};
 use nacre_node::{
-    Call, Content, Groups, Kind, Local, NewVolume, Page, Refusal, Snapshot, Volume, Volumes,
+    Call, Content, Groups, Kind, Local, NewVolume, Page, Refusal, ShareMount, Snapshot, Volume,
+    Volumes, is_shared,
 };
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -49,64 +54,98 @@ impl Volumes for ClusterVolumes {
     }
 
     fn create(&self, wanted: NewVolume) -> Call<'_, Volume> {
-        self.0.call(async move |images: Rc<Catalogue>| images.create(wanted).await)
+        self.0.call(async move |images: Rc<Catalogue>| images.create_either(wanted).await)
     }
 
     fn remove(&self, id: &str) -> Call<'_, ()> {
         let id = id.to_owned();
-        self.0.call(async move |images: Rc<Catalogue>| images.remove(&id).await)
+        self.0.call(async move |images: Rc<Catalogue>| match is_shared(&id) {
+            true => images.shared().remove(&id).await,
+            false => images.remove(&id).await,
+        })
     }
 
     fn find(&self, id: &str) -> Call<'_, Volume> {
         let id = id.to_owned();
-        self.0.call(async move |images: Rc<Catalogue>| images.find(&id).await)
+        self.0.call(async move |images: Rc<Catalogue>| match is_shared(&id) {
+            true => images.shared().find(&id).await,
+            false => images.find(&id).await,
+        })
     }
 
     fn find_by_name(&self, name: &str) -> Call<'_, Option<Volume>> {
         let name = name.to_owned();
-        self.0.call(async move |images: Rc<Catalogue>| images.find_by_name(&name).await)
+        self.0.call(async move |images: Rc<Catalogue>| images.find_either(&name).await)
+    }
+
+    fn locate_share(&self, id: &str) -> Call<'_, ShareMount> {
+        let id = id.to_owned();
+        self.0.call(async move |images: Rc<Catalogue>| images.shared().locate_share(&id).await)
     }
 
     fn list(&self, after: Option<&str>, entries_max: usize) -> Call<'_, Page<Volume>> {
         let after = after.map(str::to_owned);
         self.0.call(async move |images: Rc<Catalogue>| {
-            images.volumes(after.as_deref(), entries_max).await
+            images.all_volumes(after.as_deref(), entries_max).await
         })
     }
 
     fn grow(&self, id: &str, bytes: u64) -> Call<'_, Volume> {
         let id = id.to_owned();
-        self.0.call(async move |images: Rc<Catalogue>| images.grow(&id, bytes).await)
+        self.0.call(async move |images: Rc<Catalogue>| match is_shared(&id) {
+            true => images.shared().grow(&id, bytes).await,
+            false => images.grow(&id, bytes).await,
+        })
     }
 
     fn modify(&self, id: &str, values: BTreeMap<String, String>) -> Call<'_, ()> {
         let id = id.to_owned();
-        self.0.call(async move |images: Rc<Catalogue>| images.modify(&id, values).await)
+        self.0.call(async move |images: Rc<Catalogue>| match is_shared(&id) {
+            true => images.shared().modify(&id, &values).await,
+            false => images.modify(&id, values).await,
+        })
     }
 
     fn has_deletion_policy(&self, id: &str) -> Call<'_, bool> {
         let id: String = id.to_owned();
-        self.0.call(async move |images: Rc<Catalogue>| images.has_deletion_policy(&id).await)
+        self.0.call(async move |images: Rc<Catalogue>| match is_shared(&id) {
+            true => images.shared().has_deletion_policy(&id).await,
+            false => images.has_deletion_policy(&id).await,
+        })
     }
 
     fn capacity(&self, parameters: &BTreeMap<String, String>) -> Call<'_, u64> {
         let parameters = parameters.clone();
-        self.0.call(async move |images: Rc<Catalogue>| images.capacity(&parameters).await)
+        self.0.call(async move |images: Rc<Catalogue>| {
+            match parameters.contains_key(NewVolume::FS_NAME) {
+                true => images.shared().capacity(&parameters).await,
+                false => images.capacity(&parameters).await,
+            }
+        })
     }
 
     fn create_snapshot(&self, volume: &str, name: &str) -> Call<'_, Snapshot> {
         let (volume, name) = (volume.to_owned(), name.to_owned());
-        self.0.call(async move |images: Rc<Catalogue>| images.create_snapshot(&volume, &name).await)
+        self.0.call(async move |images: Rc<Catalogue>| match is_shared(&volume) {
+            true => images.shared().create_snapshot(&volume, &name).await,
+            false => images.create_snapshot(&volume, &name).await,
+        })
     }
 
     fn remove_snapshot(&self, id: &str) -> Call<'_, ()> {
         let id = id.to_owned();
-        self.0.call(async move |images: Rc<Catalogue>| images.remove_snapshot(&id).await)
+        self.0.call(async move |images: Rc<Catalogue>| match is_shared(&id) {
+            true => images.shared().remove_snapshot(&id).await,
+            false => images.remove_snapshot(&id).await,
+        })
     }
 
     fn find_snapshot(&self, id: &str) -> Call<'_, Snapshot> {
         let id = id.to_owned();
-        self.0.call(async move |images: Rc<Catalogue>| images.find_snapshot(&id).await)
+        self.0.call(async move |images: Rc<Catalogue>| match is_shared(&id) {
+            true => images.shared().find_snapshot(&id).await,
+            false => images.find_snapshot(&id).await,
+        })
     }
 
     fn snapshots(
@@ -117,7 +156,7 @@ impl Volumes for ClusterVolumes {
     ) -> Call<'_, Page<Snapshot>> {
         let (volume, after) = (volume.map(str::to_owned), after.map(str::to_owned));
         self.0.call(async move |images: Rc<Catalogue>| {
-            images.snapshots(volume.as_deref(), after.as_deref(), entries_max).await
+            images.all_snapshots(volume.as_deref(), after.as_deref(), entries_max).await
         })
     }
 

@@ -6,13 +6,39 @@
 //! | many nodes read (ROX) | yes | yes, opened read-only |
 //! | many nodes write (RWX) | yes, for what is made for it | refused: they would destroy it |
 //! | one writes, others read | refused | refused: readers would see half of a write |
+//!
+//! That is for images. A shared volume is a file system in every access mode, and never a device.
 
-use crate::proto::{AccessType, Mode, MountVolume, VolumeCapability};
+use crate::proto::{AccessType, Map, Mode, MountVolume, VolumeCapability};
 use crate::refused::Refused;
-use nacre_node::mounts::FileSystem;
+use nacre_node::mounts::{FileSystem, ShareOptions};
+use nacre_node::{NewVolume, is_shared};
 
 /// The protocol's limit for all mount flags together.
 const FLAGS_BYTES_MAX: usize = 4096;
+/// The `fs_type` of shared volumes.
+const SHARED_TYPE: &str = "nacre";
+
+/// What stores a volume.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Backend {
+    Image,
+    Subvolume,
+}
+
+impl Backend {
+    pub fn of_volume(id: &str) -> Backend {
+        if is_shared(id) { Backend::Subvolume } else { Backend::Image }
+    }
+
+    pub fn of_class(parameters: &Map) -> Backend {
+        if parameters.contains_key(NewVolume::FS_NAME) {
+            Backend::Subvolume
+        } else {
+            Backend::Image
+        }
+    }
+}
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Usage {
@@ -29,6 +55,7 @@ pub(crate) struct Usage {
 pub(crate) enum Access {
     Block,
     Mount(Mounted),
+    Shared(ShareOptions),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -41,8 +68,16 @@ pub(crate) struct Mounted {
 impl Usage {
     /// Reads a capability. `InvalidArgument` if it is incomplete, or asks for a usage that this
     /// driver does not offer.
-    pub fn of(capability: &VolumeCapability) -> Result<Usage, Refused> {
+    pub fn of(capability: &VolumeCapability, backend: Backend) -> Result<Usage, Refused> {
+        let subvolume = backend == Backend::Subvolume;
         let access = match &capability.access_type {
+            Some(AccessType::Block(_)) if subvolume => {
+                return Err(Refused::invalid(
+                    "a shared volume is not a raw device: for volumeMode: Block, use a \
+                     StorageClass without fsName",
+                ));
+            }
+            Some(AccessType::Mount(mount)) if subvolume => Access::Shared(share_options(mount)?),
             Some(AccessType::Block(_)) => Access::Block,
             Some(AccessType::Mount(mount)) => Access::Mount(mounted(mount)?),
             None => {
@@ -58,10 +93,11 @@ impl Usage {
                 (false, false)
             }
             Mode::SingleNodeReaderOnly | Mode::MultiNodeReaderOnly => (true, false),
+            Mode::MultiNodeMultiWriter | Mode::MultiNodeSingleWriter if subvolume => (false, true),
             Mode::MultiNodeMultiWriter if block => (false, true),
             Mode::MultiNodeMultiWriter => {
                 return Err(Refused::invalid(
-                    "a file system that several nodes write (ReadWriteMany) is not supported: use ReadWriteOnce, or a raw device (volumeMode: Block)",
+                    "a file system that several nodes write (ReadWriteMany) needs a StorageClass with the parameter fsName. With this one, use ReadWriteOnce or a raw device (volumeMode: Block)",
                 ));
             }
             Mode::MultiNodeSingleWriter => {
@@ -70,23 +106,24 @@ impl Usage {
                 ));
             }
         };
+        let read_only = read_only || matches!(access, Access::Shared(options) if options.read_only);
         let alone = mode == Some(Mode::SingleNodeSingleWriter);
         Ok(Usage { access, read_only, shared, alone })
     }
 
     /// Of a volume that is to do for all of them.
-    pub fn all(capabilities: &[VolumeCapability]) -> Result<Vec<Usage>, Refused> {
+    pub fn all(capabilities: &[VolumeCapability], backend: Backend) -> Result<Vec<Usage>, Refused> {
         if capabilities.is_empty() {
             return Err(Refused::invalid("volume_capabilities are missing"));
         }
-        capabilities.iter().map(Usage::of).collect()
+        capabilities.iter().map(|capability| Usage::of(capability, backend)).collect()
     }
 
     /// Of the one that a call names.
-    pub fn wanted(capability: Option<&VolumeCapability>) -> Result<Usage, Refused> {
+    pub fn wanted(capability: Option<&VolumeCapability>, volume: &str) -> Result<Usage, Refused> {
         capability
             .ok_or_else(|| Refused::invalid("volume_capability is missing"))
-            .and_then(Usage::of)
+            .and_then(|capability| Usage::of(capability, Backend::of_volume(volume)))
     }
 }
 
@@ -95,6 +132,23 @@ fn mounted(mount: &MountVolume) -> Result<Mounted, Refused> {
         "" => None,
         name => Some(name.parse().map_err(Refused::from)?),
     };
+    check_mount(mount)?;
+    Ok(Mounted { file_system, flags: mount.mount_flags.clone() })
+}
+
+fn share_options(mount: &MountVolume) -> Result<ShareOptions, Refused> {
+    if !["", SHARED_TYPE].contains(&mount.fs_type.as_str()) {
+        return Err(Refused::invalid(format!(
+            "a shared volume cannot be formatted with {:?}: omit csi.storage.k8s.io/fstype, or \
+             set it to {SHARED_TYPE}",
+            mount.fs_type
+        )));
+    }
+    check_mount(mount)?;
+    Ok(ShareOptions::parse(&mount.mount_flags)?)
+}
+
+fn check_mount(mount: &MountVolume) -> Result<(), Refused> {
     if mount.mount_flags.iter().map(String::len).sum::<usize>() > FLAGS_BYTES_MAX {
         let text = format!("mount_flags have more than {FLAGS_BYTES_MAX} bytes");
         return Err(Refused::invalid(text));
@@ -105,5 +159,5 @@ fn mounted(mount: &MountVolume) -> Result<Mounted, Refused> {
              VOLUME_MOUNT_GROUP, and leaves fsGroup to the kubelet",
         ));
     }
-    Ok(Mounted { file_system, flags: mount.mount_flags.clone() })
+    Ok(())
 }

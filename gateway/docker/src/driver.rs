@@ -13,9 +13,9 @@ use crate::catalog::{Catalog, Lookup, Summary};
 use crate::ledger::{Entries, Entry, Ledger};
 use crate::options::{self, Origin};
 use crate::{Config, server::ServeError};
-use nacre_node::mounts::{Stage, Table, listed};
+use nacre_node::mounts::{Attachment, ShareOptions, Stage, Table, listed};
 use nacre_node::{
-    Attach, Condition, Device, Joined, Kind, Mounts, Refusal, Source, Step, Volume, Volumes,
+    Attach, Condition, Joined, Kind, Mounts, Refusal, Source, Step, Volume, Volumes, is_shared,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -225,13 +225,18 @@ impl Driver {
     }
 
     async fn stage(&self, name: &str, step: &Step) -> Result<(), Refusal> {
-        let lost = |device: &Device| matches!(device.condition, Condition::Lost { .. });
+        let lost = |device: &Attachment| matches!(device.condition, Condition::Lost { .. });
         if self.mounted(name).await?.is_some_and(|device| !lost(&device)) {
             return Ok(());
         }
         step.is("looking it up in the cluster");
         let volume = self.find(name).await?;
         self.ledger.identify(name, &volume.id).await?;
+        if is_shared(&volume.id) {
+            step.is("mounting it");
+            let place = self.place(name);
+            return self.mounts.stage_shared(&volume.id, &place, ShareOptions::default()).await;
+        }
         let wanted = Stage {
             attach: Attach { purpose: format!("Docker volume {name}"), ..Attach::default() },
             file_system: volume.parameters.get("fstype").map(|kind| kind.parse()).transpose()?,
@@ -296,12 +301,13 @@ impl Driver {
         check_name(name)?;
         let entry = self.ledger.entry(name).await;
         let place = self.place(name);
-        let mounted: Option<Device> = self.mounted(name).await.unwrap_or_default();
+        let mounted: Option<Attachment> = self.mounted(name).await.unwrap_or_default();
         // A use alone proves nothing: it is noted before the volume is looked up.
         let entry = entry.filter(|entry| entry.volume.is_some());
         let entry = entry.filter(|entry| !entry.uses.is_empty() || mounted.is_some());
         let lookup = self.catalog.lookup(name, entry.is_some());
-        let (lookup, space) = tokio::join!(lookup, self.mounts.statistics(&place));
+        let space = async { self.mounts.statistics(mounted.as_ref().map(|_| &place)?).await.ok() };
+        let (lookup, space) = tokio::join!(lookup, space);
         let (volume, answered): (Option<Summary>, bool) = match lookup {
             Lookup::Current(None) if entry.is_none() => {
                 return Err(Refusal::new(Kind::NotFound, format!("there is no volume '{name}'")));
@@ -314,7 +320,7 @@ impl Driver {
             status["size_bytes"] = volume.bytes.into();
             status["holder"] = volume.holder.into();
         }
-        if let (Some(_), Ok(space)) = (&mounted, space) {
+        if let Some(space) = space {
             status["used_bytes"] = space.bytes_used.into();
         }
         status["health"] = match mounted.as_ref().map(|device| &device.condition) {
@@ -352,16 +358,13 @@ impl Driver {
 
     /// The device of a volume that is mounted in its place, as kernel, devices and ledger agree
     /// now.
-    async fn mounted(&self, name: &str) -> Result<Option<Device>, Refusal> {
+    async fn mounted(&self, name: &str) -> Result<Option<Attachment>, Refusal> {
         let volume = self.ledger.entry(name).await.and_then(|entry| entry.volume);
         let Some(volume) = volume else { return Ok(None) };
-        let devices = self.mounts.devices().list().await?;
-        let Some(device) = devices.into_iter().find(|device| device.volume == volume) else {
-            return Ok(None);
-        };
+        let attachments = self.mounts.attachments().await?;
         let table = Table::read()?;
-        let there = table.top(&self.place(name)).is_some_and(|top| top.shows(device.number));
-        Ok(there.then_some(device))
+        let Some(top) = table.top(&self.place(name)) else { return Ok(None) };
+        Ok(attachments.into_iter().find(|one| one.volume == volume && top.shows(one.number)))
     }
 }
 

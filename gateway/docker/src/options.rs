@@ -5,7 +5,10 @@ use nacre_node::mounts::FileSystem;
 use nacre_node::{Kind, NewVolume, Refusal};
 use std::collections::BTreeMap;
 
-const KNOWN: [&str; 5] = ["size", "fstype", "pool", "from", "encrypted"];
+const KNOWN: [&str; 9] =
+    ["size", "fstype", "pool", "from", "encrypted", "fs", "uid", "gid", "mode"];
+/// Of the root directory of a new shared volume.
+const ROOT_OPTIONS: [&str; 3] = ["uid", "gid", "mode"];
 /// The cluster rounds sizes up to this.
 const UNIT_BYTES: u64 = 1 << 20;
 /// Words that differ in more letters are not meant.
@@ -52,8 +55,17 @@ pub fn parse(name: &str, options: BTreeMap<String, String>) -> Result<Wishes, Re
                 volume.parameters.insert(option, value);
             }
             "pool" | "encrypted" => drop(volume.parameters.insert(option, value)),
+            "fs" => drop(volume.parameters.insert(NewVolume::FS_NAME.into(), value)),
+            root if ROOT_OPTIONS.contains(&root) => drop(volume.parameters.insert(option, value)),
             _ => return Err(invalid(unknown(&option))),
         }
+    }
+    let has = |option: &str| volume.parameters.contains_key(option);
+    if let Some(option) = ROOT_OPTIONS.into_iter().find(|option| has(option))
+        && (from.is_some() || !has(NewVolume::FS_NAME))
+    {
+        let text = format!("'{option}' is for empty shared volumes: it needs 'fs', and no 'from'");
+        return Err(invalid(text));
     }
     if let (Some(kind), Some(bytes), None) =
         (volume.parameters.get("fstype"), volume.bytes_max, &from)
@@ -110,6 +122,7 @@ mod tests {
             ("sise", "10G", "did you mean 'size'?"),
             ("fs-type", "xfs", "did you mean 'fstype'?"),
             ("colour", "red", "size, fstype, pool, from, encrypted"),
+            ("uid", "1000", "it needs 'fs'"),
             ("size", "much", "'much' is not a size"),
             ("size", "0", "must not be 0"),
             ("fstype", "ntfs", "ext4, xfs or btrfs"),

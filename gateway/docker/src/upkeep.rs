@@ -6,8 +6,8 @@
 
 use crate::driver::Driver;
 use crate::ledger::{Entries, Entry};
-use nacre_node::mounts::{Table, mounted_elsewhere};
-use nacre_node::{Device, Refusal, Step};
+use nacre_node::mounts::{Attachment, Table, mounted_elsewhere};
+use nacre_node::{Refusal, Step};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,7 +55,7 @@ impl Driver {
 
     /// Takes up mounts that the ledger does not know: its file was lost.
     async fn adopt(&self) -> Result<(), Refusal> {
-        let devices = self.mounts.devices().list().await?;
+        let devices = self.mounts.attachments().await?;
         for mount in Table::read()?.mounts() {
             let name =
                 mount.target.strip_prefix(&self.config.mounts).ok().and_then(|name| name.to_str());
@@ -94,11 +94,11 @@ impl Driver {
         &self,
         entries: &Entries,
     ) -> Result<BTreeMap<String, Vec<String>>, Refusal> {
-        let devices = self.mounts.devices().list().await?;
+        let devices = self.mounts.attachments().await?;
         let table = Table::read()?;
         // As the kernel has it; the devices, if their own mount is gone.
         let number = |name: &String, entry: &Entry| {
-            let of = |device: &&Device| Some(&device.volume) == entry.volume.as_ref();
+            let of = |device: &&Attachment| Some(&device.volume) == entry.volume.as_ref();
             let mounted = table.top(&self.place(name)).map(|mount| mount.number);
             mounted.or_else(|| devices.iter().find(of).map(|device| device.number))
         };

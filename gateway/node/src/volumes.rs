@@ -4,7 +4,7 @@
 //! one finishes what it finds. Names are the callers'; ids are opaque to everybody but the
 //! implementation, stay the same when a volume is renamed, and fit 128 bytes.
 
-use crate::Refusal;
+use crate::{Kind, Refusal, ShareMount};
 use std::collections::BTreeMap;
 use std::pin::Pin;
 
@@ -26,6 +26,12 @@ pub trait Volumes: Send + Sync {
 
     /// The volume that callers know by this name; `None` if there is none.
     fn find_by_name(&self, name: &str) -> Call<'_, Option<Volume>>;
+
+    /// The subvolume of a shared volume. The caller fills in the path and the options.
+    fn locate_share(&self, id: &str) -> Call<'_, ShareMount> {
+        let text = format!("{id} is a shared volume, and those are not supported here");
+        Box::pin(std::future::ready(Err(Refusal::new(Kind::Unsupported, text))))
+    }
 
     /// Volumes in a fixed order, those after the one that a page's `next` names.
     fn list(&self, after: Option<&str>, entries_max: usize) -> Call<'_, Page<Volume>>;
@@ -114,6 +120,11 @@ pub struct NewVolume {
     pub changeable: BTreeMap<String, String>,
 }
 
+impl NewVolume {
+    /// The parameter that asks for a shared volume, and names its file system.
+    pub const FS_NAME: &'static str = "fsName";
+}
+
 /// What a volume's first content is taken from, by id.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Source {
@@ -158,4 +169,10 @@ pub struct Page<T> {
     pub entries: Vec<T>,
     /// Where to go on; `None` at the end.
     pub next: Option<String>,
+}
+
+/// Whether an id names a shared volume, or a snapshot of one. A shared volume is a subvolume of a
+/// file system: it has no device, and any number of machines can mount it.
+pub fn is_shared(id: &str) -> bool {
+    id.starts_with("fs:")
 }

@@ -17,7 +17,7 @@ pub(super) type Result<T> = std::result::Result<T, Refusal>;
 
 /// Headers that are read at once for a list.
 const HEADERS_AT_ONCE: usize = 16;
-const POOL: &str = "pool";
+pub(super) const POOL: &str = "pool";
 /// What a volume is to be formatted with: kept for whoever mounts it.
 const FILE_SYSTEM: &str = "fstype";
 /// What makers of volumes may say beside name, size and source.
@@ -87,7 +87,7 @@ impl Catalogue {
         let known = |name: &str| PARAMETERS.contains(&name) || name == FILE_SYSTEM;
         if let Some(unknown) = parameters.keys().find(|name| !known(name)) {
             return invalid(format!(
-                "'{unknown}' is not a volume parameter: the only one is '{POOL}'"
+                "'{unknown}' is not a parameter of block volumes: the only one is '{POOL}'"
             ));
         }
         let name = parameters.get(POOL).unwrap_or(&self.pool);

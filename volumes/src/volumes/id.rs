@@ -25,7 +25,7 @@ impl VolumeId {
     }
 }
 
-fn short(fsid: &str) -> String {
+pub(super) fn short(fsid: &str) -> String {
     fsid.chars().filter(char::is_ascii_hexdigit).take(CLUSTER_DIGITS).collect()
 }
 

@@ -13,12 +13,12 @@ use nacre_node::{Kind, NewVolume, Refusal, Source, Volume};
 /// Sizes are multiples of it.
 pub(super) const SIZE_STEP: u64 = 1 << 20;
 /// Of a volume whose maker has no wish.
-const SIZE_DEFAULT: u64 = 1 << 30;
+pub(super) const SIZE_DEFAULT: u64 = 1 << 30;
 /// Begins the names of snapshots that are there only until something has been made of them. Nobody
 /// calls one of his own so: they go with their volume.
 pub(super) const PASSING: &str = ".volume in the making: ";
 /// A request that comes again does so within this time.
-const PASSING_MS_MAX: u64 = 10 * 60 * 1000;
+pub(super) const PASSING_MS_MAX: u64 = 10 * 60 * 1000;
 /// How often somebody else may make or remove what this is about to, before it counts as a failure.
 const RACES_MAX: usize = 5;
 /// The snapshot by which a snapshot's image is cloned.

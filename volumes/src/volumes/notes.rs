@@ -37,21 +37,33 @@ impl Found {
     }
 
     pub fn source(&self) -> Option<Source> {
-        let (kind, id) = self.note(SOURCE)?.split_once(' ')?;
-        let id = id.to_owned();
-        Some(if kind == SNAPSHOT { Source::Snapshot(id) } else { Source::Volume(id) })
+        source(&self.image.metadata)
     }
 
     pub fn parameters(&self) -> BTreeMap<String, String> {
-        let parameter = |(name, text): (&String, &String)| {
-            Some((name.strip_prefix(PARAMETER)?.to_owned(), text.clone()))
-        };
-        self.image.metadata.iter().filter_map(parameter).collect()
+        parameters(&self.image.metadata)
     }
 
     pub fn changeable(&self, name: &str) -> Option<&str> {
-        self.note(&format!("{CHANGEABLE}{name}"))
+        changeable(&self.image.metadata, name)
     }
+}
+
+pub fn source(metadata: &Metadata) -> Option<Source> {
+    let (kind, id) = metadata.get(SOURCE)?.split_once(' ')?;
+    let id = id.to_owned();
+    Some(if kind == SNAPSHOT { Source::Snapshot(id) } else { Source::Volume(id) })
+}
+
+pub fn parameters(metadata: &Metadata) -> BTreeMap<String, String> {
+    let parameter = |(name, text): (&String, &String)| {
+        Some((name.strip_prefix(PARAMETER)?.to_owned(), text.clone()))
+    };
+    metadata.iter().filter_map(parameter).collect()
+}
+
+pub fn changeable<'a>(metadata: &'a Metadata, name: &str) -> Option<&'a str> {
+    metadata.get(&format!("{CHANGEABLE}{name}")).map(String::as_str)
 }
 
 /// Notes that an image holds somebody's data from now on, whatever was begun on it.

@@ -5,7 +5,7 @@ use super::snapshots::described;
 use crate::proto::*;
 use crate::refused::Refused;
 use crate::{check, names, words};
-use nacre_node::{Groups, Kind, Refusal, Volumes};
+use nacre_node::{Groups, Kind, Refusal, Volumes, is_shared};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tonic::Code;
@@ -33,6 +33,13 @@ impl Controller {
         }
         sources.iter().try_for_each(|source| check::text("source_volume_ids", source))?;
         words::of_class(&request.parameters, &[])?;
+        if let Some(shared) = sources.iter().find(|source| is_shared(source)) {
+            let text = format!(
+                "{shared} is a shared volume, and cannot be part of a group snapshot: take a \
+                 snapshot of it alone"
+            );
+            return Err(Refused::new(Code::FailedPrecondition, text));
+        }
         sources.sort();
         let (group, what) = (id.clone(), format!("taking {id} of {}", sources.join(", ")));
         let take = |volumes: Arc<dyn Volumes>| async move {

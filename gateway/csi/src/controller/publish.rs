@@ -21,7 +21,7 @@ impl Controller {
     ) -> Result<ControllerPublishVolumeResponse, Refused> {
         check::text("volume_id", &request.volume_id)?;
         check::node(&request.node_id)?;
-        let usage = Usage::wanted(request.volume_capability.as_ref())?;
+        let usage = Usage::wanted(request.volume_capability.as_ref(), &request.volume_id)?;
         let nodes = self.nodes.as_ref().ok_or_else(unimplemented)?;
         let volume = self.volumes.find(&request.volume_id).await?;
         let read_only = request.readonly || usage.read_only;

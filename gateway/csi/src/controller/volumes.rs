@@ -6,7 +6,7 @@ use crate::names::mapped;
 use crate::node::CLAIM;
 use crate::proto::*;
 use crate::refused::Refused;
-use crate::usage::{Access, Usage};
+use crate::usage::{Access, Backend, Usage};
 use crate::words;
 use nacre_node::mounts::FileSystem;
 use nacre_node::{NewVolume, Source, Volumes};
@@ -21,10 +21,10 @@ impl Controller {
         request: CreateVolumeRequest,
     ) -> Result<CreateVolumeResponse, Refused> {
         let name = mapped("name", &request.name)?;
-        let usages = Usage::all(&request.volume_capabilities)?;
         let (mut bytes_min, bytes_max) = check::sizes(request.capacity_range.as_ref())?;
         let (parameters, changeable) =
             self.words(&request.parameters, &request.mutable_parameters)?;
+        let usages = Usage::all(&request.volume_capabilities, Backend::of_class(&parameters))?;
         let source = request.volume_content_source.map(source).transpose()?;
         // The kubelet mounts a volume with its first access mode, whatever the others are.
         if let (None, Some(Usage { access: Access::Mount(mounted), read_only, .. })) =
@@ -97,8 +97,8 @@ impl Controller {
         Ok(DeleteVolumeResponse {})
     }
 
-    /// Answers `ControllerExpandVolume`: grows the volume in the cluster, and always asks for
-    /// `NodeExpandVolume` to follow.
+    /// Answers `ControllerExpandVolume`: grows the volume in the cluster, and asks for
+    /// `NodeExpandVolume` to follow unless it is shared.
     pub async fn expand_volume(
         self: Arc<Self>,
         request: ControllerExpandVolumeRequest,
@@ -122,7 +122,7 @@ impl Controller {
         // Raw devices too: the kernel has to hear of it.
         Ok(ControllerExpandVolumeResponse {
             capacity_bytes: check::signed(grown.bytes),
-            node_expansion_required: true,
+            node_expansion_required: Backend::of_volume(&key) == Backend::Image,
         })
     }
 
@@ -133,7 +133,9 @@ impl Controller {
         request: GetCapacityRequest,
     ) -> Result<GetCapacityResponse, Refused> {
         let (parameters, _) = self.words(&request.parameters, &Map::new())?;
-        let possible = request.volume_capabilities.iter().all(|wanted| Usage::of(wanted).is_ok());
+        let backend = Backend::of_class(&parameters);
+        let possible =
+            request.volume_capabilities.iter().all(|wanted| Usage::of(wanted, backend).is_ok());
         let bytes = if possible { self.volumes.capacity(&parameters).await? } else { 0 };
         Ok(GetCapacityResponse {
             available_capacity: check::signed(bytes),
@@ -154,7 +156,7 @@ impl Controller {
             return Err(Refused::invalid("volume_capabilities are missing"));
         }
         self.volumes.find(&request.volume_id).await?;
-        let fits = Usage::all(&request.volume_capabilities)
+        let fits = Usage::all(&request.volume_capabilities, Backend::of_volume(&request.volume_id))
             .and_then(|_| self.words(&request.parameters, &request.mutable_parameters));
         Ok(match fits {
             Ok(_) => ValidateVolumeCapabilitiesResponse {

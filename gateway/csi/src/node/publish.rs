@@ -30,7 +30,7 @@ impl Node {
     ) -> Result<NodePublishVolumeResponse, Refused> {
         check::text("volume_id", &request.volume_id)?;
         let target = check::path("target_path", &request.target_path)?;
-        let usage = Usage::wanted(request.volume_capability.as_ref())?;
+        let usage = Usage::wanted(request.volume_capability.as_ref(), &request.volume_id)?;
         if request.staging_target_path.is_empty() {
             let text = "staging_target_path is missing: a volume is staged before it is published";
             return Err(Refused::new(Code::FailedPrecondition, text));
@@ -98,6 +98,10 @@ impl Node {
         match &usage.access {
             Access::Block if *read_only => self.mounts.bind_device_read_only(volume, target).await,
             Access::Block => self.mounts.bind_device(volume, target).await,
+            &Access::Shared(mut options) => {
+                options.read_only = *read_only;
+                self.mounts.bind_shared(volume, staged, target, options).await
+            }
             Access::Mount(_) => self.mounts.bind(volume, staged, target, *read_only).await,
         }
     }

@@ -5,8 +5,8 @@ use crate::check;
 use crate::proto::*;
 use crate::refused::Refused;
 use crate::usage::{Access, Usage};
-use nacre_node::Attach;
 use nacre_node::mounts::Stage;
+use nacre_node::{Attach, is_shared};
 use std::sync::Arc;
 
 /// Where a volume's context names the claim that it was made for.
@@ -23,7 +23,7 @@ impl Node {
         check::text("volume_id", &request.volume_id)?;
         check::map("volume_context", &request.volume_context)?;
         let path = check::path("staging_target_path", &request.staging_target_path)?;
-        let usage = Usage::wanted(request.volume_capability.as_ref())?;
+        let usage = Usage::wanted(request.volume_capability.as_ref(), &request.volume_id)?;
         let purpose = match request.volume_context.get(CLAIM) {
             Some(claim) => format!("claim {claim}"),
             None => "a claim of Kubernetes".into(),
@@ -31,7 +31,7 @@ impl Node {
         check::map("publish_context", &request.publish_context)?;
         let published = request.publish_context.get(READ_ONLY).is_some_and(|text| text == "true");
         let read_only = usage.read_only || published;
-        if !read_only && request.volume_id.contains('@') {
+        if !read_only && request.volume_id.contains('@') && !is_shared(&request.volume_id) {
             return Err(Refused::invalid(format!(
                 "{} is a snapshot and cannot be written: use the access mode ReadOnlyMany, or \
                  create a volume from it",
@@ -41,6 +41,10 @@ impl Node {
         let attach = Attach { read_only, shared: usage.shared, purpose };
         match usage.access {
             Access::Block => drop(self.mounts.attach(&request.volume_id, attach).await?),
+            Access::Shared(mut options) => {
+                options.read_only = read_only;
+                self.mounts.stage_shared(&request.volume_id, &path, options).await?;
+            }
             Access::Mount(mounted) => {
                 let wanted =
                     Stage { attach, file_system: mounted.file_system, options: mounted.flags };
@@ -69,6 +73,11 @@ impl Node {
     ) -> Result<NodeExpandVolumeResponse, Refused> {
         check::text("volume_id", &request.volume_id)?;
         let view = self.view(&request.volume_id, &request.volume_path).await?;
+        if is_shared(&request.volume_id) {
+            // The metadata server enforces the size, so there is nothing to grow here.
+            let volume = self.mounts.volumes().find(&request.volume_id).await?;
+            return Ok(NodeExpandVolumeResponse { capacity_bytes: check::signed(volume.bytes) });
+        }
         let files = (!view.raw).then_some(view.path.as_path());
         let device = self.mounts.grow(&request.volume_id, files).await?;
         Ok(NodeExpandVolumeResponse { capacity_bytes: check::signed(device.bytes) })

@@ -6,8 +6,8 @@ use super::Node;
 use crate::check::{self, signed};
 use crate::proto::*;
 use crate::refused::Refused;
-use nacre_node::mounts::{Statistics, View};
-use nacre_node::{Condition, Device, Kind, Refusal};
+use nacre_node::mounts::Statistics;
+use nacre_node::{Condition, Kind, Refusal};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tonic::Code;
@@ -21,6 +21,13 @@ impl Node {
     ) -> Result<NodeGetVolumeStatsResponse, Refused> {
         check::text("volume_id", &request.volume_id)?;
         let view = self.view(&request.volume_id, &request.volume_path).await?;
+        if let Some(share) = self.mounts.share_shown_at(&view.path).await? {
+            let filled = self.mounts.statistics(&view.path).await;
+            // The kubelet ignores the condition in a reply without usage.
+            let unknown = VolumeUsage { unit: Unit::Bytes as i32, ..VolumeUsage::default() };
+            let usage = filled.as_ref().map_or(vec![unknown], of_files);
+            return Ok(response(usage, trouble(&share.condition, false, Some(&filled))));
+        }
         let devices = self.mounts.devices().list().await?;
         let device = devices.into_iter().find(|device| device.volume == request.volume_id);
         let device = device.ok_or_else(|| {
@@ -38,13 +45,17 @@ impl Node {
             }],
             Some(Err(refusal)) => return Err(refusal.clone().into()),
         };
-        let trouble = trouble(&device, &view, filled.as_ref());
-        let condition = VolumeCondition {
-            abnormal: trouble.is_some(),
-            message: trouble.unwrap_or_else(|| "in order".into()),
-        };
-        Ok(NodeGetVolumeStatsResponse { usage, volume_condition: Some(condition) })
+        let writable = !view.read_only && !device.read_only;
+        Ok(response(usage, trouble(&device.condition, writable, filled.as_ref())))
     }
+}
+
+fn response(usage: Vec<VolumeUsage>, trouble: Option<String>) -> NodeGetVolumeStatsResponse {
+    let condition = VolumeCondition {
+        abnormal: trouble.is_some(),
+        message: trouble.unwrap_or_else(|| "in order".into()),
+    };
+    NodeGetVolumeStatsResponse { usage, volume_condition: Some(condition) }
 }
 
 fn of_files(filled: &Statistics) -> Vec<VolumeUsage> {
@@ -67,11 +78,11 @@ fn of_files(filled: &Statistics) -> Vec<VolumeUsage> {
 
 /// What is wrong with a volume, worst first.
 fn trouble(
-    device: &Device,
-    view: &View,
+    condition: &Condition,
+    writable_device: bool,
     filled: Option<&Result<Statistics, Refusal>>,
 ) -> Option<String> {
-    match (&device.condition, filled) {
+    match (condition, filled) {
         (Condition::Lost { reason }, _) => Some(format!("lost to this node: {reason}")),
         (Condition::Waiting { reason, since_ms }, _) => {
             let since = UNIX_EPOCH + Duration::from_millis(*since_ms);
@@ -79,9 +90,7 @@ fn trouble(
             Some(format!("requests have been waiting for {seconds} s: {reason}"))
         }
         (Condition::Good, Some(Err(refusal))) => Some(refusal.to_string()),
-        (Condition::Good, Some(Ok(filled)))
-            if filled.read_only && !view.read_only && !device.read_only =>
-        {
+        (Condition::Good, Some(Ok(filled))) if filled.read_only && writable_device => {
             let text = "the file system hit an error and is read-only: see the node's kernel log; staging the volume again checks it";
             Some(text.into())
         }
@@ -94,18 +103,7 @@ mod tests {
     use super::*;
 
     fn seen(condition: Condition, filled: Option<Result<Statistics, Refusal>>) -> Option<String> {
-        let device = Device {
-            volume: "1".into(),
-            name: "db".into(),
-            path: "/dev/loop0".into(),
-            number: (7, 0),
-            bytes: 1,
-            read_only: false,
-            purpose: String::new(),
-            condition,
-        };
-        let view = View { path: "/a".into(), read_only: false, raw: false };
-        trouble(&device, &view, filled.as_ref())
+        trouble(&condition, true, filled.as_ref())
     }
 
     #[test]

@@ -13,6 +13,8 @@ mod file_system;
 mod fsid;
 pub(crate) mod read_only;
 mod replay;
+mod share_options;
+mod shared;
 mod stage;
 mod statistics;
 mod superblock;
@@ -21,6 +23,8 @@ mod users;
 mod views;
 
 pub use file_system::FileSystem;
+pub use share_options::ShareOptions;
+pub use shared::Attachment;
 pub use statistics::Statistics;
 pub use table::{Mount, Table};
 pub(crate) use users::bound_node;
@@ -29,7 +33,7 @@ pub use views::View;
 
 use crate::aside::aside;
 use crate::joined::{Joined, Step};
-use crate::{Attach, Condition, Device, Devices, Kind, Refusal, Volumes};
+use crate::{Attach, Condition, Device, Devices, Kind, Refusal, Shares, Volumes, is_shared};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,6 +60,7 @@ pub struct Stage {
 pub struct Mounts {
     volumes: Arc<dyn Volumes>,
     devices: Arc<dyn Devices>,
+    shares: Option<Arc<dyn Shares>>,
     works: Joined,
     statistics: Joined,
 }
@@ -65,7 +70,7 @@ impl Mounts {
     /// call asks the kernel what there is.
     pub fn new(volumes: Arc<dyn Volumes>, devices: Arc<dyn Devices>) -> Mounts {
         let statistics = Joined::new(STATISTICS_PATIENCE);
-        Mounts { volumes, devices, works: Joined::default(), statistics }
+        Mounts { volumes, devices, shares: None, works: Joined::default(), statistics }
     }
 
     /// Sets how long a caller waits for a work before it gets `Unavailable`; 9 s by default.
@@ -139,6 +144,9 @@ impl Mounts {
     /// Unmounts all that lies on a path, then gives the volume's device back. `InUse` names the
     /// processes that are in the way. A path where nothing is mounted, or that is missing, is fine.
     pub async fn unstage(&self, volume: &str, target: &Path) -> Result<(), Refusal> {
+        if is_shared(volume) {
+            return self.unstage_shared(volume, target).await;
+        }
         let what = format!("unmounting volume {volume} from {}", target.display());
         let devices = self.devices.clone();
         let (id, target) = (volume.to_owned(), target.to_owned());
@@ -236,6 +244,11 @@ impl Mounts {
     pub async fn statistics(&self, path: &Path) -> Result<Statistics, Refusal> {
         let what = format!("reading the usage of {}", path.display());
         let key = path.to_string_lossy();
+        if let Some(share) = self.share_shown_at(path).await? {
+            let shares = self.shares()?;
+            let ask = async move |_| shares.statistics(&share.mount.path).await;
+            return self.statistics.run(&key, &what, ask).await;
+        }
         let path = path.to_owned();
         let ask = async move |_| aside(move || statistics::of(&path)).await;
         self.statistics.run(&key, &what, ask).await

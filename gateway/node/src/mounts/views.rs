@@ -1,8 +1,8 @@
 //! Where on this machine a volume is seen: its files or its device, as the kernel has it now.
 
 use super::table::{Mount, Table};
-use super::{Mounts, read_only, resolve};
-use crate::{Device, Kind, Refusal};
+use super::{Mounts, read_only, resolve, shared};
+use crate::{Device, Kind, Refusal, is_shared};
 use std::path::{Path, PathBuf};
 
 /// A path that shows a volume.
@@ -17,6 +17,9 @@ pub struct View {
 impl Mounts {
     /// All paths that show a volume, in this process' mount namespace; none if it is not attached.
     pub async fn views(&self, volume: &str) -> Result<Vec<View>, Refusal> {
+        if is_shared(volume) {
+            return self.shared_views(volume).await;
+        }
         let devices = self.devices.list().await?;
         let Some(device) = devices.iter().find(|device| device.volume == volume) else {
             return Ok(Vec::new());
@@ -26,6 +29,22 @@ impl Mounts {
         let mounts = table.mounts().iter().filter(uppermost);
         let read_only: Option<PathBuf> = read_only::find(device)?.map(|view| view.path());
         Ok(mounts.filter_map(|mount| view(&table, mount, device, read_only.as_deref())).collect())
+    }
+
+    async fn shared_views(&self, volume: &str) -> Result<Vec<View>, Refusal> {
+        let mut shares = self.mounted_shares().await?;
+        shares.retain(|share| share.mount.volume == volume);
+        let table = Table::read()?;
+        let shows = |mount: &&Mount| {
+            shares.iter().any(|share| share.number == mount.number)
+                && table.top(&mount.target) == Some(*mount)
+        };
+        let view = |mount: &Mount| View {
+            path: mount.target.clone(),
+            read_only: mount.read_only(),
+            raw: false,
+        };
+        Ok(table.mounts().iter().filter(shows).map(view).collect())
     }
 
     /// What a path shows of a volume, whatever links lead there.
@@ -39,6 +58,11 @@ impl Mounts {
         let Some(path) = resolve(path).await? else { return Ok(()) };
         let table: Table = Table::read()?;
         let Some(top) = table.top(&path) else { return Ok(()) };
+        if let Some(share) = self.share_shown_at(&path).await?
+            && share.mount.volume != volume
+        {
+            return Err(shared::occupied(&path, &share));
+        }
         for device in self.devices.list().await?.iter().filter(|device| device.volume != volume) {
             let read_only: Option<PathBuf> = read_only::find(device)?.map(|view| view.path());
             if view(&table, top, device, read_only.as_deref()).is_some() {
