@@ -6,6 +6,7 @@ use crate::network::{NodeId, mon_name};
 use crate::nodes::hostile;
 use crate::nodes::{ClientNode, HostileNode, MonDisk, MonNode, OsdDisk, OsdNode, Refusal, SimNode};
 use crate::options::Options;
+use crate::script::{self, Script};
 use crate::trace::Trace;
 use crate::world::{World, entity, mds_address, osd_address};
 use nacre_client::{Beacons, ClientConfig, ClientEvent, Cluster};
@@ -37,6 +38,8 @@ const SERVER_CACHE_BYTES: usize = 4000;
 /// The world of one run, with the disks of the daemons that are down, so that they can start again.
 pub struct SimCluster {
     pub world: World<SimNode>,
+    /// The script that is running, if any.
+    pub script: Option<Script>,
     /// Disks of monitors that are down.
     mon_disks: BTreeMap<usize, MonDisk>,
     /// Disks of OSDs that are down.
@@ -60,6 +63,7 @@ impl SimCluster {
     pub fn new(options: Options, trace: Trace) -> SimCluster {
         let mut cluster = SimCluster {
             world: World::new(options, trace),
+            script: None,
             mon_disks: BTreeMap::new(),
             osd_disks: BTreeMap::new(),
             osds: BTreeSet::new(),
@@ -74,6 +78,8 @@ impl SimCluster {
         let all: BTreeMap<String, String> =
             ["mon", "osd"].map(|service| (service.to_string(), "allow *".to_string())).into();
         let clients = (0..options.clients + 1).map(NodeId::Client).chain(cluster.mounts());
+        let scripted = cluster.scripted_clients().into_iter().filter(|_| options.work.subvolumes);
+        let clients = clients.chain(scripted);
         let names = (0..options.mons).map(|at| EntityName::Mon(mon_name(at)));
         let servers = (0..SERVERS).map(|at| entity(NodeId::Mds(at)));
         let mut entities: BTreeMap<_, _> =
@@ -128,6 +134,19 @@ impl SimCluster {
         let first = options.clients + 2;
         let count = if options.work.files { options.clients } else { 0 };
         (first..first + count).map(NodeId::Client)
+    }
+
+    /// The clients of the subvolume workload: two that mount, and one that manages subvolumes.
+    pub fn scripted_clients(&self) -> [NodeId; 3] {
+        [2, 3, 4].map(|offset| NodeId::Client(2 * self.world.options.clients + offset))
+    }
+
+    /// Replaces one of them with a new process, whose requests never time out.
+    pub fn restart_scripted(&mut self, id: NodeId) {
+        self.world.kill(id, true);
+        let seed = self.world.rng.next_u64();
+        let config = ClientConfig { timeout: None, ..self.client_config(id, seed) };
+        self.world.start(id, SimNode::Client(Box::new(ClientNode::new(config))));
     }
 
     /// All nodes that work with the cluster as its users do.
@@ -489,6 +508,13 @@ impl SimCluster {
         let until = self.world.now + duration;
         while self.world.now < until && self.world.failure.is_none() {
             let step = (self.world.now + Duration::from_millis(200)).min(until);
+            while self.world.now < step
+                && self.world.failure.is_none()
+                && let Some(running) = self.script.take()
+            {
+                self.script = running.poll(self);
+                self.world.run_until((self.world.now + script::PERIOD).min(step));
+            }
             self.world.run_until(step);
             self.tend_ended();
         }

@@ -17,6 +17,7 @@ pub mod options;
 pub mod releases;
 pub mod run;
 pub mod scenario;
+pub mod script;
 pub mod shrink;
 pub mod support;
 pub mod trace;

@@ -111,7 +111,8 @@ pub fn is_evidence(bug: Mutant, caught: &Caught) -> bool {
 
 /// Who speaks, by how they say it.
 fn checker_of(failure: &str) -> &'static str {
-    let signs: [(&str, &str); 33] = [
+    let signs: [(&str, &str); 34] = [
+        ("subvolumes: ", "subvolumes"),
         ("support: ", "support model"),
         ("lifecycle: ", "lifecycle"),
         ("quotas: ", "quotas"),
@@ -214,6 +215,10 @@ fn way(bug: Mutant) -> Way {
         Mutant::MappedShared | Mutant::RefillIgnored => Way::Probe(files::mappings_on_two_mounts),
         Mutant::OutageCounted => Way::Probe(files::cluster_outages),
         Mutant::ReclaimExpired => Way::Probe(files::lock_holder_comes_late),
+        Mutant::TakeoverRepeats | Mutant::TakeoverDropsWrites => {
+            Way::Probe(files::killed_in_every_call)
+        }
+        Mutant::TakeoverUnfenced => Way::Probe(files::predecessor_writes_late),
         Mutant::ReaderOverlooked => Way::Probe(buckets::long_download),
         Mutant::ConditionJudgedEarly => Way::Probe(buckets::overtaken_put),
         Mutant::PartsDroppedEarly | Mutant::UploadsOverlooked => {
@@ -258,6 +263,14 @@ fn options(bug: Mutant, seed: u64) -> Options {
     let refilling = Options { size: 2, min_size: 1, osds: 4, ..short_log.clone() };
     let slow_network = Conditions { latency_mean: Duration::from_millis(5), ..busy.conditions };
     let resets = Conditions { reset_per_100k: 500, ..busy.conditions };
+    let subvolumes = |seconds| Options {
+        faults: faults("none"),
+        mons: 1,
+        pg_num: 1,
+        safety: Duration::from_secs(seconds),
+        work: Work { registers: false, subvolumes: true, ..Work::REGISTERS },
+        ..pair.clone()
+    };
     match bug {
         AckBeforeAll
         | DivergentKept
@@ -461,6 +474,16 @@ fn options(bug: Mutant, seed: u64) -> Options {
             work: Work { registers: false, files: true, ..Work::REGISTERS },
             ..busy
         },
+        ExchangeUncounted
+        | QuotaUnreserved
+        | DefaultAclIgnored
+        | SnapshotCutLate
+        | SnapshotUnflushed
+        | SnapshotJournalSkipped
+        | SnapshotsForgotten
+        | MountedSubvolumeClosed
+        | ShrinkUnchecked => subvolumes(30),
+        SnapshotUnpaused | InheritedShowsThrough | ClonedSnapshotTrimmed => subvolumes(90),
         HoldIgnored | SnapshotUntold => Options {
             faults: faults("none"),
             think: Duration::from_micros(100),

@@ -108,6 +108,8 @@ pub struct Work {
     pub lifecycle: bool,
     /// Buckets at their quotas, served by gateways that stall and die.
     pub quotas: bool,
+    /// Subvolumes and clones with quotas, ACLs and snapshots.
+    pub subvolumes: bool,
 }
 
 impl Work {
@@ -127,6 +129,7 @@ impl Work {
         groups: false,
         lifecycle: false,
         quotas: false,
+        subvolumes: false,
     };
 }
 
@@ -258,12 +261,17 @@ impl Work {
         Ok(work)
     }
 
+    /// Whether the cluster needs a file system and metadata servers.
+    pub fn has_file_system(self) -> bool {
+        self.files || self.subvolumes
+    }
+
     /// All of it by name, and whether it is on.
     pub fn named(mut self) -> Vec<(&'static str, bool)> {
         self.named_mut().into_iter().map(|(name, on)| (name, *on)).collect()
     }
 
-    fn named_mut(&mut self) -> [(&'static str, &mut bool); 14] {
+    fn named_mut(&mut self) -> [(&'static str, &mut bool); 15] {
         [
             ("registers", &mut self.registers),
             ("compound", &mut self.compound),
@@ -279,6 +287,7 @@ impl Work {
             ("groups", &mut self.groups),
             ("lifecycle", &mut self.lifecycle),
             ("quotas", &mut self.quotas),
+            ("subvolumes", &mut self.subvolumes),
         ]
     }
 }
@@ -374,6 +383,7 @@ impl Options {
         let work = Work { index: rng.chance(1, 3), files: rng.chance(1, 4), ..work };
         let work = Work { buckets: rng.chance(1, 4), groups: rng.chance(1, 5), ..work };
         let work = Work { lifecycle: rng.chance(1, 8), quotas: rng.chance(1, 8), ..work };
+        let work = Work { subvolumes: rng.chance(1, 8), ..work };
         Options { faults, work, lag_max, ..swarm }.within_budget()
     }
 
@@ -418,6 +428,7 @@ impl Options {
             groups: false,
             lifecycle: false,
             quotas: false,
+            subvolumes: false,
         };
         let clients = if maybe(8) { 8 } else { drawn.clients };
         Options { faults, work, clients, ..drawn }.within_budget()
@@ -439,6 +450,8 @@ impl Options {
             // They need level 2 from the start.
             (self.work.lifecycle, self.work.quotas) = (false, false);
         }
+        // It needs level 2 too, and its model has no full pools.
+        self.work.subvolumes &= !self.upgrade && !self.faults.full;
         self
     }
 

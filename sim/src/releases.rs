@@ -63,7 +63,7 @@ impl Releases {
 
 /// All daemons that a run begins with.
 pub fn daemons(options: &Options) -> impl Iterator<Item = NodeId> + use<> {
-    let servers = if options.work.files { SERVERS } else { 0 };
+    let servers = if options.work.has_file_system() { SERVERS } else { 0 };
     let mons = (0..options.mons).map(NodeId::Mon);
     mons.chain((0..options.osds).map(NodeId::Osd)).chain((0..servers).map(NodeId::Mds))
 }

@@ -23,7 +23,9 @@ use crate::workload::listings::ListingTask;
 use crate::workload::snapshots::SnapshotTask;
 use crate::workload::tree::{self, TreeTask};
 use crate::workload::watches::{self, WatchTask};
-use crate::workload::{Shared, Task, Units, Worker, groups, lifecycle, patience, quotas};
+use crate::workload::{
+    Shared, Task, Units, Worker, groups, lifecycle, patience, quotas, subvolumes,
+};
 use crate::world::entity;
 use bytes::Bytes;
 use futures_util::future::{join, join_all, join3};
@@ -105,10 +107,12 @@ pub fn run(options: Options, print: bool) -> Outcome {
 
 fn phases(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
     start(cluster)?;
+    let volumes = subvolumes::begin(cluster)?;
     safety(cluster, history)?;
     lock_out(cluster)?;
     liveness(cluster)?;
     crate::upgrade::finish(cluster)?;
+    subvolumes::check(cluster, volumes)?;
     judge(cluster, history)
 }
 
@@ -179,7 +183,7 @@ pub fn start(cluster: &mut SimCluster) -> Result<(), String> {
         pg_num: Some(options.pg_num),
         ..pool::Create::default()
     };
-    if options.work.files {
+    if options.work.has_file_system() {
         let named = |name: &str| pool::Create { pool: name.into(), ..pool.clone() };
         for name in ["files.meta", "files.data"] {
             ask(cluster, named(name))?;
@@ -304,7 +308,7 @@ fn safety(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
     }
     spawn_more(cluster, &shift);
     cluster.mounts().for_each(|mount| spawn_files(cluster, &shift, mount));
-    let mut trouble = options.work.files.then(|| FileTrouble::new(options.seed));
+    let mut trouble = options.work.has_file_system().then(|| FileTrouble::new(options.seed));
     let mut nemesis = Nemesis::new(cluster);
     let mut upgrade = options.upgrade.then(|| Upgrade::new(cluster));
     let mut step = 0;
@@ -458,11 +462,12 @@ fn liveness(cluster: &mut SimCluster) -> Result<(), String> {
     let users: Vec<NodeId> = cluster.users().collect();
     let operator = Operator::begin(cluster);
     let is_busy = |cluster: &mut SimCluster| {
-        users.iter().any(|id| {
-            let slot = cluster.world.nodes.get_mut(id);
-            slot.and_then(|slot| slot.node.client().map(|client| !client.is_idle()))
-                .unwrap_or(false)
-        })
+        cluster.script.is_some()
+            || users.iter().any(|id| {
+                let slot = cluster.world.nodes.get_mut(id);
+                slot.and_then(|slot| slot.node.client().map(|client| !client.is_idle()))
+                    .unwrap_or(false)
+            })
     };
     let mut answered = cluster.run_while(limit, is_busy);
     if !answered && made_room(cluster, "OSD_FULL")? {
@@ -530,9 +535,10 @@ fn judge(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
     checkers::quotas::check(cluster, history)?;
     let undecided = check_history(&history.borrow())?;
     cluster.world.mark_times("not judged: an object's history has too many orders", undecided);
+    checkers::fs_scrub::check(cluster)?;
     check_locked_out(cluster)?;
     audit::audit(cluster)?;
-    if cluster.world.options.work.files {
+    if cluster.world.options.work.has_file_system() {
         // They tidy up on their own account, and copies are compared when nobody writes.
         (0..SERVERS).for_each(|at| cluster.crash_mds(at));
         cluster.run_for(SETTLED);

@@ -13,6 +13,7 @@ pub mod lifecycle;
 pub mod listings;
 pub mod quotas;
 pub mod snapshots;
+pub mod subvolumes;
 pub mod tree;
 pub mod watches;
 

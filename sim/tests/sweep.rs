@@ -77,6 +77,28 @@ fn only_what_is_due_expires_and_no_quota_is_overshot() {
 }
 
 #[test]
+fn quotas_acls_snapshots_and_clones_match_their_model() {
+    let mut marks = Vec::new();
+    for seed in 1..=8 {
+        let mut options = Options::draw(seed);
+        options.faults.crash = true;
+        for setting in ["work=subvolumes", "images=0"] {
+            options.set(setting).expect("a setting");
+        }
+        marks.extend(check(options));
+    }
+    for mark in [
+        "subvolumes: a quota refused a change",
+        "subvolumes: writers filled a quota",
+        "subvolumes: a snapshot of a mounted tree",
+        "subvolumes: a clone",
+        "subvolumes: mounts were killed",
+    ] {
+        assert!(marks.contains(&mark), "no run has '{mark}'");
+    }
+}
+
+#[test]
 fn seeds_that_once_failed() {
     for line in include_str!("seeds.txt")
         .lines()

@@ -34,7 +34,7 @@ impl Evictions {
         disturbed: &BTreeSet<NodeId>,
     ) -> Result<(), String> {
         match (from, &packet.message) {
-            (NodeId::Client(_), Message::FsAttach(_)) => {
+            (NodeId::Client(_), message) if message.fs_attachment().is_some() => {
                 self.mounts.insert(packet.request.client.number, from);
             }
             (NodeId::Mds(_), Message::Command(command)) if command.json.contains("blocklist") => {

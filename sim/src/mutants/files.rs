@@ -2,9 +2,11 @@
 
 mod pages;
 mod space;
+mod takeover;
 
 pub use pages::{mappings_on_two_mounts, sync_during_recall};
 pub use space::refused_write_is_kept;
+pub use takeover::{killed_in_every_call, predecessor_writes_late};
 
 use super::probes::cluster_with;
 use crate::cluster::{SERVERS, SimCluster};

@@ -61,7 +61,8 @@ impl FileTrouble {
     }
 
     fn cut_off(&mut self, cluster: &mut SimCluster) {
-        let mounts: Vec<NodeId> = cluster.mounts().collect();
+        let scripted = cluster.scripted_clients().into_iter().filter(|&id| cluster.world.is_up(id));
+        let mounts: Vec<NodeId> = cluster.mounts().chain(scripted).collect();
         let Some(&mount) = self.rng.pick(&mounts) else { return };
         let now = cluster.world.now;
         cluster.world.mark("fault: mount without servers");
