@@ -35,6 +35,11 @@ fn a_killed_evicted_or_unmounted_mount_loses_nothing_durable() -> anyhow::Result
 }
 
 #[test]
+fn a_subvolume_and_its_clones_match_ext4_through_a_failover() -> anyhow::Result<()> {
+    differential("--seed 4 --steps 600 --round 300 --tree clone --faults failover,freeze")
+}
+
+#[test]
 fn everyday_programs_leave_the_same_tree_as_on_ext4() -> anyhow::Result<()> {
     run_script("trees", "", &["getfattr", "git", "rsync", "sqlite3"])
 }

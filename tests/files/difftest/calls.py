@@ -4,6 +4,7 @@ Descriptors and mappings are named by slots, which are the same on Nacre and on 
 """
 
 import ctypes
+import enum
 import errno
 import fcntl
 import functools
@@ -11,12 +12,21 @@ import mmap
 import os
 import stat
 import struct
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from . import linux
 
-ACL = "system.posix_acl_access"
+ACL, DEFAULT_ACL = "system.posix_acl_access", "system.posix_acl_default"
 Pieces = list[tuple[int, bytes]]
+
+
+class Tag(enum.IntEnum):
+    OWNER, USER, OWNING_GROUP, GROUP, MASK, OTHER = 0x01, 0x02, 0x04, 0x08, 0x10, 0x20
+
+
+def encode_acl(entries: list[tuple[Tag, int, int]]) -> bytes:
+    """Each entry is a tag, the rights, and a uid or gid or -1."""
+    return struct.pack("I", 2) + b"".join(struct.pack("HHi", *entry) for entry in entries)
 
 
 class Stat(NamedTuple):
@@ -55,7 +65,7 @@ class Calls:
     chmod, chown, link, mkdir, mknod = os.chmod, os.chown, os.link, os.mkdir, os.mknod
     readlink, rmdir, symlink, unlink = os.readlink, os.rmdir, os.symlink, os.unlink
     getxattr, setxattr, removexattr = os.getxattr, os.setxattr, os.removexattr
-    access, truncate = os.access, os.truncate
+    access, statvfs, truncate, umask = os.access, os.statvfs, os.truncate, os.umask
     rename, utimens = staticmethod(linux.renameat2), staticmethod(linux.utimensat)
 
     def __init__(self) -> None:
@@ -208,12 +218,24 @@ class Calls:
         return {name: os.getxattr(path, name) for name in os.listxattr(path)}
 
     def chmod_by_acl(self, path: str, mode: int) -> None:
-        """Sets a mode as `cp -p` does: as an ACL, and with chmod only if ACLs are unsupported."""
-        entries = (0x01, mode >> 6), (0x04, mode >> 3), (0x20, mode)
-        acl = b"".join(struct.pack("HHi", tag, bits & 7, -1) for tag, bits in entries)
-        try:
-            os.setxattr(path, ACL, struct.pack("I", 2) + acl)
-        except OSError as error:
-            if error.errno != errno.EOPNOTSUPP:
-                raise
-            os.chmod(path, mode)
+        """Sets a mode as `cp -p` does."""
+        entries = (Tag.OWNER, mode >> 6), (Tag.OWNING_GROUP, mode >> 3), (Tag.OTHER, mode)
+        os.setxattr(path, ACL, encode_acl([(tag, bits & 7, -1) for tag, bits in entries]))
+
+    def describe(self, root: str, skipped_prefix: str) -> list[tuple[str, Stat, Any, Any]]:
+        """Returns the path, attributes, content and extended attributes of all in a tree."""
+        found, paths = [], ["."]
+        for path in paths:
+            whole = f"{root}/{path}"
+            attributes, content = self.lstat(whole), None
+            if stat.S_ISLNK(attributes.mode):
+                found.append((path, attributes, os.readlink(whole), None))
+                continue
+            if stat.S_ISREG(attributes.mode):
+                content = self.content(whole)
+            elif stat.S_ISDIR(attributes.mode):
+                content = self.listdir(whole)
+                if not os.path.basename(path).startswith(skipped_prefix):
+                    paths += [f"{path}/{name}" for name in content]
+            found.append((path, attributes, content, self.listxattr(whole)))
+        return found

@@ -17,6 +17,7 @@ MANUAL_CAPS = ["mon=allow r", f"osd=allow rw pool={POOL}"]
 # The least that an OSD accepts, because the fault `full` fills the OSDs.
 OSD_BYTES = 1 << 30
 COMMAND_SECONDS_MAX = 180
+TREES = "root", "directory", "subvolume", "clone"
 
 
 def command(*words: str | Path) -> str:
@@ -46,6 +47,7 @@ class Mount:
         self.name, self.program = name, program
         self.path, self.log = folder / name, folder / f"{name}.log"
         self.credential = folder / "client.nacre"
+        self.options: list[str] = []
         self.process: subprocess.Popen[bytes] | None = None
         self.path.mkdir()
 
@@ -54,7 +56,7 @@ class Mount:
             begin = log.tell()
             self.process = subprocess.Popen(
                 [self.program, "--cluster", self.credential, "fs", "mount", "files", self.path,
-                 "--foreground"],
+                 "--foreground", *self.options],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
         deadline = time.monotonic() + COMMAND_SECONDS_MAX
         while b"mounted" not in (said := self.log.read_bytes()[begin:]).splitlines():
@@ -82,26 +84,65 @@ class Mount:
 
 
 class Cluster:
-    def __init__(self, program: str, folder: Path) -> None:
-        self.program, self.folder = program, folder
-        self.dir, self.ext4 = folder / "cluster", folder / "ext4"
+    def __init__(self, program: str, folder: Path, tree: str) -> None:
+        self.program, self.folder, self.tree = program, folder, tree
+        # The copies that stand for snapshots lie beside the tree on ext4.
+        self.dir, self.ext4 = folder / "cluster", folder / "ext4/tree"
+        self.clones = 0
         self.mounts = [Mount(name, program, folder) for name in "AB"]
         self.daemons: list[str] = []
         # The daemons that the test itself has killed.
         self.away: set[str] = set()
 
+    @property
+    def subvolume(self) -> str:
+        """The name of the subvolume under test, or an empty string."""
+        return f"v{self.clones}" if self.tree in ("subvolume", "clone") else ""
+
     def start(self, more_caps: list[str]) -> None:
         image = self.folder / "ext4.img"
-        self.ext4.mkdir()
+        self.ext4.parent.mkdir()
         command("mkfs.ext4", "-q", "-b4096", "-I256", "-Elazy_journal_init", image, "2G")
-        command("mount", "-o", "loop,noatime,nobarrier,noinit_itable", image, self.ext4)
-        (self.ext4 / "lost+found").rmdir()
+        command("mount", "-o", "loop,noatime,nobarrier,noinit_itable", image, self.ext4.parent)
+        self.ext4.mkdir()
         self.dev("up", "--fs", "--size", str(OSD_BYTES))
         self.daemons = sorted(os.listdir(self.dir / "pids"))
         caps = [word for cap in MANUAL_CAPS + more_caps for word in ("--cap", cap)]
         self.admin("auth", "get", "client.test", *caps, "-o", self.mounts[0].credential)
+        if self.subvolume:
+            self.admin("fs", "subvolume", "create", "files", self.subvolume, "--size", "100G")
+            self.authorize_tenant()
+        elif self.tree == "directory":
+            self.mounts[0].start()
+            command("mkdir", "-p", self.mounts[0].path / "some/where")
+            self.unmount(self.mounts[0])
+            for mount in self.mounts:
+                mount.options = ["--path", "/some/where"]
         for mount in self.mounts:
             mount.start()
+
+    def authorize_tenant(self) -> None:
+        """Later mounts are of the subvolume, with a credential for it alone."""
+        name, credential = self.subvolume, self.folder / f"{self.subvolume}.nacre"
+        self.admin("fs", "subvolume", "authorize", "files", name, f"client.{name}",
+                   "-o", credential)
+        for mount in self.mounts:
+            mount.credential, mount.options = credential, ["--subvolume", name]
+
+    def unmount(self, mount: Mount) -> None:
+        self.admin("fs", "umount", mount.path)
+        mount.kill()
+
+    def active_mds(self) -> str:
+        if self.subvolume:
+            return self.query("fs", "subvolume", "info", "files", self.subvolume)["mds"]
+        return self.query("fs", "status")["filesystems"][0]["mds"]
+
+    def scrub(self) -> None:
+        tree = ["--subvolume", self.subvolume] if self.subvolume else []
+        status = self.query("fs", "scrub", "start", "files", *tree)
+        if status["found"]:
+            raise Failure(f"the scrub found damage: {status}")
 
     def dev(self, *words: str) -> None:
         command(self.program, "dev", *words, "--dir", self.dir)
@@ -143,7 +184,7 @@ class Cluster:
                 with contextlib.suppress(Failure):
                     self.dev("kill", pid_file.name)
         with contextlib.suppress(OSError):
-            linux.abort_mount(str(self.ext4))
+            linux.abort_mount(str(self.ext4.parent))
         (self.folder / "ext4.img").unlink(missing_ok=True)
         for log in self.dir.glob("log/*"):
             log.rename(self.folder / log.name)

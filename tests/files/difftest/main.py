@@ -14,8 +14,9 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from . import Failure
-from .cluster import Cluster
-from .families import FAMILIES
+from .clones import continue_in_clone
+from .cluster import TREES, Cluster
+from .families import AFTER_ROUND, FAMILIES
 from .faults import FAULTS
 from .run import Run
 from .steps import Steps
@@ -53,6 +54,8 @@ def _parse() -> argparse.Namespace:
            help=f"{', '.join(FAMILIES)} (default: all)")
     option("--faults", type=_subset(FAULTS), default="none", metavar="LIST",
            help=f"{', '.join(FAULTS)} (default: none)")
+    option("--tree", choices=TREES, default="root",
+           help="what is mounted; with clone, each round moves to a new one (default: root)")
     option("--round", type=int, default=500, metavar="STEPS",
            help="steps before each fault and each comparison of the whole tree (default: 500)")
     option("--away-seconds", type=float, default=60, metavar="SECONDS",
@@ -64,6 +67,8 @@ def _parse() -> argparse.Namespace:
     options = parser.parse_args()
     if options.round < 1:
         parser.error("--round must be at least 1")
+    if options.cap and options.tree in ("subvolume", "clone"):
+        parser.error("--cap does not apply to the credential of a subvolume")
     options.program = shutil.which(os.environ.get("NACRE_BIN", "nacre"))
     if not options.program:
         parser.error("cannot find the binary: set NACRE_BIN, or put nacre into PATH")
@@ -78,7 +83,7 @@ def _replay_command(options: argparse.Namespace, steps: Steps) -> str:
 
     return shlex.join(map(str, [
         sys.argv[0], "--seed", options.seed, "--steps", steps.taken, "--round", options.round,
-        "--families", listed(options.families, FAMILIES),
+        "--tree", options.tree, "--families", listed(options.families, FAMILIES),
         "--faults", listed(options.faults, FAULTS), "--away-seconds", options.away_seconds,
         *(f"--cap={cap}" for cap in options.cap)]))
 
@@ -89,12 +94,18 @@ def _rounds(options: argparse.Namespace, steps: Steps) -> None:
     run.random.seed(options.seed)
     faults = itertools.cycle(run.random.sample(options.faults, len(options.faults)))
     while True:
-        steps.take(options.round)
+        steps.take(options.round // 2)
+        if options.tree == "clone":
+            continue_in_clone(run)
+        steps.take(options.round - options.round // 2)
         if fault := next(faults, None):
             run.trace.note(f"-- fault: {fault}")
             FAULTS[fault](steps)
         run.trace.note("-- comparing the trees")
         run.compare_trees()
+        for family in filter(AFTER_ROUND.get, options.families):
+            AFTER_ROUND[family](run)
+        run.cluster.scrub()
         run.cluster.check_processes()
         seconds = time.monotonic() - begin
         print(f"{seconds:6.0f} s {steps.taken:8} steps  {fault or ''}".rstrip(), flush=True)
@@ -116,7 +127,8 @@ def main() -> int:
     for number in STOP_SIGNALS:
         signal.signal(number, signal.default_int_handler)
     folder = Path(tempfile.mkdtemp(prefix="nacre-differential-"))
-    cluster, trace = Cluster(os.path.abspath(options.program), folder), Trace(options.verbose)
+    cluster = Cluster(os.path.abspath(options.program), folder, options.tree)
+    trace = Trace(options.verbose)
     run = Run(cluster, trace, options.hang_seconds)
     steps = Steps(run, options.families, options.away_seconds)
     print(f"seed {options.seed}", flush=True)

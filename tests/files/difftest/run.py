@@ -11,13 +11,14 @@ import os
 import random
 import stat
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from pathlib import Path
 from typing import BinaryIO
 
 from . import Failure, linux
 from .actors import Actor, Watchdog
 from .attributes import Attributes
-from .calls import Pieces
+from .calls import Pieces, Stat
 from .cluster import Cluster, Mount
 from .durability import Change, Durability
 from .trace import Trace, difference
@@ -87,6 +88,14 @@ class Mapping:
         return max(0, min(self.length, self.file.size() - self.offset))
 
 
+@dataclass
+class Snapshot:
+    path: str
+    copy: Path
+    # The attributes that Nacre showed first, by path.
+    seen: dict[str, Stat] = field(default_factory=dict)
+
+
 class Run:
     def __init__(self, cluster: Cluster, trace: Trace, hang_seconds: float) -> None:
         self.cluster, self.trace = cluster, trace
@@ -95,6 +104,7 @@ class Run:
         self.attributes, self.durability = Attributes(), Durability()
         self.handles: list[Handle] = []
         self.mappings: list[Mapping] = []
+        self.snapshots: list[Snapshot] = []
         self.slots = itertools.count(1)
         self.is_full = False
         # The mounts and inodes for which the kernel may still have a size that is too small.

@@ -3,7 +3,8 @@
 from collections.abc import Callable
 
 from ..run import Run
-from . import appends, direct, holes, io, listings, locks, mappings, modes, names, times
+from . import (acls, appends, direct, holes, io, listings, locks, mappings, modes, names, quotas,
+               snapshots, times)
 
 Step = Callable[[Run], None]
 
@@ -27,7 +28,13 @@ FAMILIES: dict[str, dict[Step, int]] = {
     "modes": modes.MODES,
     "xattrs": modes.XATTRS,
     "times": times.STEPS,
+    "acls": acls.STEPS,
+    "quotas": quotas.STEPS,
+    "snapshots": snapshots.STEPS,
 }
+
+# What a family compares at the end of each round.
+AFTER_ROUND: dict[str, Step] = {"quotas": quotas.compare_totals, "snapshots": snapshots.compare_all}
 
 # The steps that need no space, and so must work as usual on a full pool.
 WHEN_FULL: set[Step] = {*io.OBSERVE, io.shrink, names.remove, names.rename, modes.chmod,

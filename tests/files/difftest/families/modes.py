@@ -27,7 +27,7 @@ def chmod_by_acl(run: Run) -> None:
         before = (run.cluster.ext4 / path).stat().st_mode
         mode = before & 0o7000 | run.random.choice(PERMISSIONS)
         choose.actor(run).call("chmod_by_acl", path, mode)
-        # An ACL that changes nothing keeps the ctime on ext4. The chmod in its place does not.
+        # An ACL that changes nothing keeps the ctime on ext4.
         if (run.cluster.ext4 / path).stat().st_mode == before:
             run.attributes.uncertain.add(run.inode(path))
         run.stat(choose.actor(run), path)

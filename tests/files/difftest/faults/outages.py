@@ -63,8 +63,7 @@ def freeze_mount(steps: Steps) -> None:
 
 
 def fail_over(steps: Steps) -> None:
-    active = steps.run.cluster.query("fs", "status")["filesystems"][0]["mds"]
-    _away(steps, [f"mds.{active}"], 4)
+    _away(steps, [f"mds.{steps.run.cluster.active_mds()}"], 4)
 
 
 def restart_osd(steps: Steps) -> None:
