@@ -1,6 +1,7 @@
 //! The clients of a file system: commands that its metadata server executes, and the log lines
 //! by which it reports lost data.
 
+use crate::fs_scrub::ScrubMode;
 use crate::text::{Table, printable};
 use crate::{Answer, Misread};
 use serde::{Deserialize, Serialize};
@@ -12,7 +13,7 @@ pub const LOSS_PREFIX: &str = "data loss: ";
 pub const LOSSES_CLEARED: &str = "acknowledged all data loss reports of file systems";
 
 /// A command for the metadata server of one file system.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "prefix", deny_unknown_fields)]
 pub enum MdsCommand {
     /// Returns [`Clients`].
@@ -22,12 +23,34 @@ pub enum MdsCommand {
     /// fence; the server then keeps trying.
     #[serde(rename = "client evict")]
     EvictClient { id: u64 },
+    /// Returns a `ScrubStatus`. A command that repeats the `token` of the latest run starts
+    /// nothing, unless that run was interrupted.
+    #[serde(rename = "scrub start")]
+    ScrubStart { mode: ScrubMode, token: u64 },
+    /// Returns a `ScrubStatus`.
+    #[serde(rename = "scrub status")]
+    ScrubStatus {},
+    /// Returns a `ScrubStatus`.
+    #[serde(rename = "scrub abort")]
+    ScrubAbort {},
+    /// Returns an `Inspection`.
+    #[serde(rename = "inspect")]
+    Inspect { path: String },
+    /// Returns an `Activity` that also names these inodes.
+    #[serde(rename = "top")]
+    Top { inodes: Vec<u64> },
+    /// Returns a `Quota`.
+    #[serde(rename = "quota get")]
+    GetQuota { path: String },
+    /// Changes the limits that are given; 0 removes one. Returns a `Quota`.
+    #[serde(rename = "quota set")]
+    SetQuota { path: String, max_bytes: Option<u64>, max_files: Option<u64> },
 }
 
 impl MdsCommand {
     /// The command as it is sent.
     pub fn to_json(&self) -> String {
-        serde_json::to_string(self).expect("arguments are numbers")
+        serde_json::to_string(self).expect("arguments are text and numbers")
     }
 
     /// Reads what `to_json` wrote. Unknown commands and arguments are errors.
@@ -37,6 +60,17 @@ impl MdsCommand {
         };
         serde_json::from_str(json).map_err(misread)
     }
+}
+
+/// A metadata server's reply as it is sent.
+pub fn encode_reply(reply: &impl Answer) -> String {
+    serde_json::to_string(reply).expect("fields are text, numbers and lists")
+}
+
+/// Reads what `encode_reply` wrote.
+pub fn decode_reply<T: Answer>(json: &str) -> Result<T, Misread> {
+    serde_json::from_str(json)
+        .map_err(|error| Misread(format!("the metadata server's reply is malformed: {error}")))
 }
 
 /// The reply to `client ls`.
@@ -110,11 +144,6 @@ impl File {
 }
 
 impl Clients {
-    /// The reply as it is sent.
-    pub fn to_json(&self) -> String {
-        serde_json::to_string(self).expect("fields are text, numbers and lists")
-    }
-
     fn client_table(&self) -> String {
         let mut table = Table::new(&[
             "FILE SYSTEM",

@@ -78,6 +78,21 @@ impl Pool {
         Ok((page.objects.into_iter().map(named).collect(), page.next))
     }
 
+    /// Like [`Pool::list_page`] in this namespace, for one object group if `series` names one.
+    /// `with_removed` adds the objects that only snapshots still have.
+    pub async fn list_series_page(
+        &self,
+        cursor: ListCursor,
+        entries_max: u32,
+        series: Option<&str>,
+        with_removed: bool,
+    ) -> Result<(Vec<String>, Option<ListCursor>)> {
+        let (series, changed_since) = (series.map(String::from), with_removed.then_some(0));
+        let listing = Listing { series, changed_since, ..Listing::default() };
+        let page = self.page(cursor, entries_max, &listing).await?;
+        Ok((page.objects.into_iter().map(|(object, _)| object.name).collect(), page.next))
+    }
+
     async fn page(
         &self,
         cursor: ListCursor,

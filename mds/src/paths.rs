@@ -1,14 +1,13 @@
-//! Finds the paths of inodes in the cached metadata. An inode records one parent directory and no
-//! name, so each directory on the way is searched.
+//! Finds the paths of inodes in the cached metadata. An inode without a back-link records one
+//! parent directory and no name, so that directory is searched.
 
 use crate::place::{Place, key};
 use crate::record::{NameRecord, ROOT};
 use crate::table::Table;
-use crate::view::fragments;
+use crate::view::{decode_inode, fragments};
 use bytes::Bytes;
 use nacre_admin::fs_clients::File;
 use nacre_wire::messages::FsInode;
-use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Directory entries that one search reads, since clients wait meanwhile. Files beyond get no path.
@@ -37,17 +36,43 @@ impl Paths {
         for _ in 0..DEPTH_MAX {
             level.retain(|ino| *ino != ROOT && !paths.links.contains_key(ino));
             let mut children: BTreeMap<u64, BTreeSet<u64>> = BTreeMap::new();
+            let mut parents = BTreeSet::new();
             for ino in level {
-                if let Some(inode) = paths.inode(table, ino).filter(|inode| inode.nlink > 0) {
+                if let Some(parent) = paths.follow_back_link(table, ino) {
+                    parents.insert(parent);
+                } else if let Some(inode) = paths.inode(table, ino).filter(|inode| inode.nlink > 0)
+                {
                     children.entry(inode.parent).or_default().insert(ino);
                 }
             }
-            level = children.keys().copied().collect();
+            level = children.keys().copied().chain(parents).collect();
             for (parent, wanted) in children {
                 paths.search(table, parent, wanted, &mut entries_left);
             }
         }
         paths
+    }
+
+    /// Like `find` for one inode, but it reads no directory and trusts no inode.
+    pub fn find_by_back_links(table: &Table, mut ino: u64) -> Paths {
+        let mut paths = Paths::default();
+        for _ in 0..DEPTH_MAX {
+            let Some(parent) = paths.follow_back_link(table, ino) else { break };
+            ino = parent;
+        }
+        paths
+    }
+
+    /// Records an inode's first name, and returns its directory.
+    fn follow_back_link(&mut self, table: &Table, ino: u64) -> Option<u64> {
+        let Some(rows) = table.rows(Place::of_inode(ino)) else {
+            self.lacks(Place::of_inode(ino));
+            return None;
+        };
+        let (key, _) = rows.range(key::back_links(ino)).next().filter(|_| ino != ROOT)?;
+        let (dir, name) = key::back_link_parts(key)?;
+        self.links.insert(ino, (dir, key.slice_ref(name)));
+        Some(dir)
     }
 
     /// The inode with its path, if all of that was found.
@@ -68,7 +93,7 @@ impl Paths {
             self.lacks(Place::of_inode(ino));
             return None;
         };
-        FsInode::decode(rows.get(&key::inode(ino))?.clone()).ok()
+        decode_inode(ino, rows.get(&key::inode(ino))?.clone())
     }
 
     fn search(&mut self, table: &Table, dir: u64, mut wanted: BTreeSet<u64>, left: &mut usize) {

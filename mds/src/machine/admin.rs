@@ -1,4 +1,4 @@
-//! Administrators' commands: list clients and locks, evict a client.
+//! Administrators' commands: their permissions and dispatch, and the list of clients and locks.
 
 use super::naming::Subject;
 use super::{Effect, Mds};
@@ -6,7 +6,7 @@ use crate::event::Rights;
 use nacre_admin::fs_clients::{Client, Clients, File, Lock, MdsCommand};
 use nacre_admin::text::printable;
 use nacre_maps::Fence;
-use nacre_types::Outbox;
+use nacre_types::{EntityName, Outbox};
 use nacre_wire::messages::{FsAdminReply, FsLock, FsLockKind};
 use nacre_wire::{ErrorCode, Peer, SessionId};
 use std::collections::BTreeSet;
@@ -22,8 +22,8 @@ const LISTINGS_MAX: usize = 4;
 /// Where the reply to a command goes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Caller {
-    to: SessionId,
-    seq: u64,
+    pub to: SessionId,
+    pub seq: u64,
 }
 
 impl Caller {
@@ -34,6 +34,26 @@ impl Caller {
 
     pub(super) fn refuse(self, code: ErrorCode, text: &str, out: &mut Outbox<Effect>) {
         self.reply(code, text, String::new(), out);
+    }
+}
+
+/// Who may send a command.
+enum Needs {
+    /// An administrator, or a client that may mount the tree.
+    Read,
+    Admin,
+}
+
+/// What a command does, for a refusal, and who may send it.
+fn permission(command: &MdsCommand) -> (&'static str, Needs) {
+    match command {
+        MdsCommand::ListClients {} => ("list the clients", Needs::Read),
+        MdsCommand::Inspect { .. } | MdsCommand::Top { .. } => ("inspect the files", Needs::Read),
+        MdsCommand::ScrubStatus {} => ("read the scrub status", Needs::Read),
+        MdsCommand::GetQuota { .. } => ("read the quotas", Needs::Read),
+        MdsCommand::EvictClient { .. } => ("evict clients", Needs::Admin),
+        MdsCommand::ScrubStart { .. } | MdsCommand::ScrubAbort {} => ("scrub", Needs::Admin),
+        MdsCommand::SetQuota { .. } => ("set quotas", Needs::Admin),
     }
 }
 
@@ -54,16 +74,14 @@ impl Mds {
                 return caller.refuse(ErrorCode::InvalidArgument, &error.to_string(), out);
             }
         };
-        let lacking = match command {
+        let lacking = match permission(&command) {
             _ if is_admin => None,
-            MdsCommand::ListClients {} if rights.read => None,
-            MdsCommand::ListClients {} => Some(format!(
-                "list the clients of '{}': that needs the cap 'mon=allow rw' or 'osd=allow r pool={}'",
+            (_, Needs::Read) if rights.read => None,
+            (what, Needs::Read) => Some(format!(
+                "{what} of '{}': that needs the cap 'mon=allow rw' or 'osd=allow r pool={}'",
                 self.name, self.data_pool
             )),
-            MdsCommand::EvictClient { .. } => {
-                Some("evict clients: that needs the cap 'mon=allow rw'".to_string())
-            }
+            (what, Needs::Admin) => Some(format!("{what}: that needs the cap 'mon=allow rw'")),
         };
         if let Some(what) = lacking {
             return caller.refuse(
@@ -76,8 +94,31 @@ impl Mds {
             let text = "the metadata server is starting, or has no contact with the monitors";
             return caller.refuse(ErrorCode::TryAgain, text, out);
         }
+        self.dispatch(caller, entity, command, out);
+    }
+
+    fn dispatch(
+        &mut self,
+        caller: Caller,
+        entity: &EntityName,
+        command: MdsCommand,
+        out: &mut Outbox<Effect>,
+    ) {
+        let listings = self.naming.iter().filter(|job| job.is_listing()).count();
         match command {
+            MdsCommand::ListClients {} | MdsCommand::Top { .. } if listings >= LISTINGS_MAX => {
+                caller.refuse(ErrorCode::TryAgain, "too many listings are in progress", out);
+            }
             MdsCommand::ListClients {} => self.list_clients(caller, out),
+            MdsCommand::Top { inodes } => self.report_activity(caller, &inodes, out),
+            MdsCommand::Inspect { path } => self.inspect(caller, path, out),
+            MdsCommand::ScrubStart { mode, token } => self.start_scrub(caller, mode, token, out),
+            MdsCommand::ScrubStatus {} => self.scrub_status(caller, out),
+            MdsCommand::ScrubAbort {} => self.abort_scrub(caller, out),
+            MdsCommand::GetQuota { path } => self.quota_command(caller, path, None, None, out),
+            MdsCommand::SetQuota { path, max_bytes, max_files } => {
+                self.quota_command(caller, path, max_bytes, max_files, out);
+            }
             MdsCommand::EvictClient { id } if self.sessions.contains_key(&id) => {
                 self.evict(id, &format!("{entity} ordered to be evicted"), out);
                 self.await_eviction(id, caller, out);
@@ -101,9 +142,6 @@ impl Mds {
     }
 
     fn list_clients(&mut self, caller: Caller, out: &mut Outbox<Effect>) {
-        if self.naming.iter().filter(|job| job.is_listing()).count() >= LISTINGS_MAX {
-            return caller.refuse(ErrorCode::TryAgain, "too many listings are in progress", out);
-        }
         let mut writers = self.holds.writers();
         let mut files_left = FILES_MAX;
         let mut list = Clients::default();
@@ -132,16 +170,17 @@ impl Mds {
                 writing,
             });
         }
-        (list.locks, list.locks_omitted) = self.list_locks();
+        (list.locks, list.locks_omitted) = self.list_locks(None);
         self.name_files(Subject::Listing(caller, list), out);
     }
 
     /// The locks to list, and how many more there are. Those of contended files come first.
-    fn list_locks(&self) -> (Vec<Lock>, u64) {
+    pub(super) fn list_locks(&self, only: Option<u64>) -> (Vec<Lock>, u64) {
         let contended: BTreeSet<u64> = self.locks.waiting().map(|(_, lock)| lock.ino).collect();
         let held = self.locks.held().map(|(id, lock)| (false, id, lock));
         let waiting = self.locks.waiting().map(|(id, lock)| (true, id, lock));
         let mut all: Vec<(bool, u64, &FsLock)> = held.chain(waiting).collect();
+        all.retain(|(.., lock)| only.is_none_or(|ino| ino == lock.ino));
         all.sort_by_key(|&(waiting, _, lock)| (!contended.contains(&lock.ino), lock.ino, waiting));
         let listed = |&(waiting, client, lock): &(bool, u64, &FsLock)| Lock {
             filesystem: self.name.clone(),

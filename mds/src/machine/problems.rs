@@ -1,4 +1,4 @@
-//! Clients that block others right now, for the cluster's health.
+//! Clients that block others right now, and known damage, for the cluster's health.
 
 use super::Mds;
 use crate::paths::Paths;
@@ -10,13 +10,15 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Clients that are reported for each kind of problem.
 const CLIENTS_MAX: usize = 50;
 
-/// The present problems of one file system's clients, one sentence each.
+/// The present problems of one file system, one sentence each.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Problems {
     /// Clients whose fence the monitors refuse.
     pub unfenced: Vec<String>,
     /// Clients that do not release a recalled capability.
     pub unreleased: Vec<String>,
+    /// Damage that a scrub has found and not repaired.
+    pub damaged: Vec<String>,
 }
 
 impl Mds {
@@ -45,6 +47,7 @@ impl Mds {
         Problems {
             unfenced: refusals.take(CLIENTS_MAX).collect(),
             unreleased: late.iter().take(CLIENTS_MAX).map(sentence).collect(),
+            damaged: self.damage().into_iter().collect(),
         }
     }
 }

@@ -63,6 +63,9 @@ pub enum ObjectCommand {
         object: ObjectSpec,
         /// File, block device or pipe to write, or `-` for stdout.
         file: PathBuf,
+        /// Namespace in the pool, such as fs1 for a file system's objects.
+        #[arg(long, default_value = "", hide_default_value = true)]
+        namespace: String,
     },
     /// List the objects in a pool.
     Ls {
@@ -71,12 +74,18 @@ pub enum ObjectCommand {
         /// List only names that start with this prefix.
         #[arg(long, default_value = "")]
         prefix: String,
+        /// Namespace in the pool, such as fs1 for a file system's objects.
+        #[arg(long, default_value = "", hide_default_value = true)]
+        namespace: String,
     },
     /// Delete objects.
     Rm {
         /// Objects, each as POOL/OBJECT.
         #[arg(required = true)]
         objects: Vec<ObjectSpec>,
+        /// Namespace in the pool, such as fs1 for a file system's objects.
+        #[arg(long, default_value = "", hide_default_value = true)]
+        namespace: String,
     },
     /// Show an object's size and version. With --json, also its modification time.
     Stat {
@@ -180,7 +189,11 @@ pub enum OmapCommand {
 
 impl ObjectSpec {
     async fn open(&self, cluster: &Cluster) -> anyhow::Result<Object> {
-        Ok(cluster.pool(&self.pool).await?.object(&self.object))
+        self.open_in(cluster, "").await
+    }
+
+    async fn open_in(&self, cluster: &Cluster, namespace: &str) -> anyhow::Result<Object> {
+        Ok(cluster.pool(&self.pool).await?.with_namespace(namespace).object(&self.object))
     }
 }
 
@@ -219,16 +232,16 @@ impl ObjectCommand {
                     put(&object.open(&cluster).await?, data).await
                 })
             }
-            ObjectCommand::Get { object, file } => {
+            ObjectCommand::Get { object, file, namespace } => {
                 context.with_cluster(async |cluster: Cluster| {
-                    get(&object.open(&cluster).await?, &file).await
+                    get(&object.open_in(&cluster, &namespace).await?, &file).await
                 })
             }
-            ObjectCommand::Ls { pool, prefix } => {
+            ObjectCommand::Ls { pool, prefix, namespace } => {
                 let listed = context.with_cluster(async |cluster: Cluster| {
                     let (pool, bar) = (cluster.pool(&pool).await?, progress::fraction("ls"));
                     let show = |share| progress::set_fraction(&bar, share);
-                    Ok(pool.list_with_progress(&prefix, &show).await?)
+                    Ok(pool.with_namespace(&namespace).list_with_progress(&prefix, &show).await?)
                 })?;
                 let names: Vec<Value> =
                     listed.iter().map(|object| json!({"name": object.name})).collect();
@@ -238,15 +251,18 @@ impl ObjectCommand {
                 });
                 Ok(())
             }
-            ObjectCommand::Rm { objects } => context.with_cluster(async |cluster: Cluster| {
-                let bar = progress::items(objects.len() as u64, "rm", "objects");
-                for spec in bar.wrap_iter(objects.iter()) {
-                    let removed = spec.open(&cluster).await?.remove().await;
-                    removed
-                        .with_context(|| format!("cannot remove {}/{}", spec.pool, spec.object))?;
-                }
-                Ok(())
-            }),
+            ObjectCommand::Rm { objects, namespace } => {
+                context.with_cluster(async |cluster: Cluster| {
+                    let bar = progress::items(objects.len() as u64, "rm", "objects");
+                    for spec in bar.wrap_iter(objects.iter()) {
+                        let removed = spec.open_in(&cluster, &namespace).await?.remove().await;
+                        removed.with_context(|| {
+                            format!("cannot remove {}/{}", spec.pool, spec.object)
+                        })?;
+                    }
+                    Ok(())
+                })
+            }
             ObjectCommand::Stat { object } => {
                 let stat = context.with_cluster(async |cluster: Cluster| {
                     Ok(object.open(&cluster).await?.stat().await?)
