@@ -19,16 +19,20 @@
 
 mod evidence;
 mod explanation;
+mod file;
 mod gather;
 mod question;
 mod slow;
 mod top;
+mod top_files;
 mod walk;
 
 pub use evidence::{Evidence, MonView, OsdAnswer, OsdView, Want};
 pub use explanation::{Cause, Explanation, Link, Step};
+pub use file::{FileExplanation, explain_file};
 pub use gather::explain;
 pub use question::{Operation, Question};
 pub use slow::{Blame, OsdTimes, OsdsAsked, Slowness, Spread, Stage, Times, why_slow};
-pub use top::{Top, TopRow, top};
+pub use top::{Top, TopRow, top, top_with_files};
+pub use top_files::FileTop;
 pub use walk::walk;

@@ -4,6 +4,7 @@
 //! measured before.
 
 use crate::slow::{OsdsAsked, ask_osds, time};
+use crate::top_files::FileTop;
 use nacre_admin::osd_daemon::stages::{self, ClientLoad, Load};
 use nacre_client::{Cluster, Result};
 use nacre_types::{OsdId, PoolId};
@@ -43,7 +44,18 @@ pub struct TopRow {
 /// Who does what now, over about ten seconds.
 pub async fn top(cluster: &Cluster) -> Result<Top> {
     let (answers, asked) = ask_osds(cluster, &stages::Top {}).await?;
-    let mut top = Top::of_loads(answers.into_values(), asked);
+    with_names(cluster, Top::of_loads(answers.into_values(), asked)).await
+}
+
+/// Like [`top`], with the busiest file systems, subvolumes, mounts and files.
+pub async fn top_with_files(cluster: &Cluster) -> Result<(Top, FileTop)> {
+    let (answers, asked) = ask_osds(cluster, &stages::Top {}).await?;
+    let loads: Vec<Load> = answers.into_values().collect();
+    let files = FileTop::gather(cluster, &loads).await;
+    Ok((with_names(cluster, Top::of_loads(loads.into_iter(), asked)).await?, files))
+}
+
+async fn with_names(cluster: &Cluster, mut top: Top) -> Result<Top> {
     let pools: BTreeMap<PoolId, String> = cluster.pools().await?.into_iter().collect();
     let mut images: BTreeMap<PoolId, BTreeMap<String, String>> = BTreeMap::new();
     for row in &mut top.rows {
@@ -127,7 +139,7 @@ impl Top {
     }
 }
 
-fn rate(bytes: f64) -> String {
+pub(crate) fn rate(bytes: f64) -> String {
     let units = [(1e9, "GB/s"), (1e6, "MB/s"), (1e3, "kB/s")];
     match units.into_iter().find(|(size, _)| bytes >= *size) {
         Some((size, unit)) => format!("{:.1} {unit}", bytes / size),

@@ -5,7 +5,8 @@ use super::admin::Caller;
 use super::losses::Loss;
 use super::{Effect, Mds};
 use crate::paths::Paths;
-use nacre_admin::fs_clients::Clients;
+use nacre_admin::fs_clients::{Clients, encode_reply};
+use nacre_admin::fs_inspect::Activity;
 use nacre_types::{Instant, Outbox};
 use nacre_wire::ErrorCode;
 use nacre_wire::messages::LogLevel;
@@ -17,6 +18,7 @@ const NAMING_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(super) enum Subject {
     Listing(Caller, Clients),
+    Activity(Caller, Activity),
     Loss(Loss),
 }
 
@@ -28,7 +30,7 @@ pub(super) struct Job {
 
 impl Job {
     pub(super) fn is_listing(&self) -> bool {
-        matches!(self.subject, Subject::Listing(..))
+        matches!(self.subject, Subject::Listing(..) | Subject::Activity(..))
     }
 }
 
@@ -39,6 +41,7 @@ impl Subject {
                 let writing = list.clients.iter().flat_map(|client| &client.writing);
                 writing.chain(list.locks.iter().map(|lock| &lock.file)).map(|f| f.ino).collect()
             }
+            Subject::Activity(_, activity) => activity.files.iter().map(|one| one.0.ino).collect(),
             Subject::Loss(loss) => loss.inodes(),
         }
     }
@@ -50,7 +53,11 @@ impl Subject {
                 for file in writing.chain(list.locks.iter_mut().map(|lock| &mut lock.file)) {
                     *file = paths.file(file.ino);
                 }
-                caller.reply(ErrorCode::Ok, "", list.to_json(), out);
+                caller.reply(ErrorCode::Ok, "", encode_reply(&list), out);
+            }
+            Subject::Activity(caller, mut activity) => {
+                activity.files.iter_mut().for_each(|(file, _)| *file = paths.file(file.ino));
+                caller.reply(ErrorCode::Ok, "", encode_reply(&activity), out);
             }
             Subject::Loss(loss) => {
                 for text in loss.lines(paths) {

@@ -6,7 +6,8 @@ use crate::{dev, output};
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use nacre_client::Cluster;
-use nacre_explain::{Operation, Question, explain};
+use nacre_client::fs::admin::find_tree;
+use nacre_explain::{Operation, Question, explain, explain_file};
 use nacre_maps::Fence;
 use nacre_types::{EntityName, OsdId, PgId};
 
@@ -31,6 +32,23 @@ pub enum ExplainCommand {
     Op(OpArgs),
     /// Explain why the monitors do not reply to commands.
     Mon,
+    /// Show a file's server, holders, locks, quotas and objects, and why it is blocked.
+    #[command(after_help = examples!(
+        "nacre explain fs files /db/data",
+        "nacre explain fs files /index.html --subvolume web",
+    ))]
+    Fs(FsArgs),
+}
+
+#[derive(Args)]
+pub struct FsArgs {
+    /// File system name.
+    fs: String,
+    /// Path from the root of the file system or subvolume, without the mount point.
+    path: String,
+    /// Look for the path in this subvolume.
+    #[arg(long, value_name = "NAME")]
+    subvolume: Option<String>,
 }
 
 #[derive(Args)]
@@ -55,6 +73,7 @@ impl ExplainCommand {
             ExplainCommand::Osd { osd } => Question::Osd(osd),
             ExplainCommand::Mon => Question::Monitors,
             ExplainCommand::Op(args) => args.question()?,
+            ExplainCommand::Fs(args) => return args.run(context),
         };
         let mut answer = context
             .with_cluster(async |cluster: Cluster| Ok(explain(&cluster, &question).await))?;
@@ -65,6 +84,17 @@ impl ExplainCommand {
                 (step.text, step.command) = (format!("start {daemon}"), Some(command));
             }
         }
+        output::print(context.format, &answer.to_json(), |_| answer.to_string());
+        Ok(())
+    }
+}
+
+impl FsArgs {
+    fn run(self, context: &Context) -> anyhow::Result<()> {
+        let answer = context.with_cluster(async |cluster: Cluster| {
+            let (tree, name) = find_tree(&cluster, &self.fs, self.subvolume.as_deref()).await?;
+            Ok(explain_file(&cluster, tree, &name, &self.path).await?)
+        })?;
         output::print(context.format, &answer.to_json(), |_| answer.to_string());
         Ok(())
     }

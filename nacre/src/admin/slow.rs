@@ -4,7 +4,7 @@ use super::Context;
 use crate::output::{self, Format};
 use clap::Args;
 use nacre_client::Cluster;
-use nacre_explain::{top, why_slow};
+use nacre_explain::{top_with_files, why_slow};
 use std::io::{IsTerminal, Write as _};
 use std::time::Duration;
 
@@ -52,13 +52,15 @@ impl TopArgs {
             !self.once && context.format == Format::Human && std::io::stdout().is_terminal();
         context.with_cluster(async |cluster: Cluster| {
             loop {
-                let now = top(&cluster).await?;
+                let (now, files) = top_with_files(&cluster).await?;
+                let mut json = now.to_json();
+                json["filesystems"] = serde_json::to_value(&files)?;
                 if redraws {
                     // Home, and the screen cleared. Whoever does not see it does not see the rest
                     // either.
                     let _ = std::io::stdout().write_all(b"\x1b[H\x1b[2J");
                 }
-                output::print(context.format, &now.to_json(), |_| now.to_string());
+                output::print(context.format, &json, |_| format!("{now}{files}"));
                 if self.once {
                     return Ok(());
                 }
