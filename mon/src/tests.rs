@@ -19,5 +19,6 @@ mod risks;
 mod s3;
 mod schedules;
 mod servers;
+mod subvolumes;
 mod support;
 mod words;

@@ -227,7 +227,7 @@ impl Mon {
             Some((entity, csr)) => self.sign(work, entity, csr, out),
             None => {
                 // A mount or a snapshot waits for several of these in a row.
-                let is_urgent = ["fs subvolume ", "fs tree "]
+                let is_urgent = ["fs subvolume ", "fs tree ", "audit report"]
                     .iter()
                     .any(|words| work.order.rules().words.starts_with(words));
                 let wait_ms = if is_urgent { 0 } else { self.config.batch.wait_ms };

@@ -21,7 +21,7 @@ pub(crate) const OPEN_MAX: usize = 2_000;
 const FRAMING_BYTES: usize = 24;
 
 /// ```text
-///  Active <--> Trashed --> Purging --> Retained --no snapshot is left--> gone
+///  Active <--> Trashed --> Purging <--> Retained --nothing is left--> gone
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug, prost::Enumeration)]
 pub(crate) enum Stage {
@@ -67,9 +67,9 @@ pub(crate) struct StoredSubvolume {
     pub expires_ms: Option<u64>,
     #[prost(bool, tag = "16")]
     pub retain_snapshots: bool,
-    /// It was opened or authorized, so it may have objects.
+    /// It may have objects that no purge has started to delete.
     #[prost(bool, tag = "17")]
-    pub was_used: bool,
+    pub needs_purge: bool,
     /// A server has closed it in order: it has a root and no writer, and its usage is exact.
     #[prost(bool, tag = "18")]
     pub is_clean: bool,

@@ -267,7 +267,9 @@ fn every_code_is_named_by_a_test_that_raises_it() {
         include_str!("quorum.rs"),
         include_str!("risks.rs"),
         include_str!("s3.rs"),
+        include_str!("schedules.rs"),
         include_str!("servers.rs"),
+        include_str!("subvolumes.rs"),
     ];
     for code in health_codes::ALL {
         assert!(tests.iter().any(|test| test.contains(code.name)), "no test raises {}", code.name);

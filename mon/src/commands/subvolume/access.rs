@@ -94,7 +94,7 @@ pub(crate) fn authorize(draft: &mut Draft<'_>, order: &Authorize) -> Result<Done
     caps.grant(Access { write: !order.read_only, ..Access::READ }, pool, &namespace(id), None);
     grant_sources(draft, caps, pool, id);
     auth::store(draft, entity, entry)?;
-    draft.edit_subvolume(id, |record| record.was_used = true);
+    draft.edit_subvolume(id, |record| record.needs_purge = true);
     let access = if order.read_only { "read" } else { "read and write" };
     Ok(Done::new(format!("{entity} may {access} subvolume '{}'", record(draft, id)?.name)))
 }

@@ -135,13 +135,16 @@ fn begin_purge(draft: &mut Draft<'_>, id: u32) {
 fn schedule_purges(draft: &mut Draft<'_>) {
     let purging = draft.catalogue().subvolumes().filter(|(_, one)| one.stage() == Stage::Purging);
     let (running, waiting): (Vec<_>, Vec<_>) =
-        purging.map(|(id, one)| (id, one.was_used)).partition(|&(id, _)| is_open(draft, id));
+        purging.map(|(id, one)| (id, one.needs_purge)).partition(|&(id, _)| is_open(draft, id));
     let mut running = running.len();
-    for (id, was_used) in waiting {
-        if !was_used {
+    for (id, needs_purge) in waiting {
+        if !needs_purge {
             end_purge(draft, id);
         } else if running < PURGES_MAX {
             add_entry(draft, id);
+            // Snapshots can make the server leave objects behind, so a second purge follows them.
+            let has_snapshots = draft.catalogue().snapshots(id).next().is_some();
+            draft.edit_subvolume(id, |record| record.needs_purge = has_snapshots);
             running += 1;
         }
     }
@@ -219,12 +222,15 @@ fn trim(draft: &mut Draft<'_>, tree: u32, snapshot: &StoredSnapshot) {
     }
 }
 
-/// Forgets a purged subvolume that has no snapshot left, and then the ancestors that only it kept.
+/// Forgets a purged subvolume once nothing of it is left, and the ancestors that only it kept.
 fn release(draft: &mut Draft<'_>, id: u32) {
     let catalogue = draft.catalogue();
     let Some(record) = catalogue.subvolume(id) else { return };
     if record.stage() != Stage::Retained || catalogue.snapshots(id).next().is_some() {
         return;
+    }
+    if record.needs_purge {
+        return draft.edit_subvolume(id, |record| record.set_stage(Stage::Purging));
     }
     let origin = record.origin;
     draft.edit_catalogue(id, Edit::RemoveTree(()));
@@ -270,7 +276,7 @@ pub(crate) fn after_lost_changes(draft: &mut Draft<'_>, runs_skipped: u64) {
         };
         draft.edit_subvolume(tree, |record| {
             record.run += runs_skipped;
-            (record.was_used, record.is_clean) = (true, false);
+            (record.needs_purge, record.is_clean) = (true, false);
             record.expires_ms = record.expires_ms.map(|at_ms| at_ms.max(keep_until_ms));
         });
         remove_snapshots(draft, tree, |one| {

@@ -93,7 +93,7 @@ pub(super) fn add_entry(draft: &mut Draft<'_>, id: u32) {
         ..fs.clone()
     };
     draft.fsmap_mut().file_systems.insert(id, entry);
-    draft.edit_subvolume(id, |record| (record.was_used, record.is_clean) = (true, false));
+    draft.edit_subvolume(id, |record| (record.needs_purge, record.is_clean) = (true, false));
 }
 
 pub(super) fn remove_entry(draft: &mut Draft<'_>, id: u32) {

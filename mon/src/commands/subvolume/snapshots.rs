@@ -24,6 +24,9 @@ const ROOT: u64 = 1;
 const NAME_BYTES_MAX: usize = 255;
 /// A snapshot's token, or its encoded inode.
 const OPAQUE_BYTES_MAX: usize = 512;
+/// The names of scheduled snapshots, and of those that volume drivers clone from, are predictable.
+/// A tenant could block them by taking them first.
+const RESERVED_PREFIXES: [&str; 2] = ["scheduled-", "cloning-to-"];
 
 /// The ready snapshots of a tree's root.
 pub(super) fn of_root(catalogue: &Catalogue, tree: u32) -> impl Iterator<Item = &StoredSnapshot> {
@@ -205,6 +208,12 @@ pub(crate) fn begin(
     context: &Context<'_>,
     order: &BeginSnapshot,
 ) -> Result<Done<Snapshot>, Failure> {
+    let reserved = RESERVED_PREFIXES.iter().find(|prefix| order.name.starts_with(**prefix));
+    if let Some(prefix) = reserved.filter(|_| !order.managed) {
+        return Err(Failure::invalid(format!(
+            "snapshot names that start with '{prefix}' are reserved"
+        )));
+    }
     check_opaque(order.token.as_bytes())?;
     require_level(draft, context, &RequireLevel { tree: order.tree, run: order.run })?;
     let new = StoredSnapshot {
