@@ -17,6 +17,7 @@ use nacre_volumes::disks::ImageDisks;
 use nacre_volumes::doors::{self, Doors, Kubelet};
 use nacre_volumes::membership::Membership;
 use nacre_volumes::served_image::Writers;
+use nacre_volumes::shares::{ClusterShares, SharesConfig};
 use nacre_volumes::volumes::{Catalogue, ClusterVolumes};
 use rustix::fs::Mode;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -24,6 +25,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Cleared by a reboot, as devices are.
@@ -75,6 +77,14 @@ impl Place {
 
     fn devices(&self) -> PathBuf {
         self.dir.join("devices")
+    }
+
+    fn shares(&self) -> PathBuf {
+        self.dir.join("shares")
+    }
+
+    fn has_shares(&self) -> bool {
+        std::fs::read_dir(self.shares()).is_ok_and(|mut entries| entries.next().is_some())
     }
 
     /// Whether a daemon, which may be gone, has made devices that are still there.
@@ -167,7 +177,15 @@ fn serve(context: &Context, args: ServeArgs) -> anyhow::Result<()> {
             "cannot set PR_SET_IO_FLUSHER, so I/O may stall under memory pressure: {error}"
         );
     }
-    let (keeper, found) = connect_keeper(&args.place, args.wait_for_keeper)?;
+    let (keeper, mut found) = connect_keeper(&args.place, args.wait_for_keeper)?;
+    let host = args.node_name.clone().unwrap_or_else(crate::daemon::host_name);
+    let config = SharesConfig {
+        folder: args.place.shares(),
+        credentials: credentials.clone(),
+        timeout,
+        host,
+    };
+    let shares = ClusterShares::start(config, keeper.clone(), &mut found)?;
     block_on(async move {
         let connection = connect(credentials.clone(), timeout).await?;
         let images = Rc::new(Catalogue { cluster: connection.cluster(), pool: args.pool });
@@ -211,19 +229,22 @@ fn serve(context: &Context, args: ServeArgs) -> anyhow::Result<()> {
             tracing::info!("ready");
         };
         let volumes = ClusterVolumes(Local::new(images));
-        let mut open = doors::open(doors, volumes, Local::new(node.clone()), ready)?;
+        let devices = Local::new(node.clone());
+        let mut open =
+            doors::open_with_shares(doors, volumes, devices, Arc::new(shares.clone()), ready)?;
         tokio::select! {
             error = open.failed() => {
                 tracing::error!("{error:#}");
-                node.stop().await;
+                tokio::join!(node.stop(), shares.stop());
                 std::process::exit(1)
             }
             () = crate::daemon::shutdown() => {}
         }
         open.close().await;
-        node.stop().await;
+        tokio::join!(node.stop(), shares.stop());
         if let Some((membership, member)) = membership.zip(member)
             && !args.place.has_devices()
+            && !args.place.has_shares()
         {
             member.abort();
             membership.sign_off().await;

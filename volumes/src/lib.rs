@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`volumes`] | create, find, snapshot and remove volumes |
 //! | [`disks`], [`served_image`] | an open image as the data behind a device or an NBD export |
+//! | [`shares`], [`fs_session`] | subvolumes as FUSE mounts that outlive the node daemon |
 //! | [`trash`] | how long removed images are kept, and the task that purges them |
 //! | [`doors`] | the front ends of a node daemon: command line, kubelet, Docker |
 //! | [`roster`], [`membership`], [`watch`] | which nodes exist, and failover when one is lost |
@@ -12,6 +13,7 @@
 
 pub mod disks;
 pub mod doors;
+pub mod fs_session;
 mod image_metrics;
 pub mod image_spec;
 pub mod membership;
@@ -19,6 +21,7 @@ pub mod monitors;
 pub mod opening;
 pub mod roster;
 pub mod served_image;
+pub mod shares;
 pub mod trash;
 pub mod volumes;
 pub mod watch;

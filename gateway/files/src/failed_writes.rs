@@ -76,6 +76,18 @@ impl KernelSizes {
         Attempt { sizes: self, failures, ino, end, is_extending, has_succeeded: false }
     }
 
+    /// What another process needs to recognize the truncation after these failures.
+    pub fn export(&self, ino: u64, failures: Failures) -> [u64; 5] {
+        let known = self.0.borrow().get(&ino).map(|known| (known.least, known.most));
+        let (least, most) = known.unwrap_or_default();
+        [least, most, failures.past, failures.series_end, failures.has_series_failed.into()]
+    }
+
+    pub fn import(&self, ino: u64, [least, most, past, series_end, failed]: [u64; 5]) -> Failures {
+        self.0.borrow_mut().insert(ino, Bounds { least, most });
+        Failures { past, series_end, has_series_failed: failed != 0 }
+    }
+
     /// Whether a truncation from `actual` to `size` only undoes these failed writes.
     pub fn is_undoing(&self, ino: u64, failures: Failures, actual: u64, size: u64) -> bool {
         let Some(known) = self.0.borrow().get(&ino).copied() else { return false };
@@ -122,7 +134,11 @@ mod tests {
         for (attempt, _) in attempts.into_iter().rev().filter(|(_, succeeds)| *succeeds) {
             attempt.succeed();
         }
-        sizes.is_undoing(1, failures.take(), actual, size)
+        let is_undoing = sizes.is_undoing(1, failures.get(), actual, size);
+        let successor = KernelSizes::default();
+        let imported = successor.import(1, sizes.export(1, failures.get()));
+        assert_eq!(successor.is_undoing(1, imported, actual, size), is_undoing);
+        is_undoing
     }
 
     #[test]

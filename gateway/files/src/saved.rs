@@ -13,6 +13,9 @@ const HANDLES: u8 = 8;
 const LAST_HANDLES: u8 = 9;
 /// By inode, empty.
 const LOSSES: u8 = 10;
+/// By kind and handle: the truncation request that has followed a failed direct write, or 0, and
+/// what `KernelSizes::export` returned.
+const FAILED_WRITES: u8 = 11;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -51,6 +54,23 @@ impl Saved {
 
     pub fn closed(&self, kind: Kind, handle: u64) {
         self.handoff.remove((HANDLES, kind as u64, handle));
+        self.handoff.remove((FAILED_WRITES, kind as u64, handle));
+    }
+
+    /// With `is_truncating`, the failures count only until the current request is answered.
+    pub fn set_failed_writes(&self, handle: u64, failures: [u64; 5], is_truncating: bool) {
+        let request = if is_truncating { self.request.get() } else { 0 };
+        let row = [&[request][..], &failures].concat();
+        self.handoff.put_numbers((FAILED_WRITES, Kind::File as u64, handle), &row);
+    }
+
+    /// The failures that still count, with their handles.
+    pub fn failed_writes(&self, unanswered: &BTreeSet<u64>) -> Vec<(u64, [u64; 5])> {
+        let counting = |((_, _, handle), row): (HandoffKey, Vec<u64>)| {
+            let [request, failures @ ..] = *row.first_chunk::<6>()?;
+            (request == 0 || unanswered.contains(&request)).then_some((handle, failures))
+        };
+        self.handoff.number_rows(FAILED_WRITES).into_iter().filter_map(counting).collect()
     }
 
     /// The open handles. One whose request is `unanswered` never reached the kernel, and is dropped.
@@ -78,7 +98,10 @@ impl Saved {
     /// Replaces a lost session and its handles with a new one, in one commit.
     pub fn begin_session(self: &Rc<Saved>, files: &Files, losses: &BTreeSet<u64>) {
         self.commit();
-        self.rows(HANDLES).into_iter().for_each(|(key, _)| self.remove(key));
+        [self.rows(HANDLES), self.rows(FAILED_WRITES)]
+            .into_iter()
+            .flatten()
+            .for_each(|(key, _)| self.remove(key));
         losses.iter().for_each(|&ino| self.put((LOSSES, ino, 0), &[]));
         files.start_handoff(self.clone());
     }

@@ -86,6 +86,39 @@ impl Served {
         stat(inode, self.files().known_allocation(inode))
     }
 
+    async fn write_file(&self, caller: Caller, node: u64, write: Write) -> Answer<u32> {
+        let end = write.offset.saturating_add(write.data.len() as u64);
+        let file = self.open_files.get(write.handle);
+        let is_direct = write.flags & O_DIRECT != 0 && !write.from_cache;
+        // The kernel does not undo a synchronous write that bypasses its cache.
+        let undone = file.iter().find(|file| is_direct && !file.bypasses_cache());
+        let attempt =
+            undone.map(|file| self.sizes.attempt(node, &file.failed_writes, write.offset..end));
+        let written = async {
+            let file = file.clone()?;
+            file.writers.add(if write.from_cache { 0 } else { caller.pid });
+            let mode = write_mode(&file, &write);
+            file.files.write_with(node, write.offset, &write.data, mode).await.map_err(errno)
+        };
+        let inode = written.await.inspect_err(|error| {
+            if write.from_cache {
+                self.files().mapped_write_failed(node, FsErrno(error.code()), write.data.len());
+            }
+        })?;
+        if !write.from_cache {
+            if attempt.is_none() {
+                self.sizes.raised(node, end);
+            }
+            self.drop_rights(&inode, write.kill_suid_sgid).await?;
+            // The kernel sends no FSYNC after an asynchronous write.
+            if write.flags & O_DSYNC != 0 {
+                self.sync(node, write.handle, write.flags & O_SYNC_METADATA == 0).await?;
+            }
+        }
+        attempt.into_iter().for_each(Attempt::succeed);
+        Ok(write.data.len() as u32)
+    }
+
     /// Gives a new whiteout to the caller of the rename. The request to the server names no caller.
     async fn own_whiteout(&self, caller: Caller, parent: u64, name: &Bytes) -> Result<(), FsErrno> {
         let files = self.files();
@@ -215,6 +248,7 @@ impl FileSystem for Served {
         }
         if let (Some(size), Some(handle)) = (set.size, set.handle) {
             let file = self.open_files.get(handle)?;
+            self.save_failed_writes(handle, true);
             let failures = file.failed_writes.take();
             if failures.exist() {
                 // Unlike `attributes`, this does not wait for write-back, which the kernel holds.
@@ -401,36 +435,12 @@ impl FileSystem for Served {
     }
 
     async fn write(&self, caller: Caller, node: u64, write: Write) -> Answer<u32> {
-        let end = write.offset.saturating_add(write.data.len() as u64);
-        let file = self.open_files.get(write.handle);
-        let is_direct = write.flags & O_DIRECT != 0 && !write.from_cache;
-        // The kernel does not undo a synchronous write that bypasses its cache.
-        let undone = file.iter().find(|file| is_direct && !file.bypasses_cache());
-        let attempt =
-            undone.map(|file| self.sizes.attempt(node, &file.failed_writes, write.offset..end));
-        let written = async {
-            let file = file.clone()?;
-            file.writers.add(if write.from_cache { 0 } else { caller.pid });
-            let mode = write_mode(&file, &write);
-            file.files.write_with(node, write.offset, &write.data, mode).await.map_err(errno)
-        };
-        let inode = written.await.inspect_err(|error| {
-            if write.from_cache {
-                self.files().mapped_write_failed(node, FsErrno(error.code()), write.data.len());
-            }
-        })?;
-        if !write.from_cache {
-            if attempt.is_none() {
-                self.sizes.raised(node, end);
-            }
-            self.drop_rights(&inode, write.kill_suid_sgid).await?;
-            // The kernel sends no FSYNC after an asynchronous write.
-            if write.flags & O_DSYNC != 0 {
-                self.sync(node, write.handle, write.flags & O_SYNC_METADATA == 0).await?;
-            }
+        let (handle, is_direct) = (write.handle, write.flags & O_DIRECT != 0);
+        let written = self.write_file(caller, node, write).await;
+        if is_direct {
+            self.save_failed_writes(handle, false);
         }
-        attempt.into_iter().for_each(Attempt::succeed);
-        Ok(write.data.len() as u32)
+        written
     }
 
     async fn flush(&self, node: u64, handle: u64, lock_owner: u64) -> Answer<()> {

@@ -7,6 +7,9 @@
 //! Messages on a UNIX socket, one packet each: `keep NAME` with a descriptor, `drop NAME`, `list`.
 //! Each is answered by a packet `ok`, or a sentence; `list` first by a packet for each descriptor,
 //! its name. Only the user that runs the keeper is heard.
+//!
+//! `write HEX` with a descriptor writes those bytes to it, and is answered by `ok` or `errno NUMBER`.
+//! The keeper of release 0.1.0 refuses it.
 
 mod client;
 mod server;

@@ -21,6 +21,7 @@ mod node;
 mod program;
 mod record;
 mod refusal;
+mod shares;
 mod volumes;
 
 pub use aside::aside;
@@ -32,4 +33,7 @@ pub use local::Local;
 pub use mounts::Mounts;
 pub use node::{Config, Node};
 pub use refusal::{Kind, Refusal};
-pub use volumes::{Call, Content, Groups, NewVolume, Page, Snapshot, Source, Volume, Volumes};
+pub use shares::{Share, ShareMount, Shares};
+pub use volumes::{
+    Call, Content, Groups, NewVolume, Page, Snapshot, Source, Volume, Volumes, is_shared,
+};

@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result, bail};
 use nacre_csi::proto::*;
-use nacre_tests::cluster::{Cluster, alone, wait_for};
+use nacre_tests::cluster::{Cluster, alone, send_signal, wait_for};
 use nacre_tests::tool::{installed, run};
 use prost::Message;
 use serde_json::Value;
@@ -60,6 +60,20 @@ impl Site {
 
     /// Like [`Site::up`], with another binary than the one under test.
     pub fn of(program: PathBuf) -> Result<Option<Site>> {
+        Site::start(program, &[])
+    }
+
+    /// Like [`Site::up`], with the file system `files` and the caps for shared volumes.
+    pub fn with_file_system() -> Result<Option<Site>> {
+        let Some(site) = Site::start(nacre_tests::tool::nacre(), &["--fs"])? else {
+            return Ok(None);
+        };
+        let page: &str = include_str!("../../../docs/guide/shared-volumes.md");
+        type_command(&site.cluster, nacre_tests::page::blocks(page, "")[0])?;
+        Ok(Some(site))
+    }
+
+    fn start(program: PathBuf, options: &[&str]) -> Result<Option<Site>> {
         let usable = |device: &str| File::options().read(true).write(true).open(device).is_ok();
         if !usable("/dev/fuse") || !usable("/dev/loop-control") {
             eprintln!("skipped: only root can mount");
@@ -69,17 +83,13 @@ impl Site {
             return Ok(None);
         }
         let alone: MutexGuard<'static, ()> = alone();
-        let cluster: Cluster = Cluster::of(program.clone(), &["--size", "1G"])?;
+        let cluster: Cluster =
+            Cluster::of(program.clone(), &[&["--size", "1G"], options].concat())?;
         cluster.nacre(&["pool", "create", "rbd"])?;
         let page: &str = include_str!("../../../docs/guide/kubernetes.md");
         let command: &str = &page[page.find("nacre auth get").context("no credential")?..];
         let command: &str = &command[..command.find("kubectl").context("no secret")?];
-        let script: String = format!("nacre() {{ \"$0\" \"$@\"; }}; {command}");
-        run(Command::new("sh")
-            .args(["-c", &script])
-            .arg(&program)
-            .env("NACRE_CLUSTER", cluster.dir().join("admin.nacre"))
-            .current_dir(cluster.path("")))?;
+        type_command(&cluster, command)?;
         let site: Site = Site { controller: RefCell::new(None), cluster, _alone: alone };
         site.restart_controller(&program)?;
         Ok(Some(site))
@@ -98,9 +108,7 @@ impl Site {
         let mut node: Node<'_> =
             Node { cluster: &self.cluster, name, program, daemon: None, keeper: None };
         fs::create_dir_all(node.path("plugins_registry"))?;
-        let folder: String = text(&node.path("state"));
-        node.keeper =
-            Some(spawn(&self.cluster, &node.program, &["node", "keep", "--dir", &folder])?);
+        node.restart_keeper()?;
         node.restart()?;
         Ok(node)
     }
@@ -186,6 +194,21 @@ impl Node<'_> {
         self.daemon =
             Some(spawn(self.cluster, &self.program, &[&serve[..], &places, options].concat())?);
         listens(&self.socket())
+    }
+
+    /// Sends the daemon a signal and waits for its end. The keeper goes on.
+    pub fn end_daemon(&mut self, signal: i32) -> Result<()> {
+        let daemon: &mut Child = &mut self.daemon.as_mut().context("no daemon")?.0;
+        send_signal(daemon.id() as i32, signal)?;
+        Ok(daemon.wait().map(drop)?)
+    }
+
+    /// Kills the keeper, if it runs, and starts another one.
+    pub fn restart_keeper(&mut self) -> Result<()> {
+        self.keeper = None;
+        let keep: [&str; 4] = ["node", "keep", "--dir", &text(&self.path("state"))];
+        self.keeper = Some(spawn(self.cluster, &self.program, &keep)?);
+        Ok(())
     }
 
     /// As a power failure: nothing more reaches the cluster.
@@ -335,6 +358,16 @@ pub fn refused<T>(reply: Result<T>, code: Code) -> Result<String> {
         Some(status) if status.code() == code => Ok(status.message().to_owned()),
         _ => Err(error.context(format!("expected {code:?}"))),
     }
+}
+
+/// Runs a command of the manual as the administrator.
+fn type_command(cluster: &Cluster, command: &str) -> Result<String> {
+    let script: String = format!("nacre() {{ \"$0\" \"$@\"; }}; {command}");
+    run(Command::new("sh")
+        .args(["-c", &script])
+        .arg(cluster.command(&[]).get_program())
+        .env("NACRE_CLUSTER", cluster.dir().join("admin.nacre"))
+        .current_dir(cluster.path("")))
 }
 
 fn spawn(cluster: &Cluster, program: &Path, arguments: &[&str]) -> Result<Process> {

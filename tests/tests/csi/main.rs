@@ -6,4 +6,6 @@ mod docker;
 mod formatting;
 mod kubelet;
 mod publishing;
+mod restarts;
+mod shared;
 mod upgrade;

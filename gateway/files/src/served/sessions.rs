@@ -59,6 +59,11 @@ impl Served {
                 Kind::Directory => served.directories.restore(handle),
             }
         }
+        for (handle, failures) in saved.failed_writes(&unanswered) {
+            if let Ok(file) = served.open_files.get(handle) {
+                file.failed_writes.set(served.sizes.import(file.ino, failures));
+            }
+        }
         Ok(Served { saved: Some(saved), ..served })
     }
 
@@ -84,6 +89,16 @@ impl Served {
     pub(super) fn save(&self, change: impl FnOnce(&Rc<Saved>)) {
         if let Some(saved) = &self.saved {
             change(saved);
+        }
+    }
+
+    /// The kernel's truncation after a failed direct write may reach the next process.
+    pub(super) fn save_failed_writes(&self, handle: u64, is_truncating: bool) {
+        if let Some(saved) = &self.saved
+            && let Ok(file) = self.open_files.get(handle)
+        {
+            let failures = self.sizes.export(file.ino, file.failed_writes.get());
+            saved.set_failed_writes(handle, failures, is_truncating);
         }
     }
 

@@ -64,6 +64,20 @@ impl Keeper {
         self.shared.tell(&format!("keep {name}"), Some(descriptor))
     }
 
+    /// Has the keeper write up to 250 bytes to a descriptor, however long that takes. The outer
+    /// error means that no keeper has replied, or one that cannot do this.
+    pub fn write(&self, descriptor: BorrowedFd<'_>, bytes: &[u8]) -> io::Result<io::Result<()>> {
+        let connection = self.shared.connect()?;
+        let digits: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        send(&connection, &format!("write {digits}"), Some(descriptor))?;
+        let answer = receive(&connection)?.map(|(answer, _)| answer);
+        match answer.as_ref().and_then(|answer| answer.strip_prefix("errno ")?.parse().ok()) {
+            Some(errno) => Ok(Err(io::Error::from_raw_os_error(errno))),
+            None if answer.as_deref() == Some(OK) => Ok(Ok(())),
+            None => Err(unexpected(answer)),
+        }
+    }
+
     /// Takes a descriptor back.
     pub fn forget(&self, name: &str) -> io::Result<()> {
         self.shared.kept().remove(name);

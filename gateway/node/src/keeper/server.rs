@@ -1,4 +1,4 @@
-//! The keeper's process: holds descriptors by name, and does nothing else.
+//! The keeper's process: holds descriptors by name, and writes to one on request.
 
 use super::{OK, receive, send};
 use rustix::net::sockopt::{Timeout, set_socket_timeout, socket_peercred};
@@ -78,6 +78,11 @@ pub fn keep(path: &Path, ready: impl FnOnce()) -> Result<std::convert::Infallibl
 fn serve(connection: &OwnedFd, kept: &Kept) -> io::Result<()> {
     set_socket_timeout(connection, Timeout::Send, Some(SEND_TIMEOUT))?;
     while let Some((message, descriptor)) = receive(connection)? {
+        // Without the lock: it may block until the next daemon has listed the descriptors.
+        if let (Some(digits), Some(descriptor)) = (message.strip_prefix("write "), &descriptor) {
+            send(connection, &write(descriptor, digits), None)?;
+            continue;
+        }
         // A thread that panicked did not do so between two changes.
         let mut kept = kept.lock().unwrap_or_else(PoisonError::into_inner);
         let answer = match (message.split_once(' '), descriptor) {
@@ -105,4 +110,14 @@ fn serve(connection: &OwnedFd, kept: &Kept) -> io::Result<()> {
         send(connection, &answer, None)?;
     }
     Ok(())
+}
+
+fn write(descriptor: &OwnedFd, digits: &str) -> String {
+    let byte = |at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
+    let bytes: Option<Vec<u8>> = (0..digits.len()).step_by(2).map(byte).collect();
+    match bytes.map(|bytes| rustix::io::write(descriptor, &bytes)) {
+        Some(Ok(_)) => OK.into(),
+        Some(Err(errno)) => format!("errno {}", errno.raw_os_error()),
+        None => "the bytes to write are not hexadecimal".into(),
+    }
 }

@@ -12,9 +12,13 @@ fn what_was_left_is_found_by_the_next() {
     std::thread::spawn(move || keep(&at, || ready.send(()).unwrap()).map(|never| match never {}));
     listening.recv().unwrap();
     let file = memfd_create("kept", MemfdFlags::CLOEXEC).unwrap();
-    rustix::io::write(&file, b"hello").unwrap();
+    rustix::io::write(&file, b"hel").unwrap();
     let (first, found) = Keeper::connect(&path).unwrap();
     assert!(found.is_empty());
+    first.write(file.as_fd(), b"lo").unwrap().unwrap();
+    let directory = std::fs::File::open(folder.path()).unwrap();
+    let refused = first.write(directory.as_fd(), b"x").unwrap().unwrap_err();
+    assert_eq!(Errno::from_io_error(&refused), Some(Errno::BADF));
     first.keep("one", file.as_fd()).unwrap();
     first.keep("two", file.as_fd()).unwrap();
     first.forget("two").unwrap();
