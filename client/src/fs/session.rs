@@ -38,6 +38,8 @@ const ALIVE_PERIOD: Duration = Duration::from_secs(1);
 /// A server that says nothing for so long is dialed anew.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 const RETRY: Duration = Duration::from_millis(100);
+/// A shorter wait for the server is normal when a subvolume opens, and is not logged.
+const QUIET_WAIT: Duration = Duration::from_secs(2);
 
 /// A question that is open.
 pub(super) struct Pending {
@@ -230,7 +232,7 @@ impl Mount {
         // A server that is starting says so, and is asked again after a while.
         let mut refused = false;
         let mut sent_at = self.cluster.now();
-        let mut heard = sent_at;
+        let (began, mut heard) = (sent_at, sent_at);
         let mut lease = Duration::ZERO;
         let mut said = String::new();
         link.send(sent_at.0, self.attachment(run));
@@ -268,9 +270,8 @@ impl Mount {
                         }
                         Message::FsAttached(answer) if answer.errno == EAGAIN => {
                             refused = true;
-                            let is_new = said != answer.message;
-                            said = answer.message;
-                            if is_new {
+                            if said != answer.message && now.since(began) >= QUIET_WAIT {
+                                said = answer.message;
                                 let text = format!("mds.{name} says: {said}");
                                 self.cluster.log(LogLevel::Info, text);
                             }

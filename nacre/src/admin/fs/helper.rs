@@ -76,6 +76,8 @@ fn translate(arguments: &[String]) -> anyhow::Result<Option<Vec<String>>> {
         match option.split_once('=') {
             Some(("credential", file)) => before.extend(["--cluster", file]),
             Some(("timeout", seconds)) => before.extend(["--timeout", seconds]),
+            Some(("subvolume", name)) => after.extend(["--subvolume", name]),
+            Some(("path", path)) => after.extend(["--path", path]),
             Some(("log", file)) => after.extend(["--log", file]),
             None if option == "ro" => after.push("--read-only"),
             None if option == "dirsync" => after.push("--dirsync"),
@@ -88,7 +90,8 @@ fn translate(arguments: &[String]) -> anyhow::Result<Option<Vec<String>>> {
             _ if sloppy || option.starts_with("x-") || option.starts_with("comment=") => {}
             _ => bail!(
                 "'{option}' is not a Nacre mount option: the options are credential=FILE, \
-                 log=FILE, timeout=SECONDS, ro, noexec, dirsync and suid_dev"
+                 subvolume=NAME, path=/SUB/DIR, log=FILE, timeout=SECONDS, ro, noexec, dirsync \
+                 and suid_dev"
             ),
         }
     }
@@ -125,6 +128,8 @@ mod tests {
         let devices = said("files /mnt -o dev,nosuid").unwrap();
         assert_eq!(devices, "fs mount files /mnt --suid-dev --nosuid");
         assert_eq!(said("files /mnt -o suid_dev").unwrap(), "fs mount files /mnt --suid-dev");
+        let part = said("files /mnt -o subvolume=web,path=/a/b").unwrap();
+        assert_eq!(part, "fs mount files /mnt --subvolume web --path /a/b");
         assert_eq!(said("files /mnt -f"), None);
         assert_eq!(said("files /mnt -s -o what").unwrap(), "fs mount files /mnt");
     }

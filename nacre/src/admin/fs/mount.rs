@@ -11,36 +11,27 @@ use crate::metrics::gateways;
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use futures_util::future::{FutureExt as _, maybe_done};
-use nacre_client::fs::{Errno, FileSystem, layout::ROOT};
+use nacre_client::fs::layout::{ROOT, is_directory};
+use nacre_client::fs::{Errno, FileSystem};
 use nacre_files::{Pages, Served};
 use nacre_fuse::{
     Ended, MountOptions, Notifier, Options, Unmount, mount_with_syncfs, serve, unmount,
 };
-use nacre_runtime::driver::{Connection, block_on, connect};
-use nacre_runtime::tls::Credentials;
+use nacre_runtime::driver::block_on;
+use nacre_volumes::fs_session::{FsSession, FsTarget};
 use rustix::process::geteuid;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::fd::AsFd as _;
 use std::os::unix::process::CommandExt as _;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::task::{JoinSet, spawn_blocking, spawn_local};
+use tokio::task::{spawn_blocking, spawn_local};
 
 /// What the process in the background says once the file system is there.
 const MOUNTED: &str = "mounted";
-/// Between attempts to get a new session.
-const RETRY_PERIOD: Duration = Duration::from_secs(1);
-
-/// One client of the cluster, attached to the file system. It ends when it is dropped.
-struct Session {
-    connection: Connection,
-    files: FileSystem,
-    /// Ends when the file system is unmounted, or the client is shut out.
-    running: JoinSet<()>,
-}
 
 #[derive(Args, Clone)]
 #[command(args_override_self = true)]
@@ -49,6 +40,13 @@ pub struct MountArgs {
     name: String,
     /// Mount point.
     dir: PathBuf,
+    /// Mount this subvolume instead of the file system's own tree.
+    #[arg(long, value_name = "NAME")]
+    subvolume: Option<String>,
+    /// Mount only this directory of the file system or subvolume. This does not restrict the
+    /// credential: use a subvolume for that.
+    #[arg(long, value_name = "/SUB/DIR")]
+    path: Option<PathBuf>,
     /// Mount read-only.
     #[arg(long)]
     read_only: bool,
@@ -123,17 +121,28 @@ impl MountArgs {
     fn serve(self, context: &Context) -> anyhow::Result<()> {
         log::start();
         let (credentials, timeout) = (context.credentials()?, context.timeout);
+        let target = FsTarget {
+            credentials,
+            timeout,
+            file_system: self.name.clone(),
+            subvolume: self.subvolume.clone(),
+            place: format!("{}:{}", host_name(), self.dir.display()),
+            dirsync: self.dirsync,
+        };
         block_on(async move {
-            let mut session = self.attach(&credentials, timeout).await?;
+            let mut session = target.attach().await?;
+            let root = tokio::time::timeout(timeout, self.open_root(&session.files)).await;
+            let root = root.context("no metadata server responds: see 'nacre fs status'").flatten();
             // The first poll installs the handlers. Without them, a signal would leave a dead mount.
             let mut stop = Box::pin(maybe_done(shutdown()));
             let _ = stop.as_mut().now_or_never();
-            let mounted = mount_with_syncfs(&self.dir, &self.options(&session.files));
+            let options = self.options(&session.files);
+            let mounted = root.and_then(|root| Ok((root, mount_with_syncfs(&self.dir, &options)?)));
             if mounted.is_err() {
                 // A session that is left open would be reported as a client that lost writes.
                 let _ = tokio::time::timeout(timeout, session.files.unmount()).await;
             }
-            let device =
+            let (root, device) =
                 mounted.with_context(|| format!("cannot mount on {}", self.dir.display()))?;
             let pages = Rc::new(Pages(Notifier::new(device.as_fd())?));
             session.files.set_page_cache(pages.clone());
@@ -149,17 +158,16 @@ impl MountArgs {
                     }
                 });
             });
-            let served = Rc::new(Served::new(session.files.clone()));
+            let served = Rc::new(Served::subdirectory(session.files.clone(), root));
             let never = std::future::pending();
-            let push = |session: &Session, evictions| {
+            let push = |session: &FsSession, evictions| {
                 gateways::mount(session.connection.cluster(), &self.dir, &self.name, evictions)
             };
             let (mut pusher, mut evictions) = (push(&session, 0), 0);
             let resuming = async {
                 loop {
-                    session.running.join_next().await;
-                    session.files.drop_all_pages().await;
-                    session = self.attach_anew(&credentials, timeout, session.files.id()).await;
+                    session.evicted().await;
+                    session = target.attach_again(session.files.id()).await;
                     session.files.set_page_cache(pages.clone());
                     served.resume(session.files.clone());
                     evictions += 1;
@@ -181,48 +189,28 @@ impl MountArgs {
         })?
     }
 
-    async fn attach(
-        &self,
-        credentials: &Credentials,
-        timeout: Duration,
-    ) -> anyhow::Result<Session> {
-        let place = format!("{}:{}", host_name(), self.dir.display());
-        let connection = connect(credentials.clone(), timeout).await?;
-        let cluster = connection.cluster();
-        let files = FileSystem::open(&cluster, &self.name, &place).await?;
-        if self.dirsync {
-            files.refuse_early_answers();
+    /// Opens the directory that `--path` names. It stays open, so that it can be unmounted after
+    /// another host has removed it.
+    async fn open_root(&self, files: &FileSystem) -> anyhow::Result<u64> {
+        let Some(path) = &self.path else { return Ok(ROOT) };
+        let failed = |Errno(errno)| std::io::Error::from_raw_os_error(errno as i32);
+        let (mut ino, mut walked) = (ROOT, PathBuf::from("/"));
+        for component in path.components() {
+            ensure!(component != Component::ParentDir, "--path must not contain '..'");
+            let Component::Normal(name) = component else { continue };
+            walked.push(name);
+            let found = files.lookup(ino, &name.as_encoded_bytes().to_vec().into()).await;
+            let shown = walked.display();
+            let found =
+                found.map_err(failed)?.with_context(|| format!("{shown} does not exist"))?;
+            ensure!(
+                is_directory(&found),
+                "{shown} is not a directory (--path follows no symlinks)"
+            );
+            ino = found.ino;
         }
-        let keeper = files.clone();
-        let mut running = JoinSet::new();
-        running.spawn_local(async move { keeper.run().await });
-        // Nobody is served by a mount that waits for its server.
-        let root = tokio::time::timeout(timeout, files.attributes(ROOT)).await;
-        root.context("no metadata server responds: see 'nacre fs status'")?
-            .map_err(|Errno(errno)| match files.refusal() {
-                Some(reason) => anyhow::anyhow!(reason),
-                None => std::io::Error::from_raw_os_error(errno as i32).into(),
-            })
-            .context("the metadata server refuses this client")?;
-        Ok(Session { connection, files, running })
-    }
-
-    /// Attaches as a new client, however long that takes.
-    async fn attach_anew(&self, credentials: &Credentials, timeout: Duration, fs: u32) -> Session {
-        tracing::error!("evicted: data that was not durable is lost, and open files return EIO");
-        loop {
-            match self.attach(credentials, timeout).await {
-                Ok(session) if session.files.id() == fs => return session,
-                // The kernel's inode numbers mean nothing there.
-                Ok(other) => {
-                    tracing::error!("'{}' is another file system now: unmount it", self.name);
-                    let _ = other.files.unmount().await;
-                    return std::future::pending().await;
-                }
-                Err(error) => tracing::warn!("cannot attach again yet: {error:#}"),
-            }
-            tokio::time::sleep(RETRY_PERIOD).await;
-        }
+        files.open_node(ino).await.map_err(failed)?;
+        Ok(ino)
     }
 
     fn options(&self, files: &FileSystem) -> MountOptions {
