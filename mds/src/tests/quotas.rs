@@ -69,7 +69,7 @@ fn change(world: &mut World, dirs: &mut Vec<u64>, files: &mut Vec<u64>) {
         2 => FsOp::Link(FsLink { ino, to }),
         3 => FsOp::Written(FsWritten { ino, size, ..FsWritten::default() }),
         kind @ (4 | 5) => FsOp::Remove(FsRemove { at, directory: kind == 4, closed: 0 }),
-        kind => FsOp::Rename(FsRename { from: at, to, flags: (kind as u32 - 6) * 2, closed: 0 }),
+        kind => FsOp::Rename(FsRename { from: at, to, flags: kind as u32 - 6, closed: 0 }),
     };
     for seen in world.ask(0, op).seen {
         let list = if is_directory(&seen.inode) { &mut *dirs } else { &mut *files };
@@ -193,7 +193,8 @@ fn the_space_of_a_removed_file_is_reused_although_a_client_has_not_reconnected()
 #[test]
 fn room_that_is_not_durably_free_gets_no_early_reply() {
     let mut world = upgraded(1);
-    world.ask(0, quota(0, 2));
+    world.ask(0, quota(0, 3));
+    make(&mut world, 0, "first");
     world.clients[0].early = true;
     let node = |name| FsOp::Make(FsMake { at: named(name), mode: REGULAR, ..FsMake::default() });
     world.ask(0, node("a"));
