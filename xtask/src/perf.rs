@@ -16,6 +16,7 @@ mod monitors;
 mod recovery;
 mod side;
 mod startup;
+mod subvolumes;
 mod versus;
 
 use anyhow::{Context as _, bail, ensure};
@@ -36,6 +37,8 @@ usage:
       changes of the map a second, and how long an epoch takes to N clients
   cargo xtask perf files    [--seconds S] [--peer DIR]
       files made, looked at, written, unpacked and removed, also in DIR of another file system
+  cargo xtask perf subvolumes [--rounds N] [--files N] [--subvolumes N]
+      subvolumes, snapshots and clones of 10 and 100,000 files beside btrfs; MDS memory with 1,000 idle ones
   cargo xtask perf s3       [--seconds S] [--rounds N] [--peer http://ACCESS_KEY:SECRET_KEY@HOST:PORT]
       objects put, read and listed, also at another endpoint
   cargo xtask perf keys     [--keys N]
@@ -61,6 +64,8 @@ pub struct Args {
     subscribers: u32,
     keys: u64,
     views: u32,
+    files: usize,
+    subvolumes: usize,
     rounds: usize,
     peer: Option<String>,
     /// Settings of our OSDs.
@@ -76,6 +81,8 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
         subscribers: 100,
         keys: 10_000_000,
         views: 100_000,
+        files: 100_000,
+        subvolumes: 1000,
         rounds: if what == "s3" { 5 } else { 10 },
         peer: None,
         set: Vec::new(),
@@ -90,6 +97,8 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
             "--subscribers" => args.subscribers = value.parse().context("--subscribers")?,
             "--keys" => args.keys = value.parse().context("--keys")?,
             "--views" => args.views = value.parse().context("--views")?,
+            "--files" => args.files = value.parse().context("--files")?,
+            "--subvolumes" => args.subvolumes = value.parse().context("--subvolumes")?,
             "--rounds" => args.rounds = value.parse().context("--rounds")?,
             "--peer" => args.peer = Some(value.into()),
             "--set" => {
@@ -103,9 +112,10 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     ensure!((1..=4000).contains(&args.subscribers), "--subscribers must be 1 to 4000");
     ensure!(args.keys >= keys::FEW, "--keys must be at least {}", keys::FEW);
     ensure!(args.rounds >= 2, "--rounds must be at least 2");
+    ensure!(args.files > subvolumes::FEW_FILES, "--files must exceed {}", subvolumes::FEW_FILES);
     let has_peer = matches!(what, "images" | "recovery" | "files" | "s3" | "versus");
     ensure!(has_peer || args.peer.is_none(), "'{what}' has no peer");
-    let has_settings = !matches!(what, "monitors" | "dashboard");
+    let has_settings = !matches!(what, "monitors" | "dashboard" | "subvolumes");
     ensure!(has_settings || args.set.is_empty(), "'{what}' takes no settings of OSDs");
     nacre_tests::tool::use_binary(crate::release::nacre()?);
     match what {
@@ -114,6 +124,7 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
         "dashboard" => dashboard::run(&args),
         "metrics" => metrics::run(&args),
         "startup" => startup::run(&args),
+        "subvolumes" => subvolumes::measure(&args),
         "recovery" => recovery::run(&args),
         "monitors" => monitors::run(&args),
         "files" => files::run_all(&args),
