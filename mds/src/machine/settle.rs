@@ -16,9 +16,9 @@ use crate::place::Place;
 use crate::record::{HeadRecord, JournalRecord};
 use crate::table::Changed;
 use bytes::Bytes;
-use nacre_types::Level;
 use nacre_types::Outbox;
 use nacre_types::mutant;
+use nacre_types::{Instant, Level};
 use prost::Message as _;
 use std::time::Duration;
 
@@ -46,8 +46,10 @@ impl Mds {
             self.settling = Some(Settling { needs: 0, left: Vec::new(), running: 0, tail });
             self.write_head(Vec::new(), out);
         }
-        let due = self.table.growing_bytes() >= TABLE_BYTES
-            || self.growing_since.is_some_and(|since| self.now.since(since) >= TABLE_AGE);
+        // Replayed changes are dated zero, which is recent in a process that has just started.
+        let is_old = |since| since == Instant::ZERO || self.now.since(since) >= TABLE_AGE;
+        let due =
+            self.table.growing_bytes() >= TABLE_BYTES || self.growing_since.is_some_and(is_old);
         if self.settling.is_none() && due && self.table.has_changes() {
             self.seal();
         }
