@@ -20,10 +20,10 @@ page[:] = b"after!"
 os.pwrite(buffered, b"afterwards", 0)
 END"#;
 
-/// Defines `attrs set|check DIR VALUE`. 160 such attributes are more than an OSD clones.
+/// Defines `attrs set|check DIR`. 160 such attributes are more than an OSD clones.
 const LARGE_XATTRS: &str = r#"attrs() { python3 - "$@" <<'END'
 import os, sys
-value = sys.argv[3].encode() * 60000
+value = b"v" * 60000
 for path in (f"{sys.argv[2]}/x{at}" for at in range(160)):
     if sys.argv[1] == "set":
         open(path, "a").close()
@@ -73,6 +73,7 @@ fn a_snapshot_keeps_what_all_mounts_wrote() -> anyhow::Result<()> {
             assert_eq!(mount.sh("cat d/.snap/open/{buffered,mapped}")?, "beforebefore");
             assert_eq!(mount.sh("ls d/.snap; ls .snap; find . -name .snap")?, "first\nopen\n");
         }
+        assert_eq!(a.number("d/.snap/first", "ceph.dir.rbytes")?, (20 << 20) + 3);
         check_refusals(&a)?;
         a.sh("rm d/*; mkdir empty")?;
         a.sh_fails("rmdir d", &["not empty"])?;
@@ -153,17 +154,24 @@ fn metadata_that_is_too_large_for_an_osd_to_clone_is_preserved() -> anyhow::Resu
         let mount = Mounted::new(cluster, "m")?;
         let sh = |script: &str| mount.sh(&format!("{LARGE_XATTRS}{script}"));
         let objects = || metadata_objects(cluster);
-        // Two directories are enough changes for the server to store them at once.
-        sh("mkdir a b; attrs set a 1; attrs set b 1")?;
-        wait_for("the rows to be stored", TIMEOUT, || {
-            Ok(!objects()?.lines().any(|name| name == "journal.1.0"))
-        })?;
-        sh("mkdir .snap/one; attrs set a 2; attrs set b 2")?;
-        wait_for("the rows to be copied", TIMEOUT, || Ok(objects()?.contains("inodes.0~")))?;
-        sh("mkdir .snap/two; mkdir .snap/three; rmdir .snap/three")?;
+        // A successor stores the rows of the journal at once, and then removes the journal.
+        let store_rows = || {
+            let before = objects()?;
+            let is_old =
+                |name: &str| name.starts_with("journal.") && before.lines().any(|old| old == name);
+            restart_mds(cluster)?;
+            wait_for("the rows to be stored", TIMEOUT, || Ok(!objects()?.lines().any(is_old)))
+        };
+        sh("attrs set .")?;
+        store_rows()?;
+        sh("mkdir .snap/one; echo new > x0")?;
+        store_rows()?;
+        says(&objects()?, &["inodes.0~"])?;
+        sh("mkdir .snap/two .snap/three; rmdir .snap/three")?;
         restart_mds(cluster)?;
-        sh("attrs check .snap/one/a 1; attrs check a 2; rmdir .snap/one")?;
+        sh("attrs check .snap/one; test ! -s .snap/one/x0; rmdir .snap/one")?;
         assert!(!objects()?.lines().any(|name| name == "inodes.0"));
-        sh("attrs check .snap/two/a 2").map(drop)
+        assert_eq!(sh("attrs check .; cat x0 .snap/two/x0")?, "new\nnew\n");
+        Ok(())
     })
 }

@@ -62,7 +62,9 @@ impl Mds {
             Some((table, used)) => {
                 *used = self.now;
                 let holds = Holds::default();
-                match execute(&mut View::new(table, &holds, 0, self.wall_ns, self.hash_key), op) {
+                let mut view = View::new(table, &holds, 0, self.wall_ns, self.hash_key);
+                // Requests take the main object for granted.
+                match view.need([Place::Main]).and_then(|()| execute(&mut view, op)) {
                     Ok(done) => return Ok(Some(done)),
                     Err(Stop::Load(places)) => places.into_iter().map(Some).collect(),
                     Err(Stop::Errno(errno)) => return Err(errno),
