@@ -18,7 +18,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::mpsc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// For what takes milliseconds. Only a test that fails waits for so long.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -82,6 +82,15 @@ impl Mounted {
     fn ask(&mut self, line: &str) -> String {
         self.say(line);
         self.hear()
+    }
+
+    /// No call waits for the FORGET and RELEASE requests that free a node.
+    fn await_nodes(&mut self, expected: u64) {
+        let deadline = Instant::now() + PATIENCE;
+        while self.count("nodes") != expected && Instant::now() < deadline {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        assert_eq!(self.count("nodes"), expected);
     }
 
     fn count(&mut self, what: &str) -> u64 {

@@ -30,7 +30,7 @@ fn shells_and_git_work_and_nothing_stays_known() {
     run("sh", &["-c", "cd $0 && tar c clone | tar x -C . --one-top-level=copy", &mounted.text("")]);
     run("diff", &["-r", "--no-dereference", &to, &mounted.text("copy/clone")]);
     run("sh", &["-c", "rm -rf $0/*", &mounted.text("")]);
-    assert_eq!(mounted.count("nodes"), 1);
+    mounted.await_nodes(1);
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn xattrs_modes_and_files_without_names() {
     drop(unnamed);
     assert_eq!(fs::read(mounted.path("named")).unwrap(), b"text");
     fs::remove_file(mounted.path("named")).unwrap();
-    assert_eq!(mounted.count("nodes"), nodes);
+    mounted.await_nodes(nodes);
 }
 
 #[test]
