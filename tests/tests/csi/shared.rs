@@ -99,10 +99,19 @@ fn two_nodes_write_one_volume_within_its_size() -> Result<()> {
     says(&refused(a.stage(&volume, &mount), Code::NotFound)?, &["fs trash ls"])?;
     site.cluster.line("fs trash restore files web")?;
     let by_name = Volume { volume_id: "fs:files/web".into(), ..Volume::default() };
-    a.pod(&by_name, &mount, |pod| {
-        assert!(fs::read(pod.join("large"))? == vec![1; 12 << 20]);
-        Ok(())
-    })
+    a.stage(&by_name, &mount)?;
+    a.publish(&by_name, &mount, "old", false)?;
+
+    // The mount dies with both processes. The kubelet only publishes it for the next pod.
+    a.end_daemon(libc::SIGKILL)?;
+    a.restart_keeper()?;
+    a.restart()?;
+    let log = || fs::read_to_string(site.cluster.path("log"));
+    wait_for("the loss", TIMEOUT, || Ok(log()?.contains("were both down")))?;
+    let pod = a.publish(&by_name, &mount, "new", false)?;
+    assert!(fs::read(pod.join("large"))? == vec![1; 12 << 20]);
+    ["old", "new"].iter().try_for_each(|pod| a.unpublish(&by_name, pod))?;
+    a.unstage(&by_name)
 }
 
 #[test]
