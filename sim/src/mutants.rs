@@ -401,7 +401,12 @@ fn options(bug: Mutant, seed: u64) -> Options {
         CloneNotMade | TrimTakesClone | CloneUncounted => {
             Options { faults: faults("crash"), images: true, ..busy }
         }
-        SourceNotAwaited | RollbackIgnored | DiscardedRemoved | SeriesNotEntered => Options {
+        SourceNotAwaited => Options {
+            faults: faults("crash,reweight,buggify"),
+            fault_interval: Duration::from_secs(1),
+            ..options(RollbackIgnored, seed)
+        },
+        RollbackIgnored | DiscardedRemoved | SeriesNotEntered => Options {
             faults: faults("crash"),
             images: true,
             work: Work { registers: false, clones: true, discards: true, ..Work::REGISTERS },

@@ -14,7 +14,7 @@ use crate::network::NodeId;
 use crate::workload::files::{NAME, regular};
 use bytes::Bytes;
 use nacre_client::fs::layout::ROOT;
-use nacre_client::fs::{Answer, Errno, FileSystem};
+use nacre_client::fs::{Answer, Changes, Errno, FileSystem};
 use nacre_wire::errno::EAGAIN;
 use nacre_wire::messages::{FsLock, FsLockKind};
 use std::cell::RefCell;
@@ -187,11 +187,18 @@ pub fn maker_comes_late(print: bool) -> Verdict {
     lab.cut(&MDSS, &OSDS);
     let made = lab.make("new")?;
     lab.call(A, async |files| {
-        files.rename((ROOT, &"new".into()), (ROOT, &"moved".into()), 0).await
+        files.rename((ROOT, &"new".into()), (ROOT, &"moved".into()), 0).await?;
+        // These two can be replayed in either order, without reading an object.
+        for mode in [0o700, 0o750] {
+            files.change(ROOT, Changes { mode: Some(mode), ..Changes::default() }).await?;
+        }
+        Ok(())
     })?;
     lab.cluster.world.pause(A, 8 * SECOND);
     lab.restart_servers();
-    lab.must_find("moved", Some(made))
+    lab.must_find("moved", Some(made))?;
+    let root = lab.call(B, async |files| files.attributes(ROOT).await)?;
+    same("the mode of the root", root.mode & 0o777, 0o750)
 }
 
 /// B tells nothing from memory when its lease is over.
