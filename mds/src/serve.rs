@@ -13,10 +13,11 @@ use nacre_client::fs::Service;
 use nacre_client::{Cluster, Heard};
 use nacre_maps::Flag;
 use nacre_types::{Instant, Machine as _, Outbox};
-use nacre_wire::errno::{EPERM, ESTALE};
+use nacre_wire::errno::{EAGAIN, EPERM, ESTALE};
 use nacre_wire::messages::FsAttached;
 use nacre_wire::{Message, Packet, SessionId};
 use std::cell::Cell;
+use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::rc::Rc;
@@ -25,6 +26,8 @@ use std::time::Duration;
 
 /// Packets taken before other tasks get their turn.
 const PACKETS_PER_TURN: usize = 64;
+/// Connections of old clients that are remembered as having the reason for their refusal.
+const WARNED_MAX: usize = 64;
 /// How often the machine's problems are collected.
 const PROBLEMS_PERIOD: Duration = Duration::from_secs(1);
 /// Pause before a metadata write that failed is repeated.
@@ -72,6 +75,7 @@ pub(crate) async fn serve(
         is_full: cluster.current_osdmap().is_some_and(|map| map.flags().contains(Flag::Full)),
     };
     let mut events = vec![tick()];
+    let mut warned = VecDeque::new();
     loop {
         if let Some(map) = cluster.current_osdmap() {
             mds.raise_level(map.level());
@@ -125,7 +129,7 @@ pub(crate) async fn serve(
                     events.push(tick());
                     continue;
                 }
-                match refusal(storage, &heard) {
+                match refusal(storage, &heard, &mut warned) {
                     Some((session, seq, refused)) => service.send(session, seq, refused.into()),
                     None => events.push(event_of(storage, heard)),
                 }
@@ -171,14 +175,24 @@ async fn carry_out(
 }
 
 /// The reply to a client that attaches while it is fenced or of too low a level, and where it goes.
-fn refusal(storage: &Storage, heard: &Heard) -> Option<(SessionId, u64, FsAttached)> {
+fn refusal(
+    storage: &Storage,
+    heard: &Heard,
+    warned: &mut VecDeque<SessionId>,
+) -> Option<(SessionId, u64, FsAttached)> {
     let Heard::Packet { from, packet } = heard else { return None };
     packet.message.fs_attachment()?;
     // The server before may have fenced it, and died before it had recorded the eviction.
-    let (errno, message) = match storage.is_fenced(&from.entity, packet.request.client) {
+    let (mut errno, message) = match storage.is_fenced(&from.entity, packet.request.client) {
         true => (ESTALE, "this client is on the blocklist".into()),
         false => (EPERM, storage.refuses_level(&from.entity, packet.level)?),
     };
+    // Release 0.1.0 exits without printing the reason of a refusal, but prints that of a delay.
+    if errno == EPERM && !warned.contains(&from.session) {
+        warned.push_front(from.session);
+        warned.truncate(WARNED_MAX);
+        errno = EAGAIN;
+    }
     let refused = FsAttached { errno, message, ..FsAttached::default() };
     Some((from.session, packet.request.seq, refused))
 }

@@ -125,7 +125,10 @@ impl<'a> View<'a> {
     pub fn need(&self, places: impl IntoIterator<Item = Place>) -> Step<()> {
         let mut missing: Vec<Place> = places
             .into_iter()
-            .filter(|&place| !self.table.is_loaded(place) && !self.outcome.begun.contains(&place))
+            // Reading marks an object as used, which keeps it cached while the others load.
+            .filter(|&place| {
+                self.table.rows(place).is_none() && !self.outcome.begun.contains(&place)
+            })
             .collect();
         missing.sort_unstable();
         missing.dedup();

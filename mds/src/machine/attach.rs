@@ -192,6 +192,7 @@ impl Mds {
             }
             Err(stop) => unreachable!("claims ask for nothing but objects: {stop:?}"),
         };
+        self.quotas.reservations.resend_recalls(id);
         // What it does not name it holds no more. Whoever waits for the rest asks it again.
         let before = self.holds.all(id, FsHold::Nothing);
         let mut answer = Vec::new();

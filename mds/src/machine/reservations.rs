@@ -75,6 +75,15 @@ impl Reservations {
         self.rounds.retain(|(of, _), _| *of != request);
     }
 
+    /// A client ignores recalls while it attaches again, which it may do on the same connection.
+    pub(super) fn resend_recalls(&mut self, session: u64) {
+        for state in self.files.values_mut() {
+            if matches!(state, State::Recalled(recall) if recall.session == session) {
+                *state = State::Wanted;
+            }
+        }
+    }
+
     /// A reply tells the file's writer its limit.
     pub(super) fn limit_told(&mut self, ino: u64) {
         if let Some(State::Recalled(recall)) = self.files.get_mut(&ino) {

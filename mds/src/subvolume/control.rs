@@ -140,7 +140,8 @@ impl<'a> Control<'a> {
         if shrinks(self.size, size) {
             let (used, reserved) = (usage(mds)?.bytes_used, mds.reserved_bytes());
             if used.saturating_add(reserved) > size && !mutant!(ShrinkUnchecked) {
-                if used <= size && !mds.take_back_reservations() {
+                // This also ends the charge of files that were just removed.
+                if !mds.take_back_reservations() {
                     return Err(try_again("its writers have not released their reservations"));
                 }
                 // This ends the round, so that the next attempt asks the writers again.

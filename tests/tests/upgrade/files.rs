@@ -175,7 +175,7 @@ fn an_old_tree_keeps_its_rights_and_its_mounts_until_it_uses_new_features() -> R
 
     let is_refused = |credential, name| {
         let _if_not_refused = mounted();
-        let words = ["refuses this client"];
+        let words = ["refuses this client", "requires level 2", "upgrade it to Nacre 0.2.0"];
         says(&fails(&mut old_mount(credential, name))?, &words)
     };
     let tenant = Mounted::subvolume(&cluster, "tenant", "v")?;
