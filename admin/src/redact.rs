@@ -105,7 +105,8 @@ fn random_words(text: &str) -> Vec<Range<usize>> {
     let (mut found, mut at) = (Vec::new(), 0);
     let is_base64 = |byte: &u8| matches!(byte, b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'+' | b'/' | b'_' | b'-');
     for run in text.as_bytes().split(|byte| !is_base64(byte)) {
-        if run.len() >= RANDOM_CHARS_MIN && !run.starts_with(b"_ZN") {
+        if run.len() >= RANDOM_CHARS_MIN && !run.starts_with(b"_ZN") && !run.starts_with(b"/rustc/")
+        {
             let is_common =
                 |is: fn(&u8) -> bool| run.iter().filter(|byte| is(byte)).count() * 8 >= run.len();
             let mut parts = run.split(|byte| !byte.is_ascii_alphanumeric());
@@ -152,6 +153,7 @@ mod tests {
     #[test]
     fn diagnostics_stay() {
         let text = "did 'osd set' key=\"noout\" in 11111111-2222-3333-4444-555555555555 \
+            /rustc/00112233445566778899aabbccddeeff00112233/library/std/src/rt.rs:5 \
             /var/lib/kubelet/plugins/kubernetes/csi/volumes nacre::token::parse the token expired \
             nacre_requests_duration_seconds_bucket{code=\"200\"} _ZN7rocksdb6DBImpl9WriteImplERKNS_12WriteOptionsE";
         assert_eq!(redact(text), text);
