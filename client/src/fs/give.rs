@@ -60,7 +60,25 @@ impl Mount {
     }
 
     /// False if the inode is kept after all.
-    async fn give(self: &Rc<Mount>, ino: u64, to: FsHold, grant: u64) -> bool {
+    async fn give(self: &Rc<Mount>, ino: u64, mut to: FsHold, grant: u64) -> bool {
+        // A grant, the last close or the removal can cross a release. Nothing recalls a removed
+        // file, so it would keep its space.
+        let begins_again = |node: &mut Node| {
+            let is_useless = node.inode.nlink == 0 || node.hold == FsHold::Open;
+            let is_unused = node.opens == 0 && !node.closing;
+            node.recalled = is_useless && is_unused && node.hold > FsHold::Nothing;
+            node.recalled
+        };
+        while self.give_once(ino, to, grant).await {
+            if self.with_node(ino, begins_again) != Some(true) {
+                return true;
+            }
+            to = FsHold::Nothing;
+        }
+        false
+    }
+
+    async fn give_once(self: &Rc<Mount>, ino: u64, to: FsHold, grant: u64) -> bool {
         self.release_pages(ino, to).await;
         if let Some(node) = self.nodes.borrow_mut().get_mut(ino) {
             node.giving = true;
