@@ -114,8 +114,8 @@ impl Pool {
         &self.snap_context
     }
 
-    pub(crate) fn reads_head(&self) -> bool {
-        self.read_snap.is_head()
+    pub(crate) fn read_snap(&self) -> SnapId {
+        self.read_snap
     }
 
     /// Reads see the state at that snapshot.

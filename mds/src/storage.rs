@@ -134,10 +134,12 @@ impl Storage {
             Task::ReadHead => {
                 self.load_moved().await?;
                 let head = self.named(HEAD).read(0, HEAD_BYTES_MAX).await;
-                Ok(Answer::Bytes(found(head)?))
+                // A clone's lost head reads as its copy marker.
+                let is_lost = |head: &Bytes| head.is_empty() && self.metadata_naming.inherits();
+                Ok(Answer::Bytes(found(head)?.filter(|head| !is_lost(head))))
             }
             Task::WriteHead(bytes) => {
-                self.named(HEAD).write_full(bytes.clone()).await?;
+                self.change(HEAD, ObjectRequest::new().write_full(bytes.clone())).await?;
                 Ok(Answer::Done)
             }
             Task::Load(place) => {
@@ -190,6 +192,10 @@ impl Storage {
         self.metadata_naming.object(&self.metadata(), plain)
     }
 
+    async fn change(&self, plain: &str, request: ObjectRequest) -> Result<(), OpError> {
+        self.metadata_naming.change(&self.metadata(), plain, request).await
+    }
+
     /// The object that has the rows of a place.
     pub fn object(&self, place: Place) -> Object {
         self.named(&self.name_of(place))
@@ -221,8 +227,12 @@ impl Storage {
 }
 
 /// Sets and removes rows, so many at a time: each request is atomic, all together are not.
-async fn save(object: &Object, rows: &[(Bytes, Option<Bytes>)]) -> Result<(), OpError> {
-    let mut rest = rows;
+async fn save(
+    storage: &Storage,
+    plain: &str,
+    rows: &[(Bytes, Option<Bytes>)],
+) -> Result<(), OpError> {
+    let (pool, mut rest) = (storage.metadata(), rows);
     while !rest.is_empty() {
         let mut bytes = 0;
         let fits = rest.iter().take(ROWS_AT_ONCE).take_while(|(key, value)| {
@@ -234,7 +244,7 @@ async fn save(object: &Object, rows: &[(Bytes, Option<Bytes>)]) -> Result<(), Op
         let set = now.iter().filter_map(|(key, value)| Some((key, value.clone()?)));
         let removed = now.iter().filter(|(_, value)| value.is_none()).map(|(key, _)| key);
         let request = ObjectRequest::new().create(false).omap_set(set).omap_remove(removed);
-        object.run(request).await?;
+        storage.metadata_naming.change(&pool, plain, request).await?;
         rest = later;
     }
     Ok(())

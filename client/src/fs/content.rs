@@ -2,7 +2,7 @@
 
 use super::layout::{DATA_OBJECT_BYTES, data_object, data_prefix};
 use super::naming::{Naming, unless_absent};
-use crate::{ErrorCode, ListCursor, Object, Pool, Result};
+use crate::{ErrorCode, ListCursor, Object, ObjectRequest, Pool, Result};
 use futures_util::{StreamExt as _, stream};
 use std::borrow::Cow;
 use std::ops::Range;
@@ -34,21 +34,32 @@ impl Content<'_> {
         Content { pool: Cow::Owned(pool), naming: naming.clone(), ino, generation }
     }
 
-    /// One of the file's objects, with what it inherits.
+    /// One of the file's objects, with what it inherits, for reading.
     pub fn object(&self, index: u64) -> Object {
         self.naming.object(&self.pool, &data_object(self.ino, self.generation, index))
     }
 
+    /// Changes one of the file's objects.
+    pub(super) async fn change(&self, index: u64, request: ObjectRequest) -> Result<()> {
+        self.naming
+            .change(&self.pool, &data_object(self.ino, self.generation, index), request)
+            .await
+    }
+
     /// Removes a generation that will never be read again, so what it inherits need not be hidden.
     pub async fn purge(self, end: u64) -> Result<()> {
-        Content { naming: self.naming.without_sources(), ..self }.cut(0, end).await
+        let objects = 0..end.div_ceil(DATA_OBJECT_BYTES);
+        let listed = self.listed(&objects).await?;
+        let (naming, pool) = (&self.naming, &*self.pool);
+        self.for_each(listed, objects, |name| async move { naming.purge(pool, &name).await }).await
     }
 
     /// Removes all bytes from an offset on. None lies past `end`.
     pub async fn cut(&self, from: u64, end: u64) -> Result<()> {
         let within = from % DATA_OBJECT_BYTES;
         if within > 0 {
-            unless_absent(self.object(from / DATA_OBJECT_BYTES).truncate(within).await)?;
+            let truncate = ObjectRequest::new().truncate(within);
+            unless_absent(self.change(from / DATA_OBJECT_BYTES, truncate).await)?;
         }
         self.remove(from.div_ceil(DATA_OBJECT_BYTES)..end.div_ceil(DATA_OBJECT_BYTES)).await
     }
@@ -58,10 +69,9 @@ impl Content<'_> {
         let first = from.next_multiple_of(DATA_OBJECT_BYTES).min(to);
         let last = (to - to % DATA_OBJECT_BYTES).max(first);
         for edge in [from..first, last..to].into_iter().filter(|edge| !edge.is_empty()) {
-            let object = self.object(edge.start / DATA_OBJECT_BYTES);
-            unless_absent(
-                object.zero(edge.start % DATA_OBJECT_BYTES, edge.end - edge.start).await,
-            )?;
+            let zero =
+                ObjectRequest::new().zero(edge.start % DATA_OBJECT_BYTES, edge.end - edge.start);
+            unless_absent(self.change(edge.start / DATA_OBJECT_BYTES, zero).await)?;
         }
         self.remove(first / DATA_OBJECT_BYTES..last / DATA_OBJECT_BYTES).await
     }
@@ -77,22 +87,42 @@ impl Content<'_> {
     }
 
     async fn remove(&self, objects: Range<u64>) -> Result<()> {
-        let (listed, blind) = match self.existing(&objects).await? {
+        let listed = self.existing(&objects).await?;
+        let erase = |name: String| async move { self.naming.erase(&self.pool, &name).await };
+        self.for_each(listed, objects, erase).await
+    }
+
+    /// Runs `remove` on the listed objects, or without a listing on all of `objects`.
+    async fn for_each<F: Future<Output = Result<()>>>(
+        &self,
+        listed: Option<Vec<u64>>,
+        objects: Range<u64>,
+        remove: impl Fn(String) -> F,
+    ) -> Result<()> {
+        let (listed, blind) = match listed {
             Some(listed) => (listed, 0..0),
             None => (Vec::new(), objects),
         };
         let removals = stream::iter(listed.into_iter().chain(blind))
             .map(|index| data_object(self.ino, self.generation, index))
-            .map(|name| async move { self.naming.erase(&self.pool, &name).await })
+            .map(remove)
             .buffer_unordered(REMOVALS_AT_ONCE);
         removals.fold(Ok(()), |all, one| async move { all.and(one) }).await
     }
 
     /// Which of these objects exist; `None` where finding out costs more than removing them all.
     pub(super) async fn existing(&self, objects: &Range<u64>) -> Result<Option<Vec<u64>>> {
-        let count = objects.end.saturating_sub(objects.start);
         // A listing shows neither inherited objects nor those of snapshots.
-        if count <= BLIND_REMOVALS_MAX || self.naming.inherits() || !self.pool.reads_head() {
+        if self.naming.inherits() || !self.pool.read_snap().is_head() {
+            return Ok(None);
+        }
+        self.listed(objects).await
+    }
+
+    /// Like [`existing`](Self::existing), for the objects that the tree itself has now.
+    async fn listed(&self, objects: &Range<u64>) -> Result<Option<Vec<u64>>> {
+        let count = objects.end.saturating_sub(objects.start);
+        if count <= BLIND_REMOVALS_MAX {
             return Ok(None);
         }
         let prefix = data_prefix(self.ino, self.generation);

@@ -175,8 +175,8 @@ impl Mount {
             let write = |request: ObjectRequest, (offset, piece): &Piece| {
                 request.write(offset % DATA_OBJECT_BYTES, piece.clone())
             };
-            let object = content.object(group[0].0 / DATA_OBJECT_BYTES);
-            object.run(group.iter().fold(ObjectRequest::new(), write)).await
+            let request = group.iter().fold(ObjectRequest::new(), write);
+            content.change(group[0].0 / DATA_OBJECT_BYTES, request).await
         };
         let sends = stream::iter(requests(pieces)).map(|group| {
             let sent = send(group);
@@ -186,7 +186,7 @@ impl Mount {
         let mut outcome = Outcome::default();
         while let Some((group, result)) = results.next().await {
             match result.map_err(|error| error.code) {
-                Ok(_) => outcome.stored_end = outcome.stored_end.max(end_of(group)),
+                Ok(()) => outcome.stored_end = outcome.stored_end.max(end_of(group)),
                 Err(ErrorCode::NoSpace | ErrorCode::QuotaExceeded) => {
                     outcome.refused.extend_from_slice(group);
                 }

@@ -84,7 +84,8 @@ impl Mds {
             let Some((&(ino, generation), &(to, _))) = ready else { break };
             self.purges.data.remove(&(ino, generation));
             self.purges.running += 1;
-            let what = Task::PurgeData { ino, generation, to };
+            // A clone hides what it inherits, or a scrub could rebuild the file from that.
+            let what = Task::RemoveData { ino, generation, from: 0, to };
             self.start_task(Purpose::Purge(Purging::Data { ino, generation }), what, out);
         }
         // Who has not come back yet may have any of them open.

@@ -77,12 +77,12 @@ impl DataQuery {
 async fn list(pool: &Pool, naming: &Naming, cursor: &DataCursor) -> Result<DataReply, OpError> {
     let DataCursor { ancestor, position } = cursor.clone();
     let is_tagged = naming.name("").contains(TAG_END);
-    let sources = naming.sources().iter().map(|source| source.namespace.as_str());
-    let Some(namespace) = std::iter::once(pool.namespace()).chain(sources).nth(ancestor) else {
+    let mut namespaces = std::iter::once(pool.namespace().to_owned()).chain(naming.ancestors());
+    let Some(namespace) = namespaces.nth(ancestor) else {
         return Ok(DataReply::Page(Vec::new(), None));
     };
-    let series = is_tagged.then_some(namespace);
-    let pool = pool.with_namespace(namespace);
+    let series = is_tagged.then_some(namespace.as_str());
+    let pool = pool.with_namespace(&namespace);
     let (names, next) = pool.list_series_page(position, PAGE_OBJECTS, series, ancestor > 0).await?;
     let parse = |name: &String| {
         let plain = if is_tagged { name.split_once(TAG_END)?.0.split_once('.')?.1 } else { name };

@@ -63,7 +63,7 @@ impl Storage {
         place: Place,
         changes: &[(Bytes, Option<Bytes>)],
     ) -> Result<(), OpError> {
-        match save(&self.object(place), changes).await {
+        match save(self, &self.name_of(place), changes).await {
             Err(error) if error.code == ErrorCode::TooLarge => {
                 let stored = self.object(place).omap("").await?.into_iter();
                 let mut rows: BTreeMap<_, _> = stored.map(|(k, value)| (k, Some(value))).collect();
@@ -90,12 +90,12 @@ impl Storage {
         let target = format!("{}~{:x}", place.object_name(), self.cluster.random());
         // After a crash, the incomplete copy is obsolete.
         let incomplete = obsolete(&target, 0);
-        self.named(MOVED).omap_set([incomplete.clone()]).await?;
-        save(&self.named(&target), rows).await?;
+        self.change(MOVED, ObjectRequest::new().omap_set([incomplete.clone()])).await?;
+        save(self, &target, rows).await?;
         let source = obsolete(&self.name_of(place), self.metadata().snap_context().seq);
         let switch = [(place.object_name(), target.into()), source];
         let request = ObjectRequest::new().omap_set(switch.clone()).omap_remove([incomplete.0]);
-        self.named(MOVED).run(request).await?;
+        self.change(MOVED, request).await?;
         self.moved.rows.borrow_mut().extend(switch);
         Ok(())
     }
@@ -117,8 +117,8 @@ impl Storage {
             };
             let older = pool.snap_context().snaps.iter().copied().filter(|&id| id <= newest);
             let pool = pool.with_snap_context(SnapContext::of(older));
-            if found(self.metadata_naming.own(&pool, name).remove().await).is_ok()
-                && self.named(MOVED).omap_remove([&row]).await.is_ok()
+            if self.metadata_naming.purge(&pool, name).await.is_ok()
+                && self.change(MOVED, ObjectRequest::new().omap_remove([&row])).await.is_ok()
             {
                 self.moved.rows.borrow_mut().remove(&row);
             }

@@ -81,6 +81,9 @@ impl Storage {
     async fn replay(&self, pool: &Pool) -> Result<Batch, OpError> {
         let damaged = |why: String| OpError::new(ErrorCode::Io, why);
         let head = self.metadata_naming.object(pool, HEAD).read(0, HEAD_BYTES_MAX).await?;
+        if head.is_empty() {
+            return Err(damaged("the head is lost".into()));
+        }
         let record = HeadRecord::decode(head).map_err(|e| damaged(e.to_string()))?;
         let mut changes = Batch::new();
         for journal in record.journals.iter().filter(|_| !mutant!(SnapshotJournalSkipped)) {

@@ -8,6 +8,13 @@ use nacre_tests::page::type_page;
 
 const PAGE: &str = include_str!("../../../docs/operations/filesystem-scrub.md");
 
+/// Has a new server store the rows of a tree's journal in their objects.
+fn write_back(cluster: &Cluster, namespace: &str) -> Result<()> {
+    let list = || cluster.nacre(&["object", "ls", "files.meta", "--namespace", namespace]);
+    restart_mds(cluster)?;
+    wait_for("the journal to be written back", TIMEOUT, || Ok(!list()?.contains("journal.")))
+}
+
 /// Deletes one of the metadata objects that `explain fs` lists, while the journal and the cache
 /// have no copy of it.
 fn lose_object(cluster: &Cluster, path: &[&str], row: usize) -> Result<()> {
@@ -15,9 +22,7 @@ fn lose_object(cluster: &Cluster, path: &[&str], row: usize) -> Result<()> {
     let object = explain()?["objects"][row].take();
     let field = |name: &str| object[name].as_str().context("the object is not listed");
     let (namespace, name) = (field("namespace")?, format!("files.meta/{}", field("object")?));
-    let list = || cluster.nacre(&["object", "ls", "files.meta", "--namespace", namespace]);
-    restart_mds(cluster)?;
-    wait_for("the journal to be written back", TIMEOUT, || Ok(!list()?.contains("journal.")))?;
+    write_back(cluster, namespace)?;
     cluster.nacre(&["object", "rm", &name, "--namespace", namespace])?;
     restart_mds(cluster)
 }
@@ -87,5 +92,41 @@ fn a_clone_is_repaired_from_the_data_that_it_inherits() -> Result<()> {
         says(&repaired, &["1 found, 1 repaired", "missing_inode: /lost"])?;
         in_subvolume("b", "seq 900000 | cmp - lost; test \"$(echo *)\" = 'cut lost'")?;
         cluster.line("fs scrub start files --all").map(drop)
+    })
+}
+
+#[test]
+fn a_lost_object_of_a_clone_does_not_revert_to_its_source() -> Result<()> {
+    with_files(|cluster| {
+        let in_subvolume = |name: &str, script: &str| {
+            let mount = Mounted::subvolume(cluster, name, name)?;
+            let output = mount.sh(script)?;
+            mount.unmount().map(|()| output)
+        };
+        let remove = |name: &str| cluster.nacre(&["object", "rm", name, "--namespace", "fs3"]);
+        cluster.line("fs subvolume create files a")?;
+        in_subvolume("a", "for f in data emptied private removed; do echo old > $f; done")?;
+        // The rows must be in the source's objects, not only in its journal.
+        write_back(cluster, "fs2")?;
+        cluster.line("fs subvolume snapshot create files a s")?;
+        cluster.line("fs subvolume snapshot clone files a s b")?;
+        in_subvolume("b", "echo new 1<> data; : > emptied; chmod 600 private; rm removed")?;
+
+        remove("files.data/2.2.0.0\x1efs3")?;
+        assert_eq!(in_subvolume("b", "mkdir .snap/s; cat data .snap/s/data")?, "\0".repeat(8));
+        cluster.line("fs subvolume snapshot clone files b s c")?;
+        assert_eq!(in_subvolume("c", "printf x 1<> data; cat data private")?, "x\0\0\0old\n");
+
+        lose_object(cluster, &["/private", "--subvolume", "b"], 0)?;
+        let repaired = cluster.line("fs scrub start files --subvolume b --repair")?;
+        says(&repaired, &["missing_inode: /private"])?;
+        assert_eq!(in_subvolume("b", "stat -c '%n %a' *; cat private")?, "private 600\nold\n");
+
+        write_back(cluster, "fs3")?;
+        remove("files.meta/2.head\x1efs3")?;
+        restart_mds(cluster)?;
+        wait_for("the clone to fail", TIMEOUT, || {
+            Ok(cluster.json(&["status"])?.to_string().contains("FS_FAILED"))
+        })
     })
 }
