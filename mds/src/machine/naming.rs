@@ -46,7 +46,7 @@ impl Subject {
         }
     }
 
-    fn finish(self, paths: &Paths, out: &mut Outbox<Effect>) {
+    fn finish(self, paths: &Paths, hides_names: bool, out: &mut Outbox<Effect>) {
         match self {
             Subject::Listing(caller, mut list) => {
                 let writing = list.clients.iter_mut().flat_map(|client| &mut client.writing);
@@ -59,6 +59,12 @@ impl Subject {
                 activity.files.iter_mut().for_each(|(file, _)| *file = paths.file(file.ino));
                 caller.reply(ErrorCode::Ok, "", encode_reply(&activity), out);
             }
+            Subject::Loss(loss) if hides_names => {
+                for text in loss.lines(paths) {
+                    out.push(Effect::Log { level: LogLevel::Error, text });
+                }
+                Subject::Loss(loss).finish(&Paths::default(), false, out);
+            }
             Subject::Loss(loss) => {
                 for text in loss.lines(paths) {
                     out.push(Effect::ClusterLog { level: LogLevel::Error, text });
@@ -69,6 +75,11 @@ impl Subject {
 }
 
 impl Mds {
+    /// Whether names in this tree stay out of the cluster log and health, which all tenants read.
+    pub(super) fn hides_names(&self) -> bool {
+        self.layout.is_some()
+    }
+
     /// Sends or logs the subject, at once if all that its paths need is cached.
     pub(super) fn name_files(&mut self, subject: Subject, out: &mut Outbox<Effect>) {
         self.try_naming(Job { subject, deadline: self.now + NAMING_TIMEOUT }, out);
@@ -83,7 +94,7 @@ impl Mds {
     fn try_naming(&mut self, job: Job, out: &mut Outbox<Effect>) {
         let paths = Paths::find(&self.table, job.subject.inodes());
         if paths.missing.is_empty() || self.now >= job.deadline {
-            return job.subject.finish(&paths, out);
+            return job.subject.finish(&paths, self.hides_names(), out);
         }
         paths.missing.into_iter().for_each(|place| self.load(place, out));
         self.naming.push(job);

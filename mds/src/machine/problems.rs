@@ -35,7 +35,8 @@ impl Mds {
                 late.entry(id).or_insert((ino, 0)).1 += 1;
             }
         }
-        let paths = Paths::find(&self.table, late.values().take(CLIENTS_MAX).map(|one| one.0));
+        let named = late.values().take(CLIENTS_MAX).filter(|_| !self.hides_names());
+        let paths = Paths::find(&self.table, named.map(|one| one.0));
         let sentence = |(&id, &(ino, count)): (&u64, &(u64, usize))| {
             let (client, file) = (self.describe(id), paths.file(ino).label());
             let more = if count > 1 { format!(" and {} more", count - 1) } else { String::new() };

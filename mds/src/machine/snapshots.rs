@@ -280,6 +280,10 @@ impl Mds {
             let text = format!("cannot {verb} snapshot '{name}' in '{}': {why}", self.name);
             let level = LogLevel::Warning;
             out.push(match error.code {
+                ErrorCode::Busy if self.hides_names() => {
+                    let text = format!("cannot {verb} a snapshot in '{}': {why}", self.name);
+                    Effect::ClusterLog { level, text }
+                }
                 ErrorCode::Busy => Effect::ClusterLog { level, text },
                 _ => Effect::Log { level, text },
             });

@@ -3,7 +3,7 @@
 use super::evictions::run_for;
 use super::holding::{make, named};
 use super::world::World;
-use crate::record::{DIRECTORY, REGULAR};
+use crate::record::{DIRECTORY, REGULAR, ROOT, Scope};
 use nacre_admin::fs_clients::LOSS_PREFIX;
 use nacre_wire::errno::{ENOSPC, EROFS};
 use nacre_wire::messages::{FsGive, FsHold, FsLook, FsLost, FsMake, FsName, FsOp};
@@ -89,4 +89,26 @@ fn a_live_client_that_keeps_a_recalled_capability_is_reported() {
     let grant = world.clients[0].recalls[0].grant;
     world.ask(0, FsOp::Give(FsGive { ino, grant, ..FsGive::default() }));
     assert!(world.problems().unreleased.is_empty() && world.objects.evicted.is_empty());
+}
+
+#[test]
+fn names_in_a_subvolume_stay_out_of_the_cluster_log_and_health() {
+    let mut world = World::new(5, 2);
+    world.is_subvolume = true;
+    world.crash();
+    let ino = make(&mut world, 0, "secret").seen[1].inode.ino;
+    world.ask(0, lost(ino));
+    world.begin(1, FsOp::Look(FsLook { ino }));
+    let at = FsName { parent: Scope::SnapDir.join(ROOT), name: "secret".into() };
+    world.begin(1, FsOp::Make(FsMake { at, mode: DIRECTORY, ..FsMake::default() }));
+    run_for(&mut world, 130);
+    let mut public = world.problems().unreleased;
+    world.clients[0].silent = true;
+    run_for(&mut world, 15);
+    public.append(&mut world.cluster_log);
+    let count = |lines: &[String], part: &str| lines.iter().filter(|l| l.contains(part)).count();
+    assert_eq!(count(&public, "secret"), 0, "{public:?}");
+    assert_eq!(count(&public, &format!("inode {ino}")), 3, "{public:?}");
+    assert_eq!(count(&public, "cannot take a snapshot"), 1, "{public:?}");
+    assert_eq!(count(&world.server_log, "/secret"), 2, "{:?}", world.server_log);
 }

@@ -128,6 +128,9 @@ pub struct World {
     pub speaks_until: Instant,
     pub is_full: bool,
     pub cluster_log: Vec<String>,
+    pub server_log: Vec<String>,
+    /// Applies from the next server on.
+    pub is_subvolume: bool,
     admin_reply: Option<FsAdminReply>,
     pub mds: Mds,
     level: Level,
@@ -149,6 +152,8 @@ impl World {
             speaks_until: Instant::MAX,
             is_full: false,
             cluster_log: Vec::new(),
+            server_log: Vec::new(),
+            is_subvolume: false,
             admin_reply: None,
             mds: Mds::new(config(1), now).with_names("files", "files.data"),
             level: Level::FIRST,
@@ -169,7 +174,11 @@ impl World {
             }
         }
         self.run += 1;
-        let tree = Tree { snapshots: self.objects.catalogue.table.clone(), ..Tree::default() };
+        let tree = Tree {
+            snapshots: self.objects.catalogue.table.clone(),
+            subvolume: self.is_subvolume.then(Default::default),
+            ..Tree::default()
+        };
         self.mds = Mds::new(config(self.run), self.now).with_tree(&tree);
         self.mds.raise_level(self.level);
         for client in &mut self.clients {
@@ -337,7 +346,8 @@ impl World {
                 }
                 Effect::ClusterLog { text, .. } => self.cluster_log.push(text),
                 Effect::Send { to, seq, message } => self.deliver(to, seq, message),
-                Effect::Close(_) | Effect::Log { .. } => {}
+                Effect::Log { text, .. } => self.server_log.push(text),
+                Effect::Close(_) => {}
                 Effect::Stop(why) => self.stopped = Some(why),
             }
         }
