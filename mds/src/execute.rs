@@ -112,6 +112,7 @@ fn dispatch(view: &mut View<'_>, op: &FsOp) -> Step<Done> {
     }
 }
 
+pub use acl::all as acls;
 pub use data::{give, settle_writer};
 pub use quota::set_quota;
 pub use remove::forget;

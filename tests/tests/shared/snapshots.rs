@@ -75,6 +75,7 @@ fn a_snapshot_keeps_what_all_mounts_wrote() -> anyhow::Result<()> {
         }
         assert_eq!(a.number("d/.snap/first", "ceph.dir.rbytes")?, (20 << 20) + 3);
         check_refusals(&a)?;
+        check_listing_rights(&a, &b)?;
         a.sh("rm d/*; mkdir empty")?;
         a.sh_fails("rmdir d", &["not empty"])?;
         a.sh_fails("mv -T empty d", &["not empty"])?;
@@ -110,6 +111,23 @@ fn check_refusals(mount: &Mounted<'_>) -> anyhow::Result<()> {
     let user = "setpriv --reuid 1000 --regid 1000 --clear-groups";
     mount.sh_fails(&format!("chmod 777 d; {user} rmdir d/.snap/first"), &["Permission denied"])?;
     mount.sh(&format!("chown 1000 d; {user} mkdir d/.snap/own; {user} rmdir d/.snap/own"))?;
+    Ok(())
+}
+
+fn check_listing_rights(owner: &Mounted<'_>, other: &Mounted<'_>) -> anyhow::Result<()> {
+    let user = "setpriv --reuid 1234 --regid 1234 --clear-groups";
+    for (change, may_list) in [
+        ("chmod 711 d", false),
+        ("chmod 770 d; setfacl -m u:1234:rwx d", true),
+        ("setfacl -m u:1234:x d", false),
+        ("chmod 775 d", false),
+        ("setfacl -b d", true),
+    ] {
+        owner.sh(change)?;
+        assert_eq!(other.sh(&format!("{user} ls d/.snap")).is_ok(), may_list, "{change}");
+        other.sh(&format!("{user} ls d/.snap/first"))?;
+        other.sh_fails(&format!("{user} mkdir d/.snap/new"), &["Permission denied"])?;
+    }
     Ok(())
 }
 

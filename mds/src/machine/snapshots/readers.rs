@@ -9,6 +9,7 @@ use crate::holds::Holds;
 use crate::place::Place;
 use crate::table::{Changed, Table};
 use crate::view::{Stop, View};
+use nacre_admin::subvolume::Snapshot;
 use nacre_types::{Instant, Outbox};
 use nacre_wire::ErrorCode;
 use nacre_wire::errno::{EIO, ESTALE};
@@ -54,15 +55,17 @@ impl Mds {
     pub(super) fn read_snapshot(
         &mut self,
         request: Request,
-        snap: u64,
+        snapshot: &Snapshot,
         op: &FsOp,
         out: &mut Outbox<Effect>,
     ) -> Result<Option<Done>, u32> {
+        let snap = snapshot.metadata_snap;
         let places = match self.snapshots.readers.tables.get_mut(&snap) {
             Some((table, used)) => {
                 *used = self.now;
                 let holds = Holds::default();
                 let mut view = View::new(table, &holds, 0, self.wall_ns, self.hash_key);
+                view.accounting.subvolume_bytes = self.layout.as_ref().map(|_| snapshot.size);
                 // Requests take the main object for granted.
                 match view.need([Place::Main]).and_then(|()| execute(&mut view, op)) {
                     Ok(done) => return Ok(Some(done)),

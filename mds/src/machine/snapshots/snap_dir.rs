@@ -4,19 +4,20 @@
 //! recalled.
 
 use super::{Effect, Mds, Request, Requester, Wait};
-use crate::execute::{Done, Want};
+use crate::execute::{Done, Want, acls};
 use crate::record::{DIRECTORY, NAME_BYTES_MAX, Scope, TYPE_MASK, is_live};
 use crate::view::{Step, Stop};
 use nacre_admin::subvolume::Snapshot;
+use nacre_client::fs::acl;
 use nacre_types::Outbox;
-use nacre_wire::errno::{EEXIST, EINVAL, ENAMETOOLONG, ENOENT, ENOTEMPTY, EPERM, EROFS, ESTALE};
+use nacre_wire::errno::{
+    EEXIST, EINVAL, EIO, ENAMETOOLONG, ENOENT, ENOTEMPTY, EPERM, EROFS, ESTALE,
+};
 use nacre_wire::messages::{
     FsEntry, FsHold, FsInode, FsList, FsLook, FsMake, FsOp, FsRemove, FsReply, FsSeen,
 };
 use prost::Message as _;
 
-/// Only the directory's owner and root take and remove its snapshots.
-const SNAP_DIR_MODE: u32 = DIRECTORY | 0o755;
 /// The positions of `.` and `..` in a listing.
 const DOT_POSITIONS: u64 = 2;
 
@@ -68,6 +69,11 @@ fn shown(snapshot: &Snapshot, inode: FsInode) -> FsInode {
 /// The snapshot's directory, if the table has a copy of it.
 fn root_of(snapshot: &Snapshot) -> Option<FsInode> {
     FsInode::decode(&snapshot.root[..]).ok().filter(|inode| inode.ino == snapshot.ino)
+}
+
+/// A `.snap` can be listed and entered like its directory. Only the owner and root change it.
+fn snap_dir_mode(dir: &FsInode) -> u32 {
+    DIRECTORY | dir.mode & 0o555 | 0o200
 }
 
 fn ungranted(inode: FsInode) -> FsSeen {
@@ -136,7 +142,7 @@ impl Mds {
         let is_root = matches!(op, FsOp::Look(_)) && ino == snapshot.ino;
         let done = match root_of(&snapshot).filter(|_| is_root) {
             Some(root) => Some(Done { seen: vec![(root, Want::Keep)], ..Done::default() }),
-            None => self.read_snapshot(request, snapshot.metadata_snap, &op, out)?,
+            None => self.read_snapshot(request, &snapshot, &op, out)?,
         };
         let Some(Done { errno, seen, entries, more, xattrs, .. }) = done else { return Ok(None) };
         let mut grant = |inode| self.granted(shown(&snapshot, inode));
@@ -151,7 +157,9 @@ impl Mds {
         let time = snapshots().last().map_or(dir.btime, |one| one.created_ms as i64 * 1_000_000);
         FsInode {
             ino: Scope::SnapDir.join(dir.ino),
-            mode: SNAP_DIR_MODE,
+            mode: snap_dir_mode(dir),
+            xattrs: dir.xattrs,
+            change: dir.change,
             uid: dir.uid,
             gid: dir.gid,
             nlink: 2 + snapshots().count() as u32,
@@ -165,6 +173,14 @@ impl Mds {
         }
     }
 
+    /// The directory's access ACL, with a mask that allows no writing.
+    fn snap_dir_acl(&mut self, dir: &FsInode) -> Result<FsReply, u32> {
+        let masked = FsInode { mode: snap_dir_mode(dir), ..dir.clone() };
+        let mut xattrs = self.try_out(0, |view| acls(view, &masked)).0.map_err(|_| EIO)?;
+        xattrs.retain(|xattr| xattr.name == acl::ACCESS);
+        Ok(FsReply { xattrs, ..FsReply::default() })
+    }
+
     fn serve_snap_dir(
         &mut self,
         request: Request,
@@ -175,6 +191,7 @@ impl Mds {
         let reply = match op {
             FsOp::Lookup(at) => self.lookup_snapshot(request, dir.ino, &at.name, out)?,
             FsOp::List(list) => Some(self.list_snapshots(dir, list)),
+            FsOp::GetXattrs(_) => Some(self.snap_dir_acl(dir)?),
             FsOp::Make(make) if make.mode & TYPE_MASK == DIRECTORY => {
                 self.make_snapshot(request, dir.ino, make, out)?
             }
