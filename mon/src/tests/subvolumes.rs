@@ -264,3 +264,27 @@ fn a_tenant_cannot_use_up_the_snapshots_of_managers() {
     );
     assert!(site.admin("snapshot create", "a", json!({"snapshot": "true0"})).is_ok());
 }
+
+#[test]
+fn mkdir_leaves_a_quarter_of_the_catalogue_to_managers() {
+    let mut site = Site::new();
+    let begin = |at: usize, managed: bool| {
+        let metadata = json!({"padding": "x".repeat(4_000)});
+        json!({"ino": 1, "name": at.to_string(), "managed": managed, "metadata": metadata})
+    };
+    let (mut id, mut taken) = (0, 0);
+    let refusal = loop {
+        if taken % (SNAPSHOTS_MAX / 2) == 0 {
+            id = site.create(&format!("v{taken}"));
+            site.open(id);
+        }
+        match site.as_server("snapshot begin", id, begin(taken, false)) {
+            Ok(_) => taken += 1,
+            Err(code) => break code,
+        }
+    };
+    assert_eq!(refusal, TooLarge);
+    assert!((1_100..1_180).contains(&taken), "{taken} snapshots of 4 KB are not 4.5 MiB");
+    site.as_server("snapshot begin", id, begin(taken, true)).unwrap();
+    site.create("more");
+}

@@ -8,7 +8,9 @@ use super::{
 };
 use crate::commands::{Context, Done, Failure};
 use crate::draft::Draft;
-use crate::service::catalogue::{Catalogue, Edit, SnapshotKey, SnapshotStage, StoredSnapshot};
+use crate::service::catalogue::{
+    CATALOGUE_BYTES_MAX, Catalogue, Edit, SnapshotKey, SnapshotStage, StoredSnapshot,
+};
 use nacre_admin::fs_tree::{BeginSnapshot, CommitSnapshot, DropSnapshot, RequireLevel};
 use nacre_admin::subvolume::{
     CreateSnapshot, LsSnapshots, RmSnapshot, SNAPSHOT_NUMBER_MAX, SNAPSHOTS_MAX, Snapshot,
@@ -24,6 +26,8 @@ const ROOT: u64 = 1;
 const NAME_BYTES_MAX: usize = 255;
 /// A snapshot's token, or its encoded inode.
 const OPAQUE_BYTES_MAX: usize = 512;
+/// `mkdir` leaves the last quarter of the catalogue to subvolumes and managed snapshots.
+const MKDIR_BYTES_MAX: usize = CATALOGUE_BYTES_MAX / 4 * 3;
 /// The names of scheduled snapshots, and of those that volume drivers clone from, are predictable.
 /// A tenant could block them by taking them first.
 const RESERVED_PREFIXES: [&str; 2] = ["scheduled-", "cloning-to-"];
@@ -155,6 +159,11 @@ fn add(
         return Err(Failure::new(ErrorCode::AlreadyExists, text));
     }
     check_room(draft)?;
+    if !new.managed && draft.catalogue().bytes() >= MKDIR_BYTES_MAX {
+        let text = "the records of all subvolumes and snapshots take three quarters of their \
+                    space, and mkdir may not use the rest: remove some snapshots";
+        return Err(Failure::new(ErrorCode::TooLarge, text));
+    }
     new.number = next_number(draft.catalogue(), tree, new.managed)?;
     let fs = file_system_of(draft, tree)?;
     for (pool, id) in [(fs.metadata_pool, &mut new.metadata_snap), (fs.data_pool, &mut new.id)] {
