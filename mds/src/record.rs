@@ -26,6 +26,9 @@ pub struct SessionRecord {
     /// It may have early answers: a successor waits for it.
     #[prost(bool, tag = "4")]
     pub early: bool,
+    /// It has announced a successor. Stored from level 2 on.
+    #[prost(bool, tag = "5")]
+    pub suspended: bool,
 }
 
 /// What a request did. It is answered from that when it comes again.

@@ -88,14 +88,22 @@ impl FileSystem {
     /// successor, and has no writes to fence.
     pub async fn suspend(&self) {
         let mount = &self.mount;
-        if let Some(link) = &*mount.link.borrow() {
-            link.send(0, FsSuspend {});
-        }
+        let announce = || {
+            let link = mount.link.borrow();
+            let link = link.as_ref().inspect(|link| link.send(0, FsSuspend {}));
+            link.map(Rc::downgrade).unwrap_or_default()
+        };
+        let mut announced = announce();
         let unsynced = stream::iter(self.unsynced());
         unsynced.for_each_concurrent(WORK_AT_ONCE, |ino| mount.settle(ino)).await;
         mount.release_files(|node| !node.pages.may_be_dirty()).await;
         // It fails only if the session has ended, which the successor finds out.
-        let _ = mount.ask(FsOp::Sync(FsSync {})).await;
+        while mount.ask(FsOp::Sync(FsSync {})).await.is_ok()
+            && mount.link.borrow().as_ref().map(Rc::as_ptr) != Some(announced.as_ptr())
+        {
+            // Attaching again, as after a failover, has ended the suspension.
+            announced = announce();
+        }
     }
 }
 

@@ -119,9 +119,12 @@ impl Mds {
         session.connection = Some(from.session);
         session.heard = self.now;
         session.set_writable(rights.write);
-        (session.place, session.is_suspended) = (place.into(), false);
+        session.place = place.into();
         // All that was not answered is asked again, and what was on its way is void.
         session.waiting.clear();
+        if std::mem::take(&mut session.is_suspended) {
+            self.record_session(id);
+        }
         self.locks.cancel_all(id);
         self.outgoing.values_mut().for_each(|all| all.retain(|outgoing| outgoing.session != id));
         Ok(id)

@@ -230,6 +230,7 @@ impl Mds {
         let mut session = Session::new(entity, record.client, record.place, self.now);
         // Everybody waits for a client that may have early answers.
         (session.early, session.wanted) = (record.early.then_some(self.now), record.early);
+        session.is_suspended = record.suspended && !record.early;
         self.sessions.insert(id, session);
         self.holds.set_absent(id, true);
     }

@@ -104,9 +104,14 @@ impl Mds {
 
     /// A client announces its successor.
     pub(super) fn suspend(&mut self, from: &Peer) {
-        let id = self.connections.get(&from.session);
-        if let Some(session) = id.and_then(|id| self.sessions.get_mut(id)) {
-            (session.is_suspended, session.heard) = (true, self.now);
+        let id = self.connections.get(&from.session).filter(|id| !self.holds.is_absent(**id));
+        let (Some(&id), batch) = (id, self.open_batch()) else { return };
+        let Some(session) = self.sessions.get_mut(&id) else { return };
+        session.heard = self.now;
+        if !std::mem::replace(&mut session.is_suspended, true) {
+            // The journal has its early replies before this record, and its next sync waits for it.
+            (session.early, session.changed) = (None, batch);
+            self.record_session(id);
         }
     }
 }

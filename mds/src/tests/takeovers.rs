@@ -4,7 +4,9 @@ use super::evictions::run_for;
 use super::holding::make;
 use super::world::World;
 use nacre_wire::errno::{EAGAIN, EINVAL, ESTALE};
-use nacre_wire::messages::{FsAttach, FsLock, FsLockKind, FsLocking, FsOp, FsSuspend, FsTakeOver};
+use nacre_wire::messages::{
+    FsAttach, FsLock, FsLockKind, FsLocking, FsOp, FsSuspend, FsSync, FsTakeOver,
+};
 
 /// Returns the errno of the reply.
 fn take_over(world: &mut World, at: usize, number: u64, predecessors: &[u64]) -> u32 {
@@ -58,5 +60,32 @@ fn a_silent_client_loses_a_wanted_lock_after_ten_seconds_or_sixty_if_it_was_stop
             };
             assert_eq!(reply.is_some_and(|reply| reply.errno == 0), is_free, "{wait} {is_stopped}");
         }
+    }
+}
+
+#[test]
+fn a_suspension_outlasts_a_failover_from_level_2_until_the_client_is_back() {
+    for (is_upgraded, returns, seconds) in
+        [(true, false, 300), (true, true, 30), (false, false, 30)]
+    {
+        let mut world = World::new(3, 2);
+        if is_upgraded {
+            world.raise_level();
+        }
+        world.settle();
+        world.clients[0].early = true;
+        make(&mut world, 0, "a");
+        world.send(0, 0, FsSuspend {}.into());
+        world.ask(0, FsOp::Sync(FsSync {}));
+        if returns {
+            assert_eq!(take_over(&mut world, 0, 100, &[]), 0);
+        }
+        world.clients[0].silent = true;
+        world.crash();
+        run_for(&mut world, seconds - 2);
+        assert_eq!(make(&mut world, 1, "b").errno, 0, "other clients do not wait for it");
+        assert!(world.objects.evicted.is_empty(), "{is_upgraded} {returns}");
+        run_for(&mut world, 4);
+        assert_eq!(world.objects.evicted, [100], "{is_upgraded} {returns}");
     }
 }
