@@ -28,8 +28,8 @@ pub use files::{Answer, Features, FileSystem};
 pub use handoff::{Handoff, RowKey};
 pub use metrics::collect_metrics;
 pub use mount::{
-    MountOptions, Unmount, mount, mount_file, mount_minor, mount_with_syncfs, open_device, unmount,
-    unmount_file,
+    MountOptions, Unmount, is_read_only, mount, mount_file, mount_minor, mount_with_syncfs,
+    open_device, unmount, unmount_file,
 };
 pub use notifier::Notifier;
 pub use server::{Ended, Options, serve, serve_with_handoff};

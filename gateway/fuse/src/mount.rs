@@ -146,6 +146,11 @@ pub fn mount_minor(path: &Path) -> io::Result<Option<u32>> {
     Ok(found.filter(|mounted| mounted.kind == KIND).map(|mounted| mounted.device_minor))
 }
 
+/// Whether a read-only file system is mounted on `path`. It sends that mount no request.
+pub fn is_read_only(path: &Path) -> io::Result<bool> {
+    Ok(table::find(&absolute(path)?)?.is_some_and(|mounted| mounted.is_read_only))
+}
+
 /// How a mount is taken down.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Unmount {

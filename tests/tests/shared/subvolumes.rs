@@ -3,8 +3,9 @@
 use anyhow::{Context as _, ensure};
 use nacre_admin::fs_tree::TreeCommand;
 use nacre_admin::subvolume::{Metadata, Subvolume};
+use nacre_client::fs::layout::{REGULAR, ROOT};
 use nacre_client::fs::subvolume::mds_request;
-use nacre_client::fs::{Link, Subvolumes};
+use nacre_client::fs::{FileSystem, Link, NewNode, Subvolumes};
 use nacre_client::{ErrorCode, ObjectRequest, OpError};
 use nacre_runtime::driver::{block_on, connect};
 use nacre_runtime::tls::Credentials;
@@ -196,6 +197,8 @@ fn a_tenant_reaches_only_its_own_subvolume() -> anyhow::Result<()> {
         source.sh("echo shared > f; mkdir .snap/first")?;
         source.sh("echo secret | dd of=f conv=notrunc; echo secret > g; mkdir .snap/second")?;
         cluster.line("fs subvolume snapshot clone files source first clone")?;
+        cluster.line("fs subvolume resize files source 2M")?;
+        assert_eq!(source.number(".snap/first", "ceph.quota.max_bytes")?, 1 << 20);
         let tenant = Mounted::subvolume(cluster, "tenant", "clone")?;
         tenant.sh("grep shared f; test ! -e g")?;
         tenant.sh_fails("setfattr -n ceph.quota.max_bytes -v 0 .", &["not permitted"])?;
@@ -216,7 +219,33 @@ fn a_tenant_reaches_only_its_own_subvolume() -> anyhow::Result<()> {
         let reader = Mounted::subvolume(cluster, "ro", "clone")?;
         reader.sh_fails("grep shared f; touch f", &["Read-only"])?;
         cluster.line("fs subvolume deauthorize files clone client.tenant")?;
-        wait_for("the tenant to lose access", TIMEOUT, || Ok(tenant.sh("touch new").is_err()))
+        cluster.line("fs subvolume deauthorize files clone client.ro")?;
+        wait_for("the tenant to lose access", TIMEOUT, || Ok(tenant.sh("touch new").is_err()))?;
+        wait_for("the reader to lose access", TIMEOUT, || Ok(reader.sh("ls").is_err()))?;
+        reader.unmount()
+    })
+}
+
+#[test]
+fn a_removed_file_frees_its_space_if_its_release_crosses_a_grant() -> anyhow::Result<()> {
+    with_files(|cluster| {
+        cluster.line("fs subvolume create files a --size 8M")?;
+        as_client(cluster, ADMIN, async |client| {
+            let files = FileSystem::open_subvolume(&client, "files", "a", "test").await?;
+            let session = files.clone();
+            tokio::task::spawn_local(async move { session.run().await });
+            let calls = async {
+                let node = NewNode { mode: REGULAR, ..NewNode::default() };
+                let ino = files.make(ROOT, &"f".into(), node).await?.ino;
+                files.open_node(ino).await?;
+                files.remove(ROOT, &"f".into(), false).await?;
+                files.truncate(ino, 2 << 20).await?;
+                // The reply to the size report grants the file again.
+                tokio::join!(files.sync(ino, false), async { files.release(ino) }).0
+            };
+            assert_eq!(calls.await, Ok(()));
+            Ok(Subvolumes::new(&client, "files").resize("a", 1 << 20).await.map(drop)?)
+        })
     })
 }
 

@@ -11,6 +11,8 @@ pub(super) struct Mounted {
     pub source: String,
     /// By it fusectl calls a connection.
     pub device_minor: u32,
+    /// Of the file system, not only of this bind mount.
+    pub is_read_only: bool,
 }
 
 /// The uppermost mount on exactly this path.
@@ -32,7 +34,8 @@ fn uppermost(table: &[u8], path: &Path) -> Option<Mounted> {
         let (kind, source) = (text(fields.next()?), text(fields.next()?));
         let minor = device.split(|byte| *byte == b':').next_back()?;
         let device_minor = str::from_utf8(minor).ok()?.parse().ok()?;
-        Some(Mounted { kind, source, device_minor })
+        let is_read_only = text(fields.next()?).split(',').next() == Some("ro");
+        Some(Mounted { kind, source, device_minor, is_read_only })
     })
 }
 
@@ -64,10 +67,14 @@ mod tests {
     fn the_uppermost_of_a_path_is_found() {
         let table = b"22 1 8:1 / / rw - ext4 /dev/sda1 rw\n\
             40 22 0:51 / /mnt/a\\040b rw,nosuid shared:7 master:1 - fuse.other x rw\n\
-            41 40 0:52 / /mnt/a\\040b rw - fuse.nacre my\\040files rw,user_id=0\n\
+            41 40 0:52 / /mnt/a\\040b rw - fuse.nacre my\\040files ro,user_id=0\n\
             42 40 0:53 / /mnt/a\\040b/c rw - tmpfs none rw\n";
-        let mounted =
-            Mounted { kind: "fuse.nacre".into(), source: "my files".into(), device_minor: 52 };
+        let mounted = Mounted {
+            kind: "fuse.nacre".into(),
+            source: "my files".into(),
+            device_minor: 52,
+            is_read_only: true,
+        };
         assert_eq!(uppermost(table, Path::new("/mnt/a b")), Some(mounted));
         assert_eq!(uppermost(table, Path::new("/mnt")), None);
         assert_eq!(uppermost(b"\n 1 2\n3 4 5 6 /mnt - -\n", Path::new("/mnt")), None);

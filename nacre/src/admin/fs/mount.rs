@@ -15,7 +15,8 @@ use nacre_client::fs::layout::{ROOT, is_directory};
 use nacre_client::fs::{Errno, FileSystem};
 use nacre_files::{Pages, Served};
 use nacre_fuse::{
-    Ended, MountOptions, Notifier, Options, Unmount, mount_with_syncfs, serve, unmount,
+    Ended, MountOptions, Notifier, Options, Unmount, is_read_only, mount_with_syncfs, serve,
+    unmount,
 };
 use nacre_runtime::driver::block_on;
 use nacre_volumes::fs_session::{FsSession, FsTarget};
@@ -179,7 +180,10 @@ impl MountArgs {
                 never = resuming => never,
             };
             ensure!(ended == Ended::Unmounted, "the FUSE session ended without an unmount");
-            if let Err(Errno(errno)) = session.files.unmount().await {
+            let may_lose = !options.read_only || !session.files.unsynced().is_empty();
+            if let Err(Errno(errno)) = session.files.unmount().await
+                && may_lose
+            {
                 let error = std::io::Error::from_raw_os_error(errno as i32);
                 tracing::error!("written data was lost: {error}");
             }
@@ -256,7 +260,7 @@ fn unmount_when_idle(dir: &Path, how: Unmount) -> std::io::Result<std::io::Resul
     let (mut written, mut attempts) = (Ok(()), 1);
     loop {
         // The kernel does not wait for the process that serves it, which may have more to write.
-        if matches!(how, Unmount::Unused) {
+        if matches!(how, Unmount::Unused) && !is_read_only(dir)? {
             written = written.and(File::open(dir).and_then(|dir| dir.sync_all()));
         }
         match unmount(dir, how) {
