@@ -1,7 +1,8 @@
 //! Renews the messenger's certificate in the second half of its life, and finds peers that do not.
 //!
 //! The key stays. The monitors sign the new certificate, which replaces the old one in the
-//! credential file and serves for all later connections.
+//! credential file and serves for all later connections. A read-only file is renewed by whichever
+//! program maintains it, and its new key, certificate and monitors are adopted.
 
 use super::config::Quic;
 use super::{Inner, Messenger, MessengerConfig, Route, explain};
@@ -12,7 +13,7 @@ use nacre_types::{ClientId, EntityKind, EntityName, Epoch, RequestId};
 use nacre_wire::messages::{Command, CommandReply};
 use nacre_wire::{Address, ErrorCode, Message, Packet};
 use rustls::pki_types::CertificateDer;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -36,6 +37,8 @@ pub(super) struct Renewal {
     end: Cell<i64>,
     asked: Cell<Option<RequestId>>,
     paused_until: Cell<Option<Instant>>,
+    /// What was last adopted from a read-only file.
+    reloaded: RefCell<Option<Credentials>>,
 }
 
 impl Renewal {
@@ -55,6 +58,7 @@ pub(super) async fn run(inner: Weak<Inner>) {
     while let Some(inner) = inner.upgrade().filter(|inner| !inner.stopping.get()) {
         // A monitor signs its own.
         if inner.config.credentials.entity.kind() != EntityKind::Mon {
+            inner.adopt_replaced_file();
             inner.ask_for_certificate();
         }
         drop(inner);
@@ -105,6 +109,22 @@ impl super::Session {
 }
 
 impl Inner {
+    fn adopt_replaced_file(&self) {
+        let Some(new) = self.config.credentials.reload() else { return };
+        let old = self.renewal.reloaded.replace(Some(new.clone()));
+        let old = old.as_ref().unwrap_or(&self.config.credentials);
+        if new.monitors != old.monitors {
+            // The file may be older than the monmap, so only the next monmap removes addresses.
+            let mut monitors = self.monitors.borrow_mut();
+            monitors.retain(|known| !new.monitors.contains(known));
+            monitors.extend(new.monitors);
+            self.config.credentials.record_monitors(&monitors);
+        }
+        if new.cert_pem != old.cert_pem {
+            self.install(Ok(new.cert_pem));
+        }
+    }
+
     /// `Some` if the certificate is to be renewed now.
     fn signing_request(&self) -> Option<String> {
         let is_paused = self.renewal.paused_until.get().is_some_and(|until| Instant::now() < until);
@@ -154,7 +174,7 @@ impl Inner {
         let entity = &self.config.credentials.entity;
         self.renewal.paused_until.set(Some(Instant::now() + RETRY_PAUSE));
         let installed = signed.and_then(|cert_pem| {
-            let credentials = Credentials { cert_pem, ..self.config.credentials.clone() };
+            let credentials = Credentials { cert_pem, ..self.config.credentials.current() };
             let config = MessengerConfig { credentials, ..self.config.clone() };
             let quic = Quic::new(&config, self.socket_buffer_bytes)?;
             let saved = config.credentials.record_certificate(&config.credentials.cert_pem);

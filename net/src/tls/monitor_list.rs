@@ -2,7 +2,8 @@
 //!
 //! A process that loads a file with [`Credentials::load_and_follow`] rewrites the file's list
 //! whenever one of its messengers receives another monmap. Its later connections start from the
-//! newest list, also if the file is read-only.
+//! newest list, also if the file is read-only. A read-only file, such as a Kubernetes Secret, is
+//! maintained by another program, so the process reads it again instead.
 
 use super::{Credentials, CredentialsError, MonAddress};
 use nacre_types::EntityName;
@@ -12,8 +13,11 @@ use std::net::SocketAddr;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 const TABLE_HEADER: &str = "[[mon]]";
+/// A process can have a thousand messengers, and each one asks for a reload.
+const RELOAD_INTERVAL_MIN: Duration = Duration::from_secs(5);
 
 struct Followed {
     fsid: String,
@@ -22,6 +26,21 @@ struct Followed {
     monitors: Vec<MonAddress>,
     /// The key and its certificate, once this process has renewed that.
     renewed: Option<(String, String)>,
+    read_only: Option<ReadOnlyFile>,
+}
+
+struct ReadOnlyFile {
+    /// Not resolved: Kubernetes updates a Secret by replacing a symbolic link.
+    path: PathBuf,
+    read_at: Instant,
+    /// The last valid content, once it has been read again.
+    content: Option<Credentials>,
+}
+
+fn is_replaceable(path: &Path) -> bool {
+    let folder = path.parent().unwrap_or(Path::new("/"));
+    fs::metadata(path).is_ok_and(|file| file.is_file() && file.mode() & 0o200 != 0)
+        && rustix::fs::access(folder, rustix::fs::Access::WRITE_OK).is_ok()
 }
 
 impl Followed {
@@ -39,6 +58,7 @@ impl Credentials {
     /// Like [`Credentials::load`], and this process keeps the file's list of monitors current.
     pub fn load_and_follow(path: &Path) -> Result<Credentials, CredentialsError> {
         let mut credentials = Credentials::load(path)?;
+        let given = std::path::absolute(path).unwrap_or_else(|_| path.into());
         let path = path.canonicalize().unwrap_or_else(|_| path.into());
         let mut all = followed();
         all.retain(|one| !one.is_for(&credentials) || one.path == path);
@@ -46,10 +66,26 @@ impl Credentials {
             Some(known) => credentials.monitors.clone_from(&known.monitors),
             None => {
                 let Credentials { fsid, entity, monitors, .. } = credentials.clone();
-                all.push(Followed { fsid, entity, path, monitors, renewed: None });
+                let file = ReadOnlyFile { path: given, read_at: Instant::now(), content: None };
+                let read_only = (path.is_file() && !is_replaceable(&path)).then_some(file);
+                all.push(Followed { fsid, entity, path, monitors, renewed: None, read_only });
             }
         }
         Ok(credentials)
+    }
+
+    /// The present content of a followed file that is read-only. Content that is invalid, or is for
+    /// another cluster or entity, is ignored.
+    pub(crate) fn reload(&self) -> Option<Credentials> {
+        let mut all = followed();
+        let file = all.iter_mut().find(|one| one.is_for(self))?.read_only.as_mut()?;
+        if file.read_at.elapsed() >= RELOAD_INTERVAL_MIN {
+            file.read_at = Instant::now();
+            let is_own = |new: &Credentials| new.entity == self.entity && new.ca_pem == self.ca_pem;
+            file.content =
+                Credentials::load(&file.path).ok().filter(is_own).or(file.content.take());
+        }
+        file.content.clone()
     }
 
     /// The newest list of monitors that this process knows for these credentials.
@@ -69,7 +105,7 @@ impl Credentials {
                 with_monitors(text, &Credentials { monitors: monitors.to_vec(), ..stored })
             })
         };
-        if let Err(error) = rewrite(&one.path, edit) {
+        if let (Err(error), None) = (rewrite(&one.path, edit), &one.read_only) {
             tracing::warn!("cannot update the monitors in {}: {error}", one.path.display());
         }
     }
@@ -77,7 +113,11 @@ impl Credentials {
     /// These credentials with the newest certificate that this process has for them.
     pub fn current(&self) -> Credentials {
         let all = followed();
-        let renewed = all.iter().find(|one| one.is_for(self)).and_then(|one| one.renewed.as_ref());
+        let one = all.iter().find(|one| one.is_for(self));
+        if let Some(new) = one.and_then(|one| one.read_only.as_ref()?.content.as_ref()) {
+            return new.clone();
+        }
+        let renewed = one.and_then(|one| one.renewed.as_ref());
         let renewed = renewed.filter(|(key_pem, _)| *key_pem == self.key_pem);
         let cert_pem = renewed.map_or(&self.cert_pem, |(_, cert_pem)| cert_pem).clone();
         Credentials { cert_pem, ..self.clone() }
@@ -86,17 +126,17 @@ impl Credentials {
     /// Whether this process follows a file of these credentials that it can replace.
     pub fn is_renewable(&self) -> bool {
         let all = followed();
-        all.iter().find(|one| one.is_for(self)).is_some_and(|one| {
-            let folder = one.path.parent().unwrap_or(Path::new("/"));
-            fs::metadata(&one.path).is_ok_and(|file| file.is_file() && file.mode() & 0o200 != 0)
-                && rustix::fs::access(folder, rustix::fs::Access::WRITE_OK).is_ok()
-        })
+        all.iter().find(|one| one.is_for(self)).is_some_and(|one| is_replaceable(&one.path))
     }
 
     /// Writes a new certificate for the same key to the followed file, and uses it from now on.
     pub(crate) fn record_certificate(&self, cert_pem: &str) -> io::Result<()> {
         let mut all = followed();
         let Some(one) = all.iter_mut().find(|one| one.is_for(self)) else { return Ok(()) };
+        let reloaded = one.read_only.as_ref().and_then(|file| file.content.as_ref());
+        if reloaded.is_some_and(|content| content.cert_pem == cert_pem) {
+            return Ok(());
+        }
         rewrite(&one.path, |text, stored| {
             let edited = text.replacen(stored.cert_pem.trim(), cert_pem.trim(), 1);
             let is_intact = Credentials::from_toml(&edited)
