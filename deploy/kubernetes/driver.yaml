@@ -1,4 +1,4 @@
-# Nacre's CSI driver: block and shared volumes. docs/guide/kubernetes.md says what comes first.
+# Nacre's CSI driver: block and shared volumes. docs/guide/kubernetes-external.md says what comes first.
 #
 #   controller  makes, grows, snapshots and removes volumes: two copies, of which one works
 #   node        on each machine: makes volumes devices, and mounts them
@@ -74,7 +74,14 @@ spec:
         - {name: socket, mountPath: /csi}
       - name: snapshotter
         image: registry.k8s.io/sig-storage/csi-snapshotter:v8.6.0
-        args: [--csi-address=/csi/csi.sock, --leader-election, --extra-create-metadata, --timeout=15s]
+        args:
+        - --csi-address=/csi/csi.sock
+        - --leader-election
+        - --extra-create-metadata
+        - --timeout=15s
+        - --feature-gates=CSIVolumeGroupSnapshot=$(GROUP_SNAPSHOTS)
+        env: # See group-snapshots.yaml. Without its CRDs, "true" stops all snapshots.
+        - {name: GROUP_SNAPSHOTS, value: "false"}
         volumeMounts:
         - {name: socket, mountPath: /csi}
       volumes:
@@ -213,6 +220,15 @@ rules:
   verbs: [get, list, watch, update, patch]
 - apiGroups: [snapshot.storage.k8s.io]
   resources: [volumesnapshotcontents/status]
+  verbs: [update, patch]
+- apiGroups: [groupsnapshot.storage.k8s.io]
+  resources: [volumegroupsnapshotclasses]
+  verbs: [get, list, watch]
+- apiGroups: [groupsnapshot.storage.k8s.io]
+  resources: [volumegroupsnapshotcontents]
+  verbs: [get, list, watch, update, patch]
+- apiGroups: [groupsnapshot.storage.k8s.io]
+  resources: [volumegroupsnapshotcontents/status]
   verbs: [update, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -21,11 +21,11 @@ use std::sync::Arc;
 
 #[derive(Args)]
 pub struct CsiArgs {
-    /// UNIX socket to create for the CSI sidecars.
+    /// UNIX socket to create for the CSI sidecars. Those of --rook are DRIVER.sock in the same
+    /// directory.
     #[arg(long, value_name = "PATH")]
     socket: PathBuf,
-    /// Pool for volumes whose StorageClass names none. It also stores the list of nodes, so give
-    /// `nacre node serve` the same pool.
+    /// Pool for volumes whose StorageClass names none.
     #[arg(long, default_value = "rbd")]
     pool: String,
     /// URL of the Kubernetes API server, such as `https://10.0.0.1:6443`. Not needed in a pod.
@@ -34,6 +34,34 @@ pub struct CsiArgs {
     /// Directory that contains `ca.crt` and `token` for the API server.
     #[arg(long, value_name = "DIR", requires = "kubernetes")]
     kubernetes_account: Option<PathBuf>,
+    #[command(flatten)]
+    driver: DriverArgs,
+}
+
+// The options on which the controller and the node daemons must agree.
+#[derive(Args)]
+pub struct DriverArgs {
+    /// Pool that stores the list of nodes. `nacre csi` and `nacre node serve` must use the same.
+    /// Default: that of --pool.
+    #[arg(long, value_name = "POOL")]
+    pub nodes_pool: Option<String>,
+    /// Also serve as the CSI drivers rook-ceph.rbd.csi.ceph.com and rook-ceph.cephfs.csi.ceph.com.
+    #[arg(long)]
+    rook: bool,
+    /// Value of `clusterID` to accept in classes and PersistentVolumes, besides the cluster's fsid.
+    /// Default with --rook: rook-ceph.
+    #[arg(long, value_name = "NAME")]
+    cluster_id: Option<String>,
+}
+
+impl DriverArgs {
+    pub fn names(&self, fsid: &str) -> doors::Names {
+        let id = self.cluster_id.as_deref().or(self.rook.then_some("rook-ceph"));
+        doors::Names {
+            aliases: if self.rook { &nacre_csi::ROOK_DRIVERS } else { &[] },
+            cluster_ids: id.into_iter().chain([fsid]).map(str::to_owned).collect(),
+        }
+    }
 }
 
 impl CsiArgs {
@@ -45,6 +73,9 @@ impl CsiArgs {
         let account = given.map(|(url, folder)| Account { url, folder }).or_else(Account::of_pod);
         let kubernetes =
             account.map(|account| Kubernetes::open(&account, doors::DRIVER)).transpose()?;
+        let names = self.driver.names(&credentials.fsid);
+        let kubernetes = kubernetes.map(|kubernetes| kubernetes.with_aliases(names.aliases));
+        let nodes_pool = self.driver.nodes_pool.unwrap_or_else(|| self.pool.clone());
         if kubernetes.is_none() {
             tracing::info!(
                 "no Kubernetes API access: volumes of lost nodes are released, but their pods \
@@ -53,22 +84,29 @@ impl CsiArgs {
         }
         block_on(async move {
             let connection = connect(credentials, timeout).await?;
-            let pusher = gateways::csi(connection.cluster(), &self.pool);
+            let pusher = gateways::csi(connection.cluster(), &nodes_pool);
+            let nodes = Rc::new(Catalogue { cluster: connection.cluster(), pool: nodes_pool });
             let images = Rc::new(Catalogue { cluster: connection.cluster(), pool: self.pool });
-            tokio::task::spawn_local(Watcher::new(images.clone(), kubernetes).run());
+            tokio::task::spawn_local(Watcher::new(nodes.clone(), kubernetes).run());
             let purged = images.clone();
             tokio::task::spawn_local(async move { purged.purge().await });
-            let images = Local::new(images);
+            let (images, nodes) = (Local::new(images), Local::new(nodes));
             let words = |words: &[&str]| words.iter().map(|&name| name.to_owned()).collect();
-            let controller = ControllerConfig {
+            let controller = || ControllerConfig {
                 parameters: words(&[PARAMETERS, SHARED_PARAMETERS].concat()),
                 changeable: words(CHANGEABLE),
-                nodes: Some(Arc::new(ClusterNodes(images.clone()))),
+                nodes: Some(Arc::new(ClusterNodes(nodes.clone()))),
             };
             let volumes = Arc::new(ClusterVolumes(images));
-            let config = doors::driver(&self.socket, Some(controller), None);
+            let config = |name: &str| {
+                let socket = match name {
+                    doors::DRIVER => self.socket.clone(),
+                    alias => self.socket.with_file_name(format!("{alias}.sock")),
+                };
+                doors::driver(&socket, Some(controller()), None)
+            };
             tracing::info!("serving on {}", self.socket.display());
-            nacre_csi::serve(config, volumes, crate::daemon::shutdown()).await?;
+            names.serve(config, volumes, crate::daemon::shutdown()).await?;
             pusher.finish().await;
             connection.shutdown().await;
             Ok(())

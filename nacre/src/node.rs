@@ -125,6 +125,8 @@ pub struct ServeArgs {
     /// which would stop a child process together with the daemon.
     #[arg(long)]
     wait_for_keeper: bool,
+    #[command(flatten)]
+    csi: crate::csi::DriverArgs,
 }
 
 impl NodeCommand {
@@ -190,9 +192,11 @@ fn serve(context: &Context, args: ServeArgs) -> anyhow::Result<()> {
         let connection = connect(credentials.clone(), timeout).await?;
         let images = Rc::new(Catalogue { cluster: connection.cluster(), pool: args.pool });
         let membership = args.node_name.as_ref().map(|name| {
-            let (cluster, pool) = (connection.cluster(), images.pool.clone());
+            let cluster = connection.cluster();
+            let pool = args.csi.nodes_pool.as_ref().unwrap_or(&images.pool).clone();
             Rc::new(Membership { cluster, pool, name: name.clone(), volumes_max: args.volumes_max })
         });
+        let names = args.csi.names(&credentials.fsid);
         let writers = Writers::new(credentials, timeout, "node serve", membership.clone());
         let disks = Rc::new(ImageDisks { images: images.clone(), writers: writers.clone() });
         let config =
@@ -216,6 +220,7 @@ fn serve(context: &Context, args: ServeArgs) -> anyhow::Result<()> {
                 folder,
                 node,
                 volumes_max: args.volumes_max,
+                names,
             }),
             docker: args.docker.then(nacre_docker::Config::default),
         };

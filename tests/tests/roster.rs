@@ -109,7 +109,7 @@ fn nodes_that_were_spared_do_not_suspend_the_next_failover() -> Result<()> {
 }
 
 /// An API server on loopback that has the nodes `dead` and `alive*`, fails for `broken`, and has
-/// nothing else. Returns its URL, and the requests it has received.
+/// the pods of [`workload`]. Returns its URL, and the requests it has received.
 fn api_server(account: &Path) -> Result<(String, Arc<Mutex<Vec<String>>>)> {
     let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
     fs::create_dir_all(account)?;
@@ -133,6 +133,30 @@ fn api_server(account: &Path) -> Result<(String, Arc<Mutex<Vec<String>>>)> {
     Ok((url, requests))
 }
 
+/// Another vendor's driver, and then Nacre's names.
+const DRIVERS: [&str; 4] = [
+    "csi.example.com",
+    "csi.nacre.io",
+    "rook-ceph.rbd.csi.ceph.com",
+    "rook-ceph.cephfs.csi.ceph.com",
+];
+
+/// For each driver a pod, a claim and a volume that are named after it.
+fn workload(path: &str) -> Option<serde_json::Value> {
+    let pod = |name| {
+        let owners = json!([{"kind": "StatefulSet", "controller": true}]);
+        json!({
+            "metadata": {"namespace": "default", "name": name, "ownerReferences": owners},
+            "spec": {"volumes": [{"persistentVolumeClaim": {"claimName": name}}]},
+        })
+    };
+    if path.starts_with("/api/v1/pods") {
+        return Some(json!({"items": DRIVERS.map(pod)}));
+    }
+    let name = DRIVERS.into_iter().find(|name| path.ends_with(name))?;
+    Some(json!({"spec": {"volumeName": name, "csi": {"driver": name}}}))
+}
+
 fn reply(
     stream: TcpStream,
     config: Arc<rustls::ServerConfig>,
@@ -146,14 +170,17 @@ fn reply(
     let mut body = String::new();
     (&mut tls).take(length.unwrap_or(0)).read_to_string(&mut body)?;
     let request = head.first().context("no request")?;
-    let status = match request.split(' ').nth(1).unwrap_or_default() {
+    let path = request.split(' ').nth(1).unwrap_or_default();
+    let object = workload(path);
+    let status = match path {
         "/api/v1/nodes/broken" => 500,
         path if path.starts_with("/api/v1/nodes/alive") || path == "/api/v1/nodes/dead" => 200,
-        path if path.starts_with("/api/v1/pods") => 200,
+        _ if object.is_some() => 200,
         _ => 404,
     };
     received.lock().unwrap().push(format!("{request} {body}"));
-    write!(tls.get_mut(), "HTTP/1.1 {status} -\r\ncontent-length: 2\r\n\r\n{{}}")?;
+    let body = object.unwrap_or(json!({})).to_string();
+    write!(tls.get_mut(), "HTTP/1.1 {status} -\r\ncontent-length: {}\r\n\r\n{body}", body.len())?;
     Ok(tls.get_mut().flush()?)
 }
 
@@ -168,8 +195,15 @@ fn deleted_nodes_are_forgotten_and_a_dead_one_is_still_failed_over() -> Result<(
     let names = ["alive1", "alive2", "alive3", "alive4", "broken", "dead", "gone1", "gone2"];
     let nodes = names.map(|name| node(&cluster, name, name == "dead"));
     let mut nodes = nodes.into_iter().collect::<Result<Vec<_>>>()?;
-    let options =
-        ["--cluster", "k8s.nacre", "--kubernetes", &url, "--kubernetes-account", "account"];
+    let options = [
+        "--cluster",
+        "k8s.nacre",
+        "--kubernetes",
+        &url,
+        "--kubernetes-account",
+        "account",
+        "--rook",
+    ];
     let _watcher = watcher(&cluster, &options)?;
     // Half of all at once, but Kubernetes has deleted two of them.
     nodes[4..].iter_mut().for_each(NodeDaemon::kill);
@@ -184,6 +218,9 @@ fn deleted_nodes_are_forgotten_and_a_dead_one_is_still_failed_over() -> Result<(
     wait_for("the taint and the search for pods", TIMEOUT, || {
         Ok(asked(&["PATCH /api/v1/nodes/dead", "nacre.io/lost"]) && asked(&["nodeName%3Ddead"]))
     })?;
+    let deleted = |pod: &&str| asked(&["DELETE", pod]);
+    wait_for("the deletion of the pods", TIMEOUT, || Ok(DRIVERS[1..].iter().all(deleted)))?;
+    assert!(!deleted(&DRIVERS[0]));
     assert!(states(&cluster)?.contains_key("broken"), "only a 404 means that a node is deleted");
     Ok(())
 }

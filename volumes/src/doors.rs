@@ -5,6 +5,7 @@
 
 use super::volumes::ClusterVolumes;
 use anyhow::Context as _;
+use futures_util::future::{FutureExt as _, try_join_all};
 use nacre_csi::NodeConfig;
 use nacre_gateway::listener::UnixSocket;
 use nacre_node::{Local, Mounts, Node, Shares, control};
@@ -14,6 +15,37 @@ use tokio::sync::{oneshot, watch};
 
 /// What the driver is called where nobody says otherwise.
 pub const DRIVER: &str = "csi.nacre.io";
+
+/// The names by which Kubernetes refers to the driver and to its cluster.
+#[derive(Clone, Default)]
+pub struct Names {
+    /// Driver names besides [`DRIVER`]. Each has its own socket.
+    pub aliases: &'static [&'static str],
+    /// The accepted values of the parameter `clusterID`.
+    pub cluster_ids: Vec<String>,
+}
+
+impl Names {
+    /// Serves the driver under each name until `stop` completes. `config` is called for each.
+    pub async fn serve(
+        &self,
+        config: impl Fn(&str) -> nacre_csi::Config,
+        volumes: Arc<ClusterVolumes>,
+        stop: impl Future<Output = ()>,
+    ) -> Result<(), nacre_csi::ServeError> {
+        let stop = stop.shared();
+        let servers = self.aliases.iter().chain([&DRIVER]).map(|&name| {
+            let config = nacre_csi::Config { driver: name.into(), ..config(name) };
+            nacre_csi::serve_cluster(
+                config,
+                self.cluster_ids.clone(),
+                volumes.clone(),
+                stop.clone(),
+            )
+        });
+        try_join_all(servers).await.map(drop)
+    }
+}
 
 /// Which doors there are, and where.
 pub struct Doors {
@@ -28,6 +60,7 @@ pub struct Kubelet {
     pub folder: PathBuf,
     pub node: String,
     pub volumes_max: u32,
+    pub names: Names,
 }
 
 /// Doors that are open until they are closed, or one of them fails.
@@ -125,16 +158,19 @@ async fn serve(
         Ok(())
     };
     let kubelet = async {
-        let Some(Kubelet { folder, node, volumes_max }) = doors.kubelet else { return Ok(()) };
-        let node = NodeConfig {
-            mounts: mounts.clone(),
-            name: node,
-            volumes_max,
-            registry: Some(folder.join("plugins_registry")),
+        let Some(Kubelet { folder, node, volumes_max, names }) = doors.kubelet else {
+            return Ok(());
         };
-        let socket = folder.join("plugins").join(DRIVER).join("csi.sock");
-        let config = driver(&socket, None, Some(node));
-        nacre_csi::serve(config, volumes.clone(), stop()).await.context("the kubelet's door")
+        let config = |name: &str| {
+            let node = NodeConfig {
+                mounts: mounts.clone(),
+                name: node.clone(),
+                volumes_max,
+                registry: Some(folder.join("plugins_registry")),
+            };
+            driver(&folder.join("plugins").join(name).join("csi.sock"), None, Some(node))
+        };
+        names.serve(config, volumes.clone(), stop()).await.context("the kubelet's door")
     };
     let docker = async {
         let Some(config) = doors.docker else { return Ok(()) };

@@ -10,6 +10,7 @@ mod publish;
 mod snapshots;
 mod volumes;
 
+use crate::ceph::Compatibility;
 use crate::proto::*;
 use crate::refused::Refused;
 use crate::{ControllerConfig, Nodes};
@@ -27,18 +28,24 @@ pub(crate) struct Controller {
     /// Words that a storage class may use, and those that may be changed later.
     pub parameters: Vec<String>,
     pub changeable: Vec<String>,
+    ceph: Compatibility,
     changes: Joined,
     places: Arc<Semaphore>,
 }
 
 impl Controller {
     /// A controller over the cluster's `volumes`, with no change under way.
-    pub fn new(volumes: Arc<dyn Volumes>, config: ControllerConfig) -> Controller {
+    pub fn new(
+        volumes: Arc<dyn Volumes>,
+        config: ControllerConfig,
+        ceph: Compatibility,
+    ) -> Controller {
         Controller {
             volumes,
             nodes: config.nodes,
             parameters: config.parameters,
             changeable: config.changeable,
+            ceph,
             changes: Joined::default(),
             places: Arc::new(Semaphore::new(CHANGES_MAX)),
         }

@@ -1,5 +1,6 @@
 //! The driver's process: its services on their sockets, from start to stop.
 
+use crate::ceph::Compatibility;
 use crate::controller::Controller;
 use crate::identity::Identity;
 use crate::node::Node;
@@ -30,6 +31,16 @@ pub async fn serve(
     volumes: Arc<dyn Volumes>,
     stop: impl Future<Output = ()>,
 ) -> Result<(), ServeError> {
+    serve_cluster(config, Vec::new(), volumes, stop).await
+}
+
+/// Like [`serve`], and accepts classes and volumes whose `clusterID` is one of `cluster_ids`.
+pub async fn serve_cluster(
+    config: Config,
+    cluster_ids: Vec<String>,
+    volumes: Arc<dyn Volumes>,
+    stop: impl Future<Output = ()>,
+) -> Result<(), ServeError> {
     config.validate()?;
     let Config { driver, version, socket, controller, node } = config;
     if let Some(folder) = socket.parent() {
@@ -46,14 +57,17 @@ pub async fn serve(
         None => None,
     };
     tracing::info!(driver, socket = %socket.display(), "serving");
+    let ceph = Compatibility { driver: driver.clone(), cluster_ids };
+    let aliases = socket.with_file_name("aliases");
     let services = Services {
         identity: Some(Arc::new(Identity {
             driver,
             version,
             has_groups: volumes.groups().is_some(),
         })),
-        controller: controller.map(|config| Arc::new(Controller::new(volumes, config))),
-        node: node.map(|config| Arc::new(Node::new(config))),
+        controller: controller
+            .map(|config| Arc::new(Controller::new(volumes, config, ceph.clone()))),
+        node: node.map(|config| Arc::new(Node::new(config, ceph, aliases))),
         ..Services::default()
     };
     let (stopping, stopped) = watch::channel(false);

@@ -23,6 +23,8 @@ pub struct Kubernetes {
     api: Api,
     /// The driver's name: only pods with volumes of it are moved.
     driver: String,
+    /// Further names of the same driver.
+    aliases: Vec<String>,
 }
 
 /// A pod's claims, by the names that they have in its namespace.
@@ -50,7 +52,12 @@ impl Kubernetes {
     /// Prepares requests under `account`, without connecting yet. `Invalid` if its address or its
     /// CA certificate is of no use.
     pub fn open(account: &Account, driver: &str) -> Result<Kubernetes> {
-        Ok(Kubernetes { api: Api::open(account)?, driver: driver.into() })
+        Ok(Kubernetes { api: Api::open(account)?, driver: driver.into(), aliases: Vec::new() })
+    }
+
+    /// Also moves the pods that have volumes of these drivers.
+    pub fn with_aliases(self, aliases: &[&str]) -> Kubernetes {
+        Kubernetes { aliases: aliases.iter().map(|&name| name.into()).collect(), ..self }
     }
 
     /// What the lease of a machine's kubelet says of its last renewal. One that has none never
@@ -140,7 +147,8 @@ impl Kubernetes {
         let claim = absent(self.api.get(&path).await)?;
         let Some(volume) = claim["spec"]["volumeName"].as_str() else { return Ok(false) };
         let volume = absent(self.api.get(&["api", "v1", "persistentvolumes", volume]).await)?;
-        Ok(volume["spec"]["csi"]["driver"] == self.driver.as_str())
+        let driver = &volume["spec"]["csi"]["driver"];
+        Ok(self.aliases.iter().chain([&self.driver]).any(|name| driver == name.as_str()))
     }
 
     /// An event that `kubectl describe` shows. It is for people: nothing depends on it.

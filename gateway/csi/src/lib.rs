@@ -18,6 +18,7 @@
 //! - Secrets are not even decoded.
 
 mod calls;
+mod ceph;
 mod check;
 mod config;
 mod controller;
@@ -37,7 +38,8 @@ mod services;
 mod usage;
 mod words;
 
+pub use ceph::ROOK_DRIVERS;
 pub use config::{Config, ConfigError, ControllerConfig, NodeConfig};
-pub use driver::{ServeError, serve};
+pub use driver::{ServeError, serve, serve_cluster};
 pub use metrics::collect_metrics;
 pub use nodes::{FixedNodes, Nodes, may_publish, unknown as unknown_node};

@@ -1,15 +1,18 @@
 //! `csi.v1.Node`: a volume on this machine, from its device to the folders of pods.
 //!
-//! What is attached and mounted is asked of the kernel each time. Nothing is remembered here.
+//! What is attached and mounted is asked of the kernel each time. Only aliases are stored.
 
+mod aliases;
 mod publish;
 mod stage;
 mod statistics;
 
 use crate::NodeConfig;
+use crate::ceph::Compatibility;
 use crate::proto::*;
 use crate::refused::Refused;
 use nacre_node::{Joined, Mounts};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 pub(crate) use stage::{CLAIM, READ_ONLY};
@@ -21,14 +24,17 @@ pub(crate) struct Node {
     mounts: Arc<Mounts>,
     /// Work of the node's own, by volume: beside that of `mounts`, which it contains.
     works: Joined,
+    ceph: Compatibility,
+    /// The directory of the aliases.
+    aliases: PathBuf,
 }
 
 impl Node {
     /// The service for the machine that `config` describes. Registering with the kubelet is not its
     /// business.
-    pub fn new(config: NodeConfig) -> Node {
+    pub fn new(config: NodeConfig, ceph: Compatibility, aliases: PathBuf) -> Node {
         let NodeConfig { name, volumes_max, mounts, .. } = config;
-        Node { name, volumes_max, mounts, works: Joined::default() }
+        Node { name, volumes_max, mounts, works: Joined::default(), ceph, aliases }
     }
 
     /// Answers `NodeGetCapabilities`, with the same list on every machine.

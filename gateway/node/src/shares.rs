@@ -32,6 +32,7 @@ pub struct ShareMount {
     /// The caller's id for the volume.
     pub volume: String,
     pub file_system: String,
+    /// Empty for the file system itself.
     pub subvolume: String,
     /// The id that the subvolume must have, so that a newer one of the same name is `NotFound`.
     pub subvolume_id: Option<u32>,
@@ -43,6 +44,13 @@ pub struct ShareMount {
     pub no_suid: bool,
     pub no_devices: bool,
     pub no_programs: bool,
+}
+
+impl ShareMount {
+    /// The name of the subvolume or file system, for messages.
+    pub(crate) fn name(&self) -> &str {
+        if self.subvolume.is_empty() { &self.file_system } else { &self.subvolume }
+    }
 }
 
 /// A mounted share.

@@ -14,8 +14,8 @@ const NODES_AT_ONCE: usize = 16;
 
 #[derive(Args)]
 pub struct LsArgs {
-    /// Pool that stores the list of nodes: the --pool of `nacre node serve` and `nacre csi`.
-    #[arg(long, default_value = "rbd")]
+    /// Pool that stores the list of nodes: the --nodes-pool, or else the --pool, of `nacre csi`.
+    #[arg(long, env = "NACRE_NODES_POOL", default_value = "rbd")]
     pool: String,
 }
 

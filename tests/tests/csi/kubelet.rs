@@ -6,7 +6,7 @@ use nacre_tests::cluster::{Cluster, alone, send_signal, wait_for};
 use nacre_tests::tool::{installed, run};
 use prost::Message;
 use serde_json::Value;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fs::{self, File};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,8 @@ pub const RWO: Mode = Mode::SingleNodeMultiWriter;
 pub const ROX: Mode = Mode::MultiNodeReaderOnly;
 /// For anything that must happen, on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(180);
-const CREDENTIAL: &str = "kubernetes.nacre";
+pub const DRIVER: &str = "csi.nacre.io";
+pub const CREDENTIAL: &str = "kubernetes.nacre";
 
 /// A process that is killed when it is dropped.
 struct Process(Child);
@@ -39,12 +40,19 @@ impl Drop for Process {
 pub struct Site {
     controller: RefCell<Option<Process>>,
     pub cluster: Cluster,
+    /// The name under which the driver is called.
+    pub driver: Cell<&'static str>,
+    /// For the controller and the node daemons.
+    driver_options: &'static [&'static str],
     _alone: MutexGuard<'static, ()>,
 }
 
 /// One node's daemon and keeper. All nodes share this machine's kernel.
 pub struct Node<'a> {
     cluster: &'a Cluster,
+    /// As in [`Site`].
+    pub driver: &'static str,
+    driver_options: &'static [&'static str],
     name: &'static str,
     /// The binary of the next daemon.
     pub program: PathBuf,
@@ -74,6 +82,22 @@ impl Site {
     }
 
     fn start(program: PathBuf, options: &[&str]) -> Result<Option<Site>> {
+        Site::prepared(program, options, &[], |cluster| {
+            cluster.nacre(&["pool", "create", "rbd"])?;
+            let page: &str = include_str!("../../../docs/guide/kubernetes-external.md");
+            let command: &str = &page[page.find("nacre auth get").context("no credential")?..];
+            let command: &str = &command[..command.find("kubectl").context("no secret")?];
+            type_command(cluster, command).map(drop)
+        })
+    }
+
+    /// A site whose pools and [`CREDENTIAL`] are up to `prepare`.
+    pub fn prepared(
+        program: PathBuf,
+        options: &[&str],
+        driver_options: &'static [&'static str],
+        prepare: impl FnOnce(&Cluster) -> Result<()>,
+    ) -> Result<Option<Site>> {
         let usable = |device: &str| File::options().read(true).write(true).open(device).is_ok();
         if !usable("/dev/fuse") || !usable("/dev/loop-control") {
             eprintln!("skipped: only root can mount");
@@ -85,12 +109,9 @@ impl Site {
         let alone: MutexGuard<'static, ()> = alone();
         let cluster: Cluster =
             Cluster::of(program.clone(), &[&["--size", "1G"], options].concat())?;
-        cluster.nacre(&["pool", "create", "rbd"])?;
-        let page: &str = include_str!("../../../docs/guide/kubernetes.md");
-        let command: &str = &page[page.find("nacre auth get").context("no credential")?..];
-        let command: &str = &command[..command.find("kubectl").context("no secret")?];
-        type_command(&cluster, command)?;
-        let site: Site = Site { controller: RefCell::new(None), cluster, _alone: alone };
+        prepare(&cluster)?;
+        let (controller, driver) = (RefCell::new(None), Cell::new(DRIVER));
+        let site: Site = Site { controller, cluster, driver, driver_options, _alone: alone };
         site.restart_controller(&program)?;
         Ok(Some(site))
     }
@@ -98,15 +119,23 @@ impl Site {
     pub fn restart_controller(&self, program: &Path) -> Result<()> {
         let socket: PathBuf = self.cluster.path("controller.sock");
         self.controller.take();
-        let controller = spawn(&self.cluster, program, &["csi", "--socket", &text(&socket)])?;
+        let csi: [&str; 3] = ["csi", "--socket", &text(&socket)];
+        let controller = spawn(&self.cluster, program, &[&csi, self.driver_options].concat())?;
         self.controller.replace(Some(controller));
         listens(&socket)
     }
 
     pub fn node(&self, name: &'static str) -> Result<Node<'_>> {
         let program: PathBuf = self.cluster.command(&[]).get_program().into();
-        let mut node: Node<'_> =
-            Node { cluster: &self.cluster, name, program, daemon: None, keeper: None };
+        let mut node: Node<'_> = Node {
+            cluster: &self.cluster,
+            driver: DRIVER,
+            driver_options: self.driver_options,
+            name,
+            program,
+            daemon: None,
+            keeper: None,
+        };
         fs::create_dir_all(node.path("plugins_registry"))?;
         node.restart_keeper()?;
         node.restart()?;
@@ -114,7 +143,8 @@ impl Site {
     }
 
     pub fn call<A: Reply>(&self, method: &str, request: impl Reply) -> Result<A> {
-        call(&self.cluster.path("controller.sock"), method, request)
+        let name: &str = if self.driver.get() == DRIVER { "controller" } else { self.driver.get() };
+        call(&self.cluster.path(&format!("{name}.sock")), method, request)
     }
 
     pub fn create(
@@ -178,7 +208,7 @@ impl Node<'_> {
     }
 
     fn socket(&self) -> PathBuf {
-        self.path("plugins/csi.nacre.io/csi.sock")
+        self.path(&format!("plugins/{}/csi.sock", self.driver))
     }
 
     /// Kills the daemon, if it runs, and starts another one. Devices stay.
@@ -191,8 +221,8 @@ impl Node<'_> {
         let [state, names, kubelet] = ["state", "names", ""].map(|name| text(&self.path(name)));
         let places: [&str; 6] = ["--dir", &state, "--names", &names, "--kubelet", &kubelet];
         let serve: [&str; 5] = ["node", "serve", "--wait-for-keeper", "--node-name", self.name];
-        self.daemon =
-            Some(spawn(self.cluster, &self.program, &[&serve[..], &places, options].concat())?);
+        let arguments = [&serve[..], &places, self.driver_options, options].concat();
+        self.daemon = Some(spawn(self.cluster, &self.program, &arguments)?);
         listens(&self.socket())
     }
 

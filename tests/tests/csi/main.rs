@@ -1,5 +1,6 @@
 //! The CSI driver and the Docker plugin as Kubernetes and Docker drive them: real processes, a real
-//! cluster, real mounts, and the credential that `docs/guide/kubernetes.md` prescribes. Root only.
+//! cluster, real mounts, and the credential that `docs/guide/kubernetes-external.md` prescribes.
+//! Root only.
 
 mod clones;
 mod docker;
@@ -7,5 +8,6 @@ mod formatting;
 mod kubelet;
 mod publishing;
 mod restarts;
+mod rook;
 mod shared;
 mod upgrade;

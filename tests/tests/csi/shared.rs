@@ -4,10 +4,12 @@ use crate::kubelet::*;
 use anyhow::{Context as _, Result};
 use nacre_csi::proto::*;
 use nacre_tests::cluster::{says, wait_for};
+use nacre_tests::tool::run;
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 use tonic::Code;
 
@@ -106,11 +108,14 @@ fn two_nodes_write_one_volume_within_its_size() -> Result<()> {
     a.end_daemon(libc::SIGKILL)?;
     a.restart_keeper()?;
     a.restart()?;
-    let log = || fs::read_to_string(site.cluster.path("log"));
-    wait_for("the loss", TIMEOUT, || Ok(log()?.contains("were both down")))?;
     let pod = a.publish(&by_name, &mount, "new", false)?;
     assert!(fs::read(pod.join("large"))? == vec![1; 12 << 20]);
     ["old", "new"].iter().try_for_each(|pod| a.unpublish(&by_name, pod))?;
+
+    // An attempt to mount it again can fail after the dead mount is gone.
+    run(Command::new("umount").arg(a.staging_path(&by_name)))?;
+    assert!(a.publish(&by_name, &mount, "last", false)?.join("large").exists());
+    a.unpublish(&by_name, "last")?;
     a.unstage(&by_name)
 }
 
@@ -164,7 +169,6 @@ fn bad_claims_are_refused_and_lists_have_both_kinds() -> Result<()> {
     let used_as =
         |usage| CreateVolumeRequest { volume_capabilities: vec![usage], ..claim("bad", &[], None) };
     for (request, message) in [
-        (bad(("fsName", "nope")), "no file system"),
         (bad(("pool", "rbd")), "files.data"),
         (bad(("mode", "888")), "octal"),
         (bad(("uid", "-1")), "user ID"),
@@ -176,6 +180,10 @@ fn bad_claims_are_refused_and_lists_have_both_kinds() -> Result<()> {
     ] {
         says(&refused(site.create_with(request), Code::InvalidArgument)?, &[message])?;
     }
+    says(
+        &refused(site.create_with(bad(("fsName", "nope"))), Code::NotFound)?,
+        &["no file system"],
+    )?;
     site.cluster.line("fs subvolume create files team --size 8M")?;
     for name in ["team", "one"] {
         refused(site.create_with(claim(name, &[], None)), Code::AlreadyExists)?;

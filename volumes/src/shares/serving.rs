@@ -109,7 +109,8 @@ impl Table {
             credentials: self.config.credentials.clone(),
             timeout: self.config.timeout,
             file_system: mount.file_system.clone(),
-            subvolume: Some(id.map_or_else(|| mount.subvolume.clone(), by_id)),
+            subvolume: (!mount.subvolume.is_empty())
+                .then(|| id.map_or_else(|| mount.subvolume.clone(), by_id)),
             place: format!("{}:{}", self.config.host, mount.path.display()),
             dirsync: mount.dirsync,
         }
@@ -200,6 +201,9 @@ impl Table {
                 Err(error) if !error.downcast_ref().is_some_and(is_gone) => {
                     tracing::warn!(mount = target.place, "cannot be taken over yet: {error:#}");
                     sleep(RETRY_PERIOD).await;
+                }
+                Ok(session) if session.files.id() != entry.record.borrow().tree => {
+                    anyhow::bail!("its file system was removed")
                 }
                 result => return result,
             }

@@ -105,6 +105,10 @@ impl SharedVolumes<'_> {
     }
 
     pub async fn locate_share(self, id: &str) -> Result<ShareMount> {
+        if let Some(file_system) = handle::whole_file_system(id) {
+            let (volume, file_system) = (id.into(), file_system.into());
+            return Ok(ShareMount { volume, file_system, ..ShareMount::default() });
+        }
         let found = self.locate(id).await?;
         Ok(ShareMount {
             volume: id.into(),

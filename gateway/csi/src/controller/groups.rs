@@ -32,7 +32,6 @@ impl Controller {
             return Err(Refused::invalid("source_volume_ids is missing"));
         }
         sources.iter().try_for_each(|source| check::text("source_volume_ids", source))?;
-        words::of_class(&request.parameters, &[])?;
         if let Some(shared) = sources.iter().find(|source| is_shared(source)) {
             let text = format!(
                 "{shared} is a shared volume, and cannot be part of a group snapshot: take a \
@@ -40,6 +39,7 @@ impl Controller {
             );
             return Err(Refused::new(Code::FailedPrecondition, text));
         }
+        words::of_class(&self.ceph.group_class(&request.parameters)?, &[])?;
         sources.sort();
         let (group, what) = (id.clone(), format!("taking {id} of {}", sources.join(", ")));
         let take = |volumes: Arc<dyn Volumes>| async move {

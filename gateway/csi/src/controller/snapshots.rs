@@ -17,7 +17,7 @@ impl Controller {
     ) -> Result<SnapshotEntry, Refused> {
         let name = mapped("name", &request.name)?;
         check::text("source_volume_id", &request.source_volume_id)?;
-        words::of_class(&request.parameters, &[])?;
+        words::of_class(&self.ceph.snapshot_class(&request.parameters)?, &[])?;
         let (key, volume) = (format!("snapshot {name}"), request.source_volume_id);
         let what = format!("taking snapshot {name} of volume {volume}");
         let take = |volumes: Arc<dyn Volumes>| async move {

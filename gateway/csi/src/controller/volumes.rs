@@ -22,8 +22,8 @@ impl Controller {
     ) -> Result<CreateVolumeResponse, Refused> {
         let name = mapped("name", &request.name)?;
         let (mut bytes_min, bytes_max) = check::sizes(request.capacity_range.as_ref())?;
-        let (parameters, changeable) =
-            self.words(&request.parameters, &request.mutable_parameters)?;
+        let class = self.ceph.storage_class(&request.parameters)?;
+        let (parameters, changeable) = self.words(&class, &request.mutable_parameters)?;
         let usages = Usage::all(&request.volume_capabilities, Backend::of_class(&parameters))?;
         let source = request.volume_content_source.map(source).transpose()?;
         // The kubelet mounts a volume with its first access mode, whatever the others are.
@@ -132,7 +132,8 @@ impl Controller {
         self: Arc<Self>,
         request: GetCapacityRequest,
     ) -> Result<GetCapacityResponse, Refused> {
-        let (parameters, _) = self.words(&request.parameters, &Map::new())?;
+        let class = self.ceph.storage_class(&request.parameters)?;
+        let (parameters, _) = self.words(&class, &Map::new())?;
         let backend = Backend::of_class(&parameters);
         let possible =
             request.volume_capabilities.iter().all(|wanted| Usage::of(wanted, backend).is_ok());
@@ -157,7 +158,11 @@ impl Controller {
         }
         self.volumes.find(&request.volume_id).await?;
         let fits = Usage::all(&request.volume_capabilities, Backend::of_volume(&request.volume_id))
-            .and_then(|_| self.words(&request.parameters, &request.mutable_parameters));
+            .and_then(|_| match request.parameters.is_empty() {
+                true => Ok(Map::new()),
+                false => self.ceph.storage_class(&request.parameters),
+            })
+            .and_then(|class| self.words(&class, &request.mutable_parameters));
         Ok(match fits {
             Ok(_) => ValidateVolumeCapabilitiesResponse {
                 confirmed: Some(Confirmed {

@@ -26,9 +26,9 @@ impl Node {
     /// path. A volume for one pod alone is refused while another pod has it.
     pub async fn publish(
         self: Arc<Self>,
-        request: NodePublishVolumeRequest,
+        mut request: NodePublishVolumeRequest,
     ) -> Result<NodePublishVolumeResponse, Refused> {
-        check::text("volume_id", &request.volume_id)?;
+        request.volume_id = self.resolve(&request.volume_id)?;
         let target = check::path("target_path", &request.target_path)?;
         let usage = Usage::wanted(request.volume_capability.as_ref(), &request.volume_id)?;
         if request.staging_target_path.is_empty() {
@@ -58,9 +58,9 @@ impl Node {
     /// staged.
     pub async fn unpublish(
         self: Arc<Self>,
-        request: NodeUnpublishVolumeRequest,
+        mut request: NodeUnpublishVolumeRequest,
     ) -> Result<NodeUnpublishVolumeResponse, Refused> {
-        check::text("volume_id", &request.volume_id)?;
+        request.volume_id = self.resolve(&request.volume_id)?;
         let target = check::path("target_path", &request.target_path)?;
         self.mounts.unbind(&request.volume_id, &target).await?;
         Ok(NodeUnpublishVolumeResponse {})
@@ -99,8 +99,8 @@ impl Node {
             Access::Block if *read_only => self.mounts.bind_device_read_only(volume, target).await,
             Access::Block => self.mounts.bind_device(volume, target).await,
             &Access::Shared(mut options) => {
-                options.read_only = *read_only;
-                self.mounts.bind_shared(volume, staged, target, options).await
+                options.read_only = usage.read_only;
+                self.mounts.bind_shared(volume, staged, target, options, *read_only).await
             }
             Access::Mount(_) => self.mounts.bind(volume, staged, target, *read_only).await,
         }

@@ -18,10 +18,12 @@ impl Node {
     /// Takes the volume and mounts it on the staging path; a raw device needs nothing there.
     pub async fn stage(
         self: Arc<Self>,
-        request: NodeStageVolumeRequest,
+        mut request: NodeStageVolumeRequest,
     ) -> Result<NodeStageVolumeResponse, Refused> {
         check::text("volume_id", &request.volume_id)?;
         check::map("volume_context", &request.volume_context)?;
+        let id = self.ceph.volume_id(&request.volume_id, &request.volume_context)?;
+        let handle = std::mem::replace(&mut request.volume_id, id);
         let path = check::path("staging_target_path", &request.staging_target_path)?;
         let usage = Usage::wanted(request.volume_capability.as_ref(), &request.volume_id)?;
         let purpose = match request.volume_context.get(CLAIM) {
@@ -38,6 +40,7 @@ impl Node {
                 request.volume_id
             )));
         }
+        self.set_alias(&handle, &request.volume_id).await?;
         let attach = Attach { read_only, shared: usage.shared, purpose };
         match usage.access {
             Access::Block => drop(self.mounts.attach(&request.volume_id, attach).await?),
@@ -61,7 +64,8 @@ impl Node {
     ) -> Result<NodeUnstageVolumeResponse, Refused> {
         check::text("volume_id", &request.volume_id)?;
         let path = check::path("staging_target_path", &request.staging_target_path)?;
-        self.mounts.unstage(&request.volume_id, &path).await?;
+        self.mounts.unstage(&self.resolve(&request.volume_id)?, &path).await?;
+        self.remove_alias(&request.volume_id)?;
         Ok(NodeUnstageVolumeResponse {})
     }
 
@@ -69,9 +73,9 @@ impl Node {
     /// with the controller.
     pub async fn expand(
         self: Arc<Self>,
-        request: NodeExpandVolumeRequest,
+        mut request: NodeExpandVolumeRequest,
     ) -> Result<NodeExpandVolumeResponse, Refused> {
-        check::text("volume_id", &request.volume_id)?;
+        request.volume_id = self.resolve(&request.volume_id)?;
         let view = self.view(&request.volume_id, &request.volume_path).await?;
         if is_shared(&request.volume_id) {
             // The metadata server enforces the size, so there is nothing to grow here.

@@ -3,7 +3,7 @@
 //! Answered from this machine alone: whoever asks every minute must not wait for the cluster.
 
 use super::Node;
-use crate::check::{self, signed};
+use crate::check::signed;
 use crate::proto::*;
 use crate::refused::Refused;
 use nacre_node::mounts::Statistics;
@@ -17,9 +17,9 @@ impl Node {
     /// only the size is told.
     pub async fn stats(
         self: Arc<Self>,
-        request: NodeGetVolumeStatsRequest,
+        mut request: NodeGetVolumeStatsRequest,
     ) -> Result<NodeGetVolumeStatsResponse, Refused> {
-        check::text("volume_id", &request.volume_id)?;
+        request.volume_id = self.resolve(&request.volume_id)?;
         let view = self.view(&request.volume_id, &request.volume_path).await?;
         if let Some(share) = self.mounts.share_shown_at(&view.path).await? {
             let filled = self.mounts.statistics(&view.path).await;

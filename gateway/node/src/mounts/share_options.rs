@@ -49,9 +49,9 @@ impl ShareOptions {
         }
     }
 
-    /// Whether a bind mount of `staged` can have these options.
+    /// Whether `staged` has these options.
     pub(super) fn fit(self, staged: &ShareMount) -> bool {
-        ShareOptions { read_only: staged.read_only, ..self }.apply(staged.clone()) == *staged
+        self.apply(staged.clone()) == *staged
     }
 }
 

@@ -7,7 +7,7 @@
 use super::table::{Mount, Table};
 use super::{Mounts, Place, ShareOptions, listed, place, resolve, stage, users};
 use crate::joined::Step;
-use crate::{Condition, Kind, Refusal, Share, ShareMount, Shares, aside};
+use crate::{Condition, Kind, Refusal, Share, ShareMount, Shares, Volumes, aside};
 use rustix::mount::{MountFlags, mount_bind, mount_remount};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -49,57 +49,41 @@ impl Mounts {
         let what = format!("mounting volume {volume} on {}", target.display());
         let (volumes, shares) = (self.volumes.clone(), self.shares()?);
         let (id, target) = (volume.to_owned(), target.to_owned());
-        let mount = async move |step: Step| {
+        let work = async move |step: Step| {
             let path = place(&target, Place::Folder).await?;
-            let mount = match staged_on(&*shares, &path).await? {
-                Some(share) if share.mount.volume == id => share.mount,
-                Some(share) => return Err(occupied(&path, &share)),
-                None => {
-                    step.is("looking it up in the cluster");
-                    let mount = volumes.locate_share(&id).await?;
-                    stage::unmount(&path, &step).await?;
-                    ShareMount { path, ..mount }
-                }
-            };
-            step.is("waiting for its metadata server: see 'nacre fs status'");
-            shares.mount(options.apply(mount)).await
+            mount(&*volumes, &*shares, &id, path, options, &step).await
         };
-        let share: Share = self.work(volume, &what, mount).await?;
+        let share: Share = self.work(volume, &what, work).await?;
         // This call may have joined one with other options.
-        if options.apply(share.mount.clone()) != share.mount {
+        if !options.fit(&share.mount) {
             return Err(other_options(&share));
         }
         Ok(())
     }
 
-    /// Bind-mounts a staged shared volume. Except for `read_only`, `options` must be those with
-    /// which it was staged. [`Mounts::unbind`] undoes this.
+    /// Bind-mounts a shared volume that was staged with `options`. [`Mounts::unbind`] undoes this.
+    ///
+    /// A staged mount that is dead or gone is mounted again, because the kubelet does not stage a
+    /// volume again while any pod on the node wants it.
     pub async fn bind_shared(
         &self,
         volume: &str,
         staged: &Path,
         target: &Path,
-        options: ShareOptions,
+        mut options: ShareOptions,
+        read_only: bool,
     ) -> Result<(), Refusal> {
-        let how = if options.read_only { " for reading" } else { "" };
+        let how = if read_only { " for reading" } else { "" };
         let what = format!("binding volume {volume} to {}{how}", target.display());
-        let staged = resolve(staged).await?.unwrap_or_else(|| staged.to_owned());
-        let share = self.share_shown_at(&staged).await?;
-        let share = share.filter(|share| share.mount.volume == volume).ok_or_else(|| {
-            let message = format!("volume {volume} is not mounted on {}", staged.display());
-            Refusal::new(Kind::NotFound, message)
-        })?;
-        if !options.fit(&share.mount) {
-            return Err(other_options(&share));
-        }
-        let (shares, target) = (self.shares()?, target.to_owned());
+        let (volumes, shares) = (self.volumes.clone(), self.shares()?);
+        let (id, staged, target) = (volume.to_owned(), staged.to_owned(), target.to_owned());
         self.work(volume, &what, async move |step| {
-            let share = match share.condition {
-                // The kubelet does not stage again while another pod still has the volume.
-                Condition::Lost { .. } => shares.mount(share.mount).await?,
-                _ => share,
-            };
-            bind(&share, &place(&target, Place::Folder).await?, options.read_only, &step).await
+            let staged = place(&staged, Place::Folder).await?;
+            if let Some(share) = staged_on(&*shares, &staged).await? {
+                options.read_only = share.mount.read_only;
+            }
+            let share = mount(&*volumes, &*shares, &id, staged, options, &step).await?;
+            bind(&share, &place(&target, Place::Folder).await?, read_only, &step).await
         })
         .await
     }
@@ -150,17 +134,43 @@ impl Mounts {
     }
 }
 
+/// Finds a volume mounted on `path`, or mounts it there in place of whatever is dead.
+async fn mount(
+    volumes: &dyn Volumes,
+    shares: &dyn Shares,
+    id: &str,
+    path: PathBuf,
+    options: ShareOptions,
+    step: &Step,
+) -> Result<Share, Refusal> {
+    let is_lost = |share: &Share| matches!(share.condition, Condition::Lost { .. });
+    let mount = match staged_on(shares, &path).await?.filter(|share| !is_lost(share)) {
+        Some(share) if share.mount.volume != id => return Err(occupied(&path, &share)),
+        Some(share) if !options.fit(&share.mount) => return Err(other_options(&share)),
+        Some(share) => share.mount,
+        None => {
+            step.is("looking it up in the cluster");
+            let mount = volumes.locate_share(id).await?;
+            shares.unmount(&path).await?;
+            stage::unmount(&path, step).await?;
+            ShareMount { path, ..mount }
+        }
+    };
+    step.is("waiting for its metadata server: see 'nacre fs status'");
+    shares.mount(options.apply(mount)).await
+}
+
 async fn staged_on(shares: &dyn Shares, path: &Path) -> Result<Option<Share>, Refusal> {
     Ok(shares.list().await?.into_iter().find(|share| share.mount.path == path))
 }
 
 pub(super) fn occupied(path: &Path, share: &Share) -> Refusal {
-    let (path, name) = (path.display(), &share.mount.subvolume);
+    let (path, name) = (path.display(), share.mount.name());
     Refusal::new(Kind::Exists, format!("{path} shows volume {name}: unmount that first"))
 }
 
 fn other_options(share: &Share) -> Refusal {
-    let name = &share.mount.subvolume;
+    let name = share.mount.name();
     let message = format!(
         "volume {name} is mounted on this node with other options: stop its users here first"
     );

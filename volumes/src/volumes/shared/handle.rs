@@ -58,6 +58,11 @@ impl<'a> Handle<'a> {
     }
 }
 
+/// The name in `fs:FILESYSTEM`. Such a volume can only be mounted: no other call finds it.
+pub fn whole_file_system(id: &str) -> Option<&str> {
+    id.strip_prefix(PREFIX).filter(|name| !name.is_empty() && !name.contains([':', '/', '@']))
+}
+
 pub fn volume_id(fsid: &str, file_system: &str, subvolume: u32) -> String {
     format!("{PREFIX}{}:{file_system}:{subvolume}", short(fsid))
 }

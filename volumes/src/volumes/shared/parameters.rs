@@ -4,7 +4,7 @@ use crate::volumes::catalogue::{POOL, Result, invalid};
 use crate::volumes::refusal;
 use nacre_admin::fs;
 use nacre_client::Cluster;
-use nacre_node::NewVolume;
+use nacre_node::{Kind, NewVolume, Refusal};
 use std::collections::BTreeMap;
 
 /// The parameters that only shared volumes have.
@@ -45,12 +45,16 @@ impl<'a> Parameters<'a> {
         Ok(parsed)
     }
 
-    /// The file system's data pool. `Invalid` if there is none, or `pool` names another one.
+    /// The file system's data pool. `Invalid` if `pool` names another one.
     pub async fn data_pool(&self, cluster: &Cluster) -> Result<String> {
         let (name, all) = (self.file_system, cluster.ask(&fs::Ls {}).await.map_err(refusal)?);
         let found = all.0.into_iter().find(|one| one.name == name);
         match (found.and_then(|found| found.data_pools.into_iter().next()), self.pool) {
-            (None, _) => invalid(format!("there is no file system {name:?}: see 'nacre fs ls'")),
+            // It may be about to appear, and after `Invalid` the provisioner pauses for 5 minutes.
+            (None, _) => {
+                let text = format!("there is no file system {name:?}: see 'nacre fs ls'");
+                Err(Refusal::new(Kind::NotFound, text))
+            }
             (Some(pool), Some(wanted)) if pool != wanted => invalid(format!(
                 "file system {name} stores its data in pool {pool}, not {wanted:?}: omit '{POOL}'"
             )),

@@ -1,0 +1,123 @@
+//! Compatibility with manifests that were written for Rook and ceph-csi: the drivers' names, the
+//! parameters of their classes, and the attributes of their static PersistentVolumes.
+//!
+//! A parameter is accepted only if the volume behaves as it asks.
+
+use crate::proto::Map;
+use crate::refused::Refused;
+use crate::usage::Backend;
+use nacre_node::NewVolume;
+
+const BLOCK_DRIVER: &str = "rook-ceph.rbd.csi.ceph.com";
+const FILE_DRIVER: &str = "rook-ceph.cephfs.csi.ceph.com";
+/// The names of Rook's drivers, for block volumes and for shared volumes.
+pub const ROOK_DRIVERS: [&str; 2] = [BLOCK_DRIVER, FILE_DRIVER];
+
+const CLUSTER_ID: &str = "clusterID";
+const IMAGE_FORMAT: &str = "imageFormat";
+const IMAGE_FEATURES: &str = "imageFeatures";
+/// RBD features that a Nacre image needs no switch for.
+const FEATURES: [&str; 5] =
+    ["layering", "exclusive-lock", "object-map", "fast-diff", "deep-flatten"];
+
+/// Checks ceph-csi's parameters for one driver name.
+#[derive(Clone)]
+pub(crate) struct Compatibility {
+    pub driver: String,
+    /// The values of `clusterID` that mean this cluster.
+    pub cluster_ids: Vec<String>,
+}
+
+impl Compatibility {
+    /// Checks the parameters of a snapshot class, and returns those that are left for the driver.
+    pub fn snapshot_class(&self, given: &Map) -> Result<Map, Refused> {
+        crate::check::map("parameters", given)?;
+        let mut rest = given.clone();
+        match rest.remove(CLUSTER_ID) {
+            Some(id) if !self.cluster_ids.contains(&id) => Err(Refused::invalid(format!(
+                "{CLUSTER_ID} {id:?} is not the cluster of this driver: omit it, or use one of {:?}",
+                self.cluster_ids
+            ))),
+            _ => Ok(rest),
+        }
+    }
+
+    /// The same for a group snapshot class. ceph-csi needs a `pool` for the group's own record,
+    /// which Nacre does not have.
+    pub fn group_class(&self, given: &Map) -> Result<Map, Refused> {
+        let mut rest = self.snapshot_class(given)?;
+        rest.retain(|name, _| name != "pool" || self.driver != BLOCK_DRIVER);
+        Ok(rest)
+    }
+
+    /// The same for a StorageClass.
+    pub fn storage_class(&self, given: &Map) -> Result<Map, Refused> {
+        let mut rest = self.snapshot_class(given)?;
+        match (self.driver.as_str(), Backend::of_class(given)) {
+            (FILE_DRIVER, Backend::Image) => Err(Refused::invalid(format!(
+                "a StorageClass of {FILE_DRIVER} needs the parameter fsName"
+            ))),
+            (BLOCK_DRIVER, Backend::Subvolume) => Err(Refused::invalid(format!(
+                "a StorageClass with fsName needs the provisioner {FILE_DRIVER}"
+            ))),
+            (_, Backend::Image) => take_image_parameters(&mut rest).map(|()| rest),
+            (_, Backend::Subvolume) => Ok(rest),
+        }
+    }
+
+    /// Checks the attributes of a PersistentVolume, and returns the id of the volume that it means.
+    pub fn volume_id(&self, handle: &str, attributes: &Map) -> Result<String, Refused> {
+        let get = |name: &str| attributes.get(name).map(String::as_str);
+        // Every id of this driver has one of these, and needs no attributes.
+        let is_id = handle.contains([':', '/']);
+        let mut rest = self.snapshot_class(attributes)?;
+        take_image_parameters(&mut rest)?;
+        if get("encrypted").is_some_and(|value| value != "false") {
+            return Err(Refused::invalid("encrypted volumes are not supported"));
+        }
+        match (get(NewVolume::FS_NAME), get("rootPath"), get("pool")) {
+            (Some(file_system), Some(path), _) => shared_id(file_system, path),
+            (_, None, _) if is_id => Ok(handle.into()),
+            (None, None, Some(pool)) => Ok(format!("{pool}/{handle}")),
+            (None, None, None) => Ok(handle.into()),
+            _ => Err(Refused::invalid(
+                "a static shared volume needs both attributes fsName and rootPath, or the \
+                 volumeHandle fs:FILESYSTEM/SUBVOLUME",
+            )),
+        }
+    }
+}
+
+fn take_image_parameters(given: &mut Map) -> Result<(), Refused> {
+    if let Some(format) = given.remove(IMAGE_FORMAT).filter(|format| format != "2") {
+        return Err(Refused::invalid(format!("{IMAGE_FORMAT} must be \"2\", not {format:?}")));
+    }
+    let features = given.remove(IMAGE_FEATURES).unwrap_or_default();
+    match features.split(',').map(str::trim).find(|one| !one.is_empty() && !FEATURES.contains(one))
+    {
+        Some(feature) => Err(Refused::invalid(format!(
+            "the image feature {feature:?} is not supported: {IMAGE_FEATURES} may list {}",
+            FEATURES.join(", ")
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Nacre has no subvolume groups. Only Ceph's default ones are accepted, so that volumes of the same
+/// name in two tenants' groups do not become one.
+fn shared_id(file_system: &str, path: &str) -> Result<String, Refused> {
+    if file_system.contains([':', '/', '@']) {
+        return Err(Refused::invalid(format!(
+            "fsName {file_system:?} is not a file system's name"
+        )));
+    }
+    let parts: Vec<&str> = path.split_terminator('/').collect();
+    match parts[..] {
+        [""] => Ok(format!("fs:{file_system}")),
+        ["", "volumes", "csi" | "_nogroup", name] => Ok(format!("fs:{file_system}/{name}")),
+        _ => Err(Refused::invalid(format!(
+            "rootPath must be / or /volumes/csi/SUBVOLUME, not {path:?}: for a directory in \
+             either, set subPath in the pod"
+        ))),
+    }
+}
