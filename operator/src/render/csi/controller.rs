@@ -1,0 +1,80 @@
+//! The CSI controller: `nacre csi`, and a set of the Kubernetes sidecars for each driver name.
+
+use super::{Context, Options, command, credential_mount, credential_volume, drivers, workload};
+use serde_json::{Value, json};
+
+const COMPONENT: &str = "csi-controller";
+
+pub(super) fn deployment(context: &Context<'_>, image: &str, options: &Options) -> Value {
+    let drivers = drivers(context.rook);
+    let mut driver = container("nacre", image);
+    driver["command"] = command(context, &["csi", "--socket", &socket(drivers[0])]).into();
+    driver["volumeMounts"] = json!([socket_mount(), credential_mount()]);
+    let sidecars = drivers.iter().flat_map(|name| sidecars(name, options));
+    let pod = json!({
+        "serviceAccountName": context.name(COMPONENT),
+        "priorityClassName": "system-cluster-critical",
+        "tolerations": context.spec.placement.tolerations,
+        // One replica must survive a node to fail its volumes over. Unlike an anti-affinity, this
+        // lets both run if there is only one node.
+        "topologySpreadConstraints": [{
+            "maxSkew": 1,
+            "topologyKey": "kubernetes.io/hostname",
+            "whenUnsatisfiable": "DoNotSchedule",
+            "nodeTaintsPolicy": "Honor",
+            "labelSelector": {"matchLabels": {"app": context.name(COMPONENT)}},
+            "matchLabelKeys": ["pod-template-hash"],
+        }],
+        "containers": [driver].into_iter().chain(sidecars).collect::<Value>(),
+        "volumes": [{"name": "sockets", "emptyDir": {}}, credential_volume(context)],
+    });
+    let strategy = json!({"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}});
+    workload(context, "Deployment", COMPONENT, json!({"replicas": 2, "strategy": strategy}), pod)
+}
+
+fn sidecars(driver: &str, options: &Options) -> Vec<Value> {
+    let address = format!("--csi-address={}", socket(driver));
+    // The driver replies within 10 s. A claim that was created before its pool is retried soon.
+    let common = [&address, "--leader-election", "--timeout=15s", "--retry-interval-max=15s"];
+    let short_name = driver.split('.').nth(1).unwrap_or(driver);
+    let sidecar = |role: &str, image: &str, arguments: &[&str]| {
+        let mut sidecar = container(&format!("{short_name}-{role}"), image);
+        sidecar["args"] = [&common, arguments].concat().into();
+        sidecar
+    };
+    let metadata = "--extra-create-metadata";
+    let mut sidecars = vec![
+        sidecar("provisioner", &options.provisioner_image, &[metadata]),
+        // Volumes grow while in use, so the resizer need not watch every pod.
+        sidecar("resizer", &options.resizer_image, &["--handle-volume-inuse-error=false"]),
+    ];
+    if options.snapshots {
+        let gate = format!("--feature-gates=CSIVolumeGroupSnapshot={}", options.group_snapshots);
+        sidecars.push(sidecar("snapshotter", &options.snapshotter_image, &[metadata, &gate]));
+    }
+    sidecars
+}
+
+fn container(name: &str, image: &str) -> Value {
+    json!({
+        "name": name,
+        "image": image,
+        "imagePullPolicy": "IfNotPresent",
+        "securityContext": {
+            // The owner of the credential and of the sockets.
+            "runAsUser": 0,
+            "allowPrivilegeEscalation": false,
+            "capabilities": {"drop": ["ALL"]},
+            "readOnlyRootFilesystem": true,
+        },
+        "volumeMounts": [socket_mount()],
+    })
+}
+
+fn socket(driver: &str) -> String {
+    format!("/csi/{driver}.sock")
+}
+
+fn socket_mount() -> Value {
+    json!({"name": "sockets", "mountPath": "/csi"})
+}
