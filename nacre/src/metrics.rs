@@ -12,6 +12,7 @@
 pub mod gateways;
 mod gather;
 mod liveness;
+mod liveness_file;
 mod osd;
 mod process;
 mod protocol;

@@ -3,7 +3,7 @@
 //! It is served by a thread of its own, so that no request delays Raft. That thread also starts
 //! the runs of snapshot schedules.
 
-mod certificates;
+pub mod certificates;
 mod handle;
 mod login;
 mod schedules;
@@ -67,10 +67,11 @@ pub fn start(
     let certificates = Certificates::new(mon.clone(), listen.ip(), dir);
     // Before the monitor reports that it is ready.
     let bound = bind(listen);
+    let dir = dir.to_owned();
     let run = async move || {
         let server = Rc::new(Server {
             dashboard: Dashboard::start(Mode::Monitor, listen.port(), credentials.clone()),
-            metrics: Routes::new(mon.clone(), credentials.clone()),
+            metrics: Routes::new(mon.clone(), credentials.clone(), &dir),
             mon,
             viewers,
             credentials,

@@ -1,7 +1,7 @@
 //! One scrape: a monitor's own samples, and on the exporter those of all other processes.
 
 use super::liveness::{self, Liveness};
-use super::protocol::{Command, OSD_COMMAND, PeerReply, Received};
+use super::protocol::{Command, LastReport, OSD_COMMAND, PeerReply, Received};
 use super::{process, reports};
 use crate::daemon::web::MonHandle;
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use nacre_runtime::tls::Credentials;
 use nacre_types::{ClientId, EntityName, Epoch, Level, RequestId};
 use nacre_wire::messages::{self, PgAdmin};
 use nacre_wire::{Address, Message, Packet};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -40,7 +41,6 @@ struct State {
     /// Kept while this monitor is the exporter, which saves a handshake with each OSD.
     messenger: Option<Messenger>,
     round: u64,
-    liveness: Liveness,
     last: Option<(Scope, Instant, Bytes)>,
 }
 
@@ -54,7 +54,7 @@ impl Gatherer {
         let read = |mon: &Mon, now| (mon.own_samples(), mon.cluster_samples(now));
         let (mut own, cluster) = self.mon.with(read).await;
         process::collect(&mut own);
-        PeerReply { reports: Vec::new(), own, cluster }
+        PeerReply { own, cluster, ..PeerReply::default() }
     }
 
     /// The metrics as text. Daemons that do not reply within `timeout` are left out.
@@ -62,6 +62,7 @@ impl Gatherer {
         &self,
         scope: Scope,
         timeout: Duration,
+        liveness: &RefCell<Liveness>,
         reports: impl FnOnce() -> Vec<Received>,
     ) -> Result<Bytes, BindError> {
         let arrived = Instant::now();
@@ -84,10 +85,11 @@ impl Gatherer {
         let question = Command::Peer { with_monitor: scope == Scope::All, with_samples };
         let replies = ask(&messenger, state.round, targets, &question, timeout).await;
         state.messenger = is_exporter.then_some(messenger);
-        expose_replies(&mut exposition, replies, &mut pushed);
-        state.liveness.update(now, &pushed);
+        for report in expose_replies(&mut exposition, replies, &mut pushed) {
+            liveness.borrow_mut().record(now, report);
+        }
         if with_samples {
-            state.liveness.expose(now, &mut exposition);
+            liveness.borrow_mut().expose(now, &mut exposition);
             reports::expose(&mut exposition, pushed);
         }
         let text = Bytes::from(exposition.finish());
@@ -158,11 +160,13 @@ async fn ask(
     replies
 }
 
+/// Returns the other monitors' liveness entries.
 fn expose_replies(
     exposition: &mut Exposition,
     replies: BTreeMap<EntityName, Bytes>,
     pushed: &mut Vec<Received>,
-) {
+) -> Vec<LastReport> {
+    let mut last_reports = Vec::new();
     for (daemon, json) in replies {
         if let EntityName::Osd(_) = daemon {
             let json = Some(json).filter(|json| json.len() <= OSD_REPLY_BYTES_MAX);
@@ -173,8 +177,10 @@ fn expose_replies(
         } else if let Ok(reply) = serde_json::from_slice::<PeerReply>(&json) {
             expose_monitor(exposition, &daemon, &reply);
             pushed.extend(reply.reports);
+            last_reports.extend(reply.liveness);
         }
     }
+    last_reports
 }
 
 fn expose_monitor(exposition: &mut Exposition, monitor: &EntityName, reply: &PeerReply) {

@@ -54,8 +54,18 @@ pub struct Received {
     pub report: Report,
 }
 
+/// When any monitor last heard from a process of this name.
+#[derive(Serialize, Deserialize)]
+pub struct LastReport {
+    pub entity: String,
+    pub daemon: String,
+    pub age_ms: u64,
+    pub has_exited: bool,
+}
+
 #[derive(Default, Serialize, Deserialize)]
 pub struct PeerReply {
+    pub liveness: Vec<LastReport>,
     pub reports: Vec<Received>,
     pub own: Samples,
     pub cluster: Samples,

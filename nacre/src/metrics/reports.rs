@@ -1,7 +1,7 @@
 //! The last report of each process that pushes to this monitor. Reports are claims: they are
 //! checked against the table, labelled with the sender's entity, and bounded for each entity.
 
-use super::protocol::{Received, Report};
+use super::protocol::{LastReport, Received, Report};
 use nacre_metrics::{Exposition, LABEL_BYTES_MAX, Source};
 use nacre_types::EntityName;
 use std::collections::{BTreeMap, BTreeSet};
@@ -96,7 +96,12 @@ fn validate(entity: &EntityName, report: &Report) -> Result<usize, String> {
     Ok(exposition.finish().len().max(json_bytes * JSON_WEIGHT).max(REPORT_BYTES_MIN))
 }
 
-pub fn daemon_name(report: &Report) -> String {
+pub fn last_report(entity: String, report: &Report) -> LastReport {
+    let has_exited = report.samples.is_none();
+    LastReport { entity, daemon: daemon_name(report), age_ms: 0, has_exited }
+}
+
+fn daemon_name(report: &Report) -> String {
     format!("{}.{}", report.source.push_prefix().unwrap_or_default(), report.name)
 }
 
@@ -141,9 +146,10 @@ mod tests {
         let mut exposition = Exposition::default();
         let reports: Vec<_> = reports.iter().cloned().map(received).collect();
         let (mut liveness, now) = (Liveness::default(), Instant::now());
-        liveness.update(now, &reports);
-        // The monitors that had the reports are gone.
-        liveness.update(now, &[]);
+        for Received { entity, age_ms, report } in &reports {
+            liveness
+                .record(now, LastReport { age_ms: *age_ms, ..last_report(entity.clone(), report) });
+        }
         liveness.expose(now, &mut exposition);
         expose(&mut exposition, reports);
         let text = exposition.finish();

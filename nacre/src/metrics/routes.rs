@@ -1,15 +1,16 @@
 //! A monitor's side: `/metrics`, `/sd` and `/ready`, the local commands, and who may use each.
 
 use super::gather::{Gatherer, Scope};
+use super::liveness::Liveness;
+use super::liveness_file;
 use super::protocol::{Command, PeerReply};
-use super::reports::Reports;
+use super::reports::{Reports, last_report};
 use super::token::{self, Token};
 use crate::daemon::web::MonHandle;
 use bytes::Bytes;
 use http::{HeaderValue, Method, StatusCode, header};
 use nacre_http::{Request, Response, response, text};
 use nacre_maps::Access;
-use nacre_metrics::Samples;
 use nacre_mon::Mon;
 use nacre_runtime::tls::Credentials;
 use nacre_types::EntityName;
@@ -18,6 +19,8 @@ use nacre_wire::messages::{self, CommandReply};
 use nacre_wire::{ErrorCode, OpError};
 use serde_json::{Value, json};
 use std::cell::RefCell;
+use std::path::Path;
+use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -30,13 +33,14 @@ pub struct Routes {
     mon: MonHandle,
     gatherer: Gatherer,
     reports: RefCell<Reports>,
+    liveness: Rc<RefCell<Liveness>>,
 }
 
 impl Routes {
-    /// `credentials` are the monitor's.
-    pub fn new(mon: MonHandle, credentials: Credentials) -> Routes {
+    /// `credentials` and `dir` are the monitor's.
+    pub fn new(mon: MonHandle, credentials: Credentials, dir: &Path) -> Routes {
         let gatherer = Gatherer::new(mon.clone(), credentials);
-        Routes { mon, gatherer, reports: RefCell::default() }
+        Routes { mon, gatherer, reports: RefCell::default(), liveness: liveness_file::open(dir) }
     }
 
     /// `None` for another path.
@@ -84,7 +88,7 @@ impl Routes {
 
     async fn gather(&self, scope: Scope, timeout: Duration) -> Result<Bytes, OpError> {
         let reports = || self.reports.borrow().list(Instant::now());
-        let text = self.gatherer.text(scope, timeout, reports).await;
+        let text = self.gatherer.text(scope, timeout, &self.liveness, reports).await;
         text.map_err(|error| OpError::new(ErrorCode::Io, error.to_string()))
     }
 
@@ -109,21 +113,18 @@ impl Routes {
         self.require(sender, Access::READ, "allow r").await?;
         match serde_json::from_str(json).map_err(|error| invalid(error.to_string()))? {
             Command::Push(report) => {
-                self.reports
-                    .borrow_mut()
-                    .insert(Instant::now(), sender, report)
-                    .map_err(invalid)?;
+                let (now, last) = (Instant::now(), last_report(sender.to_string(), &report));
+                self.reports.borrow_mut().insert(now, sender, report).map_err(invalid)?;
+                self.liveness.borrow_mut().record(now, last);
                 Ok(Bytes::new())
             }
             Command::Peer { with_monitor, with_samples } => {
                 self.require(sender, Access::ALL, "allow *").await?;
                 let mut reply =
                     if with_monitor { self.gatherer.local().await } else { PeerReply::default() };
-                reply.reports = self.reports.borrow().list(Instant::now());
-                for received in reply.reports.iter_mut().filter(|_| !with_samples) {
-                    if let Some(samples) = &mut received.report.samples {
-                        *samples = Samples::default();
-                    }
+                reply.liveness = self.liveness.borrow_mut().list(Instant::now());
+                if with_samples {
+                    reply.reports = self.reports.borrow().list(Instant::now());
                 }
                 Ok(serde_json::to_vec(&reply).expect("it has no maps").into())
             }
