@@ -81,11 +81,12 @@ impl Answer for Crashes {
         if self.0.is_empty() {
             return "No crash reports.".into();
         }
-        let mut table = Table::new(&["ID", "ENTITY", "NEW", "MESSAGE"]);
+        let mut table = Table::new(&["ID", "ENTITY", "PROCESS", "NEW", "MESSAGE"]);
         for Crash { entity_name, archived, report } in &self.0 {
             let new = if *archived { "no" } else { "yes" };
             let message = printable(&report.message, 36);
-            table.row([report.crash_id.clone(), entity_name.clone(), new.into(), message]);
+            let process = format!("{} on {}", report.process_name, report.utsname_hostname);
+            table.row([report.crash_id.clone(), entity_name.clone(), process, new.into(), message]);
         }
         table.render()
     }

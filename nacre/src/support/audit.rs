@@ -7,6 +7,7 @@ use clap::{ArgMatches, Args};
 use nacre_admin::audit::{ENTRIES_MAX, Ls, Report};
 use nacre_client::Cluster;
 use nacre_types::{EntityName, Level};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 /// Their arguments are recorded, so none of them may take a secret.
@@ -59,6 +60,9 @@ const GLOBAL_OPTIONS: [&str; 3] = ["cluster", "json", "timeout"];
 /// The command itself has succeeded, and should not wait long for a quorum.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The ID that this process's command gave to what it created, which its arguments do not show.
+static CREATED: OnceLock<String> = OnceLock::new();
+
 #[derive(Args)]
 pub struct AuditArgs {
     /// Number of most recent entries to show, at most 1000.
@@ -86,6 +90,11 @@ impl AuditArgs {
             &Ls { num: Some(entries), who: who.map(Into::into), since_ms: since, until_ms: until },
         )
     }
+}
+
+/// Adds an ID to the entry of the running command.
+pub fn note_created(id: &str) {
+    CREATED.get_or_init(|| id.into());
 }
 
 /// Reports a command that has succeeded, if it is one of [`REPORTED`].
@@ -119,6 +128,7 @@ fn describe(arguments: &ArgMatches) -> String {
             words.extend(values.map(|value| format!("{id}={value:?}")));
         }
     }
+    words.extend(CREATED.get().map(|id| format!("created={id:?}")));
     words.join(" ")
 }
 

@@ -43,6 +43,7 @@ fn the_audit_shows_who_removed_images_and_accounts() -> Result<()> {
     nacre(&cluster, "s3 --pool rbd user rm alice")?;
     let all = nacre(&cluster, "audit")?;
     says(&all, &["monitor  osd pool create", r#"client   s3 user rm user="alice" pool="rbd""#])?;
+    says(&all, &[&format!("created={}", account["access_key"])])?;
     ensure!(
         !all.contains(account["secret_key"].as_str().context("no key")?) && !all.contains("BEGIN")
     );

@@ -90,6 +90,7 @@ async fn give_key(store: &Store, user: &str, policy: Option<String>) -> anyhow::
             store.create_limited_key(user, &pair.access_key, seal.seal(&pair)?, &policy).await?;
         }
     }
+    crate::support::audit::note_created(&pair.access_key);
     Ok(json!({ "user": user, "access_key": pair.access_key, "secret_key": pair.secret_key }))
 }
 
