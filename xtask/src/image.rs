@@ -1,8 +1,8 @@
-//! `cargo xtask image`: the container image of `deploy/kubernetes/`, made without Docker.
+//! `cargo xtask image`: the container image of the operator and the driver, made without Docker.
 //!
 //! It holds the `nacre` binary and the programs that it runs, with the libraries these load, from
-//! Debian's packages as this machine's sources have them. The same packages and the same binary
-//! give the same bytes. It runs on Debian and its kin, and needs no root.
+//! the packages of one pinned Debian release. The same packages and the same binary give the same
+//! bytes. It runs on Debian and its kin, and needs no root.
 
 mod archive;
 mod debian;
@@ -10,18 +10,14 @@ mod debian;
 use crate::release;
 use anyhow::{Context as _, ensure};
 use archive::{File, Files};
-use debian::Packages;
+use debian::{Packages, RELEASE};
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
 const USAGE: &str = "usage: cargo xtask image OUT.tar [--name NAME:TAG]";
 /// As `driver.yaml` calls it, in the long form that containerd wants.
 const NAME: &str = concat!("docker.io/library/nacre:", env!("CARGO_PKG_VERSION"));
-/// The release whose packages the image is meant to have, as `/etc/os-release` names it. The binary
-/// needs the C library that it was built with, so the packages come from this machine's release.
-const RELEASE: &str = "Debian GNU/Linux 12 (bookworm)";
-/// What the daemons run to make, check, grow and mount file systems and to look at disks; `cat`,
-/// `ls` and `sh` are for who looks inside.
+/// What the daemons run to make, check, grow and mount file systems and to look at disks.
 const PROGRAMS: &[&str] = &[
     "blkid",
     "btrfs",
@@ -30,7 +26,6 @@ const PROGRAMS: &[&str] = &[
     "e2fsck",
     "fusermount3",
     "losetup",
-    "ls",
     "mkfs.btrfs",
     "mkfs.ext4",
     "mkfs.xfs",
@@ -44,20 +39,34 @@ const PROGRAMS: &[&str] = &[
     "xfs_growfs",
     "xfs_logprint",
 ];
+/// For a shell in the toolbox. `kubectl cp` needs `tar`.
+const SHELL_PROGRAMS: &str = "bash chmod cut date dd df du echo env false findmnt grep head id \
+    install jq ln ls lsblk mkdir mktemp mv rm sed seq sha256sum sleep sort stat tail tar tee test \
+    timeout touch tr true uname wc";
 const PACKAGES: &[&str] = &[
     "base-files",
+    "bash",
     "btrfs-progs",
     "coreutils",
     "dash",
     "e2fsprogs",
     "fuse3",
+    "grep",
+    "jq",
     "libstdc++6",
     "mount",
+    "ncurses-base",
+    "sed",
+    "tar",
     "util-linux",
     "xfsprogs",
 ];
 /// What is no program: settings, and the name of the system for scanners.
-const OTHERS: &[&str] = &["etc/mke2fs.conf", "etc/os-release"];
+const OTHERS: &[&str] = &["etc/mke2fs.conf", "etc/os-release", "usr/lib/terminfo/x/xterm"];
+const ACCOUNTS: [(&str, &str); 2] = [
+    ("etc/passwd", "root:x:0:0::/root:/bin/bash\nnacre:x:65532:65532::/tmp:/bin/bash\n"),
+    ("etc/group", "root:x:0:\nnacre:x:65532:\n"),
+];
 
 pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     let (out, name) = match words {
@@ -67,26 +76,25 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     };
     let binary = release::nacre()?;
     let work = tempfile::tempdir()?;
-    eprintln!("downloading Debian's packages");
+    eprintln!("downloading packages of Debian {RELEASE}");
     let packages = Packages::download(PACKAGES, work.path())?;
 
     let nacre = stripped(&binary, work.path())?;
     let mut system = Files::new();
-    for program in PROGRAMS {
+    for program in PROGRAMS.iter().copied().chain(SHELL_PROGRAMS.split_whitespace()) {
         packages.take_program(program, &mut system)?;
     }
     for path in OTHERS {
         packages.take(path, &mut system)?;
     }
-    let release: String = release_of(&system).context("the packages name no release")?;
-    if release != RELEASE {
-        eprintln!("warning: the image has packages of {release}; it is tested with {RELEASE}");
+    for (path, text) in ACCOUNTS {
+        system.insert(path.into(), File::Content(text.into(), 0o644));
     }
     packages.take_libraries(&nacre, &mut system).with_context(|| {
-        format!("{} needs what no package has: build it with './x build'", binary.display())
+        format!("{} does not run on Debian {RELEASE}: build it on that release", binary.display())
     })?;
     packages.take_papers(&mut system)?;
-    for folder in ["dev", "proc", "run", "sys"] {
+    for folder in ["dev", "proc", "root", "run", "sys"] {
         system.insert(folder.into(), File::Folder(0o755));
     }
     system.insert("tmp".into(), File::Folder(0o1777));
@@ -99,13 +107,6 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     let megabytes = std::fs::metadata(out)?.len() / 1_000_000;
     println!("{out}: {name}, {megabytes} MB, {digest}");
     Ok(ExitCode::SUCCESS)
-}
-
-fn release_of(system: &Files) -> Option<String> {
-    let Some(File::Content(bytes, _)) = system.get("usr/lib/os-release") else { return None };
-    let text: &str = std::str::from_utf8(bytes).ok()?;
-    let name: &str = text.lines().find_map(|line| line.strip_prefix("PRETTY_NAME="))?;
-    Some(name.trim_matches('"').to_owned())
 }
 
 /// A binary without what only debuggers read; panics still name their functions.

@@ -8,6 +8,20 @@ use std::io::Read as _;
 use std::path::Path;
 use std::process::Command;
 
+/// The release of every package in the image: Debian 12, with its security updates.
+pub const RELEASE: &str = "bookworm";
+const KEYRING: &str = "/usr/share/keyrings/debian-archive-keyring.gpg";
+
+/// The `sources.list` of [`RELEASE`]. `$DEBIAN_MIRROR` replaces Debian's own server.
+fn sources() -> anyhow::Result<String> {
+    ensure!(Path::new(KEYRING).exists(), "{KEYRING} is missing: install debian-archive-keyring");
+    let mirror = std::env::var("DEBIAN_MIRROR").unwrap_or_else(|_| "http://deb.debian.org".into());
+    Ok(format!(
+        "deb [signed-by={KEYRING}] {mirror}/debian {RELEASE} main\n\
+         deb [signed-by={KEYRING}] {mirror}/debian-security {RELEASE}-security main\n"
+    ))
+}
+
 /// Packages with all they depend on, unpacked in memory.
 pub struct Packages {
     /// As Debian calls it, and OCI too: `amd64`, `arm64`.
@@ -22,13 +36,24 @@ pub struct Packages {
 }
 
 impl Packages {
-    /// Gets packages of the releases that this machine uses, whatever it has installed.
+    /// Gets packages of [`RELEASE`], whatever this machine has installed.
     pub fn download(names: &[&str], work: &Path) -> anyhow::Result<Packages> {
         let archives = work.join("cache/archives");
         std::fs::create_dir_all(archives.join("partial"))?;
         std::fs::create_dir_all(work.join("lists/partial"))?;
         let nothing_installed = work.join("status");
         std::fs::write(&nothing_installed, "")?;
+        let (list, empty) = (work.join("sources.list"), work.join("empty"));
+        std::fs::write(&list, sources()?)?;
+        std::fs::create_dir_all(&empty)?;
+        let pinned = [
+            format!("Dir::Etc::SourceList={}", list.display()),
+            format!("Dir::Etc::SourceParts={}", empty.display()),
+            format!("Dir::Etc::Preferences={}", empty.join("none").display()),
+            format!("Dir::Etc::PreferencesParts={}", empty.display()),
+            "APT::Default-Release=".into(),
+            "APT::Update::Error-Mode=any".into(),
+        ];
         let apt = |arguments: &[&str]| {
             let mut command = Command::new("apt-get");
             command
@@ -38,6 +63,7 @@ impl Packages {
                 .arg(format!("Dir::State::status={}", nothing_installed.display()))
                 .arg("-o")
                 .arg(format!("Dir::Cache={}", work.join("cache").display()))
+                .args(pinned.iter().flat_map(|option| ["-o", option.as_str()]))
                 .args(arguments);
             output(&mut command)
         };
@@ -118,8 +144,29 @@ impl Packages {
         if let Some(loader) = elf.interpreter {
             self.take(&merged(loader), into)?;
         }
-        for library in elf.libraries {
+        for library in &elf.libraries {
             self.take(&format!("{}/{library}", self.libraries), into)?;
+        }
+        self.check_symbol_versions(&elf)
+    }
+
+    /// Refuses a program that was linked against newer libraries than the packages have.
+    fn check_symbol_versions(&self, program: &Elf<'_>) -> anyhow::Result<()> {
+        let Some(needs) = &program.verneed else { return Ok(()) };
+        let name = |offset| program.dynstrtab.get_at(offset).context("damaged ELF string table");
+        for need in needs.iter() {
+            let mut path = format!("{}/{}", self.libraries, name(need.vn_file)?);
+            while let Some(File::Link(target)) = self.files.get(&path) {
+                path = destination(&path, target);
+            }
+            let Some(File::Content(library, _)) = self.files.get(&path) else {
+                anyhow::bail!("no package has '{path}'");
+            };
+            let defined = Elf::parse(library)?.dynstrtab.to_vec()?;
+            for version in need.iter() {
+                let version = name(version.vna_name)?;
+                ensure!(defined.contains(&version), "'{path}' lacks the symbol version {version}");
+            }
         }
         Ok(())
     }
