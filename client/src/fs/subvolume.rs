@@ -131,6 +131,18 @@ impl Subvolumes {
 
     /// Opens a subvolume for mounting, and returns its layout.
     pub async fn open(&self, name: &str) -> Result<Tree> {
+        let retries = Retries::new(&self.cluster);
+        loop {
+            match self.open_once(name).await {
+                // A monitor that cannot reach its leader gives up before this client's timeout.
+                Err(error)
+                    if error.code == ErrorCode::TimedOut && !retries.time_left().is_zero() => {}
+                result => return result,
+            }
+        }
+    }
+
+    async fn open_once(&self, name: &str) -> Result<Tree> {
         let id = self.get(name).await?.id;
         open(&self.cluster, id).await?;
         self.ask(&nacre_admin::fs_tree::Get { tree: id }).await

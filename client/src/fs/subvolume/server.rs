@@ -62,7 +62,7 @@ impl Retries<'_> {
         Retries { cluster, started: cluster.now(), pause: PAUSE_MIN }
     }
 
-    fn time_left(&self) -> Duration {
+    pub fn time_left(&self) -> Duration {
         let elapsed = self.cluster.now().since(self.started);
         self.cluster.timeout().map_or(Duration::MAX, |timeout| timeout.saturating_sub(elapsed))
     }
