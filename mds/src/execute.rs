@@ -71,7 +71,8 @@ pub fn execute(view: &mut View<'_>, op: &FsOp) -> Step<Done> {
     let mut done = dispatch(view, op)?;
     match op {
         FsOp::Rename(rename) if rename.flags == rename::EXCHANGE && mutant!(ExchangeUncounted) => {}
-        FsOp::Make(_) | FsOp::MakeUnnamed(_) | FsOp::Link(_) | FsOp::Rename(_) => {
+        FsOp::Rename(_) => rename::account(view, &done)?,
+        FsOp::Make(_) | FsOp::MakeUnnamed(_) | FsOp::Link(_) => {
             usage::account_within_quotas(view)?;
         }
         FsOp::Extend(FsExtend { limit: 1.., .. }) | FsOp::Hold(FsWant { limit: 1.., .. }) => {

@@ -33,6 +33,8 @@ pub enum Stop {
     Load(Vec<Place>),
     /// Others have to hold no more than that of an inode first.
     Recall { ino: u64, to: FsHold },
+    /// The requester has to release an inode first, unless it has that open.
+    RecallOwn(u64),
     /// Data past the end of a file has to go first.
     Cut(u64),
     /// Unused reservations have to be taken back first.

@@ -6,8 +6,8 @@ use super::{Done, Want, changed, check_name, names_changed};
 use crate::record::{NameRecord, ROOT, is_directory};
 use crate::usage;
 use crate::view::{Step, Stop, View};
-use nacre_wire::errno::{EEXIST, EINVAL, EISDIR, ENOENT, ENOTDIR, ENOTEMPTY};
-use nacre_wire::messages::{FsInode, FsMake, FsRename};
+use nacre_wire::errno::{EDQUOT, EEXIST, EINVAL, EISDIR, ENOENT, ENOTDIR, ENOTEMPTY};
+use nacre_wire::messages::{FsHold, FsInode, FsMake, FsRename};
 
 const NO_REPLACE: u32 = 1;
 pub const EXCHANGE: u32 = 2;
@@ -123,6 +123,21 @@ pub fn rename(view: &mut View<'_>, rename: &FsRename) -> Step<Done> {
         done.seen.push((other, want));
     }
     Ok(done)
+}
+
+/// Charges a rename. The file that it replaces counts while it may be open, so a requester that
+/// only caches that file releases it before the rename fails.
+pub fn account(view: &mut View<'_>, done: &Done) -> Step<()> {
+    let result = usage::account_within_quotas(view);
+    match (&result, done.seen.last()) {
+        (Err(Stop::Errno(EDQUOT)), Some((replaced, Want::Keep)))
+            if replaced.nlink == 0
+                && view.holds.level(replaced.ino, view.session) > FsHold::Open =>
+        {
+            Err(Stop::RecallOwn(replaced.ino))
+        }
+        _ => result,
+    }
 }
 
 /// The parent of an inode once one of its names has moved. A file that is charged to a third

@@ -208,6 +208,10 @@ impl Mds {
                 self.wait(Wait::Inode(ino), request);
                 self.recall(ino, request.0, to);
             }
+            Stop::RecallOwn(ino) => {
+                self.wait(Wait::Inode(ino), request);
+                self.recall(ino, 0, FsHold::Open);
+            }
             Stop::Cut(ino) => {
                 self.wait(Wait::Cut(ino), request);
                 self.cut(ino, out);
