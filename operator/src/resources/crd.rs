@@ -1,0 +1,217 @@
+//! The CustomResourceDefinitions, derived from the spec and status types.
+//!
+//! Every object in a spec preserves unknown fields, so that the operator sees and refuses them.
+//! Otherwise the API server would drop them for any client that does not ask for strict validation,
+//! and a misspelled `deviceFilter` could select every disk.
+
+use schemars::JsonSchema;
+use schemars::generate::SchemaSettings;
+use serde_json::{Value, json};
+
+use super::validate::{
+    DATA_DIR_PATTERN, DATA_DIR_RULE, MON_COUNT_RULE, MON_COUNTS, NAME_PATTERN, NAME_RULE,
+};
+use super::{
+    Api, ClusterSpec, ClusterStatus, ConvertError, FilesystemSpec, Kind, ObjectStoreSpec,
+    ObjectStoreUserSpec, PoolSpec, Status,
+};
+
+/// The definitions of one API group, in the order of [`Kind::ALL`].
+pub fn crds(api: Api) -> Vec<Value> {
+    Kind::ALL.into_iter().map(|kind| crd(api, kind)).collect()
+}
+
+/// [`crds`] as a stream of YAML documents.
+pub fn crds_yaml(api: Api) -> Result<String, ConvertError> {
+    Ok(crds(api).iter().map(to_yaml).collect::<Result<Vec<_>, _>>()?.join("---\n"))
+}
+
+pub(super) fn to_yaml(object: &Value) -> Result<String, ConvertError> {
+    serde_saphyr::to_string(object).map_err(|error| ConvertError::Yaml(error.to_string()))
+}
+
+fn crd(api: Api, kind: Kind) -> Value {
+    let mut names =
+        json!({"kind": kind.name(api), "plural": kind.plural(api), "categories": ["nacre"]});
+    if (api, kind) == (Api::Nacre, Kind::Cluster) {
+        // Several other operators also define a `Cluster`.
+        names["shortNames"] = json!(["nacrecluster"]);
+    }
+    json!({
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": {
+            "name": format!("{}.{}", kind.plural(api), api.group()),
+            "labels": {"app.kubernetes.io/part-of": "nacre"},
+            // Deleting a definition deletes its resources, which `helm uninstall` must not do.
+            "annotations": {"helm.sh/resource-policy": "keep"},
+        },
+        "spec": {
+            "group": api.group(),
+            "scope": "Namespaced",
+            "names": names,
+            "versions": [{
+                "name": api.version(),
+                "served": true,
+                "storage": true,
+                "subresources": {"status": {}},
+                "additionalPrinterColumns": columns(kind),
+                "schema": {"openAPIV3Schema": object_schema(api, kind)},
+            }],
+        },
+    })
+}
+
+fn columns(kind: Kind) -> Vec<Value> {
+    let own = match kind {
+        Kind::Cluster => Some(("Health", "string", ".status.health")),
+        Kind::ObjectStore => Some(("Endpoint", "string", ".status.info.endpoint")),
+        Kind::ObjectStoreUser => Some(("Secret", "string", ".status.info.secretName")),
+        Kind::BlockPool | Kind::Filesystem => None,
+    };
+    [("Phase", "string", ".status.phase")]
+        .into_iter()
+        .chain(own)
+        .chain([
+            ("Age", "date", ".metadata.creationTimestamp"),
+            ("Message", "string", ".status.message"),
+        ])
+        .map(|(name, kind, path)| json!({"name": name, "type": kind, "jsonPath": path}))
+        .collect()
+}
+
+fn object_schema(api: Api, kind: Kind) -> Value {
+    let (spec, status) = match kind {
+        Kind::Cluster => (derived::<ClusterSpec>(), derived::<ClusterStatus>()),
+        Kind::BlockPool => (derived::<PoolSpec>(), derived::<Status>()),
+        Kind::Filesystem => (derived::<FilesystemSpec>(), derived::<Status>()),
+        Kind::ObjectStore => (derived::<ObjectStoreSpec>(), derived::<Status>()),
+        Kind::ObjectStoreUser => (derived::<ObjectStoreUserSpec>(), derived::<Status>()),
+    };
+    let mut spec = structural(&spec, Part::Spec);
+    spec["x-kubernetes-validations"] = json!(rules(api, kind));
+    if (api, kind) == (Api::Rook, Kind::Cluster) {
+        spec["properties"]["network"]["properties"]["provider"] =
+            json!({"type": "string", "description": "`host` means the same as `hostNetwork`."});
+    }
+    json!({
+        "type": "object",
+        "description": spec["description"],
+        "required": ["spec"],
+        "properties": {"spec": spec, "status": structural(&status, Part::Status)},
+        // The name becomes part of the names of Services and labels, which have 63 characters.
+        "x-kubernetes-validations": [
+            rule(&format!("self.metadata.name.matches('{NAME_PATTERN}')"), NAME_RULE),
+        ],
+    })
+}
+
+fn rule(expression: &str, message: &str) -> Value {
+    json!({"rule": expression, "message": message})
+}
+
+/// `value` is a CEL expression that yields the default for an absent field, so that adding or
+/// removing the field counts as a change.
+fn immutable(field: &str, value: &str) -> Value {
+    let old = value.replace("self.", "oldSelf.");
+    // The API server cannot bound the cost of `==` on the results of `orValue`, and refuses it.
+    rule(&format!("({value}) in [{old}]"), &format!("{field} cannot be changed after creation"))
+}
+
+/// The CEL rules of a spec. An immutable field is also validated here, because a wrong value could
+/// not be corrected later.
+fn rules(api: Api, kind: Kind) -> Vec<Value> {
+    let failure_domain =
+        |pool: &str| immutable("failureDomain", &format!("{pool}.?failureDomain.orValue('host')"));
+    match kind {
+        Kind::Cluster => {
+            let ClusterSpec { data_dir_host_path, mon, .. } = ClusterSpec::default();
+            let directory = format!("self.?dataDirHostPath.orValue('{data_dir_host_path}')");
+            let mut host_network = "self.?network.?hostNetwork.orValue(false)".to_owned();
+            if api == Api::Rook {
+                host_network += " || self.?network.?provider.orValue('') == 'host'";
+            }
+            vec![
+                rule(
+                    &format!("self.?mon.?count.orValue({}) in {MON_COUNTS:?}", mon.count),
+                    MON_COUNT_RULE,
+                ),
+                rule(
+                    &format!(
+                        "!has(self.dataDirHostPath) || self.dataDirHostPath.matches('{DATA_DIR_PATTERN}')"
+                    ),
+                    &format!("dataDirHostPath: {DATA_DIR_RULE}"),
+                ),
+                immutable("dataDirHostPath", &directory),
+                immutable("network.hostNetwork", &host_network),
+            ]
+        }
+        Kind::BlockPool => vec![failure_domain("self")],
+        Kind::Filesystem => vec![
+            failure_domain("self.?metadataPool"),
+            failure_domain("self.?dataPools[?0]"),
+            immutable("dataPools[0].name", "self.?dataPools[?0].?name.orValue('data0')"),
+        ],
+        Kind::ObjectStore => vec![failure_domain("self.?dataPool")],
+        Kind::ObjectStoreUser => vec![
+            rule("has(self.store) && self.store != ''", "store: give the name of an object store"),
+            immutable("store", "self.store"),
+        ],
+    }
+}
+
+fn derived<T: JsonSchema>() -> Value {
+    let settings =
+        SchemaSettings::draft2020_12().with(|settings| settings.inline_subschemas = true);
+    settings.into_generator().into_root_schema_for::<T>().to_value()
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Part {
+    Spec,
+    Status,
+}
+
+/// Reduces a JSON schema to the structural subset that Kubernetes accepts. Defaults are only
+/// described: the API server would otherwise write them into the user's spec.
+fn structural(schema: &Value, part: Part) -> Value {
+    // The type of an optional field is `[TYPE, "null"]`.
+    let kind = schema["type"].get(0).unwrap_or(&schema["type"]);
+    let mut out = match schema["oneOf"].as_array() {
+        Some(variants) => {
+            let names: Vec<&Value> = variants.iter().map(|variant| &variant["const"]).collect();
+            json!({"type": "string", "enum": names})
+        }
+        // The only untyped values are quantities.
+        None if kind.is_null() => json!({"x-kubernetes-int-or-string": true}),
+        None => json!({"type": kind}),
+    };
+    for bound in ["minimum", "maximum", "minItems", "maxItems"] {
+        if let Some(value) = schema.get(bound) {
+            out[bound] = value.clone();
+        }
+    }
+    if let Some(description) = schema["description"].as_str() {
+        let default = match (part, &schema["default"]) {
+            (Part::Spec, Value::String(text)) if !text.is_empty() => format!(" Default: `{text}`."),
+            (Part::Spec, value @ (Value::Bool(_) | Value::Number(_))) => {
+                format!(" Default: `{value}`.")
+            }
+            _ => String::new(),
+        };
+        out["description"] = json!(description.replace('\n', " ") + &default);
+    }
+    if let Some(properties) = schema["properties"].as_object() {
+        for (name, property) in properties {
+            out["properties"][name] = structural(property, part);
+        }
+        if part == Part::Spec {
+            out["x-kubernetes-preserve-unknown-fields"] = json!(true);
+        }
+    } else if kind == "object" {
+        out["additionalProperties"] = structural(&schema["additionalProperties"], part);
+    } else if kind == "array" {
+        out["items"] = structural(&schema["items"], part);
+    }
+    out
+}

@@ -1,0 +1,85 @@
+//! Turns the `spec` of an object of either API group into a validated, typed spec.
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::{Api, Kind, rook};
+
+/// The spec of one kind of resource.
+pub trait Spec: DeserializeOwned {
+    /// The kind that has this spec.
+    const KIND: Kind;
+
+    /// Checks what the types do not express and what needs no knowledge of the cluster.
+    fn validate(&self) -> Result<(), Invalid>;
+}
+
+/// A valid spec.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Parsed<S> {
+    /// The spec, with defaults filled in.
+    pub spec: S,
+    /// Rook's fields that have no effect, each as `PATH: REASON`.
+    pub ignored: Vec<String>,
+}
+
+/// Why a spec is refused: the field, the reason and what to do.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct Invalid(pub String);
+
+impl Invalid {
+    /// A message can quote the spec, and must fit in a Kubernetes event. Longer ones are truncated.
+    const BYTES_MAX: usize = 1000;
+
+    pub(super) fn at(path: &str, reason: &str) -> Self {
+        let mut message = format!("{path}: {reason}");
+        while message.len() > Self::BYTES_MAX {
+            message.pop();
+        }
+        Self(message)
+    }
+}
+
+/// Parses the value of an object's `spec`. A null value counts as an absent field.
+pub fn parse<S: Spec>(api: Api, spec: &Value) -> Result<Parsed<S>, Invalid> {
+    let Parsed { spec, ignored } = normalize(api, S::KIND, spec)?;
+    Ok(Parsed { spec: typed(spec)?, ignored })
+}
+
+/// The spec as `nacre.io` writes it, not yet validated.
+pub(super) fn normalize(api: Api, kind: Kind, spec: &Value) -> Result<Parsed<Value>, Invalid> {
+    let mut spec = match spec {
+        Value::Null => json!({}),
+        Value::Object(_) => spec.clone(),
+        _ => return Err(Invalid::at("spec", "must be an object")),
+    };
+    remove_nulls(&mut spec);
+    let ignored = match api {
+        Api::Nacre => Vec::new(),
+        Api::Rook => rook::translate(kind, &mut spec)?,
+    };
+    Ok(Parsed { spec, ignored })
+}
+
+pub(super) fn typed<S: Spec>(spec: Value) -> Result<S, Invalid> {
+    if spec["dataPools"].as_array().is_some_and(|pools| pools.len() != 1) {
+        return Err(Invalid::at("spec.dataPools", "a file system has exactly one data pool"));
+    }
+    let spec: S = serde_path_to_error::deserialize(spec).map_err(|error| {
+        Invalid::at(&format!("spec.{}", error.path()), &error.inner().to_string())
+    })?;
+    spec.validate()?;
+    Ok(spec)
+}
+
+fn remove_nulls(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|_, field| !field.is_null());
+            fields.values_mut().for_each(remove_nulls);
+        }
+        Value::Array(items) => items.iter_mut().for_each(remove_nulls),
+        _ => {}
+    }
+}

@@ -1,0 +1,163 @@
+//! Translates the spec of a `ceph.rook.io` resource into that of its `nacre.io` counterpart.
+//!
+//! Most fields are the same. A few have another shape and are moved, and [`fields`] lists those
+//! that Nacre lacks. Any other field stays in place, so that parsing refuses it as unknown.
+
+mod fields;
+
+use serde_json::{Map, Value, json};
+
+use super::{Invalid, Kind};
+use fields::Rule;
+
+/// Rewrites `spec`, an object without nulls, and returns the fields that have no effect.
+pub(super) fn translate(kind: Kind, spec: &mut Value) -> Result<Vec<String>, Invalid> {
+    if kind == Kind::Cluster {
+        check_cluster_values(spec)?;
+        move_cluster_fields(spec)?;
+    }
+    let mut ignored = Vec::new();
+    for (prefix, table) in fields::of(kind) {
+        for (rule, paths) in *table {
+            for path in paths.split_whitespace() {
+                apply(*rule, spec, "spec", &format!("{prefix}{path}"), &mut ignored)?;
+            }
+        }
+    }
+    ignored.sort();
+    Ok(ignored)
+}
+
+/// Applies `rule` to the fields at `pattern` below `value`, whose own path is `path`.
+fn apply(
+    rule: Rule,
+    value: &mut Value,
+    path: &str,
+    pattern: &str,
+    ignored: &mut Vec<String>,
+) -> Result<(), Invalid> {
+    if let Value::Array(items) = value {
+        for (index, item) in items.iter_mut().enumerate() {
+            apply(rule, item, &format!("{path}[{index}]"), pattern, ignored)?;
+        }
+    }
+    let Value::Object(fields) = value else { return Ok(()) };
+    let (name, rest) = pattern.split_once('.').unwrap_or((pattern, ""));
+    let Some(field) = fields.get_mut(name) else { return Ok(()) };
+    let path = format!("{path}.{name}");
+    if !rest.is_empty() {
+        return apply(rule, field, &path, rest, ignored);
+    }
+    match rule {
+        Rule::Ignored(reason) if *field != json!({}) => ignored.push(format!("{path}: {reason}")),
+        Rule::Refused(reason) if !is_off(field) => {
+            return Err(Invalid::at(&path, &format!("{reason}; remove the field")));
+        }
+        Rule::Optional if *field != json!("") && *field != json!(0) => return Ok(()),
+        Rule::Section if *field != json!({}) => {
+            let name = field.as_object().and_then(|fields| fields.keys().next());
+            let path = name.map_or(path.clone(), |name| format!("{path}.{name}"));
+            return Err(Invalid::at(&path, "unknown or unsupported field; remove it"));
+        }
+        _ => {}
+    }
+    fields.remove(name);
+    Ok(())
+}
+
+/// Whether a value asks for nothing.
+fn is_off(value: &Value) -> bool {
+    match value {
+        Value::Null => true,
+        Value::Bool(on) => !on,
+        Value::Number(number) => number.as_u64() == Some(0),
+        Value::String(text) => ["", "false", "none"].contains(&text.as_str()),
+        Value::Array(items) => items.is_empty(),
+        Value::Object(fields) => {
+            value["enabled"].as_bool() == Some(false) || fields.values().all(is_off)
+        }
+    }
+}
+
+fn check_cluster_values(spec: &Value) -> Result<(), Invalid> {
+    if spec.pointer("/cleanupPolicy/sanitizeDisks/method").is_some_and(|method| method != "quick") {
+        let reason = "cleanup does not overwrite data; use quick, and erase the disks yourself";
+        return Err(Invalid::at("spec.cleanupPolicy.sanitizeDisks.method", reason));
+    }
+    if spec["storage"]["useAllNodes"].as_bool() == Some(true) && !is_off(&spec["storage"]["nodes"])
+    {
+        let reason = "Rook disregards this list while useAllNodes is true; remove one of the two";
+        return Err(Invalid::at("spec.storage.nodes", reason));
+    }
+    Ok(())
+}
+
+fn move_cluster_fields(spec: &mut Value) -> Result<(), Invalid> {
+    if spec["network"]["provider"] == "host" {
+        take(spec, "/network", "provider");
+        put(spec, "network", "hostNetwork", json!(true))?;
+    }
+    if let Some(timeout) = take(spec, "/healthCheck/daemonHealth/mon", "timeout") {
+        let seconds = timeout.as_str().and_then(seconds).ok_or_else(|| {
+            let path = "spec.healthCheck.daemonHealth.mon.timeout";
+            Invalid::at(path, "use a duration such as 600s, 10m or 1h30m")
+        })?;
+        put(spec, "mon", "failoverTimeoutSeconds", json!(seconds))?;
+    }
+    if let Some(tolerations) = take(spec, "/placement/all", "tolerations") {
+        put(spec, "placement", "tolerations", tolerations)?;
+    }
+    if let Some(affinity) = take(spec, "/placement/all", "nodeAffinity") {
+        let labels = required_labels(&affinity).ok_or_else(|| {
+            let reason = "use one required term, whose expressions are `In` with one value each";
+            Invalid::at("spec.placement.all.nodeAffinity", reason)
+        })?;
+        put(spec, "placement", "nodeSelector", Value::Object(labels))?;
+    }
+    Ok(())
+}
+
+fn take(spec: &mut Value, parent: &str, name: &str) -> Option<Value> {
+    spec.pointer_mut(parent)?.as_object_mut()?.remove(name)
+}
+
+fn put(spec: &mut Value, section: &str, name: &str, value: Value) -> Result<(), Invalid> {
+    let fields = &mut spec[section];
+    if !fields.is_object() && !fields.is_null() {
+        return Err(Invalid::at(&format!("spec.{section}"), "must be an object"));
+    }
+    if fields.get(name).is_some_and(|given| *given != value && !is_off(given)) {
+        let reason = "Rook's field for the same setting has another value; remove one of the two";
+        return Err(Invalid::at(&format!("spec.{section}.{name}"), reason));
+    }
+    fields[name] = value;
+    Ok(())
+}
+
+/// Parses a Go duration of whole hours, minutes and seconds.
+fn seconds(duration: &str) -> Option<u32> {
+    duration.split_inclusive(['h', 'm', 's']).try_fold(0u32, |sum, part| {
+        let mut units = [('h', 3600), ('m', 60), ('s', 1)].into_iter();
+        let (count, unit) =
+            units.find_map(|(name, unit)| Some((part.strip_suffix(name)?, unit)))?;
+        sum.checked_add(count.parse::<u32>().ok()?.checked_mul(unit)?)
+    })
+}
+
+/// The node selector that means exactly the same as a node affinity, if there is one.
+fn required_labels(affinity: &Value) -> Option<Map<String, Value>> {
+    fn only<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
+        object.as_object().filter(|fields| fields.len() == 1)?.get(name)
+    }
+    let required = only(affinity, "requiredDuringSchedulingIgnoredDuringExecution")?;
+    let [term] = only(required, "nodeSelectorTerms")?.as_array()?.as_slice() else { return None };
+    let mut labels = Map::new();
+    for expression in only(term, "matchExpressions")?.as_array()? {
+        let [value] = expression["values"].as_array()?.as_slice() else { return None };
+        let repeated = labels.insert(expression["key"].as_str()?.into(), value.clone()).is_some();
+        if repeated || expression["operator"] != "In" {
+            return None;
+        }
+    }
+    (!labels.is_empty()).then_some(labels)
+}

@@ -1,0 +1,218 @@
+//! Rook's fields that Nacre lacks.
+//!
+//! A field is ignored only if that cannot weaken durability, confidentiality or a quota, and cannot
+//! change which disks are used. Every other field is refused unless it is switched off.
+
+use crate::resources::Kind;
+use Rule::{Ignored, Optional, Refused, Section};
+
+#[derive(Clone, Copy)]
+pub(super) enum Rule {
+    /// The field is named in the status, with this reason.
+    Ignored(&'static str),
+    /// The spec is invalid for this reason, unless the field is switched off.
+    Refused(&'static str),
+    /// Nacre has the field too, but Rook writes its absence as 0 or an empty string.
+    Optional,
+    /// An object that the earlier rules must have emptied.
+    Section,
+}
+
+/// Rules in the order of their application, each with its paths. A path passes through lists.
+type Table = &'static [(Rule, &'static str)];
+
+/// The tables of a kind, each with the prefix of its paths.
+pub(super) fn of(kind: Kind) -> &'static [(&'static str, Table)] {
+    match kind {
+        Kind::Cluster => &[
+            ("", CLUSTER),
+            ("storage.", DISKS),
+            ("storage.devices.", DISKS),
+            ("storage.nodes.", DISKS),
+            ("storage.nodes.devices.", DISKS),
+        ],
+        Kind::BlockPool => &[("", BLOCK_POOL), ("", POOL)],
+        Kind::Filesystem => &[
+            ("", FILESYSTEM),
+            ("metadataPool.", POOL),
+            ("dataPools.", POOL),
+            ("metadataServer.", PODS),
+        ],
+        Kind::ObjectStore => {
+            &[("metadataPool.", POOL), ("", OBJECT_STORE), ("dataPool.", POOL), ("gateway.", PODS)]
+        }
+        Kind::ObjectStoreUser => &[("", OBJECT_STORE_USER)],
+    }
+}
+
+const POD_SETTINGS: Rule = Ignored("the operator sets the pods' metadata, priority and probes");
+const POLLING: Rule = Ignored("the operator checks health at its own interval");
+const DATA_IS_KEPT: Rule = Ignored("deleting the resource never deletes its data");
+const NO_MIRRORING: Rule = Refused("Nacre does not mirror data to another cluster");
+const NO_ENCRYPTION: Rule = Refused("Nacre does not encrypt disks");
+const NO_CLASSES: Rule = Refused("the operator does not manage device classes or CRUSH locations");
+const NO_CLAIMS: Rule = Refused("daemons use the nodes' own disks, not volume claims");
+
+const CLUSTER: Table = &[
+    (Ignored("Nacre runs its own image; set spec.image to choose it"), "cephVersion"),
+    (
+        Ignored("an upgrade always waits until a daemon can stop safely"),
+        "skipUpgradeChecks waitTimeoutForHealthyOSDInMinutes upgradeOSDRequiresHealthyPGs
+         storage.osdMaxUpdatesInParallel",
+    ),
+    (Ignored("the monitors do the work of Ceph's manager"), "mgr placement.mgr resources.mgr"),
+    (Ignored("daemons record their own crashes"), "crashCollector resources.crashcollector"),
+    (Ignored("daemons log to the pods' output"), "logCollector resources.logcollector"),
+    (
+        Ignored("Nacre has no such pod"),
+        "resources.mgr-sidecar resources.prepareosd resources.cleanup resources.exporter
+         resources.cmd-reporter monitoring.exporter",
+    ),
+    (
+        Ignored("the dashboard is at / on port 8443, or 7000 without ssl"),
+        "dashboard.port dashboard.urlPrefix",
+    ),
+    (
+        Ignored("the dashboard does not query Prometheus"),
+        "dashboard.prometheusEndpoint dashboard.prometheusEndpointSSLVerify",
+    ),
+    (Ignored("the rules are created in the cluster's namespace"), "monitoring.rulesNamespace"),
+    (Ignored("only monitoring.enabled applies"), "monitoring.metricsDisabled monitoring.interval"),
+    (Ignored("connections are always encrypted, and never compressed"), "network.connections"),
+    (
+        Ignored("the operator always manages pod disruption budgets, and no others"),
+        "disruptionManagement.managePodBudgets disruptionManagement.pgHealthCheckTimeout
+         disruptionManagement.manageMachineDisruptionBudgets
+         disruptionManagement.machineDisruptionBudgetNamespace",
+    ),
+    (Ignored("Nacre's CSI driver has no such options"), "csi"),
+    (
+        Ignored("the operator does not change the class or weight of an OSD"),
+        "storage.allowDeviceClassUpdate storage.allowOsdCrushWeightUpdate",
+    ),
+    (Ignored("spec.resources applies to all nodes"), "storage.nodes.resources"),
+    (POD_SETTINGS, "labels priorityClassNames healthCheck.livenessProbe healthCheck.startupProbe"),
+    (
+        POLLING,
+        "healthCheck.daemonHealth.mon.interval healthCheck.daemonHealth.osd
+         healthCheck.daemonHealth.status",
+    ),
+    (
+        Refused("monitor failover is always on, with a timeout that you can raise"),
+        "healthCheck.daemonHealth.mon.disabled",
+    ),
+    (
+        Ignored("cleanup erases the disks' signatures, and does not overwrite their data"),
+        "cleanupPolicy.sanitizeDisks",
+    ),
+    (Refused("deletion always waits for the volumes"), "cleanupPolicy.allowUninstallWithVolumes"),
+    (Refused("only blank disks are used"), "cleanupPolicy.wipeDevicesFromOtherClusters"),
+    (Ignored("Nacre authenticates with certificates"), "security.cephx.csi.keyType"),
+    (Refused("the operator does not rotate keys on request"), "security.cephx"),
+    (Ignored("mute a health check with `nacre health mute`"), "healthCheck.muteHealthWarning"),
+    (
+        Ignored("only the annotations for all, mon and osd apply"),
+        "annotations.mgr annotations.cleanup annotations.prepareosd annotations.crashcollector
+         annotations.exporter annotations.cmdreporter annotations.clusterMetadata
+         annotations.dashboard annotations.keyrotation",
+    ),
+    (NO_MIRRORING, "rbdMirroring"),
+    (NO_ENCRYPTION, "security.kms security.keyRotation"),
+    (NO_CLAIMS, "mon.volumeClaimTemplate storage.storageClassDeviceSets"),
+    (
+        Refused("monitors are spread over nodes, not zones"),
+        "mon.stretchCluster mon.zones mon.failureDomainLabel",
+    ),
+    (Refused("an external cluster needs only the CSI driver, without the operator"), "external"),
+    (
+        Refused("Ceph's settings do not apply: use `nacre config set`"),
+        "cephConfig cephConfigFromSecret",
+    ),
+    (
+        Refused("daemons use the primary address of their pod or node"),
+        "network.provider network.selectors network.addressRanges network.ipFamily
+         network.dualStack network.multiClusterService",
+    ),
+    (
+        Refused("only nodeAffinity and tolerations of placement.all are supported"),
+        "placement.all placement.mon placement.osd placement.prepareosd placement.cleanup
+         placement.arbiter storage.onlyApplyOSDPlacement storage.scheduleAlways",
+    ),
+    (Section, "healthCheck.daemonHealth.mon healthCheck.daemonHealth healthCheck security"),
+];
+
+const DISKS: Table = &[
+    (Optional, "deviceFilter devicePathFilter"),
+    (NO_ENCRYPTION, "config.encryptedDevice"),
+    (NO_CLASSES, "config.deviceClass location"),
+    (NO_CLAIMS, "volumeClaimTemplates"),
+    (Refused("an OSD keeps everything on one disk"), "config.metadataDevice directories"),
+    (
+        Ignored("each disk gets one OSD, which lays out its own store"),
+        "config.osdsPerDevice config.storeType config.databaseSizeMB config.walSizeMB
+         config.journalSizeMB",
+    ),
+    (Section, "config"),
+];
+
+const POOL: Table = &[
+    (Refused("Nacre has no erasure coding, only replicated pools"), "erasureCoded"),
+    (NO_MIRRORING, "mirroring"),
+    (
+        NO_CLASSES,
+        "deviceClass crushRoot replicated.hybridStorage replicated.replicasPerFailureDomain
+         replicated.subFailureDomain",
+    ),
+    (Refused("set a pool's quota with `nacre pool set`"), "quotas"),
+    (Ignored("Nacre does not compress data"), "compressionMode parameters.compression_mode"),
+    (
+        Ignored("the number of PGs is chosen once, from the number of OSDs"),
+        "replicated.targetSizeRatio parameters.target_size_ratio parameters.bulk",
+    ),
+    (Ignored("the operator does not change a pool's CRUSH rule"), "enableCrushUpdates"),
+    (POLLING, "statusCheck"),
+    (Section, "parameters"),
+];
+
+const BLOCK_POOL: Table = &[
+    (Refused("a pool has the name of its resource"), "name"),
+    (Ignored("metrics are not configured by pool"), "enableRBDStats"),
+    (Ignored("a pool has no pods to annotate"), "annotations"),
+];
+
+const PODS: Table = &[
+    (POD_SETTINGS, "annotations labels priorityClassName livenessProbe startupProbe"),
+    (
+        Ignored("the operator spreads the pods over nodes"),
+        "placement.podAntiAffinity placement.topologySpreadConstraints",
+    ),
+    (Refused("the cluster's placement applies to all daemons"), "placement"),
+];
+
+const FILESYSTEM: Table = &[
+    (DATA_IS_KEPT, "preservePoolsOnDelete preserveFilesystemOnDelete"),
+    (
+        Ignored("a file system has one active metadata server and one standby"),
+        "metadataServer.activeCount metadataServer.activeStandby",
+    ),
+    (Refused("the pools' names start with that of the file system"), "preservePoolNames"),
+    (NO_MIRRORING, "mirroring"),
+    (POLLING, "statusCheck"),
+];
+
+const OBJECT_STORE: Table = &[
+    (Optional, "gateway.port gateway.securePort gateway.sslCertificateRef"),
+    (DATA_IS_KEPT, "preservePoolsOnDelete"),
+    (Ignored("buckets and accounts are stored in the data pool"), "metadataPool"),
+    (Ignored("the gateway serves S3"), "gateway.type"),
+    (POD_SETTINGS, "healthCheck"),
+    (Refused("gateway.instances sets the number of gateways"), "gateway.allNodes"),
+    (Refused("the gateway keeps its own encryption keys: see `nacre s3 kms`"), "security"),
+    (NO_MIRRORING, "zone"),
+];
+
+const OBJECT_STORE_USER: Table = &[
+    (Ignored("an account is displayed by its name"), "displayName"),
+    (Refused("set an account's quota with `nacre s3 quota`"), "quotas"),
+    (Refused("the gateway has no administration API"), "capabilities"),
+];

@@ -1,0 +1,212 @@
+//! Parsing, validation, disk selection, and the translation of Rook's resources.
+
+use nacre_operator::resources::{
+    Api, BlockPoolSpec, ClusterSpec, FilesystemSpec, Invalid, Kind, ObjectStoreSpec,
+    ObjectStoreUserSpec, convert, parse,
+};
+use proptest::prelude::*;
+use serde_json::{Value, json};
+
+fn yaml(text: &str) -> Value {
+    serde_saphyr::from_str(text).unwrap()
+}
+
+/// Parses a spec of any kind, and returns the ignored fields.
+pub fn check(api: Api, kind: Kind, spec: &Value) -> Result<Vec<String>, Invalid> {
+    Ok(match kind {
+        Kind::Cluster => parse::<ClusterSpec>(api, spec)?.ignored,
+        Kind::BlockPool => parse::<BlockPoolSpec>(api, spec)?.ignored,
+        Kind::Filesystem => parse::<FilesystemSpec>(api, spec)?.ignored,
+        Kind::ObjectStore => parse::<ObjectStoreSpec>(api, spec)?.ignored,
+        Kind::ObjectStoreUser => parse::<ObjectStoreUserSpec>(api, spec)?.ignored,
+    })
+}
+
+/// Each line of `table` is `SPEC => PART OF THE MESSAGE`.
+fn assert_refused(api: Api, kind: Kind, table: &str) {
+    for line in table.lines() {
+        let (spec, expected) = line.trim().split_once(" => ").unwrap();
+        let Invalid(message) = check(api, kind, &yaml(spec)).expect_err(spec);
+        assert!(message.contains(expected), "{spec}: {message}");
+    }
+}
+
+#[test]
+fn a_bad_spec_is_refused_with_the_field_and_the_remedy() {
+    for api in [Api::Nacre, Api::Rook] {
+        let cluster = "storage: {deviceFiltr: sdb} => spec.storage.deviceFiltr: unknown field
+            storage: {nodes: [{name: a, device: sdb}]} => nodes[0].device: unknown field
+            mon: {count: 4} => spec.mon.count: use 1, 3, 5 or 7
+            mon: {count: three} => spec.mon.count: invalid type
+            mon: {failoverTimeoutSeconds: 0} => at least 10 seconds
+            image: '' => spec.image: use an image name
+            dataDirHostPath: / => dedicated directory
+            dataDirHostPath: /var/lib/../.. => dedicated directory
+            storage: {deviceFilter: '('} => spec.storage.deviceFilter: regex parse error
+            storage: {deviceFilter: a, devices: [{name: b}]} => only one of
+            storage: {nodes: [{name: a}, {name: a}]} => listed twice
+            cleanupPolicy: {confirmation: please} => yes-really-destroy-data
+            resources: {osd: {limits: {memory: 4GB}}} => not a quantity
+            placement: {tolerations: [{key: a, effect: Never}]} => NoSchedule";
+        assert_refused(api, Kind::Cluster, cluster);
+        let pool = "replicated: {size: 0} => 1 to 10
+            replicated: {size: 1} => requireSafeReplicaSize
+            failureDomain: rack => expected `host` or `osd`";
+        assert_refused(api, Kind::BlockPool, pool);
+        let filesystem = "dataPools: [{}, {}] => exactly one
+            dataPools: [{name: metadata}] => use another";
+        assert_refused(api, Kind::Filesystem, filesystem);
+        let store = "gateway: {port: 80, securePort: 443} => either port
+            gateway: {port: 80, sslCertificateRef: a} => needs securePort";
+        assert_refused(api, Kind::ObjectStore, store);
+        assert_refused(api, Kind::ObjectStoreUser, "{} => spec.store");
+    }
+    let only_rook = "cephVersion: {image: a} => unknown field
+        storage: {deviceFilter: ''} => would match every disk";
+    assert_refused(Api::Nacre, Kind::Cluster, only_rook);
+}
+
+#[test]
+fn rook_fields_that_protect_data_or_select_disks_are_never_ignored() {
+    let cluster = "storage: {config: {encryptedDevice: 'true'}} => does not encrypt
+        storage: {nodes: [{devices: [{config: {encryptedDevice: 'true'}}]}]} => does not encrypt
+        storage: {config: {encrypted: 'true'}} => spec.storage.config.encrypted: unknown
+        storage: {config: {metadataDevice: sdb}} => one disk
+        storage: {storageClassDeviceSets: [{count: 3}]} => not volume claims
+        storage: {useAllNodes: true, nodes: [{name: a}]} => remove one of the two
+        security: {kms: {tokenSecretName: a}} => does not encrypt
+        placement: {osd: {tolerations: [{key: a}]}} => spec.placement.osd
+        placement: {all: {nodeAffinity: {preferred: []}}} => one required term
+        network: {provider: multus} => spec.network.provider
+        external: {enable: true} => only the CSI driver
+        cleanupPolicy: {sanitizeDisks: {method: complete}} => does not overwrite
+        healthCheck: {daemonHealth: {mon: {timeout: 500ms}}} => use a duration";
+    assert_refused(Api::Rook, Kind::Cluster, cluster);
+    let pool = "erasureCoded: {dataChunks: 2, codingChunks: 1} => no erasure coding
+        mirroring: {enabled: true} => does not mirror
+        deviceClass: ssd => device classes
+        parameters: {min_size: '3'} => spec.parameters.min_size
+        quotas: {maxSize: 1Gi} => nacre pool set";
+    assert_refused(Api::Rook, Kind::BlockPool, pool);
+    let filesystem = "dataPools: [{erasureCoded: {dataChunks: 2}}] => dataPools[0].erasureCoded";
+    assert_refused(Api::Rook, Kind::Filesystem, filesystem);
+}
+
+const ROOK_CLUSTER: &str = "
+cephVersion: {image: ceph}
+mgr: {count: 2}
+annotations:
+rbdMirroring: {workers: 0}
+network: {provider: host}
+healthCheck: {daemonHealth: {mon: {disabled: false, timeout: 1m30s}}}
+storage: {deviceFilter: '', config: {encryptedDevice: 'false'}, nodes: [{name: a, config: null}]}
+placement:
+  all:
+    tolerations: [{key: storage, operator: Exists}]
+    nodeAffinity:
+      requiredDuringSchedulingIgnoredDuringExecution:
+        nodeSelectorTerms:
+        - matchExpressions: [{key: role, operator: In, values: [storage]}]
+";
+
+#[test]
+fn a_rook_cluster_means_the_same_as_its_counterpart() {
+    let ours = json!({
+        "network": {"hostNetwork": true},
+        "mon": {"failoverTimeoutSeconds": 90},
+        "storage": {"nodes": [{"name": "a"}]},
+        "placement": {
+            "nodeSelector": {"role": "storage"},
+            "tolerations": [{"key": "storage", "operator": "Exists"}],
+        },
+    });
+    let parsed = parse::<ClusterSpec>(Api::Rook, &yaml(ROOK_CLUSTER)).unwrap();
+    assert_eq!(parsed.spec, parse::<ClusterSpec>(Api::Nacre, &ours).unwrap().spec);
+    let paths: Vec<_> = parsed.ignored.iter().filter_map(|line| line.split(':').next()).collect();
+    assert_eq!(paths, ["spec.cephVersion", "spec.mgr"]);
+}
+
+#[test]
+fn only_selected_disks_are_used() {
+    let table = r"useAllNodes: true =>
+        useAllDevices: true =>
+        useAllNodes: true, useAllDevices: true => a/sdb a/nvme0 b/sdb
+        useAllNodes: true, useAllDevices: true, deviceFilter: '^nvme\d$' => a/nvme0
+        useAllNodes: true, devicePathFilter: by-id/b- => b/sdb
+        useAllDevices: true, nodes: [{name: b}] => b/sdb
+        useAllDevices: true, nodes: [{name: a, devices: [{name: sdb}]}] => a/sdb
+        nodes: [{name: a, devices: [{name: /dev/disk/by-id/a-nvme0}]}] => a/nvme0
+        useAllNodes: true, deviceFilter: sdb, nodes: [{name: a, useAllDevices: false}] => b/sdb";
+    for line in table.lines() {
+        let (storage, expected) = line.split_once("=>").unwrap();
+        let spec = yaml(&format!("storage: {{{storage}}}"));
+        let storage = parse::<ClusterSpec>(Api::Nacre, &spec).unwrap().spec.storage;
+        let selected = ["a/sdb", "a/nvme0", "b/sdb"].into_iter().filter(|disk| {
+            let (node, name) = disk.split_once('/').unwrap();
+            let link = format!("/dev/disk/by-id/{node}-{name}");
+            storage.selects_disk(node, &format!("/dev/{name}"), &[link])
+        });
+        assert_eq!(selected.collect::<Vec<_>>().join(" "), expected.trim(), "{line}");
+    }
+}
+
+#[test]
+fn convert_rewrites_resources_and_classes_and_keeps_other_objects() {
+    let input = "
+apiVersion: ceph.rook.io/v1
+kind: CephBlockPool
+metadata: {name: fast, namespace: rook-ceph, uid: a}
+spec: {replicated: {size: 2}, enableRBDStats: true}
+---
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+provisioner: rook-ceph.rbd.csi.ceph.com
+parameters: {pool: fast, clusterID: a, csi.storage.k8s.io/node-stage-secret-namespace: a}
+---
+{apiVersion: v1, kind: Other, mode: 0400, texts: ['0400', 'no']}
+";
+    let output = convert(input).unwrap();
+    assert!(output.starts_with("# Dropped spec.enableRBDStats: "), "{output}");
+    let objects: Vec<Value> = serde_saphyr::from_multiple(&output).unwrap();
+    let pool = json!({
+        "apiVersion": "nacre.io/v1alpha1",
+        "kind": "BlockPool",
+        "metadata": {"name": "fast", "namespace": "nacre"},
+        "spec": {"replicated": {"size": 2}},
+    });
+    assert_eq!(objects[0], pool);
+    assert_eq!(objects[1]["provisioner"], "csi.nacre.io");
+    assert_eq!(objects[1]["parameters"], json!({"pool": "fast"}));
+    assert_eq!(objects[2]["mode"], 0o400);
+    assert_eq!(objects[2]["texts"], json!(["0400", "no"]));
+
+    for (old, new, expected) in [
+        ("clusterID", "encrypted", "document 2: parameters.encrypted"),
+        ("size", "sise", "document 1: spec.replicated.sise"),
+        ("CephBlockPool", "CephNFS", "no equivalent"),
+        ("uid: a}", "uid: a", "invalid YAML"),
+        (input, "", "no Kubernetes object"),
+    ] {
+        let message = convert(&input.replace(old, new)).unwrap_err().to_string();
+        assert!(message.contains(expected), "{message}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn a_value_of_any_type_at_any_place_parses_or_is_refused(
+        path in prop::collection::vec(any::<usize>(), 0..6),
+        wrong in prop::sample::select(vec!["null", "true", "-1", "é", "[]", "[[1]]", "{a: b}"]),
+    ) {
+        let mut spec = yaml(ROOK_CLUSTER);
+        let mut place = &mut spec;
+        for step in path {
+            let Some(count) = place.as_object().map(|fields| fields.len()) else { break };
+            place = place.as_object_mut().unwrap().values_mut().nth(step % count).unwrap();
+        }
+        *place = yaml(wrong);
+        if let Err(Invalid(message)) = check(Api::Rook, Kind::Cluster, &spec) {
+            prop_assert!(message.starts_with("spec"), "{}", message);
+        }
+    }
+}
