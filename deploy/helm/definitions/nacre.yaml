@@ -1,0 +1,979 @@
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/part-of: nacre
+  name: clusters.nacre.io
+spec:
+  group: nacre.io
+  names:
+    categories:
+    - nacre
+    kind: Cluster
+    plural: clusters
+    shortNames:
+    - nacrecluster
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .status.health
+      name: Health
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: "A storage cluster: monitors, an OSD on each selected blank disk, and the CSI driver."
+        properties:
+          spec:
+            description: "A storage cluster: monitors, an OSD on each selected blank disk, and the CSI driver."
+            properties:
+              annotations:
+                description: Annotations of the pods.
+                properties:
+                  all:
+                    additionalProperties:
+                      type: string
+                    description: Annotations of all daemons' pods.
+                    type: object
+                  mon:
+                    additionalProperties:
+                      type: string
+                    description: Further annotations of the monitors' pods.
+                    type: object
+                  osd:
+                    additionalProperties:
+                      type: string
+                    description: Further annotations of the OSDs' pods.
+                    type: object
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              cleanupPolicy:
+                description: What happens to the data when this resource is deleted.
+                properties:
+                  confirmation:
+                    description: >-
+                      With `yes-really-destroy-data`, deleting the resource erases the OSDs' disks
+                      and the data directories. Otherwise they are kept.
+                    type: string
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              continueUpgradeAfterChecksEvenIfNotHealthy:
+                description: "Continue an upgrade while the cluster is unhealthy. A daemon still restarts only if all data stays available. Default: `false`."
+                type: boolean
+              dashboard:
+                description: The web dashboard.
+                properties:
+                  enabled:
+                    description: "Serve the dashboard, and create its Service. Default: `false`."
+                    type: boolean
+                  ssl:
+                    description: "Serve HTTPS on port 8443. Otherwise it serves HTTP on port 7000. Default: `true`."
+                    type: boolean
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              dataDirHostPath:
+                description: "Directory on each node for the monitors' data. It cannot be changed. Default: `/var/lib/nacre-cluster`."
+                type: string
+              disruptionManagement:
+                description: Behavior while a node is drained.
+                properties:
+                  osdMaintenanceTimeout:
+                    description: "Minutes that the OSDs of a drained node may be down before their data is copied elsewhere. Default: `30`."
+                    minimum: 0
+                    type: integer
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              image:
+                description: "Container image of the daemons. Changing it starts a rolling upgrade. Default: the operator's own image."
+                type: string
+              mon:
+                description: The monitors.
+                properties:
+                  allowMultiplePerNode:
+                    description: "Allow several monitors on one node. Losing that node can then stop the cluster. Default: `false`."
+                    type: boolean
+                  count:
+                    description: "Number of monitors: 1, 3, 5 or 7. Default: `3`."
+                    minimum: 0
+                    type: integer
+                  failoverTimeoutSeconds:
+                    description: "Seconds that a monitor may be out of quorum before it is replaced, at least 10. Default: `600`."
+                    minimum: 0
+                    type: integer
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              monitoring:
+                description: A ServiceMonitor and alert rules for the Prometheus operator.
+                properties:
+                  enabled:
+                    description: "Deploy it. Default: `false`."
+                    type: boolean
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              network:
+                description: The network of the daemons.
+                properties:
+                  hostNetwork:
+                    description: "Use the nodes' addresses, so that clients outside Kubernetes can connect. It cannot be changed. Default: `false`."
+                    type: boolean
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              placement:
+                description: Where the daemons may run.
+                properties:
+                  nodeSelector:
+                    additionalProperties:
+                      type: string
+                    description: Labels that a node must have to run daemons. Volumes can be used on every node.
+                    type: object
+                  tolerations:
+                    description: Taints that the daemons tolerate, as in a pod.
+                    items:
+                      description: A toleration.
+                      properties:
+                        effect:
+                          description: "`NoSchedule`, `PreferNoSchedule` or `NoExecute`. Empty matches every effect."
+                          type: string
+                        key:
+                          description: Key of the taint. Empty matches every key.
+                          type: string
+                        operator:
+                          description: "`Equal`, which is the default, or `Exists`."
+                          type: string
+                        value:
+                          description: Value of the taint.
+                          type: string
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              removeOSDsIfOutAndSafeToRemove:
+                description: "Remove an OSD once it is down, out, and no longer needed for any data. Default: `false`."
+                type: boolean
+              resources:
+                description: CPU and memory of the daemons.
+                properties:
+                  mon:
+                    description: CPU and memory of each monitor.
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  osd:
+                    description: CPU and memory of each OSD.
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              storage:
+                description: The nodes and disks that get OSDs. Only blank disks are used.
+                properties:
+                  deviceFilter:
+                    description: >-
+                      Use the disks whose kernel name matches this regular expression, such as
+                      `^sd[b-d]$`.
+                    type: string
+                  devicePathFilter:
+                    description: >-
+                      Use the disks with a path that matches this regular expression, such as
+                      `^/dev/disk/by-id/nvme-`.
+                    type: string
+                  devices:
+                    description: Use these disks.
+                    items:
+                      description: One disk.
+                      properties:
+                        name:
+                          description: >-
+                            A kernel name such as `sdb`, or a path such as
+                            `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`.
+                          type: string
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  nodes:
+                    description: Nodes to use. A node's own disk selection replaces the general one.
+                    items:
+                      description: One node and its disks.
+                      properties:
+                        deviceFilter:
+                          description: Like `storage.deviceFilter`, for this node.
+                          type: string
+                        devicePathFilter:
+                          description: Like `storage.devicePathFilter`, for this node.
+                          type: string
+                        devices:
+                          description: Use these disks of this node.
+                          items:
+                            description: One disk.
+                            properties:
+                              name:
+                                description: >-
+                                  A kernel name such as `sdb`, or a path such as
+                                  `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`.
+                                type: string
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          type: array
+                        name:
+                          description: Name of the Kubernetes node.
+                          type: string
+                        useAllDevices:
+                          description: Use every blank disk of this node.
+                          type: boolean
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  useAllDevices:
+                    description: "Use every blank disk, unless `devices` or a filter narrows the selection. Default: `false`."
+                    type: boolean
+                  useAllNodes:
+                    description: "Use every node that `placement` allows. Otherwise only those in `nodes` are used. Default: `false`."
+                    type: boolean
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              toolbox:
+                description: A pod with the `nacre` command and the administrator's credential.
+                properties:
+                  enabled:
+                    description: "Deploy it. Default: `false`."
+                    type: boolean
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+            x-kubernetes-validations:
+            - message: "use 1, 3, 5 or 7 monitors: an even number tolerates no more failures than the odd number below"
+              rule: self.?mon.?count.orValue(3) in [1, 3, 5, 7]
+            - message: "dataDirHostPath: use the absolute path of a dedicated directory, such as /var/lib/nacre-cluster"
+              rule: "!has(self.dataDirHostPath) || self.dataDirHostPath.matches('^(/[A-Za-z0-9_][A-Za-z0-9_.-]*){2,}/?$')"
+            - message: dataDirHostPath cannot be changed after creation
+              rule: >-
+                (self.?dataDirHostPath.orValue('/var/lib/nacre-cluster')) in
+                [oldSelf.?dataDirHostPath.orValue('/var/lib/nacre-cluster')]
+            - message: network.hostNetwork cannot be changed after creation
+              rule: >-
+                (self.?network.?hostNetwork.orValue(false)) in
+                [oldSelf.?network.?hostNetwork.orValue(false)]
+          status:
+            description: The status of a `Cluster`.
+            properties:
+              conditions:
+                description: Conditions, such as `Ready` for `kubectl wait`.
+                items:
+                  description: A Kubernetes condition.
+                  properties:
+                    lastTransitionTime:
+                      description: When `status` last changed, in RFC 3339 format.
+                      type: string
+                    message:
+                      description: The cause, in a sentence.
+                      type: string
+                    reason:
+                      description: The cause, in one word.
+                      type: string
+                    status:
+                      description: "`True` or `False`."
+                      type: string
+                    type:
+                      description: Name of the condition.
+                      type: string
+                  type: object
+                type: array
+              disks:
+                description: Every disk of every node.
+                items:
+                  description: One disk.
+                  properties:
+                    node:
+                      description: Its node.
+                      type: string
+                    osd:
+                      description: Id of the OSD on it.
+                      minimum: 0
+                      type: integer
+                    path:
+                      description: Its path, such as `/dev/sdb`.
+                      type: string
+                    reason:
+                      description: Why it is not used, and what to do.
+                      type: string
+                    sizeBytes:
+                      description: Its size.
+                      minimum: 0
+                      type: integer
+                  type: object
+                type: array
+              fsid:
+                description: Unique id of the cluster.
+                type: string
+              health:
+                description: "`HEALTH_OK`, `HEALTH_WARN` or `HEALTH_ERR`. Empty while the monitors do not respond."
+                type: string
+              ignoredFields:
+                description: Fields of a Rook resource that have no effect, each with the reason.
+                items:
+                  type: string
+                type: array
+              image:
+                description: The image that all daemons run. It changes when an upgrade is complete.
+                type: string
+              info:
+                additionalProperties:
+                  type: string
+                description: How to use the resource, such as its `endpoint` or `secretName`.
+                type: object
+              message:
+                description: What the operator is waiting for, or what to do.
+                type: string
+              monitors:
+                description: The monitors.
+                items:
+                  description: One monitor.
+                  properties:
+                    inQuorum:
+                      description: Whether it is in the quorum.
+                      type: boolean
+                    name:
+                      description: Name of the monitor.
+                      type: string
+                    node:
+                      description: Its node.
+                      type: string
+                  type: object
+                type: array
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                type: integer
+              phase:
+                description: "`Progressing`, `Ready`, `Deleting`, or `Failure` if you must change something."
+                enum:
+                - Progressing
+                - Ready
+                - Failure
+                - Deleting
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - message: use a name of 1 to 40 lower-case letters, digits and hyphens
+          rule: self.metadata.name.matches('^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$')
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/part-of: nacre
+  name: blockpools.nacre.io
+spec:
+  group: nacre.io
+  names:
+    categories:
+    - nacre
+    kind: BlockPool
+    plural: blockpools
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: A replicated pool.
+        properties:
+          spec:
+            description: A replicated pool.
+            properties:
+              failureDomain:
+                description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
+                enum:
+                - host
+                - osd
+                type: string
+              replicated:
+                description: Replication.
+                properties:
+                  requireSafeReplicaSize:
+                    description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
+                    type: boolean
+                  size:
+                    description: "Number of replicas. Default: `3`."
+                    minimum: 0
+                    type: integer
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+            x-kubernetes-validations:
+            - message: failureDomain cannot be changed after creation
+              rule: >-
+                (self.?failureDomain.orValue('host')) in
+                [oldSelf.?failureDomain.orValue('host')]
+          status:
+            description: The status of any resource.
+            properties:
+              conditions:
+                description: Conditions, such as `Ready` for `kubectl wait`.
+                items:
+                  description: A Kubernetes condition.
+                  properties:
+                    lastTransitionTime:
+                      description: When `status` last changed, in RFC 3339 format.
+                      type: string
+                    message:
+                      description: The cause, in a sentence.
+                      type: string
+                    reason:
+                      description: The cause, in one word.
+                      type: string
+                    status:
+                      description: "`True` or `False`."
+                      type: string
+                    type:
+                      description: Name of the condition.
+                      type: string
+                  type: object
+                type: array
+              ignoredFields:
+                description: Fields of a Rook resource that have no effect, each with the reason.
+                items:
+                  type: string
+                type: array
+              info:
+                additionalProperties:
+                  type: string
+                description: How to use the resource, such as its `endpoint` or `secretName`.
+                type: object
+              message:
+                description: What the operator is waiting for, or what to do.
+                type: string
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                type: integer
+              phase:
+                description: "`Progressing`, `Ready`, `Deleting`, or `Failure` if you must change something."
+                enum:
+                - Progressing
+                - Ready
+                - Failure
+                - Deleting
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - message: use a name of 1 to 40 lower-case letters, digits and hyphens
+          rule: self.metadata.name.matches('^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$')
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/part-of: nacre
+  name: filesystems.nacre.io
+spec:
+  group: nacre.io
+  names:
+    categories:
+    - nacre
+    kind: Filesystem
+    plural: filesystems
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: A file system for shared volumes, with its pools and metadata servers.
+        properties:
+          spec:
+            description: A file system for shared volumes, with its pools and metadata servers.
+            properties:
+              dataPools:
+                description: The pool for file contents. The list has exactly one entry.
+                items:
+                  description: The data pool of a file system.
+                  properties:
+                    failureDomain:
+                      description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
+                      enum:
+                      - host
+                      - osd
+                      type: string
+                    name:
+                      description: "The pool's name is that of the file system, a hyphen, and this. It cannot be changed. Default: `data0`."
+                      type: string
+                    replicated:
+                      description: Replication.
+                      properties:
+                        requireSafeReplicaSize:
+                          description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
+                          type: boolean
+                        size:
+                          description: "Number of replicas. Default: `3`."
+                          minimum: 0
+                          type: integer
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                maxItems: 1
+                minItems: 1
+                type: array
+              metadataPool:
+                description: The pool for directories and inodes, named `NAME-metadata`.
+                properties:
+                  failureDomain:
+                    description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
+                    enum:
+                    - host
+                    - osd
+                    type: string
+                  replicated:
+                    description: Replication.
+                    properties:
+                      requireSafeReplicaSize:
+                        description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
+                        type: boolean
+                      size:
+                        description: "Number of replicas. Default: `3`."
+                        minimum: 0
+                        type: integer
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              metadataServer:
+                description: The metadata servers.
+                properties:
+                  resources:
+                    description: CPU and memory of each of the two servers.
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+            x-kubernetes-validations:
+            - message: failureDomain cannot be changed after creation
+              rule: >-
+                (self.?metadataPool.?failureDomain.orValue('host')) in
+                [oldSelf.?metadataPool.?failureDomain.orValue('host')]
+            - message: failureDomain cannot be changed after creation
+              rule: >-
+                (self.?dataPools[?0].?failureDomain.orValue('host')) in
+                [oldSelf.?dataPools[?0].?failureDomain.orValue('host')]
+            - message: dataPools[0].name cannot be changed after creation
+              rule: >-
+                (self.?dataPools[?0].?name.orValue('data0')) in
+                [oldSelf.?dataPools[?0].?name.orValue('data0')]
+          status:
+            description: The status of any resource.
+            properties:
+              conditions:
+                description: Conditions, such as `Ready` for `kubectl wait`.
+                items:
+                  description: A Kubernetes condition.
+                  properties:
+                    lastTransitionTime:
+                      description: When `status` last changed, in RFC 3339 format.
+                      type: string
+                    message:
+                      description: The cause, in a sentence.
+                      type: string
+                    reason:
+                      description: The cause, in one word.
+                      type: string
+                    status:
+                      description: "`True` or `False`."
+                      type: string
+                    type:
+                      description: Name of the condition.
+                      type: string
+                  type: object
+                type: array
+              ignoredFields:
+                description: Fields of a Rook resource that have no effect, each with the reason.
+                items:
+                  type: string
+                type: array
+              info:
+                additionalProperties:
+                  type: string
+                description: How to use the resource, such as its `endpoint` or `secretName`.
+                type: object
+              message:
+                description: What the operator is waiting for, or what to do.
+                type: string
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                type: integer
+              phase:
+                description: "`Progressing`, `Ready`, `Deleting`, or `Failure` if you must change something."
+                enum:
+                - Progressing
+                - Ready
+                - Failure
+                - Deleting
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - message: use a name of 1 to 40 lower-case letters, digits and hyphens
+          rule: self.metadata.name.matches('^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$')
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/part-of: nacre
+  name: objectstores.nacre.io
+spec:
+  group: nacre.io
+  names:
+    categories:
+    - nacre
+    kind: ObjectStore
+    plural: objectstores
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .status.info.endpoint
+      name: Endpoint
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: An S3 service, with its pool and gateways.
+        properties:
+          spec:
+            description: An S3 service, with its pool and gateways.
+            properties:
+              dataPool:
+                description: The pool for objects, buckets and accounts.
+                properties:
+                  failureDomain:
+                    description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
+                    enum:
+                    - host
+                    - osd
+                    type: string
+                  replicated:
+                    description: Replication.
+                    properties:
+                      requireSafeReplicaSize:
+                        description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
+                        type: boolean
+                      size:
+                        description: "Number of replicas. Default: `3`."
+                        minimum: 0
+                        type: integer
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              gateway:
+                description: The gateways.
+                properties:
+                  instances:
+                    description: "Number of gateway pods. Default: `1`."
+                    minimum: 0
+                    type: integer
+                  port:
+                    description: Port of the Service for plain HTTP. Set either this or `securePort`.
+                    maximum: 65535
+                    minimum: 0
+                    type: integer
+                  resources:
+                    description: CPU and memory of each gateway.
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  securePort:
+                    description: Port of the Service for HTTPS.
+                    maximum: 65535
+                    minimum: 0
+                    type: integer
+                  sslCertificateRef:
+                    description: "Name of a `kubernetes.io/tls` Secret for `securePort`. Default: a certificate from the cluster's CA."
+                    type: string
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+            x-kubernetes-validations:
+            - message: failureDomain cannot be changed after creation
+              rule: >-
+                (self.?dataPool.?failureDomain.orValue('host')) in
+                [oldSelf.?dataPool.?failureDomain.orValue('host')]
+          status:
+            description: The status of any resource.
+            properties:
+              conditions:
+                description: Conditions, such as `Ready` for `kubectl wait`.
+                items:
+                  description: A Kubernetes condition.
+                  properties:
+                    lastTransitionTime:
+                      description: When `status` last changed, in RFC 3339 format.
+                      type: string
+                    message:
+                      description: The cause, in a sentence.
+                      type: string
+                    reason:
+                      description: The cause, in one word.
+                      type: string
+                    status:
+                      description: "`True` or `False`."
+                      type: string
+                    type:
+                      description: Name of the condition.
+                      type: string
+                  type: object
+                type: array
+              ignoredFields:
+                description: Fields of a Rook resource that have no effect, each with the reason.
+                items:
+                  type: string
+                type: array
+              info:
+                additionalProperties:
+                  type: string
+                description: How to use the resource, such as its `endpoint` or `secretName`.
+                type: object
+              message:
+                description: What the operator is waiting for, or what to do.
+                type: string
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                type: integer
+              phase:
+                description: "`Progressing`, `Ready`, `Deleting`, or `Failure` if you must change something."
+                enum:
+                - Progressing
+                - Ready
+                - Failure
+                - Deleting
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - message: use a name of 1 to 40 lower-case letters, digits and hyphens
+          rule: self.metadata.name.matches('^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$')
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/part-of: nacre
+  name: objectstoreusers.nacre.io
+spec:
+  group: nacre.io
+  names:
+    categories:
+    - nacre
+    kind: ObjectStoreUser
+    plural: objectstoreusers
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .status.info.secretName
+      name: Secret
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: An S3 account. The operator writes its access key to a Secret.
+        properties:
+          spec:
+            description: An S3 account. The operator writes its access key to a Secret.
+            properties:
+              store:
+                description: Name of the object store. It cannot be changed.
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+            x-kubernetes-validations:
+            - message: "store: give the name of an object store"
+              rule: has(self.store) && self.store != ''
+            - message: store cannot be changed after creation
+              rule: (self.store) in [oldSelf.store]
+          status:
+            description: The status of any resource.
+            properties:
+              conditions:
+                description: Conditions, such as `Ready` for `kubectl wait`.
+                items:
+                  description: A Kubernetes condition.
+                  properties:
+                    lastTransitionTime:
+                      description: When `status` last changed, in RFC 3339 format.
+                      type: string
+                    message:
+                      description: The cause, in a sentence.
+                      type: string
+                    reason:
+                      description: The cause, in one word.
+                      type: string
+                    status:
+                      description: "`True` or `False`."
+                      type: string
+                    type:
+                      description: Name of the condition.
+                      type: string
+                  type: object
+                type: array
+              ignoredFields:
+                description: Fields of a Rook resource that have no effect, each with the reason.
+                items:
+                  type: string
+                type: array
+              info:
+                additionalProperties:
+                  type: string
+                description: How to use the resource, such as its `endpoint` or `secretName`.
+                type: object
+              message:
+                description: What the operator is waiting for, or what to do.
+                type: string
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                type: integer
+              phase:
+                description: "`Progressing`, `Ready`, `Deleting`, or `Failure` if you must change something."
+                enum:
+                - Progressing
+                - Ready
+                - Failure
+                - Deleting
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - message: use a name of 1 to 40 lower-case letters, digits and hyphens
+          rule: self.metadata.name.matches('^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$')
+    served: true
+    storage: true
+    subresources:
+      status: {}

@@ -1,0 +1,100 @@
+{{- $name := printf "%s-operator" (include "nacre.prefix" .) -}}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+rules:
+{{- $groups := dict "nacre.io" "" }}
+{{- if .Values.rook }}
+{{- $_ := set $groups "ceph.rook.io" "ceph" }}
+{{- end }}
+{{- $kinds := list "clusters" "blockpools" "filesystems" "objectstores" "objectstoreusers" }}
+{{- range $group, $prefix := $groups }}
+- apiGroups: [{{ $group }}]
+  resources:
+  {{- range $kinds }}
+  - {{ $prefix }}{{ . }}
+  {{- end }}
+  verbs: [get, list, watch, patch]
+- apiGroups: [{{ $group }}]
+  resources:
+  {{- range $kinds }}
+  - {{ $prefix }}{{ . }}/status
+  {{- end }}
+  verbs: [patch]
+{{- end }}
+- apiGroups: [""]
+  resources: [secrets, services]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [apps]
+  resources: [deployments, daemonsets]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [policy]
+  resources: [poddisruptionbudgets]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [get, create, patch, delete]
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [get, list, watch, delete]
+- apiGroups: [""]
+  resources: [events]
+  verbs: [create]
+- apiGroups: [monitoring.coreos.com]
+  resources: [servicemonitors, prometheusrules]
+  verbs: [get, list, create, patch, delete]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+subjects:
+- {kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace }}}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
+---
+# Outside its namespace, the operator writes only its own CSIDriver objects.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}
+rules:
+- apiGroups: [""]
+  resources: [nodes]
+  verbs: [list, watch]
+- apiGroups: [""]
+  resources: [persistentvolumes]
+  verbs: [list]
+- apiGroups: [storage.k8s.io]
+  resources: [csidrivers]
+  verbs: [get, list, watch]
+- apiGroups: [storage.k8s.io]
+  resources: [csidrivers]
+  resourceNames:
+  - csi.nacre.io
+  {{- if .Values.rook }}
+  - rook-ceph.rbd.csi.ceph.com
+  - rook-ceph.cephfs.csi.ceph.com
+  {{- end }}
+  verbs: [create, patch, delete]
+# To detect a real Rook.
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  resourceNames: [cephclusters.ceph.rook.io]
+  verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $name }}
+subjects:
+- {kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace }}}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $name }}}

@@ -1,0 +1,63 @@
+{{- if and .Values.rook (ne .Release.Namespace "rook-ceph") }}
+{{- fail "rook=true needs --namespace rook-ceph, which is part of Rook's provisioner names" }}
+{{- end }}
+{{- $other := printf "%s-agent" (ternary "nacre" "rook-ceph" .Values.rook) }}
+{{- if lookup "apps/v1" "DaemonSet" .Release.Namespace $other }}
+{{- fail (printf "a running cluster cannot change its names: set rook=%t" (not .Values.rook)) }}
+{{- end }}
+{{- $name := printf "%s-operator" (include "nacre.prefix" .) -}}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  labels: {app: {{ $name }}}
+spec:
+  replicas: 1
+  strategy: {type: Recreate}
+  selector:
+    matchLabels: {app: {{ $name }}}
+  template:
+    metadata:
+      labels: {app: {{ $name }}}
+    spec:
+      serviceAccountName: {{ $name }}
+      priorityClassName: system-cluster-critical
+      terminationGracePeriodSeconds: 10
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        seccompProfile: {type: RuntimeDefault}
+      nodeSelector: {{- toYaml .Values.nodeSelector | nindent 8 }}
+      tolerations: {{- toYaml .Values.tolerations | nindent 8 }}
+      containers:
+      - name: operator
+        image: {{ include "nacre.image" . }}
+        imagePullPolicy: IfNotPresent
+        args:
+        - operator
+        - run
+        {{- if .Values.rook }}
+        - --rook
+        {{- end }}
+        - --kubelet-dir={{ .Values.csi.kubeletDir }}
+        - --csi-provisioner-image={{ .Values.csi.provisionerImage }}
+        - --csi-resizer-image={{ .Values.csi.resizerImage }}
+        - --csi-snapshotter-image={{ .Values.csi.snapshotterImage }}
+        env:
+        - name: NACRE_NAMESPACE
+          valueFrom:
+            fieldRef: {fieldPath: metadata.namespace}
+        # The default image of the daemons.
+        - name: NACRE_IMAGE
+          value: {{ include "nacre.image" . }}
+        resources: {{- toYaml .Values.resources | nindent 10 }}
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities: {drop: [ALL]}
+        volumeMounts:
+        - {name: tmp, mountPath: /tmp}
+      volumes:
+      - {name: tmp, emptyDir: {medium: Memory}}

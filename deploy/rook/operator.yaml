@@ -1,0 +1,67 @@
+# Generated from deploy/helm by deploy/render.
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: rook-ceph-operator
+  namespace: rook-ceph
+  labels: {app: rook-ceph-operator}
+spec:
+  replicas: 1
+  strategy: {type: Recreate}
+  selector:
+    matchLabels: {app: rook-ceph-operator}
+  template:
+    metadata:
+      labels: {app: rook-ceph-operator}
+    spec:
+      serviceAccountName: rook-ceph-operator
+      priorityClassName: system-cluster-critical
+      terminationGracePeriodSeconds: 10
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        seccompProfile: {type: RuntimeDefault}
+      nodeSelector:
+        kubernetes.io/os: linux
+      tolerations:
+        - effect: NoExecute
+          key: node.kubernetes.io/unreachable
+          operator: Exists
+          tolerationSeconds: 5
+        - effect: NoExecute
+          key: node.kubernetes.io/not-ready
+          operator: Exists
+          tolerationSeconds: 5
+      containers:
+      - name: operator
+        image: nacre:0.2.0
+        imagePullPolicy: IfNotPresent
+        args:
+        - operator
+        - run
+        - --rook
+        - --kubelet-dir=/var/lib/kubelet
+        - --csi-provisioner-image=registry.k8s.io/sig-storage/csi-provisioner:v6.3.0
+        - --csi-resizer-image=registry.k8s.io/sig-storage/csi-resizer:v2.2.0
+        - --csi-snapshotter-image=registry.k8s.io/sig-storage/csi-snapshotter:v8.6.0
+        env:
+        - name: NACRE_NAMESPACE
+          valueFrom:
+            fieldRef: {fieldPath: metadata.namespace}
+        # The default image of the daemons.
+        - name: NACRE_IMAGE
+          value: nacre:0.2.0
+        resources:
+          requests:
+            cpu: 10m
+            memory: 64Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities: {drop: [ALL]}
+        volumeMounts:
+        - {name: tmp, mountPath: /tmp}
+      volumes:
+      - {name: tmp, emptyDir: {medium: Memory}}
