@@ -1,0 +1,85 @@
+//! Keeps the OSDs running, and removes those that are no longer needed.
+
+use std::time::Duration;
+
+use super::{Action, Osd, OsdState, Planner, Storage, Workload};
+use crate::report::DiskState;
+
+/// How long an OSD must be down before a report without its disk counts. Reports lag by seconds.
+pub(super) const REPORT_DELAY: Duration = Duration::from_secs(20);
+
+impl<'a> Planner<'a> {
+    pub(super) fn plan_osds(&mut self) {
+        let seen = self.seen;
+        self.wanted.extend(seen.osds.keys().copied().map(Workload::Osd));
+        let Some(storage) = &seen.storage else { return };
+        for (&id, osd) in &seen.osds {
+            let state = self.osd_state(id);
+            if state.is_none_or(|state| self.is_removable(storage, osd, state)) {
+                self.wanted.remove(&Workload::Osd(id));
+                self.act(Action::RemoveOsd { id, uuid: osd.uuid.clone() });
+            } else if state.is_some_and(|state| state.is_in && !state.is_up)
+                && self.has_lost_disk(osd)
+            {
+                if self.has_replacement(osd) {
+                    self.act(Action::MarkOut(id));
+                }
+                self.waits.push(format!(
+                    "the disk of osd.{id} is missing on {}: reconnect it, or add a blank one",
+                    osd.node
+                ));
+            }
+        }
+        for (&id, state) in &storage.osds {
+            // An interrupted `CreateOsd`.
+            if state.is_managed && !state.has_been_up && !seen.osds.contains_key(&id) {
+                self.act(Action::RemoveOsd { id, uuid: state.uuid.clone() });
+            }
+        }
+    }
+
+    /// The osdmap's entry for an OSD of the operator. Ids are reused, so the UUID must match.
+    pub(super) fn osd_state(&self, id: u32) -> Option<&'a OsdState> {
+        let uuid = &self.seen.osds.get(&id)?.uuid;
+        self.seen.storage.as_ref()?.osds.get(&id).filter(|state| state.uuid == *uuid)
+    }
+
+    pub(super) fn is_up(&self, id: u32) -> bool {
+        self.osd_state(id).is_some_and(|state| state.is_up)
+    }
+
+    fn is_removable(&self, storage: &Storage, osd: &Osd, state: &OsdState) -> bool {
+        if !state.has_been_up {
+            // Its own pod holds the disk while it formats it.
+            let mut disks = self.report(&osd.node).into_iter().flat_map(|report| &report.disks);
+            let may_start = disks.any(|disk| {
+                disk.id == osd.disk && matches!(disk.state, DiskState::Blank | DiskState::InUse(_))
+            });
+            return self.has_lost_disk(osd) && !may_start;
+        }
+        let is_permitted = self.has_lost_disk(osd)
+            || self.spec.remove_osds_if_out_and_safe_to_remove && osd.down_for >= REPORT_DELAY;
+        !state.is_up && !state.is_in && storage.is_clean && is_permitted
+    }
+
+    /// Whether the OSD's node responds, and no node has its disk.
+    pub(super) fn has_lost_disk(&self, osd: &Osd) -> bool {
+        osd.down_for >= REPORT_DELAY
+            && self.report(&osd.node).is_some()
+            && !self.seen.nodes.keys().any(|node| self.has_disk(node, osd))
+    }
+
+    pub(super) fn has_disk(&self, node: &str, osd: &Osd) -> bool {
+        let mut disks = self.report(node).into_iter().flat_map(|report| &report.disks);
+        disks.any(|disk| matches!(&disk.state, DiskState::Osd { uuid, .. } if *uuid == osd.uuid))
+    }
+
+    /// Whether a newer OSD runs in the same slot, or came to the node when this one went down.
+    /// Without one, the monitors mark this one out after their own timeout.
+    fn has_replacement(&self, old: &Osd) -> bool {
+        self.seen.osds.iter().any(|(&id, new)| {
+            let is_recent = new.age < old.age.min(old.down_for + 6 * REPORT_DELAY);
+            new.node == old.node && self.is_up(id) && (new.disk == old.disk || is_recent)
+        })
+    }
+}
