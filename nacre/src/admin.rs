@@ -30,7 +30,7 @@ pub mod osd_local;
 pub mod osd_removal;
 pub mod pg;
 pub mod pool;
-mod replicas;
+pub mod replicas;
 pub mod s3;
 pub mod slow;
 pub mod status;

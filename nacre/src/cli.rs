@@ -2,7 +2,7 @@
 
 use crate::admin::{self, Context};
 use crate::output::Format;
-use crate::{crash, csi, daemon, dashboard, dev, host, node, prometheus, support};
+use crate::{crash, csi, daemon, dashboard, dev, host, node, operator, pod, prometheus, support};
 use clap::{Parser, Subcommand};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -154,6 +154,12 @@ enum Command {
     /// The controller manages volumes and fails them over when a node is lost. `nacre node serve
     /// --kubelet` mounts them on each node.
     Csi(csi::CsiArgs),
+    /// Run the Kubernetes operator, or convert Rook's manifests for it.
+    #[command(subcommand)]
+    Operator(operator::OperatorCommand),
+    /// Commands that the Kubernetes operator runs in its pods.
+    #[command(subcommand, hide = true)]
+    Pod(pod::PodCommand),
     /// Export images over NBD.
     #[command(subcommand)]
     Nbd(admin::nbd::NbdCommand),
@@ -185,6 +191,7 @@ impl Cli {
     pub fn is_long_running(&self) -> bool {
         match &self.command {
             Command::Daemon(_) | Command::Nbd(_) | Command::Csi(_) => true,
+            Command::Operator(_) | Command::Pod(_) => true,
             Command::Dashboard(args) => args.local,
             Command::Node(command) => command.is_daemon(),
             Command::S3(args) => args.is_long_running(),
@@ -235,6 +242,8 @@ impl Cli {
             Command::Image(command) => command.run(&context).map(done),
             Command::Node(command) => command.run(&context).map(done),
             Command::Csi(args) => args.run(&context).map(done),
+            Command::Operator(command) => command.run(&context).map(done),
+            Command::Pod(command) => command.run(&context).map(done),
             Command::Nbd(command) => command.run(&context).map(done),
             Command::S3(args) => args.run(&context).map(done),
             Command::Daemon(command) => command.run().map(done),

@@ -18,7 +18,9 @@ mod host;
 mod man_pages;
 mod metrics;
 mod node;
+mod operator;
 mod output;
+mod pod;
 mod prometheus;
 #[cfg(test)]
 mod reference;

@@ -1,0 +1,128 @@
+//! `nacre operator`: the Kubernetes operator, its resource definitions, and Rook's manifests.
+
+mod administration;
+
+use crate::admin::Context;
+use crate::cli::examples;
+use crate::daemon::{host_name, log};
+use crate::output::Format;
+use anyhow::{Context as _, ensure};
+use clap::builder::NonEmptyStringValueParser;
+use clap::{Args, Subcommand};
+use nacre_net::reactor::block_on;
+use nacre_operator::render::csi;
+use nacre_operator::resources::{self, Api};
+use nacre_operator::run::{self, Options};
+use std::io::{self, Read, Write as _};
+use std::path::{Path, PathBuf};
+use tokio::signal::unix::{SignalKind, signal};
+
+const MANIFEST_BYTES_MAX: u64 = 16 << 20;
+
+#[derive(Subcommand)]
+pub enum OperatorCommand {
+    /// Run the operator in the foreground.
+    ///
+    /// It manages one cluster in its namespace. The Helm chart and the manifests in deploy/ run
+    /// this command in a pod.
+    Run(Box<RunArgs>),
+    /// Print the CustomResourceDefinitions as YAML.
+    #[command(after_help = examples!("nacre operator crds --rook"))]
+    Crds {
+        /// Print those of ceph.rook.io instead of nacre.io.
+        #[arg(long)]
+        rook: bool,
+    },
+    /// Convert Rook's resources and storage classes to Nacre's, and print them as YAML.
+    ///
+    /// A comment names each dropped field. This converts no data.
+    #[command(after_help = examples!("nacre operator convert cluster.yaml"))]
+    Convert {
+        /// YAML file, or `-` for standard input.
+        file: PathBuf,
+    },
+}
+
+#[derive(Args)]
+pub struct RunArgs {
+    /// Namespace of the operator and its cluster.
+    #[arg(long, env = "NACRE_NAMESPACE", value_parser = NonEmptyStringValueParser::new())]
+    namespace: String,
+    /// Container image of the daemons, unless the cluster's spec names one.
+    #[arg(long, env = "NACRE_IMAGE", value_parser = NonEmptyStringValueParser::new())]
+    image: String,
+    /// Also serve the resources of ceph.rook.io, and give objects Rook's names. This cannot be
+    /// changed for an existing cluster.
+    #[arg(long)]
+    rook: bool,
+    /// Root directory of the kubelets.
+    #[arg(long, value_name = "DIR", default_value_t = csi::Options::default().kubelet_dir)]
+    kubelet_dir: String,
+    /// Image of the CSI provisioner.
+    #[arg(long, value_name = "IMAGE", default_value_t = csi::Options::default().provisioner_image)]
+    csi_provisioner_image: String,
+    /// Image of the CSI resizer.
+    #[arg(long, value_name = "IMAGE", default_value_t = csi::Options::default().resizer_image)]
+    csi_resizer_image: String,
+    /// Image of the CSI snapshotter.
+    #[arg(long, value_name = "IMAGE", default_value_t = csi::Options::default().snapshotter_image)]
+    csi_snapshotter_image: String,
+}
+
+impl OperatorCommand {
+    pub fn run(self, context: &Context) -> anyhow::Result<()> {
+        ensure!(matches!(context.format, Format::Human), "`nacre operator` has no JSON output");
+        let yaml = match self {
+            OperatorCommand::Run(args) => return args.run(),
+            OperatorCommand::Crds { rook } => {
+                resources::crds_yaml(if rook { Api::Rook } else { Api::Nacre })?
+            }
+            OperatorCommand::Convert { file } => {
+                convert(&file).with_context(|| format!("cannot convert {}", file.display()))?
+            }
+        };
+        Ok(io::stdout().write_all(yaml.as_bytes())?)
+    }
+}
+
+fn convert(file: &Path) -> anyhow::Result<String> {
+    let input: Box<dyn Read> = match file.to_str() {
+        Some("-") => Box::new(io::stdin()),
+        _ => Box::new(std::fs::File::open(file)?),
+    };
+    let yaml = io::read_to_string(input.take(MANIFEST_BYTES_MAX + 1))?;
+    ensure!(
+        yaml.len() as u64 <= MANIFEST_BYTES_MAX,
+        "it is larger than {} MiB",
+        MANIFEST_BYTES_MAX >> 20
+    );
+    Ok(resources::convert(&yaml)?)
+}
+
+impl RunArgs {
+    fn run(self) -> anyhow::Result<()> {
+        ensure!(self.kubelet_dir.starts_with('/'), "--kubelet-dir must be an absolute path");
+        log::start();
+        let options = Options {
+            namespace: self.namespace,
+            pod: host_name(),
+            image: self.image,
+            rook: self.rook,
+            csi: csi::Options {
+                provisioner_image: self.csi_provisioner_image,
+                resizer_image: self.csi_resizer_image,
+                snapshotter_image: self.csi_snapshotter_image,
+                kubelet_dir: self.kubelet_dir,
+                ..csi::Options::default()
+            },
+        };
+        block_on(async {
+            // The first process of a container ignores signals that it does not handle.
+            let mut terminate = signal(SignalKind::terminate())?;
+            tokio::select! {
+                result = run::run(options, &administration::Commands) => result,
+                _ = terminate.recv() => Ok(()),
+            }
+        })?
+    }
+}

@@ -1,0 +1,24 @@
+//! Procedures that the operator shares with the command line, and that the binary provides.
+
+use anyhow::Result;
+use futures_util::future::LocalBoxFuture;
+use nacre_admin::auth::Entity;
+use nacre_bucket::Store;
+use nacre_client::Cluster;
+use nacre_net::tls::Credentials;
+use nacre_types::OsdId;
+
+/// The result of a procedure that waits for the cluster.
+pub type Pending<'a, T> = LocalBoxFuture<'a, Result<T>>;
+
+/// Administration that takes more than a command to the monitors.
+pub trait Administration {
+    /// Fails if the OSDs know a reason why stopping `osds` would block I/O.
+    fn check_stoppable(&self, admin: Credentials, osds: Vec<OsdId>) -> Pending<'_, ()>;
+
+    /// The token with which Prometheus reads metrics as `entity`.
+    fn scrape_token(&self, cluster: Cluster, entity: Entity) -> Pending<'_, String>;
+
+    /// Gives the S3 account `user` a key with the ID `id`, and returns its secret key.
+    fn create_key<'a>(&self, store: &'a Store, user: &'a str, id: &'a str) -> Pending<'a, String>;
+}

@@ -1,0 +1,162 @@
+//! Each workload's credential, with the least capabilities that it needs, and its upkeep.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Context as _, Result};
+use k8s_openapi::jiff::Timestamp;
+use nacre_admin::auth::{self, GetOrCreate};
+use nacre_net::messenger::EXPIRY_NOTICE_SECONDS;
+use nacre_net::tls::{Credentials, Identity, MonAddress};
+use nacre_types::EntityName;
+use serde_json::{Value, json};
+
+use super::api::{Type, annotation, name};
+use super::monitors::ADDRESS_ANNOTATION;
+use super::round::Round;
+use super::secrets::{self, encode, random_hex};
+use super::storage::find_entity;
+use super::workloads::key;
+use crate::planner::{Workload, store_pool};
+use crate::render::{CA_KEY, KEYRING_KEY, PASSWORD_KEY, TOKEN_KEY};
+use crate::render::{DISK_ANNOTATION, NODE_ANNOTATION, UUID_ANNOTATION};
+
+pub const CSI_ENTITY: &str = "client.csi";
+/// A certificate is renewed this long before it expires, which is before its user starts to warn.
+const RENEWAL_SECONDS: i64 = 2 * EXPIRY_NOTICE_SECONDS;
+
+pub type Caps = BTreeMap<String, String>;
+
+/// What a Secret contains.
+pub enum Content {
+    Credential(String, Caps),
+    /// The credential of a monitor or an OSD, and its place.
+    Placed,
+    Password,
+    ScrapeToken,
+}
+
+pub fn all_caps() -> Caps {
+    ["mon", "osd", "mds"].map(|service| (service.into(), "allow *".into())).into()
+}
+
+fn client_caps(osd: &str) -> Caps {
+    let caps = [("mon", "allow r"), ("osd", osd)].into_iter().filter(|(_, cap)| !cap.is_empty());
+    caps.map(|(service, cap)| (service.into(), cap.into())).collect()
+}
+
+fn pool_caps(pools: &BTreeSet<String>) -> Caps {
+    let grants: Vec<_> = pools.iter().map(|pool| format!("allow rwx pool={pool}")).collect();
+    client_caps(&grants.join(", "))
+}
+
+/// The `data` of a Secret with this credential.
+pub fn keyring(credentials: &Credentials) -> Value {
+    json!({KEYRING_KEY: encode(&credentials.to_toml())})
+}
+
+impl Round<'_> {
+    /// The Secrets that a workload needs and that do not exist, by name.
+    pub fn missing_secrets(&self, workload: &Workload) -> Vec<(String, Content)> {
+        use Content::{Credential, Password, Placed, ScrapeToken};
+        let name = self.context.name(&key(workload));
+        let mut secrets = match workload {
+            Workload::Mon(_) | Workload::Osd(_) => vec![(name, Placed)],
+            // The monitors may assign any file system to any MDS.
+            Workload::Mds(fs, letter) => {
+                vec![(name, Credential(format!("mds.{fs}-{letter}"), client_caps("allow *")))]
+            }
+            Workload::S3(store) => {
+                let caps = pool_caps(&[store_pool(store)].into());
+                vec![(self.context.s3_name(store), Credential(format!("client.s3-{store}"), caps))]
+            }
+            Workload::Dashboard => vec![
+                (format!("{name}-password"), Password),
+                (name, Credential("client.dashboard".into(), all_caps())),
+            ],
+            Workload::Monitoring => vec![(name, ScrapeToken)],
+            Workload::Csi => vec![(name, Credential(CSI_ENTITY.into(), client_caps("")))],
+            Workload::Toolbox | Workload::Agent => Vec::new(),
+        };
+        secrets.retain(|(name, _)| !self.has_secret(name));
+        secrets
+    }
+
+    pub async fn create_secrets(&mut self, workload: &Workload) -> Result<()> {
+        let key = key(workload);
+        let (component, daemon) = key.split_once('-').unwrap_or((&key, ""));
+        for (name, content) in self.missing_secrets(workload) {
+            let mut metadata = self.context.metadata(&name, component);
+            let data = match content {
+                Content::Credential(entity, caps) => {
+                    keyring(&self.issue(&entity, Some(caps)).await?)
+                }
+                // The Secret was deleted under a daemon. Its Deployment has the same annotations.
+                Content::Placed => {
+                    let placed = self.placement(workload)?;
+                    metadata["labels"] = self.context.daemon_labels(component, daemon);
+                    for key in
+                        [ADDRESS_ANNOTATION, DISK_ANNOTATION, NODE_ANNOTATION, UUID_ANNOTATION]
+                    {
+                        metadata["annotations"][key] = annotation(&placed, key).into();
+                    }
+                    keyring(&self.issue(&format!("{component}.{daemon}"), None).await?)
+                }
+                Content::Password => json!({PASSWORD_KEY: encode(&random_hex(16)?)}),
+                Content::ScrapeToken => self.scrape_token().await?,
+            };
+            self.objects.put_secret(metadata, data).await?;
+        }
+        Ok(())
+    }
+
+    /// A new key and certificate. An entity that does not exist is created only with `caps`.
+    pub async fn issue(&self, entity: &str, caps: Option<Caps>) -> Result<Credentials> {
+        let (cluster, entity) = (self.cluster()?, entity.parse::<EntityName>()?);
+        let caps = match find_entity(&cluster, &entity).await? {
+            Some(_) => None,
+            None => Some(caps.with_context(|| format!("{entity} was removed: delete its Secret"))?),
+        };
+        let identity = Identity::generate()?;
+        let csr = Some(identity.signing_request(&entity)?);
+        let issued = cluster.ask(&GetOrCreate { entity: entity.clone().into(), caps, csr }).await?;
+        let cert_pem = issued.cert.context("the monitors' reply contains no certificate")?;
+        Ok(Credentials { entity, cert_pem, key_pem: identity.key_pem(), ..self.admin()? })
+    }
+
+    async fn scrape_token(&self) -> Result<Value> {
+        let (cluster, entity) = (self.cluster()?, EntityName::Client("prometheus".into()).into());
+        let issued = cluster.ask(&GetOrCreate { entity, caps: None, csr: None }).await?;
+        let token = self.administration.scrape_token(cluster, issued.entity).await?;
+        Ok(json!({TOKEN_KEY: encode(&token), CA_KEY: encode(&issued.ca)}))
+    }
+
+    pub async fn grant_csi(&mut self, pools: &BTreeSet<String>) -> Result<()> {
+        self.create_secrets(&Workload::Csi).await?;
+        let entity = CSI_ENTITY.parse::<EntityName>()?.into();
+        Ok(self.cluster()?.ask(&auth::Caps { entity, caps: pool_caps(pools) }).await?)
+    }
+
+    /// The Secrets whose credential expires soon, names other monitors, or is damaged.
+    pub fn outdated_credentials(&self, monitors: &[MonAddress]) -> Vec<String> {
+        let is_current = |found: Credentials| found.monitors == monitors && !expires_soon(&found);
+        let outdated = self.objects.all(Type::Secret).filter(|secret| {
+            !secret["data"][KEYRING_KEY].is_null()
+                && !secrets::credentials(secret).is_ok_and(is_current)
+        });
+        outdated.map(|secret| name(&secret).into()).collect()
+    }
+
+    pub async fn update_credential(&mut self, name: &str, monitors: &[MonAddress]) -> Result<()> {
+        let secret = self.objects.require(Type::Secret, name)?;
+        let mut credentials = secrets::credentials(&secret)?;
+        if expires_soon(&credentials) {
+            credentials = self.issue(&credentials.entity.to_string(), None).await?;
+        }
+        credentials.monitors = monitors.into();
+        self.objects.merge(Type::Secret, &secret, json!({"data": keyring(&credentials)})).await
+    }
+}
+
+fn expires_soon(credentials: &Credentials) -> bool {
+    credentials.expires_at().is_some_and(|end| end < Timestamp::now().as_second() + RENEWAL_SECONDS)
+}

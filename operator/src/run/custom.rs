@@ -1,0 +1,138 @@
+//! The custom resources: which of them count, what they ask for, and their finalizers.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use super::api::{Kubernetes, Type, is_deleting, items, name, text};
+use super::objects::Objects;
+use crate::planner::{Desired, Resource};
+use crate::render::csi;
+use crate::resources::{Api, ClusterSpec, Kind, Spec, parse};
+
+const FINALIZER: &str = "nacre.io/operator";
+/// Enough names for a status message.
+const VOLUMES_MAX: usize = 1000;
+
+/// A custom resource.
+pub struct Custom {
+    pub api: Api,
+    pub kind: Kind,
+    pub object: Value,
+    /// Rook's fields that have no effect.
+    pub ignored: Vec<String>,
+    /// Why the operator does not act on it.
+    pub refusal: Option<String>,
+    /// Whether an older resource takes its place.
+    pub is_duplicate: bool,
+}
+
+impl Custom {
+    pub fn name(&self) -> &str {
+        name(&self.object)
+    }
+
+    pub fn of(&self) -> Type {
+        Type::Custom(self.api, self.kind)
+    }
+
+    pub fn has_finalizer(&self) -> bool {
+        items(&self.object["metadata"]["finalizers"]).iter().any(|entry| entry == FINALIZER)
+    }
+
+    pub async fn set_finalizer(&self, objects: &mut Objects, is_wanted: bool) -> Result<()> {
+        let mut finalizers = items(&self.object["metadata"]["finalizers"]).to_vec();
+        finalizers.retain(|entry| entry != FINALIZER);
+        finalizers.extend(is_wanted.then(|| FINALIZER.into()));
+        objects
+            .merge(self.of(), &self.object, json!({"metadata": {"finalizers": finalizers}}))
+            .await
+    }
+
+    fn read<S: Spec>(&mut self) -> Resource<S> {
+        let spec =
+            parse(self.api, &self.object["spec"]).map_err(|invalid| invalid.0).map(|parsed| {
+                self.ignored = parsed.ignored;
+                parsed.spec
+            });
+        self.refusal = spec.as_ref().err().cloned();
+        Resource { spec, is_deleting: is_deleting(&self.object), volumes: Vec::new() }
+    }
+
+    fn add_to<S: Spec>(&mut self, resources: &mut BTreeMap<String, Resource<S>>) {
+        match resources.entry(self.name().into()) {
+            Entry::Vacant(entry) => drop(entry.insert(self.read())),
+            Entry::Occupied(_) => self.refuse("a resource of the other API group has this name"),
+        }
+    }
+
+    fn refuse(&mut self, reason: &str) {
+        self.is_duplicate = true;
+        self.refusal = Some(format!("{reason}. Delete this one"));
+    }
+}
+
+/// All resources, and what they ask for if there is a valid `Cluster`.
+pub fn read(objects: &Objects, apis: &[Api]) -> (Vec<Custom>, Option<Desired>) {
+    let mut all = Vec::new();
+    for (api, kind) in apis.iter().flat_map(|&api| Kind::ALL.map(|kind| (api, kind))) {
+        for object in objects.all(Type::Custom(api, kind)) {
+            let ignored = Vec::new();
+            all.push(Custom { api, kind, object, ignored, refusal: None, is_duplicate: false });
+        }
+    }
+    all.retain(|one| one.has_finalizer() || !is_deleting(&one.object));
+    all.sort_by_cached_key(|one| {
+        (!one.has_finalizer(), text(&one.object["metadata"]["creationTimestamp"]).to_owned())
+    });
+    let (mut desired, mut cluster) = (Desired::default(), None);
+    for one in &mut all {
+        match one.kind {
+            Kind::Cluster if cluster.is_none() => cluster = Some(one.read::<ClusterSpec>()),
+            Kind::Cluster => {
+                one.refuse("the operator manages only one cluster, and already has one")
+            }
+            Kind::BlockPool => one.add_to(&mut desired.pools),
+            Kind::Filesystem => one.add_to(&mut desired.filesystems),
+            Kind::ObjectStore => one.add_to(&mut desired.stores),
+            Kind::ObjectStoreUser => one.add_to(&mut desired.users),
+        }
+    }
+    let desired = cluster.and_then(|Resource { spec, is_deleting, .. }| {
+        Some(Desired { cluster: spec.ok()?, is_deleting, ..desired })
+    });
+    (all, desired)
+}
+
+/// Adds the PersistentVolumes, if a deletion depends on them. They are too many to watch.
+pub async fn add_volumes(kubernetes: &Kubernetes, rook: bool, desired: &mut Desired) -> Result<()> {
+    let is_needed = desired.is_deleting
+        || desired.pools.values().any(|pool| pool.is_deleting)
+        || desired.filesystems.values().any(|fs| fs.is_deleting);
+    if !is_needed {
+        return Ok(());
+    }
+    let mut add = |volume: &Value| {
+        let source = &volume["spec"]["csi"];
+        if !csi::drivers(rook).contains(&text(&source["driver"])) {
+            return;
+        }
+        let attribute = |key: &str| source["volumeAttributes"][key].as_str();
+        let start = text(&source["volumeHandle"]).split(['/', '@']).next().unwrap_or_default();
+        let own = match start.strip_prefix("fs:").or(attribute("fsName")) {
+            Some(fs) => desired.filesystems.get_mut(fs).map(|fs| &mut fs.volumes),
+            None => desired
+                .pools
+                .get_mut(attribute("pool").unwrap_or(start))
+                .map(|pool| &mut pool.volumes),
+        };
+        for list in own.into_iter().chain([&mut desired.volumes]) {
+            if list.len() < VOLUMES_MAX {
+                list.push(name(volume).into());
+            }
+        }
+    };
+    kubernetes.list(Type::PersistentVolume, "", &mut add).await
+}

@@ -1,0 +1,67 @@
+//! What else is installed in Kubernetes: optional APIs, and software that uses the same names.
+
+use anyhow::{Result, ensure};
+
+use super::Options;
+use super::api::{Kubernetes, Type, annotation, label};
+use crate::render::{MANAGED_BY_LABEL, MANAGER, csi};
+
+/// The namespace of the operator that owns a cluster-scoped object.
+pub const NAMESPACE_ANNOTATION: &str = "nacre.io/namespace";
+const ROOK_CRD: &str = "cephclusters.ceph.rook.io";
+
+/// Why the operator refuses to run.
+#[derive(Debug, thiserror::Error)]
+pub enum Conflict {
+    #[error(
+        "Rook is installed in this Kubernetes cluster: {0} is not Nacre's. Nacre cannot use Rook's \
+         names beside it, and cannot read Ceph's data. Remove Rook, or run the operator without \
+         --rook in another namespace"
+    )]
+    Rook(String),
+    #[error(
+        "the CSIDriver {0} belongs to another installation, and Kubernetes can have only one. \
+         Remove that installation first"
+    )]
+    Driver(String),
+}
+
+pub struct Environment {
+    pub csi: csi::Options,
+    pub has_prometheus: bool,
+}
+
+impl Environment {
+    /// Fails with a [`Conflict`] if the operator would overwrite objects of other software.
+    pub async fn detect(kubernetes: &Kubernetes, options: &Options) -> Result<Self> {
+        if options.rook {
+            check_no_rook(kubernetes).await?;
+        }
+        for &name in csi::drivers(options.rook) {
+            let Some(driver) = kubernetes.get(Type::CsiDriver, name).await? else { continue };
+            let is_own = annotation(&driver, NAMESPACE_ANNOTATION) == options.namespace;
+            ensure!(is_own, Conflict::Driver(name.into()));
+        }
+        let csi = csi::Options {
+            snapshots: kubernetes.serves(csi::SNAPSHOT_CRD).await?,
+            group_snapshots: kubernetes.serves(csi::GROUP_SNAPSHOT_CRD).await?,
+            ..options.csi.clone()
+        };
+        let has_prometheus = kubernetes.serves("servicemonitors.monitoring.coreos.com").await?
+            && kubernetes.serves("prometheusrules.monitoring.coreos.com").await?;
+        Ok(Self { csi, has_prometheus })
+    }
+}
+
+async fn check_no_rook(kubernetes: &Kubernetes) -> Result<()> {
+    let definition = kubernetes.get(Type::CustomResourceDefinition, ROOK_CRD).await?;
+    ensure!(
+        definition.is_none_or(|found| label(&found, "app.kubernetes.io/part-of") == "nacre"),
+        Conflict::Rook(format!("the CustomResourceDefinition {ROOK_CRD}"))
+    );
+    // `kubectl apply` may have replaced Rook's definitions with Nacre's.
+    let (labels, mut found) = (format!("app=rook-ceph-mon,{MANAGED_BY_LABEL}!={MANAGER}"), false);
+    kubernetes.list(Type::Deployment, &labels, &mut |_| found = true).await?;
+    ensure!(!found, Conflict::Rook("a Deployment with the label app=rook-ceph-mon".into()));
+    Ok(())
+}

@@ -1,0 +1,115 @@
+//! The Kubernetes nodes, and the reports of their agents.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::rc::Rc;
+
+use anyhow::{Context as _, Result};
+use futures_util::{StreamExt as _, stream};
+use serde_json::{Value, json};
+
+use super::api::{Type, items, name, text};
+use super::watch::{Mirror, Watches};
+use crate::planner::Node;
+use crate::render::{COMPONENT_LABEL, MANAGED_BY_LABEL, MANAGER};
+use crate::report::{self, AGENT_PORT};
+use crate::resources::{PlacementSpec, Toleration};
+
+const CONCURRENT_FETCHES_MAX: usize = 64;
+
+pub struct Nodes {
+    nodes: Rc<Mirror>,
+    agents: Rc<Mirror>,
+}
+
+impl Nodes {
+    pub fn watch(watches: &Watches) -> Self {
+        let agents = format!("{MANAGED_BY_LABEL}={MANAGER},{COMPONENT_LABEL}=agent");
+        Self {
+            nodes: watches.mirror(Type::Node, "kubernetes.io/os=linux", reduce_node),
+            agents: watches.mirror(Type::Pod, &agents, reduce_agent),
+        }
+    }
+
+    pub async fn observe(&self, placement: &PlacementSpec) -> Result<BTreeMap<String, Node>> {
+        let mut nodes = BTreeMap::new();
+        self.nodes.visit(&mut |node| {
+            let state = Node {
+                is_ready: node["ready"] == true,
+                is_cordoned: node["cordoned"] == true,
+                is_allowed: allows(placement, &node),
+                report: None,
+            };
+            nodes.insert(text(&node["name"]).to_owned(), state);
+        })?;
+        let mut agents = Vec::new();
+        self.agents.visit(&mut |agent| {
+            let node = text(&agent["node"]);
+            if let Ok(ip) = text(&agent["ip"]).parse()
+                && nodes.get(node).is_some_and(|node| node.is_ready)
+            {
+                agents.push((SocketAddr::new(ip, AGENT_PORT), node.to_owned()));
+            }
+        })?;
+        let fetches = agents.iter().map(|(address, node)| report::fetch(*address, node));
+        let mut reports = stream::iter(fetches).buffer_unordered(CONCURRENT_FETCHES_MAX);
+        while let Some(fetched) = reports.next().await {
+            // The status names the nodes that have no report.
+            if let Ok(report) = fetched
+                && let Some(node) = nodes.get_mut(&report.node)
+            {
+                node.report = Some(report);
+            }
+        }
+        Ok(nodes)
+    }
+
+    /// The address of pods that use the network of the node `name`.
+    pub fn ip(&self, name: &str) -> Result<IpAddr> {
+        let mut ip = None;
+        self.agents.visit(&mut |agent| {
+            if agent["node"] == name {
+                ip = ip.or(text(&agent["hostIP"]).parse().ok());
+            }
+        })?;
+        ip.with_context(|| format!("the address of the node {name} is not known yet"))
+    }
+}
+
+fn is_ready(object: &Value) -> bool {
+    let mut conditions = items(&object["status"]["conditions"]).iter();
+    conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+}
+
+fn reduce_node(node: &Value) -> Value {
+    json!({
+        "name": name(node),
+        "labels": node["metadata"]["labels"],
+        "taints": node["spec"]["taints"],
+        "cordoned": node["spec"]["unschedulable"],
+        "ready": is_ready(node),
+    })
+}
+
+fn reduce_agent(pod: &Value) -> Value {
+    let status = &pod["status"];
+    let ip = is_ready(pod).then_some(&status["podIP"]);
+    json!({"node": pod["spec"]["nodeName"], "ip": ip, "hostIP": status["hostIP"]})
+}
+
+fn allows(placement: &PlacementSpec, node: &Value) -> bool {
+    let is_tolerated = |taint: &Value| {
+        taint["effect"] == "PreferNoSchedule"
+            || text(&taint["key"]).starts_with("node.kubernetes.io/")
+            || placement.tolerations.iter().any(|toleration| tolerates(toleration, taint))
+    };
+    placement.node_selector.iter().all(|(key, value)| node["labels"][key] == *value)
+        && items(&node["taints"]).iter().all(is_tolerated)
+}
+
+fn tolerates(toleration: &Toleration, taint: &Value) -> bool {
+    let Toleration { key, operator, value, effect } = toleration;
+    (key.is_empty() || taint["key"] == *key)
+        && (effect.is_empty() || taint["effect"] == *effect)
+        && (operator == "Exists" || text(&taint["value"]) == value)
+}

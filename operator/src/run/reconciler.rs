@@ -1,0 +1,216 @@
+//! One reconciliation: observe, plan, act, and write the statuses.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+
+use super::api::{Type, is_deleting};
+use super::custom::{self, Custom};
+use super::environment::Environment;
+use super::lock::Lock;
+use super::nodes::Nodes;
+use super::objects::Objects;
+use super::observe::Outages;
+use super::round::Round;
+use super::steps::Step;
+use super::storage::{Report, Session};
+use super::warnings::Warnings;
+use super::watch::Watches;
+use super::{Administration, Options, status};
+use crate::planner::{Desired, Progress, plan};
+use crate::render::Context;
+use crate::resources::{Kind, Phase};
+
+const DETECTION_PERIOD: Duration = Duration::from_secs(30);
+/// The rest of a plan that takes longer is dropped, because its observations are out of date.
+const PLAN_AGE_MAX: Duration = Duration::from_secs(10);
+
+/// The first error for each resource. `None` stands for the `Cluster`.
+type Failures = BTreeMap<Option<(Kind, String)>, String>;
+
+/// Holds only caches and timers, which a restart may lose.
+pub struct Reconciler<'a> {
+    options: &'a Options,
+    administration: &'a dyn Administration,
+    lock: Lock,
+    objects: Objects,
+    nodes: Nodes,
+    environment: Environment,
+    detected_at: Instant,
+    session: Session,
+    outages: Outages,
+}
+
+impl<'a> Reconciler<'a> {
+    pub async fn start(
+        options: &'a Options,
+        administration: &'a dyn Administration,
+        watches: &Watches,
+    ) -> Result<Self> {
+        Ok(Self {
+            options,
+            administration,
+            environment: Environment::detect(&watches.kubernetes, options).await?,
+            detected_at: Instant::now(),
+            lock: Lock::take(&watches.kubernetes, &options.pod).await?,
+            objects: Objects::watch(watches, options.apis()),
+            nodes: Nodes::watch(watches),
+            session: Session::default(),
+            outages: Outages::default(),
+        })
+    }
+
+    /// Returns whether any resource is progressing.
+    pub async fn reconcile(&mut self, warnings: &mut Warnings) -> Result<bool> {
+        self.lock.check(&self.objects.kubernetes).await?;
+        if self.detected_at.elapsed() > DETECTION_PERIOD {
+            self.environment = Environment::detect(&self.objects.kubernetes, self.options).await?;
+            self.detected_at = Instant::now();
+        }
+        self.objects.refresh(self.environment.has_prometheus).await?;
+        let (mut resources, desired) = custom::read(&self.objects, self.options.apis());
+        let Some(mut desired) = desired else { return self.without_cluster(&resources).await };
+        custom::add_volumes(&self.objects.kubernetes, self.options.rook, &mut desired).await?;
+        self.with_cluster(&mut resources, &desired, warnings).await
+    }
+
+    async fn without_cluster(&mut self, resources: &[Custom]) -> Result<bool> {
+        // The daemons of a `Cluster` that has become invalid still serve volumes.
+        let is_running =
+            resources.iter().any(|one| one.kind == Kind::Cluster && one.has_finalizer());
+        for resource in resources {
+            if is_deleting(&resource.object) && !is_running {
+                resource.set_finalizer(&mut self.objects, false).await?;
+                tracing::info!("action: release the {:?} {}", resource.kind, resource.name());
+                continue;
+            }
+            let message = "waiting for a valid cluster resource in this namespace".into();
+            let progress =
+                refusal(resource).unwrap_or(Progress { phase: Phase::Progressing, message });
+            status::write(
+                &mut self.objects,
+                resource,
+                progress,
+                &status::lasting_details(resource),
+            )
+            .await?;
+        }
+        Ok(false)
+    }
+
+    async fn with_cluster(
+        &mut self,
+        resources: &mut [Custom],
+        desired: &Desired,
+        warnings: &mut Warnings,
+    ) -> Result<bool> {
+        let Options { namespace, rook, image, .. } = self.options;
+        let mut round = Round {
+            context: Context { namespace, rook: *rook, spec: &desired.cluster },
+            desired,
+            image: desired.cluster.image.as_ref().unwrap_or(image),
+            environment: &self.environment,
+            administration: self.administration,
+            nodes: &self.nodes,
+            objects: &mut self.objects,
+            connected: None,
+        };
+        if let Err(error) = round.check_identity() {
+            for cluster in resources.iter_mut().filter(|one| one.kind == Kind::Cluster) {
+                cluster.refusal.get_or_insert(format!("{error:#}"));
+            }
+            return self.without_cluster(resources).await;
+        }
+        for resource in resources.iter().filter(|one| one.refusal.is_none() && !one.has_finalizer())
+        {
+            resource.set_finalizer(round.objects, true).await?;
+        }
+
+        // The monitors are consulted last, so that their report is the newest observation.
+        let mut observed = round.observe().await?;
+        let report = consult(&round, &mut self.session, warnings).await?;
+        round.connected = report.as_ref().map(|report| report.cluster.clone());
+        observed.storage = report.as_ref().map(|report| report.storage.clone());
+        self.outages.measure(&mut observed);
+
+        let plan = plan(desired, &observed);
+        let steps = round.steps(&plan.actions, &observed, report.as_ref());
+        let failures = act(&mut round, &self.lock, &steps, resources, warnings).await?;
+
+        let mut is_progressing = false;
+        for resource in resources.iter() {
+            let key =
+                (resource.kind != Kind::Cluster).then(|| (resource.kind, resource.name().into()));
+            let planned = key.as_ref().map_or(Some(&plan.cluster), |key| plan.resources.get(key));
+            let progress = planned
+                .filter(|_| !resource.is_duplicate)
+                .map(|planned| with_failure(planned.clone(), failures.get(&key)))
+                .or_else(|| refusal(resource));
+            let Some(progress) = progress else { continue };
+            is_progressing |= progress.phase == Phase::Progressing;
+            let details = round.details(resource, &plan, report.as_ref());
+            if let Err(error) = status::write(round.objects, resource, progress, &details).await {
+                warnings
+                    .report(format!("cannot write the status of {}: {error:#}", resource.name()));
+            }
+        }
+        Ok(is_progressing)
+    }
+}
+
+/// `None` if there are no monitors yet, or they have no quorum.
+async fn consult(
+    round: &Round<'_>,
+    session: &mut Session,
+    warnings: &mut Warnings,
+) -> Result<Option<Report>> {
+    if round.of_component(Type::Deployment, "mon").next().is_none() {
+        *session = Session::default();
+        return Ok(None);
+    }
+    let report = session.observe(&round.admin_secret()?).await;
+    Ok(report
+        .map_err(|error| warnings.report(format!("cannot query the monitors: {error:#}")))
+        .ok())
+}
+
+async fn act(
+    round: &mut Round<'_>,
+    lock: &Lock,
+    steps: &[Step<'_>],
+    resources: &[Custom],
+    warnings: &mut Warnings,
+) -> Result<Failures> {
+    let (began, mut failures) = (Instant::now(), Failures::new());
+    for step in steps {
+        lock.check(&round.objects.kubernetes).await?;
+        if began.elapsed() > PLAN_AGE_MAX {
+            break;
+        }
+        match round.execute(step, resources).await {
+            Ok(()) => tracing::info!("action: {}", step.describe()),
+            Err(error) => {
+                let message = format!("cannot {}: {error:#}", step.describe());
+                failures.entry(round.subject(step)).or_insert_with(|| message.clone());
+                warnings.report(message);
+            }
+        }
+    }
+    Ok(failures)
+}
+
+fn refusal(resource: &Custom) -> Option<Progress> {
+    Some(Progress { phase: Phase::Failure, message: resource.refusal.clone()? })
+}
+
+/// A failed step is retried, so it does not make the phase `Failure`.
+fn with_failure(planned: Progress, failure: Option<&String>) -> Progress {
+    match (planned.phase, failure.cloned()) {
+        (_, None) => planned,
+        (Phase::Ready, Some(message)) => Progress { phase: Phase::Progressing, message },
+        (phase, Some(failure)) => {
+            Progress { phase, message: format!("{failure}; {}", planned.message) }
+        }
+    }
+}

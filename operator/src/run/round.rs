@@ -1,0 +1,54 @@
+//! What the steps of one reconciliation share.
+
+use anyhow::{Context as _, Result};
+use nacre_client::Cluster;
+use nacre_net::tls::Credentials;
+use serde_json::Value;
+
+use super::api::{Type, label};
+use super::environment::Environment;
+use super::nodes::Nodes;
+use super::objects::Objects;
+use super::{Administration, secrets};
+use crate::planner::Desired;
+use crate::render::{COMPONENT_LABEL, Context};
+
+/// The component, and the end of the name, of the administrator's Secret. A storage cluster exists
+/// exactly as long as that Secret does.
+pub const ADMIN: &str = "admin";
+
+/// One reconciliation of a valid `Cluster`.
+pub struct Round<'a> {
+    pub context: Context<'a>,
+    pub desired: &'a Desired,
+    pub image: &'a str,
+    pub environment: &'a Environment,
+    pub administration: &'a dyn Administration,
+    pub nodes: &'a Nodes,
+    pub objects: &'a mut Objects,
+    /// `None` unless the monitors have responded in this round.
+    pub connected: Option<Cluster>,
+}
+
+impl Round<'_> {
+    pub fn cluster(&self) -> Result<Cluster> {
+        self.connected.clone().context("the monitors do not respond")
+    }
+
+    pub fn admin_secret(&self) -> Result<Value> {
+        self.objects.require(Type::Secret, &self.context.name(ADMIN))
+    }
+
+    pub fn admin(&self) -> Result<Credentials> {
+        secrets::credentials(&self.admin_secret()?)
+    }
+
+    pub fn has_secret(&self, name: &str) -> bool {
+        self.objects.get(Type::Secret, name).is_some()
+    }
+
+    /// The objects of one type and component.
+    pub fn of_component(&self, of: Type, component: &str) -> impl Iterator<Item = Value> {
+        self.objects.all(of).filter(move |object| label(object, COMPONENT_LABEL) == component)
+    }
+}

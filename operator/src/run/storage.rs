@@ -1,0 +1,125 @@
+//! The connection to the monitors, and what they report.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::Result;
+use nacre_admin::status::Severity;
+use nacre_admin::{auth, crush, mon, osd, status};
+use nacre_client::{Cluster, ErrorCode};
+use nacre_net::client::{Connection, connect};
+use nacre_net::tls::{Credentials, MonAddress};
+use nacre_types::EntityName;
+use serde_json::Value;
+
+use super::api::annotation;
+use super::credentials::CSI_ENTITY;
+use super::osds::{NOOUT_ANNOTATION, UUID_PREFIX};
+use super::secrets;
+use crate::planner::{OsdState, Pool, Storage};
+use crate::resources::FailureDomain;
+
+/// A round without a quorum takes this long.
+const TIMEOUT: Duration = Duration::from_secs(8);
+
+/// What a quorum has reported.
+pub struct Report {
+    pub cluster: Cluster,
+    pub storage: Storage,
+    pub health: Severity,
+    pub monitors: Vec<MonAddress>,
+    pub has_noout: bool,
+}
+
+/// A connection that lasts until a request fails or the credential changes.
+#[derive(Default)]
+pub struct Session(Option<(Credentials, Connection)>);
+
+impl Session {
+    pub async fn observe(&mut self, admin_secret: &Value) -> Result<Report> {
+        let admin = secrets::credentials(admin_secret)?;
+        let in_maintenance = !annotation(admin_secret, NOOUT_ANNOTATION).is_empty();
+        let connection = match self.0.take() {
+            Some((used, connection)) if used == admin => connection,
+            _ => connect(admin.clone(), TIMEOUT).await?,
+        };
+        let report = observe(connection.cluster(), in_maintenance).await?;
+        self.0 = Some((admin, connection));
+        Ok(report)
+    }
+}
+
+async fn observe(cluster: Cluster, in_maintenance: bool) -> Result<Report> {
+    let quorum = cluster.ask(&mon::QuorumStatus {}).await?;
+    let map = cluster.ask(&osd::Dump::default()).await?;
+    let rules = cluster.ask(&crush::RuleDump { name: None }).await?.0;
+    // After the osdmap, so that the PGs' states are not from before an OSD came up.
+    let overview = cluster.ask(&status::Status {}).await?;
+    let all_pgs_are = |wanted: &str| {
+        overview.pgmap.pgs_by_state.iter().all(|pgs| {
+            let has = |state: &str| pgs.state_name.split('+').any(|word| word == state);
+            has("active") && has(wanted) && !has("stale")
+        })
+    };
+    let votes = |name| quorum.quorum_names.contains(name) && !quorum.learners.contains(name);
+    let pools = map.pools.iter().map(|pool| {
+        let rule = rules.iter().find(|rule| rule.rule_id == pool.crush_rule);
+        let failure_domain = rule.map_or(FailureDomain::Osd, failure_domain);
+        (pool.pool_name.clone(), Pool { size: pool.size, failure_domain })
+    });
+    let (mons, filesystems) = (&quorum.monmap.mons, &overview.fsmap.filesystems);
+    let storage = Storage {
+        monitors: mons.iter().map(|mon| (mon.name.clone(), votes(&mon.name))).collect(),
+        osds: map.osds.iter().map(|osd| (osd.osd, osd_state(osd))).collect(),
+        pools: pools.collect(),
+        filesystems: filesystems.iter().map(|fs| (fs.name.clone(), fs.mds.is_some())).collect(),
+        csi_pools: csi_pools(&cluster).await?,
+        is_available: all_pgs_are("active"),
+        is_clean: all_pgs_are("clean"),
+        has_error: matches!(overview.health.status, Severity::Error),
+        in_maintenance,
+    };
+    let address = |mon: &mon::Mon| MonAddress { name: mon.name.clone(), address: mon.addr.clone() };
+    let monitors = mons.iter().map(address).collect();
+    let health = overview.health.status;
+    Ok(Report { cluster, storage, health, monitors, has_noout: has_noout(&map) })
+}
+
+pub fn has_noout(map: &osd::Map) -> bool {
+    map.flags.split(',').any(|flag| flag == "noout")
+}
+
+fn osd_state(osd: &osd::Osd) -> OsdState {
+    OsdState {
+        uuid: osd.uuid.clone(),
+        is_managed: osd.uuid.starts_with(UUID_PREFIX),
+        is_up: osd.up == 1,
+        is_in: osd.is_in == 1,
+        has_been_up: osd.up_from != 0,
+    }
+}
+
+/// A rule that may put two replicas on one host counts as `Osd`.
+fn failure_domain(rule: &crush::Rule) -> FailureDomain {
+    let shares_hosts = rule.steps.iter().any(
+        |step| matches!(step, crush::Step::Choose { kind, num, .. } if kind == "osd" && *num != 1),
+    );
+    if shares_hosts { FailureDomain::Osd } else { FailureDomain::Host }
+}
+
+pub async fn find_entity(cluster: &Cluster, entity: &EntityName) -> Result<Option<auth::Entity>> {
+    match cluster.ask(&auth::Get { entity: entity.clone().into() }).await {
+        Err(error) if error.code == ErrorCode::NotFound => Ok(None),
+        found => Ok(Some(found?)),
+    }
+}
+
+async fn csi_pools(cluster: &Cluster) -> Result<BTreeSet<String>> {
+    let entity = find_entity(cluster, &CSI_ENTITY.parse()?).await?;
+    let cap = entity.and_then(|mut entity| entity.caps.remove("osd")).unwrap_or_default();
+    Ok(cap
+        .split([' ', ','])
+        .filter_map(|word| word.strip_prefix("pool="))
+        .map(Into::into)
+        .collect())
+}

@@ -1,0 +1,68 @@
+//! S3 accounts, and the Secrets with their access keys.
+//!
+//! The key's ID follows from the account's name. So a repeated attempt replaces the key instead of
+//! leaving one behind, and deleting the Secret rotates the secret key.
+
+use anyhow::{Result, ensure};
+use nacre_bucket::{Error, Store};
+use nacre_client::ErrorCode;
+use ring::digest::{SHA256, digest};
+use serde_json::json;
+
+use super::api::{Type, label};
+use super::round::Round;
+use super::secrets::{encode, hex};
+use super::workloads::spec_of;
+use crate::planner::store_pool;
+use crate::render::DAEMON_LABEL;
+
+pub const USER_COMPONENT: &str = "object-user";
+
+impl Round<'_> {
+    pub fn user_secret(&self, name: &str, store: &str) -> String {
+        self.context.name(&format!("{USER_COMPONENT}-{store}-{name}"))
+    }
+
+    /// The URL of an object store inside Kubernetes.
+    pub fn endpoint(&self, store: &str) -> Result<String> {
+        let gateway = &spec_of(&self.desired.stores, store)?.gateway;
+        let scheme = if gateway.secure_port.is_some() { "https" } else { "http" };
+        let port = gateway.secure_port.or(gateway.port).unwrap_or_default();
+        let (service, namespace) = (self.context.s3_name(store), self.context.namespace);
+        Ok(format!("{scheme}://{service}.{namespace}.svc:{port}"))
+    }
+
+    pub async fn create_user(&mut self, name: &str, store: &str) -> Result<()> {
+        let (secret, endpoint) = (self.user_secret(name, store), self.endpoint(store)?);
+        ensure!(!self.has_secret(&secret), "another user has the Secret {secret}: rename this one");
+        let accounts = Store::open(self.cluster()?.pool(&store_pool(store)).await?).await?;
+        if !accounts.has_user(name).await? {
+            accounts.restore_user(name).await?;
+        }
+        let id = hex(&digest(&SHA256, secret.as_bytes()).as_ref()[..10]).to_uppercase();
+        match accounts.remove_key(&id).await {
+            Err(Error::NoKey(_)) => {}
+            removed => removed?,
+        }
+        let key = self.administration.create_key(&accounts, name, &id).await?;
+        let labels = self.context.daemon_labels(USER_COMPONENT, name);
+        let data = json!({"AccessKey": encode(&id), "SecretKey": encode(&key), "Endpoint": encode(&endpoint)});
+        self.objects.put_secret(json!({"name": secret, "labels": labels}), data).await
+    }
+
+    pub async fn remove_user(&mut self, name: &str, store: &str) -> Result<()> {
+        match self.cluster()?.pool(&store_pool(store)).await {
+            Err(error) if error.code == ErrorCode::NotFound => {}
+            pool => match Store::open(pool?).await?.remove_user(name).await {
+                Err(Error::NoUser(_)) => {}
+                removed => removed?,
+            },
+        }
+        let secret = self.user_secret(name, store);
+        let found = self.objects.get(Type::Secret, &secret);
+        if found.is_some_and(|found| label(&found, DAEMON_LABEL) == name) {
+            self.objects.delete(Type::Secret, &secret).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,208 @@
+//! The objects of each workload: rendering, observing, applying and deleting them.
+//!
+//! No object has an owner reference. Otherwise a foreground deletion of the `Cluster` would stop
+//! the daemons under mounted volumes, despite the finalizer.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use anyhow::{Context as _, Result};
+use serde_json::Value;
+
+use super::api::{Type, annotation, is_deleting, items, name};
+use super::environment::NAMESPACE_ANNOTATION;
+use super::monitors::ADDRESS_ANNOTATION;
+use super::round::Round;
+use crate::planner::{Resource, Workload, WorkloadState, store_pool};
+use crate::render::{self, DISK_ANNOTATION, NODE_ANNOTATION, UUID_ANNOTATION};
+
+/// The [`key`] of the workload with which an object is deleted.
+const WORKLOAD_ANNOTATION: &str = "nacre.io/workload";
+
+/// A name such as `mon-a`.
+pub fn key(workload: &Workload) -> String {
+    match workload {
+        Workload::Mon(name) => format!("mon-{name}"),
+        Workload::Osd(id) => format!("osd-{id}"),
+        Workload::Mds(fs, letter) => format!("mds-{fs}-{letter}"),
+        Workload::S3(store) => format!("s3-{store}"),
+        Workload::Dashboard => "dashboard".into(),
+        Workload::Monitoring => "metrics".into(),
+        Workload::Toolbox => "tools".into(),
+        Workload::Agent => "agent".into(),
+        Workload::Csi => "csi".into(),
+    }
+}
+
+fn from_key(text: &str) -> Option<Workload> {
+    use Workload::{Agent, Csi, Dashboard, Mds, Mon, Monitoring, Osd, S3, Toolbox};
+    match text.split_once('-') {
+        Some(("mon", name)) => Some(Mon(name.into())),
+        Some(("osd", id)) => id.parse().ok().map(Osd),
+        Some(("s3", store)) => Some(S3(store.into())),
+        Some(("mds", name)) => {
+            let (fs, letter) = name.rsplit_once('-')?;
+            Some(Mds(fs.into(), letter.parse().ok()?))
+        }
+        _ => [Dashboard, Monitoring, Toolbox, Agent, Csi].into_iter().find(|one| key(one) == text),
+    }
+}
+
+/// The spec of the resource `name`, if it exists and is valid.
+pub fn spec_of<'a, S>(resources: &'a BTreeMap<String, Resource<S>>, name: &str) -> Result<&'a S> {
+    let spec = resources.get(name).and_then(|resource| resource.spec.as_ref().ok());
+    spec.with_context(|| format!("{name} is not a valid resource"))
+}
+
+impl Round<'_> {
+    /// The object whose annotations say where a monitor or an OSD is.
+    pub fn placement(&self, daemon: &Workload) -> Result<Value> {
+        let name = self.context.name(&key(daemon));
+        let secret = self.objects.get(Type::Secret, &name);
+        secret.map_or_else(|| self.objects.require(Type::Deployment, &name), Ok)
+    }
+
+    fn render(&self, workload: &Workload) -> Result<Vec<Value>> {
+        let (context, image) = (&self.context, self.image);
+        let objects = match workload {
+            Workload::Mon(name) => {
+                let placed = self.placement(workload)?;
+                let address: SocketAddr = annotation(&placed, ADDRESS_ANNOTATION).parse()?;
+                let mut daemon =
+                    render::mon(context, image, name, annotation(&placed, NODE_ANNOTATION));
+                daemon["metadata"]["annotations"][ADDRESS_ANNOTATION] = address.to_string().into();
+                // A deleted Service must come back with the address that is in the monmap.
+                let mut service = render::mon_service(context, name);
+                service["spec"]["clusterIP"] = address.ip().to_string().into();
+                if context.spec.network.host_network { vec![daemon] } else { vec![service, daemon] }
+            }
+            Workload::Osd(id) => {
+                let placed = self.placement(workload)?;
+                let [uuid, node, disk] = [UUID_ANNOTATION, NODE_ANNOTATION, DISK_ANNOTATION]
+                    .map(|key| annotation(&placed, key));
+                vec![render::osd(context, image, *id, uuid, node, disk)]
+            }
+            Workload::Mds(fs, letter) => {
+                let resources = &spec_of(&self.desired.filesystems, fs)?.metadata_server.resources;
+                let name = format!("{fs}-{letter}");
+                let mut objects = vec![render::mds(context, image, fs, &name, resources.as_ref())];
+                objects.extend((*letter == 'a').then(|| render::mds_budget(context, fs)));
+                objects
+            }
+            Workload::S3(store) => {
+                let gateway = &spec_of(&self.desired.stores, store)?.gateway;
+                let gateways = render::s3(context, image, store, &store_pool(store), gateway);
+                vec![gateways, render::s3_service(context, store, gateway)]
+            }
+            Workload::Dashboard => {
+                vec![render::dashboard(context, image), render::dashboard_service(context)]
+            }
+            Workload::Monitoring if self.environment.has_prometheus => vec![
+                render::metrics_service(context),
+                render::service_monitor(context, &self.admin()?.fsid),
+                render::prometheus_rule(context),
+            ],
+            Workload::Monitoring => vec![render::metrics_service(context)],
+            Workload::Toolbox => vec![render::toolbox(context, image)],
+            Workload::Agent => vec![render::agent(context, image, None)],
+            Workload::Csi => render::csi::objects(context, image, &self.environment.csi),
+        };
+        Ok(objects.into_iter().map(|object| self.annotated(workload, object)).collect())
+    }
+
+    fn annotated(&self, workload: &Workload, mut object: Value) -> Value {
+        let of = Type::of(&object);
+        let annotations = &mut object["metadata"]["annotations"];
+        if !matches!((of, workload), (Type::Secret, _) | (Type::Service, Workload::Mon(_))) {
+            annotations[WORKLOAD_ANNOTATION] = key(workload).into();
+        }
+        if of == Type::CsiDriver {
+            annotations[NAMESPACE_ANNOTATION] = self.context.namespace.into();
+        }
+        object
+    }
+
+    /// The agents in the form that erases this cluster's data.
+    pub fn destroying_agents(&self) -> Result<Value> {
+        let agents = render::agent(&self.context, self.image, Some(&self.admin()?.fsid));
+        Ok(self.annotated(&Workload::Agent, agents))
+    }
+
+    fn members(&self) -> impl Iterator<Item = (Workload, Type, Value)> {
+        Type::RENDERED.into_iter().flat_map(move |of| {
+            self.objects.all(of).filter_map(move |object| {
+                Some((from_key(annotation(&object, WORKLOAD_ANNOTATION))?, of, object))
+            })
+        })
+    }
+
+    pub fn observe_workloads(&self, lost_nodes: u64) -> BTreeMap<Workload, WorkloadState> {
+        let mut states = BTreeMap::new();
+        for (workload, of, object) in self.members() {
+            let state =
+                states.entry(workload).or_insert_with_key(|workload| self.compare(workload));
+            let (is_ready, has_started) = rollout(of, &object, lost_nodes);
+            state.is_ready &= is_ready;
+            state.has_started &= has_started;
+        }
+        states
+    }
+
+    /// The state of a workload, apart from its pods. One that has no valid spec stays as it is.
+    fn compare(&self, workload: &Workload) -> WorkloadState {
+        let Ok(rendered) = self.render(workload) else {
+            return WorkloadState { is_current: true, is_ready: true, has_started: true };
+        };
+        let lacks_pods = rendered.iter().any(|object| {
+            let of = Type::of(object);
+            matches!(of, Type::Deployment | Type::DaemonSet)
+                && self.objects.get(of, name(object)).is_none()
+        });
+        let is_current = self.missing_secrets(workload).is_empty()
+            && rendered.iter().all(|object| self.objects.is_current(object));
+        WorkloadState { is_current, is_ready: !lacks_pods, has_started: !lacks_pods }
+    }
+
+    pub async fn apply(&mut self, workload: &Workload) -> Result<()> {
+        let rendered = self.render(workload)?;
+        self.create_secrets(workload).await?;
+        for object in rendered {
+            self.objects.apply(object).await?;
+        }
+        Ok(())
+    }
+
+    pub async fn delete(&mut self, workload: &Workload) -> Result<()> {
+        let members: Vec<_> = self.members().filter(|(owner, ..)| owner == workload).collect();
+        for (_, of, object) in members {
+            self.objects.delete(of, name(&object)).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Whether the pods of an object's current template are ready, and whether they have ever been.
+fn rollout(of: Type, object: &Value, lost_nodes: u64) -> (bool, bool) {
+    let (spec, status) = (&object["spec"], &object["status"]);
+    let count = |field: &str| status[field].as_u64().unwrap_or(0);
+    let is_observed =
+        status["observedGeneration"] == object["metadata"]["generation"] && !is_deleting(object);
+    match of {
+        Type::Deployment => {
+            let wanted = spec["replicas"].as_u64().unwrap_or(1).max(1);
+            let is_ready =
+                ["replicas", "updatedReplicas", "readyReplicas"].map(count) == [wanted; 3];
+            let is_complete = |condition: &Value| condition["reason"] == "NewReplicaSetAvailable";
+            let has_started = is_ready || items(&status["conditions"]).iter().any(is_complete);
+            (is_observed && is_ready, is_observed && has_started)
+        }
+        Type::DaemonSet => {
+            let wanted = count("desiredNumberScheduled").saturating_sub(lost_nodes);
+            let is_updated = spec["updateStrategy"]["type"] == "OnDelete"
+                || count("updatedNumberScheduled") >= wanted;
+            let is_ready = is_observed && is_updated && count("numberReady") >= wanted;
+            (is_ready, is_ready)
+        }
+        _ => (true, true),
+    }
+}
