@@ -1,0 +1,22 @@
+//! Kubernetes objects as pure functions of the specs.
+//!
+//! A pod's template contains nothing that changes while the cluster runs, such as the monitors'
+//! addresses, so a daemon restarts only when its spec or image changes. Only agents, OSDs and the
+//! CSI driver's node pods are privileged, and no storage daemon has a service account token.
+
+mod budgets;
+mod context;
+pub mod csi;
+mod daemons;
+mod frontends;
+mod monitoring;
+mod pod;
+mod secrets;
+
+pub use budgets::{mds_budget, mon_budget, osd_budget};
+pub use context::*;
+pub use daemons::{MON_PORT, agent, mds, mon, mon_service, osd};
+pub use frontends::{dashboard, dashboard_service, s3, s3_service, toolbox};
+pub use monitoring::{metrics_service, prometheus_rule, service_monitor};
+pub use pod::{RUN_DIR, SECRET_DIR};
+pub use secrets::*;

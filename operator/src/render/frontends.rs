@@ -1,0 +1,111 @@
+//! What users connect to: S3 gateways, the dashboard and the toolbox.
+
+use serde_json::{Value, json};
+
+use super::pod::Pod;
+use super::{Context, KEYRING_KEY, PASSWORD_KEY, RUN_DIR, csi};
+use crate::resources::GatewaySpec;
+
+/// The gateway's port in its pod. The Service has the port of the spec.
+const S3_PORT: u16 = 8080;
+/// How long a gateway that is being deleted serves on, until nodes no longer send it connections.
+const S3_DRAIN_SECONDS: u32 = 5;
+const TLS_DIR: &str = "/etc/nacre/tls";
+const PASSWORD_DIR: &str = "/etc/nacre/password";
+
+/// The gateways of the object store `store`, whose data is in `pool`.
+pub fn s3(
+    context: &Context<'_>,
+    image: &str,
+    store: &str,
+    pool: &str,
+    gateway: &GatewaySpec,
+) -> Value {
+    let (name, labels) = (context.s3_name(store), context.daemon_labels("s3", store));
+    let mut pod = Pod::new(context, image, "s3", labels.clone());
+    pod.credential(&name);
+    pod.spread(&labels);
+    pod.resources(gateway.resources.as_ref(), "50m", "256Mi");
+    pod.spec["priorityClassName"] = "system-cluster-critical".into();
+    pod.container["lifecycle"]["preStop"]["sleep"]["seconds"] = S3_DRAIN_SECONDS.into();
+    let scheme = if gateway.secure_port.is_some() { "HTTPS" } else { "HTTP" };
+    pod.listen(S3_PORT, Some((scheme, "/_nacre/health")));
+    pod.arg("--");
+    pod.option("pool", pool);
+    match (gateway.secure_port, &gateway.ssl_certificate_ref) {
+        (None, _) => pod.arg("--unencrypted"),
+        (Some(_), Some(secret)) => {
+            pod.mount_secret("tls", TLS_DIR, secret, false);
+            pod.option("tls-cert", format!("{TLS_DIR}/tls.crt"));
+            pod.option("tls-key", format!("{TLS_DIR}/tls.key"));
+        }
+        (Some(_), None) => {
+            pod.arg("--tls");
+            pod.option("tls-name", &name);
+            for domain in ["", ".svc", ".svc.cluster.local"] {
+                pod.option("tls-name", format!("{name}.{}{domain}", context.namespace));
+            }
+        }
+    }
+    let mut deployment = pod.deployment(&name);
+    deployment["spec"]["replicas"] = gateway.instances.into();
+    deployment["spec"]["strategy"] =
+        json!({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": 1}});
+    deployment
+}
+
+/// The endpoint of the object store `store`.
+pub fn s3_service(context: &Context<'_>, store: &str, gateway: &GatewaySpec) -> Value {
+    let labels = context.daemon_labels("s3", store);
+    let port = json!({
+        "name": if gateway.secure_port.is_some() { "https" } else { "http" },
+        "port": gateway.secure_port.or(gateway.port),
+        "targetPort": S3_PORT,
+        "protocol": "TCP",
+    });
+    let spec = json!({"selector": labels, "ports": [port]});
+    let mut service = context.object("v1", "Service", &context.s3_name(store), "s3", spec);
+    service["metadata"]["labels"] = labels;
+    service
+}
+
+fn dashboard_port(context: &Context<'_>) -> (&'static str, u16) {
+    if context.spec.dashboard.ssl { ("https-dashboard", 8443) } else { ("http-dashboard", 7000) }
+}
+
+/// The dashboard's server.
+pub fn dashboard(context: &Context<'_>, image: &str) -> Value {
+    let mut pod = Pod::new(context, image, "dashboard", context.labels("dashboard"));
+    pod.credential(&context.name("dashboard"));
+    pod.mount_secret("password", PASSWORD_DIR, &context.name("dashboard-password"), false);
+    pod.option("password-file", format!("{PASSWORD_DIR}/{PASSWORD_KEY}"));
+    if context.spec.dashboard.ssl {
+        pod.mount_secret("tls", TLS_DIR, &context.name("dashboard-tls"), true);
+        pod.option("tls-dir", TLS_DIR);
+    }
+    pod.listen(dashboard_port(context).1, None);
+    pod.resources(None, "5m", "32Mi");
+    pod.deployment(&context.dashboard_name())
+}
+
+/// The dashboard's address inside Kubernetes.
+pub fn dashboard_service(context: &Context<'_>) -> Value {
+    let (name, port) = dashboard_port(context);
+    let spec = json!({
+        "selector": context.labels("dashboard"),
+        "ports": [{"name": name, "port": port, "protocol": "TCP"}],
+    });
+    context.object("v1", "Service", &context.dashboard_name(), "dashboard", spec)
+}
+
+/// A pod in which `nacre` acts as the administrator.
+pub fn toolbox(context: &Context<'_>, image: &str) -> Value {
+    let mut pod = Pod::new(context, image, "toolbox", context.labels("tools"));
+    pod.credential(&context.name("admin"));
+    pod.mount("tmp", "/tmp", json!({"emptyDir": {}}), false);
+    pod.container["workingDir"] = "/tmp".into();
+    pod.env("NACRE_CLUSTER", &format!("{RUN_DIR}/{KEYRING_KEY}"));
+    pod.env("NACRE_NODES_POOL", csi::NODES_POOL);
+    pod.resources(None, "5m", "16Mi");
+    pod.deployment(&context.name("tools"))
+}
