@@ -59,12 +59,21 @@ pub fn login(mode: Mode, heading: &str) -> Markup {
         main.login.card {
             img src="icon.svg" alt="Nacre" width="48" height="48";
             h1 { (heading) }
-            p {
-                "Run this where you have a credential file, and open the link that it prints."
+            @if matches!(mode, Mode::Password { .. }) {
+                p { "The password is in the Secret whose name ends in dashboard-password." }
+                form #login method="post" action="login" {
+                    input type="password" name="password" aria-label="Password"
+                        placeholder="Password" autocomplete="current-password" required autofocus;
+                }
+                button.primary form="login" { "Log in" }
+            } @else {
+                p {
+                    "Run this where you have a credential file, and open the link that it prints."
+                }
+                (command(if mode == Mode::Local { "nacre dashboard --local" } else {
+                    "nacre dashboard"
+                }))
             }
-            (command(if mode == Mode::Local { "nacre dashboard --local" } else {
-                "nacre dashboard"
-            }))
             p.muted { "A session lasts 12 hours, or until its server restarts." }
         }
     };

@@ -34,6 +34,8 @@ const RUNS_MAX: usize = 8;
 const RESULTS_MAX: usize = 4;
 /// An action that takes longer continues behind a page that shows its state.
 const RUN_WAIT: Duration = Duration::from_secs(2);
+/// Passwords are checked one at a time, each after this delay. That locks nobody out.
+const PASSWORD_DELAY: Duration = Duration::from_millis(200);
 
 const ASSETS: [(&str, &str, &str); 3] = [
     ("style.css", "text/css; charset=utf-8", include_str!("../assets/style.css")),
@@ -47,12 +49,18 @@ pub enum Mode {
     Monitor,
     /// HTTP on loopback. The login code works until the process ends.
     Local,
+    /// Behind a Kubernetes Service. Users log in with a password.
+    Password { https: bool },
 }
+
+type PasswordCheck = Box<dyn Fn(&str) -> Option<Principal>>;
 
 pub struct Dashboard {
     mode: Mode,
     cookie_name: String,
     codes: SecretTable<Principal>,
+    password_turn: Semaphore,
+    password_check: RefCell<Option<PasswordCheck>>,
     sessions: SecretTable<Session>,
     clients: Clients,
     run_slots: Arc<Semaphore>,
@@ -74,6 +82,8 @@ impl Dashboard {
             } else {
                 CODE_LIFETIME
             }),
+            password_turn: Semaphore::new(1),
+            password_check: RefCell::default(),
             sessions: SecretTable::new(SESSION_LIFETIME),
             clients: Clients::default(),
             run_slots: Arc::new(Semaphore::new(RUNS_MAX)),
@@ -87,6 +97,11 @@ impl Dashboard {
     /// The secret of a link to `/login?code=`.
     pub fn login_code(&self, principal: Principal) -> String {
         self.codes.insert(Instant::now(), principal.credentials.entity.clone(), principal)
+    }
+
+    /// For [`Mode::Password`]: `check` returns the principal if the password is right.
+    pub fn set_password_check(&self, check: impl Fn(&str) -> Option<Principal> + 'static) {
+        self.password_check.replace(Some(Box::new(check)));
     }
 
     async fn background(self: Rc<Dashboard>, credentials: Credentials) {
@@ -116,7 +131,9 @@ impl Dashboard {
 
     async fn route(self: &Rc<Dashboard>, request: &Request) -> Response {
         let path = request.uri().path().strip_prefix('/').unwrap_or_default();
-        let is_post = request.method() == Method::POST && matches!(path, "action" | "logout");
+        let has_password = matches!(self.mode, Mode::Password { .. });
+        let is_form = matches!(path, "action" | "logout") || (path == "login" && has_password);
+        let is_post = request.method() == Method::POST && is_form;
         // A link checker's HEAD must not use up a login code.
         let is_head = request.method() == Method::HEAD && path != "login";
         if !is_post && !is_head && request.method() != Method::GET {
@@ -133,10 +150,14 @@ impl Dashboard {
         let in_url = request.uri().query().unwrap_or_default().as_bytes();
         let query = Query::parse(if is_post { request.body() } else { in_url });
         if path == "login" {
-            return self.login(query.get("code"));
+            return match (has_password, is_post) {
+                (true, true) => self.login_with_password(request, query.get("password")).await,
+                (true, false) => redirect("."),
+                (false, _) => self.login(query.get("code")),
+            };
         }
         let Some((cookie, session)) = self.session(request) else {
-            return self.login_page("Log in with a link");
+            return self.login_page(if has_password { "Log in" } else { "Log in with a link" });
         };
         // Logging out needs no token, so that compressed pages contain no secret.
         let has_token =
@@ -154,10 +175,10 @@ impl Dashboard {
             Ok(client) => View::new(self, &session, client, query).await,
             Err(error) => return text(StatusCode::SERVICE_UNAVAILABLE, &error.to_string()),
         };
-        // Only the cluster can tell that the credential of a local dashboard is revoked.
+        // Outside a monitor, only the cluster can tell that the credential is revoked.
         if let Some(error) = &view.status.error
             && error.code == ErrorCode::NotPermitted
-            && self.mode == Mode::Local
+            && self.mode != Mode::Monitor
         {
             return self.login_page(&error.message);
         }
@@ -191,6 +212,23 @@ impl Dashboard {
         if self.mode == Mode::Monitor {
             self.codes.remove(code);
         }
+        self.start_session(principal)
+    }
+
+    async fn login_with_password(&self, request: &Request, password: &str) -> Response {
+        if !guard::is_same_origin(request) {
+            return text(StatusCode::FORBIDDEN, "this form is from another site");
+        }
+        // Before the check, so that a client gains nothing by disconnecting early.
+        let _turn = self.password_turn.acquire().await;
+        tokio::time::sleep(PASSWORD_DELAY).await;
+        match self.password_check.borrow().as_ref().and_then(|check| check(password)) {
+            Some(principal) => self.start_session(Rc::new(principal)),
+            None => self.login_page("Wrong password"),
+        }
+    }
+
+    fn start_session(&self, principal: Rc<Principal>) -> Response {
         let entity = principal.credentials.entity.clone();
         let session = Session { principal, form_token: secret(), runs: RefCell::default() };
         let cookie = self.sessions.insert(Instant::now(), entity, session);
@@ -203,7 +241,8 @@ impl Dashboard {
 
     /// `Lax`, because a link from a ticket or an alert must open the page. No GET changes anything.
     fn with_cookie(&self, response: Response, value: &str, lifetime: Duration) -> Response {
-        let secure = if self.mode == Mode::Monitor { "; Secure" } else { "" };
+        let is_https = matches!(self.mode, Mode::Monitor | Mode::Password { https: true });
+        let secure = if is_https { "; Secure" } else { "" };
         let (name, seconds) = (&self.cookie_name, lifetime.as_secs());
         let cookie = format!("{name}={value}; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}");
         with_header(response, header::SET_COOKIE, &cookie)
