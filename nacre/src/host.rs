@@ -13,8 +13,8 @@
 
 pub mod check;
 pub mod convert;
-mod disks;
-mod machine;
+pub mod disks;
+pub mod machine;
 mod membership;
 pub mod mounts;
 pub mod recover;

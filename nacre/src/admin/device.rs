@@ -120,7 +120,7 @@ fn table(disks: &Value) -> String {
     table.render()
 }
 
-fn erase_index(device: &Path, label: &Label) -> std::io::Result<()> {
+pub fn erase_index(device: &Path, label: &Label) -> std::io::Result<()> {
     let file = std::fs::File::options().write(true).open(device)?;
     let (zeroes, bar) = (vec![0; 1 << 20], output::progress::bytes(label.index_bytes, "wipe"));
     for at in (0..label.index_bytes).step_by(zeroes.len()) {

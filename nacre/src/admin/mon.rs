@@ -146,19 +146,7 @@ pub fn bootstrap(
             key_pem,
         })
     };
-    let all = all_caps();
-    let mut entities = BTreeMap::from([(EntityName::Client("admin".into()), all.clone())]);
-    entities.extend(mons.keys().map(|name| (EntityName::Mon(name.clone()), all.clone())));
-    let first = Bootstrap {
-        fsid: fsid.clone(),
-        mons: mons.clone(),
-        entities,
-        ca_key_pem: ca.key_pem().to_string(),
-        ca_cert_pem: ca.certificate_pem().to_string(),
-        settings: BTreeMap::new(),
-        failure_domain: "host".into(),
-        created_ms: now_ms(),
-    };
+    let first = first_state(&ca, mons, now_ms());
     for (name, address) in mons {
         let dir = dir_of(name);
         anyhow::ensure!(!dir.exists(), "{} exists already", dir.display());
@@ -166,6 +154,23 @@ pub fn bootstrap(
         make_mon_dir(&dir, &issue(EntityName::Mon(name.clone()))?, address.parse()?, writes)?;
     }
     issue(EntityName::Client("admin".into()))
+}
+
+/// The state from which all monitors of a new cluster start.
+pub fn first_state(ca: &ClusterCa, mons: &BTreeMap<String, String>, created_ms: u64) -> Bootstrap {
+    let all = all_caps();
+    let mut entities = BTreeMap::from([(EntityName::Client("admin".into()), all.clone())]);
+    entities.extend(mons.keys().map(|name| (EntityName::Mon(name.clone()), all.clone())));
+    Bootstrap {
+        fsid: ca.fsid().into(),
+        mons: mons.clone(),
+        entities,
+        ca_key_pem: ca.key_pem().to_string(),
+        ca_cert_pem: ca.certificate_pem().to_string(),
+        settings: BTreeMap::new(),
+        failure_domain: "host".into(),
+        created_ms,
+    }
 }
 
 fn add(context: &Context, name: &str, address: SocketAddr, dir: &Path) -> anyhow::Result<()> {

@@ -88,6 +88,11 @@ const _: () = assert!(JOURNAL_BYTES_MIN as usize > DATA_BYTES_MAX + 3 * KEYS_BYT
 /// A journal takes at most one part in so many of the device.
 const JOURNAL_SHARE: u64 = 40;
 
+/// The size of the journal on a device of `bytes`.
+pub fn journal_bytes(bytes: u64) -> u64 {
+    (bytes / JOURNAL_SHARE).clamp(JOURNAL_BYTES_MIN, JOURNAL_BYTES_MAX) / 4096 * 4096
+}
+
 pub fn format(context: &Context, args: &FormatArgs) -> anyhow::Result<()> {
     anyhow::ensure!(
         args.device.is_some() || args.size.is_some(),
@@ -194,8 +199,7 @@ fn register<T>(
         wipe: spec.wipe.clone(),
         bytes,
         discard: spec.settings.discard.unwrap_or(true),
-        journal_bytes: (bytes / JOURNAL_SHARE).clamp(JOURNAL_BYTES_MIN, JOURNAL_BYTES_MAX) / 4096
-            * 4096,
+        journal_bytes: journal_bytes(bytes),
     };
     auth::issue(context, &EntityName::Osd(id), BTreeMap::new())
         .and_then(|credentials| make(&format, &credentials))
@@ -207,7 +211,10 @@ fn register<T>(
 
 /// Refuses a host name that the CRUSH map has for something else: its OSDs could not be placed.
 pub fn check_host_name(context: &Context, host: &str) -> anyhow::Result<()> {
-    let nodes = context.ask(&osd::Tree {})?.nodes;
+    check_host_name_in(&context.ask(&osd::Tree {})?.nodes, host)
+}
+
+pub fn check_host_name_in(nodes: &[osd::Node], host: &str) -> anyhow::Result<()> {
     match nodes.iter().find(|node| node.name == host && node.kind != "host") {
         Some(other) => anyhow::bail!(
             "a host cannot be called '{host}', because the CRUSH map has a {} of that name: \

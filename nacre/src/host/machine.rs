@@ -34,7 +34,7 @@ const SOMEWHERE_V6: SocketAddr =
     SocketAddr::new(IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)), 9);
 
 /// Below this the journal and the reserves leave no room for data.
-const BYTES_MIN: u64 = 1 << 30;
+pub const BYTES_MIN: u64 = 1 << 30;
 
 /// A disk to take, and what may go that it holds.
 #[derive(Clone, PartialEq, Eq, Debug)]

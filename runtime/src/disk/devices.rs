@@ -56,7 +56,8 @@ impl BlockDevice {
         Path::new(ALL).join(&self.name)
     }
 
-    pub(super) fn attribute(&self, name: &str) -> Option<String> {
+    /// The contents of one of its files in `/sys`, unless that is missing or empty.
+    pub fn attribute(&self, name: &str) -> Option<String> {
         let text = std::fs::read_to_string(self.folder().join(name)).ok()?;
         Some(text.trim().to_string()).filter(|text| !text.is_empty())
     }
@@ -94,7 +95,7 @@ impl BlockDevice {
 
     /// Whether it may be a mapped image, a file in a Nacre file system, or made of one. Clients
     /// choose what such a device contains.
-    pub(super) fn may_be_image(&self) -> bool {
+    pub fn may_be_image(&self) -> bool {
         let whole = || {
             let folder = self.folder().canonicalize().ok().filter(|_| self.is_partition())?;
             Some(folder.parent()?.file_name()?.to_str()?.to_string())

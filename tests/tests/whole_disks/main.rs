@@ -3,6 +3,7 @@
 mod converting;
 mod full;
 mod moving;
+mod pods;
 mod search;
 
 use anyhow::{Result, ensure};

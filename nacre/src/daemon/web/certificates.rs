@@ -111,7 +111,7 @@ impl Certificates {
     }
 }
 
-fn server_config(pem: &[u8]) -> anyhow::Result<Arc<ServerConfig>> {
+pub fn server_config(pem: &[u8]) -> anyhow::Result<Arc<ServerConfig>> {
     let pem = pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem);
     // The parser's errors quote the input, which contains a key.
     let chain = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>().ok();

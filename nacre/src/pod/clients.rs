@@ -1,0 +1,76 @@
+//! The pods that store nothing on their node: metadata servers, S3 gateways and the toolbox.
+
+use super::environment::{Address, Volumes};
+use super::process;
+use crate::admin::Context;
+use crate::daemon::Settings;
+use clap::Args;
+use nacre_admin::status::Fsid;
+use rustix::process::{WaitOptions, wait};
+use std::process::Command;
+use std::time::Duration;
+
+/// How often the toolbox looks for a change of its Secret.
+const REFRESH_PERIOD: Duration = Duration::from_secs(2);
+
+#[derive(Args)]
+pub struct MdsArgs {
+    /// Name of the node.
+    #[arg(long, env = "NODE_NAME")]
+    node: String,
+    #[command(flatten)]
+    address: Address,
+    #[command(flatten)]
+    volumes: Volumes,
+}
+
+impl MdsArgs {
+    pub fn run(self) -> anyhow::Result<()> {
+        let (run_dir, address) = (&self.volumes.run_dir, self.address.socket());
+        let dir = run_dir.join("mds");
+        std::fs::create_dir_all(&dir)?;
+        process::retry(|| self.volumes.install_credentials(&dir));
+        Settings { host: Some(self.node), ..Settings::new(address) }.save(&dir)?;
+        process::supervise_with_probe(process::daemon("mds", &dir)?, run_dir, address)
+    }
+}
+
+#[derive(Args)]
+pub struct S3Args {
+    #[command(flatten)]
+    address: Address,
+    #[command(flatten)]
+    volumes: Volumes,
+    /// Options for `nacre s3 serve`.
+    #[arg(last = true)]
+    options: Vec<String>,
+}
+
+impl S3Args {
+    pub fn run(self, context: &Context) -> anyhow::Result<()> {
+        let run_dir = &self.volumes.run_dir;
+        process::retry(|| self.volumes.ask(context, &Fsid {}));
+        let mut command = Command::new(std::env::current_exe()?);
+        command
+            .args(["s3", "serve", "--listen", &self.address.with_loopback().to_string()])
+            .args(&self.options)
+            .env("NACRE_CLUSTER", self.volumes.install_credentials(run_dir)?)
+            .env("NACRE_CRASH_DIR", run_dir);
+        process::supervise(command)
+    }
+}
+
+/// Nothing in a toolbox stays connected, so it learns of new monitors from its Secret.
+pub fn toolbox(volumes: &Volumes) -> ! {
+    let mut installed = None;
+    loop {
+        let current = Some(process::retry(|| volumes.credentials()));
+        if current != installed {
+            process::retry(|| volumes.install_credentials(&volumes.run_dir));
+            installed = current;
+        }
+        // Process 1 inherits what a shell leaves behind.
+        while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
+        std::thread::sleep(REFRESH_PERIOD);
+    }
+}
