@@ -267,102 +267,126 @@ spec:
             properties:
               annotations:
                 description: Annotations of the pods.
+                nullable: true
                 properties:
                   all:
                     additionalProperties:
                       type: string
                     description: Annotations of all daemons' pods.
+                    nullable: true
                     type: object
                   mon:
                     additionalProperties:
                       type: string
                     description: Further annotations of the monitors' pods.
+                    nullable: true
                     type: object
                   osd:
                     additionalProperties:
                       type: string
                     description: Further annotations of the OSDs' pods.
+                    nullable: true
                     type: object
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               cleanupPolicy:
                 description: What happens to the data when this resource is deleted.
+                nullable: true
                 properties:
                   confirmation:
                     description: >-
                       With `yes-really-destroy-data`, deleting the resource erases the OSDs' disks
                       and the data directories. Otherwise they are kept.
+                    nullable: true
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               continueUpgradeAfterChecksEvenIfNotHealthy:
                 description: "Continue an upgrade while the cluster is unhealthy. A daemon still restarts only if all data stays available. Default: `false`."
+                nullable: true
                 type: boolean
               dashboard:
                 description: The web dashboard.
+                nullable: true
                 properties:
                   enabled:
                     description: "Serve the dashboard, and create its Service. Default: `false`."
+                    nullable: true
                     type: boolean
                   ssl:
                     description: "Serve HTTPS on port 8443. Otherwise it serves HTTP on port 7000. Default: `true`."
+                    nullable: true
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               dataDirHostPath:
                 description: "Directory on each node for the monitors' data. It cannot be changed. Default: `/var/lib/nacre-cluster`."
+                nullable: true
                 type: string
               disruptionManagement:
                 description: Behavior while a node is drained.
+                nullable: true
                 properties:
                   osdMaintenanceTimeout:
                     description: "Minutes that the OSDs of a drained node may be down before their data is copied elsewhere. Default: `30`."
                     minimum: 0
+                    nullable: true
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               image:
                 description: "Container image of the daemons. Changing it starts a rolling upgrade. Default: the operator's own image."
+                nullable: true
                 type: string
               mon:
                 description: The monitors.
+                nullable: true
                 properties:
                   allowMultiplePerNode:
                     description: "Allow several monitors on one node. Losing that node can then stop the cluster. Default: `false`."
+                    nullable: true
                     type: boolean
                   count:
                     description: "Number of monitors: 1, 3, 5 or 7. Default: `3`."
                     minimum: 0
+                    nullable: true
                     type: integer
                   failoverTimeoutSeconds:
                     description: "Seconds that a monitor may be out of quorum before it is replaced, at least 10. Default: `600`."
                     minimum: 0
+                    nullable: true
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               monitoring:
                 description: A ServiceMonitor and alert rules for the Prometheus operator.
+                nullable: true
                 properties:
                   enabled:
                     description: "Deploy it. Default: `false`."
+                    nullable: true
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               network:
                 description: The network of the daemons.
+                nullable: true
                 properties:
                   hostNetwork:
                     description: "Use the nodes' addresses, so that clients outside Kubernetes can connect. It cannot be changed. Default: `false`."
+                    nullable: true
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               placement:
                 description: Where the daemons may run.
+                nullable: true
                 properties:
                   nodeSelector:
                     additionalProperties:
                       type: string
                     description: Labels that a node must have to run daemons. Volumes can be used on every node.
+                    nullable: true
                     type: object
                   tolerations:
                     description: Taints that the daemons tolerate, as in a pod.
@@ -371,54 +395,67 @@ spec:
                       properties:
                         effect:
                           description: "`NoSchedule`, `PreferNoSchedule` or `NoExecute`. Empty matches every effect."
+                          nullable: true
                           type: string
                         key:
                           description: Key of the taint. Empty matches every key.
+                          nullable: true
                           type: string
                         operator:
                           description: "`Equal`, which is the default, or `Exists`."
+                          nullable: true
                           type: string
                         value:
                           description: Value of the taint.
+                          nullable: true
                           type: string
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
                     type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               removeOSDsIfOutAndSafeToRemove:
                 description: "Remove an OSD once it is down, out, and no longer needed for any data. Default: `false`."
+                nullable: true
                 type: boolean
               resources:
                 description: CPU and memory of the daemons.
+                nullable: true
                 properties:
                   mon:
                     description: CPU and memory of each monitor.
+                    nullable: true
                     properties:
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         description: Maximum amounts, as in a pod.
+                        nullable: true
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         description: Reserved amounts, as in a pod.
+                        nullable: true
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   osd:
                     description: CPU and memory of each OSD.
+                    nullable: true
                     properties:
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         description: Maximum amounts, as in a pod.
+                        nullable: true
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         description: Reserved amounts, as in a pod.
+                        nullable: true
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -426,16 +463,19 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               storage:
                 description: The nodes and disks that get OSDs. Only blank disks are used.
+                nullable: true
                 properties:
                   deviceFilter:
                     description: >-
                       Use the disks whose kernel name matches this regular expression, such as
                       `^sd[b-d]$`.
+                    nullable: true
                     type: string
                   devicePathFilter:
                     description: >-
                       Use the disks with a path that matches this regular expression, such as
                       `^/dev/disk/by-id/nvme-`.
+                    nullable: true
                     type: string
                   devices:
                     description: Use these disks.
@@ -446,9 +486,11 @@ spec:
                           description: >-
                             A kernel name such as `sdb`, or a path such as
                             `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`.
+                          nullable: true
                           type: string
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
                     type: array
                   nodes:
                     description: Nodes to use. A node's own disk selection replaces the general one.
@@ -457,9 +499,11 @@ spec:
                       properties:
                         deviceFilter:
                           description: Like `storage.deviceFilter`, for this node.
+                          nullable: true
                           type: string
                         devicePathFilter:
                           description: Like `storage.devicePathFilter`, for this node.
+                          nullable: true
                           type: string
                         devices:
                           description: Use these disks of this node.
@@ -470,32 +514,41 @@ spec:
                                 description: >-
                                   A kernel name such as `sdb`, or a path such as
                                   `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`.
+                                nullable: true
                                 type: string
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
+                          nullable: true
                           type: array
                         name:
                           description: Name of the Kubernetes node.
+                          nullable: true
                           type: string
                         useAllDevices:
                           description: Use every blank disk of this node.
+                          nullable: true
                           type: boolean
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
                     type: array
                   useAllDevices:
                     description: "Use every blank disk, unless `devices` or a filter narrows the selection. Default: `false`."
+                    nullable: true
                     type: boolean
                   useAllNodes:
                     description: "Use every node that `placement` allows. Otherwise only those in `nodes` are used. Default: `false`."
+                    nullable: true
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               toolbox:
                 description: A pod with the `nacre` command and the administrator's credential.
+                nullable: true
                 properties:
                   enabled:
                     description: "Deploy it. Default: `false`."
+                    nullable: true
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -667,13 +720,16 @@ spec:
                 type: string
               replicated:
                 description: Replication.
+                nullable: true
                 properties:
                   requireSafeReplicaSize:
                     description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
+                    nullable: true
                     type: boolean
                   size:
                     description: "Number of replicas. Default: `3`."
                     minimum: 0
+                    nullable: true
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -793,16 +849,20 @@ spec:
                       type: string
                     name:
                       description: "The pool's name is that of the file system, a hyphen, and this. It cannot be changed. Default: `data0`."
+                      nullable: true
                       type: string
                     replicated:
                       description: Replication.
+                      nullable: true
                       properties:
                         requireSafeReplicaSize:
                           description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
+                          nullable: true
                           type: boolean
                         size:
                           description: "Number of replicas. Default: `3`."
                           minimum: 0
+                          nullable: true
                           type: integer
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
@@ -810,9 +870,11 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 maxItems: 1
                 minItems: 1
+                nullable: true
                 type: array
               metadataPool:
                 description: The pool for directories and inodes, named `NAME-metadata`.
+                nullable: true
                 properties:
                   failureDomain:
                     description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
@@ -822,13 +884,16 @@ spec:
                     type: string
                   replicated:
                     description: Replication.
+                    nullable: true
                     properties:
                       requireSafeReplicaSize:
                         description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
+                        nullable: true
                         type: boolean
                       size:
                         description: "Number of replicas. Default: `3`."
                         minimum: 0
+                        nullable: true
                         type: integer
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -836,19 +901,23 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               metadataServer:
                 description: The metadata servers.
+                nullable: true
                 properties:
                   resources:
                     description: CPU and memory of each of the two servers.
+                    nullable: true
                     properties:
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         description: Maximum amounts, as in a pod.
+                        nullable: true
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         description: Reserved amounts, as in a pod.
+                        nullable: true
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -970,6 +1039,7 @@ spec:
             properties:
               dataPool:
                 description: The pool for objects, buckets and accounts.
+                nullable: true
                 properties:
                   failureDomain:
                     description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
@@ -979,13 +1049,16 @@ spec:
                     type: string
                   replicated:
                     description: Replication.
+                    nullable: true
                     properties:
                       requireSafeReplicaSize:
                         description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
+                        nullable: true
                         type: boolean
                       size:
                         description: "Number of replicas. Default: `3`."
                         minimum: 0
+                        nullable: true
                         type: integer
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -993,28 +1066,34 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               gateway:
                 description: The gateways.
+                nullable: true
                 properties:
                   instances:
                     description: "Number of gateway pods. Default: `1`."
                     minimum: 0
+                    nullable: true
                     type: integer
                   port:
                     description: Port of the Service for plain HTTP. Set either this or `securePort`.
                     maximum: 65535
                     minimum: 0
+                    nullable: true
                     type: integer
                   resources:
                     description: CPU and memory of each gateway.
+                    nullable: true
                     properties:
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         description: Maximum amounts, as in a pod.
+                        nullable: true
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         description: Reserved amounts, as in a pod.
+                        nullable: true
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -1022,9 +1101,11 @@ spec:
                     description: Port of the Service for HTTPS.
                     maximum: 65535
                     minimum: 0
+                    nullable: true
                     type: integer
                   sslCertificateRef:
                     description: "Name of a `kubernetes.io/tls` Secret for `securePort`. Default: a certificate from the cluster's CA."
+                    nullable: true
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -1136,6 +1217,7 @@ spec:
             properties:
               store:
                 description: Name of the object store. It cannot be changed.
+                nullable: true
                 type: string
             type: object
             x-kubernetes-preserve-unknown-fields: true
@@ -1200,6 +1282,8 @@ spec:
         x-kubernetes-validations:
         - message: use a name of 1 to 40 lower-case letters, digits and hyphens
           rule: self.metadata.name.matches('^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$')
+        - message: "S3 reserves this name: use another"
+          rule: self.metadata.name != 'anonymous'
     served: true
     storage: true
     subresources:
@@ -1245,92 +1329,114 @@ spec:
             properties:
               annotations:
                 description: Annotations of the pods.
+                nullable: true
                 properties:
                   all:
                     additionalProperties:
                       type: string
                     description: Annotations of all daemons' pods.
+                    nullable: true
                     type: object
                   mon:
                     additionalProperties:
                       type: string
                     description: Further annotations of the monitors' pods.
+                    nullable: true
                     type: object
                   osd:
                     additionalProperties:
                       type: string
                     description: Further annotations of the OSDs' pods.
+                    nullable: true
                     type: object
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               cleanupPolicy:
                 description: What happens to the data when this resource is deleted.
+                nullable: true
                 properties:
                   confirmation:
                     description: >-
                       With `yes-really-destroy-data`, deleting the resource erases the OSDs' disks
                       and the data directories. Otherwise they are kept.
+                    nullable: true
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               continueUpgradeAfterChecksEvenIfNotHealthy:
                 description: "Continue an upgrade while the cluster is unhealthy. A daemon still restarts only if all data stays available. Default: `false`."
+                nullable: true
                 type: boolean
               dashboard:
                 description: The web dashboard.
+                nullable: true
                 properties:
                   enabled:
                     description: "Serve the dashboard, and create its Service. Default: `false`."
+                    nullable: true
                     type: boolean
                   ssl:
                     description: "Serve HTTPS on port 8443. Otherwise it serves HTTP on port 7000. Default: `true`."
+                    nullable: true
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               dataDirHostPath:
                 description: "Directory on each node for the monitors' data. It cannot be changed. Default: `/var/lib/nacre-cluster`."
+                nullable: true
                 type: string
               disruptionManagement:
                 description: Behavior while a node is drained.
+                nullable: true
                 properties:
                   osdMaintenanceTimeout:
                     description: "Minutes that the OSDs of a drained node may be down before their data is copied elsewhere. Default: `30`."
                     minimum: 0
+                    nullable: true
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               image:
                 description: "Container image of the daemons. Changing it starts a rolling upgrade. Default: the operator's own image."
+                nullable: true
                 type: string
               mon:
                 description: The monitors.
+                nullable: true
                 properties:
                   allowMultiplePerNode:
                     description: "Allow several monitors on one node. Losing that node can then stop the cluster. Default: `false`."
+                    nullable: true
                     type: boolean
                   count:
                     description: "Number of monitors: 1, 3, 5 or 7. Default: `3`."
                     minimum: 0
+                    nullable: true
                     type: integer
                   failoverTimeoutSeconds:
                     description: "Seconds that a monitor may be out of quorum before it is replaced, at least 10. Default: `600`."
                     minimum: 0
+                    nullable: true
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               monitoring:
                 description: A ServiceMonitor and alert rules for the Prometheus operator.
+                nullable: true
                 properties:
                   enabled:
                     description: "Deploy it. Default: `false`."
+                    nullable: true
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               network:
                 description: The network of the daemons.
+                nullable: true
                 properties:
                   hostNetwork:
                     description: "Use the nodes' addresses, so that clients outside Kubernetes can connect. It cannot be changed. Default: `false`."
+                    nullable: true
                     type: boolean
                   provider:
                     description: "`host` means the same as `hostNetwork`."
@@ -1339,11 +1445,13 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               placement:
                 description: Where the daemons may run.
+                nullable: true
                 properties:
                   nodeSelector:
                     additionalProperties:
                       type: string
                     description: Labels that a node must have to run daemons. Volumes can be used on every node.
+                    nullable: true
                     type: object
                   tolerations:
                     description: Taints that the daemons tolerate, as in a pod.
@@ -1352,54 +1460,67 @@ spec:
                       properties:
                         effect:
                           description: "`NoSchedule`, `PreferNoSchedule` or `NoExecute`. Empty matches every effect."
+                          nullable: true
                           type: string
                         key:
                           description: Key of the taint. Empty matches every key.
+                          nullable: true
                           type: string
                         operator:
                           description: "`Equal`, which is the default, or `Exists`."
+                          nullable: true
                           type: string
                         value:
                           description: Value of the taint.
+                          nullable: true
                           type: string
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
                     type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               removeOSDsIfOutAndSafeToRemove:
                 description: "Remove an OSD once it is down, out, and no longer needed for any data. Default: `false`."
+                nullable: true
                 type: boolean
               resources:
                 description: CPU and memory of the daemons.
+                nullable: true
                 properties:
                   mon:
                     description: CPU and memory of each monitor.
+                    nullable: true
                     properties:
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         description: Maximum amounts, as in a pod.
+                        nullable: true
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         description: Reserved amounts, as in a pod.
+                        nullable: true
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   osd:
                     description: CPU and memory of each OSD.
+                    nullable: true
                     properties:
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         description: Maximum amounts, as in a pod.
+                        nullable: true
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         description: Reserved amounts, as in a pod.
+                        nullable: true
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -1407,16 +1528,19 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               storage:
                 description: The nodes and disks that get OSDs. Only blank disks are used.
+                nullable: true
                 properties:
                   deviceFilter:
                     description: >-
                       Use the disks whose kernel name matches this regular expression, such as
                       `^sd[b-d]$`.
+                    nullable: true
                     type: string
                   devicePathFilter:
                     description: >-
                       Use the disks with a path that matches this regular expression, such as
                       `^/dev/disk/by-id/nvme-`.
+                    nullable: true
                     type: string
                   devices:
                     description: Use these disks.
@@ -1427,9 +1551,11 @@ spec:
                           description: >-
                             A kernel name such as `sdb`, or a path such as
                             `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`.
+                          nullable: true
                           type: string
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
                     type: array
                   nodes:
                     description: Nodes to use. A node's own disk selection replaces the general one.
@@ -1438,9 +1564,11 @@ spec:
                       properties:
                         deviceFilter:
                           description: Like `storage.deviceFilter`, for this node.
+                          nullable: true
                           type: string
                         devicePathFilter:
                           description: Like `storage.devicePathFilter`, for this node.
+                          nullable: true
                           type: string
                         devices:
                           description: Use these disks of this node.
@@ -1451,32 +1579,41 @@ spec:
                                 description: >-
                                   A kernel name such as `sdb`, or a path such as
                                   `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`.
+                                nullable: true
                                 type: string
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
+                          nullable: true
                           type: array
                         name:
                           description: Name of the Kubernetes node.
+                          nullable: true
                           type: string
                         useAllDevices:
                           description: Use every blank disk of this node.
+                          nullable: true
                           type: boolean
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
                     type: array
                   useAllDevices:
                     description: "Use every blank disk, unless `devices` or a filter narrows the selection. Default: `false`."
+                    nullable: true
                     type: boolean
                   useAllNodes:
                     description: "Use every node that `placement` allows. Otherwise only those in `nodes` are used. Default: `false`."
+                    nullable: true
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               toolbox:
                 description: A pod with the `nacre` command and the administrator's credential.
+                nullable: true
                 properties:
                   enabled:
                     description: "Deploy it. Default: `false`."
+                    nullable: true
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -1649,13 +1786,16 @@ spec:
                 type: string
               replicated:
                 description: Replication.
+                nullable: true
                 properties:
                   requireSafeReplicaSize:
                     description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
+                    nullable: true
                     type: boolean
                   size:
                     description: "Number of replicas. Default: `3`."
                     minimum: 0
+                    nullable: true
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -1775,16 +1915,20 @@ spec:
                       type: string
                     name:
                       description: "The pool's name is that of the file system, a hyphen, and this. It cannot be changed. Default: `data0`."
+                      nullable: true
                       type: string
                     replicated:
                       description: Replication.
+                      nullable: true
                       properties:
                         requireSafeReplicaSize:
                           description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
+                          nullable: true
                           type: boolean
                         size:
                           description: "Number of replicas. Default: `3`."
                           minimum: 0
+                          nullable: true
                           type: integer
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
@@ -1792,9 +1936,11 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 maxItems: 1
                 minItems: 1
+                nullable: true
                 type: array
               metadataPool:
                 description: The pool for directories and inodes, named `NAME-metadata`.
+                nullable: true
                 properties:
                   failureDomain:
                     description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
@@ -1804,13 +1950,16 @@ spec:
                     type: string
                   replicated:
                     description: Replication.
+                    nullable: true
                     properties:
                       requireSafeReplicaSize:
                         description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
+                        nullable: true
                         type: boolean
                       size:
                         description: "Number of replicas. Default: `3`."
                         minimum: 0
+                        nullable: true
                         type: integer
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -1818,19 +1967,23 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               metadataServer:
                 description: The metadata servers.
+                nullable: true
                 properties:
                   resources:
                     description: CPU and memory of each of the two servers.
+                    nullable: true
                     properties:
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         description: Maximum amounts, as in a pod.
+                        nullable: true
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         description: Reserved amounts, as in a pod.
+                        nullable: true
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -1952,6 +2105,7 @@ spec:
             properties:
               dataPool:
                 description: The pool for objects, buckets and accounts.
+                nullable: true
                 properties:
                   failureDomain:
                     description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
@@ -1961,13 +2115,16 @@ spec:
                     type: string
                   replicated:
                     description: Replication.
+                    nullable: true
                     properties:
                       requireSafeReplicaSize:
                         description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
+                        nullable: true
                         type: boolean
                       size:
                         description: "Number of replicas. Default: `3`."
                         minimum: 0
+                        nullable: true
                         type: integer
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -1975,28 +2132,34 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               gateway:
                 description: The gateways.
+                nullable: true
                 properties:
                   instances:
                     description: "Number of gateway pods. Default: `1`."
                     minimum: 0
+                    nullable: true
                     type: integer
                   port:
                     description: Port of the Service for plain HTTP. Set either this or `securePort`.
                     maximum: 65535
                     minimum: 0
+                    nullable: true
                     type: integer
                   resources:
                     description: CPU and memory of each gateway.
+                    nullable: true
                     properties:
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         description: Maximum amounts, as in a pod.
+                        nullable: true
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         description: Reserved amounts, as in a pod.
+                        nullable: true
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -2004,9 +2167,11 @@ spec:
                     description: Port of the Service for HTTPS.
                     maximum: 65535
                     minimum: 0
+                    nullable: true
                     type: integer
                   sslCertificateRef:
                     description: "Name of a `kubernetes.io/tls` Secret for `securePort`. Default: a certificate from the cluster's CA."
+                    nullable: true
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -2118,6 +2283,7 @@ spec:
             properties:
               store:
                 description: Name of the object store. It cannot be changed.
+                nullable: true
                 type: string
             type: object
             x-kubernetes-preserve-unknown-fields: true
@@ -2182,6 +2348,8 @@ spec:
         x-kubernetes-validations:
         - message: use a name of 1 to 40 lower-case letters, digits and hyphens
           rule: self.metadata.name.matches('^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$')
+        - message: "S3 reserves this name: use another"
+          rule: self.metadata.name != 'anonymous'
     served: true
     storage: true
     subresources:

@@ -94,15 +94,19 @@ fn object_schema(api: Api, kind: Kind) -> Value {
         spec["properties"]["network"]["properties"]["provider"] =
             json!({"type": "string", "description": "`host` means the same as `hostNetwork`."});
     }
+    // The name becomes part of the names of Services and labels, which have 63 characters.
+    let mut name_rules =
+        vec![rule(&format!("self.metadata.name.matches('{NAME_PATTERN}')"), NAME_RULE)];
+    if kind == Kind::ObjectStoreUser {
+        name_rules
+            .push(rule("self.metadata.name != 'anonymous'", "S3 reserves this name: use another"));
+    }
     json!({
         "type": "object",
         "description": spec["description"],
         "required": ["spec"],
         "properties": {"spec": spec, "status": structural(&status, Part::Status)},
-        // The name becomes part of the names of Services and labels, which have 63 characters.
-        "x-kubernetes-validations": [
-            rule(&format!("self.metadata.name.matches('{NAME_PATTERN}')"), NAME_RULE),
-        ],
+        "x-kubernetes-validations": name_rules,
     })
 }
 
@@ -204,6 +208,10 @@ fn structural(schema: &Value, part: Part) -> Value {
     if let Some(properties) = schema["properties"].as_object() {
         for (name, property) in properties {
             out["properties"][name] = structural(property, part);
+            // Rook's manifests leave fields empty, which server-side apply would otherwise refuse.
+            if part == Part::Spec && property["oneOf"].is_null() {
+                out["properties"][name]["nullable"] = json!(true);
+            }
         }
         if part == Part::Spec {
             out["x-kubernetes-preserve-unknown-fields"] = json!(true);
