@@ -102,6 +102,7 @@ fn convert(file: &Path) -> anyhow::Result<String> {
 impl RunArgs {
     fn run(self) -> anyhow::Result<()> {
         ensure!(self.kubelet_dir.starts_with('/'), "--kubelet-dir must be an absolute path");
+        disable_huge_pages();
         log::start();
         let options = Options {
             namespace: self.namespace,
@@ -125,4 +126,12 @@ impl RunArgs {
             }
         })?
     }
+}
+
+/// The allocator asks for huge pages, which would triple the resident size of this small heap.
+#[allow(unsafe_code)]
+fn disable_huge_pages() {
+    let (on, unused): (libc::c_ulong, libc::c_ulong) = (1, 0);
+    // SAFETY: this operation takes only integers, and does not change the contents of any memory.
+    unsafe { libc::prctl(libc::PR_SET_THP_DISABLE, on, unused, unused, unused) };
 }

@@ -13,8 +13,8 @@ use crate::render::csi;
 use crate::resources::{Api, ClusterSpec, Kind, Spec, parse};
 
 const FINALIZER: &str = "nacre.io/operator";
-/// Enough names for a status message.
-const VOLUMES_MAX: usize = 1000;
+/// Beyond this, only the count in a status message is too low.
+const VOLUMES_MAX: usize = 50_000;
 
 /// A custom resource.
 pub struct Custom {

@@ -120,7 +120,7 @@ fn event(resource: &Custom, progress: &Progress) -> Value {
         },
         "type": if progress.phase == Phase::Failure { "Warning" } else { "Normal" },
         "reason": progress.phase,
-        "message": progress.message,
+        "message": if progress.message.is_empty() { "it matches its spec" } else { &progress.message },
         "source": {"component": MANAGER},
         "firstTimestamp": now(),
         "lastTimestamp": now(),

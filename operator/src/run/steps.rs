@@ -9,7 +9,6 @@ use super::custom::Custom;
 use super::observe::EXEMPT_ANNOTATION;
 use super::round::{ADMIN, Round};
 use super::storage::Report;
-use super::workloads::key;
 use crate::planner::{Action, Budgets, Observed, Workload};
 use crate::render;
 use crate::resources::Kind;
@@ -19,6 +18,8 @@ pub enum Step<'a> {
     /// A monitor has joined, and must never again start from an empty store.
     RemoveSeed(&'a str),
     UpdateCredential(String, &'a [MonAddress]),
+    /// The Secret of an S3 account, and the new URL of its store.
+    UpdateEndpoint(String, String),
     /// `noout` is recorded but not set, after an interrupted step or `nacre osd unset`.
     ForgetNoout,
 }
@@ -31,6 +32,7 @@ impl Step<'_> {
             Step::UpdateCredential(secret, _) => {
                 return format!("update the credential in {secret}");
             }
+            Step::UpdateEndpoint(secret, _) => return format!("update the endpoint in {secret}"),
             Step::ForgetNoout => return "record that noout is not set".into(),
             Step::Planned(action) => action,
         };
@@ -44,9 +46,9 @@ impl Step<'_> {
             }
             Action::MarkOut(id) => format!("mark osd.{id} out"),
             Action::RemoveOsd { id, .. } => format!("remove osd.{id}"),
-            Action::Apply(workload) => format!("deploy {}", key(workload)),
+            Action::Apply(workload) => format!("deploy {workload}"),
             Action::RestartOsd(id) => format!("restart osd.{id}"),
-            Action::Delete(workload) => format!("delete {}", key(workload)),
+            Action::Delete(workload) => format!("delete {workload}"),
             Action::SetBudgets(Budgets { monitors, osds, exempt_node }) => {
                 let exempt = exempt_node.as_deref().unwrap_or("none");
                 format!(
@@ -69,9 +71,13 @@ impl Step<'_> {
         }
     }
 
-    /// Whether it reads or writes objects, and so waits while PGs are inactive.
-    fn needs_osds(&self) -> bool {
-        matches!(self, Step::Planned(Action::CreateUser { .. } | Action::RemoveUser { .. }))
+    /// Nothing may delay the budgets. Steps for S3 accounts wait while PGs are inactive.
+    fn order(&self) -> u8 {
+        match self {
+            Step::Planned(Action::SetBudgets(_)) => 0,
+            Step::Planned(Action::CreateUser { .. } | Action::RemoveUser { .. }) => 2,
+            _ => 1,
+        }
     }
 }
 
@@ -95,12 +101,15 @@ impl Round<'_> {
             steps
                 .extend((storage.in_maintenance && !report.has_noout).then_some(Step::ForgetNoout));
         }
+        steps.extend(
+            self.outdated_endpoints().map(|(secret, url)| Step::UpdateEndpoint(secret, url)),
+        );
         let is_under_way = |action: &Action| {
             *action == Action::DestroyData
                 && self.destroying_agents().is_ok_and(|agents| self.objects.is_current(&agents))
         };
         steps.extend(actions.iter().filter(|action| !is_under_way(action)).map(Step::Planned));
-        steps.sort_by_key(Step::needs_osds);
+        steps.sort_by_key(Step::order);
         steps
     }
 
@@ -128,6 +137,7 @@ impl Round<'_> {
             Step::UpdateCredential(secret, mons) => {
                 return self.update_credential(secret, mons).await;
             }
+            Step::UpdateEndpoint(secret, url) => return self.update_endpoint(secret, url).await,
             Step::ForgetNoout => return self.record_noout(None).await,
             Step::Planned(action) => action,
         };

@@ -50,6 +50,22 @@ impl Round<'_> {
         self.objects.put_secret(json!({"name": secret, "labels": labels}), data).await
     }
 
+    /// The users' Secrets that lack their store's current URL, each with that URL.
+    pub fn outdated_endpoints(&self) -> impl Iterator<Item = (String, String)> {
+        self.desired.users.iter().filter_map(|(name, user)| {
+            let store = &user.spec.as_ref().ok()?.store;
+            let (secret, url) = (self.user_secret(name, store), self.endpoint(store).ok()?);
+            let seen = self.objects.get(Type::Secret, &secret)?;
+            let is_own = label(&seen, DAEMON_LABEL) == name;
+            (is_own && seen["data"]["Endpoint"] != encode(&url)).then_some((secret, url))
+        })
+    }
+
+    pub async fn update_endpoint(&mut self, secret: &str, url: &str) -> Result<()> {
+        let seen = self.objects.require(Type::Secret, secret)?;
+        self.objects.merge(Type::Secret, &seen, json!({"data": {"Endpoint": encode(url)}})).await
+    }
+
     pub async fn remove_user(&mut self, name: &str, store: &str) -> Result<()> {
         match self.cluster()?.pool(&store_pool(store)).await {
             Err(error) if error.code == ErrorCode::NotFound => {}
