@@ -3,6 +3,8 @@
 import json
 import os
 import re
+import shutil
+import subprocess
 from pathlib import Path
 from urllib.parse import quote, urljoin
 
@@ -199,3 +201,19 @@ class Browser(ClusterTest):
         server.kill()
         self.sees("Reconnecting", "#offline")
         self.assertEqual(self.text("#health"), "Unknown")
+
+    def test_the_password_form_of_a_pod(self):
+        pod = Path(self.dir, "pod")
+        (pod / "run").mkdir(parents=True)
+        shutil.copy(self.env["NACRE_CLUSTER"], pod / "keyring.nacre")
+        (pod / "password").write_text(HOSTILE)
+        options = "--ip 127.0.0.1 --port 0 --secret-dir . --run-dir run --password-file password"
+        server = subprocess.Popen(["nacre", "pod", "dashboard", *options.split()], env=self.env,
+                                  cwd=pod, text=True, stderr=subprocess.PIPE)
+        self.addCleanup(server.communicate)
+        self.addCleanup(server.kill)
+        address = next(line for line in server.stderr if "serving" in line).split()[-1]
+        self.browser.get(f"http://{address}/")
+        for password, text in [("wrong", "Wrong password"), (HOSTILE, "in quorum")]:
+            self.browser.find_element(By.NAME, "password").send_keys(password, Keys.ENTER)
+            self.sees(text)

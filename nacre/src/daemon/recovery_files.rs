@@ -23,6 +23,8 @@ use std::time::Duration;
 
 pub const COPY_FILE: &str = "recovery";
 pub const KEY_FILE: &str = "recovery.key";
+/// Names the parent of this host's monitor directories, for an OSD in a pod. Default: the OSD's own.
+pub const MONITORS_DIR_VARIABLE: &str = "NACRE_MONITORS_DIR";
 /// Until the next request if there is no answer, or a refusal, as from monitors of 0.1.0.
 const RETRY_PERIOD: Duration = Duration::from_secs(10);
 /// More requests in a row than a change of leader or of connection can lose.
@@ -51,7 +53,8 @@ pub fn save_key(dir: &Path, key: &RecoveryKey) -> io::Result<()> {
 fn update_key(dir: &Path, shared_at: &mut std::time::Instant) -> io::Result<()> {
     let own = fs::read_to_string(dir.join(KEY_FILE)).ok();
     let own_key = own.as_deref().and_then(RecoveryKey::find);
-    let beside = fs::read_dir(dir.join("..")).into_iter().flatten().flatten();
+    let parent = std::env::var_os(MONITORS_DIR_VARIABLE).map_or_else(|| dir.join(".."), Into::into);
+    let beside = fs::read_dir(parent).into_iter().flatten().flatten();
     let monitors = beside.filter(|entry| entry.file_name().as_encoded_bytes().starts_with(b"mon."));
     let texts = monitors.filter_map(|entry| fs::read_to_string(entry.path().join(KEY_FILE)).ok());
     for key in texts.filter_map(|text| RecoveryKey::find(&text)) {

@@ -56,6 +56,7 @@ impl DashboardArgs {
         let address = self.address.with_loopback();
         let listener = TcpListener::bind(address).await;
         let listener = listener.with_context(|| format!("cannot listen on {address}"))?;
+        let address = listener.local_addr()?;
         // It follows the monitors and renews the certificate while nobody is logged in.
         let connection = connect(credentials.clone(), HANDSHAKE_TIMEOUT).await?;
         let mode = Mode::Password { https: self.tls_dir.is_some() };

@@ -8,6 +8,7 @@ use super::{disks, process};
 use crate::admin::Context;
 use crate::admin::osd_local::{check_host_name_in, journal_bytes};
 use crate::daemon::Settings;
+use crate::daemon::recovery_files::MONITORS_DIR_VARIABLE;
 use crate::host::disks::relocate;
 use crate::host::machine::{Disk, check_whole_disk_support};
 use anyhow::{Context as _, bail, ensure};
@@ -32,6 +33,9 @@ pub struct OsdArgs {
     /// Blank disk to format if no disk holds the OSD yet.
     #[arg(long, value_name = "DEVICE")]
     disk: PathBuf,
+    /// The node's data directory. The OSD keeps the recovery key of a monitor in it.
+    #[arg(long, value_name = "DIR")]
+    data_dir: PathBuf,
     /// Name of the node, which is the OSD's host in the CRUSH map.
     #[arg(long, env = "NODE_NAME")]
     node: String,
@@ -46,7 +50,9 @@ impl OsdArgs {
         let run_dir = &self.volumes.run_dir;
         let dir = run_dir.join("osd");
         let _lock = process::retry(|| self.prepare(context, &dir));
-        process::supervise_with_probe(process::daemon("osd", &dir)?, run_dir, self.address.socket())
+        let mut daemon = process::daemon("osd", &dir)?;
+        daemon.env(MONITORS_DIR_VARIABLE, &self.data_dir);
+        process::supervise_with_probe(daemon, run_dir, self.address.socket())
     }
 
     /// Mounts the OSD's directory at `dir`. Returns a lock that keeps other pods out of it.

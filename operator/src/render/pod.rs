@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use serde_json::{Value, json};
 
-use super::{Context, NODE_ANNOTATION};
+use super::{Context, NODE_ANNOTATION, node_label};
 use crate::resources::Resources;
 
 /// Where a pod's Secret is mounted.
@@ -129,6 +129,8 @@ impl<'a> Pod<'a> {
     /// so that it stays away while the node is drained.
     pub fn pin(&mut self, node: &'a str) {
         self.node = Some(node);
+        // Metrics and crash reports show it, and an OSD tells by it whether its disk has moved.
+        self.spec["hostname"] = node_label(node.split('.').next().unwrap_or(node)).into();
         let term =
             json!({"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]});
         self.spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] =

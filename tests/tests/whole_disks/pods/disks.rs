@@ -1,8 +1,9 @@
 //! The agent's report, an OSD's life on its disk, and destroying a cluster's data.
 
 use super::node::{FSID, Node, OTHER_FSID};
+use crate::TIMEOUT;
 use anyhow::Result;
-use nacre_tests::cluster::says;
+use nacre_tests::cluster::{says, wait_for};
 use nacre_tests::mounts::Mount;
 use nacre_tests::sample::noise;
 use serde_json::{Value, json};
@@ -57,6 +58,8 @@ fn an_osd_survives_kills_and_renames_and_formats_only_once() -> Result<()> {
     first.wait_ready()?;
     std::fs::write(node.path("sample"), noise(1, 1 << 20))?;
     node.sh("nacre pool create p --pg-num 8 --size 1; nacre object put p/o sample")?;
+    let key = first.inside("run.2/osd/recovery.key");
+    wait_for("the recovery key to reach the disk", TIMEOUT, || Ok(key.exists()))?;
 
     let second = node.osd("disk", 3)?;
     second.wait_log("in use")?;

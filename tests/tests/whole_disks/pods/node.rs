@@ -131,7 +131,8 @@ impl Node {
     }
 
     pub fn osd(&self, disk: &str, host: u8) -> Result<Pod> {
-        let options = format!("--uuid {} --disk /dev/disk/by-id/{disk}", self.uuid());
+        let options =
+            format!("--data-dir data --uuid {} --disk /dev/disk/by-id/{disk}", self.uuid());
         self.pod("osd", "osd.0", host, &options)
     }
 
@@ -194,6 +195,11 @@ impl Pod {
             Ok(true)
         })?;
         Ok(report)
+    }
+
+    /// A path as the pod sees it.
+    pub fn inside(&self, path: &str) -> PathBuf {
+        format!("/proc/{}/cwd/{path}", self.unshare.id()).into()
     }
 
     fn signal(&self, signal: i32) -> Result<()> {
