@@ -112,7 +112,8 @@ async fn subvolumes(view: &View<'_>) -> Markup {
         });
         let headings = ["Subvolume", "Used", ">Data", ">Files", ">Snapshots", "Metadata server"];
         html! {
-            (table("subvolumes", &headings, rows))
+            (table("readable subvolumes", &headings, rows))
+            p.muted { "This lists only the subvolumes whose data your credential may read." }
             @if all.len() > PAGE_ROWS {
                 p.muted { (all.len() - PAGE_ROWS) " more: see " code { "nacre fs subvolume ls" } }
             }

@@ -50,7 +50,7 @@ pub enum SubvolumeCommand {
         #[arg(long, value_parser = parse_mode)]
         mode: Option<u32>,
     },
-    /// List subvolumes. The usage of an open one can be 30 s old.
+    /// List the subvolumes that the credential may read. The usage of an open one can be 30 s old.
     Ls {
         /// File system name.
         fs: String,
