@@ -125,7 +125,7 @@ metrics! {
     }
     Exporter {
         nacre_daemon_up Gauge []
-            "1 if the process delivers metrics, 0 if it has stopped doing so without an orderly exit";
+            "1 if the process delivers metrics, 0 if it has stopped doing so without an orderly exit. An OSD that is marked down has only ceph_osd_up";
     }
     Process {
         nacre_build_info Gauge [version hostname] "Always 1";
