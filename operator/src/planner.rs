@@ -33,6 +33,7 @@ struct Planner<'a> {
     seen: &'a Observed,
     /// The workloads that should run.
     wanted: BTreeSet<Workload>,
+    is_changing_monitors: bool,
     /// What the user must change, and what the `Cluster` waits for.
     failures: Vec<String>,
     waits: Vec<String>,
@@ -47,6 +48,7 @@ pub fn plan(desired: &Desired, seen: &Observed) -> Plan {
         spec: &desired.cluster,
         seen,
         wanted: BTreeSet::from([Workload::Agent]),
+        is_changing_monitors: false,
         failures: Vec::new(),
         waits: Vec::new(),
         plan: Plan::default(),

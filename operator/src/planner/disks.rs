@@ -96,6 +96,11 @@ impl Planner<'_> {
                 return Ok(id);
             }
             if !storage.is_available {
+                self.failures.push(format!(
+                    "PGs are inactive, and {} on {node} may be the damaged disk of osd.{id}: \
+                     reconnect that OSD's disk, or add a blank disk in another slot",
+                    disk.path
+                ));
                 return Err(format!(
                     "it may be the damaged disk of osd.{id}, and is left alone until all PGs are active"
                 ));

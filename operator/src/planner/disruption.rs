@@ -20,13 +20,17 @@ impl<'a> Planner<'a> {
     }
 
     fn budgets(&self, storage: &Storage) -> Budgets {
-        let pods = self.seen.monitors.keys().filter(|name| storage.monitors.contains_key(*name));
+        let pods =
+            self.seen.monitors.iter().filter(|(name, monitor)| {
+                monitor.has_joined && storage.monitors.contains_key(*name)
+            });
         // Kubernetes counts the pods that are down itself, but not the monitors without one.
         let uncounted = storage.monitors.iter().filter(|(name, votes)| {
             !**votes && !self.seen.workloads.contains_key(&Workload::Mon((*name).clone()))
         });
         let size = pods.count().min(self.spec.mon.count as usize);
-        let monitors = (size.saturating_sub(1) / 2).saturating_sub(uncounted.count()) as u32;
+        let spare = (size.saturating_sub(1) / 2).saturating_sub(uncounted.count()) as u32;
+        let monitors = if self.is_changing_monitors { 0 } else { spare };
         let has_copies = storage.pools.values().all(|pool| pool.size > 1);
         let spans_hosts =
             storage.pools.values().all(|pool| pool.failure_domain == FailureDomain::Host);

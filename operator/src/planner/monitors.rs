@@ -52,10 +52,15 @@ impl<'a> Planner<'a> {
             self.waits.push(format!("waiting for these monitors to join the quorum: {absent}"));
         }
         if let Some(action) = self.change_membership(storage) {
+            self.is_changing_monitors = true;
+            self.waits.push("changing the set of monitors".into());
             if let Action::RemoveMon(name) = &action {
+                // Evictions stop first, because the budget was computed for the larger set.
+                if self.seen.budgets.as_ref().is_none_or(|budgets| budgets.monitors > 0) {
+                    return;
+                }
                 self.wanted.remove(&Workload::Mon(name.clone()));
             }
-            self.waits.push("changing the set of monitors".into());
             self.act(action);
         }
     }
@@ -126,17 +131,16 @@ impl<'a> Planner<'a> {
     /// Nodes for as many of the missing monitors as possible, beside those on `taken`.
     fn place(&self, mut taken: Vec<&'a str>) -> Vec<&'a str> {
         let (seen, existing) = (self.seen, taken.len());
-        let host_network = self.spec.network.host_network;
-        let may_share = self.spec.mon.allow_multiple_per_node && !host_network;
+        let may_share = self.spec.mon.allow_multiple_per_node && !self.spec.network.host_network;
         while taken.len() < self.spec.mon.count as usize {
             let candidates = seen.nodes.iter().filter_map(|(name, node)| {
                 let report = node.report.as_ref().filter(|report| report.error.is_none())?;
                 let is_ours = report.data_dir.fsid.is_none() || report.data_dir.fsid == seen.fsid;
                 let load = taken.iter().filter(|other| *other == name).count();
-                // Also a failed monitor, which has the node's address on the host network.
+                // Also a failed monitor, which may come back.
                 let has_one = seen.fsid.is_some()
                     && seen.monitors.values().any(|monitor| monitor.node == *name);
-                let has_room = (load == 0 || may_share) && !(has_one && host_network);
+                let has_room = may_share || load == 0 && !has_one;
                 (node.is_allowed && self.can_run_pods(name) && is_ours && has_room).then_some((
                     load,
                     has_one,

@@ -18,10 +18,8 @@ impl<'a> Planner<'a> {
             if state.is_none_or(|state| self.is_removable(storage, osd, state)) {
                 self.wanted.remove(&Workload::Osd(id));
                 self.act(Action::RemoveOsd { id, uuid: osd.uuid.clone() });
-            } else if state.is_some_and(|state| state.is_in && !state.is_up)
-                && self.has_lost_disk(osd)
-            {
-                if self.has_replacement(osd) {
+            } else if state.is_some_and(|state| !state.is_up) && self.has_lost_disk(osd) {
+                if state.is_some_and(|state| state.is_in) && self.has_replacement(osd) {
                     self.act(Action::MarkOut(id));
                 }
                 self.waits.push(format!(
@@ -55,7 +53,10 @@ impl<'a> Planner<'a> {
             let may_start = disks.any(|disk| {
                 disk.id == osd.disk && matches!(disk.state, DiskState::Blank | DiskState::InUse(_))
             });
-            return self.has_lost_disk(osd) && !may_start;
+            let has_lost_node = self.spec.remove_osds_if_out_and_safe_to_remove
+                && osd.down_for >= self.maintenance_timeout().max(REPORT_DELAY)
+                && !self.seen.nodes.get(&osd.node).is_some_and(|node| node.is_ready);
+            return has_lost_node || self.has_lost_disk(osd) && !may_start;
         }
         let is_permitted = self.has_lost_disk(osd)
             || self.spec.remove_osds_if_out_and_safe_to_remove && osd.down_for >= REPORT_DELAY;

@@ -113,11 +113,9 @@ impl Planner<'_> {
     fn unhealthy(&self) -> Option<String> {
         let storage =
             self.seen.storage.as_ref().filter(|storage| self.are_monitors_healthy(storage));
-        let is_changing =
-            |action: &Action| matches!(action, Action::AddMon { .. } | Action::RemoveMon(_));
         let Some(storage) = storage.filter(|storage| {
             storage.monitors.len() >= self.spec.mon.count.min(3) as usize
-                && !self.plan.actions.iter().any(is_changing)
+                && !self.is_changing_monitors
         }) else {
             return Some("until all monitors are in the quorum".into());
         };

@@ -1,0 +1,6 @@
+//! Tests of the operator that need no Kubernetes cluster.
+
+mod manifests;
+mod planner;
+mod render;
+mod resources;

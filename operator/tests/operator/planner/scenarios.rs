@@ -1,0 +1,109 @@
+//! What the planner does and reports in particular situations.
+
+use anyhow::Result;
+use nacre_operator::planner::{Progress, Workload};
+use nacre_operator::report::DiskState;
+use nacre_operator::resources::{Kind, Phase};
+
+use super::events::Event;
+use super::world::World;
+
+fn ready(nodes: usize) -> Result<World> {
+    let mut world = World::new(1, nodes);
+    world.converge()?;
+    Ok(world)
+}
+
+#[track_caller]
+fn assert_status(status: &Progress, phase: Phase, words: &str) {
+    assert!(status.phase == phase && status.message.contains(words), "{status:?}");
+}
+
+fn running_on(world: &World, node: &str) -> usize {
+    world.pods.values().filter(|pod| pod.is_running && pod.node.as_deref() == Some(node)).count()
+}
+
+#[test]
+fn more_replicas_than_nodes_fail_until_a_node_joins() -> Result<()> {
+    let mut world = ready(3)?;
+    world.desired.pools.get_mut("rbd").unwrap().spec.as_mut().unwrap().replicated.size = 4;
+    let status = &world.run(5)?.resources[&(Kind::BlockPool, "rbd".into())];
+    assert_status(status, Phase::Failure, "needs 4 nodes with OSDs, but there are 3");
+    assert_eq!(world.storage.pools["rbd"].size, 3);
+    world.add_node();
+    world.converge()?;
+    assert_eq!(world.storage.pools["rbd"].size, 4);
+    Ok(())
+}
+
+#[test]
+fn every_disk_has_an_osd_or_a_reason() -> Result<()> {
+    let mut world = ready(3)?;
+    world.desired.cluster.storage.device_filter = Some("disk[12]".into());
+    for event in [Event::DiskWithData, Event::ForeignOsd, Event::BlankDisk] {
+        world.happen(event, 0);
+    }
+    let disks = world.run(10)?.disks;
+    assert_eq!((disks.len(), disks.iter().filter_map(|disk| disk.osd).count()), (6, 3));
+    for (disk, words) in disks[1..].iter().zip(["ext4", "another cluster", "does not select"]) {
+        assert!(disk.reason.as_ref().unwrap().contains(words), "{disk:?}");
+    }
+    assert_eq!(world.machines["n0"].contents.disks[3].state, DiskState::Blank);
+    Ok(())
+}
+
+#[test]
+fn the_data_directory_of_another_cluster_prevents_the_bootstrap() -> Result<()> {
+    let mut world = World::new(1, 4);
+    world.machine("n1").contents.data_dir.fsid = Some("theirs".into());
+    assert_status(&world.run(20)?.cluster, Phase::Failure, "on n1 belongs to cluster theirs");
+    assert!(world.records.monitors.is_empty());
+    Ok(())
+}
+
+#[test]
+fn a_lost_administrator_secret_does_not_start_a_new_cluster() -> Result<()> {
+    let mut world = ready(3)?;
+    world.records.fsid = None;
+    assert_status(&world.run(5)?.cluster, Phase::Failure, "restore the Secret");
+    Ok(())
+}
+
+#[test]
+fn a_lost_monitor_is_replaced_once_there_is_a_node_for_it() -> Result<()> {
+    let mut world = ready(3)?;
+    world.happen(Event::NodeStops, 0);
+    assert_status(&world.run(20)?.cluster, Phase::Progressing, "add nodes");
+    world.add_node();
+    world.run(30)?;
+    assert!(world.storage.monitors.keys().eq(["b", "c", "d"]) && world.votes("d"));
+    Ok(())
+}
+
+#[test]
+fn nodes_drain_one_at_a_time() -> Result<()> {
+    let mut world = ready(3)?;
+    world.happen(Event::BlankDisk, 0);
+    world.converge()?;
+    world.happen(Event::Drain, 0);
+    world.run(10)?;
+    assert!(world.storage.in_maintenance);
+    world.happen(Event::Drain, 1);
+    world.run(30)?;
+    assert!(!world.storage.in_maintenance, "the maintenance timeout has passed");
+    assert_eq!([running_on(&world, "n0"), running_on(&world, "n1")], [0, 2]);
+    world.machine("n0").is_cordoned = false;
+    world.run(30)?;
+    assert_eq!([running_on(&world, "n0"), running_on(&world, "n1")], [3, 0]);
+    Ok(())
+}
+
+#[test]
+fn a_bad_image_stops_one_daemon() -> Result<()> {
+    let mut world = ready(4)?;
+    world.happen(Event::BadImage, 0);
+    assert_status(&world.run(100)?.cluster, Phase::Progressing, "for mon.a to start");
+    assert!(world.pods.keys().filter(|it| !world.runs(it)).eq([&Workload::Mon("a".into())]));
+    world.repair();
+    world.converge()
+}
