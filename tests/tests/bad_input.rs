@@ -675,3 +675,26 @@ fn an_osd_whose_disk_fails_stops_and_says_why() -> anyhow::Result<()> {
     small.unmount()?;
     cluster.assert_alive()
 }
+
+#[test]
+fn operator_convert_reads_a_file_or_standard_input_and_names_a_bad_one() -> anyhow::Result<()> {
+    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/rook/examples/block.yaml");
+    let convert = |file: &str| {
+        run(Command::new(nacre())
+            .args(["operator", "convert", file])
+            .stdin(fs::File::open(example)?))
+    };
+    let converted = convert(example)?;
+    ensure!(converted.contains("kind: BlockPool") && converted == convert("-")?, "{converted}");
+    for (file, reason) in [
+        ("missing.yaml", "cannot convert missing.yaml: No such file"),
+        ("/dev/null", "no Kubernetes object"),
+        ("/dev/zero", "larger than 16 MiB"),
+    ] {
+        let error = convert(file).err().context("it succeeded")?.to_string();
+        ensure!(error.contains(reason), "{error}");
+    }
+    let crds = run(Command::new(nacre()).args(["operator", "crds", "--rook"]))?;
+    ensure!(crds.contains("name: cephclusters.ceph.rook.io"));
+    Ok(())
+}
