@@ -25,7 +25,7 @@ pub(super) fn deployment(context: &Context<'_>, image: &str, options: &Options) 
             "labelSelector": {"matchLabels": {"app": context.name(COMPONENT)}},
             "matchLabelKeys": ["pod-template-hash"],
         }],
-        "containers": [driver].into_iter().chain(sidecars).collect::<Value>(),
+        "containers": std::iter::once(driver).chain(sidecars).collect::<Value>(),
         "volumes": [{"name": "sockets", "emptyDir": {}}, credential_volume(context)],
     });
     let strategy = json!({"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}});
