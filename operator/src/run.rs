@@ -9,6 +9,7 @@ mod api;
 mod credentials;
 mod custom;
 mod environment;
+mod last_spec;
 mod lock;
 mod monitors;
 mod nodes;

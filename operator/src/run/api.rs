@@ -163,11 +163,13 @@ impl Kubernetes {
         reply(self.client.request(request)).await
     }
 
-    /// Deletes the object that was `seen`, but no later one of the same name.
+    /// Deletes the object that was `seen`, but no later one of the same name. A pod gets no grace
+    /// period, so that it disappears without its kubelet.
     pub async fn delete(&self, of: Type, seen: &Value) -> Result<()> {
         let uid = Some(text(&seen["metadata"]["uid"]).into());
-        let parameters =
+        let mut parameters =
             DeleteParams::background().preconditions(Preconditions { uid, resource_version: None });
+        parameters.grace_period_seconds = (of == Type::Pod).then_some(0);
         let request = self.request(of).delete(name(seen), &parameters)?;
         optional(reply(self.client.request(request)).await).map(drop)
     }

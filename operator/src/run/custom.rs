@@ -7,6 +7,7 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::api::{Kubernetes, Type, is_deleting, items, name, text};
+use super::last_spec;
 use super::objects::Objects;
 use crate::planner::{Desired, Resource};
 use crate::render::csi;
@@ -61,6 +62,15 @@ impl Custom {
         Resource { spec, is_deleting: is_deleting(&self.object), volumes: Vec::new() }
     }
 
+    /// The spec to act on, and whether to delete the cluster.
+    fn read_cluster(&mut self, objects: &Objects) -> Option<(ClusterSpec, bool)> {
+        match self.read() {
+            Resource { spec: Ok(spec), is_deleting, .. } => Some((spec, is_deleting)),
+            _ if self.has_finalizer() => Some((last_spec::read(objects)?, false)),
+            _ => None,
+        }
+    }
+
     fn add_to<S: Spec>(&mut self, resources: &mut BTreeMap<String, Resource<S>>) {
         match resources.entry(self.name().into()) {
             Entry::Vacant(entry) => drop(entry.insert(self.read())),
@@ -74,7 +84,7 @@ impl Custom {
     }
 }
 
-/// All resources, and what they ask for if there is a valid `Cluster`.
+/// All resources, and what they ask for if there is a `Cluster` to run.
 pub fn read(objects: &Objects, apis: &[Api]) -> (Vec<Custom>, Option<Desired>) {
     let mut all = Vec::new();
     for (api, kind) in apis.iter().flat_map(|&api| Kind::ALL.map(|kind| (api, kind))) {
@@ -90,7 +100,7 @@ pub fn read(objects: &Objects, apis: &[Api]) -> (Vec<Custom>, Option<Desired>) {
     let (mut desired, mut cluster) = (Desired::default(), None);
     for one in &mut all {
         match one.kind {
-            Kind::Cluster if cluster.is_none() => cluster = Some(one.read::<ClusterSpec>()),
+            Kind::Cluster if cluster.is_none() => cluster = Some(one.read_cluster(objects)),
             Kind::Cluster => {
                 one.refuse("the operator manages only one cluster, and already has one")
             }
@@ -100,9 +110,8 @@ pub fn read(objects: &Objects, apis: &[Api]) -> (Vec<Custom>, Option<Desired>) {
             Kind::ObjectStoreUser => one.add_to(&mut desired.users),
         }
     }
-    let desired = cluster.and_then(|Resource { spec, is_deleting, .. }| {
-        Some(Desired { cluster: spec.ok()?, is_deleting, ..desired })
-    });
+    let desired =
+        cluster.flatten().map(|(cluster, is_deleting)| Desired { cluster, is_deleting, ..desired });
     (all, desired)
 }
 

@@ -126,6 +126,7 @@ impl<'a> Reconciler<'a> {
         {
             resource.set_finalizer(round.objects, true).await?;
         }
+        round.record_spec().await?;
 
         // The monitors are consulted last, so that their report is the newest observation.
         let mut observed = round.observe().await?;
@@ -144,7 +145,7 @@ impl<'a> Reconciler<'a> {
                 (resource.kind != Kind::Cluster).then(|| (resource.kind, resource.name().into()));
             let planned = key.as_ref().map_or(Some(&plan.cluster), |key| plan.resources.get(key));
             let progress = planned
-                .filter(|_| !resource.is_duplicate)
+                .filter(|_| !resource.is_duplicate && (key.is_some() || resource.refusal.is_none()))
                 .map(|planned| with_failure(planned.clone(), failures.get(&key)))
                 .or_else(|| refusal(resource));
             let Some(progress) = progress else { continue };

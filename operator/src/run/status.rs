@@ -23,8 +23,7 @@ impl Round<'_> {
     pub fn details(&self, resource: &Custom, plan: &Plan, report: Option<&Report>) -> Value {
         let name = resource.name();
         match resource.kind {
-            _ if resource.refusal.is_some() => json!({}),
-            Kind::Cluster => {
+            Kind::Cluster if !resource.is_duplicate => {
                 let old_image = text(&resource.object["status"]["image"]);
                 json!({
                     "fsid": self.admin().map(|admin| admin.fsid).unwrap_or_default(),
@@ -35,7 +34,8 @@ impl Round<'_> {
                     "info": self.cluster_info(),
                 })
             }
-            Kind::BlockPool | Kind::Filesystem => json!({}),
+            _ if resource.refusal.is_some() => json!({}),
+            Kind::Cluster | Kind::BlockPool | Kind::Filesystem => json!({}),
             Kind::ObjectStore => {
                 json!({"info": {"endpoint": self.endpoint(name).ok(), "pool": store_pool(name)}})
             }

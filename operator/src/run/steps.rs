@@ -9,6 +9,7 @@ use super::custom::Custom;
 use super::observe::EXEMPT_ANNOTATION;
 use super::round::{ADMIN, Round};
 use super::storage::Report;
+use super::workloads::spec_of;
 use crate::planner::{Action, Budgets, Observed, Workload};
 use crate::render;
 use crate::resources::Kind;
@@ -168,6 +169,13 @@ impl Round<'_> {
             Action::CreateUser { name, store } => self.create_user(name, store).await,
             Action::RemoveUser { name, store } => self.remove_user(name, store).await,
             Action::Release(kind, name) => {
+                // An account outlasts a Secret that was deleted together with its resource.
+                if *kind == Kind::ObjectStoreUser
+                    && self.admin_secret().is_ok()
+                    && let Ok(user) = spec_of(&self.desired.users, name)
+                {
+                    self.remove_user(name, &user.store).await?;
+                }
                 let found = resources.iter().find(|one| one.kind == *kind && one.name() == name);
                 found.context("it does not exist")?.set_finalizer(self.objects, false).await
             }

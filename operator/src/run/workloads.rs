@@ -14,7 +14,7 @@ use super::environment::NAMESPACE_ANNOTATION;
 use super::monitors::ADDRESS_ANNOTATION;
 use super::round::Round;
 use crate::planner::{Resource, Workload, WorkloadState, store_pool};
-use crate::render::{self, DISK_ANNOTATION, NODE_ANNOTATION, UUID_ANNOTATION};
+use crate::render::{self, DAEMON_LABEL, DISK_ANNOTATION, NODE_ANNOTATION, UUID_ANNOTATION};
 
 /// The [`key`] of the workload with which an object is deleted.
 const WORKLOAD_ANNOTATION: &str = "nacre.io/workload";
@@ -172,6 +172,20 @@ impl Round<'_> {
         Ok(())
     }
 
+    /// Deletes a daemon that no longer serves. On a lost node its pod would stay without a
+    /// controller, and a disruption budget that matches such a pod allows no eviction.
+    pub async fn delete_with_pods(&mut self, daemon: &Workload) -> Result<()> {
+        self.delete(daemon).await?;
+        let (key, kubernetes, mut pods) = (key(daemon), &self.objects.kubernetes, Vec::new());
+        let (component, name) = key.split_once('-').context("it is not a single daemon")?;
+        let labels = format!("app={},{DAEMON_LABEL}={name}", self.context.name(component));
+        kubernetes.list(Type::Pod, &labels, &mut |pod| pods.push(pod.clone())).await?;
+        for pod in pods {
+            kubernetes.delete(Type::Pod, &pod).await?;
+        }
+        Ok(())
+    }
+
     pub async fn delete(&mut self, workload: &Workload) -> Result<()> {
         let members: Vec<_> = self.members().filter(|(owner, ..)| owner == workload).collect();
         for (_, of, object) in members {
@@ -193,7 +207,10 @@ fn rollout(of: Type, object: &Value, lost_nodes: u64) -> (bool, bool) {
             let is_ready =
                 ["replicas", "updatedReplicas", "readyReplicas"].map(count) == [wanted; 3];
             let is_complete = |condition: &Value| condition["reason"] == "NewReplicaSetAvailable";
-            let has_started = is_ready || items(&status["conditions"]).iter().any(is_complete);
+            // The condition of the previous template remains while its pod terminates.
+            let has_started = is_ready
+                || count("updatedReplicas") == wanted
+                    && items(&status["conditions"]).iter().any(is_complete);
             (is_observed && is_ready, is_observed && has_started)
         }
         Type::DaemonSet => {

@@ -1,0 +1,39 @@
+//! The last valid spec of the `Cluster`, so that a typo does not stop failover or leave the
+//! disruption budgets open.
+
+use anyhow::Result;
+use serde_json::json;
+
+use super::api::{Type, annotation, label};
+use super::objects::Objects;
+use super::round::{ADMIN, Round};
+use crate::render::COMPONENT_LABEL;
+use crate::resources::{CleanupPolicy, ClusterSpec, StorageSpec};
+
+/// On the administrator's Secret.
+const SPEC_ANNOTATION: &str = "nacre.io/last-valid-spec";
+
+/// The invalid change may have been meant to spare a disk, so this takes and erases none.
+fn without_disks(spec: &ClusterSpec) -> ClusterSpec {
+    let (storage, cleanup_policy) = (StorageSpec::default(), CleanupPolicy::default());
+    ClusterSpec { storage, cleanup_policy, ..spec.clone() }
+}
+
+pub fn read(objects: &Objects) -> Option<ClusterSpec> {
+    let admin = objects.all(Type::Secret).find(|secret| label(secret, COMPONENT_LABEL) == ADMIN)?;
+    serde_json::from_str(annotation(&admin, SPEC_ANNOTATION)).ok()
+}
+
+impl Round<'_> {
+    /// Must precede any action for a new spec, which a later fallback would otherwise undo.
+    pub async fn record_spec(&mut self) -> Result<()> {
+        let spec = serde_json::to_string(&without_disks(self.context.spec))?;
+        match self.admin_secret() {
+            Ok(admin) if annotation(&admin, SPEC_ANNOTATION) != spec => {
+                let patch = json!({"metadata": {"annotations": {SPEC_ANNOTATION: spec}}});
+                self.objects.merge(Type::Secret, &admin, patch).await
+            }
+            _ => Ok(()),
+        }
+    }
+}
