@@ -29,6 +29,7 @@ mod log_limit;
 mod renewal;
 mod session;
 mod socket;
+mod source_port;
 mod stats;
 mod stream;
 mod udp;
@@ -114,6 +115,7 @@ pub struct Messenger {
 struct Inner {
     config: MessengerConfig,
     endpoint: quinn::Endpoint,
+    source_ports: RefCell<source_port::SourcePorts>,
     quic: RefCell<Quic>,
     socket_buffer_bytes: usize,
     renewal: renewal::Renewal,
@@ -162,6 +164,7 @@ impl Messenger {
             begun: Budget::new(config.begun_bytes_max),
             accepted: Budget::new(config.sessions_max),
             endpoint,
+            source_ports: RefCell::default(),
             quic: RefCell::new(quic),
             socket_buffer_bytes: buffer_bytes,
             renewal: renewal::Renewal::new(&config.credentials),
@@ -260,7 +263,9 @@ impl Messenger {
             let _ = tokio::time::timeout_at(deadline, session.flushed()).await;
         }
         self.inner.end_all();
-        let _ = timeout(DRAIN_TIMEOUT, self.inner.endpoint.wait_idle()).await;
+        let endpoints = self.inner.endpoints();
+        let idle = futures_util::future::join_all(endpoints.iter().map(quinn::Endpoint::wait_idle));
+        let _ = timeout(DRAIN_TIMEOUT, idle).await;
     }
 }
 
@@ -369,7 +374,9 @@ impl Inner {
         for session in sessions {
             session.end(explain::CODE_SHUTDOWN, "shutting down");
         }
-        self.endpoint.close(explain::CODE_SHUTDOWN.into(), b"shutting down");
+        for endpoint in self.endpoints() {
+            endpoint.close(explain::CODE_SHUTDOWN.into(), b"shutting down");
+        }
     }
 }
 

@@ -198,9 +198,16 @@ async fn dial(inner: &Inner, expected: &EntityName, address: &str) -> Result<Dia
         .await
         .map_err(|_| fail(format!("the name in '{address}' does not resolve in time")))?
         .map_err(fail)?;
+    let is_new_port = inner.source_ports.borrow().is_due(target);
+    let new = is_new_port.then(|| inner.new_endpoint().ok()).flatten();
+    let endpoint = new.as_ref().unwrap_or(&inner.endpoint);
     tokio::select! {
-        result = timeout_at(deadline, connect(inner, expected, target)) => {
-            result.unwrap_or_else(|_| Err(fail(format!("no answer within {:?}", inner.config.handshake_timeout))))
+        result = timeout_at(deadline, connect(inner, endpoint, expected, target)) => {
+            let result = result.unwrap_or_else(|_| Err(fail(format!("no answer within {:?}", inner.config.handshake_timeout))));
+            let is_lost = result.as_ref().is_err_and(|failure| !failure.rejected);
+            let is_monitor = matches!(expected, EntityName::Mon(_));
+            inner.source_ports.borrow_mut().set_due(target, is_monitor && is_lost && !is_new_port);
+            result
         }
         () = watch::port_closed(target) => {
             Err(Failure {
@@ -223,6 +230,7 @@ async fn resolve(address: &str) -> Result<SocketAddr, String> {
 
 async fn connect(
     inner: &Inner,
+    endpoint: &quinn::Endpoint,
     expected: &EntityName,
     target: SocketAddr,
 ) -> Result<Dialed, Failure> {
@@ -232,8 +240,7 @@ async fn connect(
         let quic = inner.quic.borrow();
         if is_near(target.ip(), local) { quic.client_near.clone() } else { quic.client_far.clone() }
     };
-    let connection = inner
-        .endpoint
+    let connection = endpoint
         .connect_with(config, target, SERVER_NAME)
         .map_err(|e| fail(e.to_string()))?
         .await

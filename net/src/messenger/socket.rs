@@ -10,10 +10,18 @@ use std::net::{SocketAddr, UdpSocket};
 /// The socket, and the receive buffer the kernel granted.
 pub(super) fn bind(config: &MessengerConfig) -> Result<(UdpSocket, usize), BindError> {
     let address = config.bind_address();
-    open(address).map_err(|source| BindError::Socket { address, source })
+    let (socket, granted) =
+        open(address).map_err(|source| BindError::Socket { address, source })?;
+    if granted < SOCKET_BUFFER_BYTES {
+        tracing::warn!(
+            "the UDP receive buffer is {granted} bytes, {SOCKET_BUFFER_BYTES} are wanted: \
+             raise net.core.rmem_max and net.core.wmem_max for full speed"
+        );
+    }
+    Ok((socket, granted))
 }
 
-fn open(address: SocketAddr) -> io::Result<(UdpSocket, usize)> {
+pub(super) fn open(address: SocketAddr) -> io::Result<(UdpSocket, usize)> {
     let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
     if address.is_ipv6() {
         socket.set_only_v6(false)?;
@@ -29,11 +37,5 @@ fn open(address: SocketAddr) -> io::Result<(UdpSocket, usize)> {
     }
     // The kernel doubles what was asked for, for its own bookkeeping, and reports that.
     let granted = socket.recv_buffer_size()? / 2;
-    if granted < SOCKET_BUFFER_BYTES {
-        tracing::warn!(
-            "the UDP receive buffer is {granted} bytes, {SOCKET_BUFFER_BYTES} are wanted: \
-             raise net.core.rmem_max and net.core.wmem_max for full speed"
-        );
-    }
     Ok((socket.into(), granted))
 }

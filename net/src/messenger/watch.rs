@@ -55,6 +55,7 @@ pub(super) async fn run(inner: Weak<Inner>) {
 }
 
 fn look(inner: &Rc<Inner>) {
+    inner.source_ports.borrow_mut().close_unused();
     for session in inner.sessions.borrow().values() {
         let Some(connection) = session.connection() else { continue };
         let datagrams = connection.stats().udp_rx.datagrams;

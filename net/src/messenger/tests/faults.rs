@@ -388,3 +388,37 @@ fn a_daemon_that_restarts_at_its_address_resets_its_old_connections() {
         assert_eq!(received(&daemon).await.1.request.seq, 2);
     });
 }
+
+#[test]
+fn a_monitor_behind_a_stale_nat_entry_is_reached_from_a_new_port() {
+    run(async {
+        let cluster = Cluster::new("f");
+        let (monitor, daemon) = (cluster.bind("mon.a"), cluster.bind("osd.0"));
+        let nat = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let to = Address::Mon { name: "a".into(), address: nat.local_addr().unwrap().to_string() };
+        let (stale, backend) = (daemon.local_addr(), monitor.local_addr());
+        tokio::task::spawn_local(async move {
+            let (mut buffer, mut source) = (vec![0; 1 << 16], stale);
+            while let Ok((length, from)) = nat.recv_from(&mut buffer).await {
+                if from == backend {
+                    nat.send_to(&buffer[..length], source).await.unwrap();
+                } else if from != stale && length > 1 {
+                    source = from;
+                    nat.send_to(&buffer[..length], backend).await.unwrap();
+                }
+            }
+        });
+        daemon.send(to.clone(), ping(1));
+        assert!(failure(&daemon).await.2.contains("no answer"));
+        daemon.send(to, ping(2));
+        let (from, packet) = received(&monitor).await;
+        monitor.send(Address::Session(from.session), packet);
+        assert_eq!(received(&daemon).await.1.request.seq, 2);
+
+        monitor.close_session(from.session);
+        closed(&daemon).await;
+        while daemon.inner.endpoints().len() > 1 {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    });
+}
