@@ -65,6 +65,9 @@ fn try_probe(device: &BlockDevice) -> anyhow::Result<DiskState> {
     if claim.is_err_and(|error| error.raw_os_error() == Some(libc::EBUSY)) {
         return Ok(DiskState::InUse("it is mounted, or in use by another program".into()));
     }
+    if is_raw_volume(device) {
+        return Ok(DiskState::InUse("it is a raw block volume of a pod".into()));
+    }
     ensure!(!device.is_read_only(), "it is read-only");
     ensure!(device.attribute("removable").as_deref() != Some("1"), "it is a removable medium");
     let contents = Contents::of(&path)?;
@@ -77,6 +80,14 @@ fn try_probe(device: &BlockDevice) -> anyhow::Result<DiskState> {
         path.display(),
         contents.name()
     )))
+}
+
+/// The kubelet holds each raw block volume by a loop device, and not exclusively.
+fn is_raw_volume(device: &BlockDevice) -> bool {
+    BlockDevice::all().iter().any(|other| {
+        other.attribute("loop/backing_file").is_some_and(|path| path.contains("/volumeDevices/"))
+            && other.loop_backing().as_ref() == Some(device)
+    })
 }
 
 /// Makes a disk of the cluster `fsid` blank. Fails while its OSD runs. The label goes last, so that

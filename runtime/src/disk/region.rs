@@ -186,6 +186,13 @@ impl Region {
     }
 }
 
+impl BlockDevice {
+    /// For a loop device: the block device that it is attached to, by whatever path.
+    pub fn loop_backing(&self) -> Option<BlockDevice> {
+        BlockDevice::with_number(open(self).ok()?.1.backing_device)
+    }
+}
+
 fn open(device: &BlockDevice) -> io::Result<(File, LoopInfo)> {
     let (file, mut info) = (File::open(device.path())?, LoopInfo::EMPTY);
     // SAFETY: LOOP_GET_STATUS64 writes one `struct loop_info64`, which `info` is.

@@ -4,7 +4,7 @@ use super::node::{FSID, Node, OTHER_FSID};
 use crate::TIMEOUT;
 use anyhow::Result;
 use nacre_tests::cluster::{says, wait_for};
-use nacre_tests::mounts::Mount;
+use nacre_tests::mounts::{LoopDevice, Mount};
 use nacre_tests::sample::noise;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -21,9 +21,17 @@ fn the_agent_reports_each_disk_and_follows_changes() -> Result<()> {
     node.sh("truncate -s 100M small; truncate -s 1G used; mkfs.ext4 -q -L photos used")?;
     let disks = [node.plug("used", 21)?, node.plug("small", 22)?, node.plug("unlinked", 23)?];
     node.sh("rm dev/disk/by-id/unlinked")?;
+    // As the kubelet does it for the blank volume of another CSI driver.
+    let raw = node.plug("raw", 31)?;
+    node.sh(&format!(
+        "mkdir dev/volumeDevices; cp -a {} dev/volumeDevices/pod",
+        raw.path().display()
+    ))?;
+    let _held = LoopDevice::attach_as(32, &node.path("dev/volumeDevices/pod"))?;
     let agent = node.agent(1, "")?;
     let report = agent.wait_report(|_| true)?;
-    assert_eq!(report["disks"].as_array().map(Vec::len), Some(2), "{report:#}");
+    assert_eq!(report["disks"].as_array().map(Vec::len), Some(3), "{report:#}");
+    says(&state(&report, "raw")["InUse"].to_string(), &["raw block volume"])?;
     assert_eq!(report["data_dir"], json!({"fsid": null, "monitors": []}));
     says(&state(&report, "used")["HasData"].to_string(), &["wipe /dev/loop221 ext4:photos"])?;
     says(&state(&report, "small")["Unusable"].to_string(), &["at least 1"])?;
