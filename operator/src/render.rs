@@ -13,7 +13,7 @@ mod monitoring;
 mod pod;
 mod secrets;
 
-pub use budgets::{mds_budget, mon_budget, osd_budget};
+pub use budgets::{mds_budget, mon_budget, osd_budget, s3_budget};
 pub use context::*;
 pub use daemons::{MON_PORT, agent, mds, mon, mon_service, osd};
 pub use frontends::{dashboard, dashboard_service, s3, s3_service, toolbox};

@@ -41,3 +41,9 @@ pub fn mds_budget(context: &Context<'_>, fs: &str) -> Value {
     let selector = json!({"matchLabels": mds_labels(context, fs)});
     budget(context, &format!("mds-{fs}"), "mds", &selector, 1)
 }
+
+/// Lets the gateways of the object store `store` leave one at a time.
+pub fn s3_budget(context: &Context<'_>, store: &str) -> Value {
+    let selector = json!({"matchLabels": context.daemon_labels("s3", store)});
+    budget(context, &format!("s3-{store}"), "s3", &selector, 1)
+}

@@ -54,6 +54,7 @@ pub fn agent(context: &Context<'_>, image: &str, destroy: Option<&str>) -> Value
     let mut pod = Pod::new(context, image, "agent", context.labels("agent"));
     mount_devices(&mut pod);
     mount_data_dir(&mut pod, context, destroy.is_none());
+    pod.tolerate_fencing();
     pod.listen(AGENT_PORT, None);
     pod.resources(None, "5m", "16Mi");
     if let Some(fsid) = destroy {

@@ -129,12 +129,18 @@ impl<'a> Pod<'a> {
     /// so that it stays away while the node is drained.
     pub fn pin(&mut self, node: &'a str) {
         self.node = Some(node);
+        self.tolerate_fencing();
         // Metrics and crash reports show it, and an OSD tells by it whether its disk has moved.
         self.spec["hostname"] = node_label(node.split('.').next().unwrap_or(node)).into();
         let term =
             json!({"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]});
         self.spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] =
             json!({ "nodeSelectorTerms": [term] });
+    }
+
+    /// The CSI driver taints a node that it has fenced, and needs a working cluster to lift that.
+    pub fn tolerate_fencing(&mut self) {
+        push(&mut self.spec["tolerations"], json!({"key": "nacre.io/lost", "operator": "Exists"}));
     }
 
     /// Prefers a node that has no pod with these labels.
@@ -144,7 +150,7 @@ impl<'a> Pod<'a> {
             json!([{"weight": 100, "podAffinityTerm": term}]);
     }
 
-    /// A Deployment of one pod, which stops before its successor starts.
+    /// A Deployment of one pod, which is told to stop before its successor starts.
     pub fn deployment(mut self, name: &str) -> Value {
         for key in LOST_NODE_TAINTS {
             let mut toleration = json!({"key": key, "operator": "Exists", "effect": "NoExecute"});
@@ -154,7 +160,14 @@ impl<'a> Pod<'a> {
             }
             push(&mut self.spec["tolerations"], toleration);
         }
-        self.workload("Deployment", name, json!({"replicas": 1, "strategy": {"type": "Recreate"}}))
+        // `Recreate` would wait for a pod that was left on a lost node.
+        let strategy = match self.node {
+            Some(_) => json!({"type": "Recreate"}),
+            None => {
+                json!({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 1, "maxSurge": 0}})
+            }
+        };
+        self.workload("Deployment", name, json!({"replicas": 1, "strategy": strategy}))
     }
 
     /// An object of the group `apps`. `spec` has the fields that are particular to its kind.

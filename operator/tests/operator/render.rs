@@ -115,6 +115,7 @@ fn a_budget_exempts_exactly_one_node() {
     assert_eq!(render::node_label(&long_name("one")).len(), 63);
     for (budget, expected) in [
         (render::mon_budget(&context, 1), "mon-a mon-b"),
+        (render::s3_budget(&context, "store"), "s3-store"),
         (render::mds_budget(&context, "fs"), "mds-fs-a"),
         (render::osd_budget(&context, None, 1), "osd-0 osd-1"),
         (render::osd_budget(&context, Some(&long_name("one")), 0), "osd-1"),
@@ -149,6 +150,7 @@ fn pods_get_their_settings_and_no_more_privileges_than_they_need() {
         ("tolerationSeconds", "mds-fs-a mds-other-a s3-store dashboard tools"),
         (r#""team":"#, &all),
         (r#""team":"disks""#, "osd-0 osd-1"),
+        ("nacre.io/lost", "agent mon-a mon-b osd-0 osd-1"),
         ("4Gi", "osd-0 osd-1"),
     ] {
         assert_eq!(with(text), expected, "{text}");
