@@ -34,8 +34,10 @@ const RUNS_MAX: usize = 8;
 const RESULTS_MAX: usize = 4;
 /// An action that takes longer continues behind a page that shows its state.
 const RUN_WAIT: Duration = Duration::from_secs(2);
-/// Passwords are checked one at a time, each after this delay. That locks nobody out.
+/// Passwords are checked one at a time, each after this delay.
 const PASSWORD_DELAY: Duration = Duration::from_millis(200);
+/// Further attempts are refused, so that they do not use up the connections.
+const PASSWORD_WAITERS_MAX: usize = 16;
 
 const ASSETS: [(&str, &str, &str); 3] = [
     ("style.css", "text/css; charset=utf-8", include_str!("../assets/style.css")),
@@ -59,6 +61,7 @@ pub struct Dashboard {
     mode: Mode,
     cookie_name: String,
     codes: SecretTable<Principal>,
+    password_waiters: Semaphore,
     password_turn: Semaphore,
     password_check: RefCell<Option<PasswordCheck>>,
     sessions: SecretTable<Session>,
@@ -82,6 +85,7 @@ impl Dashboard {
             } else {
                 CODE_LIFETIME
             }),
+            password_waiters: Semaphore::new(PASSWORD_WAITERS_MAX),
             password_turn: Semaphore::new(1),
             password_check: RefCell::default(),
             sessions: SecretTable::new(SESSION_LIFETIME),
@@ -219,6 +223,9 @@ impl Dashboard {
         if !guard::is_same_origin(request) {
             return text(StatusCode::FORBIDDEN, "this form is from another site");
         }
+        let Ok(_waiting) = self.password_waiters.try_acquire() else {
+            return text(StatusCode::TOO_MANY_REQUESTS, "too many attempts to log in: try again");
+        };
         // Before the check, so that a client gains nothing by disconnecting early.
         let _turn = self.password_turn.acquire().await;
         tokio::time::sleep(PASSWORD_DELAY).await;
