@@ -34,10 +34,14 @@ impl Nodes {
     pub async fn observe(&self, placement: &PlacementSpec) -> Result<BTreeMap<String, Node>> {
         let mut nodes = BTreeMap::new();
         self.nodes.visit(&mut |node| {
+            let taint = blocking_taint(placement, &node);
+            let mut selector = placement.node_selector.iter();
             let state = Node {
                 is_ready: node["ready"] == true,
                 is_cordoned: node["cordoned"] == true,
-                is_allowed: allows(placement, &node),
+                is_allowed: taint.is_none()
+                    && selector.all(|(key, value)| node["labels"][key] == *value),
+                taint,
                 report: None,
             };
             nodes.insert(text(&node["name"]).to_owned(), state);
@@ -97,14 +101,15 @@ fn reduce_agent(pod: &Value) -> Value {
     json!({"node": pod["spec"]["nodeName"], "ip": ip, "hostIP": status["hostIP"]})
 }
 
-fn allows(placement: &PlacementSpec, node: &Value) -> bool {
+fn blocking_taint(placement: &PlacementSpec, node: &Value) -> Option<String> {
     let is_tolerated = |taint: &Value| {
         taint["effect"] == "PreferNoSchedule"
+            || taint["key"] == "nacre.io/lost"
             || text(&taint["key"]).starts_with("node.kubernetes.io/")
             || placement.tolerations.iter().any(|toleration| tolerates(toleration, taint))
     };
-    placement.node_selector.iter().all(|(key, value)| node["labels"][key] == *value)
-        && items(&node["taints"]).iter().all(is_tolerated)
+    let taint = items(&node["taints"]).iter().find(|taint| !is_tolerated(taint))?;
+    Some(text(&taint["key"]).into())
 }
 
 fn tolerates(toleration: &Toleration, taint: &Value) -> bool {

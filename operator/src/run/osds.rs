@@ -2,6 +2,8 @@
 //!
 //! The cluster is consulted again right before each step that stops or removes an OSD.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Result, ensure};
 use nacre_admin::osd;
 use nacre_types::OsdId;
@@ -12,7 +14,7 @@ use super::credentials::keyring;
 use super::round::Round;
 use super::secrets::random_uuid;
 use super::storage::has_noout;
-use crate::planner::Workload;
+use crate::planner::{Observed, Storage, Workload};
 use crate::render::{DISK_ANNOTATION, NODE_ANNOTATION, UUID_ANNOTATION};
 
 /// Marks the OSDs that the operator has created, even if it was killed before it recorded them.
@@ -46,9 +48,38 @@ impl Round<'_> {
         self.objects.put_secret(metadata, keyring(&credentials)).await
     }
 
+    async fn check_stoppable(&self, osds: Vec<OsdId>) -> Result<()> {
+        let ids = osds.iter().map(|&id| id.into()).collect();
+        self.administration.check_stoppable(self.admin()?, osds).await?;
+        Ok(self.cluster()?.ask(&osd::OkToStop { ids }).await.map(drop)?)
+    }
+
+    /// The cordoned nodes on which an OSD has stopped, and all others may stop too.
+    pub async fn stoppable_nodes(
+        &self,
+        observed: &Observed,
+        storage: &Storage,
+    ) -> BTreeSet<String> {
+        let is_running = |id: &OsdId| {
+            storage.osds[&id.0].is_up
+                && observed.workloads.get(&Workload::Osd(id.0)).is_some_and(|state| state.is_ready)
+        };
+        let mut nodes = BTreeSet::new();
+        for (name, _) in observed.nodes.iter().filter(|(_, node)| node.is_cordoned) {
+            let own = observed
+                .osds
+                .iter()
+                .filter(|(id, osd)| osd.node == *name && storage.osds.contains_key(id));
+            let osds: Vec<_> = own.map(|(&id, _)| OsdId(id)).collect();
+            if !osds.iter().all(is_running) && self.check_stoppable(osds).await.is_ok() {
+                nodes.insert(name.clone());
+            }
+        }
+        nodes
+    }
+
     pub async fn restart_osd(&mut self, id: u32) -> Result<()> {
-        self.administration.check_stoppable(self.admin()?, vec![OsdId(id)]).await?;
-        self.cluster()?.ask(&osd::OkToStop { ids: vec![OsdId(id).into()] }).await?;
+        self.check_stoppable(vec![OsdId(id)]).await?;
         self.apply(&Workload::Osd(id)).await
     }
 

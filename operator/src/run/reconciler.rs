@@ -18,7 +18,7 @@ use super::storage::{Report, Session};
 use super::warnings::Warnings;
 use super::watch::Watches;
 use super::{Administration, Options, status};
-use crate::planner::{Desired, Progress, plan};
+use crate::planner::{Desired, Progress, Storage, plan};
 use crate::render::Context;
 use crate::resources::{Kind, Phase};
 
@@ -131,8 +131,11 @@ impl<'a> Reconciler<'a> {
         // The monitors are consulted last, so that their report is the newest observation.
         let mut observed = round.observe().await?;
         let report = consult(&round, &mut self.session, warnings).await?;
-        round.connected = report.as_ref().map(|report| report.cluster.clone());
-        observed.storage = report.as_ref().map(|report| report.storage.clone());
+        if let Some(Report { cluster, storage, .. }) = &report {
+            round.connected = Some(cluster.clone());
+            let stoppable_nodes = round.stoppable_nodes(&observed, storage).await;
+            observed.storage = Some(Storage { stoppable_nodes, ..storage.clone() });
+        }
         self.outages.measure(&mut observed);
 
         let plan = plan(desired, &observed);

@@ -68,11 +68,14 @@ async fn observe(cluster: Cluster, in_maintenance: bool) -> Result<Report> {
         (pool.pool_name.clone(), Pool { size: pool.size, failure_domain })
     });
     let (mons, filesystems) = (&quorum.monmap.mons, &overview.fsmap.filesystems);
+    let fragile = map.pools.iter().filter(|pool| pool.size <= pool.min_size);
     let storage = Storage {
         monitors: mons.iter().map(|mon| (mon.name.clone(), votes(&mon.name))).collect(),
         osds: map.osds.iter().map(|osd| (osd.osd, osd_state(osd))).collect(),
         pools: pools.collect(),
         filesystems: filesystems.iter().map(|fs| (fs.name.clone(), fs.mds.is_some())).collect(),
+        fragile_pools: fragile.map(|pool| pool.pool_name.clone()).collect(),
+        stoppable_nodes: BTreeSet::new(),
         csi_pools: csi_pools(&cluster).await?,
         is_available: all_pgs_are("active"),
         is_clean: all_pgs_are("clean"),
