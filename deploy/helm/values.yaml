@@ -3,6 +3,9 @@
 image:
   repository: nacre
   tag: "" # default: the chart's appVersion
+# For the operator and the CSI controller, such as [{name: registry}]. The other pods use those of
+# the ServiceAccount "default".
+imagePullSecrets: []
 
 # Also serve Rook's kinds and provisioner names, and name all objects as Rook does. This needs the
 # namespace rook-ceph, and cannot be changed later.

@@ -461,6 +461,10 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              skipUpgradeChecks:
+                description: "Upgrade the OSDs although a pool has fewer than 3 replicas. That pool's I/O pauses during each restart. All other checks still apply. Default: `false`."
+                nullable: true
+                type: boolean
               storage:
                 description: The nodes and disks that get OSDs. Only blank disks are used.
                 nullable: true
@@ -533,7 +537,7 @@ spec:
                     nullable: true
                     type: array
                   useAllDevices:
-                    description: "Use every blank disk, unless `devices` or a filter narrows the selection. Default: `false`."
+                    description: "Use every blank disk but iSCSI disks, unless `devices` or a filter narrows the selection. Default: `false`."
                     nullable: true
                     type: boolean
                   useAllNodes:
@@ -727,7 +731,7 @@ spec:
                     nullable: true
                     type: boolean
                   size:
-                    description: "Number of replicas. Default: `3`."
+                    description: "Number of replicas. With fewer than 3, I/O pauses while one of them is down. Default: `3`."
                     minimum: 0
                     nullable: true
                     type: integer
@@ -860,7 +864,7 @@ spec:
                           nullable: true
                           type: boolean
                         size:
-                          description: "Number of replicas. Default: `3`."
+                          description: "Number of replicas. With fewer than 3, I/O pauses while one of them is down. Default: `3`."
                           minimum: 0
                           nullable: true
                           type: integer
@@ -891,7 +895,7 @@ spec:
                         nullable: true
                         type: boolean
                       size:
-                        description: "Number of replicas. Default: `3`."
+                        description: "Number of replicas. With fewer than 3, I/O pauses while one of them is down. Default: `3`."
                         minimum: 0
                         nullable: true
                         type: integer
@@ -1056,7 +1060,7 @@ spec:
                         nullable: true
                         type: boolean
                       size:
-                        description: "Number of replicas. Default: `3`."
+                        description: "Number of replicas. With fewer than 3, I/O pauses while one of them is down. Default: `3`."
                         minimum: 0
                         nullable: true
                         type: integer
@@ -1526,6 +1530,10 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              skipUpgradeChecks:
+                description: "Upgrade the OSDs although a pool has fewer than 3 replicas. That pool's I/O pauses during each restart. All other checks still apply. Default: `false`."
+                nullable: true
+                type: boolean
               storage:
                 description: The nodes and disks that get OSDs. Only blank disks are used.
                 nullable: true
@@ -1598,7 +1606,7 @@ spec:
                     nullable: true
                     type: array
                   useAllDevices:
-                    description: "Use every blank disk, unless `devices` or a filter narrows the selection. Default: `false`."
+                    description: "Use every blank disk but iSCSI disks, unless `devices` or a filter narrows the selection. Default: `false`."
                     nullable: true
                     type: boolean
                   useAllNodes:
@@ -1793,7 +1801,7 @@ spec:
                     nullable: true
                     type: boolean
                   size:
-                    description: "Number of replicas. Default: `3`."
+                    description: "Number of replicas. With fewer than 3, I/O pauses while one of them is down. Default: `3`."
                     minimum: 0
                     nullable: true
                     type: integer
@@ -1926,7 +1934,7 @@ spec:
                           nullable: true
                           type: boolean
                         size:
-                          description: "Number of replicas. Default: `3`."
+                          description: "Number of replicas. With fewer than 3, I/O pauses while one of them is down. Default: `3`."
                           minimum: 0
                           nullable: true
                           type: integer
@@ -1957,7 +1965,7 @@ spec:
                         nullable: true
                         type: boolean
                       size:
-                        description: "Number of replicas. Default: `3`."
+                        description: "Number of replicas. With fewer than 3, I/O pauses while one of them is down. Default: `3`."
                         minimum: 0
                         nullable: true
                         type: integer
@@ -2122,7 +2130,7 @@ spec:
                         nullable: true
                         type: boolean
                       size:
-                        description: "Number of replicas. Default: `3`."
+                        description: "Number of replicas. With fewer than 3, I/O pauses while one of them is down. Default: `3`."
                         minimum: 0
                         nullable: true
                         type: integer

@@ -8,7 +8,9 @@ metadata:
   labels: {app: rook-ceph-operator}
 spec:
   replicas: 1
-  strategy: {type: Recreate}
+  # Recreate would wait for a pod that was left on a lost node.
+  strategy:
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
   selector:
     matchLabels: {app: rook-ceph-operator}
   template:

@@ -109,7 +109,10 @@ impl<'a> Planner<'a> {
     }
 
     fn can_run_pods(&self, node: &str) -> bool {
-        self.seen.nodes.get(node).is_some_and(|node| node.is_ready && !node.is_cordoned)
+        self.seen
+            .nodes
+            .get(node)
+            .is_some_and(|node| node.is_ready && !node.is_cordoned && node.taint.is_none())
     }
 
     fn is_cordoned(&self, node: &str) -> bool {

@@ -234,6 +234,10 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              skipUpgradeChecks:
+                description: "Upgrade the OSDs although a pool has fewer than 3 replicas. That pool's I/O pauses during each restart. All other checks still apply. Default: `false`."
+                nullable: true
+                type: boolean
               storage:
                 description: The nodes and disks that get OSDs. Only blank disks are used.
                 nullable: true
@@ -306,7 +310,7 @@ spec:
                     nullable: true
                     type: array
                   useAllDevices:
-                    description: "Use every blank disk, unless `devices` or a filter narrows the selection. Default: `false`."
+                    description: "Use every blank disk but iSCSI disks, unless `devices` or a filter narrows the selection. Default: `false`."
                     nullable: true
                     type: boolean
                   useAllNodes:
@@ -500,7 +504,7 @@ spec:
                     nullable: true
                     type: boolean
                   size:
-                    description: "Number of replicas. Default: `3`."
+                    description: "Number of replicas. With fewer than 3, I/O pauses while one of them is down. Default: `3`."
                     minimum: 0
                     nullable: true
                     type: integer
@@ -633,7 +637,7 @@ spec:
                           nullable: true
                           type: boolean
                         size:
-                          description: "Number of replicas. Default: `3`."
+                          description: "Number of replicas. With fewer than 3, I/O pauses while one of them is down. Default: `3`."
                           minimum: 0
                           nullable: true
                           type: integer
@@ -664,7 +668,7 @@ spec:
                         nullable: true
                         type: boolean
                       size:
-                        description: "Number of replicas. Default: `3`."
+                        description: "Number of replicas. With fewer than 3, I/O pauses while one of them is down. Default: `3`."
                         minimum: 0
                         nullable: true
                         type: integer
@@ -829,7 +833,7 @@ spec:
                         nullable: true
                         type: boolean
                       size:
-                        description: "Number of replicas. Default: `3`."
+                        description: "Number of replicas. With fewer than 3, I/O pauses while one of them is down. Default: `3`."
                         minimum: 0
                         nullable: true
                         type: integer

@@ -235,6 +235,10 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              skipUpgradeChecks:
+                description: "Upgrade the OSDs although a pool has fewer than 3 replicas. That pool's I/O pauses during each restart. All other checks still apply. Default: `false`."
+                nullable: true
+                type: boolean
               storage:
                 description: The nodes and disks that get OSDs. Only blank disks are used.
                 nullable: true
@@ -307,7 +311,7 @@ spec:
                     nullable: true
                     type: array
                   useAllDevices:
-                    description: "Use every blank disk, unless `devices` or a filter narrows the selection. Default: `false`."
+                    description: "Use every blank disk but iSCSI disks, unless `devices` or a filter narrows the selection. Default: `false`."
                     nullable: true
                     type: boolean
                   useAllNodes:
@@ -502,7 +506,7 @@ spec:
                     nullable: true
                     type: boolean
                   size:
-                    description: "Number of replicas. Default: `3`."
+                    description: "Number of replicas. With fewer than 3, I/O pauses while one of them is down. Default: `3`."
                     minimum: 0
                     nullable: true
                     type: integer
@@ -635,7 +639,7 @@ spec:
                           nullable: true
                           type: boolean
                         size:
-                          description: "Number of replicas. Default: `3`."
+                          description: "Number of replicas. With fewer than 3, I/O pauses while one of them is down. Default: `3`."
                           minimum: 0
                           nullable: true
                           type: integer
@@ -666,7 +670,7 @@ spec:
                         nullable: true
                         type: boolean
                       size:
-                        description: "Number of replicas. Default: `3`."
+                        description: "Number of replicas. With fewer than 3, I/O pauses while one of them is down. Default: `3`."
                         minimum: 0
                         nullable: true
                         type: integer
@@ -831,7 +835,7 @@ spec:
                         nullable: true
                         type: boolean
                       size:
-                        description: "Number of replicas. Default: `3`."
+                        description: "Number of replicas. With fewer than 3, I/O pauses while one of them is down. Default: `3`."
                         minimum: 0
                         nullable: true
                         type: integer

@@ -7,6 +7,9 @@ metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
   annotations: {helm.sh/resource-policy: keep}
+{{- with .Values.imagePullSecrets }}
+imagePullSecrets: {{ toJson . }}
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

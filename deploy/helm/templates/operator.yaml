@@ -14,7 +14,9 @@ metadata:
   labels: {app: {{ $name }}}
 spec:
   replicas: 1
-  strategy: {type: Recreate}
+  # Recreate would wait for a pod that was left on a lost node.
+  strategy:
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
   selector:
     matchLabels: {app: {{ $name }}}
   template:
@@ -22,6 +24,9 @@ spec:
       labels: {app: {{ $name }}}
     spec:
       serviceAccountName: {{ $name }}
+      {{- with .Values.imagePullSecrets }}
+      imagePullSecrets: {{ toJson . }}
+      {{- end }}
       priorityClassName: system-cluster-critical
       terminationGracePeriodSeconds: 10
       securityContext:

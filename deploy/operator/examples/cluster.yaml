@@ -11,6 +11,7 @@ spec:
   storage:
     useAllNodes: true
     useAllDevices: true
+    # Set a filter if another CSI driver attaches cloud or NVMe-oF volumes to the nodes.
     # deviceFilter: ^sd[b-d]$
   dashboard:
     enabled: true

@@ -1,7 +1,6 @@
 //! Lets `kubectl drain` take one node at a time, without moving its data.
 
 use super::{Action, Budgets, Osd, Planner, Storage, Workload};
-use crate::resources::FailureDomain;
 
 impl<'a> Planner<'a> {
     pub(super) fn plan_disruption(&mut self, is_restart_due: bool) {
@@ -31,19 +30,10 @@ impl<'a> Planner<'a> {
         let size = pods.count().min(self.spec.mon.count as usize);
         let spare = (size.saturating_sub(1) / 2).saturating_sub(uncounted.count()) as u32;
         let monitors = if self.is_changing_monitors { 0 } else { spare };
-        let has_copies = storage.pools.values().all(|pool| pool.size > 1);
-        let spans_hosts =
-            storage.pools.values().all(|pool| pool.failure_domain == FailureDomain::Host);
-        let may_start = has_copies && storage.is_clean && self.missing_osds().is_empty();
-        // Only a drain that began while all PGs were clean may take the node's other OSDs.
-        let exempt_node = self.drained_node().filter(|node| {
-            let began_clean = self
-                .seen
-                .budgets
-                .as_ref()
-                .is_some_and(|last| last.osds > 0 || last.exempt_node.as_deref() == Some(node));
-            has_copies && spans_hosts && began_clean
-        });
+        let may_start =
+            storage.fragile_pools.is_empty() && storage.is_clean && self.missing_osds().is_empty();
+        let exempt_node =
+            self.drained_node().filter(|node| storage.stoppable_nodes.contains(*node));
         Budgets { monitors, osds: may_start.into(), exempt_node: exempt_node.map(String::from) }
     }
 

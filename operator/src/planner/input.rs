@@ -57,6 +57,8 @@ pub struct Node {
     pub is_cordoned: bool,
     /// Whether `placement` matches its labels and its taints, other than `node.kubernetes.io/*`.
     pub is_allowed: bool,
+    /// The key of a taint that keeps the daemons' pods off it.
+    pub taint: Option<String>,
     /// `None` while its agent does not respond.
     pub report: Option<NodeReport>,
 }
@@ -129,6 +131,10 @@ pub struct Storage {
     pub pools: BTreeMap<String, Pool>,
     /// Each file system, and whether an MDS serves it.
     pub filesystems: BTreeMap<String, bool>,
+    /// The pools whose I/O pauses when one OSD stops.
+    pub fragile_pools: BTreeSet<String>,
+    /// The nodes being drained for whose OSDs, all together, `ok-to-stop` holds.
+    pub stoppable_nodes: BTreeSet<String>,
     /// The pools that the CSI driver may use.
     pub csi_pools: BTreeSet<String>,
     /// Whether all PGs are active.

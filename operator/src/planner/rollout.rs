@@ -54,7 +54,9 @@ impl Planner<'_> {
         let down = outdated.iter().find(|workload| self.is_down(workload));
         let Some(next) = down.or(outdated.first()).cloned() else { return false };
         let is_disruptive = next.stores_data() && down.is_none();
-        let obstacle = self.unproven(&next).or_else(|| self.unhealthy().filter(|_| is_disruptive));
+        let obstacle = self.unproven(&next).or_else(|| {
+            self.unhealthy().or_else(|| self.unstoppable(&next)).filter(|_| is_disruptive)
+        });
         if let Some(obstacle) = obstacle {
             self.waits.push(format!("the update of {next} waits {obstacle}"));
             return false;
@@ -63,7 +65,10 @@ impl Planner<'_> {
         // Evictions stop first, or a drain could take a second daemon at the same moment.
         if !is_disruptive || self.seen.budgets == Some(Budgets::default()) {
             self.act(match next {
-                Workload::Osd(id) if is_disruptive => Action::RestartOsd(id),
+                // `ok-to-stop` never holds with a fragile pool.
+                Workload::Osd(id) if is_disruptive && self.fragile_pools().is_empty() => {
+                    Action::RestartOsd(id)
+                }
                 _ => Action::Apply(next),
             });
         }
@@ -101,12 +106,42 @@ impl Planner<'_> {
             };
             *other != next && is_relevant && !self.state(other).has_started
         };
-        self.wanted.iter().find(blocks).map(|other| format!("for {other} to start"))
+        self.wanted.iter().find(blocks).map(|other| match other {
+            Workload::Osd(id) if self.osd_state(*id).is_some_and(|state| !state.is_in) => {
+                format!("for {other} to start: if its disk has failed, run `nacre osd rm {id}`")
+            }
+            _ => format!("for {other} to start"),
+        })
     }
 
     fn is_expected_up(&self, id: u32) -> bool {
         let osd = &self.seen.osds[&id];
         self.can_run_pods(&osd.node) && !self.has_lost_disk(osd)
+    }
+
+    fn fragile_pools(&self) -> String {
+        list(self.seen.storage.iter().flat_map(|storage| &storage.fragile_pools))
+    }
+
+    /// Why this monitor or OSD may not stop, even in a healthy cluster.
+    fn unstoppable(&self, next: &Workload) -> Option<String> {
+        let (node, fragile) = match next {
+            Workload::Mon(name) => (&self.seen.monitors[name].node, String::new()),
+            Workload::Osd(id) => (&self.seen.osds[id].node, self.fragile_pools()),
+            _ => return None,
+        };
+        if let Some(taint) = self.seen.nodes.get(node).and_then(|node| node.taint.as_ref()) {
+            Some(format!("until spec.placement tolerates the taint {taint} of {node}"))
+        } else if !self.can_run_pods(node) {
+            Some(format!("until {node} is ready and not cordoned"))
+        } else if !fragile.is_empty() && !self.spec.skip_upgrade_checks {
+            Some(format!(
+                "because it would pause I/O in {fragile}: use 3 replicas on 3 nodes, or set \
+                 spec.skipUpgradeChecks"
+            ))
+        } else {
+            None
+        }
     }
 
     /// Why no running monitor or OSD may stop now.
@@ -123,7 +158,9 @@ impl Planner<'_> {
         let is_stopping = |&id: &u32| self.is_up(id) && !self.state(&Workload::Osd(id)).is_ready;
         if self.seen.osds.keys().any(is_stopping) {
             Some("for the OSDs' pods".into())
-        } else if self.spec.continue_upgrade_after_checks_even_if_not_healthy {
+        } else if self.spec.continue_upgrade_after_checks_even_if_not_healthy
+            && storage.fragile_pools.is_empty()
+        {
             None
         } else if !storage.is_clean || !self.missing_osds().is_empty() {
             Some("until all OSDs are up or out, and all PGs are clean".into())

@@ -45,6 +45,9 @@ pub struct ClusterSpec {
     /// Continue an upgrade while the cluster is unhealthy. A daemon still restarts only if all data
     /// stays available.
     pub continue_upgrade_after_checks_even_if_not_healthy: bool,
+    /// Upgrade the OSDs although a pool has fewer than 3 replicas. That pool's I/O pauses during
+    /// each restart. All other checks still apply.
+    pub skip_upgrade_checks: bool,
     /// What happens to the data when this resource is deleted.
     pub cleanup_policy: CleanupPolicy,
 }
@@ -66,6 +69,7 @@ impl Default for ClusterSpec {
             disruption_management: DisruptionSpec::default(),
             remove_osds_if_out_and_safe_to_remove: false,
             continue_upgrade_after_checks_even_if_not_healthy: false,
+            skip_upgrade_checks: false,
             cleanup_policy: CleanupPolicy::default(),
         }
     }
@@ -95,7 +99,7 @@ impl Default for MonSpec {
 pub struct StorageSpec {
     /// Use every node that `placement` allows. Otherwise only those in `nodes` are used.
     pub use_all_nodes: bool,
-    /// Use every blank disk, unless `devices` or a filter narrows the selection.
+    /// Use every blank disk but iSCSI disks, unless `devices` or a filter narrows the selection.
     pub use_all_devices: bool,
     /// Use the disks whose kernel name matches this regular expression, such as `^sd[b-d]$`.
     pub device_filter: Option<String>,
@@ -196,7 +200,8 @@ impl Selection<'_> {
             let any = |filter: Regex| paths.any(|path| filter.is_match(path.as_bytes()));
             Some(compile(filter).is_ok_and(any))
         } else {
-            self.all
+            // Other CSI drivers attach their new, blank volumes over iSCSI.
+            self.all.map(|all| all && !paths.any(|path| path.contains("-iscsi-")))
         }
     }
 }

@@ -47,7 +47,7 @@ pub enum FailureDomain {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct Replicated {
-    /// Number of replicas.
+    /// Number of replicas. With fewer than 3, I/O pauses while one of them is down.
     pub size: u32,
     /// Refuse a size of 1, with which one failed disk loses data.
     pub require_safe_replica_size: bool,

@@ -94,7 +94,8 @@ fn the_checkers_catch_unsafe_plans() {
         ("removes the quorum", |world, actions| {
             let monitors = world.pods.keys().filter(|it| matches!(it, Workload::Mon(_)));
             if actions.is_empty() {
-                actions.extend(monitors.cloned().map(Action::Apply));
+                let outdated = monitors.filter(|it| world.pods[it].image != world.image);
+                actions.extend(outdated.cloned().map(Action::Apply));
             }
         }),
         ("second failure domain", |world, actions| {

@@ -151,6 +151,16 @@ fn only_selected_disks_are_used() {
 }
 
 #[test]
+fn an_iscsi_disk_must_be_selected_explicitly() {
+    let spec = yaml("storage: {useAllNodes: true, useAllDevices: true}");
+    let mut storage = parse::<ClusterSpec>(Api::Nacre, &spec).unwrap().spec.storage;
+    let links = ["/dev/disk/by-path/ip-192.0.2.1:3260-iscsi-iqn.example-lun-1".into()];
+    assert!(!storage.selects_disk("a", "/dev/sdb", &links));
+    storage.device_filter = Some("sdb".into());
+    assert!(storage.selects_disk("a", "/dev/sdb", &links));
+}
+
+#[test]
 fn convert_rewrites_resources_and_classes_and_keeps_other_objects() {
     let input = "
 apiVersion: ceph.rook.io/v1

@@ -57,7 +57,7 @@ const CLUSTER: Table = &[
     (Ignored("Nacre runs its own image; set spec.image to choose it"), "cephVersion"),
     (
         Ignored("an upgrade always waits until a daemon can stop safely"),
-        "skipUpgradeChecks waitTimeoutForHealthyOSDInMinutes upgradeOSDRequiresHealthyPGs
+        "waitTimeoutForHealthyOSDInMinutes upgradeOSDRequiresHealthyPGs
          storage.osdMaxUpdatesInParallel",
     ),
     (Ignored("the monitors do the work of Ceph's manager"), "mgr placement.mgr resources.mgr"),

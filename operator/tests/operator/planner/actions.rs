@@ -65,8 +65,9 @@ impl World {
             Action::RestartOsd(id) => {
                 let is_forced =
                     self.desired.cluster.continue_upgrade_after_checks_even_if_not_healthy;
-                let mut pgs = self.copies.iter().filter(|osds| osds.contains(&id));
-                if !is_forced || pgs.all(|osds| self.up(osds).len() > MIN_SIZE) {
+                let has_spares =
+                    self.storage.pools.values().all(|pool| pool.size as usize > MIN_SIZE);
+                if has_spares && (!is_forced || self.is_ok_to_stop(|osd| *osd == id)) {
                     self.apply(Workload::Osd(id));
                 }
             }

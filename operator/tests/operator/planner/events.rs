@@ -15,6 +15,7 @@ pub enum Event {
     NodeJoins,
     NodeStops,
     NodeIsDestroyed,
+    Taint,
     Drain,
     NodesReturn,
     DirectoryIsLost,
@@ -43,6 +44,7 @@ pub const EVENTS: &[Event] = &[
     NodeStops,
     NodeStops,
     NodeIsDestroyed,
+    Taint,
     Drain,
     Drain,
     NodesReturn,
@@ -93,6 +95,7 @@ impl World {
                 machine.contents = Default::default();
             }
             Drain => self.machine(node).is_cordoned = true,
+            Taint => self.machine(node).taint = Some("reserved".into()),
             NodesReturn => self.restore_nodes(),
             DirectoryIsLost => self.machine(node).contents.data_dir = Default::default(),
             BlankDisk => self.add_disk(node, DiskState::Blank),
@@ -158,6 +161,7 @@ impl World {
     fn restore_nodes(&mut self) {
         for machine in self.machines.values_mut() {
             (machine.is_up, machine.is_cordoned) = (!machine.is_destroyed, false);
+            machine.taint = None;
         }
     }
 

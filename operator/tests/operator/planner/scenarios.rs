@@ -107,3 +107,41 @@ fn a_bad_image_stops_one_daemon() -> Result<()> {
     world.repair();
     world.converge()
 }
+
+#[test]
+fn a_drain_continues_after_a_round_without_a_quorum() -> Result<()> {
+    let mut world = ready(3)?;
+    world.happen(Event::BlankDisk, 0);
+    world.converge()?;
+    world.happen(Event::Drain, 0);
+    let id = *world.records.osds.iter().find(|(_, osd)| osd.node == "n0").unwrap().0;
+    world.pods.get_mut(&Workload::Osd(id)).unwrap().is_running = false;
+    world.records.budgets = Some(Default::default());
+    world.run(10)?;
+    assert_eq!(running_on(&world, "n0"), 0);
+    Ok(())
+}
+
+#[test]
+fn two_replicas_block_a_drain_and_need_consent_for_an_upgrade() -> Result<()> {
+    let mut world = ready(3)?;
+    world.desired.pools.get_mut("rbd").unwrap().spec.as_mut().unwrap().replicated.size = 2;
+    world.image += 1;
+    assert_status(&world.run(40)?.cluster, Phase::Progressing, "would pause I/O in rbd");
+    world.desired.cluster.skip_upgrade_checks = true;
+    assert!(world.run(60)?.is_rolled_out);
+    world.happen(Event::Drain, 0);
+    world.run(10)?;
+    assert!(world.records.osds.keys().all(|id| world.runs(&Workload::Osd(*id))));
+    Ok(())
+}
+
+#[test]
+fn an_upgrade_stops_no_daemon_that_could_not_be_scheduled_again() -> Result<()> {
+    let mut world = ready(3)?;
+    world.happen(Event::Taint, 0);
+    world.image += 1;
+    assert_status(&world.run(20)?.cluster, Phase::Progressing, "the taint reserved of n0");
+    assert_eq!(running_on(&world, "n0"), 2);
+    Ok(())
+}

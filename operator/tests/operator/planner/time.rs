@@ -25,8 +25,9 @@ impl World {
         }
         for (workload, mut pod) in self.pods.clone() {
             let machine = pod.node.as_ref().map(|node| &self.machines[node]);
-            let may_start =
-                machine.is_none_or(|machine| !machine.is_cordoned) && self.random(2) == 0;
+            let may_start = machine
+                .is_none_or(|machine| !machine.is_cordoned && machine.taint.is_none())
+                && self.random(2) == 0;
             pod.is_running = (pod.is_running || may_start)
                 && pod.image != BAD_IMAGE
                 && machine.is_none_or(|machine| machine.is_up)

@@ -19,6 +19,7 @@ pub const BAD_IMAGE: u32 = u32::MAX;
 pub struct Machine {
     pub is_up: bool,
     pub is_cordoned: bool,
+    pub taint: Option<String>,
     /// It never comes back.
     pub is_destroyed: bool,
     pub contents: NodeReport,
@@ -139,6 +140,11 @@ impl World {
         osds.iter().copied().filter(|id| self.storage.osds[id].is_up).collect()
     }
 
+    pub fn is_ok_to_stop(&self, stops: impl Fn(&u32) -> bool) -> bool {
+        let mut affected = self.copies.iter().filter(|osds| osds.iter().any(&stops));
+        affected.all(|osds| self.up(osds).iter().filter(|id| !stops(id)).count() >= MIN_SIZE)
+    }
+
     pub fn is_clean(&self) -> bool {
         let mut pgs = self.copies.iter().enumerate();
         pgs.all(|(pg, copies)| self.up(copies).len() == REPLICAS && *copies == self.placement(pg))
@@ -161,7 +167,8 @@ impl World {
             let node = Node {
                 is_ready: machine.is_up,
                 is_cordoned: machine.is_cordoned,
-                is_allowed: true,
+                is_allowed: machine.taint.is_none(),
+                taint: machine.taint.clone(),
                 report: responds.then(|| machine.report.clone()),
             };
             seen.nodes.insert(name.clone(), node);
@@ -182,6 +189,17 @@ impl World {
             }
             storage.is_clean = self.is_clean();
             storage.is_available = self.copies.iter().all(|osds| self.up(osds).len() >= MIN_SIZE);
+            let fragile =
+                self.storage.pools.iter().filter(|(_, pool)| pool.size as usize <= MIN_SIZE);
+            storage.fragile_pools = fragile.map(|(name, _)| name.clone()).collect();
+            let cordoned = self.machines.keys().filter(|node| self.machines[*node].is_cordoned);
+            storage.stoppable_nodes = cordoned
+                .filter(|node| {
+                    storage.fragile_pools.is_empty()
+                        && self.is_ok_to_stop(|id| self.records.osds[id].node == **node)
+                })
+                .cloned()
+                .collect();
             storage
         });
         seen
