@@ -82,15 +82,21 @@ impl Objects {
             if is_optional(of) && !has_prometheus {
                 list.objects.clear();
             } else if list.stale.replace(false) || list.read_at.elapsed() > LIST_AGE_MAX {
-                list.objects.clear();
                 list.read_at = Instant::now();
+                let mut listed = BTreeMap::new();
                 let mut add = |object: &Value| {
-                    list.objects.insert(name(object).into(), compact(of, object.clone()));
+                    listed.insert(name(object).into(), compact(of, object.clone()));
                 };
-                let listed = self.kubernetes.list(of, &selector(of), &mut add).await;
-                listed
-                    .inspect_err(|_| list.stale.set(true))
-                    .with_context(|| format!("cannot list {}s", of.kind()))?;
+                let result = self.kubernetes.list(of, &selector(of), &mut add).await;
+                match result.with_context(|| format!("cannot list {}s", of.kind())) {
+                    Ok(()) => list.objects = listed,
+                    // Monitoring must not hold up a failover.
+                    Err(error) if is_optional(of) => tracing::warn!("{error:#}"),
+                    Err(error) => {
+                        list.stale.set(true);
+                        return Err(error);
+                    }
+                }
             }
         }
         Ok(())

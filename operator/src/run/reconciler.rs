@@ -7,7 +7,7 @@ use anyhow::Result;
 
 use super::api::{Type, is_deleting};
 use super::custom::{self, Custom};
-use super::environment::Environment;
+use super::environment::{Conflict, Environment};
 use super::lock::Lock;
 use super::nodes::Nodes;
 use super::objects::Objects;
@@ -65,7 +65,11 @@ impl<'a> Reconciler<'a> {
     pub async fn reconcile(&mut self, warnings: &mut Warnings) -> Result<bool> {
         self.lock.check(&self.objects.kubernetes).await?;
         if self.detected_at.elapsed() > DETECTION_PERIOD {
-            self.environment = Environment::detect(&self.objects.kubernetes, self.options).await?;
+            match Environment::detect(&self.objects.kubernetes, self.options).await {
+                Ok(environment) => self.environment = environment,
+                Err(error) if error.is::<Conflict>() => return Err(error),
+                Err(error) => warnings.report(format!("cannot detect optional APIs: {error:#}")),
+            }
             self.detected_at = Instant::now();
         }
         self.objects.refresh(self.environment.has_prometheus).await?;
@@ -122,10 +126,7 @@ impl<'a> Reconciler<'a> {
             }
             return self.without_cluster(resources).await;
         }
-        for resource in resources.iter().filter(|one| one.refusal.is_none() && !one.has_finalizer())
-        {
-            resource.set_finalizer(round.objects, true).await?;
-        }
+        let mut failures = add_finalizers(round.objects, resources).await?;
         round.record_spec().await?;
 
         // The monitors are consulted last, so that their report is the newest observation.
@@ -140,7 +141,7 @@ impl<'a> Reconciler<'a> {
 
         let plan = plan(desired, &observed);
         let steps = round.steps(&plan.actions, &observed, report.as_ref());
-        let failures = act(&mut round, &self.lock, &steps, resources, warnings).await?;
+        failures.extend(act(&mut round, &self.lock, &steps, resources, warnings).await?);
 
         let mut is_progressing = false;
         for resource in resources.iter() {
@@ -161,6 +162,21 @@ impl<'a> Reconciler<'a> {
         }
         Ok(is_progressing)
     }
+}
+
+/// Only the finalizer of the `Cluster` is a precondition for the rest of the round.
+async fn add_finalizers(objects: &mut Objects, resources: &[Custom]) -> Result<Failures> {
+    let mut failures = Failures::new();
+    for one in resources.iter().filter(|one| one.refusal.is_none() && !one.has_finalizer()) {
+        match one.set_finalizer(objects, true).await {
+            Err(error) if one.kind != Kind::Cluster => {
+                let message = format!("cannot add the finalizer: {error:#}");
+                failures.insert(Some((one.kind, one.name().into())), message);
+            }
+            added => added?,
+        }
+    }
+    Ok(failures)
 }
 
 /// `None` if there are no monitors yet, or they have no quorum.

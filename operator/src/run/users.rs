@@ -3,7 +3,7 @@
 //! The key's ID follows from the account's name. So a repeated attempt replaces the key instead of
 //! leaving one behind, and deleting the Secret rotates the secret key.
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use nacre_bucket::{Error, Store};
 use nacre_client::ErrorCode;
 use ring::digest::{SHA256, digest};
@@ -71,6 +71,9 @@ impl Round<'_> {
             Err(error) if error.code == ErrorCode::NotFound => {}
             pool => match Store::open(pool?).await?.remove_user(name).await {
                 Err(Error::NoUser(_)) => {}
+                Err(error @ Error::UserHasBucket { .. }) => {
+                    bail!("{error}. Delete its buckets; until then its keys still work")
+                }
                 removed => removed?,
             },
         }

@@ -15,6 +15,8 @@ use tokio::sync::Notify;
 
 use super::api::{Kubernetes, PAGE_OBJECTS, Type};
 
+/// A watch is resumed this often. Nothing else detects that its API server has lost power.
+const WATCH_SECONDS: u32 = 25;
 const RETRY_PERIOD: Duration = Duration::from_secs(5);
 
 /// Starts watches, which run until the process ends.
@@ -93,7 +95,8 @@ impl Watches {
         mut handle: Box<dyn FnMut(Event<DynamicObject>) -> bool>,
     ) {
         let (api, changed) = (self.kubernetes.api(of), self.changed.clone());
-        let config = Config::default().labels(labels).page_size(PAGE_OBJECTS);
+        let config =
+            Config::default().labels(labels).page_size(PAGE_OBJECTS).timeout(WATCH_SECONDS);
         tokio::task::spawn_local(async move {
             loop {
                 let mut events = watcher(api.clone(), config.clone()).boxed();
