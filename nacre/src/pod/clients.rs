@@ -7,6 +7,7 @@ use crate::daemon::Settings;
 use clap::Args;
 use nacre_admin::status::Fsid;
 use rustix::process::{WaitOptions, wait};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -37,6 +38,9 @@ impl MdsArgs {
 
 #[derive(Args)]
 pub struct S3Args {
+    /// Serve HTTPS with tls.crt and tls.key from this directory, or with both from its file `cert`.
+    #[arg(long, value_name = "DIR")]
+    tls_dir: Option<PathBuf>,
     #[command(flatten)]
     address: Address,
     #[command(flatten)]
@@ -56,6 +60,11 @@ impl S3Args {
             .args(&self.options)
             .env("NACRE_CLUSTER", self.volumes.install_credentials(run_dir)?)
             .env("NACRE_CRASH_DIR", run_dir);
+        if let Some(dir) = &self.tls_dir {
+            let is_combined = dir.join("cert").exists() && !dir.join("tls.crt").exists();
+            let [chain, key] = if is_combined { ["cert"; 2] } else { ["tls.crt", "tls.key"] };
+            command.arg("--tls-cert").arg(dir.join(chain)).arg("--tls-key").arg(dir.join(key));
+        }
         process::supervise(command)
     }
 }

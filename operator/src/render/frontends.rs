@@ -30,15 +30,15 @@ pub fn s3(
     pod.container["lifecycle"]["preStop"]["sleep"]["seconds"] = S3_DRAIN_SECONDS.into();
     let scheme = if gateway.secure_port.is_some() { "HTTPS" } else { "HTTP" };
     pod.listen(S3_PORT, Some((scheme, "/_nacre/health")));
+    if let (Some(_), Some(secret)) = (gateway.secure_port, &gateway.ssl_certificate_ref) {
+        pod.mount_secret("tls", TLS_DIR, secret, false);
+        pod.option("tls-dir", TLS_DIR);
+    }
     pod.arg("--");
     pod.option("pool", pool);
     match (gateway.secure_port, &gateway.ssl_certificate_ref) {
         (None, _) => pod.arg("--unencrypted"),
-        (Some(_), Some(secret)) => {
-            pod.mount_secret("tls", TLS_DIR, secret, false);
-            pod.option("tls-cert", format!("{TLS_DIR}/tls.crt"));
-            pod.option("tls-key", format!("{TLS_DIR}/tls.key"));
-        }
+        (Some(_), Some(_)) => {}
         (Some(_), None) => {
             pod.arg("--tls");
             pod.option("tls-name", &name);

@@ -27,7 +27,18 @@ fn a_metadata_server_and_a_gateway_start_from_a_secret() -> Result<()> {
     gateway.wait_ready()?;
     let url = format!("https://{}/_nacre/health", gateway.address);
     says(&node.sh(&format!("nacre s3 ca > ca; {CURL} --cacert ca {url}"))?, &["200 OK"])?;
-    gateway.stop()
+    gateway.stop()?;
+
+    let own = rcgen::generate_simple_self_signed(["127.0.75.4".to_string()])?;
+    std::fs::write(node.path("tls.key"), own.signing_key.serialize_pem())?;
+    std::fs::write(node.path("tls.crt"), own.cert.pem())?;
+    node.sh("mkdir combined; cat tls.key tls.crt > combined/cert")?;
+    for dir in [".", "combined"] {
+        let gateway = node.pod("s3", "client.s3", 4, &format!("--tls-dir {dir} -- --pool=p"))?;
+        gateway.wait_ready()?;
+        says(&node.sh(&format!("{CURL} --cacert tls.crt {url}"))?, &["200 OK"])?;
+    }
+    Ok(())
 }
 
 #[test]
