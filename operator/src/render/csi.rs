@@ -69,6 +69,7 @@ pub fn objects(context: &Context<'_>, image: &str, options: &Options) -> Vec<Val
         node::keeper(context, image),
         node::daemon(context, image, &options.kubelet_dir),
         controller::deployment(context, image, options),
+        controller::budget(context),
     ];
     drivers.chain(secrets).chain(workloads).collect()
 }
@@ -115,5 +116,6 @@ fn workload(
     let name = context.name(component);
     spec["selector"] = json!({"matchLabels": {"app": name}});
     spec["template"] = json!({"metadata": {"labels": context.labels(component)}, "spec": pod});
+    spec["template"]["metadata"]["annotations"] = json!(context.spec.annotations.all);
     context.object("apps/v1", kind, &name, component, spec)
 }

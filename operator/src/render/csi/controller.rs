@@ -11,10 +11,17 @@ pub(super) fn deployment(context: &Context<'_>, image: &str, options: &Options) 
     driver["command"] = command(context, &["csi", "--socket", &socket(drivers[0])]).into();
     driver["volumeMounts"] = json!([socket_mount(), credential_mount()]);
     let sidecars = drivers.iter().flat_map(|name| sidecars(name, options));
+    let placement = &context.spec.placement;
+    let mut node_selector = json!(placement.node_selector);
+    node_selector["kubernetes.io/os"] = "linux".into();
+    let mut tolerations: Vec<Value> = placement.tolerations.iter().map(|one| json!(one)).collect();
+    // Only the controller removes this taint, so it must be able to start if every node has it.
+    tolerations.push(json!({"key": "nacre.io/lost", "operator": "Exists"}));
     let pod = json!({
         "serviceAccountName": context.name(COMPONENT),
         "priorityClassName": "system-cluster-critical",
-        "tolerations": context.spec.placement.tolerations,
+        "nodeSelector": node_selector,
+        "tolerations": tolerations,
         // One replica must survive a node to fail its volumes over. Unlike an anti-affinity, this
         // lets both run if there is only one node.
         "topologySpreadConstraints": [{
@@ -29,7 +36,19 @@ pub(super) fn deployment(context: &Context<'_>, image: &str, options: &Options) 
         "volumes": [{"name": "sockets", "emptyDir": {}}, credential_volume(context)],
     });
     let strategy = json!({"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}});
-    workload(context, "Deployment", COMPONENT, json!({"replicas": 2, "strategy": strategy}), pod)
+    let spec = json!({"replicas": 2, "strategy": strategy});
+    workload(context, "Deployment", COMPONENT, spec, pod)
+}
+
+/// Keeps one replica running while nodes are drained.
+pub(super) fn budget(context: &Context<'_>) -> Value {
+    let name = context.name(COMPONENT);
+    let spec = json!({
+        "selector": {"matchLabels": {"app": name}},
+        "maxUnavailable": 1,
+        "unhealthyPodEvictionPolicy": "AlwaysAllow",
+    });
+    context.object("policy/v1", "PodDisruptionBudget", &name, COMPONENT, spec)
 }
 
 fn sidecars(driver: &str, options: &Options) -> Vec<Value> {

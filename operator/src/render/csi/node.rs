@@ -26,8 +26,10 @@ pub(super) fn daemon(context: &Context<'_>, image: &str, kubelet_dir: &str) -> V
         {"name": "kubelet", "hostPath": {"path": kubelet_dir, "type": "Directory"}},
         state_volume(),
     ]);
-    // An image that exits right after its start must stop the rollout at the first node.
-    let spec = json!({"minReadySeconds": 5});
+    // An image that exits right after its start must stop the rollout early. Nodes that are down
+    // count as unavailable too, and a large cluster always has some.
+    let strategy = json!({"rollingUpdate": {"maxUnavailable": "10%"}});
+    let spec = json!({"minReadySeconds": 5, "updateStrategy": strategy});
     workload(context, "DaemonSet", "csi-node", spec, pod(image, container, volumes))
 }
 
