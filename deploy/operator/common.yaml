@@ -340,9 +340,15 @@ spec:
                 nullable: true
                 properties:
                   enabled:
-                    description: "Deploy it. Default: `false`."
+                    description: "Create a ServiceMonitor and a PrometheusRule. Default: `false`."
                     nullable: true
                     type: boolean
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: Labels by which your Prometheus selects these two objects.
+                    nullable: true
+                    type: object
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               network:
@@ -528,7 +534,7 @@ spec:
                 nullable: true
                 properties:
                   enabled:
-                    description: "Deploy it. Default: `false`."
+                    description: "Run a pod with the `nacre` command and the administrator's credential. Default: `false`."
                     nullable: true
                     type: boolean
                 type: object

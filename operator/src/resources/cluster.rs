@@ -28,9 +28,9 @@ pub struct ClusterSpec {
     /// The web dashboard.
     pub dashboard: DashboardSpec,
     /// A ServiceMonitor and alert rules for the Prometheus operator.
-    pub monitoring: Toggle,
+    pub monitoring: MonitoringSpec,
     /// A pod with the `nacre` command and the administrator's credential.
-    pub toolbox: Toggle,
+    pub toolbox: ToolboxSpec,
     /// Where the daemons may run.
     pub placement: PlacementSpec,
     /// CPU and memory of the daemons.
@@ -61,8 +61,8 @@ impl Default for ClusterSpec {
             storage: StorageSpec::default(),
             network: NetworkSpec::default(),
             dashboard: DashboardSpec::default(),
-            monitoring: Toggle::default(),
-            toolbox: Toggle::default(),
+            monitoring: MonitoringSpec::default(),
+            toolbox: ToolboxSpec::default(),
             placement: PlacementSpec::default(),
             annotations: AnnotationsSpec::default(),
             resources: ResourcesSpec::default(),
@@ -231,11 +231,21 @@ impl Default for DashboardSpec {
     }
 }
 
-/// An optional component.
+/// Objects for the Prometheus operator.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
-pub struct Toggle {
-    /// Deploy it.
+pub struct MonitoringSpec {
+    /// Create a ServiceMonitor and a PrometheusRule.
+    pub enabled: bool,
+    /// Labels by which your Prometheus selects these two objects.
+    pub labels: BTreeMap<String, String>,
+}
+
+/// The toolbox.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+pub struct ToolboxSpec {
+    /// Run a pod with the `nacre` command and the administrator's credential.
     pub enabled: bool,
 }
 

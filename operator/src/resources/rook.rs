@@ -89,6 +89,20 @@ fn check_cluster_values(spec: &Value) -> Result<(), Invalid> {
         let reason = "Rook disregards this list while useAllNodes is true; remove one of the two";
         return Err(Invalid::at("spec.storage.nodes", reason));
     }
+    // The first of these that a node has or inherits decides in Rook. Here its own always does.
+    let rank = |selection: &Value| {
+        let narrowing = ["devices", "deviceFilter", "devicePathFilter"];
+        let is_set = |value: &Value| *value != json!("") && *value != json!([]);
+        let first = narrowing.iter().position(|name| selection.get(name).is_some_and(is_set));
+        first.or(selection.get("useAllDevices").map(|_| narrowing.len()))
+    };
+    for (index, node) in spec["storage"]["nodes"].as_array().into_iter().flatten().enumerate() {
+        if rank(node).zip(rank(&spec["storage"])).is_some_and(|(own, general)| own > general) {
+            let reason = "Rook overrides this node's disk selection with that of spec.storage; \
+                          remove one of the two";
+            return Err(Invalid::at(&format!("spec.storage.nodes[{index}]"), reason));
+        }
+    }
     Ok(())
 }
 
@@ -103,6 +117,9 @@ fn move_cluster_fields(spec: &mut Value) -> Result<(), Invalid> {
             Invalid::at(path, "use a duration such as 600s, 10m or 1h30m")
         })?;
         put(spec, "mon", "failoverTimeoutSeconds", json!(seconds))?;
+    }
+    if let Some(labels) = take(spec, "/labels", "monitoring") {
+        put(spec, "monitoring", "labels", labels)?;
     }
     if let Some(tolerations) = take(spec, "/placement/all", "tolerations") {
         put(spec, "placement", "tolerations", tolerations)?;

@@ -74,6 +74,8 @@ fn rook_fields_that_protect_data_or_select_disks_are_never_ignored() {
         storage: {config: {metadataDevice: sdb}} => one disk
         storage: {storageClassDeviceSets: [{count: 3}]} => not volume claims
         storage: {useAllNodes: true, nodes: [{name: a}]} => remove one of the two
+        storage: {deviceFilter: sdb, nodes: [{name: a, useAllDevices: true}]} => Rook overrides
+        storage: {devices: [{name: sdb}], nodes: [{name: a, deviceFilter: sd}]} => Rook overrides
         security: {kms: {tokenSecretName: a}} => does not encrypt
         placement: {osd: {tolerations: [{key: a}]}} => spec.placement.osd
         placement: {all: {nodeAffinity: {preferred: []}}} => one required term
@@ -96,6 +98,8 @@ const ROOK_CLUSTER: &str = "
 cephVersion: {image: ceph}
 mgr: {count: 2}
 annotations:
+labels: {monitoring: {release: main}}
+disruptionManagement: {osdMaintenanceTimeout: 0}
 rbdMirroring: {workers: 0}
 network: {provider: host}
 healthCheck: {daemonHealth: {mon: {disabled: false, timeout: 1m30s}}}
@@ -113,6 +117,7 @@ placement:
 fn a_rook_cluster_means_the_same_as_its_counterpart() {
     let ours = json!({
         "network": {"hostNetwork": true},
+        "monitoring": {"labels": {"release": "main"}},
         "mon": {"failoverTimeoutSeconds": 90},
         "storage": {"nodes": [{"name": "a"}]},
         "placement": {

@@ -54,6 +54,9 @@ const NO_CLASSES: Rule = Refused("the operator does not manage device classes or
 const NO_CLAIMS: Rule = Refused("daemons use the nodes' own disks, not volume claims");
 
 const CLUSTER: Table = &[
+    (Optional, "disruptionManagement.osdMaintenanceTimeout"),
+    (Refused("the operator always watches the OSDs"), "healthCheck.daemonHealth.osd.disabled"),
+    (Ignored("daemons use the primary address family"), "network.ipFamily network.dualStack"),
     (Ignored("Nacre runs its own image; set spec.image to choose it"), "cephVersion"),
     (
         Ignored("an upgrade always waits until a daemon can stop safely"),
@@ -130,8 +133,7 @@ const CLUSTER: Table = &[
     ),
     (
         Refused("daemons use the primary address of their pod or node"),
-        "network.provider network.selectors network.addressRanges network.ipFamily
-         network.dualStack network.multiClusterService",
+        "network.provider network.selectors network.addressRanges network.multiClusterService",
     ),
     (
         Refused("only nodeAffinity and tolerations of placement.all are supported"),
