@@ -23,6 +23,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       tolerations:
       - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 5}
+      - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 5}
       containers:
       - name: rook-ceph-tools
         image: nacre:0.2.0
