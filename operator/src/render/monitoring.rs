@@ -45,16 +45,29 @@ pub fn service_monitor(context: &Context<'_>, fsid: &str) -> Value {
             ],
         }],
     });
-    context.object(API_VERSION, "ServiceMonitor", &name, "metrics", spec)
+    selectable(context, "ServiceMonitor", &[("team", "rook")], spec)
 }
 
 /// The alert and recording rules.
 pub fn prometheus_rule(context: &Context<'_>) -> Value {
-    context.object(
-        API_VERSION,
-        "PrometheusRule",
-        &context.name("metrics"),
-        "metrics",
-        RULES.clone(),
-    )
+    let rook_labels = [("role", "alert-rules"), ("prometheus", "rook-prometheus")];
+    selectable(context, "PrometheusRule", &rook_labels, RULES.clone())
+}
+
+/// An object with the labels by which a Prometheus selects it. The operator's own take precedence.
+fn selectable(
+    context: &Context<'_>,
+    kind: &str,
+    rook_labels: &[(&str, &str)],
+    spec: Value,
+) -> Value {
+    let mut object = context.object(API_VERSION, kind, &context.name("metrics"), "metrics", spec);
+    let given = context.spec.monitoring.labels.iter().map(|(key, value)| (&**key, &**value));
+    for (key, value) in given.chain(rook_labels.iter().copied().filter(|_| context.rook)) {
+        let label = &mut object["metadata"]["labels"][key];
+        if label.is_null() {
+            *label = value.into();
+        }
+    }
+    object
 }

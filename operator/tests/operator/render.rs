@@ -167,3 +167,13 @@ fn the_alert_rules_select_the_job_of_the_service_monitor() {
     let alert = alerts.find(|rule| rule["alert"] == "NacreUnreachable").unwrap();
     assert!(alert["expr"].as_str().unwrap().contains(&format!("job=~\"{job}.*\"")));
 }
+
+#[test]
+fn prometheus_can_select_by_the_labels_of_the_spec() {
+    let mut spec = spec();
+    spec.monitoring.labels =
+        ["role", render::MANAGED_BY_LABEL].map(|key| (key.into(), "own".into())).into();
+    let rule = render::prometheus_rule(&Context { rook: true, ..context(&spec) });
+    let expected = json!({"role": "own", "prometheus": "rook-prometheus", render::MANAGED_BY_LABEL: render::MANAGER});
+    assert!(has_labels(&rule, &expected), "{}", rule["metadata"]);
+}
