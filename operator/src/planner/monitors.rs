@@ -87,7 +87,8 @@ impl<'a> Planner<'a> {
         if kept.len() > count {
             let absent = monitors.keys().rfind(|name| !self.is_in_quorum(name));
             let last = monitors.keys().next_back().filter(|_| self.are_monitors_healthy(storage));
-            return absent.or(last).cloned().map(Action::RemoveMon);
+            // After a restart of the operator, a replacement that is still joining looks surplus.
+            return absent.or(last).filter(|_| voters >= count).cloned().map(Action::RemoveMon);
         }
         let nodes = self.place(kept.values().map(|monitor| monitor.node.as_str()).collect());
         // A sole voter promotes new monitors only in pairs.

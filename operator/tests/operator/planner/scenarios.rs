@@ -145,3 +145,18 @@ fn an_upgrade_stops_no_daemon_that_could_not_be_scheduled_again() -> Result<()> 
     assert_eq!(running_on(&world, "n0"), 2);
     Ok(())
 }
+
+#[test]
+fn restarts_of_the_operator_do_not_undo_the_replacement_of_a_monitor() -> Result<()> {
+    let mut world = ready(4)?;
+    world.happen(Event::NodeStops, 1);
+    for _ in 0..30 {
+        world.run(1)?;
+        if world.records.monitors.contains_key("d") {
+            world.happen(Event::OperatorRestarts, 0);
+        }
+    }
+    assert!(world.storage.monitors.keys().eq(["a", "c", "d"]) && world.votes("d"));
+    assert_eq!(world.history.iter().filter(|step| step.starts_with("AddMon")).count(), 1);
+    Ok(())
+}
