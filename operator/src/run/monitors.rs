@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use k8s_openapi::jiff::Timestamp;
 use nacre_admin::mon;
 use nacre_client::ErrorCode;
@@ -15,6 +15,7 @@ use super::api::{Type, annotation, label, name, text};
 use super::credentials::{all_caps, keyring};
 use super::round::{ADMIN, Round};
 use super::secrets::{encode, random_uuid};
+use super::storage::find_entity;
 use crate::planner::Workload;
 use crate::render::{self, DAEMON_LABEL, MON_PORT, MonSeed, NODE_ANNOTATION, SEED_KEY};
 
@@ -126,6 +127,10 @@ impl Round<'_> {
             let mon = self.reserve_address(name, node).await?;
             let credentials = self.issue(&format!("mon.{name}"), Some(all_caps())).await?;
             self.put_monitor_secret(&mon, node, &credentials, &MonSeed::Join).await?;
+        } else if find_entity(&self.cluster()?, &EntityName::Mon(name.into())).await?.is_none() {
+            // `mon rm` has revoked the Secret's credential, so this monitor could never join.
+            self.remove_monitor(name).await?;
+            bail!("it was partly removed. Its remaining objects are now deleted");
         }
         let secret = self.objects.require(Type::Secret, &object)?;
         let address = annotation(&secret, ADDRESS_ANNOTATION).into();
