@@ -70,6 +70,10 @@ impl Compatibility {
         let get = |name: &str| attributes.get(name).map(String::as_str);
         // Every id of this driver has one of these, and needs no attributes.
         let is_id = handle.contains([':', '/']);
+        // Release 0.1.0 mounted these whatever their attributes, which cannot be edited.
+        if is_id && get("rootPath").is_none() && !ROOK_DRIVERS.contains(&self.driver.as_str()) {
+            return Ok(handle.into());
+        }
         let mut rest = self.snapshot_class(attributes)?;
         take_image_parameters(&mut rest)?;
         if get("encrypted").is_some_and(|value| value != "false") {

@@ -118,6 +118,9 @@ fn block_volumes(site: &Site, node: &mut Node<'_>) -> Result<()> {
     refused(node.stage(&static_volume("claim", "pool=nodes"), &mount), Code::AlreadyExists)?;
     node.unpublish(&by_name, "pod")?;
     node.unstage(&by_name)?;
+    node.driver = DRIVER;
+    let old = static_volume(&volume.volume_id, "clusterID=other imageFeatures=journaling");
+    node.pod(&old, &mount, |pod| says(&fs::read_to_string(pod.join("state"))?, &["block"]))?;
     assert!(node.devices()?.is_empty());
     site.delete(&volume)
 }
