@@ -149,7 +149,7 @@ impl Round<'_> {
             removed => removed?,
         }
         let object = self.monitor_object(name);
-        self.delete_with_pods(&Workload::Mon(name.into())).await?;
+        self.delete(&Workload::Mon(name.into())).await?;
         self.objects.delete(Type::Service, &object).await?;
         self.objects.delete(Type::Secret, &object).await
     }

@@ -1,4 +1,4 @@
-//! The Kubernetes nodes, and the reports of their agents.
+//! The Kubernetes nodes, the pods on them, and the reports of their agents.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -8,10 +8,10 @@ use anyhow::{Context as _, Result};
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value, json};
 
-use super::api::{Type, items, name, text};
+use super::api::{Type, is_deleting, items, label, name, text};
 use super::watch::{Mirror, Watches};
 use crate::planner::Node;
-use crate::render::{COMPONENT_LABEL, MANAGED_BY_LABEL, MANAGER};
+use crate::render::{COMPONENT_LABEL, DAEMON_LABEL, MANAGED_BY_LABEL, MANAGER};
 use crate::report::{self, AGENT_PORT};
 use crate::resources::{PlacementSpec, Toleration};
 
@@ -20,14 +20,17 @@ const CONCURRENT_FETCHES_MAX: usize = 64;
 pub struct Nodes {
     nodes: Rc<Mirror>,
     agents: Rc<Mirror>,
+    daemons: Rc<Mirror>,
 }
 
 impl Nodes {
     pub fn watch(watches: &Watches) -> Self {
         let agents = format!("{MANAGED_BY_LABEL}={MANAGER},{COMPONENT_LABEL}=agent");
+        let daemons = format!("{MANAGED_BY_LABEL}={MANAGER},{COMPONENT_LABEL} in (mon,osd)");
         Self {
             nodes: watches.mirror(Type::Node, "kubernetes.io/os=linux", reduce_node),
             agents: watches.mirror(Type::Pod, &agents, reduce_agent),
+            daemons: watches.mirror(Type::Pod, &daemons, reduce_daemon),
         }
     }
 
@@ -68,6 +71,13 @@ impl Nodes {
         Ok(nodes)
     }
 
+    /// The pods of monitors and OSDs that are being deleted, with their `workload` and `node`.
+    pub fn terminating_daemons(&self) -> Result<Vec<Value>> {
+        let mut pods = Vec::new();
+        self.daemons.visit(&mut |pod| pods.extend((!pod.is_null()).then_some(pod)))?;
+        Ok(pods)
+    }
+
     /// The address of pods that use the network of the node `name`.
     pub fn ip(&self, name: &str) -> Result<IpAddr> {
         let mut ip = None;
@@ -99,6 +109,17 @@ fn reduce_agent(pod: &Value) -> Value {
     let status = &pod["status"];
     let ip = is_ready(pod).then_some(&status["podIP"]);
     json!({"node": pod["spec"]["nodeName"], "ip": ip, "hostIP": status["hostIP"]})
+}
+
+fn reduce_daemon(pod: &Value) -> Value {
+    if !is_deleting(pod) {
+        return Value::Null;
+    }
+    json!({
+        "metadata": {"name": name(pod), "uid": pod["metadata"]["uid"]},
+        "workload": format!("{}-{}", label(pod, COMPONENT_LABEL), label(pod, DAEMON_LABEL)),
+        "node": pod["spec"]["nodeName"],
+    })
 }
 
 fn blocking_taint(placement: &PlacementSpec, node: &Value) -> Option<String> {

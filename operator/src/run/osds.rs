@@ -39,7 +39,7 @@ impl Round<'_> {
         let found = self.find_osd(id, uuid).await?;
         ensure!(found.is_some_and(|osd| osd.up == 0), "it is up, or is not in the osdmap");
         let credentials = self.issue(&format!("osd.{id}"), None).await?;
-        self.delete_with_pods(&Workload::Osd(id)).await?;
+        self.delete(&Workload::Osd(id)).await?;
         let metadata = json!({
             "name": self.context.name(&format!("osd-{id}")),
             "labels": self.context.daemon_labels("osd", &id.to_string()),
@@ -102,7 +102,7 @@ impl Round<'_> {
             .placement(&workload)
             .is_ok_and(|placed| annotation(&placed, UUID_ANNOTATION) == uuid)
         {
-            self.delete_with_pods(&workload).await?;
+            self.delete(&workload).await?;
             self.objects.delete(Type::Secret, &self.context.name(&format!("osd-{id}"))).await?;
         }
         Ok(())

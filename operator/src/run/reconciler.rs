@@ -140,7 +140,7 @@ impl<'a> Reconciler<'a> {
         self.outages.measure(&mut observed);
 
         let plan = plan(desired, &observed);
-        let steps = round.steps(&plan.actions, &observed, report.as_ref());
+        let steps = round.steps(&plan.actions, &observed, report.as_ref())?;
         failures.extend(act(&mut round, &self.lock, &steps, resources, warnings).await?);
 
         let mut is_progressing = false;

@@ -3,6 +3,7 @@
 use anyhow::{Context as _, Result};
 use nacre_admin::fs;
 use nacre_net::tls::MonAddress;
+use serde_json::Value;
 
 use super::api::{Type, name};
 use super::custom::Custom;
@@ -23,6 +24,7 @@ pub enum Step<'a> {
     UpdateEndpoint(String, String),
     /// `noout` is recorded but not set, after an interrupted step or `nacre osd unset`.
     ForgetNoout,
+    DeletePod(Value),
 }
 
 impl Step<'_> {
@@ -34,6 +36,7 @@ impl Step<'_> {
                 return format!("update the credential in {secret}");
             }
             Step::UpdateEndpoint(secret, _) => return format!("update the endpoint in {secret}"),
+            Step::DeletePod(pod) => return format!("delete the abandoned pod {}", name(pod)),
             Step::ForgetNoout => return "record that noout is not set".into(),
             Step::Planned(action) => action,
         };
@@ -88,8 +91,8 @@ impl Round<'_> {
         actions: &'a [Action],
         observed: &'a Observed,
         report: Option<&'a Report>,
-    ) -> Vec<Step<'a>> {
-        let mut steps = Vec::new();
+    ) -> Result<Vec<Step<'a>>> {
+        let mut steps: Vec<_> = self.abandoned_pods()?.into_iter().map(Step::DeletePod).collect();
         if let Some((report, storage)) = report.zip(observed.storage.as_ref()) {
             for (name, monitor) in &observed.monitors {
                 if !monitor.has_joined && storage.monitors.get(name) == Some(&true) {
@@ -111,7 +114,7 @@ impl Round<'_> {
         };
         steps.extend(actions.iter().filter(|action| !is_under_way(action)).map(Step::Planned));
         steps.sort_by_key(Step::order);
-        steps
+        Ok(steps)
     }
 
     /// The resource whose status shows a failure of `step`, unless that is the `Cluster`.
@@ -139,6 +142,7 @@ impl Round<'_> {
                 return self.update_credential(secret, mons).await;
             }
             Step::UpdateEndpoint(secret, url) => return self.update_endpoint(secret, url).await,
+            Step::DeletePod(pod) => return self.objects.kubernetes.delete(Type::Pod, pod).await,
             Step::ForgetNoout => return self.record_noout(None).await,
             Step::Planned(action) => action,
         };

@@ -9,12 +9,12 @@ use std::net::SocketAddr;
 use anyhow::{Context as _, Result};
 use serde_json::Value;
 
-use super::api::{Type, annotation, is_deleting, items, name};
+use super::api::{Type, annotation, is_deleting, items, name, text};
 use super::environment::NAMESPACE_ANNOTATION;
 use super::monitors::ADDRESS_ANNOTATION;
 use super::round::Round;
 use crate::planner::{Resource, Workload, WorkloadState, store_pool};
-use crate::render::{self, DAEMON_LABEL, DISK_ANNOTATION, NODE_ANNOTATION, UUID_ANNOTATION};
+use crate::render::{self, DISK_ANNOTATION, NODE_ANNOTATION, UUID_ANNOTATION};
 
 /// The [`key`] of the workload with which an object is deleted.
 const WORKLOAD_ANNOTATION: &str = "nacre.io/workload";
@@ -176,18 +176,16 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Deletes a daemon that no longer serves. On a lost node its pod would stay without a
-    /// controller, and a disruption budget that matches such a pod allows no eviction.
-    pub async fn delete_with_pods(&mut self, daemon: &Workload) -> Result<()> {
-        self.delete(daemon).await?;
-        let (key, kubernetes, mut pods) = (key(daemon), &self.objects.kubernetes, Vec::new());
-        let (component, name) = key.split_once('-').context("it is not a single daemon")?;
-        let labels = format!("app={},{DAEMON_LABEL}={name}", self.context.name(component));
-        kubernetes.list(Type::Pod, &labels, &mut |pod| pods.push(pod.clone())).await?;
-        for pod in pods {
-            kubernetes.delete(Type::Pod, &pod).await?;
-        }
-        Ok(())
+    /// The terminating pods of daemons that were removed or have moved. On a lost node they would
+    /// stay without a controller, and a budget that matches such a pod allows no eviction.
+    pub fn abandoned_pods(&self) -> Result<Vec<Value>> {
+        let mut pods = self.nodes.terminating_daemons()?;
+        pods.retain(|pod| {
+            let placed =
+                from_key(text(&pod["workload"])).and_then(|daemon| self.placement(&daemon).ok());
+            placed.is_none_or(|placed| pod["node"] != annotation(&placed, NODE_ANNOTATION))
+        });
+        Ok(pods)
     }
 
     pub async fn delete(&mut self, workload: &Workload) -> Result<()> {
