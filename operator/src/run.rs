@@ -24,6 +24,7 @@ mod status;
 mod steps;
 mod storage;
 mod users;
+mod volumes;
 mod warnings;
 mod watch;
 mod workloads;

@@ -6,16 +6,13 @@ use std::collections::btree_map::Entry;
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::api::{Kubernetes, Type, is_deleting, items, name, text};
+use super::api::{Type, is_deleting, items, name, text};
 use super::last_spec;
 use super::objects::Objects;
 use crate::planner::{Desired, Resource};
-use crate::render::csi;
 use crate::resources::{Api, ClusterSpec, Kind, Spec, parse};
 
 const FINALIZER: &str = "nacre.io/operator";
-/// Beyond this, only the count in a status message is too low.
-const VOLUMES_MAX: usize = 50_000;
 
 /// A custom resource.
 pub struct Custom {
@@ -113,35 +110,4 @@ pub fn read(objects: &Objects, apis: &[Api]) -> (Vec<Custom>, Option<Desired>) {
     let desired =
         cluster.flatten().map(|(cluster, is_deleting)| Desired { cluster, is_deleting, ..desired });
     (all, desired)
-}
-
-/// Adds the PersistentVolumes, if a deletion depends on them. They are too many to watch.
-pub async fn add_volumes(kubernetes: &Kubernetes, rook: bool, desired: &mut Desired) -> Result<()> {
-    let is_needed = desired.is_deleting
-        || desired.pools.values().any(|pool| pool.is_deleting)
-        || desired.filesystems.values().any(|fs| fs.is_deleting);
-    if !is_needed {
-        return Ok(());
-    }
-    let mut add = |volume: &Value| {
-        let source = &volume["spec"]["csi"];
-        if !csi::drivers(rook).contains(&text(&source["driver"])) {
-            return;
-        }
-        let attribute = |key: &str| source["volumeAttributes"][key].as_str();
-        let start = text(&source["volumeHandle"]).split(['/', '@']).next().unwrap_or_default();
-        let own = match start.strip_prefix("fs:").or(attribute("fsName")) {
-            Some(fs) => desired.filesystems.get_mut(fs).map(|fs| &mut fs.volumes),
-            None => desired
-                .pools
-                .get_mut(attribute("pool").unwrap_or(start))
-                .map(|pool| &mut pool.volumes),
-        };
-        for list in own.into_iter().chain([&mut desired.volumes]) {
-            if list.len() < VOLUMES_MAX {
-                list.push(name(volume).into());
-            }
-        }
-    };
-    kubernetes.list(Type::PersistentVolume, "", &mut add).await
 }

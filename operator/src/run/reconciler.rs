@@ -15,6 +15,7 @@ use super::observe::Outages;
 use super::round::Round;
 use super::steps::Step;
 use super::storage::{Report, Session};
+use super::volumes::with_volumes;
 use super::warnings::Warnings;
 use super::watch::Watches;
 use super::{Administration, Options, status};
@@ -74,8 +75,7 @@ impl<'a> Reconciler<'a> {
         }
         self.objects.refresh(self.environment.has_prometheus).await?;
         let (mut resources, desired) = custom::read(&self.objects, self.options.apis());
-        let Some(mut desired) = desired else { return self.without_cluster(&resources).await };
-        custom::add_volumes(&self.objects.kubernetes, self.options.rook, &mut desired).await?;
+        let Some(desired) = desired else { return self.without_cluster(&resources).await };
         self.with_cluster(&mut resources, &desired, warnings).await
     }
 
@@ -139,7 +139,9 @@ impl<'a> Reconciler<'a> {
         }
         self.outages.measure(&mut observed);
 
-        let plan = plan(desired, &observed);
+        let desired =
+            with_volumes(&round.objects.kubernetes, *rook, desired, report.as_ref()).await?;
+        let plan = plan(&desired, &observed);
         let steps = round.steps(&plan.actions, &observed, report.as_ref())?;
         failures.extend(act(&mut round, &self.lock, &steps, resources, warnings).await?);
 

@@ -1,6 +1,6 @@
 //! The connection to the monitors, and what they report.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -29,6 +29,8 @@ pub struct Report {
     pub health: Severity,
     pub monitors: Vec<MonAddress>,
     pub has_noout: bool,
+    /// By id, as a volume's handle has it.
+    pub pool_names: BTreeMap<String, String>,
 }
 
 /// A connection that lasts until a request fails or the credential changes.
@@ -85,7 +87,9 @@ async fn observe(cluster: Cluster, in_maintenance: bool) -> Result<Report> {
     let address = |mon: &mon::Mon| MonAddress { name: mon.name.clone(), address: mon.addr.clone() };
     let monitors = mons.iter().map(address).collect();
     let health = overview.health.status;
-    Ok(Report { cluster, storage, health, monitors, has_noout: has_noout(&map) })
+    let pool_names =
+        map.pools.iter().map(|pool| (pool.pool_id.to_string(), pool.pool_name.clone())).collect();
+    Ok(Report { cluster, storage, health, monitors, pool_names, has_noout: has_noout(&map) })
 }
 
 pub fn has_noout(map: &osd::Map) -> bool {

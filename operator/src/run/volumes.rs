@@ -1,0 +1,97 @@
+//! The PersistentVolumes that a deletion waits for. They are too many to watch.
+
+use anyhow::Result;
+use serde_json::Value;
+
+use super::api::{Kubernetes, Type, name, text};
+use super::storage::Report;
+use crate::planner::Desired;
+use crate::render::csi;
+
+/// Beyond this, only the count in a status message is too low.
+const VOLUMES_MAX: usize = 50_000;
+
+/// Where a volume is stored.
+#[derive(Debug, PartialEq, Eq)]
+enum Location<'a> {
+    Filesystem(&'a str),
+    Pool(&'a str),
+    PoolId(&'a str),
+}
+
+/// Reads the handles that the driver issues, and those of static volumes.
+fn locate(source: &Value) -> Location<'_> {
+    let attribute = |key: &str| source["volumeAttributes"][key].as_str();
+    let handle = text(&source["volumeHandle"]);
+    let start = handle.split(['/', '@']).next().unwrap_or_default();
+    match (
+        attribute("rootPath").and(attribute("fsName")),
+        &start.split(':').collect::<Vec<_>>()[..],
+    ) {
+        (Some(name), _) | (_, &["fs", name] | &["fs", _, name, ..]) => Location::Filesystem(name),
+        (_, ["1", _, id, ..]) => Location::PoolId(id),
+        _ if handle.contains('/') => Location::Pool(start),
+        _ => Location::Pool(attribute("pool").unwrap_or(start)),
+    }
+}
+
+/// `desired` with its volumes, if anything is being deleted. Without a report, a pool's id could be
+/// that of any pool.
+pub async fn with_volumes(
+    kubernetes: &Kubernetes,
+    rook: bool,
+    desired: &Desired,
+    report: Option<&Report>,
+) -> Result<Desired> {
+    let mut desired = desired.clone();
+    let is_needed = desired.is_deleting
+        || desired.pools.values().any(|pool| pool.is_deleting)
+        || desired.filesystems.values().any(|fs| fs.is_deleting);
+    let mut add = |volume: &Value| {
+        let source = &volume["spec"]["csi"];
+        if !csi::drivers(rook).contains(&text(&source["driver"])) {
+            return;
+        }
+        let location = locate(source);
+        let pools = desired.pools.iter_mut().filter(|(pool, _)| match location {
+            Location::PoolId(id) => {
+                report.is_none_or(|report| report.pool_names.get(id) == Some(pool))
+            }
+            _ => location == Location::Pool(pool),
+        });
+        let filesystems =
+            desired.filesystems.iter_mut().filter(|(fs, _)| location == Location::Filesystem(fs));
+        let lists = pools
+            .map(|(_, pool)| &mut pool.volumes)
+            .chain(filesystems.map(|(_, fs)| &mut fs.volumes));
+        for list in lists.chain([&mut desired.volumes]).filter(|list| list.len() < VOLUMES_MAX) {
+            list.push(name(volume).into());
+        }
+    };
+    if is_needed {
+        kubernetes.list(Type::PersistentVolume, "", &mut add).await?;
+    }
+    Ok(desired)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn every_form_of_handle_is_located() {
+        for (handle, attributes, location) in [
+            ("1:9a3f51c2:3:00ffee", json!({}), Location::PoolId("3")),
+            ("rbd/db@monday", json!({}), Location::Pool("rbd")),
+            ("db", json!({"pool": "rbd"}), Location::Pool("rbd")),
+            ("fs:9a3f51c2:files:7", json!({}), Location::Filesystem("files")),
+            ("fs:files/web", json!({}), Location::Filesystem("files")),
+            ("fs:files", json!({}), Location::Filesystem("files")),
+            ("any", json!({"fsName": "files", "rootPath": "/"}), Location::Filesystem("files")),
+        ] {
+            let source = json!({"volumeHandle": handle, "volumeAttributes": attributes});
+            assert_eq!(locate(&source), location, "{handle}");
+        }
+    }
+}
