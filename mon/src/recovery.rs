@@ -90,7 +90,9 @@ pub(crate) fn offer(state: &Service, wall_ms: u64, asked: &RecoveryCopy) -> (Cop
         (format!("{} ", state.osdmap.epoch().0), (wall_ms / OSDMAP_PERIOD_MS).to_string());
     let rest = asked.have.strip_prefix(&prefix);
     let next_ms = POLL_MS_MIN.max(state.osdmap.osds().count() as u64 * POLL_MS_PER_OSD);
-    if rest.is_some_and(|rest| rest.starts_with(&epoch) || rest.ends_with(&period)) {
+    let is_current = rest.is_some_and(|rest| rest.starts_with(&epoch) || rest.ends_with(&period));
+    // A recovery from a copy without any OSD's address could not find the later osdmaps.
+    if is_current || !state.osdmap.osds().any(|(_, info)| info.booted) {
         return (CopyTag { tag: asked.have.clone(), next_ms }, Vec::new());
     }
     let sealed = RecoveryKey::of(&state.ca_key_pem).seal(&state.essentials().encode());

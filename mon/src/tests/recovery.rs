@@ -18,6 +18,17 @@ fn tag(reply: &CommandReply) -> String {
 }
 
 #[test]
+fn no_copy_is_sent_before_an_osd_has_booted() {
+    let mut world = World::new(1, 1);
+    world.ok(json!({"prefix": "osd new", "uuid": "00000000-0000-4000-8000-0000000000ff"}));
+    world.ok(json!({"prefix": "auth get-or-create", "entity": "osd.0"}));
+    let early = fetch(&mut world, "osd.0", "");
+    assert!(early.output.is_empty() && tag(&early).is_empty());
+    world.add_osd("h1");
+    assert!(fetch(&mut world, "osd.0", "").output.starts_with(b"NRC1"));
+}
+
+#[test]
 fn a_copy_is_sent_when_rights_change_and_only_its_key_opens_it() {
     let mut world = World::new(1, 1);
     world.add_osd("h1");
@@ -54,6 +65,7 @@ fn a_copy_of_the_largest_authmap_fits_into_one_message() {
     world.crash(0);
     world.put_back(0, writes.into_iter().filter_map(|one| Some((one.key, one.value?))).collect());
     world.start(0);
+    world.add_osd("h1");
     let copy = fetch(&mut world, "client.admin", "");
     assert!(StateCopy::open(&copy.output, &RecoveryKey::of("KEY")).is_ok());
     assert!(Packet::new(Epoch(1), copy).to_frame().encode().is_ok());
