@@ -63,7 +63,8 @@ impl Connection {
             let mut ready = self.device.ready(INTEREST).await?;
             match read(self.device.as_fd()) {
                 Ok(message) => return Ok(Some(message)),
-                Err(Errno::NODEV) => return Ok(None),
+                // CONNABORTED: the mount ended while the kernel was passing on a request.
+                Err(Errno::NODEV | Errno::CONNABORTED) => return Ok(None),
                 Err(Errno::AGAIN) => ready.clear_ready(),
                 // NOENT: the request was interrupted before it was read.
                 Err(Errno::INTR | Errno::NOENT) => {}
@@ -109,4 +110,20 @@ fn watch(device: OwnedFd) -> io::Result<AsyncFd<OwnedFd>> {
     // SAFETY: the descriptor is owned by the `AsyncFd` alone, and stays open and the same for as
     // long as that is there.
     Ok(unsafe { AsyncFd::register_with_interest(device, INTEREST) }?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_unmount_during_a_read_is_no_error() {
+        let (device, kernel) = io::pipe().unwrap();
+        rustix::io::write(&kernel, b"request").unwrap();
+        let connection = Connection::new(device.into()).unwrap();
+        for errno in [Errno::NODEV, Errno::CONNABORTED] {
+            assert_eq!(connection.receive_with(|_| Err(errno)).await.unwrap(), None);
+        }
+        assert!(connection.receive_with(|_| Err(Errno::IO)).await.is_err());
+    }
 }

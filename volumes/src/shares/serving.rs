@@ -244,10 +244,10 @@ impl Table {
             }
         };
         let ended = tokio::select! {
-            ended = serve_with_handoff(device, served.clone(), handoff, stop) => ended?,
+            ended = serve_with_handoff(device, served.clone(), handoff, stop) => ended,
             never = resuming => never,
         };
-        if ended == Ended::Stopped {
+        if matches!(ended, Ok(Ended::Stopped)) {
             let _ = timeout(STOP_WAIT, session.files.suspend()).await;
             drop(is_stopping);
             // Dropping `served` would close the files that the next daemon needs.
@@ -259,7 +259,7 @@ impl Table {
             tracing::error!(mount = target.place, "written data was lost: {error}");
         }
         spawn_local(session.connection.shutdown());
-        Ok(())
+        Ok(ended.map(drop)?)
     }
 
     fn finish(&self, entry: &Entry, result: anyhow::Result<()>) {

@@ -176,10 +176,10 @@ impl MountArgs {
                 }
             };
             let ended = tokio::select! {
-                ended = serve(device, served.clone(), Options::default(), never) => ended?,
+                ended = serve(device, served.clone(), Options::default(), never) => ended,
                 never = resuming => never,
             };
-            ensure!(ended == Ended::Unmounted, "the FUSE session ended without an unmount");
+            // Buffered data is written back even if serving has failed.
             let may_lose = !options.read_only || !session.files.unsynced().is_empty();
             if let Err(Errno(errno)) = session.files.unmount().await
                 && may_lose
@@ -189,6 +189,7 @@ impl MountArgs {
             }
             pusher.finish().await;
             session.connection.shutdown().await;
+            ensure!(ended? == Ended::Unmounted, "the FUSE session ended without an unmount");
             Ok(())
         })?
     }
