@@ -239,7 +239,12 @@ impl Database {
         loop {
             self.db.make_room(needed);
             let (error, may_pass) = match self.flush_once(changes) {
-                Ok(true) => return Ok(()),
+                Ok(true) => {
+                    if has_warned {
+                        tracing::info!("the repeated flush has succeeded");
+                    }
+                    return Ok(());
+                }
                 // A compaction has failed at some time, perhaps for space that is free again. Only
                 // opening the database resets that count, and damage would fail the flush itself.
                 Ok(false) => {
@@ -249,9 +254,8 @@ impl Database {
                     (KvError(text), true)
                 }
                 Err(error) => {
-                    let is_for_space =
-                        ["No space left", "quota"].iter().any(|words| error.0.contains(words));
-                    (error, is_for_space)
+                    let may_pass = is_for_space(&error);
+                    (error, may_pass)
                 }
             };
             if !may_pass || retries == 0 {
@@ -268,11 +272,18 @@ impl Database {
                 if self.is_closing.load(Ordering::Relaxed) {
                     return Err(error);
                 }
-                if !self.db.lacks_room(REOPEN_BYTES) {
-                    break;
+                if self.db.lacks_room(REOPEN_BYTES) {
+                    continue;
+                }
+                match self.db.reopen() {
+                    Ok(()) => break,
+                    // Another process has taken the space again.
+                    Err(error) if is_for_space(&error) && retries > 0 => {
+                        retries -= u32::from(!self.db.lacks_room(needed));
+                    }
+                    Err(error) => return Err(error),
                 }
             }
-            self.db.reopen()?;
             self.is_eager = None;
         }
     }
@@ -306,6 +317,10 @@ impl Database {
             self.pushes_left -= u32::from(self.db.push_down());
         }
     }
+}
+
+fn is_for_space(error: &KvError) -> bool {
+    ["No space left", "quota"].iter().any(|words| error.0.contains(words))
 }
 
 /// In the order of the keys: into an empty memtable that costs least. As one batch: after an error,

@@ -90,7 +90,8 @@ impl Handle {
         reserve::release_for(self.osd_dir(), bytes);
     }
 
-    /// Closes the database and opens it again. Reads wait meanwhile.
+    /// Closes the database and opens it again. Reads wait meanwhile. After an error it is open
+    /// read-only, which needs no space.
     pub(super) fn reopen(&self) -> Result<(), KvError> {
         self.with("close", |db| {
             db.cancel_all_background_work(true);
@@ -105,8 +106,10 @@ impl Handle {
             }
         };
         *db = None;
-        *db = Some(self.open_db(false)?);
-        Ok(())
+        self.open_db(false).map(|opened| *db = Some(opened)).inspect_err(|_| {
+            let options = options::store(&KvConfig { direct_io: false, ..self.config.clone() });
+            *db = DB::open_for_read_only(&options, &self.path, false).ok();
+        })
     }
 
     /// Turns compaction on. If `is_eager`, every new file is compacted at once.
@@ -136,5 +139,30 @@ impl Handle {
             Ok(true)
         };
         self.with("compact", push).unwrap_or(false)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_database_that_does_not_reopen_stays_readable_and_reopens_later() {
+        let dir = tempfile::tempdir().unwrap();
+        let handle = Handle::open(&dir.path().join("kv"), &KvConfig::default(), true).unwrap();
+        let write = |value: &str| handle.with("put", |db| db.put("key", value).and(db.flush()));
+        let read = || handle.with("get", |db| db.get("key")).unwrap().unwrap();
+        write("old").unwrap();
+        let lock = handle.path.join("LOCK");
+        std::fs::remove_file(&lock).unwrap();
+        std::fs::create_dir(&lock).unwrap();
+        for _ in 0..2 {
+            assert!(handle.reopen().is_err());
+            assert_eq!(read(), b"old");
+        }
+        std::fs::remove_dir(&lock).unwrap();
+        handle.reopen().unwrap();
+        write("new").unwrap();
+        assert_eq!(read(), b"new");
     }
 }

@@ -1,7 +1,7 @@
 //! An index file system without free space.
 
 use crate::{Site, TIMEOUT};
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use nacre_tests::cluster::{alone, says, wait_for};
 use nacre_tests::mounts::Mount;
 use nacre_tests::sample::noise;
@@ -50,6 +50,7 @@ fn an_osd_outlasts_a_full_file_system_without_its_reserve_and_starts_there() -> 
             site.run("1", &format!("{FILL}; nacre object omap rm p/o absent"))?;
             Ok(log()?.matches("repeated when there is space").count() == waits)
         })
+        .with_context(|| log().unwrap_or_default())
     };
     starve(1)?;
     // Longer than all retries for other errors take.
@@ -57,6 +58,8 @@ fn an_osd_outlasts_a_full_file_system_without_its_reserve_and_starts_there() -> 
     site.verify()?;
     site.run("1", "rm h1/osd.0/filler")?;
     wait_for("space", TIMEOUT, || site.run("1", "nacre object put p/new sample").map(|_| true))?;
+    // The journal takes writes before that, and the OSD looks for space only once a second.
+    wait_for("the checkpoint", TIMEOUT, || Ok(log()?.contains("flush has succeeded")))?;
     site.run("1", &format!("kill -0 {pid}"))?;
 
     starve(2)?;
