@@ -138,6 +138,7 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     let total = total.into_inner().expect("no worker panics");
     println!();
     total.skipped.iter().for_each(|name| println!("skipped {name}"));
+    total.causes.iter().for_each(|cause| println!("\n{cause}\n"));
     total.failed.iter().for_each(|name| println!("FAILED  {name}"));
     println!("\n{total}");
     Ok(if total.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })

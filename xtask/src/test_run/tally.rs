@@ -5,10 +5,14 @@
 
 use std::fmt;
 
+const CAUSE_LINES: usize = 12;
+
 #[derive(Default, PartialEq, Debug)]
 pub struct Tally {
     pub passed: usize,
     pub failed: Vec<String>,
+    /// The last lines of each failed test's output. CI services show only the end of a long log.
+    pub causes: Vec<String>,
     /// Each with its reason.
     pub skipped: Vec<String>,
 }
@@ -16,6 +20,13 @@ pub struct Tally {
 fn reason_to_skip(line: &str) -> Option<&str> {
     let (word, reason) = line.split_once(": ")?;
     word.eq_ignore_ascii_case("skipped").then_some(reason)
+}
+
+fn cause(test: &str, output: &str) -> Option<String> {
+    let (_, rest) = output.split_once(&format!("---- {test} stdout ----\n"))?;
+    let own = rest.lines().take_while(|line| *line != "failures:" && !line.starts_with("---- "));
+    let lines: Vec<&str> = own.filter(|line| !line.is_empty()).collect();
+    Some(format!("{test}:\n{}", lines[lines.len().saturating_sub(CAUSE_LINES)..].join("\n")))
 }
 
 impl Tally {
@@ -39,6 +50,7 @@ impl Tally {
                     tally.skipped.push(format!("{program}: {test}: {reason}"));
                 } else if result.starts_with("FAILED") {
                     tally.failed.push(format!("{program}: {test}"));
+                    tally.causes.extend(cause(test, output));
                 }
             } else if let Some(test) = heading {
                 let name = format!("{program}: {test}");
@@ -66,6 +78,7 @@ impl Tally {
     pub fn add(&mut self, other: Tally) {
         self.passed += other.passed;
         self.failed.extend(other.failed);
+        self.causes.extend(other.causes);
         self.skipped.extend(other.skipped);
     }
 }
@@ -98,10 +111,12 @@ mod tests {
             failures:\n\n\
             ---- breaks stdout ----\n\
             skipped: one of its parts\n\n\
+            failures:\n    breaks\n\n\
             test result: FAILED. 2 passed; 1 failed; 1 ignored; 0 measured; 0 filtered out\n";
         let tally = Tally::of("p", output, false);
         assert_eq!(tally.to_string(), "1 passed, 1 failed, 2 skipped");
         assert_eq!(tally.failed, ["p: breaks"]);
+        assert_eq!(tally.causes, ["breaks:\nskipped: one of its parts"]);
         assert_eq!(tally.skipped, ["p: long: takes minutes", "p: mounts: only root can mount"]);
     }
 
