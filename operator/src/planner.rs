@@ -3,6 +3,7 @@
 //! A plan has only steps that are safe now, in any order and with any of them failing. What is
 //! unknown never counts as absent.
 
+mod copies;
 mod deletion;
 mod disks;
 mod disruption;

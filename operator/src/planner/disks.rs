@@ -65,10 +65,16 @@ impl Planner<'_> {
                 let Some(storage) = &self.seen.storage else { return Ok(*id) };
                 let state = storage.osds.get(id).filter(|state| state.uuid == *uuid);
                 let state = state.ok_or(format!("it has osd.{id}, which was removed: {wipe}"))?;
+                self.check_is_original(*id, node, disk)?;
                 let is_misplaced = self.seen.osds.get(id).is_none_or(|osd| {
                     osd.down_for >= REPORT_DELAY && !self.has_disk(&osd.node, osd)
                 });
                 if is_misplaced && state.is_managed && !state.is_up && !self.is_removing_osds() {
+                    if self.count_candidates(*id, uuid) > 1 {
+                        return Err(format!(
+                            "several disks have osd.{id}: disconnect all but the one that ran last"
+                        ));
+                    }
                     self.wanted.remove(&Workload::Osd(*id));
                     self.waits.push(format!("moving osd.{id} to {node}"));
                     let (uuid, disk) = (uuid.clone(), disk.id.clone());

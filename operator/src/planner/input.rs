@@ -80,6 +80,8 @@ pub struct Osd {
     pub node: String,
     /// The id that its disk had in the node's report.
     pub disk: String,
+    /// The other nodes that had a disk with its label while it ran.
+    pub copy_nodes: BTreeSet<String>,
     /// The age of its Secret.
     pub age: Duration,
     /// How long the osdmap has shown it as down.

@@ -18,7 +18,10 @@ impl<'a> Planner<'a> {
             if state.is_none_or(|state| self.is_removable(storage, osd, state)) {
                 self.wanted.remove(&Workload::Osd(id));
                 self.act(Action::RemoveOsd { id, uuid: osd.uuid.clone() });
-            } else if state.is_some_and(|state| !state.is_up) && self.has_lost_disk(osd) {
+                continue;
+            }
+            self.record_copies(id, osd);
+            if state.is_some_and(|state| !state.is_up) && self.has_lost_disk(osd) {
                 if state.is_some_and(|state| state.is_in) && self.has_replacement(osd) {
                     self.act(Action::MarkOut(id));
                 }
@@ -68,11 +71,6 @@ impl<'a> Planner<'a> {
         osd.down_for >= REPORT_DELAY
             && self.report(&osd.node).is_some()
             && !self.seen.nodes.keys().any(|node| self.has_disk(node, osd))
-    }
-
-    pub(super) fn has_disk(&self, node: &str, osd: &Osd) -> bool {
-        let mut disks = self.report(node).into_iter().flat_map(|report| &report.disks);
-        disks.any(|disk| matches!(&disk.state, DiskState::Osd { uuid, .. } if *uuid == osd.uuid))
     }
 
     /// Whether a newer OSD runs in the same slot, or came to the node when this one went down.

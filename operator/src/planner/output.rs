@@ -30,6 +30,11 @@ pub enum Action {
         node: String,
         disk: String,
     },
+    /// Records in the Secret of an OSD which nodes have a copy of its disk.
+    RecordCopies {
+        id: u32,
+        nodes: BTreeSet<String>,
+    },
     MarkOut(u32),
     /// Removes an OSD from the osdmap, if it has this UUID there and is safe to destroy. Then
     /// deletes its objects, the Secret last.
@@ -60,7 +65,7 @@ pub enum Action {
         name: String,
         store: String,
     },
-    /// Removes an S3 account, and then its Secret. It fails while the account has buckets.
+    /// Removes an S3 account, and then its Secret. One that owns buckets only loses its keys.
     RemoveUser {
         name: String,
         store: String,

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::api::{Type, annotation, label, text};
 use super::monitors::has_seed;
+use super::osds::COPIES_ANNOTATION;
 use super::round::Round;
 use super::users::USER_COMPONENT;
 use crate::planner::{Budgets, Monitor, Observed, Osd};
@@ -94,5 +95,7 @@ fn osd(object: &Value) -> Option<(u32, Osd)> {
     let created = text(&object["metadata"]["creationTimestamp"]).parse().unwrap_or(now);
     let age = Duration::try_from(now.duration_since(created)).unwrap_or_default();
     let id = label(object, DAEMON_LABEL).parse().ok()?;
-    Some((id, Osd { uuid, node, disk, age, down_for: Duration::ZERO }))
+    let copy_nodes =
+        annotation(object, COPIES_ANNOTATION).split_terminator(',').map(Into::into).collect();
+    Some((id, Osd { uuid, node, disk, copy_nodes, age, down_for: Duration::ZERO }))
 }

@@ -21,6 +21,8 @@ use crate::render::{DISK_ANNOTATION, NODE_ANNOTATION, UUID_ANNOTATION};
 pub const UUID_PREFIX: &str = "6b387330";
 /// On the administrator's Secret during a drain: who has set `noout`.
 pub const NOOUT_ANNOTATION: &str = "nacre.io/noout-set-by";
+/// On an OSD's Secret: the nodes that have a copy of its disk, separated by commas.
+pub const COPIES_ANNOTATION: &str = "nacre.io/copies-on";
 const OPERATOR: &str = "operator";
 
 impl Round<'_> {
@@ -46,6 +48,14 @@ impl Round<'_> {
             "annotations": {UUID_ANNOTATION: uuid, NODE_ANNOTATION: node, DISK_ANNOTATION: disk},
         });
         self.objects.put_secret(metadata, keyring(&credentials)).await
+    }
+
+    pub async fn record_copies(&mut self, id: u32, nodes: &BTreeSet<String>) -> Result<()> {
+        let secret =
+            self.objects.require(Type::Secret, &self.context.name(&format!("osd-{id}")))?;
+        let nodes = nodes.iter().cloned().reduce(|all, node| format!("{all},{node}"));
+        let patch = json!({"metadata": {"annotations": {COPIES_ANNOTATION: nodes}}});
+        self.objects.merge(Type::Secret, &secret, patch).await
     }
 
     async fn check_stoppable(&self, osds: Vec<OsdId>) -> Result<()> {

@@ -48,6 +48,9 @@ impl Step<'_> {
             Action::AdoptOsd { id, node, disk, .. } => {
                 format!("adopt osd.{id} on {disk} of {node}")
             }
+            Action::RecordCopies { id, .. } => {
+                format!("record which nodes have a copy of osd.{id}")
+            }
             Action::MarkOut(id) => format!("mark osd.{id} out"),
             Action::RemoveOsd { id, .. } => format!("remove osd.{id}"),
             Action::Apply(workload) => format!("deploy {workload}"),
@@ -67,7 +70,9 @@ impl Step<'_> {
             Action::CreateFilesystem { name, .. } => format!("create the file system {name}"),
             Action::GrantCsi(_) => "give the CSI driver access to its pools".into(),
             Action::CreateUser { name, .. } => format!("create the S3 account {name}"),
-            Action::RemoveUser { name, .. } => format!("remove the S3 account {name}"),
+            Action::RemoveUser { name, .. } => format!(
+                "revoke the keys of the S3 account {name}, and remove it unless it has buckets"
+            ),
             Action::Release(kind, name) => format!("release the {kind:?} {name}"),
             Action::DestroyData => "erase the cluster's disks and data directories".into(),
             Action::Forget => "delete the cluster's credentials".into(),
@@ -154,6 +159,7 @@ impl Round<'_> {
             Action::AdoptOsd { id, uuid, node, disk } => {
                 self.place_osd(*id, uuid, node, disk).await
             }
+            Action::RecordCopies { id, nodes } => self.record_copies(*id, nodes).await,
             Action::MarkOut(id) => self.mark_out(*id).await,
             Action::RemoveOsd { id, uuid } => self.remove_osd(*id, uuid).await,
             Action::Apply(workload) => self.apply(workload).await,

@@ -3,7 +3,7 @@
 //! The key's ID follows from the account's name. So a repeated attempt replaces the key instead of
 //! leaving one behind, and deleting the Secret rotates the secret key.
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use nacre_bucket::{Error, Store};
 use nacre_client::ErrorCode;
 use ring::digest::{SHA256, digest};
@@ -40,10 +40,7 @@ impl Round<'_> {
             accounts.restore_user(name).await?;
         }
         let id = hex(&digest(&SHA256, secret.as_bytes()).as_ref()[..10]).to_uppercase();
-        match accounts.remove_key(&id).await {
-            Err(Error::NoKey(_)) => {}
-            removed => removed?,
-        }
+        revoke_key(&accounts, &id).await?;
         let key = self.administration.create_key(&accounts, name, &id).await?;
         let labels = self.context.daemon_labels(USER_COMPONENT, name);
         let data = json!({"AccessKey": encode(&id), "SecretKey": encode(&key), "Endpoint": encode(&endpoint)});
@@ -69,13 +66,7 @@ impl Round<'_> {
     pub async fn remove_user(&mut self, name: &str, store: &str) -> Result<()> {
         match self.cluster()?.pool(&store_pool(store)).await {
             Err(error) if error.code == ErrorCode::NotFound => {}
-            pool => match Store::open(pool?).await?.remove_user(name).await {
-                Err(Error::NoUser(_)) => {}
-                Err(error @ Error::UserHasBucket { .. }) => {
-                    bail!("{error}. Delete its buckets; until then its keys still work")
-                }
-                removed => removed?,
-            },
+            pool => close_account(&Store::open(pool?).await?, name).await?,
         }
         let secret = self.user_secret(name, store);
         let found = self.objects.get(Type::Secret, &secret);
@@ -83,5 +74,26 @@ impl Round<'_> {
             self.objects.delete(Type::Secret, &secret).await?;
         }
         Ok(())
+    }
+}
+
+/// An account that owns buckets stays without keys, so that a new resource can adopt it.
+async fn close_account(accounts: &Store, name: &str) -> Result<()> {
+    match accounts.remove_user(name).await {
+        Err(Error::NoUser(_)) => {}
+        Err(Error::UserHasBucket { .. }) => {
+            for key in accounts.access_keys(Some(name)).await? {
+                revoke_key(accounts, &key.id).await?;
+            }
+        }
+        removed => removed?,
+    }
+    Ok(())
+}
+
+async fn revoke_key(accounts: &Store, id: &str) -> Result<()> {
+    match accounts.remove_key(id).await {
+        Err(Error::NoKey(_)) => Ok(()),
+        removed => Ok(removed?),
     }
 }

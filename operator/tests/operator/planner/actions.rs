@@ -59,6 +59,9 @@ impl World {
                 }
             }
             _ if !completes => {}
+            Action::RecordCopies { id, nodes } => {
+                self.records.osds.get_mut(&id).unwrap().copy_nodes = nodes;
+            }
             Action::MarkOut(id) => self.storage.osds.get_mut(&id).unwrap().is_in = false,
             Action::Apply(workload) => self.apply(workload),
             // It may rely on `ok-to-stop` only when told to upgrade an unhealthy cluster.

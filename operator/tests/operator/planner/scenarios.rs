@@ -1,7 +1,7 @@
 //! What the planner does and reports in particular situations.
 
 use anyhow::Result;
-use nacre_operator::planner::{Progress, Workload};
+use nacre_operator::planner::{Plan, Progress, Workload};
 use nacre_operator::report::DiskState;
 use nacre_operator::resources::{Kind, Phase};
 
@@ -158,5 +158,68 @@ fn restarts_of_the_operator_do_not_undo_the_replacement_of_a_monitor() -> Result
     }
     assert!(world.storage.monitors.keys().eq(["a", "c", "d"]) && world.votes("d"));
     assert_eq!(world.history.iter().filter(|step| step.starts_with("AddMon")).count(), 1);
+    Ok(())
+}
+
+/// Attaches a copy of the disk of `n0` to a node. Returns the id of its OSD.
+fn copy_disk(world: &mut World, node: &str) -> u32 {
+    let state = world.machines["n0"].contents.disks[0].state.clone();
+    world.add_disk(node, state);
+    *world.records.osds.iter().find(|(_, osd)| osd.node == "n0").unwrap().0
+}
+
+#[track_caller]
+fn assert_last_disk_is_unused(plan: &Plan, node: &str, words: &str) {
+    let disk = plan.disks.iter().rfind(|disk| disk.node == node).unwrap();
+    assert!(disk.osd.is_none() && disk.reason.as_ref().unwrap().contains(words), "{disk:?}");
+}
+
+#[test]
+fn a_failed_disk_is_replaced_although_a_copy_of_it_is_attached() -> Result<()> {
+    let mut world = ready(3)?;
+    let id = copy_disk(&mut world, "n1");
+    assert_last_disk_is_unused(&world.run(3)?, "n1", "outdated copy");
+    world.machine("n0").contents.disks.clear();
+    world.happen(Event::OperatorRestarts, 0);
+    let plan = world.run(6)?;
+    assert_last_disk_is_unused(&plan, "n1", "outdated copy");
+    assert_status(&plan.cluster, Phase::Progressing, "is missing on n0");
+    world.happen(Event::BlankDisk, 0);
+    // In the model, a restart also resets the timeout after which the monitors mark it out.
+    for _ in 0..10 {
+        world.happen(Event::OperatorRestarts, 0);
+        world.run(5)?;
+    }
+    world.converge()?;
+    assert_last_disk_is_unused(&world.run(1)?, "n1", "which was removed");
+    let took = |action: &str| world.history.iter().any(|step| step.starts_with(action));
+    assert!(took(&format!("MarkOut({id})")) && !took("AdoptOsd"), "{:?}", world.history);
+    Ok(())
+}
+
+#[test]
+fn a_disk_can_move_to_a_node_from_which_its_copy_was_removed() -> Result<()> {
+    let mut world = ready(4)?;
+    let id = copy_disk(&mut world, "n1");
+    world.run(3)?;
+    world.machine("n1").contents.disks.pop();
+    world.run(3)?;
+    copy_disk(&mut world, "n1");
+    world.machine("n0").contents.disks.clear();
+    world.run(10)?;
+    assert_eq!(world.records.osds[&id].node, "n1");
+    world.converge()
+}
+
+#[test]
+fn an_osd_is_not_moved_to_one_of_several_disks_with_its_label() -> Result<()> {
+    let mut world = ready(3)?;
+    let id = copy_disk(&mut world, "n0");
+    assert_last_disk_is_unused(&world.run(3)?, "n0", "also has osd");
+    copy_disk(&mut world, "n1");
+    copy_disk(&mut world, "n2");
+    world.machine("n0").contents.disks.clear();
+    assert_last_disk_is_unused(&world.run(10)?, "n1", "several disks");
+    assert_eq!(world.records.osds[&id].node, "n0");
     Ok(())
 }
