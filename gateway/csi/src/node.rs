@@ -4,6 +4,7 @@
 
 mod aliases;
 mod publish;
+mod restage;
 mod stage;
 mod statistics;
 

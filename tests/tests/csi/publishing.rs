@@ -148,3 +148,47 @@ fn a_published_target_keeps_its_volume_and_stays_read_only() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn a_device_that_died_with_its_daemon_and_keeper_is_replaced_for_the_next_pod() -> Result<()> {
+    let Some(site) = Site::up()? else { return Ok(()) };
+    let mut node: Node<'_> = site.node("a")?;
+    let open = |pod: PathBuf| {
+        let path: PathBuf = if pod.is_dir() { pod.join("file") } else { pod };
+        File::options().read(true).write(true).create(true).truncate(false).open(path)
+    };
+    let write = |file: File| file.write_all_at(b"kept", 0).and_then(|()| file.sync_all());
+    let mut volumes: Vec<(&str, Volume, VolumeCapability)> = Vec::new();
+    for kind in ["ext4", "xfs", "btrfs", "raw"] {
+        let usage: VolumeCapability = usage(kind, RWO);
+        let volume: Volume = site.create(kind, 320 * MIB, &usage, None)?;
+        node.stage(&volume, &usage)?;
+        write(open(node.publish(&volume, &usage, kind, false)?)?)?;
+        volumes.push((kind, volume, usage));
+    }
+    node.end_daemon(libc::SIGKILL)?;
+    node.restart_keeper()?;
+    node.restart()?;
+    for (old_pod, volume, usage) in &volumes {
+        let early = node.publish(volume, usage, "new", false);
+        says(&refused(early, Code::FailedPrecondition)?, &["failed device", "Delete the pods"])?;
+        node.unpublish(volume, old_pod)?;
+        if *old_pod == "ext4" {
+            // An attempt that fails after it has detached the device, and a daemon that forgets it.
+            let wrong: VolumeCapability = crate::kubelet::usage("xfs", RWO);
+            refused(node.publish(volume, &wrong, "new", false), Code::AlreadyExists)?;
+            assert_eq!(node.devices()?.len(), volumes.len() - 1);
+            node.restart()?;
+        }
+        let file: File = open(node.publish(volume, usage, "new", false)?)?;
+        let mut bytes: [u8; 4] = [0; 4];
+        file.read_exact_at(&mut bytes, 0)?;
+        assert_eq!(&bytes, b"kept", "{old_pod}");
+        write(file)?;
+        node.unpublish(volume, "new")?;
+        node.unstage(volume)?;
+        refused(node.publish(volume, usage, "new", false), Code::NotFound)?;
+        site.delete(volume)?;
+    }
+    Ok(())
+}

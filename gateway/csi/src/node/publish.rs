@@ -36,6 +36,7 @@ impl Node {
             return Err(Refused::new(Code::FailedPrecondition, text));
         }
         let staged = check::path("staging_target_path", &request.staging_target_path)?;
+        self.restage_if_lost(&request.volume_id, &staged, &usage).await?;
         let read_only = request.readonly || usage.read_only;
         let wanted = Wanted { volume: request.volume_id, staged, target, usage, read_only };
         if wanted.usage.alone {

@@ -6,7 +6,8 @@ use crate::proto::*;
 use crate::refused::Refused;
 use crate::usage::{Access, Usage};
 use nacre_node::mounts::Stage;
-use nacre_node::{Attach, is_shared};
+use nacre_node::{Attach, Refusal, is_shared};
+use std::path::Path;
 use std::sync::Arc;
 
 /// Where a volume's context names the claim that it was made for.
@@ -42,19 +43,30 @@ impl Node {
         }
         self.set_alias(&handle, &request.volume_id).await?;
         let attach = Attach { read_only, shared: usage.shared, purpose };
-        match usage.access {
-            Access::Block => drop(self.mounts.attach(&request.volume_id, attach).await?),
+        self.stage_as(&request.volume_id, &path, &usage, attach).await?;
+        self.forget_restage(&request.volume_id)?;
+        Ok(NodeStageVolumeResponse {})
+    }
+
+    pub(super) async fn stage_as(
+        &self,
+        volume: &str,
+        path: &Path,
+        usage: &Usage,
+        attach: Attach,
+    ) -> Result<(), Refusal> {
+        match usage.access.clone() {
+            Access::Block => self.mounts.attach(volume, attach).await.map(drop),
             Access::Shared(mut options) => {
-                options.read_only = read_only;
-                self.mounts.stage_shared(&request.volume_id, &path, options).await?;
+                options.read_only = attach.read_only;
+                self.mounts.stage_shared(volume, path, options).await
             }
             Access::Mount(mounted) => {
                 let wanted =
                     Stage { attach, file_system: mounted.file_system, options: mounted.flags };
-                self.mounts.stage(&request.volume_id, &path, wanted).await?;
+                self.mounts.stage(volume, path, wanted).await.map(drop)
             }
         }
-        Ok(NodeStageVolumeResponse {})
     }
 
     /// Answers `NodeUnstageVolume`: unmounts the staging path and gives the volume's device back.
@@ -64,7 +76,9 @@ impl Node {
     ) -> Result<NodeUnstageVolumeResponse, Refused> {
         check::text("volume_id", &request.volume_id)?;
         let path = check::path("staging_target_path", &request.staging_target_path)?;
-        self.mounts.unstage(&self.resolve(&request.volume_id)?, &path).await?;
+        let volume = self.resolve(&request.volume_id)?;
+        self.mounts.unstage(&volume, &path).await?;
+        self.forget_restage(&volume)?;
         self.remove_alias(&request.volume_id)?;
         Ok(NodeUnstageVolumeResponse {})
     }

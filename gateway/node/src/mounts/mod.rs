@@ -101,7 +101,13 @@ impl Mounts {
         let (volumes, devices) = (self.volumes.clone(), self.devices.clone());
         let id: String = volume.to_owned();
         self.work(volume, &what, async move |_| {
-            if !options.read_only && stage::attached(&*devices, &id).await?.is_none() {
+            let mut there: Option<Device> = stage::attached(&*devices, &id).await?;
+            if let Some(lost) = there.take_if(|one| matches!(one.condition, Condition::Lost { .. }))
+            {
+                read_only::remove(&lost).await?;
+                devices.detach(&id).await?;
+            }
+            if !options.read_only && there.is_none() {
                 // What is written to a raw device is data, not an unfinished file system.
                 volumes.note_formatting(&id, true).await?;
             }
