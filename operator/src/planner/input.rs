@@ -153,6 +153,8 @@ pub struct Storage {
 #[derive(Clone, Debug, Default)]
 pub struct OsdState {
     pub uuid: String,
+    /// The node on which it last ran.
+    pub host: String,
     /// Whether the operator generated the UUID.
     pub is_managed: bool,
     pub is_up: bool,

@@ -7,6 +7,8 @@ use crate::report::DiskState;
 
 /// How long an OSD must be down before a report without its disk counts. Reports lag by seconds.
 pub(super) const REPORT_DELAY: Duration = Duration::from_secs(20);
+/// How long an OSD that has its disk may be down before the status points to its log.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl<'a> Planner<'a> {
     pub(super) fn plan_osds(&mut self) {
@@ -21,14 +23,8 @@ impl<'a> Planner<'a> {
                 continue;
             }
             self.record_copies(id, osd);
-            if state.is_some_and(|state| !state.is_up) && self.has_lost_disk(osd) {
-                if state.is_some_and(|state| state.is_in) && self.has_replacement(osd) {
-                    self.act(Action::MarkOut(id));
-                }
-                self.waits.push(format!(
-                    "the disk of osd.{id} is missing on {}: reconnect it, or add a blank one",
-                    osd.node
-                ));
+            if let Some(state) = state.filter(|state| !state.is_up) {
+                self.plan_down_osd(id, osd, state);
             }
         }
         for (&id, state) in &storage.osds {
@@ -36,6 +32,29 @@ impl<'a> Planner<'a> {
             if state.is_managed && !state.has_been_up && !seen.osds.contains_key(&id) {
                 self.act(Action::RemoveOsd { id, uuid: state.uuid.clone() });
             }
+        }
+    }
+
+    fn plan_down_osd(&mut self, id: u32, osd: &Osd, state: &OsdState) {
+        // It may have been moved to a disk on which it never started.
+        let node = if self.seen.nodes.contains_key(&state.host) { &state.host } else { &osd.node };
+        if self.has_lost_disk(osd) {
+            if state.is_in && self.has_replacement(osd, node) {
+                self.act(Action::MarkOut(id));
+            }
+            self.waits.push(format!(
+                "the disk of osd.{id} is missing on {node}: reconnect it, or add a blank one"
+            ));
+        } else if state.has_been_up
+            && osd.down_for >= START_TIMEOUT
+            && self.has_disk(&osd.node, osd)
+            && self.can_run_pods(&osd.node)
+        {
+            self.waits.push(format!(
+                "osd.{id} has not started on {}: if its pod logs that the disk is damaged or an \
+                 outdated copy, disconnect the disk",
+                osd.node
+            ));
         }
     }
 
@@ -75,10 +94,11 @@ impl<'a> Planner<'a> {
 
     /// Whether a newer OSD runs in the same slot, or came to the node when this one went down.
     /// Without one, the monitors mark this one out after their own timeout.
-    fn has_replacement(&self, old: &Osd) -> bool {
+    fn has_replacement(&self, old: &Osd, node: &str) -> bool {
         self.seen.osds.iter().any(|(&id, new)| {
             let is_recent = new.age < old.age.min(old.down_for + 6 * REPORT_DELAY);
-            new.node == old.node && self.is_up(id) && (new.disk == old.disk || is_recent)
+            let has_its_slot = new.node == old.node && new.disk == old.disk;
+            self.is_up(id) && (has_its_slot || new.node == node && is_recent)
         })
     }
 }

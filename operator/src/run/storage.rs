@@ -99,6 +99,7 @@ pub fn has_noout(map: &osd::Map) -> bool {
 fn osd_state(osd: &osd::Osd) -> OsdState {
     OsdState {
         uuid: osd.uuid.clone(),
+        host: osd.host.clone(),
         is_managed: osd.uuid.starts_with(UUID_PREFIX),
         is_up: osd.up == 1,
         is_in: osd.is_in == 1,

@@ -168,6 +168,18 @@ fn copy_disk(world: &mut World, node: &str) -> u32 {
     *world.records.osds.iter().find(|(_, osd)| osd.node == "n0").unwrap().0
 }
 
+/// Adds a blank disk to `n0`, after which the operator must mark the old OSD out.
+fn replace_disk(world: &mut World, id: u32) -> Result<()> {
+    world.happen(Event::BlankDisk, 0);
+    // In the model, a restart also resets the timeout after which the monitors mark it out.
+    for _ in 0..10 {
+        world.happen(Event::OperatorRestarts, 0);
+        world.run(5)?;
+    }
+    assert!(world.history.iter().any(|step| step.starts_with(&format!("MarkOut({id})"))));
+    world.converge()
+}
+
 #[track_caller]
 fn assert_last_disk_is_unused(plan: &Plan, node: &str, words: &str) {
     let disk = plan.disks.iter().rfind(|disk| disk.node == node).unwrap();
@@ -184,16 +196,9 @@ fn a_failed_disk_is_replaced_although_a_copy_of_it_is_attached() -> Result<()> {
     let plan = world.run(6)?;
     assert_last_disk_is_unused(&plan, "n1", "outdated copy");
     assert_status(&plan.cluster, Phase::Progressing, "is missing on n0");
-    world.happen(Event::BlankDisk, 0);
-    // In the model, a restart also resets the timeout after which the monitors mark it out.
-    for _ in 0..10 {
-        world.happen(Event::OperatorRestarts, 0);
-        world.run(5)?;
-    }
-    world.converge()?;
+    replace_disk(&mut world, id)?;
     assert_last_disk_is_unused(&world.run(1)?, "n1", "which was removed");
-    let took = |action: &str| world.history.iter().any(|step| step.starts_with(action));
-    assert!(took(&format!("MarkOut({id})")) && !took("AdoptOsd"), "{:?}", world.history);
+    assert!(!world.history.iter().any(|step| step.starts_with("AdoptOsd")));
     Ok(())
 }
 
@@ -222,4 +227,17 @@ fn an_osd_is_not_moved_to_one_of_several_disks_with_its_label() -> Result<()> {
     assert_last_disk_is_unused(&world.run(10)?, "n1", "several disks");
     assert_eq!(world.records.osds[&id].node, "n0");
     Ok(())
+}
+
+#[test]
+fn an_osd_that_was_moved_to_an_outdated_copy_is_replaced_on_its_former_node() -> Result<()> {
+    let mut world = ready(3)?;
+    let id = copy_disk(&mut world, "n1");
+    world.machine("n0").contents.disks.clear();
+    world.outdated_osd = Some(world.records.osds[&id].uuid.clone());
+    assert_status(&world.run(10)?.cluster, Phase::Progressing, "has not started on n1");
+    world.machine("n1").contents.disks.pop();
+    world.happen(Event::OperatorRestarts, 0);
+    assert_status(&world.run(4)?.cluster, Phase::Progressing, "is missing on n0");
+    replace_disk(&mut world, id)
 }

@@ -65,7 +65,7 @@ impl World {
         let Some(is_new) = state.map(|state| !state.has_been_up) else { return false };
         let disks = &mut self.machine(&osd.node).contents.disks;
         if disks.iter().any(|disk| holds(disk, &osd.uuid)) {
-            return true;
+            return self.outdated_osd.as_ref() != Some(&osd.uuid);
         }
         let blank =
             disks.iter_mut().find(|disk| disk.id == osd.disk && disk.state == DiskState::Blank);
@@ -92,6 +92,9 @@ impl World {
             state.is_up = self.runs(&Workload::Osd(id)) || state.is_up && self.random(3) == 0;
             state.has_been_up |= state.is_up;
             state.is_in |= state.is_up;
+            if self.runs(&Workload::Osd(id)) {
+                state.host.clone_from(&self.records.osds[&id].node);
+            }
             if let Some(osd) = self.records.osds.get_mut(&id) {
                 osd.age += TICK;
                 osd.down_for = if state.is_up { Duration::ZERO } else { osd.down_for + TICK };

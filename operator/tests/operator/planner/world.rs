@@ -47,6 +47,8 @@ pub struct World {
     pub storage: Storage,
     /// For each PG, the OSDs that have all its writes.
     pub copies: Vec<BTreeSet<u32>>,
+    /// The UUID of an OSD that refuses to start, because its disk is an outdated copy.
+    pub outdated_osd: Option<String>,
     pub is_erasing: bool,
     pub is_released: bool,
     /// Whether actions fail and are repeated.
