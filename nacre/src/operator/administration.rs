@@ -42,4 +42,11 @@ impl Administration for Commands {
             Ok(pair.secret_key)
         })
     }
+
+    fn unseal<'a>(&self, store: &'a Store, id: &'a str, sealed: &'a [u8]) -> Pending<'a, String> {
+        Box::pin(async move {
+            let key = Seal::open(store.pool()).await?.open_secret(id, sealed);
+            key.ok_or_else(|| anyhow::anyhow!("the stored key {id} is damaged: delete its Secret"))
+        })
+    }
 }

@@ -21,4 +21,7 @@ pub trait Administration {
 
     /// Gives the S3 account `user` a key with the ID `id`, and returns its secret key.
     fn create_key<'a>(&self, store: &'a Store, user: &'a str, id: &'a str) -> Pending<'a, String>;
+
+    /// The secret key of the S3 key `id`, from the form in which it is stored.
+    fn unseal<'a>(&self, store: &'a Store, id: &'a str, sealed: &'a [u8]) -> Pending<'a, String>;
 }

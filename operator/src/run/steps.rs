@@ -22,6 +22,8 @@ pub enum Step<'a> {
     UpdateCredential(String, &'a [MonAddress]),
     /// The Secret of an S3 account, and the new URL of its store.
     UpdateEndpoint(String, String),
+    /// The Secret of an S3 account, and its store.
+    CheckKey(String, String),
     /// `noout` is recorded but not set, after an interrupted step or `nacre osd unset`.
     ForgetNoout,
     DeletePod(Value),
@@ -36,6 +38,7 @@ impl Step<'_> {
                 return format!("update the credential in {secret}");
             }
             Step::UpdateEndpoint(secret, _) => return format!("update the endpoint in {secret}"),
+            Step::CheckKey(secret, _) => return format!("check the key in {secret}"),
             Step::DeletePod(pod) => return format!("delete the abandoned pod {}", name(pod)),
             Step::ForgetNoout => return "record that noout is not set".into(),
             Step::Planned(action) => action,
@@ -84,7 +87,8 @@ impl Step<'_> {
     fn order(&self) -> u8 {
         match self {
             Step::Planned(Action::SetBudgets(_)) => 0,
-            Step::Planned(Action::CreateUser { .. } | Action::RemoveUser { .. }) => 2,
+            Step::Planned(Action::CreateUser { .. } | Action::RemoveUser { .. })
+            | Step::CheckKey(..) => 2,
             _ => 1,
         }
     }
@@ -109,6 +113,8 @@ impl Round<'_> {
             }
             steps
                 .extend((storage.in_maintenance && !report.has_noout).then_some(Step::ForgetNoout));
+            steps
+                .extend(self.unchecked_keys().map(|(secret, store)| Step::CheckKey(secret, store)));
         }
         steps.extend(
             self.outdated_endpoints().map(|(secret, url)| Step::UpdateEndpoint(secret, url)),
@@ -147,6 +153,7 @@ impl Round<'_> {
                 return self.update_credential(secret, mons).await;
             }
             Step::UpdateEndpoint(secret, url) => return self.update_endpoint(secret, url).await,
+            Step::CheckKey(secret, store) => return self.check_key(secret, store).await,
             Step::DeletePod(pod) => return self.objects.kubernetes.delete(Type::Pod, pod).await,
             Step::ForgetNoout => return self.record_noout(None).await,
             Step::Planned(action) => action,

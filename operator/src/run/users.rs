@@ -9,7 +9,7 @@ use nacre_client::ErrorCode;
 use ring::digest::{SHA256, digest};
 use serde_json::json;
 
-use super::api::{Type, label};
+use super::api::{Type, annotation, label, text};
 use super::round::Round;
 use super::secrets::{encode, hex};
 use super::workloads::spec_of;
@@ -17,6 +17,8 @@ use crate::planner::store_pool;
 use crate::render::DAEMON_LABEL;
 
 pub const USER_COMPONENT: &str = "object-user";
+/// The UID that a Secret had when its key was compared with the cluster's. A restore changes the UID.
+const CHECKED_ANNOTATION: &str = "nacre.io/key-checked-for";
 
 impl Round<'_> {
     pub fn user_secret(&self, name: &str, store: &str) -> String {
@@ -39,7 +41,7 @@ impl Round<'_> {
         if !accounts.has_user(name).await? {
             accounts.restore_user(name).await?;
         }
-        let id = hex(&digest(&SHA256, secret.as_bytes()).as_ref()[..10]).to_uppercase();
+        let id = key_id(&secret);
         revoke_key(&accounts, &id).await?;
         let key = self.administration.create_key(&accounts, name, &id).await?;
         let labels = self.context.daemon_labels(USER_COMPONENT, name);
@@ -63,6 +65,36 @@ impl Round<'_> {
         self.objects.merge(Type::Secret, &seen, json!({"data": {"Endpoint": encode(url)}})).await
     }
 
+    /// The users' Secrets that are new or restored, each with its store.
+    pub fn unchecked_keys(&self) -> impl Iterator<Item = (String, String)> {
+        self.desired.users.iter().filter_map(|(name, user)| {
+            let store = &user.spec.as_ref().ok()?.store;
+            let secret = self.user_secret(name, store);
+            let seen = self.objects.get(Type::Secret, &secret)?;
+            let is_checked =
+                annotation(&seen, CHECKED_ANNOTATION) == text(&seen["metadata"]["uid"]);
+            (label(&seen, DAEMON_LABEL) == name && !is_checked).then(|| (secret, store.clone()))
+        })
+    }
+
+    /// Writes the cluster's key into a Secret. If there is none, deletes the Secret, so that a key
+    /// is created.
+    pub async fn check_key(&mut self, secret: &str, store: &str) -> Result<()> {
+        let (seen, id) = (self.objects.require(Type::Secret, secret)?, key_id(secret));
+        let accounts = Store::open(self.cluster()?.pool(&store_pool(store)).await?).await?;
+        let record = match accounts.key(&id).await {
+            Ok(record) if record.user == label(&seen, DAEMON_LABEL) => record,
+            Ok(_) | Err(Error::NoKey(_)) => return self.objects.delete(Type::Secret, secret).await,
+            Err(error) => return Err(error.into()),
+        };
+        let key = self.administration.unseal(&accounts, &id, &record.secret).await?;
+        let patch = json!({
+            "metadata": {"annotations": {CHECKED_ANNOTATION: seen["metadata"]["uid"]}},
+            "data": {"AccessKey": encode(&id), "SecretKey": encode(&key)},
+        });
+        self.objects.merge(Type::Secret, &seen, patch).await
+    }
+
     pub async fn remove_user(&mut self, name: &str, store: &str) -> Result<()> {
         match self.cluster()?.pool(&store_pool(store)).await {
             Err(error) if error.code == ErrorCode::NotFound => {}
@@ -75,6 +107,10 @@ impl Round<'_> {
         }
         Ok(())
     }
+}
+
+fn key_id(secret: &str) -> String {
+    hex(&digest(&SHA256, secret.as_bytes()).as_ref()[..10]).to_uppercase()
 }
 
 /// An account that owns buckets stays without keys, so that a new resource can adopt it.
