@@ -80,6 +80,8 @@ pub struct Osd {
     pub node: String,
     /// The id that its disk had in the node's report.
     pub disk: String,
+    /// The other nodes that had a disk with its label while it ran.
+    pub copy_nodes: BTreeSet<String>,
     /// The age of its Secret.
     pub age: Duration,
     /// How long the osdmap has shown it as down.
@@ -151,6 +153,8 @@ pub struct Storage {
 #[derive(Clone, Debug, Default)]
 pub struct OsdState {
     pub uuid: String,
+    /// The node on which it last ran.
+    pub host: String,
     /// Whether the operator generated the UUID.
     pub is_managed: bool,
     pub is_up: bool,

@@ -22,6 +22,8 @@ pub enum Step<'a> {
     UpdateCredential(String, &'a [MonAddress]),
     /// The Secret of an S3 account, and the new URL of its store.
     UpdateEndpoint(String, String),
+    /// The Secret of an S3 account, and its store.
+    CheckKey(String, String),
     /// `noout` is recorded but not set, after an interrupted step or `nacre osd unset`.
     ForgetNoout,
     DeletePod(Value),
@@ -36,6 +38,7 @@ impl Step<'_> {
                 return format!("update the credential in {secret}");
             }
             Step::UpdateEndpoint(secret, _) => return format!("update the endpoint in {secret}"),
+            Step::CheckKey(secret, _) => return format!("check the key in {secret}"),
             Step::DeletePod(pod) => return format!("delete the abandoned pod {}", name(pod)),
             Step::ForgetNoout => return "record that noout is not set".into(),
             Step::Planned(action) => action,
@@ -47,6 +50,9 @@ impl Step<'_> {
             Action::CreateOsd { node, disk } => format!("create an OSD on {disk} of {node}"),
             Action::AdoptOsd { id, node, disk, .. } => {
                 format!("adopt osd.{id} on {disk} of {node}")
+            }
+            Action::RecordCopies { id, .. } => {
+                format!("record which nodes have a copy of osd.{id}")
             }
             Action::MarkOut(id) => format!("mark osd.{id} out"),
             Action::RemoveOsd { id, .. } => format!("remove osd.{id}"),
@@ -67,7 +73,9 @@ impl Step<'_> {
             Action::CreateFilesystem { name, .. } => format!("create the file system {name}"),
             Action::GrantCsi(_) => "give the CSI driver access to its pools".into(),
             Action::CreateUser { name, .. } => format!("create the S3 account {name}"),
-            Action::RemoveUser { name, .. } => format!("remove the S3 account {name}"),
+            Action::RemoveUser { name, .. } => format!(
+                "revoke the keys of the S3 account {name}, and remove it unless it has buckets"
+            ),
             Action::Release(kind, name) => format!("release the {kind:?} {name}"),
             Action::DestroyData => "erase the cluster's disks and data directories".into(),
             Action::Forget => "delete the cluster's credentials".into(),
@@ -79,7 +87,8 @@ impl Step<'_> {
     fn order(&self) -> u8 {
         match self {
             Step::Planned(Action::SetBudgets(_)) => 0,
-            Step::Planned(Action::CreateUser { .. } | Action::RemoveUser { .. }) => 2,
+            Step::Planned(Action::CreateUser { .. } | Action::RemoveUser { .. })
+            | Step::CheckKey(..) => 2,
             _ => 1,
         }
     }
@@ -104,6 +113,8 @@ impl Round<'_> {
             }
             steps
                 .extend((storage.in_maintenance && !report.has_noout).then_some(Step::ForgetNoout));
+            steps
+                .extend(self.unchecked_keys().map(|(secret, store)| Step::CheckKey(secret, store)));
         }
         steps.extend(
             self.outdated_endpoints().map(|(secret, url)| Step::UpdateEndpoint(secret, url)),
@@ -142,6 +153,7 @@ impl Round<'_> {
                 return self.update_credential(secret, mons).await;
             }
             Step::UpdateEndpoint(secret, url) => return self.update_endpoint(secret, url).await,
+            Step::CheckKey(secret, store) => return self.check_key(secret, store).await,
             Step::DeletePod(pod) => return self.objects.kubernetes.delete(Type::Pod, pod).await,
             Step::ForgetNoout => return self.record_noout(None).await,
             Step::Planned(action) => action,
@@ -154,6 +166,7 @@ impl Round<'_> {
             Action::AdoptOsd { id, uuid, node, disk } => {
                 self.place_osd(*id, uuid, node, disk).await
             }
+            Action::RecordCopies { id, nodes } => self.record_copies(*id, nodes).await,
             Action::MarkOut(id) => self.mark_out(*id).await,
             Action::RemoveOsd { id, uuid } => self.remove_osd(*id, uuid).await,
             Action::Apply(workload) => self.apply(workload).await,

@@ -3,13 +3,13 @@
 //! The key's ID follows from the account's name. So a repeated attempt replaces the key instead of
 //! leaving one behind, and deleting the Secret rotates the secret key.
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use nacre_bucket::{Error, Store};
 use nacre_client::ErrorCode;
 use ring::digest::{SHA256, digest};
 use serde_json::json;
 
-use super::api::{Type, label};
+use super::api::{Type, annotation, label, text};
 use super::round::Round;
 use super::secrets::{encode, hex};
 use super::workloads::spec_of;
@@ -17,6 +17,8 @@ use crate::planner::store_pool;
 use crate::render::DAEMON_LABEL;
 
 pub const USER_COMPONENT: &str = "object-user";
+/// The UID that a Secret had when its key was compared with the cluster's. A restore changes the UID.
+const CHECKED_ANNOTATION: &str = "nacre.io/key-checked-for";
 
 impl Round<'_> {
     pub fn user_secret(&self, name: &str, store: &str) -> String {
@@ -39,11 +41,8 @@ impl Round<'_> {
         if !accounts.has_user(name).await? {
             accounts.restore_user(name).await?;
         }
-        let id = hex(&digest(&SHA256, secret.as_bytes()).as_ref()[..10]).to_uppercase();
-        match accounts.remove_key(&id).await {
-            Err(Error::NoKey(_)) => {}
-            removed => removed?,
-        }
+        let id = key_id(&secret);
+        revoke_key(&accounts, &id).await?;
         let key = self.administration.create_key(&accounts, name, &id).await?;
         let labels = self.context.daemon_labels(USER_COMPONENT, name);
         let data = json!({"AccessKey": encode(&id), "SecretKey": encode(&key), "Endpoint": encode(&endpoint)});
@@ -66,16 +65,40 @@ impl Round<'_> {
         self.objects.merge(Type::Secret, &seen, json!({"data": {"Endpoint": encode(url)}})).await
     }
 
+    /// The users' Secrets that are new or restored, each with its store.
+    pub fn unchecked_keys(&self) -> impl Iterator<Item = (String, String)> {
+        self.desired.users.iter().filter_map(|(name, user)| {
+            let store = &user.spec.as_ref().ok()?.store;
+            let secret = self.user_secret(name, store);
+            let seen = self.objects.get(Type::Secret, &secret)?;
+            let is_checked =
+                annotation(&seen, CHECKED_ANNOTATION) == text(&seen["metadata"]["uid"]);
+            (label(&seen, DAEMON_LABEL) == name && !is_checked).then(|| (secret, store.clone()))
+        })
+    }
+
+    /// Writes the cluster's key into a Secret. If there is none, deletes the Secret, so that a key
+    /// is created.
+    pub async fn check_key(&mut self, secret: &str, store: &str) -> Result<()> {
+        let (seen, id) = (self.objects.require(Type::Secret, secret)?, key_id(secret));
+        let accounts = Store::open(self.cluster()?.pool(&store_pool(store)).await?).await?;
+        let record = match accounts.key(&id).await {
+            Ok(record) if record.user == label(&seen, DAEMON_LABEL) => record,
+            Ok(_) | Err(Error::NoKey(_)) => return self.objects.delete(Type::Secret, secret).await,
+            Err(error) => return Err(error.into()),
+        };
+        let key = self.administration.unseal(&accounts, &id, &record.secret).await?;
+        let patch = json!({
+            "metadata": {"annotations": {CHECKED_ANNOTATION: seen["metadata"]["uid"]}},
+            "data": {"AccessKey": encode(&id), "SecretKey": encode(&key)},
+        });
+        self.objects.merge(Type::Secret, &seen, patch).await
+    }
+
     pub async fn remove_user(&mut self, name: &str, store: &str) -> Result<()> {
         match self.cluster()?.pool(&store_pool(store)).await {
             Err(error) if error.code == ErrorCode::NotFound => {}
-            pool => match Store::open(pool?).await?.remove_user(name).await {
-                Err(Error::NoUser(_)) => {}
-                Err(error @ Error::UserHasBucket { .. }) => {
-                    bail!("{error}. Delete its buckets; until then its keys still work")
-                }
-                removed => removed?,
-            },
+            pool => close_account(&Store::open(pool?).await?, name).await?,
         }
         let secret = self.user_secret(name, store);
         let found = self.objects.get(Type::Secret, &secret);
@@ -83,5 +106,30 @@ impl Round<'_> {
             self.objects.delete(Type::Secret, &secret).await?;
         }
         Ok(())
+    }
+}
+
+fn key_id(secret: &str) -> String {
+    hex(&digest(&SHA256, secret.as_bytes()).as_ref()[..10]).to_uppercase()
+}
+
+/// An account that owns buckets stays without keys, so that a new resource can adopt it.
+async fn close_account(accounts: &Store, name: &str) -> Result<()> {
+    match accounts.remove_user(name).await {
+        Err(Error::NoUser(_)) => {}
+        Err(Error::UserHasBucket { .. }) => {
+            for key in accounts.access_keys(Some(name)).await? {
+                revoke_key(accounts, &key.id).await?;
+            }
+        }
+        removed => removed?,
+    }
+    Ok(())
+}
+
+async fn revoke_key(accounts: &Store, id: &str) -> Result<()> {
+    match accounts.remove_key(id).await {
+        Err(Error::NoKey(_)) => Ok(()),
+        removed => Ok(removed?),
     }
 }
