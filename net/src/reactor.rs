@@ -1,14 +1,11 @@
 //! What clients and daemons share: the runtime that a state machine lives on, its timer, its log.
 
-pub mod polling;
-
 use crate::clock::Clock;
 use nacre_types::Instant;
 use nacre_wire::messages::LogLevel;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
-use std::time::Duration;
 use tokio::runtime::LocalOptions;
 use tokio::time::Sleep;
 
@@ -17,17 +14,9 @@ use tokio::time::Sleep;
 /// One queue for all tasks, quinn's and ours: a `LocalSet` inside the runtime would look at the
 /// sockets once more whenever one of them wakes the other.
 pub fn block_on<T>(work: impl Future<Output = T>) -> io::Result<T> {
-    block_on_with(polling::window()?, work)
-}
-
-fn block_on_with<T>(poll_window: Duration, work: impl Future<Output = T>) -> io::Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
-        .on_thread_park(polling::before_park)
         .build_local(LocalOptions::default())?;
-    if !poll_window.is_zero() {
-        runtime.spawn_local(polling::run(poll_window));
-    }
     Ok(runtime.block_on(work))
 }
 

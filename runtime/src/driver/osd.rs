@@ -13,17 +13,14 @@
 //! ```
 //!
 //! So packets for others are on their way before the disk gets its share, and a journal record
-//! carries all that the sockets held when it began. Only serial reads go to the disk at once:
-//! they have nothing to share a system call with.
+//! carries all that the sockets held when it began.
 
 use super::reactor::{Alarm, Ended, Rejections, TURNS_IN_A_ROW_MAX, log};
 use crate::clock::Clock;
 use crate::disk::DiskRing;
 use crate::kv::KvFlushes;
 use crate::messenger::{Messenger, MessengerEvent};
-use nacre_net::reactor::polling;
 use nacre_osd::{OsdEffect, OsdEvent};
-use nacre_store::DiskRequest;
 use nacre_types::{Machine, Outbox};
 use nacre_wire::Address;
 use std::future::Future;
@@ -68,10 +65,6 @@ where
     driver.run(alarm, shutdown).await
 }
 
-fn is_small_read(request: &DiskRequest) -> bool {
-    matches!(request, DiskRequest::Read { length, .. } if *length <= polling::READ_BYTES_MAX)
-}
-
 struct Driver<'a, M> {
     machine: &'a mut M,
     parts: OsdParts<'a>,
@@ -91,9 +84,6 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, M> {
         self.tick();
         let mut turns = 0;
         loop {
-            if self.gathering && polling::is_serial() {
-                self.gathered();
-            }
             let busy = self.turn();
             if let Some(ended) = self.ended.take() {
                 return ended;
@@ -198,17 +188,11 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, M> {
         if self.ended.is_some() {
             return;
         }
-        if matches!(event, OsdEvent::Disk(_)) {
-            polling::completed();
-        }
         self.machine.step(self.parts.clock.now(), event, &mut self.effects);
         for effect in self.effects.drain() {
             match effect {
                 OsdEffect::Send { to, packet } => self.parts.messenger.send(to, packet),
-                OsdEffect::Disk(request) => {
-                    polling::started(is_small_read(&request) && self.parts.disk.is_idle());
-                    self.parts.disk.push(request);
-                }
+                OsdEffect::Disk(request) => self.parts.disk.push(request),
                 OsdEffect::Gather => self.gathering = true,
                 OsdEffect::CloseSession(session) => self.parts.messenger.close_session(session),
                 OsdEffect::Log { level, text } => log(level, &text),
