@@ -3,12 +3,10 @@
 use crate::accounts::AccountRecord;
 use crate::chores::{Chore, Chores};
 use crate::documents::Documents;
-use crate::lookup::Lookups;
 use crate::quota::Quotas;
 use crate::records::{BucketRecord, KeyRecord, Records, UserRecord};
-use crate::shared_reads::SharedReads;
 use crate::tree::Tree;
-use crate::{Bucket, Error, GcStatus, MasterKey, PieceCache, Result, hex};
+use crate::{Bucket, Error, GcStatus, MasterKey, Result, hex};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use nacre_client::Pool;
@@ -37,8 +35,6 @@ pub(crate) struct Shared {
     pub users: Records<UserRecord>,
     pub keys: Records<KeyRecord>,
     pub names: Records<BucketRecord>,
-    pub key_reads: SharedReads<KeyRecord>,
-    pub lookups: Lookups,
     /// The namespace for everything that release 0.1.0 does not know.
     pub meta: Pool,
     pub accounts: Records<AccountRecord>,
@@ -46,7 +42,6 @@ pub(crate) struct Shared {
     pub master_keys: Records<MasterKey>,
     pub documents: Documents,
     pub gc: Records<GcStatus>,
-    pub pieces: RefCell<Option<PieceCache>>,
     trees: RefCell<HashMap<String, Tree>>,
     /// Parts of completed uploads, which never change.
     lists: RefCell<HashMap<(Bytes, u32), Parts>>,
@@ -70,7 +65,6 @@ impl Store {
             own => pool.with_namespace(&format!("{own}.meta")),
         };
         let meta_tree = |name: &str| Tree::new(&meta, name.into(), &chores);
-        let (keys, names) = (Records::new(tree("keys")), Records::new(tree("names")));
         let shared = Shared {
             accounts: Records::lazy(meta_tree("accounts")),
             quotas: Quotas::new(meta_tree("quotas")),
@@ -79,11 +73,8 @@ impl Store {
             gc: Records::lazy(meta_tree("gc")),
             meta: meta.clone(),
             users: Records::new(tree("users")),
-            key_reads: SharedReads::new(keys.clone()),
-            lookups: Lookups::new(names.clone()),
-            keys,
-            names,
-            pieces: RefCell::default(),
+            keys: Records::new(tree("keys")),
+            names: Records::new(tree("names")),
             trees: RefCell::default(),
             lists: RefCell::default(),
             chores: chores.clone(),
@@ -98,11 +89,6 @@ impl Store {
     /// The pool, with its namespace, in which everything of this store lies.
     pub fn pool(&self) -> &Pool {
         &self.shared.pool
-    }
-
-    /// Reads object content through `cache` from now on. A store begins without one.
-    pub fn set_piece_cache(&self, cache: Option<PieceCache>) {
-        self.shared.pieces.replace(cache);
     }
 
     fn tree(&self, name: String) -> Tree {

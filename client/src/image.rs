@@ -15,7 +15,6 @@
 //! when its future completes.
 
 mod announce;
-mod backoff;
 mod blocks;
 mod changes;
 mod clones;

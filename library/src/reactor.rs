@@ -101,9 +101,7 @@ impl<S: State> Reactor<S> {
         let thread = move || {
             let run = async {
                 let credentials = credentials()?;
-                let connection = nacre_net::client::connect(credentials.clone(), timeout)
-                    .await?
-                    .with_workers()?;
+                let connection = nacre_net::client::connect(credentials.clone(), timeout).await?;
                 let state = tokio::select! {
                     state = setup(connection.cluster()) => Rc::new(state?),
                     () = report_start.closed() => {

@@ -13,7 +13,6 @@ mod library;
 mod meter;
 mod metrics;
 mod monitors;
-mod peers;
 mod recovery;
 mod side;
 mod startup;
@@ -26,8 +25,6 @@ use std::process::ExitCode;
 
 const USAGE: &str = "\
 usage:
-  cargo xtask perf peers    [--help]
-      block, file and S3 workloads beside Ceph, MinIO, Garage and SeaweedFS, which it starts
   cargo xtask perf images   --peer DIR/ceph.conf [--seconds S] [--size 1G] [--rounds N]
       block loads beside Ceph's image rbd/bench, natively and over NBD; prints JSON for `plot`
   cargo xtask perf ageing   [--seconds S] [--size 1G] [--snapshots N]
@@ -77,9 +74,6 @@ pub struct Args {
 
 pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     let Some((&what, words)) = words.split_first() else { bail!(USAGE) };
-    if what == "peers" {
-        return peers::main(words);
-    }
     let mut args = Args {
         seconds: 6.0,
         size: "1G".into(),

@@ -241,8 +241,7 @@ impl Header {
         id: &str,
         mut change: impl FnMut(&mut Header) -> Result<()>,
     ) -> Result<Header> {
-        for attempt in 0..UPDATE_ATTEMPTS {
-            super::backoff::before_attempt(pool.cluster(), attempt).await;
+        for _ in 0..UPDATE_ATTEMPTS {
             let before = Header::read(pool, id).await?;
             let mut after = before.clone();
             change(&mut after)?;

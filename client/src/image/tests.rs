@@ -12,7 +12,6 @@ use std::time::Duration;
 
 mod changes;
 mod clones;
-mod contention;
 mod families;
 mod killed;
 mod migration;

@@ -12,12 +12,11 @@ use ring::hmac;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-/// The IPv6 and UDP headers.
-const HEADER_BYTES: u16 = 48;
-/// UDP payload where the path allows it: that of a jumbo frame.
-pub(super) const MTU_BYTES: u16 = 9000 - HEADER_BYTES;
+/// UDP payload where the path allows it. quinn sends 10 segments a call and a call takes 65,527
+/// bytes: above 6,552 segmentation offload fails once and is then off for good.
+const MTU_BYTES: u16 = 6500;
+const UDP_PAYLOAD_BYTES_MAX: u16 = 6552;
 /// Kernel buffers of the socket, each direction.
 pub(super) const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 /// One stream per lane, and some to spare for lanes of later versions. Each may hold one incomplete
@@ -30,8 +29,6 @@ const SEND_WINDOW_BYTES: u64 = 8 << 20;
 const NARROW_BYTES: u32 = 128 << 10;
 /// So many connections of one entity are widened.
 pub(super) const WIDE_MAX: u64 = 64;
-/// The protocol's name in the TLS handshake of a bulk connection.
-const BULK_ALPN: &[u8] = b"nacre-bulk/1";
 
 /// How a messenger behaves. [`MessengerConfig::new`] has the values meant for use.
 #[derive(Clone, Debug)]
@@ -110,9 +107,6 @@ pub(super) struct Quic {
     pub client_far: ClientConfig,
     pub server_near: Arc<ServerConfig>,
     pub server_far: Arc<ServerConfig>,
-    /// TLS for bulk connections, with the same certificate.
-    pub bulk_connector: TlsConnector,
-    pub bulk_acceptor: TlsAcceptor,
     receive_window: VarInt,
 }
 
@@ -130,8 +124,6 @@ impl Quic {
         };
 
         let crypto = tls::client_config(&config.credentials)?;
-        let mut bulk_client = crypto.clone();
-        bulk_client.alpn_protocols = vec![BULK_ALPN.to_vec()];
         let crypto = Arc::new(QuicClientConfig::try_from(crypto).map_err(|e| e.to_string())?);
         let mut client_near = ClientConfig::new(crypto.clone());
         client_near.transport_config(near.clone());
@@ -139,8 +131,6 @@ impl Quic {
         client_far.transport_config(far.clone());
 
         let crypto = tls::server_config(&config.credentials)?;
-        let mut bulk_server = crypto.clone();
-        bulk_server.alpn_protocols = vec![BULK_ALPN.to_vec()];
         let crypto = Arc::new(QuicServerConfig::try_from(crypto).map_err(|e| e.to_string())?);
         let mut server_far = ServerConfig::with_crypto(crypto);
         server_far.max_incoming(config.handshakes_max);
@@ -151,15 +141,13 @@ impl Quic {
         server_near.transport_config(narrow(true));
 
         let mut endpoint = endpoint_config(config);
-        endpoint.max_udp_payload_size(MTU_BYTES).map_err(|e| e.to_string())?;
+        endpoint.max_udp_payload_size(UDP_PAYLOAD_BYTES_MAX).map_err(|e| e.to_string())?;
         Ok(Quic {
             endpoint,
             client_near,
             client_far,
             server_near: Arc::new(server_near),
             server_far: Arc::new(server_far),
-            bulk_connector: Arc::new(bulk_client).into(),
-            bulk_acceptor: Arc::new(bulk_server).into(),
             receive_window: VarInt::from_u32(receive_window(socket_buffer_bytes)),
         })
     }
@@ -224,12 +212,10 @@ fn transport(config: &MessengerConfig, socket_buffer_bytes: usize, near: bool) -
         .congestion_controller_factory(Arc::new(LanWindow::default()));
     let mut discovery = MtuDiscoveryConfig::default();
     discovery.upper_bound(MTU_BYTES);
-    if near && let Ok(mtu) = super::socket::loopback_mtu() {
-        let bytes = mtu.saturating_sub(HEADER_BYTES).min(MTU_BYTES);
-        transport.initial_mtu(bytes);
-        discovery.upper_bound(bytes);
-    }
     transport.mtu_discovery_config(Some(discovery));
+    if near {
+        transport.initial_mtu(MTU_BYTES);
+    }
     let mut acks = AckFrequencyConfig::default();
     acks.ack_eliciting_threshold(VarInt::from_u32(10))
         .max_ack_delay(Some(Duration::from_millis(2)));

@@ -5,30 +5,20 @@ use super::{BindError, MessengerConfig};
 use rustix::net::sockopt;
 use socket2::{Domain, Protocol, Socket, Type};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::net::{SocketAddr, UdpSocket};
 
 /// The socket, and the receive buffer the kernel granted.
 pub(super) fn bind(config: &MessengerConfig) -> Result<(UdpSocket, usize), BindError> {
     let address = config.bind_address();
     let (socket, granted) =
         open(address).map_err(|source| BindError::Socket { address, source })?;
-    // A process may have several messengers.
-    static WARNED: AtomicBool = AtomicBool::new(false);
-    if granted < SOCKET_BUFFER_BYTES && !WARNED.swap(true, Ordering::Relaxed) {
+    if granted < SOCKET_BUFFER_BYTES {
         tracing::warn!(
             "the UDP receive buffer is {granted} bytes, {SOCKET_BUFFER_BYTES} are wanted: \
              raise net.core.rmem_max and net.core.wmem_max for full speed"
         );
     }
     Ok((socket, granted))
-}
-
-/// The MTU between processes of this network namespace. Nothing is sent.
-pub(super) fn loopback_mtu() -> io::Result<u16> {
-    let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
-    socket.connect(socket.local_addr()?)?;
-    Ok(sockopt::ip_mtu(&socket)?.try_into().unwrap_or(u16::MAX))
 }
 
 pub(super) fn open(address: SocketAddr) -> io::Result<(UdpSocket, usize)> {

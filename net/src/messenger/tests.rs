@@ -1,6 +1,5 @@
 //! Two or more messengers on loopback, in one thread.
 
-mod bulk;
 mod faults;
 mod follow;
 mod greed;

@@ -3,7 +3,6 @@
 
 mod acls;
 mod diagnosis;
-mod kernel_cache;
 mod mounts;
 mod quotas;
 mod schedules;

@@ -8,7 +8,7 @@ use crate::admin::Context;
 use crate::metrics::gateways;
 use anyhow::Context as _;
 use clap::Args;
-use nacre_bucket::{Error, Gc, PieceCache, Store};
+use nacre_bucket::{Error, Gc, Store};
 use nacre_gateway::parse_size;
 use nacre_runtime::driver::{block_on, connect};
 use nacre_runtime::tls::Credentials;
@@ -59,9 +59,6 @@ pub struct ServeArgs {
     /// Memory for request and response bodies, at least 32M. One account gets at most half.
     #[arg(long, value_name = "SIZE", default_value = "256M", value_parser = parse_size)]
     body_memory: u64,
-    /// Memory for caching object content that is read repeatedly. 0 disables the cache.
-    #[arg(long, value_name = "SIZE", default_value = "128M", value_parser = parse_size)]
-    cache_memory: u64,
     /// For tests only: the length of a day in lifecycle rules, for all buckets of the pool.
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     lifecycle_day: Option<u64>,
@@ -72,7 +69,7 @@ pub struct ServeArgs {
     /// of a request than Version 4. Presigned URLs and forms can always use it.
     #[arg(long)]
     old_signatures: bool,
-    /// Number of worker threads, at most 64. Default: one for each CPU.
+    /// Number of worker threads, at most 64. Default: one for each CPU, at most 4.
     #[arg(long, value_name = "N")]
     workers: Option<usize>,
 }
@@ -100,7 +97,6 @@ struct Parts {
     pool: String,
     config: Config,
     state: Arc<SharedState>,
-    cache: Option<PieceCache>,
     addresses: Vec<SocketAddr>,
     /// The first worker takes the signal: another one would miss it while it starts.
     stopping: watch::Receiver<bool>,
@@ -112,10 +108,6 @@ impl ServeArgs {
         anyhow::ensure!(
             (32 << 20..=1 << 40).contains(&self.body_memory),
             "--body-memory must be from 32M to 1T"
-        );
-        anyhow::ensure!(
-            self.cache_memory == 0 || (4 << 20..=1 << 40).contains(&self.cache_memory),
-            "--cache-memory must be 0, or from 4M to 1T"
         );
         crate::daemon::log::start();
         // Each connection is a descriptor, and shells allow 1,024.
@@ -189,8 +181,6 @@ impl ServeArgs {
         let access_log = self.access_log.as_ref().map(open_log).transpose()?;
         let connection = connect(credentials.clone(), timeout).await?;
         let store = open_or_make(&connection.cluster(), pool).await.context("cannot serve")?;
-        let cache = (self.cache_memory > 0).then(|| PieceCache::new(self.cache_memory as usize));
-        store.set_piece_cache(cache.clone());
         let certificate = match source {
             Some(source) => Some(Certificate::load(source, store.pool()).await?),
             None => None,
@@ -229,12 +219,11 @@ impl ServeArgs {
             pool: pool.into(),
             config,
             state: state.clone(),
-            cache,
             addresses,
             stopping,
         };
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let workers = self.workers.unwrap_or(processors).clamp(1, WORKERS_MAX);
+        let workers = self.workers.unwrap_or(processors.min(4)).clamp(1, WORKERS_MAX);
         let start = |parts: Parts| {
             std::thread::spawn(move || {
                 if let Err(error) =
@@ -275,7 +264,6 @@ impl Parts {
     async fn serve(mut self) -> anyhow::Result<()> {
         let connection = connect(self.credentials, self.timeout).await?;
         let store = open(&connection.cluster(), &self.pool).await.context("cannot serve")?;
-        store.set_piece_cache(self.cache);
         let server = Server::with_state(store.clone(), self.config, self.state).await?;
         for address in self.addresses {
             server.listen(address)?;

@@ -18,7 +18,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 #[derive(Default)]
-pub(super) struct Store {
+struct Store {
     rows: RefCell<BTreeMap<HandoffKey, Bytes>>,
     staged: RefCell<Vec<(HandoffKey, Option<Bytes>)>>,
 }
@@ -47,7 +47,7 @@ impl HandoffStore for Store {
 }
 
 /// A lab in which A saves its state, and has the file open.
-pub(super) fn lab(print: bool) -> Verdict<(Lab, Rc<Store>)> {
+fn lab(print: bool) -> Verdict<(Lab, Rc<Store>)> {
     let (mut lab, store) = (Lab::new(print)?, Rc::new(Store::default()));
     let (file, saved) = (lab.file, store.clone());
     lab.call(A, async move |files| {
@@ -59,11 +59,7 @@ pub(super) fn lab(print: bool) -> Verdict<(Lab, Rc<Store>)> {
 }
 
 /// Kills A, and begins the recovery of its successor.
-pub(super) fn replace(
-    lab: &mut Lab,
-    store: &Rc<Store>,
-    unanswered: Option<u64>,
-) -> Verdict<Call<()>> {
+fn replace(lab: &mut Lab, store: &Rc<Store>, unanswered: Option<u64>) -> Verdict<Call<()>> {
     lab.cluster.world.kill(A, true);
     store.staged.take();
     lab.cluster.world.heal_network();
