@@ -141,7 +141,7 @@ impl Store {
 
     /// Whose key that is, and its secret.
     pub async fn key(&self, id: &str) -> Result<KeyRecord> {
-        let found = self.shared.keys.get(id).await?;
+        let found = self.shared.key_reads.get(id).await?;
         found.map(|(record, _)| record).ok_or_else(|| Error::NoKey(id.into()))
     }
 

@@ -3,8 +3,10 @@
 use crate::accounts::AccountRecord;
 use crate::chores::{Chore, Chores};
 use crate::documents::Documents;
+use crate::lookup::Lookups;
 use crate::quota::Quotas;
 use crate::records::{BucketRecord, KeyRecord, Records, UserRecord};
+use crate::shared_reads::SharedReads;
 use crate::tree::Tree;
 use crate::{Bucket, Error, GcStatus, MasterKey, Result, hex};
 use bytes::Bytes;
@@ -35,6 +37,8 @@ pub(crate) struct Shared {
     pub users: Records<UserRecord>,
     pub keys: Records<KeyRecord>,
     pub names: Records<BucketRecord>,
+    pub key_reads: SharedReads<KeyRecord>,
+    pub lookups: Lookups,
     /// The namespace for everything that release 0.1.0 does not know.
     pub meta: Pool,
     pub accounts: Records<AccountRecord>,
@@ -65,6 +69,7 @@ impl Store {
             own => pool.with_namespace(&format!("{own}.meta")),
         };
         let meta_tree = |name: &str| Tree::new(&meta, name.into(), &chores);
+        let (keys, names) = (Records::new(tree("keys")), Records::new(tree("names")));
         let shared = Shared {
             accounts: Records::lazy(meta_tree("accounts")),
             quotas: Quotas::new(meta_tree("quotas")),
@@ -73,8 +78,10 @@ impl Store {
             gc: Records::lazy(meta_tree("gc")),
             meta: meta.clone(),
             users: Records::new(tree("users")),
-            keys: Records::new(tree("keys")),
-            names: Records::new(tree("names")),
+            key_reads: SharedReads::new(keys.clone()),
+            lookups: Lookups::new(names.clone()),
+            keys,
+            names,
             trees: RefCell::default(),
             lists: RefCell::default(),
             chores: chores.clone(),

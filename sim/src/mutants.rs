@@ -220,6 +220,8 @@ fn way(bug: Mutant) -> Way {
         }
         Mutant::TakeoverUnfenced => Way::Probe(files::predecessor_writes_late),
         Mutant::ReaderOverlooked => Way::Probe(buckets::long_download),
+        Mutant::SentReadJoined => Way::Probe(buckets::revoked_during_read),
+        Mutant::PrefetchUnvalidated => Way::Probe(buckets::published_during_lookup),
         Mutant::ConditionJudgedEarly => Way::Probe(buckets::overtaken_put),
         Mutant::PartsDroppedEarly | Mutant::UploadsOverlooked => {
             Way::Probe(buckets::upload_goes_on)

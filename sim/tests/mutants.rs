@@ -37,6 +37,8 @@ const QUICK: &[&str] = &[
     "receipt-forgotten",
     "shared-removed",
     "reader-overlooked",
+    "sent-read-joined",
+    "prefetch-unvalidated",
     "condition-judged-early",
     "parts-dropped-early",
     "uploads-overlooked",

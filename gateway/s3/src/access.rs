@@ -17,6 +17,7 @@ use crate::operations::{HEADER_RIGHTS, Operation};
 use crate::origin::Origin;
 use crate::payload::Payload;
 use crate::policy::{Policy, Verdict};
+use crate::prefetch::Prefetch;
 use crate::settings::{self, POLICY};
 use crate::target::Target;
 use bytes::Bytes;
@@ -41,6 +42,7 @@ pub struct Asker {
     pub now_ms: u64,
     /// The account's memory.
     pub charge: Charge,
+    pub prefetch: Prefetch,
     pub reply_headers: RefCell<HeaderMap>,
     /// Replaces the XML that s3s writes.
     pub reply_xml: RefCell<Option<Bytes>>,
@@ -90,14 +92,19 @@ impl Inner {
     /// The request's bucket, for a handler that checks the right itself.
     pub async fn unchecked_bucket(&self, asker: &Asker) -> S3Result<Bucket> {
         let expected = value(&asker.headers, "x-amz-expected-bucket-owner");
-        let bucket = self.unasked(&asker.target.bucket, &expected).await?;
+        let bucket = asker.prefetch.bucket(&self.store, &asker.target.bucket).await;
+        let bucket = self.with_policy(bucket.map_err(to_s3)?, &expected).await?;
         asker.exchange.facts.borrow_mut().has_bucket = true;
         Ok(bucket)
     }
 
     /// A bucket of which it is yet to be asked who may do what. Its record holds its whole policy.
     pub async fn unasked(&self, name: &str, expected: &Option<String>) -> S3Result<Bucket> {
-        let mut bucket = self.store.bucket(name).await.map_err(to_s3)?;
+        self.with_policy(self.store.bucket(name).await.map_err(to_s3)?, expected).await
+    }
+
+    /// Checks a bucket's expected owner, and loads a policy that is stored outside its record.
+    async fn with_policy(&self, mut bucket: Bucket, expected: &Option<String>) -> S3Result<Bucket> {
         if expected.as_ref().is_some_and(|expected| *expected != bucket.record.owner) {
             return Err(s3_error!(
                 AccessDenied,
@@ -140,6 +147,7 @@ impl Asker {
             now_ms: exchange.now_ms,
             exchange,
             charge,
+            prefetch: Prefetch::default(),
             reply_headers: RefCell::default(),
             reply_xml: RefCell::default(),
             implied: RefCell::default(),

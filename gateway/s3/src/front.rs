@@ -18,6 +18,7 @@ use crate::memory::Charge;
 use crate::operations::{self, Body as BodyKind, OVERRIDES};
 use crate::origin::Origin;
 use crate::payload::Payload;
+use crate::prefetch::Prefetch;
 use crate::seal::Seal;
 use crate::shared::SharedState;
 use crate::socket::Interim;
@@ -126,7 +127,10 @@ impl Front {
         if parts.method == Method::POST && target.bucket.is_empty() {
             return Ok(inner.sts(parts, target, origin, exchange).await);
         }
-        let (identity, signer) = inner.authenticate(&mut parts, &mut target, None).await?;
+        let prefetch = Prefetch::new(&inner.store, &parts, &target);
+        let has_body = exchange.payload.length() != Some(0);
+        let (identity, signer) =
+            prefetch.during(inner.authenticate(&mut parts, &mut target, None)).await?;
         let operation = operations::find(parts.method.as_str(), &target, &parts.headers);
         let charge = match operation {
             // Its fields say whose rate it counts towards.
@@ -146,6 +150,10 @@ impl Front {
             exchange.clone(),
             charge,
         );
+        // A client can delay its document, so the bucket is read again after it.
+        if !has_body || operation.body == BodyKind::Content {
+            asker.prefetch = prefetch;
+        }
         let (document, _charge) = match operation.body {
             BodyKind::Form => return inner.post_form(asker).await,
             BodyKind::Content => (Bytes::new(), asker.charge.empty()),

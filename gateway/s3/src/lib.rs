@@ -44,6 +44,7 @@ mod outgoing;
 mod payload;
 mod policy;
 mod preconditions;
+mod prefetch;
 mod rates;
 mod requests;
 mod seal;

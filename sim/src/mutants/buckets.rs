@@ -5,11 +5,14 @@ use crate::checkers::index::Condition::Nothing;
 use crate::run::{POOL, admin};
 use crate::workload::buckets::{BUCKET, put};
 use bytes::Bytes;
-use nacre_bucket::{Bucket, Error, Limits, Place, QuotaSubject, Result, Store};
+use futures_util::future::{join, maybe_done, poll_immediate};
+use nacre_bucket::{Bucket, BucketRecord, Error, Limits, Place, QuotaSubject, Result, Store};
 use nacre_index::{Choice, Condition, Delete, Get, Object, Put, Reason, Target};
+use std::pin::pin;
 use std::time::Duration;
 
 const KEY: Bytes = Bytes::from_static(b"key");
+const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 
 type Verdict = std::result::Result<(), String>;
@@ -98,11 +101,68 @@ pub fn stale_grant_after_split(print: bool) -> Verdict {
         for key in ["a", "m"] {
             put(Place::Key(bucket.clone(), key.into()), 1, 1, 8, Nothing).await?;
         }
-        let other = Store::open(bucket.store().pool().clone()).await?.bucket(BUCKET).await?;
+        let other = on_other_gateway(&bucket).await?;
         let limits = Limits { bytes: Some(16), objects: None };
         other.store().set_quota(&QuotaSubject::Bucket(Box::new(other.clone())), limits).await?;
         other.split_at(&KEY).await?;
         let over = put(Place::Key(bucket, "z".into()), 2, 2, 8, Nothing).await;
         Ok(matches!(over, Err(Error::QuotaExceeded(_))))
+    })
+}
+
+/// Another gateway's view of the same bucket.
+async fn on_other_gateway(bucket: &Bucket) -> Result<Bucket> {
+    Store::open(bucket.store().pool().clone()).await?.bucket(BUCKET).await
+}
+
+/// A gateway is paused with a reply on its way, and a key is revoked. Later requests are refused,
+/// also if the one that began their read is cancelled.
+pub fn revoked_during_read(print: bool) -> Verdict {
+    probe(print, "a revoked key is refused at once", async |bucket| {
+        let (gateway, other) = (bucket.store(), on_other_gateway(&bucket).await?);
+        gateway.create_user("sim").await?;
+        gateway.create_key("sim", "id", Bytes::new()).await?;
+        let mut earlier = pin!(gateway.key("id"));
+        let is_sent = poll_immediate(&mut earlier).await.is_none();
+        gateway.pool().cluster().sleep(SECOND).await;
+        other.store().remove_key("id").await?;
+        let [mut first, mut cancelled, mut last] =
+            [(); 3].map(|()| Box::pin(maybe_done(gateway.key("id"))));
+        for request in [&mut first, &mut cancelled, &mut last] {
+            poll_immediate(request).await;
+        }
+        drop(cancelled);
+        for mut request in [last, first] {
+            request.as_mut().await;
+            if !matches!(request.as_mut().take_output(), Some(Err(Error::NoKey(_)))) {
+                return Ok(false);
+            }
+        }
+        Ok(is_sent && earlier.await.is_ok())
+    })
+}
+
+/// An object is deleted, and then its bucket is made public. A lookup that read the object before
+/// and the record after does not combine the two.
+pub fn published_during_lookup(print: bool) -> Verdict {
+    probe(print, "an object is judged by the policy of its time", async |bucket| {
+        let (gateway, other) = (bucket.store(), on_other_gateway(&bucket).await?);
+        let look_up = || gateway.look_up(BUCKET, Some(Get { key: KEY, ..Get::default() }));
+        put(Place::Key(other.clone(), KEY), 1, 1, 8, Nothing).await?;
+        look_up().await?;
+        let is_prefetched = matches!(look_up().await?.1, Some(Ok(_)));
+        // The second lookup reads the object now, and the record after the first one.
+        let mut both = pin!(join(look_up(), look_up()));
+        let is_sent = poll_immediate(&mut both).await.is_none();
+        gateway.pool().cluster().sleep(SECOND).await;
+        other.delete_one(Target { key: KEY, ..Target::default() }, Delete::default()).await?;
+        let publish = |record: &mut BucketRecord| {
+            record.set("policy", Some("public".into()));
+            true
+        };
+        other.change(publish).await?;
+        let (current, got) = both.await.1?;
+        let is_public = current.record.setting("policy").is_some();
+        Ok(is_prefetched && is_sent && is_public && !matches!(got, Some(Ok(_))))
     })
 }

@@ -47,7 +47,7 @@ pub async fn find(
     let (named, name) = (get.version, text(&get.key));
     let is_named = named.is_some();
     let plain = Get { condition: None, head: true, ..get.clone() };
-    let (got, failed) = match bucket.get(get).await {
+    let (got, failed) = match asker.prefetch.object(bucket, get).await {
         // Who may not read it is not told either what it is not.
         Err(error) if error.reason() == Some(Reason::ConditionFailed) => {
             (bucket.get(plain).await, Some(error))
