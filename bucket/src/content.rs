@@ -2,6 +2,7 @@
 //! parts that it was put together from. What is missing is an error, never a short success.
 
 use crate::hold::Hold;
+use crate::piece_cache::{CacheKey, PieceCache};
 use crate::tree::Tree;
 use crate::window::Window;
 use crate::writer::piece;
@@ -35,6 +36,7 @@ enum Extent {
 /// The content of an object, or a part of it, from front to back.
 pub struct Content {
     pool: Pool,
+    cache: Option<PieceCache>,
     /// Of the upload, for small parts.
     parts: Option<Tree>,
     /// What is there already.
@@ -61,6 +63,7 @@ impl Bucket {
     ) -> Result<Content> {
         let mut content = Content {
             pool: self.store.pool().clone(),
+            cache: self.store.shared.pieces.borrow().clone(),
             parts: None,
             ready: Bytes::new(),
             extents: VecDeque::new(),
@@ -153,9 +156,11 @@ impl Content {
                 };
                 let object = piece(&self.pool, id, number);
                 let (offset, length) = (range.start % PIECE_BYTES, end - range.start);
+                let key = id[..].try_into().map(|blob| CacheKey { blob, start: range.start, end });
+                let cache = self.cache.clone().zip(key.ok());
                 range.start = end;
                 let is_over = range.is_empty();
-                self.reading.begin(read(object, offset, length)).await;
+                self.reading.begin(read_through(cache, read(object, offset, length))).await;
                 if !is_over {
                     return true;
                 }
@@ -168,6 +173,17 @@ impl Content {
         }
         self.extents.pop_front();
         true
+    }
+}
+
+async fn read_through(
+    cache: Option<(PieceCache, CacheKey)>,
+    read: impl Future<Output = Result<Bytes>>,
+) -> Result<Bytes> {
+    let Some((cache, key)) = cache else { return read.await };
+    match cache.get(key) {
+        Some(bytes) => Ok(bytes),
+        None => read.await.inspect(|bytes| cache.offer(key, bytes)),
     }
 }
 

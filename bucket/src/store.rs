@@ -8,7 +8,7 @@ use crate::quota::Quotas;
 use crate::records::{BucketRecord, KeyRecord, Records, UserRecord};
 use crate::shared_reads::SharedReads;
 use crate::tree::Tree;
-use crate::{Bucket, Error, GcStatus, MasterKey, Result, hex};
+use crate::{Bucket, Error, GcStatus, MasterKey, PieceCache, Result, hex};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use nacre_client::Pool;
@@ -46,6 +46,7 @@ pub(crate) struct Shared {
     pub master_keys: Records<MasterKey>,
     pub documents: Documents,
     pub gc: Records<GcStatus>,
+    pub pieces: RefCell<Option<PieceCache>>,
     trees: RefCell<HashMap<String, Tree>>,
     /// Parts of completed uploads, which never change.
     lists: RefCell<HashMap<(Bytes, u32), Parts>>,
@@ -82,6 +83,7 @@ impl Store {
             lookups: Lookups::new(names.clone()),
             keys,
             names,
+            pieces: RefCell::default(),
             trees: RefCell::default(),
             lists: RefCell::default(),
             chores: chores.clone(),
@@ -96,6 +98,11 @@ impl Store {
     /// The pool, with its namespace, in which everything of this store lies.
     pub fn pool(&self) -> &Pool {
         &self.shared.pool
+    }
+
+    /// Reads object content through `cache` from now on. A store begins without one.
+    pub fn set_piece_cache(&self, cache: Option<PieceCache>) {
+        self.shared.pieces.replace(cache);
     }
 
     fn tree(&self, name: String) -> Tree {

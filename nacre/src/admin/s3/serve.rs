@@ -8,7 +8,7 @@ use crate::admin::Context;
 use crate::metrics::gateways;
 use anyhow::Context as _;
 use clap::Args;
-use nacre_bucket::{Error, Gc, Store};
+use nacre_bucket::{Error, Gc, PieceCache, Store};
 use nacre_gateway::parse_size;
 use nacre_runtime::driver::{block_on, connect};
 use nacre_runtime::tls::Credentials;
@@ -59,6 +59,9 @@ pub struct ServeArgs {
     /// Memory for request and response bodies, at least 32M. One account gets at most half.
     #[arg(long, value_name = "SIZE", default_value = "256M", value_parser = parse_size)]
     body_memory: u64,
+    /// Memory for caching object content that is read repeatedly. 0 disables the cache.
+    #[arg(long, value_name = "SIZE", default_value = "128M", value_parser = parse_size)]
+    cache_memory: u64,
     /// For tests only: the length of a day in lifecycle rules, for all buckets of the pool.
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     lifecycle_day: Option<u64>,
@@ -97,6 +100,7 @@ struct Parts {
     pool: String,
     config: Config,
     state: Arc<SharedState>,
+    cache: Option<PieceCache>,
     addresses: Vec<SocketAddr>,
     /// The first worker takes the signal: another one would miss it while it starts.
     stopping: watch::Receiver<bool>,
@@ -108,6 +112,10 @@ impl ServeArgs {
         anyhow::ensure!(
             (32 << 20..=1 << 40).contains(&self.body_memory),
             "--body-memory must be from 32M to 1T"
+        );
+        anyhow::ensure!(
+            self.cache_memory == 0 || (4 << 20..=1 << 40).contains(&self.cache_memory),
+            "--cache-memory must be 0, or from 4M to 1T"
         );
         crate::daemon::log::start();
         // Each connection is a descriptor, and shells allow 1,024.
@@ -181,6 +189,8 @@ impl ServeArgs {
         let access_log = self.access_log.as_ref().map(open_log).transpose()?;
         let connection = connect(credentials.clone(), timeout).await?;
         let store = open_or_make(&connection.cluster(), pool).await.context("cannot serve")?;
+        let cache = (self.cache_memory > 0).then(|| PieceCache::new(self.cache_memory as usize));
+        store.set_piece_cache(cache.clone());
         let certificate = match source {
             Some(source) => Some(Certificate::load(source, store.pool()).await?),
             None => None,
@@ -219,6 +229,7 @@ impl ServeArgs {
             pool: pool.into(),
             config,
             state: state.clone(),
+            cache,
             addresses,
             stopping,
         };
@@ -264,6 +275,7 @@ impl Parts {
     async fn serve(mut self) -> anyhow::Result<()> {
         let connection = connect(self.credentials, self.timeout).await?;
         let store = open(&connection.cluster(), &self.pool).await.context("cannot serve")?;
+        store.set_piece_cache(self.cache);
         let server = Server::with_state(store.clone(), self.config, self.state).await?;
         for address in self.addresses {
             server.listen(address)?;
