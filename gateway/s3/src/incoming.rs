@@ -3,9 +3,10 @@
 
 use crate::access::Asker;
 use crate::describe::value;
-use crate::digest::{Algorithm, Digests, Expected, Sums};
+use crate::digest::{Algorithm, Expected, Sums};
 use crate::encryption::{Encryptor, Secret, stored_length};
 use crate::error::{internal, to_s3};
+use crate::hashing::Hashing;
 use crate::memory::{Charge, FREE_BYTES};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
@@ -76,7 +77,7 @@ impl Incoming {
 /// A body, digested and encrypted as it is read.
 struct Source<S> {
     body: S,
-    digests: Digests,
+    hashing: Hashing,
     encryptor: Option<Encryptor>,
     length: u64,
     taken: u64,
@@ -95,6 +96,7 @@ fn wrong_length(taken: u64, length: u64) -> S3Error {
 impl<S: Stream<Item = S3Result<Bytes>> + Unpin> Source<S> {
     /// Reads once. Nothing is lost if the future is dropped.
     async fn read(&mut self) -> S3Result<()> {
+        self.hashing.ready().await?;
         let Some(bytes) = self.body.next().await.transpose()? else {
             self.has_ended = true;
             self.encryptor.iter_mut().for_each(|encryptor| encryptor.finish(&mut self.ready));
@@ -104,7 +106,7 @@ impl<S: Stream<Item = S3Result<Bytes>> + Unpin> Source<S> {
         if self.taken > self.length {
             return Err(wrong_length(self.taken, self.length));
         }
-        self.digests.update(&bytes);
+        self.hashing.push(bytes.clone());
         match &mut self.encryptor {
             Some(encryptor) => encryptor.push(&bytes, &mut self.ready),
             None => self.ready.push_back(bytes),
@@ -158,14 +160,16 @@ impl<S: Stream<Item = S3Result<Bytes>> + Unpin> Source<S> {
             if self.has_ended {
                 return Ok(());
             }
+            self.hashing.ready().await?;
             let has_memory = charge.try_hold(writer.memory());
-            if writer.memory() <= FREE_BYTES {
+            if writer.memory() <= FREE_BYTES && !self.hashing.has_batch() {
                 self.read().await?;
             } else if has_memory
                 && let Ok(read) = tokio::time::timeout(FLUSH_AFTER, self.read()).await
             {
                 read?;
             } else {
+                self.hashing.flush().await?;
                 writer.flush().await.map_err(to_s3)?;
             }
         }
@@ -202,21 +206,21 @@ pub async fn receive(
     let (digests, encryptor) = (incoming.expected.start(incoming.kept), encryptor.transpose()?);
     let mut source = Source {
         body,
-        digests,
+        hashing: Hashing::new(digests, length, &asker.charge),
         encryptor,
         length,
         taken: 0,
         has_ended: false,
         ready: VecDeque::new(),
     };
-    let finish = |source: Source<_>| match source.taken == length || may_be_shorter {
-        true => source.digests.finish(&asker.payload().trailers()),
+    let finish = async |source: Source<_>| match source.taken == length || may_be_shorter {
+        true => source.hashing.finish().await?.finish(&asker.payload().trailers()),
         false => Err(wrong_length(source.taken, length)),
     };
     if (length <= SMALL_BYTES || may_be_shorter)
         && let Some(bytes) = source.read_small().await?
     {
-        let sums = finish(source)?;
+        let sums = finish(source).await?;
         let mut put = Put { bytes, condition, ..make(&sums) };
         let place = match (current_bucket(asker, &place, &mut put).await?, place) {
             (Some(current), Place::Key(_, key)) => Place::Key(current, key),
@@ -237,7 +241,7 @@ pub async fn receive(
         None => source.read_during(place.write(stored, None), &mut charge).await?,
     };
     source.write_to(&mut writer, &mut charge).await?;
-    let sums = finish(source)?;
+    let sums = finish(source).await?;
     let mut put = Put { condition, ..make(&sums) };
     if let Some(current) = current_bucket(asker, &place, &mut put).await? {
         writer.follow(current);

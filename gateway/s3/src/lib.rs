@@ -32,6 +32,7 @@ mod exchange;
 mod form;
 mod front;
 mod gateway;
+mod hashing;
 mod incoming;
 mod level;
 mod lifecycle;
