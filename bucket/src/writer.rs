@@ -118,6 +118,7 @@ impl Place {
             writing: Window::new(),
             renewed: pool.cluster().now(),
             is_put: false,
+            pieces_at_once: PIECES_AT_ONCE,
         })
     }
 
@@ -144,6 +145,7 @@ pub struct Writer {
     sizes: VecDeque<usize>,
     renewed: nacre_types::Instant,
     is_put: bool,
+    pieces_at_once: usize,
 }
 
 impl Writer {
@@ -181,6 +183,11 @@ impl Writer {
         Ok(())
     }
 
+    /// Doubles the pieces in flight, or returns to the usual number.
+    pub fn set_wide_window(&mut self, is_wide: bool) {
+        self.pieces_at_once = if is_wide { 2 * PIECES_AT_ONCE } else { PIECES_AT_ONCE };
+    }
+
     /// Bytes of memory that it holds.
     pub fn memory(&self) -> usize {
         self.filling.capacity() + self.sizes.iter().sum::<usize>()
@@ -208,7 +215,7 @@ impl Writer {
     }
 
     async fn send(&mut self, bytes: Bytes) -> Result<()> {
-        self.wait_for_writes(PIECES_AT_ONCE - 1).await?;
+        self.wait_for_writes(self.pieces_at_once - 1).await?;
         let piece = piece(self.place.pool(), &self.blob.id, self.sent / PIECE_BYTES);
         let offset = self.sent % PIECE_BYTES;
         self.sent += bytes.len() as u64;

@@ -7,7 +7,7 @@ use crate::digest::{Algorithm, Expected, Sums};
 use crate::encryption::{Encryptor, Secret, stored_length};
 use crate::error::{internal, to_s3};
 use crate::hashing::Hashing;
-use crate::memory::{Charge, FREE_BYTES};
+use crate::memory::{Charge, FREE_BYTES, WIDE_HEADROOM};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
 use http::HeaderMap;
@@ -162,6 +162,7 @@ impl<S: Stream<Item = S3Result<Bytes>> + Unpin> Source<S> {
             }
             self.hashing.ready().await?;
             let has_memory = charge.try_hold(writer.memory());
+            writer.set_wide_window(charge.has_headroom(WIDE_HEADROOM));
             if writer.memory() <= FREE_BYTES && !self.hashing.has_batch() {
                 self.read().await?;
             } else if has_memory

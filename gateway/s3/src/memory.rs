@@ -10,6 +10,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// What a transfer may hold without a charge.
 pub const FREE_BYTES: usize = 64 << 10;
+/// A transfer widens its window only while this many times its account's memory stays free.
+pub const WIDE_HEADROOM: usize = 6;
 /// Requests of one account in progress. With `FREE_BYTES` and the HTTP buffers, this bounds the
 /// memory that is not charged.
 const REQUESTS_MAX: usize = 2048;
@@ -102,6 +104,12 @@ impl Charge {
             drop(self.split(self.held.bytes - bytes));
         }
         self.try_grow(bytes, 1)
+    }
+
+    /// Whether `headroom` times what the account holds is free.
+    pub fn has_headroom(&self, headroom: usize) -> bool {
+        let held = self.of_account();
+        held * headroom <= self.budget.lock().free
     }
 
     /// What the whole account holds.

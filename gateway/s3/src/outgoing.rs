@@ -3,7 +3,7 @@
 
 use crate::encryption::{Decryptor, Secret};
 use crate::error::{internal, to_s3};
-use crate::memory::{Charge, FREE_BYTES};
+use crate::memory::{Charge, FREE_BYTES, WIDE_HEADROOM};
 use bytes::Bytes;
 use futures_util::stream::{LocalBoxStream, Stream, StreamExt as _, try_unfold};
 use nacre_bucket::{Bucket, Content};
@@ -18,7 +18,7 @@ use std::task::{Context, Poll, ready};
 
 /// How far a download reads ahead, and the headroom in the memory budget that this needs. Stalled
 /// downloads keep what they have read, so they stop short of what the account's uploads may use.
-const WINDOWS: [(u64, usize); 2] = [(4 << 20, 3), (1 << 20, 2)];
+const WINDOWS: [(u64, usize); 3] = [(16 << 20, WIDE_HEADROOM), (4 << 20, 3), (1 << 20, 2)];
 
 /// Bytes that stay charged until the connection has written them.
 struct Charged {
