@@ -72,7 +72,7 @@ pub struct ServeArgs {
     /// of a request than Version 4. Presigned URLs and forms can always use it.
     #[arg(long)]
     old_signatures: bool,
-    /// Number of worker threads, at most 64. Default: one for each CPU, at most 4.
+    /// Number of worker threads, at most 64. Default: one for each CPU.
     #[arg(long, value_name = "N")]
     workers: Option<usize>,
 }
@@ -234,7 +234,7 @@ impl ServeArgs {
             stopping,
         };
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let workers = self.workers.unwrap_or(processors.min(4)).clamp(1, WORKERS_MAX);
+        let workers = self.workers.unwrap_or(processors).clamp(1, WORKERS_MAX);
         let start = |parts: Parts| {
             std::thread::spawn(move || {
                 if let Err(error) =
