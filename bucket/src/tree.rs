@@ -27,6 +27,9 @@ const HOPS_MAX: usize = 64;
 const HOPS_TO_MAP: usize = 8;
 /// Who waits for a move asks again after so long, then after twice as long, and so on.
 const MOVE_PAUSE: Duration = Duration::from_millis(20);
+/// Most moves end sooner, so a call first retries this often, after a shorter pause.
+const QUICK_RETRIES: usize = 8;
+const QUICK_PAUSE: Duration = Duration::from_millis(5);
 
 #[derive(Clone)]
 pub(crate) struct Tree {
@@ -124,7 +127,8 @@ impl Tree {
         let (mut range, mut waits) = (self.nearest(key), 0);
         // The map may name a range that was merged long ago. Going back to it would never end.
         let mut redirected = Vec::new();
-        for hop in 1..=HOPS_MAX {
+        let mut quick_retries = 0;
+        for hop in 1..=HOPS_MAX + QUICK_RETRIES {
             let refused = match self.range(range).index(request.clone()).await? {
                 Ok(answer) => return Ok((range, answer)),
                 Err(refused) => refused,
@@ -145,6 +149,11 @@ impl Tree {
                 Ok(Reason::NoRange) if range != 0 => {
                     self.inner.known.borrow_mut().retain(|_, known| *known != range);
                     self.nearest(key)
+                }
+                Ok(Reason::Filling | Reason::Moving) if quick_retries < QUICK_RETRIES => {
+                    quick_retries += 1;
+                    self.pool().cluster().sleep(QUICK_PAUSE).await;
+                    range
                 }
                 Ok(reason @ (Reason::Filling | Reason::Moving)) => {
                     waits += 1;

@@ -44,6 +44,7 @@ mod range;
 mod record;
 mod rows;
 mod shape;
+mod split_point;
 mod table;
 mod uploads;
 mod versions;

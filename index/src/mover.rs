@@ -7,8 +7,8 @@
 use crate::call::*;
 use crate::header::{AT_TOP_SPLIT, Moved};
 use crate::keys;
+use crate::split_point::{AFTER_CONTENT, Weights};
 use bytes::Bytes;
-use std::collections::BTreeMap;
 
 /// Changed rows are copied until so few are left,
 const NOTES_LEFT: usize = 32;
@@ -30,7 +30,7 @@ pub enum Step {
 #[derive(Clone, Debug)]
 enum At {
     Stat,
-    Weigh { after: Bytes, bytes: BTreeMap<Bytes, usize> },
+    Weigh { after: Bytes, weights: Weights },
     Offer,
     Offered,
     Fill,
@@ -171,21 +171,18 @@ impl Mover {
                     self.key = end.into();
                     At::Offer
                 } else {
-                    At::Weigh { after: Bytes::new(), bytes: BTreeMap::new() }
+                    At::Weigh { after: AFTER_CONTENT, weights: Weights::default() }
                 }
             }
-            At::Weigh { bytes, .. } => {
+            At::Weigh { weights, .. } => {
                 let page = read::<ExportRows>(reply)?;
-                let mut bytes = bytes.clone();
-                for row in &page.rows {
-                    let key = keys::split(&row.key).map(|(key, _)| key).unwrap_or_default();
-                    *bytes.entry(key).or_default() += row.key.len() + row.value.len();
-                }
+                let mut weights = weights.clone();
+                page.rows.iter().for_each(|row| weights.add(row));
                 match page.rows.last().filter(|_| page.more) {
-                    Some(last) => At::Weigh { after: last.key.clone(), bytes },
+                    Some(last) => At::Weigh { after: last.key.clone(), weights },
                     None => {
                         // A single key is never split.
-                        self.key = middle(&bytes).ok_or(Some(Reason::NotNow.into()))?;
+                        self.key = weights.split_point().ok_or(Some(Reason::NotNow.into()))?;
                         At::Offer
                     }
                 }
@@ -270,18 +267,4 @@ impl Mover {
 /// An answer that does not decode is as good as lost.
 fn read<R: Request>(reply: &Reply) -> Result<R::Answer, Option<Refused>> {
     reply.to::<R>().ok_or(None)?.map_err(Some)
-}
-
-/// The key that has half of the bytes before it; not the first one.
-fn middle(bytes: &BTreeMap<Bytes, usize>) -> Option<Bytes> {
-    let half = bytes.values().sum::<usize>() / 2;
-    let mut before = 0;
-    let mut after_first = bytes.iter().map(|(key, bytes)| {
-        let so_far = before;
-        before += bytes;
-        (key, so_far)
-    });
-    after_first.next()?;
-    let last = bytes.last_key_value().map(|(key, _)| key).filter(|_| bytes.len() > 1);
-    after_first.find(|(_, before)| *before >= half).map(|(key, _)| key).or(last).cloned()
 }

@@ -294,6 +294,17 @@ fn names_that_grow_are_split_at_the_end() {
 }
 
 #[test]
+fn names_that_grow_out_of_order_move_only_a_tenth() {
+    let mut world = World::new(1);
+    for at in 0..800 {
+        world.send(0, &small(&format!("2024-{:04}", at ^ 15), "x").into());
+    }
+    world.run(Mover::split(0, 1));
+    let objects = [0, 1].map(|range| world.header(range).unwrap().counters.objects);
+    assert!((75..=85).contains(&objects[1]) && objects[0] + objects[1] == 800, "{objects:?}");
+}
+
+#[test]
 fn a_range_is_split_in_the_middle_of_its_bytes() {
     let mut world = World::new(2);
     for at in (0..300).rev() {
