@@ -152,7 +152,7 @@ impl Messenger {
         })?;
         let address = socket.local_addr().unwrap_or_else(|_| config.bind_address());
         let server = config.listen.map(|_| (*quic.server_far).clone());
-        let runtime = std::sync::Arc::new(udp::Reactor);
+        let runtime = std::sync::Arc::new(udp::Reactor::default());
         let endpoint = quinn::Endpoint::new(quic.endpoint.clone(), server, socket, runtime)
             .map_err(|source| BindError::Socket { address, source })?;
         let monitors = config.credentials.current_monitors();

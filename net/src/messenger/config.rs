@@ -13,10 +13,10 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// UDP payload where the path allows it. quinn sends 10 segments a call and a call takes 65,527
-/// bytes: above 6,552 segmentation offload fails once and is then off for good.
-const MTU_BYTES: u16 = 6500;
-const UDP_PAYLOAD_BYTES_MAX: u16 = 6552;
+/// The IPv6 and UDP headers.
+const HEADER_BYTES: u16 = 48;
+/// UDP payload where the path allows it: that of a jumbo frame.
+pub(super) const MTU_BYTES: u16 = 9000 - HEADER_BYTES;
 /// Kernel buffers of the socket, each direction.
 pub(super) const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 /// One stream per lane, and some to spare for lanes of later versions. Each may hold one incomplete
@@ -141,7 +141,7 @@ impl Quic {
         server_near.transport_config(narrow(true));
 
         let mut endpoint = endpoint_config(config);
-        endpoint.max_udp_payload_size(UDP_PAYLOAD_BYTES_MAX).map_err(|e| e.to_string())?;
+        endpoint.max_udp_payload_size(MTU_BYTES).map_err(|e| e.to_string())?;
         Ok(Quic {
             endpoint,
             client_near,
@@ -212,10 +212,12 @@ fn transport(config: &MessengerConfig, socket_buffer_bytes: usize, near: bool) -
         .congestion_controller_factory(Arc::new(LanWindow::default()));
     let mut discovery = MtuDiscoveryConfig::default();
     discovery.upper_bound(MTU_BYTES);
-    transport.mtu_discovery_config(Some(discovery));
-    if near {
-        transport.initial_mtu(MTU_BYTES);
+    if near && let Ok(mtu) = super::socket::loopback_mtu() {
+        let bytes = mtu.saturating_sub(HEADER_BYTES).min(MTU_BYTES);
+        transport.initial_mtu(bytes);
+        discovery.upper_bound(bytes);
     }
+    transport.mtu_discovery_config(Some(discovery));
     let mut acks = AckFrequencyConfig::default();
     acks.ack_eliciting_threshold(VarInt::from_u32(10))
         .max_ack_delay(Some(Duration::from_millis(2)));

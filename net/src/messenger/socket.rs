@@ -5,7 +5,7 @@ use super::{BindError, MessengerConfig};
 use rustix::net::sockopt;
 use socket2::{Domain, Protocol, Socket, Type};
 use std::io;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 
 /// The socket, and the receive buffer the kernel granted.
 pub(super) fn bind(config: &MessengerConfig) -> Result<(UdpSocket, usize), BindError> {
@@ -19,6 +19,13 @@ pub(super) fn bind(config: &MessengerConfig) -> Result<(UdpSocket, usize), BindE
         );
     }
     Ok((socket, granted))
+}
+
+/// The MTU between processes of this network namespace. Nothing is sent.
+pub(super) fn loopback_mtu() -> io::Result<u16> {
+    let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
+    socket.connect(socket.local_addr()?)?;
+    Ok(sockopt::ip_mtu(&socket)?.try_into().unwrap_or(u16::MAX))
 }
 
 pub(super) fn open(address: SocketAddr) -> io::Result<(UdpSocket, usize)> {

@@ -46,7 +46,7 @@ impl Inner {
         let mut address = self.endpoint.local_addr()?;
         address.set_port(0);
         let (config, (socket, _)) = (self.quic.borrow().endpoint.clone(), socket::open(address)?);
-        let endpoint = Endpoint::new(config, None, socket, Arc::new(udp::Reactor))?;
+        let endpoint = Endpoint::new(config, None, socket, Arc::new(udp::Reactor::default()))?;
         self.source_ports.borrow_mut().endpoints.push(endpoint.clone());
         Ok(endpoint)
     }

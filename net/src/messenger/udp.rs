@@ -6,14 +6,18 @@
 //! not fill its batch has emptied the socket; no second call has to find that out.
 #![allow(unsafe_code)]
 
+mod coalesce;
+
+use super::config::MTU_BYTES;
+use coalesce::{CALL_BYTES_MAX, Coalescer, TRANSMIT_SEGMENTS};
 use quinn::udp::{BATCH_SIZE, RecvMeta, Transmit, UdpSocketState};
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
 use std::future::Future;
 use std::io::{self, IoSliceMut};
 use std::net::{SocketAddr, UdpSocket};
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 use tokio::io::Interest;
@@ -23,17 +27,33 @@ use tokio::io::unix::AsyncFd;
 /// it is decrypted and put together.
 const BATCH_BYTES: usize = 128 << 10;
 
-/// quinn's tokio runtime with sockets of ours.
-#[derive(Debug)]
-pub(super) struct Reactor;
+const _: () = assert!(MTU_BYTES as usize * TRANSMIT_SEGMENTS <= CALL_BYTES_MAX);
+
+/// quinn's tokio runtime with a socket of ours, for one endpoint.
+#[derive(Debug, Default)]
+pub(super) struct Reactor {
+    socket: OnceLock<Weak<EndpointSocket>>,
+}
 
 impl Runtime for Reactor {
     fn new_timer(&self, at: Instant) -> Pin<Box<dyn AsyncTimer>> {
         TokioRuntime.new_timer(at)
     }
 
-    fn spawn(&self, future: Pin<Box<dyn Future<Output = ()> + Send>>) {
-        TokioRuntime.spawn(future);
+    /// Flushes the socket whenever one of quinn's tasks yields, so no datagram waits for a timer.
+    fn spawn(&self, mut task: Pin<Box<dyn Future<Output = ()> + Send>>) {
+        let socket = self.socket.get().and_then(Weak::upgrade);
+        let socket = socket.expect("an endpoint has a socket before it has tasks");
+        let mut room = Room { socket, watched: None };
+        tokio::spawn(std::future::poll_fn(move |cx| {
+            let mut poll = task.as_mut().poll(cx);
+            // A connection yields after three transmits, which is half a call on Ethernet.
+            if poll.is_pending() && !room.socket.coalescer().is_empty() {
+                poll = task.as_mut().poll(cx);
+            }
+            room.flush(cx);
+            poll
+        }));
     }
 
     fn wrap_udp_socket(&self, socket: UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
@@ -41,7 +61,10 @@ impl Runtime for Reactor {
         let state = UdpSocketState::new((&socket).into())?;
         let socket = watch(socket, Interest::READABLE)?;
         let (full, batch) = (AtomicBool::new(false), AtomicUsize::new(BATCH_SIZE));
-        Ok(Arc::new(EndpointSocket { socket, state, full, batch }))
+        let coalescer = Mutex::default();
+        let socket = Arc::new(EndpointSocket { socket, state, full, batch, coalescer });
+        self.socket.set(Arc::downgrade(&socket)).expect("an endpoint is never bound again");
+        Ok(socket)
     }
 
     fn now(&self) -> Instant {
@@ -64,6 +87,25 @@ struct EndpointSocket {
     full: AtomicBool,
     /// Datagrams to ask for next, by the size of the last ones.
     batch: AtomicUsize,
+    coalescer: Mutex<Coalescer>,
+}
+
+impl EndpointSocket {
+    fn coalescer(&self) -> MutexGuard<'_, Coalescer> {
+        self.coalescer.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        let sent = self.state.send(self.socket.get_ref().into(), transmit);
+        if matches!(&sent, Err(error) if error.kind() == io::ErrorKind::WouldBlock) {
+            self.full.store(true, Ordering::Relaxed);
+        }
+        sent
+    }
+
+    fn flush(&self) -> io::Result<()> {
+        self.coalescer().flush(|transmit| self.send(transmit))
+    }
 }
 
 impl AsyncUdpSocket for EndpointSocket {
@@ -72,11 +114,7 @@ impl AsyncUdpSocket for EndpointSocket {
     }
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
-        let sent = self.state.send(self.socket.get_ref().into(), transmit);
-        if matches!(&sent, Err(error) if error.kind() == io::ErrorKind::WouldBlock) {
-            self.full.store(true, Ordering::Relaxed);
-        }
-        sent
+        self.coalescer().push(transmit, |transmit| self.send(transmit))
     }
 
     fn poll_recv(
@@ -114,7 +152,7 @@ impl AsyncUdpSocket for EndpointSocket {
     }
 
     fn max_transmit_segments(&self) -> usize {
-        self.state.max_gso_segments()
+        self.state.max_gso_segments().min(TRANSMIT_SEGMENTS)
     }
 
     fn max_receive_segments(&self) -> usize {
@@ -129,6 +167,18 @@ struct Room {
     /// The same socket under another descriptor, while it is full. A new watch starts with the
     /// state as it is.
     watched: Option<AsyncFd<UdpSocket>>,
+}
+
+impl Room {
+    /// Sends the buffered datagrams, or has the task woken when the socket is writable.
+    fn flush(&mut self, cx: &mut Context<'_>) {
+        while self.socket.flush().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
+            if !matches!(Pin::new(&mut *self).poll_writable(cx), Poll::Ready(Ok(()))) {
+                return;
+            }
+        }
+        self.watched = None;
+    }
 }
 
 impl UdpPoller for Room {
