@@ -15,6 +15,7 @@
 //! when its future completes.
 
 mod announce;
+mod backoff;
 mod blocks;
 mod changes;
 mod clones;

@@ -135,7 +135,8 @@ pub(super) async fn change(
     decide: impl AsyncFn(Vec<Option<Bytes>>) -> Result<Option<ObjectRequest>>,
 ) -> Result<()> {
     let object = pool.object(DIRECTORY);
-    for _ in 0..UPDATE_ATTEMPTS {
+    for attempt in 0..UPDATE_ATTEMPTS {
+        super::backoff::before_attempt(pool.cluster(), attempt).await;
         let (found, guard) = match object.run(ObjectRequest::new().omap_get(keys)).await {
             Ok(response) => {
                 let pairs = response.pairs(0)?.0;

@@ -241,7 +241,8 @@ impl Header {
         id: &str,
         mut change: impl FnMut(&mut Header) -> Result<()>,
     ) -> Result<Header> {
-        for _ in 0..UPDATE_ATTEMPTS {
+        for attempt in 0..UPDATE_ATTEMPTS {
+            super::backoff::before_attempt(pool.cluster(), attempt).await;
             let before = Header::read(pool, id).await?;
             let mut after = before.clone();
             change(&mut after)?;

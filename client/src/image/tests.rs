@@ -12,6 +12,7 @@ use std::time::Duration;
 
 mod changes;
 mod clones;
+mod contention;
 mod families;
 mod killed;
 mod migration;
