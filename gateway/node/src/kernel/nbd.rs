@@ -8,15 +8,15 @@ use super::netlink::{self, NESTED, attribute};
 use super::request::{DATA_BYTES_MAX, LENGTH_MAX, REQUEST_BYTES, Request, slices};
 use crate::Refusal;
 use bytes::Buf as _;
-use nacre_gateway::Export;
-use std::io;
+use nacre_gateway::{Export, Segment};
+use std::io::{self, IoSlice};
 use std::os::fd::AsRawFd as _;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::task::{JoinHandle, JoinSet, spawn_local};
 
@@ -156,14 +156,32 @@ async fn transmit(
             let error = done.as_ref().err().copied().unwrap_or(0);
             let mut reply = [REPLY_MAGIC, error].map(u32::to_be_bytes).concat();
             reply.extend(cookie.to_be_bytes());
-            slices(&done.unwrap_or_default()).iter().for_each(|slice| reply.extend(*slice));
+            let segments = done.unwrap_or_default();
             // A broken socket is noticed by its reader.
-            let _ = output.lock().await.write_all(&reply).await;
+            let _ = send(&mut *output.lock().await, &reply, &segments).await;
         });
         while running.try_join_next().is_some() {}
     };
     while running.join_next().await.is_some() {}
     ended
+}
+
+/// Writes a reply without copying its data.
+async fn send(
+    output: &mut (impl AsyncWrite + Unpin),
+    header: &[u8],
+    segments: &[Segment],
+) -> io::Result<()> {
+    let mut parts: Vec<_> =
+        [header].into_iter().chain(slices(segments)).map(IoSlice::new).collect();
+    let mut rest = &mut parts[..];
+    while !rest.is_empty() {
+        match output.write_vectored(rest).await? {
+            0 => return Err(io::ErrorKind::WriteZero.into()),
+            written => IoSlice::advance_slices(&mut rest, written),
+        }
+    }
+    Ok(())
 }
 
 /// The next request with its cookie and length; `None` when the kernel says goodbye.
@@ -187,4 +205,22 @@ async fn receive(input: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<(u64
         _ => Request::Unknown,
     };
     Ok(Some((cookie, length, request)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_reply_larger_than_the_socket_arrives_whole() {
+        let (mut output, mut input) = tokio::net::UnixStream::pair().unwrap();
+        let data: Vec<u8> = (0..700_000).map(|n| (n % 251) as u8).collect();
+        let expected = [b"head", &vec![0; 200_000][..], &data].concat();
+        let segments =
+            [Segment::Zero(200_000), Segment::Data(data.into()), Segment::Data("".into())];
+        let sent = async move { send(&mut output, b"head", &segments).await };
+        let mut received = Vec::new();
+        tokio::try_join!(sent, input.read_to_end(&mut received)).unwrap();
+        assert!(received == expected);
+    }
 }
