@@ -7,6 +7,10 @@ use crate::index::shard::Shard;
 use nacre_types::ObjectId;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
+/// Bound on the names and xattrs of cached objects. A count does not bound them: one object may
+/// have 1 MiB of xattrs.
+const METADATA_BYTES_MAX: usize = 16 << 20;
+
 /// An object in memory, with what a transaction under way has changed in it.
 #[derive(Default, Debug)]
 pub(crate) struct Object {
@@ -18,13 +22,22 @@ pub(crate) struct Object {
     pub recent: bool,
 }
 
-/// Bounded by objects and shards, evicting by second chance.
+/// The memory that an entry's xattrs and the two copies of its name take.
+fn metadata_bytes(id: &ObjectId, object: &Object) -> usize {
+    let attrs = object.onode.iter().flat_map(|onode| &onode.attrs);
+    let attrs: usize =
+        attrs.map(|pair| size_of_val(pair) + pair.key.len() + pair.value.len()).sum();
+    attrs + 2 * (id.namespace.len() + id.name.len())
+}
+
+/// Bounded by objects, shards and [`METADATA_BYTES_MAX`], evicting by second chance.
 #[derive(Debug)]
 pub(crate) struct Cache {
     /// `None` while a transaction has it.
     objects: HashMap<ObjectId, Option<Box<Object>>>,
     queue: VecDeque<ObjectId>,
     shards: usize,
+    metadata_bytes: usize,
     objects_max: usize,
     shards_max: usize,
 }
@@ -36,6 +49,7 @@ impl Cache {
             objects: HashMap::new(),
             queue: VecDeque::new(),
             shards: 0,
+            metadata_bytes: 0,
             objects_max,
             shards_max,
         }
@@ -50,6 +64,7 @@ impl Cache {
     pub fn take(&mut self, id: &ObjectId) -> Option<Box<Object>> {
         let mut object = self.objects.get_mut(id)?.take()?;
         self.shards -= object.shards.len();
+        self.metadata_bytes -= metadata_bytes(id, &object);
         object.recent = true;
         Some(object)
     }
@@ -58,6 +73,7 @@ impl Cache {
     pub fn put(&mut self, id: &ObjectId, object: Box<Object>) {
         debug_assert!(!object.dirty && object.dirty_shards.is_empty());
         self.shards += object.shards.len();
+        self.metadata_bytes += metadata_bytes(id, &object);
         if let Some(slot) = self.objects.get_mut(id) {
             *slot = Some(object);
         } else {
@@ -66,10 +82,13 @@ impl Cache {
         }
     }
 
-    /// Drops objects until both bounds hold, the oldest first, passing once over those that were
+    /// Drops objects until all bounds hold, the oldest first, passing once over those that were
     /// used. Called between transactions.
     pub fn evict(&mut self) {
-        while self.objects.len() > self.objects_max || self.shards > self.shards_max {
+        while self.objects.len() > self.objects_max
+            || self.shards > self.shards_max
+            || self.metadata_bytes > METADATA_BYTES_MAX
+        {
             let Some(id) = self.queue.pop_front() else { return };
             let Some(Some(object)) = self.objects.get_mut(&id) else { continue };
             if object.recent && self.queue.len() > 1 {
@@ -77,8 +96,46 @@ impl Cache {
                 self.queue.push_back(id);
             } else {
                 self.shards -= object.shards.len();
+                self.metadata_bytes -= metadata_bytes(&id, object);
                 self.objects.remove(&id);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytes::Bytes;
+    use nacre_types::{PoolId, SnapId};
+    use nacre_wire::transaction::Pair;
+
+    #[test]
+    fn large_xattrs_evict_objects_and_count_only_while_they_exist() {
+        let id = |hash: u32| ObjectId {
+            pool: PoolId(1),
+            hash,
+            namespace: String::new(),
+            name: hash.to_string(),
+            snap: SnapId(0),
+        };
+        let cached = |cache: &Cache| (0..200).filter(|&n| cache.peek(&id(n)).is_some()).count();
+        let pair = Pair { key: "user.a".into(), value: Bytes::from(vec![0; 1 << 20]) };
+        let add = |cache: &mut Cache, n| {
+            let onode = Some(Onode { attrs: vec![pair.clone()], ..Onode::default() });
+            cache.put(&id(n), Box::new(Object { onode, ..Object::default() }));
+            cache.evict();
+        };
+        let mut cache = Cache::new(1000, 1000);
+        (0..100).for_each(|n| add(&mut cache, n));
+        assert_eq!(cached(&cache), 15);
+
+        for n in 85..100 {
+            let mut object = cache.take(&id(n)).unwrap();
+            object.onode.as_mut().unwrap().remove_attr(b"user.a");
+            cache.put(&id(n), object);
+        }
+        (100..115).for_each(|n| add(&mut cache, n));
+        assert_eq!(cached(&cache), 30);
     }
 }
