@@ -28,7 +28,7 @@ usage:
   cargo xtask sim --mutants [--mutant NAME] [--table]    bugs on purpose, and who catches each
   cargo xtask fuzz [TARGET] [--seconds N] [--keep]       coverage-guided fuzzing of every decoder, N seconds in all
   cargo xtask thrash [--minutes M] [--seed S] [--netns]  faults on real processes under fio and an object workload
-  cargo xtask perf ageing|clones|recovery|monitors       what takes a cluster and minutes to measure
+  cargo xtask perf peers|ageing|clones|recovery|...      what takes a cluster and minutes to measure
   cargo xtask plot FILE... [--out DIR]                   pictures and a table of what `perf images` measured
   cargo xtask image OUT.tar [--name NAME:TAG]            the container image, made without Docker
   cargo xtask test ARTIFACTS [NAME=COMMAND]...           run test programs side by side, as ./x test does

@@ -13,6 +13,7 @@ mod library;
 mod meter;
 mod metrics;
 mod monitors;
+mod peers;
 mod recovery;
 mod side;
 mod startup;
@@ -25,6 +26,8 @@ use std::process::ExitCode;
 
 const USAGE: &str = "\
 usage:
+  cargo xtask perf peers    [--help]
+      block, file and S3 workloads beside Ceph, MinIO, Garage and SeaweedFS, which it starts
   cargo xtask perf images   --peer DIR/ceph.conf [--seconds S] [--size 1G] [--rounds N]
       block loads beside Ceph's image rbd/bench, natively and over NBD; prints JSON for `plot`
   cargo xtask perf ageing   [--seconds S] [--size 1G] [--snapshots N]
@@ -74,6 +77,9 @@ pub struct Args {
 
 pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     let Some((&what, words)) = words.split_first() else { bail!(USAGE) };
+    if what == "peers" {
+        return peers::main(words);
+    }
     let mut args = Args {
         seconds: 6.0,
         size: "1G".into(),

@@ -75,6 +75,7 @@ impl Connection<'_> {
     pub fn open(endpoint: &Endpoint) -> anyhow::Result<Connection<'_>> {
         let stream = TcpStream::connect(&endpoint.address).context(endpoint.address.clone())?;
         stream.set_nodelay(true)?;
+        stream.set_read_timeout(Some(Duration::from_secs(60)))?;
         Ok(Connection { endpoint, stream: BufReader::new(stream) })
     }
 
@@ -86,8 +87,33 @@ impl Connection<'_> {
         query: &str,
         body: &[u8],
     ) -> anyhow::Result<(u16, Vec<u8>)> {
+        let (status, length) = self.send(method, path, query, body)?;
+        Ok((status, self.body(length)?))
+    }
+
+    /// Reads an object that must be exactly as long as `buffer`.
+    pub fn get_into(&mut self, path: &str, buffer: &mut [u8]) -> anyhow::Result<()> {
+        let (status, length) = self.send("GET", path, "", &[])?;
+        ensure!(
+            (status, length) == (200, Some(buffer.len())),
+            "GET {path}: status {status}, length {length:?}"
+        );
+        Ok(self.stream.read_exact(buffer)?)
+    }
+
+    /// Sends a request. Returns the reply's status, and its length unless it is chunked.
+    fn send(
+        &mut self,
+        method: &str,
+        path: &str,
+        query: &str,
+        body: &[u8],
+    ) -> anyhow::Result<(u16, Option<usize>)> {
         let head = self.endpoint.head(method, path, query, body.len());
-        self.stream.get_mut().write_all(&[head.as_bytes(), body].concat())?;
+        // A small body shares the head's packet, and a large one is not copied.
+        let (first, rest) = body.split_at(body.len().min(16 << 10));
+        self.stream.get_mut().write_all(&[head.as_bytes(), first].concat())?;
+        self.stream.get_mut().write_all(rest)?;
         let (mut line, mut status, mut length) = (String::new(), 0, Some(0));
         loop {
             line.clear();
@@ -104,7 +130,7 @@ impl Connection<'_> {
                 length = None;
             }
         }
-        Ok((status, self.body(length)?))
+        Ok((status, length))
     }
 
     /// Reads a body of that length, or of chunks.

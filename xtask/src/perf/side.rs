@@ -92,28 +92,7 @@ impl Side for Nacre {
     }
 
     fn load(&self, load: &Load, seconds: f64) -> anyhow::Result<Sample> {
-        let (block, depth, seconds) =
-            (load.block.to_string(), load.depth.to_string(), format!("{seconds:.2}"));
-        let args = [
-            "image",
-            "bench",
-            IMAGE,
-            "--rw",
-            load.rw,
-            "--bs",
-            &block,
-            "--qd",
-            &depth,
-            "--seconds",
-            &seconds,
-        ];
-        let told = self.0.json(&args)?;
-        Ok(Sample {
-            ops: number(&told, "/ops")?,
-            per_second: number(&told, "/iops")?,
-            p50_us: number(&told, "/lat_us/p50")?,
-            p99_us: number(&told, "/lat_us/p99")?,
-        })
+        run_image_bench(self.0.command(&[]), load, seconds)
     }
 
     fn kill_osd(&self, osd: u32) -> anyhow::Result<()> {
@@ -214,9 +193,24 @@ impl Side for Ceph {
     }
 }
 
+/// Runs a load with a `nacre` whose cluster is set.
+pub fn run_image_bench(mut nacre: Command, load: &Load, seconds: f64) -> anyhow::Result<Sample> {
+    nacre.args(["image", "bench", IMAGE, "--json", "--rw", load.rw]);
+    nacre.arg(format!("--bs={}", load.block)).arg(format!("--qd={}", load.depth));
+    let report: Value = serde_json::from_str(&run(nacre.arg(format!("--seconds={seconds:.2}")))?)?;
+    Ok(Sample {
+        ops: number(&report, "/ops")?,
+        per_second: number(&report, "/iops")?,
+        p50_us: number(&report, "/lat_us/p50")?,
+        p99_us: number(&report, "/lat_us/p99")?,
+    })
+}
+
 /// Runs a load with a `fio` whose job and engine are set.
 pub fn run_fio(mut fio: Command, load: &Load, seconds: f64) -> anyhow::Result<Sample> {
     fio.args(["--output-format=json", "--thread=1", "--time_based=1", "--norandommap=1"]);
+    // Otherwise every round reads the blocks that the previous one left in a cache.
+    fio.arg("--randrepeat=0");
     fio.args(["--clat_percentiles=0", "--lat_percentiles=1", "--percentile_list=50:99"]);
     fio.arg(format!("--rw={}", load.rw)).arg(format!("--bs={}", load.block));
     fio.arg(format!("--iodepth={}", load.depth)).arg(format!("--runtime={:.0}ms", seconds * 1e3));

@@ -1,0 +1,81 @@
+//! The workloads, each with the peer that it is compared with and the ratio that Nacre aims for.
+
+use super::files::Operation;
+use super::objects::{Request, Size};
+use super::systems::System;
+use crate::perf::side::Load;
+
+/// The target of every cell against Ceph in secure mode.
+pub const SECURE_TARGET: f64 = 1.2;
+
+#[derive(Clone, Copy)]
+pub enum Workload {
+    Block(Load),
+    Objects(Request, Size),
+    Files(Operation),
+}
+
+pub struct Cell {
+    pub name: &'static str,
+    pub title: &'static str,
+    pub workload: Workload,
+    /// The fastest of these is the reference.
+    pub peers: &'static [System],
+    pub target: f64,
+}
+
+impl Cell {
+    pub fn service(&self) -> &'static str {
+        match self.workload {
+            Workload::Block(_) => "block",
+            Workload::Objects(..) => "s3",
+            Workload::Files(_) => "files",
+        }
+    }
+}
+
+const CEPH: &[System] = &[System::Ceph];
+const MINIO: &[System] = &[System::MinioNodes];
+const SEAWEED: &[System] = &[System::Seaweed];
+const BEST: &[System] =
+    &[System::Ceph, System::Minio, System::MinioNodes, System::Garage, System::Seaweed];
+
+/// In the order of a run. Random reads precede the sequential one, which fills the OSDs' caches.
+#[rustfmt::skip]
+pub static CELLS: [Cell; 18] = {
+    use {Operation::*, Request::*, Size::*, Workload::*};
+    [
+        cell("block-read-4k-q1", "Block, 4 KiB read, depth 1", block("randread", 4, 1), CEPH, 1.8),
+        cell("block-read-4k-q32", "Block, 4 KiB read, depth 32", block("randread", 4, 32), CEPH, 2.6),
+        cell("block-read-1m", "Block, 1 MiB read", block("read", 1024, 16), CEPH, 1.1),
+        cell("block-write-1m", "Block, 1 MiB write", block("write", 1024, 16), CEPH, 1.2),
+        cell("block-write-4k-q1", "Block, 4 KiB write, depth 1", block("randwrite", 4, 1), CEPH, 2.2),
+        cell("block-write-4k-q32", "Block, 4 KiB write, depth 32", block("randwrite", 4, 32), CEPH, 4.3),
+        cell("files-untar", "Files, untar", Files(Untar), CEPH, 4.5),
+        cell("files-stat", "Files, repeated stat", Files(Stat), SEAWEED, 1.2),
+        cell("files-git-status", "Files, repeated git status", Files(GitStatus), SEAWEED, 1.2),
+        cell("files-append", "Files, append and fsync", Files(Append), CEPH, 1.5),
+        cell("files-create", "Files, create", Files(Create), CEPH, 4.0),
+        cell("s3-put-4k", "S3, 4 KiB PUT", Objects(Put, Small), BEST, 3.5),
+        cell("s3-get-4k", "S3, 4 KiB GET", Objects(Get, Small), BEST, 3.0),
+        cell("s3-put-1m", "S3, 1 MiB PUT", Objects(Put, Medium), BEST, 1.4),
+        cell("s3-get-1m-cold", "S3, 1 MiB GET, cold", Objects(ColdGet, Medium), BEST, 1.3),
+        cell("s3-get-1m-repeated", "S3, 1 MiB GET, repeated", Objects(Get, Medium), BEST, 1.3),
+        cell("s3-put-256m", "S3, 256 MiB PUT", Objects(Put, Large), MINIO, 1.1),
+        cell("s3-get-256m", "S3, 256 MiB GET, cold", Objects(ColdGet, Large), MINIO, 1.1),
+    ]
+};
+
+const fn block(rw: &'static str, kib: u64, depth: u32) -> Workload {
+    Workload::Block(Load { rw, block: kib << 10, depth })
+}
+
+const fn cell(
+    name: &'static str,
+    title: &'static str,
+    workload: Workload,
+    peers: &'static [System],
+    target: f64,
+) -> Cell {
+    Cell { name, title, workload, peers, target }
+}

@@ -1,0 +1,144 @@
+//! The systems that are compared, and a running cluster of one. `xtask/peers/` starts them.
+
+use super::objects::Bucket;
+use super::options::Options;
+use super::run_in;
+use super::usage::Daemons;
+use crate::perf::side::{Ceph, Load, Sample, Side as _, run_image_bench};
+use anyhow::{Context as _, ensure};
+use nacre_tests::node::Process;
+use std::path::Path;
+use std::process::Command;
+use tempfile::TempDir;
+
+/// At scale 1.
+const START_TIMEOUT_SECONDS: u32 = 240;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum System {
+    Nacre,
+    Baseline,
+    Ceph,
+    CephSecure,
+    Minio,
+    MinioNodes,
+    Garage,
+    Seaweed,
+}
+
+impl System {
+    pub const PEERS: [System; 6] =
+        [Self::Ceph, Self::CephSecure, Self::Minio, Self::MinioNodes, Self::Garage, Self::Seaweed];
+
+    pub fn all() -> impl Iterator<Item = System> {
+        [Self::Nacre, Self::Baseline].into_iter().chain(Self::PEERS)
+    }
+
+    /// On the command line and in `results.json`.
+    pub fn name(self) -> &'static str {
+        self.labels().0
+    }
+
+    pub fn title(self) -> &'static str {
+        self.labels().1
+    }
+
+    fn labels(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Nacre => ("nacre", "Nacre"),
+            Self::Baseline => ("baseline", "Baseline"),
+            Self::Ceph => ("ceph", "Ceph"),
+            Self::CephSecure => ("ceph-secure", "Ceph (secure)"),
+            Self::Minio => ("minio", "MinIO (1 process)"),
+            Self::MinioNodes => ("minio-4", "MinIO (4 nodes)"),
+            Self::Garage => ("garage", "Garage"),
+            Self::Seaweed => ("seaweedfs", "SeaweedFS"),
+        }
+    }
+
+    pub fn serves(self, service: &str) -> bool {
+        match self {
+            Self::Nacre | Self::Baseline | Self::Ceph | Self::CephSecure => true,
+            Self::Minio | Self::MinioNodes | Self::Garage => service == "s3",
+            Self::Seaweed => service != "block",
+        }
+    }
+
+    fn nacre_program(self, options: &Options) -> Option<&Path> {
+        match self {
+            Self::Nacre => options.nacre.as_deref(),
+            Self::Baseline => options.baseline.as_deref(),
+            _ => None,
+        }
+    }
+
+    fn start_command(self, options: &Options) -> Command {
+        let (script, args) = match self {
+            Self::Nacre => ("nacre", options.settings.iter().map(String::as_str).collect()),
+            Self::Baseline => ("nacre", vec![]),
+            Self::Ceph => ("ceph", vec!["crc"]),
+            Self::CephSecure => ("ceph", vec!["secure"]),
+            Self::Minio => ("minio", vec!["1"]),
+            Self::MinioNodes => ("minio", vec!["4"]),
+            Self::Garage => ("garage", vec![]),
+            Self::Seaweed => ("seaweedfs", vec![]),
+        };
+        let mut command = Command::new("timeout");
+        command.arg("--verbose").arg((START_TIMEOUT_SECONDS * options.scale).to_string());
+        command.arg(crate::tidy::root().join("xtask/peers").join(script));
+        command.args(self.nacre_program(options)).args(args);
+        command.env("SERVICES", options.services(self).join(" "));
+        command.env("PORT", (2000 + 100 * self as u32).to_string());
+        command.env("STORE_MIB", options.store_mib().to_string());
+        command.env("IMAGE_MIB", options.image_mib().to_string());
+        command
+    }
+}
+
+/// Dropping it stops the daemons and removes the data.
+pub struct Cluster {
+    system: System,
+    pub dir: TempDir,
+    pub daemons: Daemons,
+    pub bucket: Option<Bucket>,
+    /// In seconds, of the block client.
+    pub client_startup_cpu: Option<f64>,
+}
+
+impl Cluster {
+    pub fn start(system: System, options: &Options) -> anyhow::Result<Cluster> {
+        let dir = tempfile::Builder::new().prefix(system.name()).rand_bytes(0).tempdir()?;
+        let (log, url) = (dir.path().join("start.out"), dir.path().join("s3.url"));
+        let status =
+            Process::start(system.start_command(options).current_dir(&dir), &log)?.0.wait()?;
+        let daemons = Daemons::read(&dir.path().join("pids"))?;
+        let mut cluster = Cluster { system, dir, daemons, bucket: None, client_startup_cpu: None };
+        ensure!(status.success(), "{}", run_in(cluster.dir.path(), "tail start.out")?.trim());
+        if url.exists() {
+            let url = std::fs::read_to_string(url)?;
+            cluster.bucket = Some(Bucket::create(system.title(), url.trim()).context("S3")?);
+        }
+        Ok(cluster)
+    }
+
+    pub fn block_load(
+        &self,
+        load: &Load,
+        seconds: f64,
+        options: &Options,
+    ) -> anyhow::Result<Sample> {
+        let Some(program) = self.system.nacre_program(options) else {
+            return Ceph::at(&self.dir.path().join("ceph.conf"))?.load(load, seconds);
+        };
+        let mut nacre = Command::new(program);
+        nacre.env("NACRE_CLUSTER", self.dir.path().join("cluster/admin.nacre"));
+        run_image_bench(nacre, load, seconds)
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        self.daemons.kill();
+        let _ = run_in(self.dir.path(), "umount --lazy mount");
+    }
+}
