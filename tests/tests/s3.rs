@@ -275,3 +275,8 @@ fn lifecycle_rules_expire_only_what_is_due_and_unlocked() -> anyhow::Result<()> 
 fn a_gateway_serves_tls_logs_requests_and_reports_its_health() -> anyhow::Result<()> {
     with_own_gateways("serving")
 }
+
+#[test]
+fn caches_hide_no_change_and_reveal_no_encrypted_content() -> anyhow::Result<()> {
+    with_own_gateways("caches")
+}

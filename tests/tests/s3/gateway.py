@@ -78,8 +78,8 @@ def policy(*statements: dict[str, Any]) -> str:
 class Gateway:
     """A running `nacre s3 serve`. Its clients trust the certificates in the file `trusted`."""
 
-    def __init__(self, endpoint: str, log: Path, trusted: str) -> None:
-        self.endpoint, self.log, self.trusted = endpoint, log, trusted
+    def __init__(self, endpoint: str, log: Path, trusted: str, pid: int) -> None:
+        self.endpoint, self.log, self.trusted, self.pid = endpoint, log, trusted, pid
         self.address = endpoint.split("//")[1]
 
     def client(self, key: Key, service: str = "s3", **config: Any) -> Any:
@@ -128,7 +128,7 @@ def serve(*options: str, listen: str = "127.0.0.1:0", trusted: str = "ca.pem") -
         return re.search(r" on (https?://[\d.:]+)\s", log.read_text())
 
     try:
-        yield Gateway(wait_for("the gateway", endpoint)[1], log, trusted)
+        yield Gateway(wait_for("the gateway", endpoint)[1], log, trusted, process.pid)
         process.terminate()
         assert process.wait(TIMEOUT_S) == 0 and "panicked" not in log.read_text(), log.read_text()
     finally:
