@@ -29,13 +29,16 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 use tokio::task::{JoinHandle, spawn_local};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// Pause before a volume that cannot be taken over now is tried again: its device waits.
 const RETRY_PERIOD: Duration = Duration::from_secs(1);
 /// How long requests that have begun may take when the daemon stops; what is left then is the
 /// successor's.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long an attach waits for the takeover of a device that has no size yet.
+const SETUP_TIMEOUT: Duration = Duration::from_secs(20);
+const SETUP_POLL_PERIOD: Duration = Duration::from_millis(20);
 
 /// Where the daemon keeps what.
 #[derive(Clone, Debug)]
@@ -64,6 +67,36 @@ struct Slot {
     /// Held by whoever changes it.
     turn: Mutex<()>,
     device: RefCell<Option<Attached>>,
+}
+
+impl Slot {
+    /// A loop device appears before the kernel has asked for its size. If the daemon dies in
+    /// between, the device is empty until it is served again.
+    async fn complete_setup(&self) -> Result<(), Refusal> {
+        let deadline: Instant = Instant::now() + SETUP_TIMEOUT;
+        let (device, file, bytes) = loop {
+            {
+                let attached = self.device.borrow();
+                let Some(empty) = attached.as_ref().filter(|one| one.device.bytes() == 0) else {
+                    return Ok(());
+                };
+                match &empty.stage {
+                    Stage::Served(served) => {
+                        let bytes: u64 = served.disk.export().size();
+                        break (empty.device.clone(), empty.place.file(), bytes);
+                    }
+                    Stage::Waiting { reason, .. } if Instant::now() > deadline => {
+                        let text: String = format!("{} is not ready: {reason}", empty.record.name);
+                        return Err(Refusal::new(Kind::Unavailable, text));
+                    }
+                    Stage::Waiting { .. } => {}
+                    Stage::Over(_) | Stage::Left => return Ok(()),
+                }
+            }
+            tokio::time::sleep(SETUP_POLL_PERIOD).await;
+        };
+        device.grow(file, bytes).await
+    }
 }
 
 impl Node {
@@ -249,6 +282,7 @@ impl Node {
             // Somebody took the device away: its number may be another volume's by now.
             self.clear(&slot).await?;
         }
+        slot.complete_setup().await?;
         if let Some(attached) = slot.device.borrow().as_ref() {
             let now = &attached.record.options;
             if (now.read_only, now.shared) == (options.read_only, options.shared) {
