@@ -65,12 +65,7 @@ fn run(program: &str, arguments: &[&str]) {
 fn can_grow(kind: FileSystem) -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap();
     let rights = status.lines().find_map(|line| line.strip_prefix("CapEff:")).unwrap();
-    let can = kind != FileSystem::Ext4
-        || u64::from_str_radix(rights.trim(), 16).unwrap() & (1 << 24) != 0;
-    if !can {
-        eprintln!("skipped: growing {kind} needs CAP_SYS_RESOURCE");
-    }
-    can
+    kind != FileSystem::Ext4 || u64::from_str_radix(rights.trim(), 16).unwrap() & (1 << 24) != 0
 }
 
 fn of(kind: FileSystem) -> Stage {
@@ -97,12 +92,17 @@ async fn each_kind_is_made_once_and_grows_with_its_volume() {
         assert_eq!(fs::read(target.join("file")).unwrap(), b"kept");
         let before = machine.statistics(&target).await.unwrap();
         machine.volumes().grow(id, 2 * BYTES).await.unwrap();
-        if can_grow(kind) {
-            let device = machine.grow(id, Some(&target)).await.unwrap();
-            assert_eq!(device.bytes, 2 * BYTES);
-            let after = machine.statistics(&target).await.unwrap();
-            assert!(after.bytes_total > before.bytes_total + BYTES / 2, "{kind}: {after:?}");
+        if !can_grow(kind) {
+            let refusal = machine.grow(id, Some(&target)).await.unwrap_err();
+            assert_eq!(refusal.kind, Kind::InUse, "{refusal}");
+            machine.unstage(id, &target).await.unwrap();
+            machine.stage(id, &target, Stage::default()).await.unwrap();
         }
+        let device = machine.grow(id, Some(&target)).await.unwrap();
+        assert_eq!(device.bytes, 2 * BYTES);
+        let after = machine.statistics(&target).await.unwrap();
+        assert!(after.bytes_total > before.bytes_total + BYTES / 2, "{kind}: {after:?}");
+        assert_eq!(fs::read(target.join("file")).unwrap(), b"kept");
         machine.unstage(id, &target).await.unwrap();
     }
 }
@@ -121,7 +121,7 @@ async fn a_clone_is_mounted_beside_its_source_and_fills_its_larger_volume() {
         machine.stage(&clone.id, &here, Stage::default()).await.unwrap();
         assert_eq!(fs::read(here.join("file")).unwrap(), b"kept");
         let bytes = machine.statistics(&here).await.unwrap().bytes_total;
-        assert!(bytes > BYTES * 3 / 2 || !can_grow(kind), "{kind}: {bytes}");
+        assert!(bytes > BYTES * 3 / 2, "{kind}: {bytes}");
         machine.unstage(&source.id, &there).await.unwrap();
         machine.unstage(&clone.id, &here).await.unwrap();
     }

@@ -183,7 +183,11 @@ pub(super) async fn check(kind: FileSystem, device: &Path) -> Result<(), Refusal
     if kind != FileSystem::Ext4 {
         return Ok(());
     }
-    let output = run("e2fsck", ["-p", path(device)?]).await?;
+    e2fsck("-p", device).await
+}
+
+pub(super) async fn e2fsck(flags: &str, device: &Path) -> Result<(), Refusal> {
+    let output = run("e2fsck", [flags, path(device)?]).await?;
     match output.code {
         0 => Ok(()),
         // 1: mended. 2: mended, and to be mounted anew, as it will be.
@@ -222,6 +226,15 @@ pub(super) async fn grow(kind: FileSystem, device: &Device, target: &Path) -> Re
         FileSystem::Xfs => run("xfs_growfs", ["-d", path(target)?]).await?,
         FileSystem::Btrfs => run("btrfs", ["filesystem", "resize", "max", path(target)?]).await?,
     };
+    if output.code != 0 && output.err.contains("Permission denied to resize") {
+        // With this kind, the kubelet still mounts the volume for new pods.
+        let message: String = format!(
+            "volume '{}' cannot grow while it is mounted, because ext4 needs CAP_SYS_RESOURCE for \
+             that: stop everything that uses it, and mount it again",
+            device.name
+        );
+        return Err(Refusal::new(Kind::InUse, message));
+    }
     output.success().map(drop)
 }
 

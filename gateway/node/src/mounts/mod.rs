@@ -11,6 +11,7 @@
 mod bind;
 mod file_system;
 mod fsid;
+mod offline_resize;
 pub(crate) mod read_only;
 mod replay;
 mod share_options;

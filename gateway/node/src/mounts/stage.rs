@@ -3,7 +3,7 @@
 use super::file_system::{self, FileSystem, Found};
 use super::table::Table;
 use super::users::{find_mount, listed, users};
-use super::{Place, Stage, fsid, place, replay, resolve, superblock};
+use super::{Place, Stage, fsid, offline_resize, place, replay, resolve, superblock};
 use crate::joined::Step;
 use crate::program::run;
 use crate::{Condition, Content, Device, Devices, Kind, Refusal, Volumes};
@@ -161,6 +161,9 @@ async fn prepare(
             if !device.read_only {
                 step.is("checking its file system");
                 file_system::check(kind, &device.path).await?;
+                if kind == FileSystem::Ext4 {
+                    offline_resize::grow_ext4(device).await?;
+                }
                 if kind == FileSystem::Btrfs {
                     fsid::make_unique(&volumes.find(&device.volume).await?, &device.path).await?;
                 }

@@ -10,10 +10,16 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 const EXT4_OFFSET: u64 = 1024;
+const EXT4_BLOCKS_LOW: usize = 0x4;
+const EXT4_LOG_BLOCK_SIZE: usize = 0x18;
+const EXT4_BLOCKS_PER_GROUP: usize = 0x20;
 const EXT4_STATE: usize = 0x3a;
 const EXT4_STATE_CLEAN: u8 = 0x1;
 const EXT4_INCOMPAT: usize = 0x60;
 const EXT4_INCOMPAT_RECOVER: u8 = 0x4;
+const EXT4_RESERVED_DESCRIPTOR_BLOCKS: usize = 0xce;
+const EXT4_DESCRIPTOR_SIZE: usize = 0xfe;
+const EXT4_BLOCKS_HIGH: usize = 0x150;
 const XFS_MAGIC: &[u8] = b"XFSB";
 const XFS_IN_PROGRESS: usize = 0x7e;
 pub(super) const BTRFS_OFFSET: u64 = 64 << 10;
@@ -67,5 +73,34 @@ pub(super) async fn is_dirty(kind: FileSystem, device: &Path) -> Result<bool, Re
                 _ => Err(output.refusal()),
             }
         }
+    }
+}
+
+/// How large an ext4 file system is, and may become.
+pub(super) struct Ext4Size {
+    pub bytes: u64,
+    /// Up to this size, new group descriptors fit into the blocks that are reserved for them.
+    pub reserved_bytes: u64,
+}
+
+impl Ext4Size {
+    /// `None` if the superblock is invalid.
+    pub async fn read(device: &Path) -> Result<Option<Ext4Size>, Refusal> {
+        Ok(Ext4Size::parse(&read(device, EXT4_OFFSET).await?))
+    }
+
+    fn parse(block: &[u8; 1024]) -> Option<Ext4Size> {
+        let field = |offset: usize, length: usize| -> u64 {
+            block[offset..][..length].iter().rfold(0, |high, byte| high << 8 | u64::from(*byte))
+        };
+        let blocks: u64 = field(EXT4_BLOCKS_HIGH, 4) << 32 | field(EXT4_BLOCKS_LOW, 4);
+        let block_bytes: u64 = 1024 << Some(field(EXT4_LOG_BLOCK_SIZE, 4)).filter(|n| *n <= 6)?;
+        let descriptors: u64 = block_bytes / field(EXT4_DESCRIPTOR_SIZE, 2).max(32);
+        // What one block of descriptors covers.
+        let step: u64 = descriptors * field(EXT4_BLOCKS_PER_GROUP, 4) * block_bytes;
+        let bytes: u64 = blocks.checked_mul(block_bytes)?;
+        let reserve: u64 = step.checked_mul(field(EXT4_RESERVED_DESCRIPTOR_BLOCKS, 2))?;
+        let reserved_bytes: u64 = bytes.checked_next_multiple_of(step)?.checked_add(reserve)?;
+        Some(Ext4Size { bytes, reserved_bytes })
     }
 }
