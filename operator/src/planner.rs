@@ -21,6 +21,7 @@ use std::time::Duration;
 pub use input::*;
 pub use output::*;
 pub use pools::store_pool;
+pub use services::RETAINED;
 
 use crate::report::NodeReport;
 use crate::resources::{ClusterSpec, Phase};

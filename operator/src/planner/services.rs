@@ -8,6 +8,9 @@ use super::{
 use crate::render::csi::NODES_POOL;
 use crate::resources::{FilesystemSpec, Kind, Phase};
 
+/// Names the metadata servers that run while no `Filesystem` has any.
+pub const RETAINED: &str = "retained";
+
 /// Ready, or why not.
 pub(super) type Outcome = Result<(), Progress>;
 
@@ -65,6 +68,7 @@ impl Planner<'_> {
         });
         let Some(storage) = &self.seen.storage else { return };
         self.plan_nodes_pool(storage);
+        self.plan_retained_servers(storage);
         // Volumes can outlast the resource of their pool.
         grants.extend(
             storage.csi_pools.iter().filter(|pool| storage.pools.contains_key(*pool)).cloned(),
@@ -124,6 +128,27 @@ impl Planner<'_> {
         pools?;
         grant(storage, &data_pool, grants).and(first).and(second)?;
         is_served.then_some(()).ok_or_else(|| waiting("waiting for an active metadata server"))
+    }
+
+    /// A file system outlasts its resource, and is a health error unless it is served. Any
+    /// metadata server can serve it.
+    fn plan_retained_servers(&mut self, storage: &Storage) {
+        let resources = &self.desired.filesystems;
+        if resources.contains_key(RETAINED) {
+            return;
+        }
+        let is_server = |workload: &&Workload| matches!(workload, Workload::Mds(..));
+        let is_replaced = self.wanted.iter().filter(is_server).any(|one| self.state(one).is_ready);
+        let is_needed = !storage.filesystems.is_empty() && !is_replaced;
+        let are_all_deleted = resources.values().all(|resource| resource.is_deleting);
+        for server in servers(RETAINED) {
+            let exists = self.seen.workloads.contains_key(&server);
+            if is_needed && (exists || are_all_deleted) {
+                self.wanted.insert(server);
+            } else if exists {
+                self.act(Action::Delete(server));
+            }
+        }
     }
 
     fn run(&mut self, workload: Workload) -> Outcome {

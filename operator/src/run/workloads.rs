@@ -13,7 +13,7 @@ use super::api::{Type, annotation, is_deleting, items, name, text};
 use super::environment::NAMESPACE_ANNOTATION;
 use super::monitors::ADDRESS_ANNOTATION;
 use super::round::Round;
-use crate::planner::{Resource, Workload, WorkloadState, store_pool};
+use crate::planner::{RETAINED, Resource, Workload, WorkloadState, store_pool};
 use crate::render::{self, DISK_ANNOTATION, NODE_ANNOTATION, UUID_ANNOTATION};
 
 /// The [`key`] of the workload with which an object is deleted.
@@ -83,7 +83,12 @@ impl Round<'_> {
                 vec![render::osd(context, image, *id, uuid, node, disk)]
             }
             Workload::Mds(fs, letter) => {
-                let resources = &spec_of(&self.desired.filesystems, fs)?.metadata_server.resources;
+                let filesystems = &self.desired.filesystems;
+                let resources = if fs == RETAINED && !filesystems.contains_key(fs) {
+                    &None
+                } else {
+                    &spec_of(filesystems, fs)?.metadata_server.resources
+                };
                 let name = format!("{fs}-{letter}");
                 let mut objects = vec![render::mds(context, image, fs, &name, resources.as_ref())];
                 objects.extend((*letter == 'a').then(|| render::mds_budget(context, fs)));

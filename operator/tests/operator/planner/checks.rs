@@ -151,6 +151,8 @@ impl World {
         let mut disks = machines.flat_map(|machine| &machine.contents.disks);
         ensure!(disks.all(|disk| disk.state != DiskState::Blank), "a blank disk is unused");
         ensure!(self.storage.osds.values().all(|osd| osd.is_up), "an OSD is left over");
+        let servers = self.pods.keys().filter(|it| matches!(it, Workload::Mds(..))).count();
+        ensure!(servers == 2 * self.storage.filesystems.len(), "{servers} metadata servers");
         ensure!(!self.storage.in_maintenance, "noout is still set");
         let budgets = self.records.budgets.clone().unwrap_or_default();
         ensure!(budgets.monitors > 0 && budgets.osds > 0, "no node can be drained");
