@@ -9,7 +9,6 @@ use super::custom::Custom;
 use super::objects::Objects;
 use super::round::Round;
 use super::storage::Report;
-use super::workloads::spec_of;
 use crate::planner::{Plan, Progress, store_pool};
 use crate::render::MANAGER;
 use crate::resources::{Condition, Kind, Phase, Status};
@@ -34,14 +33,14 @@ impl Round<'_> {
                     "info": self.cluster_info(),
                 })
             }
+            Kind::ObjectStoreUser => {
+                let secret = self.issued_secret(resource);
+                json!({"info": secret.map(|secret| json!({"secretName": secret}))})
+            }
             _ if resource.refusal.is_some() => json!({}),
             Kind::Cluster | Kind::BlockPool | Kind::Filesystem => json!({}),
             Kind::ObjectStore => {
                 json!({"info": {"endpoint": self.endpoint(name).ok(), "pool": store_pool(name)}})
-            }
-            Kind::ObjectStoreUser => {
-                let user = spec_of(&self.desired.users, name).ok();
-                json!({"info": {"secretName": user.map(|user| self.user_secret(name, &user.store))}})
             }
         }
     }

@@ -183,7 +183,9 @@ impl Round<'_> {
                 Ok(self.cluster()?.ask(&create).await.map(drop)?)
             }
             Action::GrantCsi(pools) => self.grant_csi(pools).await,
-            Action::CreateUser { name, store } => self.create_user(name, store).await,
+            Action::CreateUser { name, store } => {
+                self.create_user(find(resources, Kind::ObjectStoreUser, name)?, store).await
+            }
             Action::RemoveUser { name, store } => self.remove_user(name, store).await,
             Action::Release(kind, name) => {
                 // An account outlasts a Secret that was deleted together with its resource.
@@ -193,8 +195,7 @@ impl Round<'_> {
                 {
                     self.remove_user(name, &user.store).await?;
                 }
-                let found = resources.iter().find(|one| one.kind == *kind && one.name() == name);
-                found.context("it does not exist")?.set_finalizer(self.objects, false).await
+                find(resources, *kind, name)?.set_finalizer(self.objects, false).await
             }
             Action::DestroyData => {
                 let agents = self.destroying_agents()?;
@@ -231,4 +232,8 @@ impl Round<'_> {
         }
         Ok(())
     }
+}
+
+fn find<'a>(resources: &'a [Custom], kind: Kind, name: &str) -> Result<&'a Custom> {
+    resources.iter().find(|one| one.kind == kind && one.name() == name).context("it does not exist")
 }

@@ -1,7 +1,8 @@
 //! S3 accounts, and the Secrets with their access keys.
 //!
 //! The key's ID follows from the account's name. So a repeated attempt replaces the key instead of
-//! leaving one behind, and deleting the Secret rotates the secret key.
+//! leaving one behind, and deleting the Secret rotates the secret key. A resource that has never
+//! had a Secret adopts the existing key, which applications may still use after a restore.
 
 use anyhow::{Result, ensure};
 use nacre_bucket::{Error, Store};
@@ -10,6 +11,7 @@ use ring::digest::{SHA256, digest};
 use serde_json::json;
 
 use super::api::{Type, annotation, label, text};
+use super::custom::Custom;
 use super::round::Round;
 use super::secrets::{encode, hex};
 use super::workloads::spec_of;
@@ -34,7 +36,16 @@ impl Round<'_> {
         Ok(format!("{scheme}://{service}.{namespace}.svc:{port}"))
     }
 
-    pub async fn create_user(&mut self, name: &str, store: &str) -> Result<()> {
+    /// The Secret that the status names: none until it has first existed.
+    pub fn issued_secret(&self, user: &Custom) -> Option<String> {
+        let spec = spec_of(&self.desired.users, user.name()).ok();
+        let current = spec.map(|spec| self.user_secret(user.name(), &spec.store));
+        let current = current.filter(|secret| !user.is_duplicate && self.has_secret(secret));
+        current.or_else(|| user.object["status"]["info"]["secretName"].as_str().map(Into::into))
+    }
+
+    pub async fn create_user(&mut self, user: &Custom, store: &str) -> Result<()> {
+        let name = user.name();
         let (secret, endpoint) = (self.user_secret(name, store), self.endpoint(store)?);
         ensure!(!self.has_secret(&secret), "another user has the Secret {secret}: rename this one");
         let accounts = Store::open(self.cluster()?.pool(&store_pool(store)).await?).await?;
@@ -42,8 +53,16 @@ impl Round<'_> {
             accounts.restore_user(name).await?;
         }
         let id = key_id(&secret);
-        revoke_key(&accounts, &id).await?;
-        let key = self.administration.create_key(&accounts, name, &id).await?;
+        let key = match accounts.key(&id).await {
+            Ok(record) if record.user == name && self.issued_secret(user).is_none() => {
+                self.administration.unseal(&accounts, &id, &record.secret).await?
+            }
+            Ok(_) | Err(Error::NoKey(_)) => {
+                revoke_key(&accounts, &id).await?;
+                self.administration.create_key(&accounts, name, &id).await?
+            }
+            Err(error) => return Err(error.into()),
+        };
         let labels = self.context.daemon_labels(USER_COMPONENT, name);
         let data = json!({"AccessKey": encode(&id), "SecretKey": encode(&key), "Endpoint": encode(&endpoint)});
         self.objects.put_secret(json!({"name": secret, "labels": labels}), data).await
