@@ -103,6 +103,7 @@ async fn each_kind_is_made_once_and_grows_with_its_volume() {
         let after = machine.statistics(&target).await.unwrap();
         assert!(after.bytes_total > before.bytes_total + BYTES / 2, "{kind}: {after:?}");
         assert_eq!(fs::read(target.join("file")).unwrap(), b"kept");
+        assert!(!target.join("lost+found").exists(), "{kind}");
         machine.unstage(id, &target).await.unwrap();
     }
 }

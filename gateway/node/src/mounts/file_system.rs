@@ -183,11 +183,7 @@ pub(super) async fn check(kind: FileSystem, device: &Path) -> Result<(), Refusal
     if kind != FileSystem::Ext4 {
         return Ok(());
     }
-    e2fsck("-p", device).await
-}
-
-pub(super) async fn e2fsck(flags: &str, device: &Path) -> Result<(), Refusal> {
-    let output = run("e2fsck", [flags, path(device)?]).await?;
+    let output = run("e2fsck", ["-p", path(device)?]).await?;
     match output.code {
         0 => Ok(()),
         // 1: mended. 2: mended, and to be mounted anew, as it will be.

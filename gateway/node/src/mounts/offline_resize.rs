@@ -4,14 +4,15 @@
 //! resize is not journaled. It is done only if it moves no inode and no data, so that `e2fsck` can
 //! repair an interrupted one.
 
-use super::file_system::{e2fsck, path};
+use super::file_system::path;
 use super::superblock::Ext4Size;
 use crate::program::run;
 use crate::{Device, Refusal};
 
 const CAP_SYS_RESOURCE: u64 = 1 << 24;
 
-/// Does nothing if the file system fills its device, or can grow once it is mounted.
+/// Does nothing if the file system fills its device, or can grow once it is mounted. It must have
+/// passed [`super::file_system::check`].
 pub(super) async fn grow_ext4(device: &Device) -> Result<(), Refusal> {
     if can_resize_online() {
         return Ok(());
@@ -20,9 +21,9 @@ pub(super) async fn grow_ext4(device: &Device) -> Result<(), Refusal> {
     if device.bytes <= size.bytes || device.bytes > size.reserved_bytes {
         return Ok(());
     }
-    // resize2fs requires a full check since the last mount.
-    e2fsck("-fp", &device.path).await?;
-    run("resize2fs", [path(&device.path)?]).await?.success().map(drop)
+    // Without `-f`, resize2fs demands a full check. That creates `lost+found`, and marks the file
+    // system as damaged if no inode is free for it.
+    run("resize2fs", ["-f", path(&device.path)?]).await?.success().map(drop)
 }
 
 fn can_resize_online() -> bool {
