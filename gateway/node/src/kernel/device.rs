@@ -216,7 +216,7 @@ impl BlockDevice {
     }
 
     /// Whether the kernel itself uses the device, which no process table shows.
-    async fn is_claimed(&self) -> Result<bool, Refusal> {
+    pub(crate) async fn is_claimed(&self) -> Result<bool, Refusal> {
         let path = self.path();
         let claim = move || {
             let flags = OFlags::RDONLY | OFlags::EXCL | OFlags::CLOEXEC;

@@ -5,6 +5,7 @@ use super::table::Table;
 use super::users::{find_mount, listed, users};
 use super::{Place, Stage, fsid, offline_resize, place, replay, resolve, superblock};
 use crate::joined::Step;
+use crate::kernel::BlockDevice;
 use crate::program::run;
 use crate::{Condition, Content, Device, Devices, Kind, Refusal, Volumes};
 use std::path::Path;
@@ -14,6 +15,9 @@ use tokio::time::{Instant, sleep};
 /// How long users are waited for who only look at a path, as whoever reads `/proc` does.
 const BRIEF_MAX: Duration = Duration::from_secs(1);
 const BRIEF_LOOK: Duration = Duration::from_millis(20);
+/// How long a program that a former daemon started may keep a device to itself.
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(60);
+const CLAIM_POLL_PERIOD: Duration = Duration::from_millis(200);
 
 /// Attaches a volume and mounts it. A final failure leaves nothing held: the kubelet does not
 /// unstage after one.
@@ -88,12 +92,28 @@ async fn release(
     devices.detach(volume).await
 }
 
+/// mkfs, fsck and mount outlive a killed daemon, and hold the device exclusively. Waits until the
+/// device is free or mounted. After the timeout, the next step reports that it is in use.
+async fn wait_for_programs(device: &Device, step: &Step) -> Result<(), Refusal> {
+    let kernel = BlockDevice::now(&device.path.file_name().unwrap_or_default().to_string_lossy());
+    let (number, deadline) = (device.number, Instant::now() + CLAIM_TIMEOUT);
+    while Instant::now() < deadline
+        && kernel.is_claimed().await?
+        && find_mount(move |mount| mount.shows(number)).await?.is_none()
+    {
+        step.is("waiting for another program to release its device");
+        sleep(CLAIM_POLL_PERIOD).await;
+    }
+    Ok(())
+}
+
 async fn mount(
     (volumes, device): (&dyn Volumes, &Device),
     target: &Path,
     wanted: &Stage,
     step: &Step,
 ) -> Result<(), Refusal> {
+    wait_for_programs(device, step).await?;
     let table = Table::read()?;
     let there = table.top(target).filter(|mount| mount.shows(device.number));
     let kind = if let Some(mount) = there {
