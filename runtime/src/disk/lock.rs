@@ -113,7 +113,9 @@ pub(crate) fn device_holder(path: &Path) -> Option<String> {
     let mut pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
     let has_open =
         |pid| open_files(pid).any(|fd| std::fs::read_link(fd).is_ok_and(|target| target == real));
-    pids.find(|pid| has_open(*pid) && !is_ending(*pid) && !is_starting(*pid)).map(name_process)
+    // A child may complete its exec, and close the device, after the first look.
+    pids.find(|&pid| has_open(pid) && !is_ending(pid) && !is_starting(pid) && has_open(pid))
+        .map(name_process)
 }
 
 /// The open files of a process, as links; none where they are not shown to us.
@@ -127,7 +129,10 @@ fn is_starting(pid: u32) -> bool {
     let program = |of: &str| std::fs::read_link(format!("/proc/{of}/exe")).ok();
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     let parent = status.lines().find_map(|line| line.strip_prefix("PPid:")?.trim().parse().ok());
-    parent == Some(std::process::id()) && program(&pid.to_string()) == program("self")
+    // An exec changes the program, then closes the files, and sets the arguments last.
+    let arguments = || std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    parent == Some(std::process::id())
+        && (program(&pid.to_string()) == program("self") || arguments().is_empty())
 }
 
 fn name_process(pid: u32) -> String {
