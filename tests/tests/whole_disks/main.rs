@@ -12,6 +12,7 @@ use nacre_tests::machines::Machines;
 use nacre_tests::mounts::{LoopDevice, can_mount};
 use nacre_tests::sample::noise;
 use nacre_tests::tool::{nacre, run};
+use rustix::mount::{MountPropagationFlags, UnmountFlags, mount_change, unmount};
 use std::env::temp_dir;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -26,13 +27,13 @@ const TIMEOUT: Duration = Duration::from_secs(180);
 fn isolate_mounts() -> Result<()> {
     // SAFETY: no memory is involved, and the file descriptors stay shared.
     ensure!(unsafe { libc::unshare(libc::CLONE_NEWNS) } == 0, std::io::Error::last_os_error());
-    run(Command::new("mount").args(["--make-rprivate", "/"]))?;
+    // System calls, because programs would keep the other tests' devices busy for much longer.
+    mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)?;
     // Nor does this namespace keep the mounts of others. One that is gone with its parent fails.
     let (table, temporary) = (std::fs::read_to_string("/proc/thread-self/mounts")?, temp_dir());
     for point in table.lines().rev().filter_map(|line| line.split(' ').nth(1).map(Path::new)) {
         if point.starts_with(&temporary) && point != temporary {
-            let mut umount = Command::new("umount");
-            umount.args(["--lazy", "--no-canonicalize", "--internal-only"]).arg(point).output()?;
+            let _ = unmount(point, UnmountFlags::DETACH | UnmountFlags::NOFOLLOW);
         }
     }
     Ok(())
