@@ -4,14 +4,15 @@ use super::demo;
 use super::layout::{DevConfig, Layout};
 use crate::admin::{Context, image_migration, mds, mon, osd_local, pg};
 use crate::background;
-use crate::daemon::Settings;
+use crate::daemon::{Settings, random_u64};
 use crate::output::{self, Format};
 use anyhow::Context as _;
 use nacre_admin::fs::{Create, Ls};
 use nacre_admin::pg::Pg;
 use nacre_admin::text::human_bytes;
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -39,6 +40,8 @@ const SIZE_BYTES_MIN: u64 = 1 << 30;
 const INDEX_CACHE_BYTES: usize = 16 << 20;
 /// PGs that do not become active by then need an administrator.
 const ACTIVE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Below the ephemeral range, where any socket could take the port of a monitor that is stopped.
+const MON_PORTS: Range<u16> = 20_000..30_000;
 
 pub fn up(dir: &Path, wanted: &Wanted, format: Format) -> anyhow::Result<()> {
     let mut layout = match dir.join("dev.json").exists() {
@@ -130,7 +133,7 @@ fn create(dir: &Path, wanted: &Wanted) -> anyhow::Result<Layout> {
     let mut mons = BTreeMap::new();
     let mut held = Vec::new();
     for letter in ('a'..).take(wanted.mons.unwrap_or(MONS) as usize) {
-        let socket = UdpSocket::bind("127.0.0.1:0").context("no free port on loopback")?;
+        let socket = reserve_mon_port().context("no free port on loopback")?;
         let name = letter.to_string();
         let leftover = root.join(format!("mon.{name}"));
         if leftover.exists() {
@@ -153,6 +156,15 @@ fn create(dir: &Path, wanted: &Wanted) -> anyhow::Result<Layout> {
     let layout = Layout { root, config };
     layout.save()?;
     Ok(layout)
+}
+
+/// Binds a random UDP port that is also free for TCP, where a monitor serves HTTPS.
+fn reserve_mon_port() -> Option<UdpSocket> {
+    let offset = random_u64() as usize % MON_PORTS.len();
+    MON_PORTS.cycle().skip(offset).take(MON_PORTS.len()).find_map(|port| {
+        let address = SocketAddr::from(([127, 0, 0, 1], port));
+        UdpSocket::bind(address).ok().filter(|_| TcpListener::bind(address).is_ok())
+    })
 }
 
 /// Formats the OSDs that are not there yet. Each counts as a host of its own, so that copies
