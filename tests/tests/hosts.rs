@@ -2,7 +2,7 @@
 //! machine.
 
 use anyhow::ensure;
-use nacre_tests::cluster::{alone, fails, says, wait_for};
+use nacre_tests::cluster::{alive, alone, fails, says, send_signal, wait_for};
 use nacre_tests::machines::{Machines, lines_of};
 use nacre_tests::sample::{assert_same_file, noise};
 use nacre_tests::tool::nacre;
@@ -39,7 +39,10 @@ fn the_operations_page_makes_a_cluster_of_three_machines() -> anyhow::Result<()>
     // Any one may fail, and the others' daemons can restart meanwhile.
     for (lost, other) in [("1", "2"), ("2", "3"), ("3", "1")] {
         machines.power_off(lost)?;
-        machines.types(other, &format!("kill -9 $(cat h{other}/pids/osd.*)"))?;
+        let osd: i32 =
+            machines.types(other, &format!("cat h{other}/pids/osd.*"))?.trim().parse()?;
+        send_signal(osd, libc::SIGKILL)?;
+        wait_for("the OSD to end", TIMEOUT, || Ok(!alive(osd)))?;
         wait_for("the OSD to start", TIMEOUT, || {
             machines.types(other, &format!("nacre host start --dir h{other}")).map(|_| true)
         })?;
