@@ -37,6 +37,8 @@ const DETERMINISTIC: [&str; 16] = [
     "fuzz",
     "tests/models",
 ];
+/// Names of the shell commands that run a real cluster.
+const REAL_TIME_COMMANDS: [&str; 1] = ["metrics"];
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Lane {
@@ -114,7 +116,9 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     for other in others {
         let (name, command) = other.split_once('=').context("a command is NAME=COMMAND")?;
         let command = ["sh", "-c", command].map(String::from).to_vec();
-        jobs.push(Job { name: name.into(), lane: Lane::Background, folder: root.clone(), command });
+        let lane =
+            if REAL_TIME_COMMANDS.contains(&name) { Lane::RealTime } else { Lane::Background };
+        jobs.push(Job { name: name.into(), lane, folder: root.clone(), command });
     }
     let (jobs, total) = (Mutex::new(jobs), Mutex::new(Tally::default()));
     let next = |lane: Lane| {
