@@ -11,13 +11,17 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use nacre_admin::Answer as _;
 use nacre_admin::subvolume::{Authorize, Deauthorize, Page, Subvolume, by_id};
-use nacre_client::Cluster;
 use nacre_client::fs::subvolume::{NewSubvolume, Subvolumes};
+use nacre_client::{Cluster, ErrorCode};
 use nacre_types::EntityName;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
+
+/// How long `rm` waits for mounts to go. A mount ends its session after umount(2) has returned.
+const MOUNTS_WAIT: Duration = Duration::from_secs(5);
+const RETRY_PERIOD: Duration = Duration::from_millis(200);
 
 /// An existing subvolume.
 #[derive(Args)]
@@ -140,6 +144,25 @@ fn call<T>(
     context.with_cluster(async |cluster: Cluster| Ok(work(Subvolumes::new(&cluster, fs)).await?))
 }
 
+async fn remove(
+    cluster: &Cluster,
+    fs: &str,
+    name: &str,
+    keep: Duration,
+    retain_snapshots: bool,
+) -> nacre_client::Result<Subvolume> {
+    let all = Subvolumes::new(cluster, fs);
+    let deadline = cluster.now() + MOUNTS_WAIT;
+    loop {
+        match all.remove(name, keep, retain_snapshots).await {
+            Err(error) if error.code == ErrorCode::Busy && cluster.now() < deadline => {
+                cluster.sleep(RETRY_PERIOD).await;
+            }
+            result => return result,
+        }
+    }
+}
+
 fn print(context: &Context, json: &impl Serialize, text: String) -> anyhow::Result<()> {
     output::print(context.format, &serde_json::to_value(json)?, |_| text);
     Ok(())
@@ -195,8 +218,8 @@ impl SubvolumeCommand {
             }
             SubvolumeCommand::Rm { target: Target { fs, name }, keep, now, retain_snapshots } => {
                 let keep = Duration::from_secs(if now { 0 } else { 3600 * u64::from(keep) });
-                let removed = call(context, &fs, async |all| {
-                    all.remove(&name, keep, retain_snapshots).await
+                let removed = context.with_cluster(async |cluster: Cluster| {
+                    Ok(remove(&cluster, &fs, &name, keep, retain_snapshots).await?)
                 })?;
                 let text = match removed.expires_ms.map(nacre_admin::text::utc) {
                     Some(time) => format!(
