@@ -131,6 +131,9 @@ class Cluster:
 
     def unmount(self, mount: Mount) -> None:
         self.admin("fs", "umount", mount.path)
+        # The process ends its session after the unmount. Killed earlier, it would count as mounted.
+        if mount.process:
+            mount.process.wait(COMMAND_SECONDS_MAX)
         mount.kill()
 
     def active_mds(self) -> str:
