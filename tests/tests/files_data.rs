@@ -428,6 +428,18 @@ fn an_append_is_one_piece_even_if_the_kernel_splits_it() -> anyhow::Result<()> {
     })
 }
 
+/// The space that a sparse file takes. After a count that timed out, a mount shows the whole size
+/// for 30 s.
+fn counted_bytes(file: &File) -> anyhow::Result<u64> {
+    let mut bytes = 0;
+    wait_for("the blocks to be counted", 2 * MINUTE, || {
+        let metadata = file.metadata()?;
+        bytes = metadata.blocks() * 512;
+        Ok(bytes != metadata.len())
+    })?;
+    Ok(bytes)
+}
+
 #[test]
 fn holes_are_found_and_take_no_blocks() -> anyhow::Result<()> {
     with_files(|cluster| {
@@ -438,13 +450,13 @@ fn holes_are_found_and_take_no_blocks() -> anyhow::Result<()> {
             file.set_len(size)?;
             file.write_all_at(&vec![1; 2 * MIB as usize], at)?;
             let reader = File::open(other.path("file"))?;
-            assert_eq!(reader.metadata()?.blocks() * 512, 2 * MIB);
+            assert_eq!(counted_bytes(&reader)?, 2 * MIB);
             assert_eq!(seek(&reader, SeekFrom::Hole(0)), Ok(0));
             assert_eq!(seek(&reader, SeekFrom::Data(0)), Ok(at));
             assert_eq!(seek(&reader, SeekFrom::Hole(at)), Ok(at + 2 * MIB));
             assert_eq!(seek(&reader, SeekFrom::Data(at + 2 * MIB)), Err(Errno::NXIO));
             fallocate(&file, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, at, MIB / 2)?;
-            assert_eq!(reader.metadata()?.blocks() * 512, 3 * MIB / 2);
+            assert_eq!(counted_bytes(&reader)?, 3 * MIB / 2);
             assert_eq!(seek(&reader, SeekFrom::Data(0)), Ok(at + MIB / 2));
         }
         Ok(())
