@@ -41,8 +41,9 @@ const STUCK_AFTER_MIN: Duration = Duration::from_millis(2);
 const STUCK_AFTER_MAX: Duration = Duration::from_millis(256);
 /// An invalidation that writes nothing back for this long may be waiting for the server.
 const DEADLOCKED_AFTER: Duration = Duration::from_millis(500);
-/// How long a recall waits for the next part of an append that the kernel has split.
-const APPEND_GAP_MAX: Duration = Duration::from_millis(200);
+/// How long a recall waits for the next part of an append that the kernel has split. The writer
+/// must be scheduled in between, which takes long on a busy machine.
+const APPEND_GAP_MAX: Duration = Duration::from_secs(1);
 /// How long it waits for all parts together.
 const APPEND_WAIT_MAX: Duration = Duration::from_secs(5);
 
