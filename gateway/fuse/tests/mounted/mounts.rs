@@ -1,12 +1,13 @@
 //! Mounts that come, go and die.
 
-use super::{Mounted, PROGRAM, end, run, start};
+use super::{Mounted, PATIENCE, PROGRAM, end, run, start};
 use nacre_fuse::{Unmount, unmount};
 use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::chown;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 #[test]
 fn a_mount_ends_in_order() {
@@ -16,7 +17,12 @@ fn a_mount_ends_in_order() {
     let busy = unmount(mounted.folder.path(), Unmount::Unused).unwrap_err();
     assert_eq!(busy.kind(), ErrorKind::ResourceBusy);
     drop(open);
-    unmount(mounted.folder.path(), Unmount::Unused).unwrap();
+    // A child of another test has a copy of the descriptor until its exec.
+    let deadline = Instant::now() + PATIENCE;
+    while let Err(error) = unmount(mounted.folder.path(), Unmount::Unused) {
+        assert!(error.kind() == ErrorKind::ResourceBusy && Instant::now() < deadline, "{error}");
+        std::thread::sleep(Duration::from_millis(10));
+    }
     assert_eq!(mounted.hear(), "Ok(Unmounted)");
     assert!(mounted.server.wait().unwrap().success());
     let nothing = unmount(mounted.folder.path(), Unmount::Unused).unwrap_err();
@@ -69,7 +75,8 @@ fn people_who_are_not_root_mount_as_well() {
     let program = tempfile::tempdir().unwrap();
     run("chmod", &["755", program.path().to_str().unwrap()]);
     let copy = program.path().join("fuse-memory");
-    fs::copy(PROGRAM, &copy).unwrap();
+    // In another process: a child of this one could inherit the open file, which means ETXTBSY.
+    run("install", &["-m", "755", PROGRAM, copy.to_str().unwrap()]);
     let as_nobody = |arguments: &[&str]| {
         let mut command = Command::new(arguments[0]);
         command.args(&arguments[1..]).uid(NOBODY).gid(NOBODY).current_dir("/");
