@@ -134,7 +134,7 @@ impl Round<'_> {
         let (kind, name) = match action {
             Action::SetPool(pool, _) => self.pool_owner(pool)?,
             Action::CreateFilesystem { name, .. } | Action::Apply(Workload::Mds(name, _)) => {
-                (Kind::Filesystem, name)
+                (Kind::Filesystem, self.desired.filesystems.get_key_value(name)?.0)
             }
             Action::Apply(Workload::S3(name)) => (Kind::ObjectStore, name),
             Action::CreateUser { name, .. } | Action::RemoveUser { name, .. } => {
