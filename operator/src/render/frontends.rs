@@ -25,7 +25,7 @@ pub fn s3(
     let mut pod = Pod::new(context, image, "s3", labels.clone());
     pod.credential(&name);
     pod.spread(&labels);
-    pod.resources(gateway.resources.as_ref(), "50m", "256Mi");
+    pod.resources(gateway.resources.as_ref(), "50m", "384Mi");
     pod.spec["priorityClassName"] = "system-cluster-critical".into();
     pod.container["lifecycle"]["preStop"]["sleep"]["seconds"] = S3_DRAIN_SECONDS.into();
     let scheme = if gateway.secure_port.is_some() { "HTTPS" } else { "HTTP" };
