@@ -1,7 +1,7 @@
 //! Advisory locks on objects, once or as a lease that is kept renewed.
 
 use crate::cluster::LingerHandle;
-use crate::{Object, Result};
+use crate::{Object, ObjectRequest, Result};
 use nacre_wire::op::{BreakLock, Key, Lock, LockHolder, LockInfo, ObjectOpKind};
 use nacre_wire::{ErrorCode, OpError};
 use prost::Message;
@@ -99,6 +99,15 @@ impl Object {
 
     /// Takes a lock and keeps it: the duration must be set.
     pub async fn lease(&self, request: LockRequest) -> Result<Lease> {
+        self.lease_replacing(request, None).await
+    }
+
+    /// Breaks `former`'s lock and takes the lease in one step. `NotFound` if `former` has lost it.
+    pub(crate) async fn lease_replacing(
+        &self,
+        request: LockRequest,
+        former: Option<&LockHolder>,
+    ) -> Result<Lease> {
         let Some(holds) = request.duration.filter(|duration| !duration.is_zero()) else {
             return Err(OpError::new(ErrorCode::InvalidArgument, "a lease needs a duration"));
         };
@@ -110,8 +119,12 @@ impl Object {
         let handle = cluster.linger(id, self.id()?, renewal.clone().into(), false, holds);
         // The OSD's clock starts later than this, so the lease is never believed longer than it is.
         let asked = cluster.now();
-        if let Err(error) = self.one(renewal).await {
-            if error.code == ErrorCode::Busy {
+        let mut ops: ObjectRequest = ObjectRequest::new();
+        if let Some(former) = former {
+            ops = ops.op(break_op(&request.name, former));
+        }
+        if let Err(error) = self.run(ops.op(renewal)).await {
+            if matches!(error.code, ErrorCode::Busy | ErrorCode::NotFound) {
                 *handle.shared.lost.borrow_mut() = Some(error.clone());
             }
             return Err(error);
@@ -129,9 +142,7 @@ impl Object {
 
     /// Takes a lock away from its holder.
     pub async fn break_lock(&self, name: &str, holder: &LockHolder) -> Result<()> {
-        let LockHolder { client, cookie, entity, .. } = holder.clone();
-        let lock = BreakLock { name: name.into(), client, cookie, entity };
-        self.one(ObjectOpKind::BreakLock(lock)).await.map(drop)
+        self.one(break_op(name, holder)).await.map(drop)
     }
 
     /// Who holds the lock of that name; `NotFound` if the object does not exist.
@@ -141,4 +152,9 @@ impl Object {
         let info = LockInfo::decode(response.answer(0)).map_err(crate::request::undecodable)?;
         Ok(info.holders)
     }
+}
+
+fn break_op(name: &str, holder: &LockHolder) -> ObjectOpKind {
+    let LockHolder { client, cookie, entity, .. } = holder.clone();
+    ObjectOpKind::BreakLock(BreakLock { name: name.into(), client, cookie, entity })
 }

@@ -135,6 +135,9 @@ pub(super) async fn acquire(
     let mut succeeds = !options.as_successor;
     loop {
         let mut in_the_way = None;
+        // A successor replaces its predecessor in one step. Otherwise it could die with the image
+        // unlocked, or miss another owner in between.
+        let mut former: Option<LockHolder> = None;
         let holders = object.lock_holders(OWNER_LOCK).await?;
         if !succeeds {
             let owners = holders.iter().map(ImageOwner::of).collect::<Result<Vec<_>>>()?;
@@ -165,7 +168,11 @@ pub(super) async fn acquire(
                         );
                         OpError::new(error.code, text)
                     })?;
-                    take(object, &holder).await?;
+                    if options.as_successor && former.is_none() && is_former(&owner, options) {
+                        former = Some(holder);
+                    } else {
+                        take(object, &holder).await?;
+                    }
                 }
             }
         }
@@ -189,9 +196,12 @@ pub(super) async fn acquire(
             ),
             ..LockRequest::exclusive(OWNER_LOCK, &cookie)
         };
-        match object.lease(request).await {
+        let is_race = |code: ErrorCode| {
+            code == ErrorCode::Busy || code == ErrorCode::NotFound && former.is_some()
+        };
+        match object.lease_replacing(request, former.as_ref()).await {
             // Somebody was faster: the next look says who.
-            Err(error) if error.code == ErrorCode::Busy && races < RACES_MAX => {
+            Err(error) if is_race(error.code) && races < RACES_MAX => {
                 races += 1;
                 succeeds = !options.as_successor;
             }

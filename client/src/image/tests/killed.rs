@@ -91,6 +91,35 @@ fn an_owner_that_is_silent_gets_no_snapshot_and_one_that_is_dead_is_shut_out() {
     });
 }
 
+#[test]
+fn a_paused_successor_keeps_the_image_locked_and_notices_another_owner() {
+    let on = |machine: &str| OpenOptions {
+        process: format!("{machine}/1/1"),
+        is_over: Some(|_| true),
+        ..OpenOptions::exclusive()
+    };
+    for steps in 0.. {
+        let mut fake = Fake::new(1);
+        let (_former, own) = owned(&mut fake, on("a"));
+        let third = fake.add_client(|_| {});
+        let other = fake.run(pool(&third));
+        let mut opening =
+            Box::pin(own.open_image("i", OpenOptions { as_successor: true, ..on("a") }));
+        if ends_within(&mut fake, steps, async { (&mut opening).await.unwrap() }) {
+            return assert!(steps > 5);
+        }
+        fake.pass(Duration::from_secs(1));
+        fake.run(async {
+            assert_eq!(other.image_owners("i").await.unwrap().len(), 1, "{steps} steps");
+            let image = other.open_image("i", on("b")).await.unwrap();
+            fill(&image, 2).await;
+            image.close().await.unwrap();
+            let late = async { opening.await?.write(0, "stale").await };
+            assert_eq!(late.await.unwrap_err().code, ErrorCode::Fenced, "{steps} steps");
+        });
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Task {
     Snapshot,
