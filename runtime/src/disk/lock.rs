@@ -53,17 +53,18 @@ fn outlast_ending<T>(
     holder: impl Fn() -> Option<String>,
 ) -> Result<T, Refused> {
     let started = Instant::now();
+    let mut previous: Option<String> = None;
     loop {
         if let Some(result) = attempt() {
             return result.map_err(Refused::Failed);
         }
-        match holder() {
-            Some(by) => return Err(Refused::Held { by }),
-            None if started.elapsed() > GONE_HOLDER_WAIT => {
-                return Err(Refused::Held { by: "another process".into() });
-            }
-            None => std::thread::sleep(LOOK_AGAIN_AFTER),
+        // One that is seen only once may just be probing the device, as udev does.
+        let current = holder();
+        if (current.is_some() && current == previous) || started.elapsed() > GONE_HOLDER_WAIT {
+            return Err(Refused::Held { by: current.unwrap_or_else(|| "another process".into()) });
         }
+        previous = current;
+        std::thread::sleep(LOOK_AGAIN_AFTER);
     }
 }
 
