@@ -96,8 +96,9 @@ class Serving(Served):
             self.assertEqual(gateway.send("GET", "/")[0], 200)
             shutil.copy("second.key", "first.key")
             wait_for("the new certificate", lambda: certificate_of(gateway) == second)
-            wait_for("the end of the warning", lambda: not has_health_check("S3_CERTIFICATE"))
+            # The warning ends after 10 s, just when the gateway closes an idle connection.
             self.assertEqual(s3.get_object(Bucket=self.bucket, Key="k")["Body"].read(), b"x")
+            wait_for("the end of the warning", lambda: not has_health_check("S3_CERTIFICATE"))
 
     def test_a_valid_certificate_is_not_replaced_by_an_expired_one(self) -> None:
         valid = make_certificate("valid")
