@@ -6,11 +6,12 @@ import subprocess
 import sys
 from pathlib import Path
 
-from .process import attempt, run
+from .process import run
 
 # The run's directory, as seen from inside. The path is short enough for sockets.
 ROOT = Path("/run/year")
 MANUAL = Path(__file__).resolve().parents[3] / "docs"
+FOREIGN_MOUNTS = Path(__file__).resolve().with_name("foreign_mounts.py")
 SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
 # The first process of a PID namespace must reap orphans, which a waiting shell does.
 REAPER = ["sh", "-c", '"$@"; exit $?', "init"]
@@ -30,7 +31,8 @@ def launch(directory: Path, binary: Path, arguments: list[str]) -> int:
     command = [
         "setpriv", "--pdeathsig", "KILL",
         "unshare", "--net", "--mount", "--pid", "--mount-proc", "--kill-child",
-        *REAPER, sys.executable, os.path.abspath(sys.argv[0]),
+        *REAPER, sys.executable, "-IS", str(FOREIGN_MOUNTS), str(directory),
+        sys.executable, os.path.abspath(sys.argv[0]),
         *arguments, "--inside", str(directory),
     ]
     try:
@@ -41,7 +43,6 @@ def launch(directory: Path, binary: Path, arguments: list[str]) -> int:
 
 def prepare(directory: Path) -> None:
     """Set up the new mount namespace."""
-    _release_foreign_mounts([directory, MANUAL, Path(sys.executable).resolve()])
     os.chdir(directory)
     run("mount", "-t", "tmpfs", "year", "/run")
     ROOT.mkdir()
@@ -49,13 +50,3 @@ def prepare(directory: Path) -> None:
     # Hosts follow these mounts, so that a disk unmounted here is unmounted everywhere.
     run("mount", "--make-rshared", "/run")
     os.chdir(ROOT)
-
-
-def _release_foreign_mounts(needed: list[Path]) -> None:
-    """Drop this namespace's copies of mounts that would keep other tests' devices busy."""
-    for line in reversed(Path("/proc/self/mounts").read_text().splitlines()):
-        source, target, kind = line.split()[:3]
-        is_device = source.startswith(("/dev/loop", "/dev/nbd", "/dev/ublk", "/dev/nacre"))
-        is_needed = any(path.is_relative_to(target) for path in needed)
-        if (is_device or kind.startswith(("fuse.", "fuseblk"))) and not is_needed:
-            attempt("umount", "--lazy", "--no-canonicalize", "--internal-only", target)
