@@ -5,6 +5,7 @@
 
 use crate::daemon::{UP, shutdown};
 use anyhow::{Context as _, ensure};
+use futures_util::future::join;
 use nacre_runtime::driver::block_on;
 use rustix::process::{Pid, Signal, kill_process};
 use std::net::{SocketAddr, TcpListener};
@@ -12,7 +13,7 @@ use std::os::unix::net::UnixDatagram;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::process::Command;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::Duration;
 
 /// The pause between attempts doubles from the first of these to the second.
@@ -28,8 +29,10 @@ fn child() -> MutexGuard<'static, Option<Pid>> {
 
 /// Passes SIGTERM on to the daemon, or exits at once if there is none.
 pub fn handle_signals() -> anyhow::Result<()> {
-    let handle = || {
-        while block_on(shutdown()).is_ok() {
+    let (sender, installed) = mpsc::channel();
+    let handle = move || {
+        // `join` polls in order, and the first poll of `shutdown` installs the handlers.
+        while block_on(join(shutdown(), async { sender.send(()) })).is_ok() {
             match *child() {
                 // It fails only if the daemon has just exited.
                 Some(pid) => _ = kill_process(pid, Signal::TERM),
@@ -38,7 +41,7 @@ pub fn handle_signals() -> anyhow::Result<()> {
         }
     };
     std::thread::Builder::new().name("signals".into()).spawn(handle)?;
-    Ok(())
+    installed.recv().context("cannot listen to signals")
 }
 
 /// Repeats `attempt` until it succeeds, and logs each new reason why it does not.
