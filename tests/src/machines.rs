@@ -77,11 +77,18 @@ impl Machines {
 
     /// Kills the daemons of a machine.
     pub fn power_off(&self, host: &str) -> anyhow::Result<()> {
+        let mut pids = Vec::new();
         for file in std::fs::read_dir(self.path(&format!("h{host}/pids")))? {
             let text = std::fs::read_to_string(file?.path())?;
             let pid: i32 = text.split_whitespace().next().context("no process id")?.parse()?;
             send_signal(pid, libc::SIGKILL)?;
-            wait_for("a daemon to end", TIMEOUT, || Ok(!alive(pid)))?;
+            pids.push(pid);
+        }
+        for pid in pids {
+            // A zombie keeps its disk and its locks until its other threads have ended.
+            let threads =
+                || std::fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
+            wait_for("a daemon to end", TIMEOUT, || Ok(!alive(pid) && threads() <= 1))?;
         }
         Ok(())
     }
