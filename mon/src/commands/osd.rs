@@ -526,7 +526,7 @@ pub(super) fn safe_to_destroy(
     let unclean: Vec<String> = state
         .osdmap
         .pgs()
-        .filter(|&pg| !context.memory.pg_state(context.now, &state.osdmap, pg).contains("clean"))
+        .filter(|&pg| !context.memory.is_clean(context.now, &state.osdmap, pg))
         .map(|pg| pg.to_string())
         .collect();
     if !unclean.is_empty() {

@@ -225,6 +225,17 @@ impl Memory {
         report.stat.state.clone()
     }
 
+    /// Whether the PG has recently been reported clean on the OSDs that serve it in `map`. Just
+    /// after a remapping, the last report is about other OSDs.
+    pub fn is_clean(&self, now: Instant, map: &OsdMap, pg: PgId) -> bool {
+        let (Some(report), Some(place)) = (self.pgs.get(&pg), map.pg(pg)) else { return false };
+        let state: String = self.pg_state(now, map, pg);
+        state.contains("clean")
+            && !state.contains("stale")
+            && place.acting.iter().all(|osd| report.stat.acting.contains(&osd.0))
+            && place.acting.len() == report.stat.acting.len()
+    }
+
     /// The PGs' last reports added up by pool. A pool none of whose PGs has reported is absent.
     pub fn pool_use(&self) -> BTreeMap<PoolId, PoolUse> {
         let mut pools: BTreeMap<PoolId, PoolUse> = BTreeMap::new();

@@ -333,3 +333,25 @@ fn the_status_says_what_is_going_on() {
         (&json!(0), 4)
     );
 }
+
+#[test]
+fn an_osd_is_not_safe_to_destroy_until_its_pgs_are_clean_without_it() {
+    let mut world = world(&["h1", "h2", "h3", "h4"]);
+    world.ok(json!({"prefix": "osd pool create", "pool": "p", "pg_num": 1}));
+    let report_clean = |world: &mut World| {
+        let map = world.mon(0).osdmap();
+        let pg = map.pgs().next().unwrap();
+        let acting: Vec<u32> = map.pg(pg).unwrap().acting.iter().map(|id| id.0).collect();
+        let (osd, last) = (acting[0], acting[2]);
+        let (pg, state, reported_epoch) = (pg.as_u64(), "active+clean".into(), map.epoch().0);
+        let stat = PgStat { pg, state, reported_epoch, acting, ..PgStat::default() };
+        say(world, osd, OsdStats { osd, instance: 1, pgs: vec![stat], ..OsdStats::default() });
+        last
+    };
+    let leaving = report_clean(&mut world);
+    world.ok(json!({"prefix": "osd out", "ids": [leaving]}));
+    let question = json!({"prefix": "osd safe-to-destroy", "id": leaving});
+    assert_ne!(world.command(question.clone()).code, 0);
+    report_clean(&mut world);
+    world.ok(question);
+}
