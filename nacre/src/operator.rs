@@ -1,6 +1,7 @@
 //! `nacre operator`: the Kubernetes operator, its resource definitions, and Rook's manifests.
 
 mod administration;
+mod memory;
 
 use crate::admin::Context;
 use crate::cli::examples;
@@ -102,7 +103,8 @@ fn convert(file: &Path) -> anyhow::Result<String> {
 impl RunArgs {
     fn run(self) -> anyhow::Result<()> {
         ensure!(self.kubelet_dir.starts_with('/'), "--kubelet-dir must be an absolute path");
-        disable_huge_pages();
+        memory::disable_huge_pages();
+        memory::release_startup_code();
         log::start();
         let options = Options {
             namespace: self.namespace,
@@ -126,12 +128,4 @@ impl RunArgs {
             }
         })?
     }
-}
-
-/// The allocator asks for huge pages, which would triple the resident size of this small heap.
-#[allow(unsafe_code)]
-fn disable_huge_pages() {
-    let (on, unused): (libc::c_ulong, libc::c_ulong) = (1, 0);
-    // SAFETY: this operation takes only integers, and does not change the contents of any memory.
-    unsafe { libc::prctl(libc::PR_SET_THP_DISABLE, on, unused, unused, unused) };
 }

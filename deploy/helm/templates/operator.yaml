@@ -54,6 +54,9 @@ spec:
         - name: NACRE_NAMESPACE
           valueFrom:
             fieldRef: {fieldPath: metadata.namespace}
+        # Huge pages would add several MiB before the operator can turn them off.
+        - name: MIMALLOC_ALLOW_THP
+          value: "0"
         # The default image of the daemons.
         - name: NACRE_IMAGE
           value: {{ include "nacre.image" . }}
