@@ -129,6 +129,37 @@ async fn a_clone_is_mounted_beside_its_source_and_fills_its_larger_volume() {
 }
 
 #[tokio::test]
+async fn a_read_only_mount_leaves_growth_to_the_next_writable_one() {
+    let Some(machine) = Machine::new() else { return };
+    let (id, target) = (&machine.volume("db", None).await.id, machine.path("db"));
+    machine.stage(id, &target, of(FileSystem::Xfs)).await.unwrap();
+    machine.unstage(id, &target).await.unwrap();
+    machine.volumes().grow(id, 2 * BYTES).await.unwrap();
+    for read_only in [true, false] {
+        let attach = Attach { read_only, ..Attach::default() };
+        machine.stage(id, &target, Stage { attach, ..Stage::default() }).await.unwrap();
+        assert_eq!(machine.grow(id, Some(&target)).await.unwrap().bytes, 2 * BYTES);
+        assert_eq!(machine.statistics(&target).await.unwrap().bytes_total < BYTES, read_only);
+        machine.unstage(id, &target).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_clone_that_cannot_fill_its_volume_is_refused() {
+    if can_grow(FileSystem::Ext4) {
+        return eprintln!("skipped: with CAP_SYS_RESOURCE, ext4 grows to any size");
+    }
+    let Some(machine) = Machine::new() else { return };
+    let (id, target) = (&machine.volume("source", None).await.id, machine.path("db"));
+    machine.stage(id, &target, of(FileSystem::Ext4)).await.unwrap();
+    machine.unstage(id, &target).await.unwrap();
+    let clone = machine.volume("clone", Some(Source::Volume(id.clone()))).await;
+    machine.volumes().grow(&clone.id, 2000 * BYTES).await.unwrap();
+    let refusal = machine.stage(&clone.id, &target, Stage::default()).await.unwrap_err();
+    assert!(refusal.message.contains("cannot safely grow"), "{refusal}");
+}
+
+#[tokio::test]
 async fn a_file_system_whose_making_was_cut_short_is_made_again() {
     let Some(machine) = Machine::new() else { return };
     let volume = machine.volume("db", None).await;

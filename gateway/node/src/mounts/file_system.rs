@@ -1,5 +1,6 @@
 //! The file systems that volumes can have, and the programs that make, check and grow them.
 
+use super::offline_resize;
 use crate::program::{Output, run};
 use crate::{Device, Kind, Refusal};
 use std::fmt;
@@ -224,12 +225,7 @@ pub(super) async fn grow(kind: FileSystem, device: &Device, target: &Path) -> Re
     };
     if output.code != 0 && output.err.contains("Permission denied to resize") {
         // With this kind, the kubelet still mounts the volume for new pods.
-        let message: String = format!(
-            "volume '{}' cannot grow while it is mounted, because ext4 needs CAP_SYS_RESOURCE for \
-             that: stop everything that uses it, and mount it again",
-            device.name
-        );
-        return Err(Refusal::new(Kind::InUse, message));
+        return Err(Refusal::new(Kind::InUse, offline_resize::advice(device).await?));
     }
     output.success().map(drop)
 }

@@ -7,23 +7,51 @@
 use super::file_system::path;
 use super::superblock::Ext4Size;
 use crate::program::run;
-use crate::{Device, Refusal};
+use crate::{Device, Kind, Refusal, Volumes};
 
 const CAP_SYS_RESOURCE: u64 = 1 << 24;
 
 /// Does nothing if the file system fills its device, or can grow once it is mounted. It must have
 /// passed [`super::file_system::check`].
-pub(super) async fn grow_ext4(device: &Device) -> Result<(), Refusal> {
+pub(super) async fn grow_ext4(volumes: &dyn Volumes, device: &Device) -> Result<(), Refusal> {
     if can_resize_online() {
         return Ok(());
     }
     let Some(size) = Ext4Size::read(&device.path).await? else { return Ok(()) };
-    if device.bytes <= size.bytes || device.bytes > size.reserved_bytes {
+    if device.bytes <= size.bytes {
         return Ok(());
+    }
+    if device.bytes > size.reserved_bytes {
+        // An expansion reports its own failure. Nothing else would report that a clone stays small.
+        let is_clone: bool = volumes.find(&device.volume).await?.source.is_some();
+        let refusal: Refusal = Refusal::new(Kind::OutOfRange, too_large(device, &size));
+        return if is_clone { Err(refusal) } else { Ok(()) };
     }
     // Without `-f`, resize2fs demands a full check. That creates `lost+found`, and marks the file
     // system as damaged if no inode is free for it.
     run("resize2fs", ["-f", path(&device.path)?]).await?.success().map(drop)
+}
+
+/// What to do about an online resize that the kernel has denied.
+pub(super) async fn advice(device: &Device) -> Result<String, Refusal> {
+    Ok(match Ext4Size::read(&device.path).await? {
+        Some(size) if device.bytes > size.reserved_bytes => too_large(device, &size),
+        _ => format!(
+            "volume '{}' cannot grow while it is mounted, because ext4 needs CAP_SYS_RESOURCE for \
+             that: stop everything that uses it, and mount it again",
+            device.name
+        ),
+    })
+}
+
+fn too_large(device: &Device, size: &Ext4Size) -> String {
+    format!(
+        "ext4 on volume '{}' cannot safely grow beyond {} MiB, because this node lacks \
+         CAP_SYS_RESOURCE: use a smaller size, or a node that has it. Or take a snapshot, map the \
+         image with 'nacre image map', and run resize2fs on its device",
+        device.name,
+        size.reserved_bytes >> 20
+    )
 }
 
 fn can_resize_online() -> bool {

@@ -182,7 +182,7 @@ async fn prepare(
                 step.is("checking its file system");
                 file_system::check(kind, &device.path).await?;
                 if kind == FileSystem::Ext4 {
-                    offline_resize::grow_ext4(device).await?;
+                    offline_resize::grow_ext4(volumes, device).await?;
                 }
                 if kind == FileSystem::Btrfs {
                     fsid::make_unique(&volumes.find(&device.volume).await?, &device.path).await?;
@@ -319,6 +319,11 @@ pub(super) async fn unmount(target: &Path, step: &Step) -> Result<(), Refusal> {
 /// Grows the file system that a path shows, which must be the device's.
 pub(super) async fn grow(device: &Device, target: &Path) -> Result<(), Refusal> {
     let target = resolve(target).await?.unwrap_or_else(|| target.to_owned());
-    let kind = Table::read()?.expect(&target, device)?.file_system.parse()?;
-    file_system::grow(kind, device, &target).await
+    let table: Table = Table::read()?;
+    let kind = table.expect(&target, device)?.file_system.parse()?;
+    match table.writable(device.number) {
+        Some(mount) => file_system::grow(kind, device, &mount.target).await,
+        // Nobody can use more space now. The next writable mount grows it.
+        None => Ok(()),
+    }
 }

@@ -125,6 +125,14 @@ impl Table {
         self.0.iter().filter(move |mount| mount.target != path && mount.target.starts_with(path))
     }
 
+    /// A writable mount of a device's whole file system that no other mount covers.
+    pub(super) fn writable(&self, device: (u32, u32)) -> Option<&Mount> {
+        let whole = self.0.iter().filter(|mount| mount.shows(device) && !mount.read_only());
+        let visible = whole.filter(|mount| self.top(&mount.target) == Some(*mount));
+        // The root of a btrfs subvolume is not `/`.
+        visible.min_by_key(|mount| mount.root.as_os_str().len())
+    }
+
     /// Refuses unless a path shows a device's file system.
     pub(super) fn expect(&self, path: &Path, device: &Device) -> Result<&Mount, Refusal> {
         let name = &device.name;
