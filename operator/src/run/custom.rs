@@ -37,7 +37,7 @@ impl Custom {
     }
 
     pub fn has_finalizer(&self) -> bool {
-        items(&self.object["metadata"]["finalizers"]).iter().any(|entry| entry == FINALIZER)
+        has_finalizer(&self.object)
     }
 
     pub async fn set_finalizer(&self, objects: &mut Objects, is_wanted: bool) -> Result<()> {
@@ -79,6 +79,10 @@ impl Custom {
         self.is_duplicate = true;
         self.refusal = Some(format!("{reason}. Delete this one"));
     }
+}
+
+pub fn has_finalizer(object: &Value) -> bool {
+    items(&object["metadata"]["finalizers"]).iter().any(|entry| entry == FINALIZER)
 }
 
 /// All resources, and what they ask for if there is a `Cluster` to run.

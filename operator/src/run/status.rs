@@ -50,6 +50,10 @@ impl Round<'_> {
         if self.context.spec.monitoring.enabled && !self.environment.has_prometheus {
             info["monitoring"] = "waiting for the Prometheus operator to be installed".into();
         }
+        let users = self.users_without_resource();
+        if !users.is_empty() {
+            info["usersWithoutResource"] = users.join(", ").into();
+        }
         info
     }
 }

@@ -11,7 +11,7 @@ use ring::digest::{SHA256, digest};
 use serde_json::json;
 
 use super::api::{Type, annotation, label, text};
-use super::custom::Custom;
+use super::custom::{Custom, has_finalizer};
 use super::round::Round;
 use super::secrets::{encode, hex};
 use super::workloads::spec_of;
@@ -46,6 +46,8 @@ impl Round<'_> {
 
     pub async fn create_user(&mut self, user: &Custom, store: &str) -> Result<()> {
         let name = user.name();
+        // Otherwise the resource could be deleted unnoticed, and leave a valid key behind.
+        ensure!(has_finalizer(&self.objects.require(user.of(), name)?), "it has no finalizer yet");
         let (secret, endpoint) = (self.user_secret(name, store), self.endpoint(store)?);
         ensure!(!self.has_secret(&secret), "another user has the Secret {secret}: rename this one");
         let accounts = Store::open(self.cluster()?.pool(&store_pool(store)).await?).await?;
@@ -66,6 +68,13 @@ impl Round<'_> {
         let labels = self.context.daemon_labels(USER_COMPONENT, name);
         let data = json!({"AccessKey": encode(&id), "SecretKey": encode(&key), "Endpoint": encode(&endpoint)});
         self.objects.put_secret(json!({"name": secret, "labels": labels}), data).await
+    }
+
+    /// The users that have a Secret, and so probably a valid key, but no resource.
+    pub fn users_without_resource(&self) -> Vec<String> {
+        let secrets = self.of_component(Type::Secret, USER_COMPONENT);
+        let names = secrets.map(|secret| label(&secret, DAEMON_LABEL).to_owned());
+        names.filter(|name| !self.desired.users.contains_key(name)).collect()
     }
 
     /// The users' Secrets that lack their store's current URL, each with that URL.
