@@ -22,6 +22,7 @@ mod program;
 mod record;
 mod refusal;
 mod shares;
+mod stray;
 mod volumes;
 
 pub use aside::aside;

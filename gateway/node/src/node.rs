@@ -17,6 +17,7 @@ use crate::kernel::{BlockDevice, Driver, file, nbd, ublk};
 use crate::mounts::bound_node;
 use crate::mounts::read_only::view_of;
 use crate::record::{Place, Record};
+use crate::stray::release_file;
 use crate::{Attach, Device, Kind, Refusal, names};
 use nacre_fuse::{Connection, mount_file, open_device, unmount_file};
 use std::cell::RefCell;
@@ -140,7 +141,10 @@ impl Node {
             // Nobody was told of a device.
             tracing::info!(volume = record.name, "cleaning up after an interrupted attach");
             drop(descriptor);
-            return self.remove_rest(&place);
+            if self.remove_rest(&place).is_err() {
+                spawn_local(self.clone().remove_rest_later(place, record.volume));
+            }
+            return Ok(());
         };
         let (number, slot) = (device.number()?, self.slot(&record.volume));
         if descriptor.is_none() && device.driver() == Driver::Loop {
@@ -322,7 +326,8 @@ impl Node {
         disk: Rc<Abortable>,
     ) -> Result<Attached, Refusal> {
         // Of an attempt that was cut short: nobody serves it.
-        unmount_file(&place.file()).map_err(failed("the volume's file is mounted and in use"))?;
+        let released = release_file(&place.file()).await;
+        released.map_err(failed("the volume's file is mounted and in use"))?;
         place.write(&record).map_err(failed("cannot record the device"))?;
         let mut made = Err(Refusal::new(Kind::Unsupported, "there is no driver for devices"));
         for driver in Driver::candidates(self.config.driver).await {
@@ -443,7 +448,10 @@ impl Node {
             names::unlink(&self.config.names, &attached.record.name, &attached.device.path());
             attached.place.clone()
         };
-        self.remove_rest(&place)
+        self.forget(&place.key());
+        release_file(&place.file())
+            .await
+            .and_then(|()| self.remove_rest(&place))
             .map_err(|error| Refusal::internal("cannot remove the volume's file", error))?;
         let attached = slot.device.take();
         if let Some(Attached { stage: Stage::Served(mut served), .. }) = attached {
@@ -464,6 +472,19 @@ impl Node {
         unmount_file(&place.file())?;
         ublk::remove(&place.file())?;
         place.remove()
+    }
+
+    /// For a file that a former daemon's `losetup` still has open.
+    async fn remove_rest_later(self: Rc<Node>, place: Place, volume: String) {
+        let slot = self.slot(&volume);
+        let _turn = slot.turn.lock().await;
+        if slot.device.borrow().is_some() {
+            return;
+        }
+        let removed = release_file(&place.file()).await.and_then(|()| self.remove_rest(&place));
+        if let Err(error) = removed {
+            tracing::error!(volume, %error, "cannot clean up after an interrupted attach");
+        }
     }
 
     fn forget(&self, key: &str) {

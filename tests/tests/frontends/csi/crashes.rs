@@ -6,8 +6,10 @@ use futures_util::FutureExt as _;
 use nacre_csi::proto::*;
 use nacre_node::{Content, Volumes as _};
 use nacre_tests::node::NodeDaemon;
+use nacre_tests::tool::run;
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 use tonic::{Code, Status};
 
@@ -61,12 +63,16 @@ async fn restart(node: &mut NodeDaemon, root: &Path) {
     }
 }
 
-/// Whether the kernel has a device over a file of this folder.
-fn attached(path: &Path) -> bool {
-    fs::read_dir("/sys/block").unwrap().any(|entry| {
+/// A file of this folder over which the kernel has a device.
+fn backing_file(path: &Path) -> Option<String> {
+    fs::read_dir("/sys/block").unwrap().find_map(|entry| {
         let file = entry.unwrap().path().join("loop/backing_file");
-        fs::read_to_string(file).is_ok_and(|backing| Path::new(&backing).starts_with(path))
+        fs::read_to_string(file).ok().filter(|backing| Path::new(&backing).starts_with(path))
     })
+}
+
+fn attached(path: &Path) -> bool {
+    backing_file(path).is_some()
 }
 
 fn mounted(path: &Path) -> bool {
@@ -114,6 +120,8 @@ async fn a_killed_driver_leaves_nothing_that_the_next_cannot_finish() {
         unstage(&path, &volume).await;
         stage(&path, &volume).await.unwrap();
         assert_eq!(fs::read_to_string(path.join("staged/data")).unwrap(), moment);
+        // As a killed daemon's `losetup` does if it runs late.
+        run(Command::new("losetup").args(["--find", backing_file(&path).unwrap().trim()])).unwrap();
         unstage(&path, &volume).await;
         assert!(!attached(&path) && !mounted(&path));
     }
