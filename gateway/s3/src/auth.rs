@@ -26,6 +26,7 @@ pub struct Identity {
     pub user: Option<String>,
     /// The account's key, also behind temporary credentials.
     pub access_key: String,
+    pub key_created_ms: u64,
     /// The key's policy and the session's. Each must allow a request.
     pub policies: Vec<String>,
     pub is_temporary: bool,
@@ -119,11 +120,15 @@ impl Inner {
         let mut identity = Identity {
             user: Some(record.user),
             access_key: access_key.into(),
+            key_created_ms: record.created_ms,
             policies: Some(record.policy).filter(|policy| !policy.is_empty()).into_iter().collect(),
             is_temporary: session.is_some(),
             scheme: None,
         };
         if let Some(session) = &session {
+            if session.parent_created_ms != record.created_ms {
+                return Err(unknown());
+            }
             identity.policies.extend(session.policy.clone());
             return Ok((identity, session.secret_key.clone()));
         }

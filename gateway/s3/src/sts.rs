@@ -164,8 +164,13 @@ impl Inner {
         let failed = |error: crate::SealError| internal(&error.to_string());
         let KeyPair { access_key, secret_key } = KeyPair::generate().map_err(failed)?;
         let until_ms = self.now_ms() + seconds * 1000;
-        let session =
-            Session { parent_key: identity.access_key.clone(), secret_key, until_ms, policy };
+        let session = Session {
+            parent_key: identity.access_key.clone(),
+            parent_created_ms: identity.key_created_ms,
+            secret_key,
+            until_ms,
+            policy,
+        };
         let user = identity.account();
         Ok(AssumeRoleOutput {
             assumed_role_user: Some(AssumedRoleUser {

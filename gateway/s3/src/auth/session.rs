@@ -9,6 +9,8 @@ use s3s::S3Result;
 pub struct Session {
     /// The access key that asked for it.
     pub parent_key: String,
+    /// Tells that key from a later one with the same ID.
+    pub parent_created_ms: u64,
     pub secret_key: String,
     pub until_ms: u64,
     pub policy: Option<String>,
@@ -23,7 +25,8 @@ impl Session {
     /// The token, which is valid only together with `access_key`.
     pub fn token(&self, seal: &Seal, access_key: &str) -> Result<String, SealError> {
         let policy = self.policy.as_deref().unwrap_or_default();
-        let text = format!("{} {} {} {policy}", self.parent_key, self.secret_key, self.until_ms);
+        let Session { parent_key, parent_created_ms, secret_key, until_ms, .. } = self;
+        let text = format!("{parent_key} {parent_created_ms} {secret_key} {until_ms} {policy}");
         let sealed = seal.seal(&KeyPair { access_key: binding(access_key), secret_key: text })?;
         Ok(URL_SAFE_NO_PAD.encode_to_string(sealed))
     }
@@ -32,13 +35,14 @@ impl Session {
         let opened = || {
             let text = seal
                 .open_secret(&binding(access_key), &URL_SAFE_NO_PAD.decode_to_vec(token).ok()?)?;
-            let [parent_key, secret_key, until_ms, policy] =
-                text.splitn(4, ' ').collect::<Vec<_>>()[..]
+            let [parent_key, parent_created_ms, secret_key, until_ms, policy] =
+                text.splitn(5, ' ').collect::<Vec<_>>()[..]
             else {
                 return None;
             };
             Some(Session {
                 parent_key: parent_key.into(),
+                parent_created_ms: parent_created_ms.parse().ok()?,
                 secret_key: secret_key.into(),
                 until_ms: until_ms.parse().ok()?,
                 policy: Some(policy.to_string()).filter(|policy| !policy.is_empty()),

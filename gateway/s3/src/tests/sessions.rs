@@ -11,6 +11,7 @@ fn a_token_is_valid_with_its_own_key_until_it_expires() {
     let seal = fake.run(async { Seal::open(&cluster.pool("rbd").await.unwrap()).await.unwrap() });
     let session = Session {
         parent_key: "PARENT".into(),
+        parent_created_ms: 1,
         secret_key: "secret".into(),
         until_ms: 1000,
         policy: Some("{ }".into()),
