@@ -47,7 +47,7 @@ pub(super) async fn advice(device: &Device) -> Result<String, Refusal> {
 fn too_large(device: &Device, size: &Ext4Size) -> String {
     format!(
         "ext4 on volume '{}' cannot safely grow beyond {} MiB, because this node lacks \
-         CAP_SYS_RESOURCE: use a smaller size, or a node that has it. Or take a snapshot, map the \
+         CAP_SYS_RESOURCE: use a node that has it. Or take a snapshot, map the \
          image with 'nacre image map', and run resize2fs on its device",
         device.name,
         size.reserved_bytes >> 20
