@@ -89,7 +89,7 @@ impl Planner<'_> {
             let outcome = match (spec, &self.seen.storage) {
                 _ if dependents == Some(None) => Err(self.delete(kind, name)),
                 (Err(reason), _) => Err(failure(reason.clone())),
-                (Ok(_), None) => Err(waiting("waiting for a quorum of monitors")),
+                (Ok(_), None) => Err(waiting("waiting for the monitors: see the Cluster's status")),
                 (Ok(spec), Some(storage)) => reconcile(self, storage, name, spec),
             };
             let progress = match dependents.flatten() {

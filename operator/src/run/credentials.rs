@@ -57,9 +57,15 @@ pub fn keyring(credentials: &Credentials) -> Value {
 impl Round<'_> {
     /// The Secrets that a workload needs and that do not exist, by name.
     pub fn missing_secrets(&self, workload: &Workload) -> Vec<(String, Content)> {
+        let mut secrets = self.secrets_of(workload);
+        secrets.retain(|(name, _)| !self.has_secret(name));
+        secrets
+    }
+
+    fn secrets_of(&self, workload: &Workload) -> Vec<(String, Content)> {
         use Content::{Credential, Password, Placed, ScrapeToken};
         let name = self.context.name(&key(workload));
-        let mut secrets = match workload {
+        match workload {
             Workload::Mon(_) | Workload::Osd(_) => vec![(name, Placed)],
             // The monitors may assign any file system to any MDS.
             Workload::Mds(fs, letter) => {
@@ -76,9 +82,23 @@ impl Round<'_> {
             Workload::Monitoring => vec![(name, ScrapeToken)],
             Workload::Csi => vec![(name, Credential(CSI_ENTITY.into(), client_caps("")))],
             Workload::Toolbox | Workload::Agent => Vec::new(),
-        };
-        secrets.retain(|(name, _)| !self.has_secret(name));
-        secrets
+        }
+    }
+
+    /// The Secret and the entity of a workload that can be removed from a running cluster.
+    pub fn revocable_credential(&self, workload: &Workload) -> Option<(String, String)> {
+        self.secrets_of(workload).into_iter().find_map(|(secret, content)| match content {
+            Content::Credential(entity, _) if *workload != Workload::Csi => Some((secret, entity)),
+            _ => None,
+        })
+    }
+
+    /// The Secret goes first, so that an interruption leaves no revoked credential in it.
+    pub async fn revoke_credential(&mut self, workload: &Workload) -> Result<()> {
+        let Some((secret, entity)) = self.revocable_credential(workload) else { return Ok(()) };
+        let (cluster, entity) = (self.cluster()?, entity.parse::<EntityName>()?);
+        self.objects.delete(Type::Secret, &secret).await?;
+        Ok(cluster.ask(&auth::Rm { entity: entity.into() }).await?)
     }
 
     pub async fn create_secrets(&mut self, workload: &Workload) -> Result<()> {

@@ -10,7 +10,7 @@ use super::api::{Type, is_deleting, items, name, text};
 use super::last_spec;
 use super::objects::Objects;
 use crate::planner::{Desired, Resource};
-use crate::resources::{Api, ClusterSpec, Kind, Spec, parse};
+use crate::resources::{Api, ClusterSpec, Kind, ObjectStoreUserSpec, Spec, parse};
 
 const FINALIZER: &str = "nacre.io/operator";
 
@@ -75,6 +75,19 @@ impl Custom {
         }
     }
 
+    /// A mistake in a user's spec must not prevent the rotation or revocation of its key. Those need
+    /// only the store, which is immutable.
+    fn add_user(&mut self, users: &mut BTreeMap<String, Resource<ObjectStoreUserSpec>>) {
+        self.add_to(users);
+        if self.has_finalizer()
+            && !self.is_duplicate
+            && let Some(user) = users.get_mut(self.name())
+            && let Some(store) = self.object["spec"]["store"].as_str()
+        {
+            user.spec = Ok(ObjectStoreUserSpec { store: store.into() });
+        }
+    }
+
     fn refuse(&mut self, reason: &str) {
         self.is_duplicate = true;
         self.refusal = Some(format!("{reason}. Delete this one"));
@@ -108,7 +121,7 @@ pub fn read(objects: &Objects, apis: &[Api]) -> (Vec<Custom>, Option<Desired>) {
             Kind::BlockPool => one.add_to(&mut desired.pools),
             Kind::Filesystem => one.add_to(&mut desired.filesystems),
             Kind::ObjectStore => one.add_to(&mut desired.stores),
-            Kind::ObjectStoreUser => one.add_to(&mut desired.users),
+            Kind::ObjectStoreUser => one.add_user(&mut desired.users),
         }
     }
     let desired =

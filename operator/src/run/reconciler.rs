@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use nacre_client::{ErrorCode, OpError};
 
 use super::api::{Type, is_deleting};
 use super::custom::{self, Custom};
@@ -12,7 +13,7 @@ use super::lock::Lock;
 use super::nodes::Nodes;
 use super::objects::Objects;
 use super::observe::Outages;
-use super::round::Round;
+use super::round::{ADMIN, Round};
 use super::steps::Step;
 use super::storage::{Report, Session};
 use super::volumes::with_volumes;
@@ -131,7 +132,7 @@ impl<'a> Reconciler<'a> {
 
         // The monitors are consulted last, so that their report is the newest observation.
         let mut observed = round.observe().await?;
-        let report = consult(&round, &mut self.session, warnings).await?;
+        let report = consult(&round, &mut self.session, warnings, &mut failures).await?;
         if let Some(Report { cluster, storage, .. }) = &report {
             round.connected = Some(cluster.clone());
             let stoppable_nodes = round.stoppable_nodes(&observed, storage).await;
@@ -151,7 +152,10 @@ impl<'a> Reconciler<'a> {
                 (resource.kind != Kind::Cluster).then(|| (resource.kind, resource.name().into()));
             let planned = key.as_ref().map_or(Some(&plan.cluster), |key| plan.resources.get(key));
             let progress = planned
-                .filter(|_| !resource.is_duplicate && (key.is_some() || resource.refusal.is_none()))
+                .filter(|planned| {
+                    let is_deleting = key.is_some() && planned.phase == Phase::Deleting;
+                    !resource.is_duplicate && (is_deleting || resource.refusal.is_none())
+                })
                 .map(|planned| with_failure(planned.clone(), failures.get(&key)))
                 .or_else(|| refusal(resource));
             let Some(progress) = progress else { continue };
@@ -186,12 +190,23 @@ async fn consult(
     round: &Round<'_>,
     session: &mut Session,
     warnings: &mut Warnings,
+    failures: &mut Failures,
 ) -> Result<Option<Report>> {
     if round.of_component(Type::Deployment, "mon").next().is_none() {
         *session = Session::default();
         return Ok(None);
     }
     let report = session.observe(&round.admin_secret()?).await;
+    if let Err(error) = &report
+        && error.downcast_ref().is_some_and(|error: &OpError| error.code == ErrorCode::NotPermitted)
+    {
+        let secret = round.context.name(ADMIN);
+        let message = format!(
+            "the monitors refuse the credential in the Secret {secret}: put an administrator's \
+             credential file into it"
+        );
+        failures.insert(None, message);
+    }
     Ok(report
         .map_err(|error| warnings.report(format!("cannot query the monitors: {error:#}")))
         .ok())

@@ -48,7 +48,7 @@ impl Round<'_> {
         let name = user.name();
         // Otherwise the resource could be deleted unnoticed, and leave a valid key behind.
         ensure!(has_finalizer(&self.objects.require(user.of(), name)?), "it has no finalizer yet");
-        let (secret, endpoint) = (self.user_secret(name, store), self.endpoint(store)?);
+        let secret = self.user_secret(name, store);
         ensure!(!self.has_secret(&secret), "another user has the Secret {secret}: rename this one");
         let accounts = Store::open(self.cluster()?.pool(&store_pool(store)).await?).await?;
         if !accounts.has_user(name).await? {
@@ -65,6 +65,8 @@ impl Round<'_> {
             }
             Err(error) => return Err(error.into()),
         };
+        // After the revocation, which an invalid store must not prevent.
+        let endpoint = self.endpoint(store)?;
         let labels = self.context.daemon_labels(USER_COMPONENT, name);
         let data = json!({"AccessKey": encode(&id), "SecretKey": encode(&key), "Endpoint": encode(&endpoint)});
         self.objects.put_secret(json!({"name": secret, "labels": labels}), data).await
