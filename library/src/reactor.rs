@@ -101,7 +101,9 @@ impl<S: State> Reactor<S> {
         let thread = move || {
             let run = async {
                 let credentials = credentials()?;
-                let connection = nacre_net::client::connect(credentials.clone(), timeout).await?;
+                let connection = nacre_net::client::connect(credentials.clone(), timeout)
+                    .await?
+                    .with_workers()?;
                 let state = tokio::select! {
                     state = setup(connection.cluster()) => Rc::new(state?),
                     () = report_start.closed() => {

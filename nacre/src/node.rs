@@ -189,7 +189,7 @@ fn serve(context: &Context, args: ServeArgs) -> anyhow::Result<()> {
     };
     let shares = ClusterShares::start(config, keeper.clone(), &mut found)?;
     block_on(async move {
-        let connection = connect(credentials.clone(), timeout).await?;
+        let connection = connect(credentials.clone(), timeout).await?.with_workers()?;
         let images = Rc::new(Catalogue { cluster: connection.cluster(), pool: args.pool });
         let membership = args.node_name.as_ref().map(|name| {
             let cluster = connection.cluster();

@@ -2,13 +2,16 @@
 //! the program's own tasks await what they have asked of the [`Cluster`].
 
 pub mod process;
+mod router;
+mod transport;
+mod worker;
 
-use super::reactor::{Alarm, log};
+use super::reactor::{Alarm, log, polling};
 use crate::clock::Clock;
 use crate::messenger::{BindError, Messenger, MessengerConfig, MessengerEvent};
 use crate::tls::Credentials;
 use nacre_client::{ClientConfig, ClientEffect, ClientEvent, Cluster};
-use nacre_wire::Address;
+use nacre_wire::{Address, Message, OpError};
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::net::SocketAddr;
@@ -18,6 +21,7 @@ use std::task::{Wake, Waker};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
+use transport::Transport;
 
 /// Events handled before the program's tasks, which what they bring has woken, get their turn.
 const EVENTS_PER_TURN: usize = 64;
@@ -34,7 +38,7 @@ pub enum ConnectError {
 /// A client at work. Dropping it ends the work at once; [`Connection::shutdown`] in order.
 pub struct Connection {
     cluster: Cluster,
-    messenger: Rc<Messenger>,
+    transport: Rc<Transport>,
     clock: Clock,
     task: AbortHandle,
 }
@@ -79,12 +83,19 @@ impl Connection {
     /// The same with settings and a messenger of one's own.
     pub fn start(config: ClientConfig, messenger: Messenger) -> Connection {
         let cluster = Cluster::new(config);
-        let messenger = Rc::new(messenger);
+        let transport = Rc::new(Transport::new(messenger));
         let clock = Clock::start();
         cluster.set_clock(move || clock.now());
-        let work = drive(cluster.clone(), messenger.clone(), clock);
+        let work = drive(cluster.clone(), transport.clone(), clock);
         let task = tokio::task::spawn_local(work).abort_handle();
-        Connection { cluster, messenger, clock, task }
+        Connection { cluster, transport, clock, task }
+    }
+
+    /// Lets the process's worker threads carry the traffic with OSDs while the client is busy. Call
+    /// it before the first request. Fails if `NACRE_CLIENT_WORKERS` is invalid.
+    pub fn with_workers(self) -> Result<Connection, OpError> {
+        self.transport.use_workers(worker::count()?);
+        Ok(self)
     }
 
     /// What the cluster's instants are counted by.
@@ -99,13 +110,13 @@ impl Connection {
 
     /// The messenger that carries the client's packets, for its address and counters.
     pub fn messenger(&self) -> &Messenger {
-        &self.messenger
+        &self.transport.messenger
     }
 
     /// Says goodbye to everybody. What is still awaited is not answered any more.
     pub async fn shutdown(self) {
         self.task.abort();
-        self.messenger.shutdown().await;
+        self.transport.shutdown().await;
     }
 }
 
@@ -124,27 +135,29 @@ impl Wake for Woken {
     }
 }
 
-async fn drive(cluster: Cluster, messenger: Rc<Messenger>, clock: Clock) {
+async fn drive(cluster: Cluster, transport: Rc<Transport>, clock: Clock) {
     let woken = Arc::new(Woken(Notify::new()));
     let waker = Waker::from(woken.clone());
     let mut alarm = Alarm::new(clock);
     let mut event = Some(ClientEvent::Tick { wall_ms: clock.wall_ms() });
     loop {
         for _ in 0..EVENTS_PER_TURN {
-            let Some(next) = event.take().or_else(|| messenger.try_event().and_then(to_event))
+            let Some(next) = event.take().or_else(|| transport.try_event().and_then(to_event))
             else {
                 break;
             };
             cluster.set_waker(waker.clone());
-            cluster.step(clock.now(), next);
-            carry_out(&cluster, &messenger);
+            let now = clock.now();
+            cluster.step(now, next);
+            transport.maintain(now);
+            carry_out(&cluster, &transport);
         }
         // Whom the events have woken comes first.
         tokio::task::yield_now().await;
         event = tokio::select! {
             biased;
             () = woken.0.notified() => Some(ClientEvent::Wake),
-            event = messenger.next_event() => to_event(event),
+            event = transport.next_event() => to_event(event),
             () = alarm.wait(cluster.next_deadline()) => Some(ClientEvent::Tick { wall_ms: clock.wall_ms() }),
         };
     }
@@ -152,7 +165,12 @@ async fn drive(cluster: Cluster, messenger: Rc<Messenger>, clock: Clock) {
 
 fn to_event(event: MessengerEvent) -> Option<ClientEvent> {
     match event {
-        MessengerEvent::Received { from, packet } => Some(ClientEvent::Received { from, packet }),
+        MessengerEvent::Received { from, packet } => {
+            if matches!(packet.message, Message::OsdOpReply(_)) {
+                polling::completed();
+            }
+            Some(ClientEvent::Received { from, packet })
+        }
         MessengerEvent::SessionClosed { session, .. } => Some(ClientEvent::SessionClosed(session)),
         MessengerEvent::ConnectFailed { address: Address::AnyMon, rejected, reason, .. } => {
             Some(ClientEvent::MonitorsUnreachable { reason, rejected })
@@ -165,11 +183,17 @@ fn to_event(event: MessengerEvent) -> Option<ClientEvent> {
     }
 }
 
-fn carry_out(cluster: &Cluster, messenger: &Messenger) {
+fn carry_out(cluster: &Cluster, transport: &Transport) {
     for effect in cluster.take_effects() {
         match effect {
-            ClientEffect::Send { to, packet } => messenger.send(to, packet),
-            ClientEffect::CloseSession(session) => messenger.close_session(session),
+            ClientEffect::Send { to, packet } => {
+                let (inflight, _) = cluster.inflight();
+                if let Message::OsdOp(request) = &packet.message {
+                    polling::started(inflight == 1 && polling::is_small_read(request));
+                }
+                transport.send(to, packet, inflight);
+            }
+            ClientEffect::CloseSession(session) => transport.close_session(session),
             ClientEffect::Log { level, text } => log(level, &text),
         }
     }

@@ -1,7 +1,7 @@
 //! Who may write to an image, and what is left of work that was cut short.
 
 use anyhow::{Context as _, ensure};
-use nacre_tests::cluster::{Cluster, alone, says, wait_for};
+use nacre_tests::cluster::{Cluster, alone, fails, says, wait_for};
 use nacre_tests::mounts::{LoopDevice, can_mount};
 use nacre_tests::nbd::NbdClient;
 use nacre_tests::sample::{assert_same_file, noise, raw_file};
@@ -9,6 +9,8 @@ use nacre_tests::tool::{nacre, run};
 use serde_json::Value;
 use std::io::Write as _;
 use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
 const IMAGE: &str = "rbd/img";
@@ -32,6 +34,7 @@ impl Gateway {
         let args = ["--cluster", "k8s.nacre", "nbd", "serve", "--unix", "second.sock"];
         let child = cluster
             .command(&args)
+            .env("NACRE_CLIENT_WORKERS", "3")
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)
@@ -41,6 +44,12 @@ impl Gateway {
             Ok(std::os::unix::net::UnixStream::connect(&socket).is_ok())
         })?;
         Ok(gateway)
+    }
+
+    fn network_workers(&self) -> anyhow::Result<usize> {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.0.id()))?.flatten();
+        let names = threads.flat_map(|thread| std::fs::read_to_string(thread.path().join("comm")));
+        Ok(names.filter(|name| name.starts_with("nacre-net-")).count())
     }
 }
 
@@ -105,6 +114,67 @@ fn an_image_has_one_writer_until_another_takes_over() -> anyhow::Result<()> {
     drop(reader);
     says(&cluster.nacre(&["image", "rm", IMAGE, "--yes"])?, &["removed rbd/img", "96 MiB"])?;
     cluster.assert_alive()
+}
+
+#[test]
+fn network_workers_survive_an_osd_restart_and_are_fenced() -> anyhow::Result<()> {
+    const WRITERS: u64 = 8;
+    const OBJECTS: u64 = 64;
+    const BYTES: u32 = 64 << 10;
+    // Write number `n` has its own content. Each writer has its own objects.
+    let offset = |n: u64| (n % OBJECTS) << 22;
+    let content = |n: u64| noise(n + 1, BYTES as usize);
+
+    let _alone = alone();
+    let mut cluster = up()?;
+    let refusal = fails(cluster.command(&["status"]).env("NACRE_CLIENT_WORKERS", "many"))?;
+    says(&refusal, &["NACRE_CLIENT_WORKERS 'many'", "from 0 to 64"])?;
+    cluster.nacre(&["image", "resize", IMAGE, "--size", "256M"])?;
+    std::fs::copy(cluster.dir().join("admin.nacre"), cluster.path("k8s.nacre"))?;
+    let gateway = Gateway::serve(&cluster)?;
+    let connect = || NbdClient::connect(&cluster.path("second.sock"), IMAGE, 120 * SECOND);
+    let mut single = connect()?;
+    (0..OBJECTS).try_for_each(|n| single.write(offset(n), &content(n)))?;
+    ensure!(gateway.network_workers()? == 0, "one request at a time started a worker");
+
+    let (writes, mut writers) = (Arc::new(AtomicU64::new(0)), Vec::new());
+    for mut n in OBJECTS..OBJECTS + WRITERS {
+        let (mut client, writes) = (connect()?, writes.clone());
+        writers.push(std::thread::spawn(move || {
+            while let Ok(old) = client.read(offset(n), BYTES) {
+                assert!(old == content(n - OBJECTS), "write {} is lost", n - OBJECTS);
+                if client.write(offset(n), &content(n)).is_err() {
+                    break;
+                }
+                writes.fetch_add(1, SeqCst);
+                n += WRITERS;
+            }
+            n
+        }));
+    }
+    let progress = || {
+        let goal = writes.load(SeqCst) + 3 * OBJECTS;
+        wait_for("more writes", 120 * SECOND, || Ok(writes.load(SeqCst) >= goal))
+    };
+    wait_for("a worker for each OSD", 120 * SECOND, || Ok(gateway.network_workers()? == 3))?;
+    for action in ["kill", "start"] {
+        cluster.dev(action, "osd.1")?;
+        progress()?;
+    }
+    ensure!(!writers.iter().any(|writer| writer.is_finished()), "a request failed");
+
+    cluster.nacre(&["image", "take-over", IMAGE, "--yes"])?;
+    wait_for("the fence", 120 * SECOND, || Ok(writers.iter().all(|one| one.is_finished())))?;
+    let mut successor = NbdClient::connect(&cluster.serve_nbd()?, IMAGE, 120 * SECOND)?;
+    for writer in writers {
+        let failed = writer.join().ok().context("a writer read wrong data")?;
+        for n in (failed - OBJECTS..failed).step_by(WRITERS as usize) {
+            let found = successor.read(offset(n), BYTES)?;
+            let is_overwritten = n + OBJECTS == failed && found == content(failed);
+            ensure!(found == content(n) || is_overwritten, "write {n} is lost");
+        }
+    }
+    cluster.assert_no_panic()
 }
 
 #[test]

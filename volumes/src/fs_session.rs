@@ -45,7 +45,7 @@ impl FsSession {
 impl FsTarget {
     /// A new client that has found the target, and is not [started](FsSession::start).
     pub(crate) async fn open(&self) -> anyhow::Result<FsSession> {
-        let connection = connect(self.credentials.clone(), self.timeout).await?;
+        let connection = connect(self.credentials.clone(), self.timeout).await?.with_workers()?;
         let (cluster, name) = (connection.cluster(), &self.file_system);
         let files = match &self.subvolume {
             Some(subvolume) => {

@@ -66,8 +66,9 @@ impl Writers {
         as_successor: bool,
     ) -> nacre_client::Result<(Connection, Image)> {
         let connection = connect(self.credentials.clone(), self.timeout).await;
-        let connection =
-            connection.map_err(|error| OpError::new(ErrorCode::Io, error.to_string()))?;
+        let connection = connection
+            .map_err(|error| OpError::new(ErrorCode::Io, error.to_string()))?
+            .with_workers()?;
         let cluster = connection.cluster();
         // As a disk behind a bad cable would, a write waits for the cluster to heal.
         cluster.set_timeout(None);

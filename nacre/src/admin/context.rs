@@ -113,7 +113,7 @@ impl Context {
     {
         let credentials = self.credentials()?;
         block_on(async {
-            let connection = connect(credentials, self.timeout).await?;
+            let connection = connect(credentials, self.timeout).await?.with_workers()?;
             connection.cluster().observe_migrations(super::image_migration::show_progress);
             let result = work(connection.cluster()).await;
             connection.shutdown().await;

@@ -69,7 +69,7 @@ impl NbdCommand {
         let credentials = context.credentials()?;
         let timeout = context.timeout;
         block_on(async move {
-            let connection = connect(credentials.clone(), timeout).await?;
+            let connection = connect(credentials.clone(), timeout).await?.with_workers()?;
             let cluster = connection.cluster();
             // Answers now or says why not: a gateway that cannot reach its cluster should not look
             // as if it served.

@@ -1,0 +1,236 @@
+//! A client's messengers, presented to its state machine as one.
+//!
+//! ```text
+//!  objecter ──> router ──> own messenger ─────────────────> monitors, MDSs, OSDs
+//!                  └─────> link ──> a worker's messenger ──> OSDs
+//! ```
+//!
+//! The client keeps one identity, one osdmap and one table of requests and leases. Both sessions
+//! with an OSD appear under one id, so the loss of either makes the client resend. If a worker
+//! cannot connect, the client's own messenger takes over.
+
+use super::router::{Path, Router};
+use super::worker::{Command, Link};
+use crate::messenger::{Messenger, MessengerEvent};
+use futures_util::future::join_all;
+use nacre_types::{EntityName, Instant, OsdId};
+use nacre_wire::{Address, Packet, Peer, SessionId};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+/// Marks the id that stands for both sessions with an OSD. A messenger counts its own from 1.
+const MERGED: u64 = 1 << 63;
+/// How often unused links are closed and failed ones retried. It must be longer than the 40 s after
+/// which a request is resent at the latest: no reply is then expected on an unused link.
+const MAINTENANCE_PERIOD: Duration = Duration::from_secs(120);
+
+pub(super) struct Transport {
+    pub messenger: Messenger,
+    /// `None`: the messenger carries everything.
+    workers: RefCell<Option<Workers>>,
+}
+
+#[derive(Default)]
+struct Workers {
+    /// One for each worker.
+    slots: Vec<Slot>,
+    osds: BTreeMap<OsdId, Osd>,
+    /// The worker of the first OSD. Later ones follow in turn.
+    first_worker: usize,
+    /// Holds one round: an event from each source, or the ends of a failed link's sessions.
+    ready: VecDeque<MessengerEvent>,
+    next_maintenance: Instant,
+}
+
+#[derive(Default)]
+struct Slot {
+    link: Option<Link>,
+    /// Since the last maintenance.
+    is_used: bool,
+}
+
+struct Osd {
+    router: Router,
+    worker: usize,
+    address: String,
+    direct_session: Option<SessionId>,
+}
+
+impl Transport {
+    pub fn new(messenger: Messenger) -> Transport {
+        Transport { messenger, workers: RefCell::default() }
+    }
+
+    /// Call this before the first packet to an OSD.
+    pub fn use_workers(&self, count: usize) {
+        static CLIENTS: AtomicUsize = AtomicUsize::new(0);
+        if count > 0 {
+            self.workers.borrow_mut().get_or_insert_with(|| Workers {
+                slots: (0..count).map(|_| Slot::default()).collect(),
+                first_worker: CLIENTS.fetch_add(1, Ordering::Relaxed) % count,
+                ..Workers::default()
+            });
+        }
+    }
+
+    /// `inflight`: how many requests the client has sent that have no reply yet.
+    pub fn send(&self, to: Address, packet: Packet, inflight: usize) {
+        let mut workers = self.workers.borrow_mut();
+        let Some(workers) = &mut *workers else { return self.messenger.send(to, packet) };
+        if let Address::Osd { id, address } = &to {
+            let osd = workers.osd(*id);
+            osd.address.clone_from(address);
+            if osd.router.route(&packet, inflight) == Path::Worker {
+                let worker = osd.worker;
+                let open = || Link::open(worker, self.messenger.credentials().clone());
+                let slot = &mut workers.slots[worker];
+                slot.is_used = true;
+                return slot.link.get_or_insert_with(open).submit(Command::Send(to, packet));
+            }
+        } else if let Address::Session(session) = &to
+            && let Some(id) = osd_of(*session)
+        {
+            let address = workers.osd(id).address.clone();
+            return self.messenger.send(Address::Osd { id, address }, packet);
+        }
+        self.messenger.send(to, packet);
+    }
+
+    /// Of the sessions with an OSD this closes the direct one, which carries the commands.
+    pub fn close_session(&self, session: SessionId) {
+        let direct = match (&mut *self.workers.borrow_mut(), osd_of(session)) {
+            (Some(workers), Some(id)) => workers.osd(id).direct_session,
+            _ => None,
+        };
+        self.messenger.close_session(direct.unwrap_or(session));
+    }
+
+    pub fn try_event(&self) -> Option<MessengerEvent> {
+        match &mut *self.workers.borrow_mut() {
+            Some(workers) => workers.next(&self.messenger, &mut Context::from_waker(Waker::noop())),
+            None => self.messenger.try_event(),
+        }
+    }
+
+    /// Safe to cancel. It does not watch a link that `send` opens meanwhile.
+    pub async fn next_event(&self) -> MessengerEvent {
+        std::future::poll_fn(|cx| match &mut *self.workers.borrow_mut() {
+            Some(workers) => workers.next(&self.messenger, cx).map_or(Poll::Pending, Poll::Ready),
+            None => poll_event(&self.messenger, cx),
+        })
+        .await
+    }
+
+    /// See [`MAINTENANCE_PERIOD`].
+    pub fn maintain(&self, now: Instant) {
+        if let Some(workers) = &mut *self.workers.borrow_mut()
+            && workers.next_maintenance <= now
+        {
+            workers.next_maintenance = now + MAINTENANCE_PERIOD;
+            workers.osds.values_mut().for_each(|osd| osd.router.enable_worker());
+            for slot in &mut workers.slots {
+                if !std::mem::take(&mut slot.is_used) {
+                    slot.link = None;
+                }
+            }
+        }
+    }
+
+    pub async fn shutdown(&self) {
+        let slots = self.workers.take().unwrap_or_default().slots;
+        let links = slots.into_iter().filter_map(|slot| slot.link);
+        tokio::join!(self.messenger.shutdown(), join_all(links.map(Link::shutdown)));
+    }
+}
+
+impl Workers {
+    fn osd(&mut self, id: OsdId) -> &mut Osd {
+        let worker = (self.first_worker + self.osds.len()) % self.slots.len();
+        self.osds.entry(id).or_insert_with(|| Osd {
+            router: Router::default(),
+            worker,
+            address: String::new(),
+            direct_session: None,
+        })
+    }
+
+    /// Polls all sources in turn, so that none delays another.
+    fn next(&mut self, messenger: &Messenger, cx: &mut Context<'_>) -> Option<MessengerEvent> {
+        let mut has_progress = true;
+        while self.ready.is_empty() && std::mem::take(&mut has_progress) {
+            if let Poll::Ready(event) = poll_event(messenger, cx) {
+                self.on_event(Path::Direct, event);
+            }
+            for worker in 0..self.slots.len() {
+                match self.slots[worker].link.as_mut().map(|link| link.poll_event(cx)) {
+                    Some(Poll::Ready(Some(event))) => self.on_event(Path::Worker, event),
+                    Some(Poll::Ready(None)) => self.on_link_ended(worker),
+                    Some(Poll::Pending) | None => continue,
+                }
+                has_progress = true;
+            }
+        }
+        self.ready.pop_front()
+    }
+
+    fn on_event(&mut self, path: Path, mut event: MessengerEvent) {
+        use MessengerEvent::{ConnectFailed, Received, SessionClosed, SessionOpened};
+        match (path, &mut event) {
+            (_, Received { from: Peer { session, entity: EntityName::Osd(id) }, packet }) => {
+                self.osd(*id).router.on_received(packet);
+                *session = session_of(*id);
+            }
+            (_, SessionClosed { session, peer: Some(EntityName::Osd(id)) }) => {
+                *session = session_of(*id);
+            }
+            (Path::Direct, SessionOpened(Peer { session, entity: EntityName::Osd(id) })) => {
+                let osd = self.osd(*id);
+                osd.direct_session = Some(*session);
+                osd.router.enable_worker();
+            }
+            // Each resend lengthens the objecter's own timer, so a fallback is repeated until the
+            // OSD is reached. The messenger paces its attempts.
+            (_, ConnectFailed { address: Address::Osd { id, .. }, .. })
+                if path == Path::Worker || self.osd(*id).router.is_worker_disabled() =>
+            {
+                return self.fall_back(*id);
+            }
+            (Path::Direct, _) => {}
+            (Path::Worker, _) => return,
+        }
+        self.ready.push_back(event);
+    }
+
+    fn on_link_ended(&mut self, worker: usize) {
+        self.slots[worker].link = None;
+        let served = self.osds.iter().filter(|(_, osd)| osd.worker == worker);
+        for id in served.map(|(&id, _)| id).collect::<Vec<_>>() {
+            self.fall_back(id);
+        }
+    }
+
+    /// Makes the client resend its requests to an OSD, now over its own messenger.
+    fn fall_back(&mut self, id: OsdId) {
+        self.osd(id).router.disable_worker();
+        let (session, peer) = (session_of(id), Some(EntityName::Osd(id)));
+        self.ready.push_back(MessengerEvent::SessionClosed { session, peer });
+    }
+}
+
+fn poll_event(messenger: &Messenger, cx: &mut Context<'_>) -> Poll<MessengerEvent> {
+    std::pin::pin!(messenger.next_event()).poll(cx)
+}
+
+fn session_of(id: OsdId) -> SessionId {
+    SessionId(MERGED | u64::from(id.0))
+}
+
+fn osd_of(session: SessionId) -> Option<OsdId> {
+    u32::try_from(session.0 ^ MERGED).ok().map(OsdId)
+}
+
+#[cfg(test)]
+mod tests;
