@@ -1,5 +1,6 @@
 //! The table of targets.
 
+mod bulk;
 mod config;
 mod crush;
 mod fuse;
@@ -25,6 +26,7 @@ const fn target(name: &'static str, run: fn(&[u8]), seeds: fn() -> Vec<Vec<u8>>)
 
 pub const TARGETS: &[Target] = &[
     target("wire-frames", wire::frames, wire::frames_seeds),
+    Target { memory: (8 * MIB, 64), ..target("wire-bulk", bulk::batch, bulk::batch_seeds) },
     target("wire-message", wire::message, wire::message_seeds),
     target("wire-transaction", wire::transaction, wire::transaction_seeds),
     target("journal-record", store::journal_record, store::journal_record_seeds),

@@ -9,7 +9,7 @@
 //! shared between threads. A session is one connection with one peer, whose entity its certificate
 //! proves. Each side opens one stream per [`nacre_wire::Lane`] it uses and keeps it: within a
 //! session and lane, order is kept. Sending never waits and promises nothing; a lost session is
-//! reported and whoever needs an answer sends again.
+//! reported and whoever needs an answer sends again. Large frames may take TCP ([`bulk`]).
 //!
 //! **Architecture Invariant:** memory is bounded whatever peers do, and each entity has but a share
 //! of it ([`budget`]): send queues by closing the session of a peer that does not read, receiving
@@ -18,6 +18,7 @@
 
 mod accept;
 mod budget;
+mod bulk;
 mod config;
 mod congestion;
 mod dial;
@@ -120,6 +121,7 @@ struct Inner {
     socket_buffer_bytes: usize,
     renewal: renewal::Renewal,
     inbox: Inbox,
+    bulk: bulk::Bulk,
     /// What peers that connected here have not read, what of them has begun to arrive, and their
     /// sessions.
     unread: Rc<Budget>,
@@ -144,6 +146,12 @@ struct Inner {
 impl Messenger {
     /// Opens the endpoint. Must run inside a `LocalSet` of a `current_thread` runtime.
     pub fn bind(config: MessengerConfig) -> Result<Messenger, BindError> {
+        let mode = bulk::Mode::from_env()
+            .map_err(|source| BindError::Socket { address: config.bind_address(), source })?;
+        Messenger::bind_with(config, mode)
+    }
+
+    fn bind_with(config: MessengerConfig, mode: bulk::Mode) -> Result<Messenger, BindError> {
         let config = MessengerConfig { credentials: config.credentials.current(), ..config };
         let (socket, buffer_bytes) = socket::bind(&config)?;
         let quic = Quic::new(&config, buffer_bytes).map_err(|reason| BindError::Credentials {
@@ -160,6 +168,7 @@ impl Messenger {
         let monitor_at = std::process::id() as usize ^ address.port() as usize;
         let inner = Rc::new(Inner {
             inbox: Inbox::new(config.inbox_bytes_max),
+            bulk: bulk::Bulk::new(mode),
             unread: Budget::new(config.unread_bytes_max),
             begun: Budget::new(config.begun_bytes_max),
             accepted: Budget::new(config.sessions_max),
@@ -184,6 +193,7 @@ impl Messenger {
         });
         if inner.config.listen.is_some() {
             tokio::task::spawn_local(accept::run(inner.clone()));
+            inner.listen_for_bulk(address);
         }
         tokio::task::spawn_local(watch::run(Rc::downgrade(&inner)));
         tokio::task::spawn_local(renewal::run(Rc::downgrade(&inner)));
@@ -325,7 +335,7 @@ impl Inner {
             self.forget_route(session);
             session.end(explain::CODE_OVERLOADED, "the send queue is full");
         } else {
-            session.start_writer(lane);
+            session.start_writer(self, lane);
         }
     }
 
@@ -370,6 +380,7 @@ impl Inner {
     }
 
     fn end_all(&self) {
+        self.bulk.stop_listening();
         let sessions: Vec<Rc<Session>> = self.sessions.borrow().values().cloned().collect();
         for session in sessions {
             session.end(explain::CODE_SHUTDOWN, "shutting down");

@@ -6,6 +6,7 @@
 //! length before it allocates, never panics, and says what was wrong; unknown fields pass, unknown
 //! message kinds are refused by name.
 
+pub mod bulk;
 pub mod errno;
 mod error;
 pub mod frame;

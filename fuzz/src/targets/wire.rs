@@ -54,7 +54,7 @@ fn decode(stream: &[u8], cut: usize) -> (Vec<Frame>, Option<FrameError>) {
 
 /// Makes headers valid as far as the stream reaches, so that what lies behind the checksums is
 /// reached.
-fn put_right(stream: &mut [u8]) {
+pub fn put_right(stream: &mut [u8]) {
     let mut at = 0;
     while stream.len() - at >= HEADER_BYTES {
         let rest = &mut stream[at..];

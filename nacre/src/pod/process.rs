@@ -98,6 +98,10 @@ pub fn supervise_with_probe(
         .name("probe".into())
         .spawn(move || serve_probe(&socket, address))?;
     command.env("NOTIFY_SOCKET", path);
+    // The probe has the TCP port that an OSD would use for bulk connections.
+    if std::env::var_os("NACRE_BULK_TCP").is_none_or(|mode| mode == "on") {
+        command.env("NACRE_BULK_TCP", "any-port");
+    }
     supervise(command)
 }
 

@@ -12,6 +12,7 @@ use ring::hmac;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 /// The IPv6 and UDP headers.
 const HEADER_BYTES: u16 = 48;
@@ -29,6 +30,8 @@ const SEND_WINDOW_BYTES: u64 = 8 << 20;
 const NARROW_BYTES: u32 = 128 << 10;
 /// So many connections of one entity are widened.
 pub(super) const WIDE_MAX: u64 = 64;
+/// The protocol's name in the TLS handshake of a bulk connection.
+const BULK_ALPN: &[u8] = b"nacre-bulk/1";
 
 /// How a messenger behaves. [`MessengerConfig::new`] has the values meant for use.
 #[derive(Clone, Debug)]
@@ -107,6 +110,9 @@ pub(super) struct Quic {
     pub client_far: ClientConfig,
     pub server_near: Arc<ServerConfig>,
     pub server_far: Arc<ServerConfig>,
+    /// TLS for bulk connections, with the same certificate.
+    pub bulk_connector: TlsConnector,
+    pub bulk_acceptor: TlsAcceptor,
     receive_window: VarInt,
 }
 
@@ -124,6 +130,8 @@ impl Quic {
         };
 
         let crypto = tls::client_config(&config.credentials)?;
+        let mut bulk_client = crypto.clone();
+        bulk_client.alpn_protocols = vec![BULK_ALPN.to_vec()];
         let crypto = Arc::new(QuicClientConfig::try_from(crypto).map_err(|e| e.to_string())?);
         let mut client_near = ClientConfig::new(crypto.clone());
         client_near.transport_config(near.clone());
@@ -131,6 +139,8 @@ impl Quic {
         client_far.transport_config(far.clone());
 
         let crypto = tls::server_config(&config.credentials)?;
+        let mut bulk_server = crypto.clone();
+        bulk_server.alpn_protocols = vec![BULK_ALPN.to_vec()];
         let crypto = Arc::new(QuicServerConfig::try_from(crypto).map_err(|e| e.to_string())?);
         let mut server_far = ServerConfig::with_crypto(crypto);
         server_far.max_incoming(config.handshakes_max);
@@ -148,6 +158,8 @@ impl Quic {
             client_far,
             server_near: Arc::new(server_near),
             server_far: Arc::new(server_far),
+            bulk_connector: Arc::new(bulk_client).into(),
+            bulk_acceptor: Arc::new(bulk_server).into(),
             receive_window: VarInt::from_u32(receive_window(socket_buffer_bytes)),
         })
     }

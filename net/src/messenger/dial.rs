@@ -28,11 +28,11 @@ pub(super) struct Backoff {
 }
 
 impl Backoff {
-    fn not_before(&self, address: &str) -> Option<Instant> {
+    pub fn not_before(&self, address: &str) -> Option<Instant> {
         self.failed.get(address).map(|&(_, until)| until)
     }
 
-    fn failed(&mut self, address: &str, min: Duration, max: Duration) {
+    pub fn failed(&mut self, address: &str, min: Duration, max: Duration) {
         let now = Instant::now();
         if self.failed.len() >= BACKOFF_ENTRIES_MAX {
             self.failed.retain(|_, &mut (_, until)| until > now);
@@ -41,7 +41,7 @@ impl Backoff {
         self.failed.insert(address.to_owned(), (pause, now + pause));
     }
 
-    fn succeeded(&mut self, address: &str) {
+    pub fn succeeded(&mut self, address: &str) {
         self.failed.remove(address);
     }
 }

@@ -10,6 +10,7 @@ pub(super) const CODE_WRONG_PEER: u32 = 3;
 pub(super) const CODE_SHUTDOWN: u32 = 4;
 pub(super) const CODE_GONE: u32 = 5;
 pub(super) const CODE_REVOKED: u32 = 6;
+pub(super) const CODE_BULK: u32 = 7;
 
 /// QUIC carries TLS alerts as this plus the alert's number (RFC 9001 section 4.8).
 const TLS_ALERT_BASE: u64 = 0x100;

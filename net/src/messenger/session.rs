@@ -8,7 +8,7 @@
 
 use super::budget::Held;
 use super::lane::Lane;
-use super::{Inner, MessengerEvent, Route, explain, stream};
+use super::{Inner, MessengerEvent, Route, bulk, explain, stream};
 use nacre_types::EntityName;
 use nacre_wire::{FrameError, Lane as LaneName, Packet, Peer, SessionId};
 use quinn::{Connection, RecvStream};
@@ -39,6 +39,8 @@ pub(super) struct Session {
     pub heard: Cell<(u64, u32)>,
     /// When the peer's certificate expires, once it was read.
     pub peer_end: Cell<Option<i64>>,
+    /// For each lane, the bulk connection on which the peer sends, while it is not being read.
+    pub bulk_incoming: [Cell<Option<Box<bulk::Link>>>; LaneName::ALL.len()],
 }
 
 impl Session {
@@ -59,6 +61,7 @@ impl Session {
             refused: Cell::new(false),
             heard: Cell::new((0, 0)),
             peer_end: Cell::new(None),
+            bulk_incoming: Default::default(),
         }
     }
 
@@ -126,12 +129,13 @@ impl Session {
     }
 
     /// Sees to it that somebody writes the lane, once there is a connection.
-    pub fn start_writer(self: &Rc<Session>, lane: LaneName) {
+    pub fn start_writer(self: &Rc<Session>, inner: &Rc<Inner>, lane: LaneName) {
         if self.writers.borrow()[lane.index()].is_some() {
             return;
         }
         let Some(connection) = self.connection() else { return };
-        let writer = tokio::task::spawn_local(write_lane(self.clone(), connection, lane));
+        let owner = bulk::Owner::new(inner, self);
+        let writer = tokio::task::spawn_local(write_lane(self.clone(), connection, owner, lane));
         self.writers.borrow_mut()[lane.index()] = Some(writer);
     }
 
@@ -175,7 +179,12 @@ impl Session {
 }
 
 /// Writes one lane's queue to its stream until either ends.
-async fn write_lane(session: Rc<Session>, connection: Connection, lane: LaneName) {
+async fn write_lane(
+    session: Rc<Session>,
+    connection: Connection,
+    owner: Option<bulk::Owner>,
+    lane: LaneName,
+) {
     let Ok(mut stream) = connection.open_uni().await else { return };
     // Control is 0, everything else waits behind it.
     let _ = stream.set_priority(-(lane.index() as i32));
@@ -185,20 +194,26 @@ async fn write_lane(session: Rc<Session>, connection: Connection, lane: LaneName
         return;
     }
     batch.retain(|chunk| !chunk.is_empty());
+    // The first batch, which may contain the preamble, precedes any bulk connection.
+    let mut sender = bulk::Sender::new(owner, lane, stream);
     loop {
-        let taken =
-            std::future::poll_fn(|cx| session.lanes[lane.index()].poll_take(cx, &mut batch)).await;
+        let take = std::future::poll_fn(|cx| session.lanes[lane.index()].poll_take(cx, &mut batch));
+        let taken = tokio::select! {
+            biased;
+            () = sender.until_unused() => {
+                sender.close_bulk().await;
+                continue;
+            }
+            taken = take => taken,
+        };
         let Some(bytes) = taken else { break };
-        if stream.write_all_chunks(&mut batch).await.is_err() {
+        if sender.write(&mut batch).await.is_none() {
             return;
         }
         batch.clear();
         session.written(bytes);
     }
-    // Resolves when the peer has acknowledged everything, or is gone.
-    if stream.finish().is_ok() {
-        let _ = stream.stopped().await;
-    }
+    sender.finish().await;
 }
 
 /// Runs an established connection to its end. `first`: a stream that was accepted already.
@@ -222,8 +237,11 @@ pub(super) async fn serve(
     for lane in LaneName::ALL {
         // The control stream is opened at once: it tells a dialer that it was let in.
         if lane == LaneName::Control || !session.lanes[lane.index()].is_empty() {
-            session.start_writer(lane);
+            session.start_writer(&inner, lane);
         }
+    }
+    if let Some(owner) = bulk::Owner::new(&inner, &session) {
+        tokio::task::spawn_local(owner.serve());
     }
     let mut readers: Vec<JoinHandle<()>> = Vec::new();
     let mut next = first;
@@ -247,6 +265,8 @@ pub(super) async fn serve(
     tracing::debug!("{entity}, {}: {}", session.id, explain::explain(&error));
     session.ended.borrow_mut().get_or_insert_with(|| (explain::CODE_NORMAL, String::new()));
     inner.forget_route(&session);
+    inner.bulk.on_closed(&session, &error);
+    session.bulk_incoming.iter().for_each(|link| link.set(None));
     if session.route() == Some(&Route::AnyMon) {
         inner.monitor_at.set(inner.monitor_at.get().wrapping_add(1));
     }

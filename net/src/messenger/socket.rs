@@ -6,13 +6,16 @@ use rustix::net::sockopt;
 use socket2::{Domain, Protocol, Socket, Type};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The socket, and the receive buffer the kernel granted.
 pub(super) fn bind(config: &MessengerConfig) -> Result<(UdpSocket, usize), BindError> {
     let address = config.bind_address();
     let (socket, granted) =
         open(address).map_err(|source| BindError::Socket { address, source })?;
-    if granted < SOCKET_BUFFER_BYTES {
+    // A process may have several messengers.
+    static WARNED: AtomicBool = AtomicBool::new(false);
+    if granted < SOCKET_BUFFER_BYTES && !WARNED.swap(true, Ordering::Relaxed) {
         tracing::warn!(
             "the UDP receive buffer is {granted} bytes, {SOCKET_BUFFER_BYTES} are wanted: \
              raise net.core.rmem_max and net.core.wmem_max for full speed"

@@ -6,14 +6,16 @@
 
 use super::budget::Held;
 use super::session::Session;
-use super::{Inner, MessengerEvent, explain};
+use super::{Inner, MessengerEvent, bulk, explain};
 use bytes::{Buf as _, Bytes};
 use nacre_types::{ClientId, EntityKind, Epoch, RequestId};
+use nacre_wire::bulk::{BatchDecoder, BulkError, Marker};
 use nacre_wire::frame::{Frame, FrameDecoder};
 use nacre_wire::messages::Refused;
 use nacre_wire::packet::PacketError;
 use nacre_wire::{ErrorCode, Lane, Message, Packet, Peer};
 use quinn::{Connection, ReadError, RecvStream};
+use std::io;
 use std::rc::Rc;
 
 const PREAMBLE_BYTES: usize = 4;
@@ -49,6 +51,12 @@ enum End {
 impl From<ReadError> for End {
     fn from(_: ReadError) -> End {
         End::Quiet
+    }
+}
+
+impl From<BulkError> for End {
+    fn from(error: BulkError) -> End {
+        End::Broken(error.to_string())
     }
 }
 
@@ -92,7 +100,7 @@ async fn frames(
     let is_daemon = matches!(peer.entity.kind(), EntityKind::Mon | EntityKind::Osd);
     let (urgent, who) = (lane == Lane::Control && is_daemon, peer.entity.tag());
     let mut decoder = FrameDecoder::new();
-    let mut begun: Option<Held> = None;
+    let mut reader = Reader { inner, session, connection, peer, who, urgent, begun: None };
     let mut chunks: [Bytes; CHUNKS] = std::array::from_fn(|_| Bytes::new());
     loop {
         std::future::poll_fn(|cx| inner.inbox.poll_room(cx, who, urgent)).await;
@@ -103,19 +111,75 @@ async fn frames(
             decoder.feed_bytes(std::mem::take(chunk));
         }
         while let Some(frame) = decoder.next_frame().map_err(|e| End::Broken(e.to_string()))? {
-            deliver(inner, session, peer, frame, who, urgent)?;
-        }
-        // A peer may begin large frames and never end them.
-        let announced = decoder.announced_bytes();
-        if begun.as_ref().is_some_and(|held| held.amount() != announced) {
-            begun = None;
-        }
-        if announced > BEGUN_BYTES_FREE && begun.is_none() {
-            tokio::select! {
-                held = inner.begun.wait(who, announced) => begun = Some(held),
-                _ = connection.closed() => return Err(End::Quiet),
+            match Marker::from_frame(&frame)? {
+                None => deliver(inner, session, peer, frame, who, urgent)?,
+                Some(marker) => Box::pin(reader.follow(marker, lane)).await?,
             }
         }
+        reader.reserve(decoder.announced_bytes()).await?;
+    }
+}
+
+/// What reading a stream and reading its bulk connection have in common.
+struct Reader<'a> {
+    inner: &'a Rc<Inner>,
+    session: &'a Rc<Session>,
+    connection: &'a Connection,
+    peer: &'a Peer,
+    who: u64,
+    urgent: bool,
+    begun: Option<Held>,
+}
+
+impl Reader<'_> {
+    /// A peer may begin large frames and never end them.
+    async fn reserve(&mut self, announced: usize) -> Result<(), End> {
+        self.begun.take_if(|held| held.amount() != announced);
+        if announced > BEGUN_BYTES_FREE && self.begun.is_none() {
+            tokio::select! {
+                held = self.inner.begun.wait(self.who, announced) => self.begun = Some(held),
+                _ = self.connection.closed() => return Err(End::Quiet),
+            }
+        }
+        Ok(())
+    }
+
+    async fn follow(&mut self, marker: Marker, lane: Lane) -> Result<(), End> {
+        let slot = &self.session.bulk_incoming[lane.index()];
+        match (marker, bulk::Owner::new(self.inner, self.session).zip(slot.take())) {
+            (Marker::Close, _) => Ok(()),
+            (Marker::Batch(bytes), Some((owner, mut link))) => {
+                owner.transfer(self.read_batch(&mut link, bytes)).await.ok_or(End::Quiet)??;
+                slot.set(Some(link));
+                Ok(())
+            }
+            _ if self.session.has_ended() => Err(End::Quiet),
+            _ => Err(End::Broken("a bulk marker arrived without a bulk connection".into())),
+        }
+    }
+
+    /// The outer error is that of the connection, the inner one that of its contents.
+    async fn read_batch(
+        &mut self,
+        link: &mut bulk::Link,
+        bytes: u64,
+    ) -> io::Result<Result<(), End>> {
+        let mut batch = BatchDecoder::new(bytes);
+        while !batch.is_complete() {
+            std::future::poll_fn(|cx| self.inner.inbox.poll_room(cx, self.who, self.urgent)).await;
+            link.read(&mut batch, self.inner.config.idle_timeout).await?;
+            if let Err(end) = self.deliver_from(&mut batch).await {
+                return Ok(Err(end));
+            }
+        }
+        Ok(Ok(()))
+    }
+
+    async fn deliver_from(&mut self, batch: &mut BatchDecoder) -> Result<(), End> {
+        while let Some(frame) = batch.next_frame()? {
+            deliver(self.inner, self.session, self.peer, frame, self.who, self.urgent)?;
+        }
+        self.reserve(batch.announced_bytes()).await
     }
 }
 

@@ -1,5 +1,6 @@
 //! Two or more messengers on loopback, in one thread.
 
+mod bulk;
 mod faults;
 mod follow;
 mod greed;

@@ -91,6 +91,14 @@ impl FrameDecoder {
 
     /// Takes the next chunk of the stream. Call [`FrameDecoder::next_frame`] until it has no more.
     pub fn feed(&mut self, chunk: &[u8]) {
+        // The middle of a large payload is copied straight to its place.
+        if let Some(layout) = self.layout
+            && self.chunks.is_empty()
+            && self.payload.len() > 0
+            && self.payload.len() + chunk.len() < layout.payload_len
+        {
+            return self.payload.extend(chunk, layout.payload_len);
+        }
         self.feed_bytes(Bytes::copy_from_slice(chunk));
     }
 

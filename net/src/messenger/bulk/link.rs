@@ -1,0 +1,125 @@
+//! An established bulk connection, and the resources that it holds.
+
+use super::CONNECTIONS_MAX;
+use crate::messenger::budget::{Budget, Held};
+use bytes::Bytes;
+use nacre_wire::bulk::BatchDecoder;
+use quinn::{RecvStream, SendStream};
+use rustix::process::{Resource, getrlimit};
+use socket2::SockRef;
+use std::io::{self, IoSlice};
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::time::timeout;
+use tokio_rustls::TlsStream;
+
+/// The most that one system call moves. By itself, rustls reads 4 KiB at a time.
+pub(super) const BUFFER_BYTES: usize = 128 << 10;
+/// After this much, the reactor's other tasks get a turn.
+const TURN_BYTES: usize = 1 << 20;
+/// Chunks that are written together, and then freed.
+const CHUNKS: usize = 16;
+
+/// The number of [`Place`]s in this process, which may have several messengers.
+static PLACES: AtomicUsize = AtomicUsize::new(0);
+
+pub(super) type Tls = TlsStream<BufReader<TcpStream>>;
+/// The QUIC stream of a connection's handshake. It stays open as long as the connection.
+pub(super) type Control = (SendStream, RecvStream);
+
+/// A socket of the family of `address`. It does not keep a later listener from using its port.
+pub(super) fn socket(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    socket.set_reuseaddr(true)?;
+    Ok(socket)
+}
+
+pub(super) fn prepare(stream: TcpStream) -> io::Result<BufReader<TcpStream>> {
+    stream.set_nodelay(true)?;
+    // The kernel keeps no unsent data after the session has ended.
+    SockRef::from(&stream).set_linger(Some(Duration::ZERO))?;
+    Ok(BufReader::with_capacity(BUFFER_BYTES, stream))
+}
+
+/// The right to one connection. All of them use at most a quarter of the file descriptors.
+pub(super) struct Place {
+    _share: Held,
+}
+
+impl Place {
+    pub fn take(places: &Rc<Budget>, entity_tag: u64) -> Option<Place> {
+        let place = Place { _share: places.take(entity_tag, 1)? };
+        let others = PLACES.fetch_add(1, Ordering::Relaxed);
+        let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+        (others < CONNECTIONS_MAX && (others as u64) < descriptors / 4).then_some(place)
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        PLACES.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+pub struct Link {
+    pub(super) tls: Tls,
+    pub(super) control: Control,
+    turn_bytes: usize,
+    _place: Place,
+}
+
+impl Link {
+    pub(super) fn new(tls: Tls, control: Control, place: Place) -> Box<Link> {
+        Box::new(Link { tls, control, turn_bytes: 0, _place: place })
+    }
+
+    /// Feeds `batch` from the next TLS record. Only the receiver can detect a stall: the sender
+    /// cannot distinguish one from backpressure.
+    pub async fn read(&mut self, batch: &mut BatchDecoder, stall: Duration) -> io::Result<()> {
+        self.yield_if_due().await;
+        let stalled = |_| io::Error::other(format!("no data arrived for {stall:?}"));
+        let record = timeout(stall, self.tls.fill_buf()).await.map_err(stalled)??;
+        if record.is_empty() {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        let taken = batch.feed(record);
+        self.tls.consume(taken);
+        self.turn_bytes += taken;
+        Ok(())
+    }
+
+    /// Writes `chunks`, none of which may be empty, and leaves them empty.
+    pub(super) async fn write(&mut self, chunks: &mut [Bytes]) -> io::Result<()> {
+        for group in chunks.chunks_mut(CHUNKS) {
+            let mut slices: Vec<_> = group.iter().map(|chunk| IoSlice::new(chunk)).collect();
+            let mut rest = &mut slices[..];
+            while !rest.is_empty() {
+                self.yield_if_due().await;
+                let written = self.tls.write_vectored(rest).await?;
+                if written == 0 {
+                    return Err(io::ErrorKind::WriteZero.into());
+                }
+                IoSlice::advance_slices(&mut rest, written);
+                self.turn_bytes += written;
+            }
+            group.fill(Bytes::new());
+        }
+        self.tls.flush().await
+    }
+
+    /// Closes the sending end once the receiver has closed its own, or the session has ended.
+    pub(super) async fn close(mut self: Box<Self>) {
+        let _ = self.control.1.read_to_end(0).await;
+    }
+
+    async fn yield_if_due(&mut self) {
+        if self.turn_bytes > TURN_BYTES {
+            self.turn_bytes = 0;
+            tokio::task::yield_now().await;
+        }
+    }
+}
