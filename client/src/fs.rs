@@ -19,9 +19,11 @@ mod early;
 mod give;
 mod handoff;
 mod holes;
+mod kernel_cache;
 mod kernel_size;
 pub mod layout;
 mod link;
+mod listing;
 mod locking;
 pub mod locks;
 mod losses;
@@ -45,6 +47,7 @@ mod xattr;
 pub use content::Content;
 pub use data::{WriteMode, WriteSource};
 pub use handoff::{HandoffError, HandoffKey, HandoffStore, Reopen};
+pub use kernel_cache::MetadataCache;
 pub use link::{Link, Service};
 pub use locking::Releasing;
 pub use names::{Changes, Entry, NewNode, When};
@@ -145,6 +148,7 @@ struct Mount {
     waiters: RefCell<Vec<Waker>>,
     dirty_bytes: Cell<usize>,
     pages: RefCell<Option<Rc<dyn PageCache>>>,
+    kernel: RefCell<kernel_cache::KernelCache>,
     pins: RefCell<Pins>,
     /// Inodes and lock owners with a [`Releasing`], and how many each has.
     releasing: RefCell<BTreeMap<(u64, u64), u32>>,
@@ -211,6 +215,7 @@ impl FileSystem {
             waiters: RefCell::default(),
             dirty_bytes: Cell::new(0),
             pages: RefCell::default(),
+            kernel: RefCell::default(),
             pins: RefCell::default(),
             releasing: RefCell::default(),
             local_times: RefCell::default(),

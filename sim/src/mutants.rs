@@ -212,6 +212,14 @@ fn way(bug: Mutant) -> Way {
         Mutant::HoldWithoutEpoch => Way::Probe(files::evicted_writer_goes_on),
         Mutant::RefusedDropped => Way::Probe(files::refused_write_is_kept),
         Mutant::SyncSkipsRecall => Way::Probe(files::sync_during_recall),
+        Mutant::CachedNamesKept
+        | Mutant::CachedAttributesKept
+        | Mutant::LookupNotAwaited
+        | Mutant::RenameNotFollowed => Way::Probe(files::cached_names_follow_changes),
+        Mutant::CachedPastLease | Mutant::AttachedUnrevoked => {
+            Way::Probe(files::cached_names_end_with_the_session)
+        }
+        Mutant::TakeoverIgnoresCache => Way::Probe(files::cached_names_end_before_a_takeover),
         Mutant::MappedShared | Mutant::RefillIgnored => Way::Probe(files::mappings_on_two_mounts),
         Mutant::OutageCounted => Way::Probe(files::cluster_outages),
         Mutant::ReclaimExpired => Way::Probe(files::lock_holder_comes_late),

@@ -180,7 +180,7 @@ impl<'a> Mounted<'a> {
     pub fn kill(&self) -> anyhow::Result<()> {
         self.signal(libc::SIGKILL)?;
         wait_for("the mount to die", Duration::from_secs(30), || {
-            Ok(fs::metadata(&self.dir).is_err())
+            Ok(fs::File::open(&self.dir).is_err())
         })
     }
 

@@ -165,6 +165,13 @@ mutants! {
     ScrubErrorsUnstored "scrub-errors-unstored" "the errors that a scrub found are kept only in memory",
     SyncSkipsRecall "sync-skips-recall" "a sync of the whole mount ignores dirty pages that a recall is dropping",
     MappedShared "mapped-shared" "pages of a file that is open for writing are filled under a shared capability",
+    CachedNamesKept "cached-names-kept" "a capability is released while the kernel has names under it",
+    CachedAttributesKept "cached-attributes-kept" "a capability is released while the kernel has its attributes",
+    CachedPastLease "cached-past-lease" "the kernel may cache names and attributes for longer than the lease",
+    LookupNotAwaited "lookup-not-awaited" "a name is expired before the kernel has applied the reply to its lookup",
+    RenameNotFollowed "rename-not-followed" "a cached name is expired where it was before a rename",
+    AttachedUnrevoked "attached-unrevoked" "a mount attaches again while the kernel has names and attributes",
+    TakeoverIgnoresCache "takeover-ignores-cache" "a successor does not wait for what its predecessor let the kernel cache",
     RefillIgnored "refill-ignored" "a capability is released although pages were filled while others were dropped",
     // Quotas, ACLs, snapshots and subvolumes.
     ExchangeUncounted "exchange-uncounted" "a rename that exchanges two names leaves recursive totals wrong",

@@ -406,6 +406,7 @@ impl Mount {
 
     /// Records a change of content in the file's times, and returns the inode.
     fn modified(&self, node: &mut Node) -> FsInode {
+        self.revoke_attributes(node.inode.ino);
         let now = self.wall_ns();
         (node.inode.mtime, node.inode.ctime) = (now, next_ctime(node.inode.ctime, now));
         node.untold.get_or_insert(self.cluster.now());
@@ -522,6 +523,7 @@ impl Mount {
     }
 
     fn set_cutting(&self, ino: u64, cutting: bool) {
+        self.revoke_attributes(ino);
         if let Some(node) = self.nodes.borrow_mut().get_mut(ino) {
             node.cutting = cutting;
             node.changed().for_each(Waker::wake);

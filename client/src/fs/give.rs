@@ -24,6 +24,13 @@ impl Mount {
         // A second recall of the same inode waits for the first.
         let is_ready = |node: &Node| !node.giving && !node.recalled && !node.must_wait_for_space();
         while self.until(ino, is_ready).await.is_ok() {
+            if to < FsHold::Shared {
+                self.back_off(ino);
+                // First, because a call that waits for this recall may have the directory locked.
+                if !mutant!(CachedNamesKept) && self.revoke_names(ino).await {
+                    continue;
+                }
+            }
             if self.with_node(ino, |node| node.recalled = true).is_none() {
                 let give = FsGive { ino, hold: FsHold::Nothing as i32, written: None, grant };
                 return drop(self.ask(FsOp::Give(give)).await);
@@ -79,6 +86,7 @@ impl Mount {
     }
 
     async fn give_once(self: &Rc<Mount>, ino: u64, to: FsHold, grant: u64) -> bool {
+        self.release_attributes(ino);
         self.release_pages(ino, to).await;
         if let Some(node) = self.nodes.borrow_mut().get_mut(ino) {
             node.giving = true;
@@ -120,6 +128,7 @@ impl Mount {
 
     /// Gives back what nobody uses here any more.
     pub(super) async fn forget(self: &Rc<Mount>, ino: u64) {
+        self.revoke_names(ino).await;
         let is_idle =
             |node: &super::nodes::Node| node.opens == 0 && !node.is_leaving() && !node.recalled;
         let begins = match self.nodes.borrow_mut().get_mut(ino) {
@@ -194,6 +203,7 @@ impl Mount {
         };
         let due: Vec<u64> = self.nodes.borrow_mut().iter_mut().filter_map(due).collect();
         due.into_iter().for_each(|ino| self.start(Work::Settle(ino)));
+        self.nodes.borrow_mut().trim_names();
         let surplus = self.nodes.borrow().surplus(NODES_MAX);
         surplus.into_iter().for_each(|ino| self.start(Work::Forget(ino)));
         debug_assert!(

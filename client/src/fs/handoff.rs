@@ -16,6 +16,7 @@ use super::session::tells_size;
 use super::work::WORK_AT_ONCE;
 use super::{FileSystem, Mount};
 use bytes::Bytes;
+use futures_util::future::join;
 use futures_util::{StreamExt as _, stream};
 use nacre_wire::Message;
 use nacre_wire::messages::{FsAttach, FsHold, FsOp, FsReply, FsSuspend, FsSync, FsTakeOver};
@@ -53,14 +54,16 @@ pub(super) struct Handoff {
     data_bytes: Cell<usize>,
     /// The numbers of the early replies in the store.
     redos: RefCell<Range<u64>>,
+    /// Whether the store has the row [`rows::KERNEL_CACHE`].
+    has_kernel_cache: Cell<bool>,
     /// Until a successor has recovered.
     recovery: RefCell<Option<recover::Recovery>>,
 }
 
 impl Handoff {
     fn new(store: Rc<dyn HandoffStore>) -> Handoff {
-        let (calls, files, data_bytes, redos, recovery) = Default::default();
-        Handoff { store, calls, files, data_bytes, redos, recovery }
+        let (calls, files, data_bytes, redos, has_kernel_cache, recovery) = Default::default();
+        Handoff { store, calls, files, data_bytes, redos, has_kernel_cache, recovery }
     }
 }
 
@@ -81,7 +84,7 @@ impl FileSystem {
     /// Writes all files back and gives up the right to write them, so that other clients need not
     /// wait for a successor. The page cache must still be served.
     pub async fn release_files(&self) {
-        self.mount.release_files(|_| true).await;
+        join(self.mount.stop_kernel_cache(), self.mount.release_files(|_| true)).await;
     }
 
     /// Prepares for a planned exit, after the last call. The server then waits longer for the
@@ -160,6 +163,17 @@ impl Mount {
         let seen = reply.iter().flat_map(|reply| &reply.seen).map(|seen| seen.inode.ino);
         seen.chain(tells_size(op)).for_each(|ino| self.save_file(ino));
         self.save_redos();
+    }
+
+    /// Saves whether a successor has to wait until the kernel's names and attributes time out.
+    pub(super) fn save_kernel_cache(&self, is_in_use: bool) {
+        let Some(handoff) = self.handoff() else { return };
+        match (handoff.has_kernel_cache.replace(is_in_use), is_in_use) {
+            (false, true) => handoff.store.put((rows::KERNEL_CACHE, 0, 0), &[]),
+            (true, false) => handoff.store.remove((rows::KERNEL_CACHE, 0, 0)),
+            _ => return,
+        }
+        handoff.store.commit();
     }
 
     /// Brings the saved early replies up to date, and commits. One that the server was allowed to

@@ -64,6 +64,11 @@ impl Allocation {
         };
     }
 
+    /// Whether a later count may give another result for a file of this size.
+    pub(super) fn is_estimate(self, size: u64) -> bool {
+        size > DENSE_BYTES_MAX && matches!(self, Allocation::Estimated { .. })
+    }
+
     fn bytes(self, size: u64, now: Instant) -> Option<u64> {
         match self {
             Allocation::Unknown => None,
@@ -214,7 +219,7 @@ impl FileSystem {
         self.cached_allocation(inode).unwrap_or(inode.size)
     }
 
-    fn cached_allocation(&self, inode: &FsInode) -> Option<u64> {
+    pub(super) fn cached_allocation(&self, inode: &FsInode) -> Option<u64> {
         if !is_file(inode) || inode.size <= DENSE_BYTES_MAX {
             return Some(inode.size);
         }

@@ -59,6 +59,11 @@ impl KernelSize {
         self.ignores_before = ended.map(|ended| ended + QUEUE_TIME_MAX).or(self.ignores_before);
     }
 
+    /// Notes an invalidation of the attributes alone.
+    pub(super) fn attributes_invalidated(&mut self, now: Instant) {
+        self.ignores_before = Some(now + QUEUE_TIME_MAX);
+    }
+
     /// Notes a write by this client, from which the kernel has learned a size.
     pub(super) fn written(&mut self, end: u64) {
         self.bytes = self.bytes.max(end);

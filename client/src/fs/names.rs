@@ -104,6 +104,11 @@ impl FileSystem {
 
     /// Names after a position, and whether more follow.
     pub async fn list(&self, ino: u64, after: u64, max: u32) -> Answer<(Vec<Entry>, bool)> {
+        if after == 0
+            && let Some(entries) = self.mount.known_listing(ino, max)
+        {
+            return Ok((entries, false));
+        }
         let list = FsList { ino, after, entries_max: max };
         let reply = self.mount.ask(FsOp::List(list)).await?;
         let entry = |entry: nacre_wire::messages::FsEntry| Entry {
@@ -301,6 +306,9 @@ impl Mount {
                 if let (Some(seen), Some(node)) = (reply.seen.first(), nodes.get_mut(change.ino)) {
                     node.inode.mtime = seen.inode.mtime;
                 }
+            }
+            FsOp::List(list) if self.kernel.borrow().is_enabled() => {
+                nodes.keep_listing(list.ino, reply)
             }
             // Also if its caller has been killed: closing the file then releases it.
             FsOp::Lock(locking) if reply.errno == 0 => {

@@ -3,6 +3,7 @@
 use super::dirty::Dirty;
 use super::holes::Allocation;
 use super::layout::{DATA_OBJECT_BYTES, NAME_BYTES_MAX, is_directory};
+use super::listing::Listing;
 use super::pages::Pages;
 use super::write_back::Refusal;
 use bytes::Bytes;
@@ -13,6 +14,10 @@ use std::task::Waker;
 
 /// Names that are kept of one directory; with more, all are forgotten.
 const NAMES_MAX: usize = 200_000;
+/// Memory for the names of all directories. Beyond it, the longest unused directories lose theirs.
+const NAMES_BYTES_MAX: usize = 48 << 20;
+/// What a name takes besides its bytes, in a table that is half full.
+const NAME_OVERHEAD_BYTES: usize = 96;
 
 /// What is known of the names in a directory.
 #[derive(Debug, Default)]
@@ -21,6 +26,8 @@ pub(super) struct Names {
     known: HashMap<Box<[u8]>, Option<u64>>,
     /// How many of them stand for an inode.
     present: u64,
+    bytes: usize,
+    pub(super) listing: Option<Listing>,
 }
 
 impl Names {
@@ -28,11 +35,18 @@ impl Names {
         *self = Names::default();
     }
 
+    /// A listing has a copy of each name.
+    fn memory_bytes(&self) -> usize {
+        if self.listing.is_some() { 2 * self.bytes } else { self.bytes }
+    }
+
     fn set(&mut self, name: &[u8], ino: Option<u64>) {
         if self.known.len() >= NAMES_MAX {
             self.clear();
         }
-        let before = self.known.insert(name.into(), ino).flatten();
+        let before = self.known.insert(name.into(), ino);
+        self.bytes += if before.is_none() { name.len() + NAME_OVERHEAD_BYTES } else { 0 };
+        let before = before.flatten();
         self.present = self.present + u64::from(ino.is_some()) - u64::from(before.is_some());
     }
 }
@@ -69,6 +83,8 @@ pub(super) struct Node {
     /// Its last name is about to go, and nobody has it open here: until that is answered nobody
     /// begins to use it, and what is buffered of it stays here unless somebody else needs it.
     pub(super) closing: bool,
+    /// The kernel was given its attributes under the present capability.
+    pub(super) is_shown: bool,
     pub(super) pages: Pages,
     pub(super) allocation: Allocation,
     /// The directory and name under which it was last seen, for messages.
@@ -119,6 +135,7 @@ impl Node {
             recalled: false,
             giving: false,
             closing: false,
+            is_shown: false,
             pages: Pages::default(),
             allocation: Allocation::Unknown,
             last_name: None,
@@ -231,6 +248,7 @@ impl Nodes {
             if node.hold < FsHold::Shared {
                 node.names.clear();
                 node.xattrs = None;
+                node.is_shown = false;
                 node.allocation = Allocation::Unknown;
             }
             if !is_writer {
@@ -250,6 +268,20 @@ impl Nodes {
             && dir.hold >= FsHold::Shared
         {
             dir.names.set(name, ino);
+        }
+    }
+
+    /// Keeps the names of all directories within `NAMES_BYTES_MAX`.
+    pub(super) fn trim_names(&mut self) {
+        let mut dirs: Vec<&mut Node> =
+            self.all.values_mut().filter(|node| node.names.bytes > 0).collect();
+        let mut total: usize = dirs.iter().map(|dir| dir.names.memory_bytes()).sum();
+        if total > NAMES_BYTES_MAX {
+            dirs.sort_unstable_by_key(|dir| std::cmp::Reverse(dir.used));
+        }
+        while let Some(dir) = dirs.pop_if(|_| total > NAMES_BYTES_MAX) {
+            total -= dir.names.memory_bytes();
+            dir.names.clear();
         }
     }
 

@@ -90,6 +90,11 @@ impl Pages {
         !self.cached.is_empty() && self.stale.is_none()
     }
 
+    /// Whether reads need no request: no page can be changed, and none is waiting to be dropped.
+    pub(super) fn are_stable(&self) -> bool {
+        self.writers == 0 && self.stale.is_none()
+    }
+
     pub(super) fn has_writers(&self) -> bool {
         self.writers > 0
     }
@@ -170,6 +175,7 @@ impl FileSystem {
     /// `EROFS` for a read-only credential. Undo it with [`remove_writer`](Self::remove_writer).
     pub async fn add_writer(&self, ino: u64) -> Answer<()> {
         let _used = self.mount.using(ino, FsHold::Exclusive, 0).await?;
+        self.mount.revoke_attributes(ino);
         self.mount.with_node(ino, |node| node.pages.writers += 1).ok_or(GONE)
     }
 

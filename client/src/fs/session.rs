@@ -10,7 +10,7 @@ use super::{Answer, Errno, Link, Mount, subvolume};
 use crate::ErrorCode;
 use crate::fs::nodes::Node;
 use crate::fs::work::Work;
-use nacre_types::{Epoch, Instant};
+use nacre_types::{Epoch, Instant, mutant};
 use nacre_wire::errno::{EAGAIN, EIO};
 use nacre_wire::messages::{
     FS_REDOS_MAX, FsAlive, FsAttach, FsAttached, FsHold, FsInode, FsOp, FsReply, FsRequest, FsSeen,
@@ -99,6 +99,9 @@ impl Drop for Asked<'_> {
             return;
         }
         self.slot.abandoned.set(true);
+        if let Some((Ok(reply), _)) = &*self.slot.answer.borrow() {
+            self.mount.revoke_abandoned(reply);
+        }
         let op = self.mount.pending.borrow().get(&self.seq).map(|pending| pending.op.clone());
         if let Some(FsOp::Lock(_)) = op {
             self.mount.start(Work::Cancel { seq: self.seq });
@@ -166,6 +169,13 @@ impl Mount {
     /// Keeps the session until the file system is unmounted.
     pub(super) async fn keep_session(self: Rc<Mount>) {
         while self.dead.get().is_none() && !self.unmounted.get() {
+            if self.server().is_some() {
+                // Attaching releases all `Shared` capabilities.
+                self.lease_until.set(Instant::ZERO);
+                if !mutant!(AttachedUnrevoked) {
+                    self.revoke_all().await;
+                }
+            }
             let map = self.cluster.current_fsmap();
             let epoch = map.as_ref().map_or(Epoch::ZERO, |map| map.epoch);
             match self.server() {
@@ -405,9 +415,11 @@ impl Mount {
         let Some(Pending { op, slot }) = self.pending.borrow_mut().remove(&seq) else { return };
         self.epoch.set(self.epoch.get().max(Epoch(reply.epoch)));
         self.early.borrow_mut().answered(seq, &op, &reply);
+        self.follow_change(&op, &reply, slot.abandoned.get());
         let used = self.learn(&op, &reply);
         self.save_request(&op, Some(&reply));
         if slot.abandoned.get() {
+            self.revoke_abandoned(&reply);
             // The cancelled request gets no reply, and a second cancellation would not find it.
             if let (FsOp::Cancel(cancel), 0) = (&op, reply.errno) {
                 self.pending.borrow_mut().remove(&cancel.seq);

@@ -37,6 +37,7 @@ impl Mount {
         if !(changes_only_times && will_report && stays && self.takes_early.get()) {
             return None;
         }
+        self.revoke_attributes(ino);
         let now = self.wall_ns();
         node.inode.ctime = next_ctime(node.inode.ctime, now);
         node.inode.mtime = match changes.mtime {

@@ -65,6 +65,7 @@ impl Mount {
                     self.expire_unleased_pages();
                     self.poll_sizes();
                     self.expire_pins();
+                    self.trim_kernel_cache();
                     self.forget_reported_times();
                     // What is queued would be found due once more.
                     if self.work.borrow().is_empty() {

@@ -5,14 +5,15 @@
 //!  programs --> kernel --> /dev/fuse --> Served --> nacre_client::fs --> metadata server, OSDs
 //! ```
 //!
-//! The kernel keeps no name and no attribute: it asks each time, and what this client holds needs
-//! no further question. It keeps pages of files, and drops them when somebody else is about to
-//! write.
+//! The kernel caches names, attributes and pages under this client's capabilities. They are
+//! invalidated before another client changes them.
 
 mod attributes;
 mod directories;
 mod failed_writes;
+mod in_flight;
 mod locks;
+mod metadata;
 mod open_files;
 mod owners;
 mod pages;

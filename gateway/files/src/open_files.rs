@@ -8,8 +8,8 @@ use nacre_fuse::Answer;
 use nacre_fuse::protocol::{Errno, Opened};
 use nacre_wire::messages::FsInode;
 use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{BTreeSet, HashMap};
 use std::rc::Rc;
 
 const O_ACCMODE: u32 = 3;
@@ -123,6 +123,8 @@ pub struct OpenFiles {
     last: Cell<u32>,
     by_handle: RefCell<HashMap<u64, Rc<OpenFile>>>,
     inodes: RefCell<HashMap<u64, OpenInode>>,
+    /// Inodes and handles that are open in a lost session, also that of a former process.
+    lost: RefCell<BTreeSet<(u64, u64)>>,
 }
 
 impl OpenFiles {
@@ -177,6 +179,25 @@ impl OpenFiles {
             }
         }
         Ok(file)
+    }
+
+    /// The inode and handle of each open file.
+    pub fn handles(&self) -> Vec<(u64, u64)> {
+        self.by_handle.borrow().iter().map(|(&handle, file)| (file.ino, handle)).collect()
+    }
+
+    pub fn add_lost(&self, handles: &[(u64, u64)]) {
+        self.lost.borrow_mut().extend(handles);
+    }
+
+    /// False if the handle was not lost.
+    pub fn remove_lost(&self, ino: u64, handle: u64) -> bool {
+        self.lost.borrow_mut().remove(&(ino, handle))
+    }
+
+    /// Whether the file is still open in a lost session.
+    pub fn has_lost(&self, ino: u64) -> bool {
+        self.lost.borrow().range((ino, 0)..=(ino, u64::MAX)).next().is_some()
     }
 
     /// Whether a program can have a writable shared mapping of the file.

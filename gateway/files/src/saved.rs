@@ -16,6 +16,8 @@ const LOSSES: u8 = 10;
 /// By kind and handle: the truncation request that has followed a failed direct write, or 0, and
 /// what `KernelSizes::export` returned.
 const FAILED_WRITES: u8 = 11;
+/// By inode and handle, empty: a file that is open in a lost session.
+const LOST_HANDLES: u8 = 12;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -104,6 +106,18 @@ impl Saved {
             .for_each(|(key, _)| self.remove(key));
         losses.iter().for_each(|&ino| self.put((LOSSES, ino, 0), &[]));
         files.start_handoff(self.clone());
+    }
+
+    pub fn add_lost_handles(&self, handles: &[(u64, u64)]) {
+        handles.iter().for_each(|&(ino, handle)| self.put((LOST_HANDLES, ino, handle), &[]));
+    }
+
+    pub fn remove_lost_handle(&self, ino: u64, handle: u64) {
+        self.remove((LOST_HANDLES, ino, handle));
+    }
+
+    pub fn lost_handles(&self) -> Vec<(u64, u64)> {
+        self.rows(LOST_HANDLES).into_iter().map(|((_, ino, handle), _)| (ino, handle)).collect()
     }
 
     pub fn losses(&self) -> BTreeSet<u64> {

@@ -1,11 +1,13 @@
 //! Each request of the kernel.
 
+mod replies;
 mod sessions;
 
-use crate::attributes::{entry, errno, stat, when};
+use crate::attributes::{errno, when};
 use crate::directories::Directories;
 use crate::failed_writes::{Attempt, KernelSizes};
 use crate::locks::{of_lock, to_lock};
+use crate::metadata::{Metadata, Unannounced};
 use crate::open_files::{O_APPEND, OpenFile, OpenFiles};
 use crate::owners::Owners;
 use crate::saved::{Kind, Saved};
@@ -23,7 +25,7 @@ use nacre_fuse::protocol::{
 use nacre_fuse::{Answer, Features, FileSystem, has_fsetid};
 use nacre_wire::errno::{ENOENT, ESTALE};
 use nacre_wire::messages::FsInode;
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
@@ -52,6 +54,7 @@ pub struct Served {
     space: Space,
     owners: Owners,
     sizes: KernelSizes,
+    metadata: OnceCell<Metadata>,
     /// The directory that is mounted.
     root: u64,
     /// If the mount outlives this process.
@@ -67,23 +70,6 @@ impl Served {
     /// The session that a file was opened in, unless that was lost.
     fn files_of(&self, handle: u64) -> Answer<Files> {
         Ok(self.open_files.get(handle)?.files.clone())
-    }
-
-    /// Notes that the kernel is given these attributes.
-    fn note_attributes(&self, inode: &FsInode) {
-        self.open_files.note_attributes(inode);
-        self.owners.note(inode);
-        self.sizes.given(inode.ino, inode.size);
-    }
-
-    fn entry(&self, inode: &FsInode) -> Entry {
-        self.note_attributes(inode);
-        entry(inode, self.files().known_allocation(inode))
-    }
-
-    fn stat(&self, inode: &FsInode) -> Stat {
-        self.note_attributes(inode);
-        stat(inode, self.files().known_allocation(inode))
     }
 
     async fn write_file(&self, caller: Caller, node: u64, write: Write) -> Answer<u32> {
@@ -177,7 +163,7 @@ fn new_node(caller: Caller, mode: u32, umask: u32) -> NewNode {
 
 impl FileSystem for Served {
     fn features(&self) -> Features {
-        // Without `invalidates` the kernel requests attributes before each read, so that no read is
+        // Without `invalidates` the kernel needs valid attributes for each read, so that no read is
         // served from its cache once the lease has expired, even if this process is frozen.
         Features { acls: true, idmapped: true, by_handle: true, ..Features::default() }
     }
@@ -190,11 +176,16 @@ impl FileSystem for Served {
         self.run_repeatably(request, node, work).await
     }
 
+    fn thread_continued(&self, thread: u32) {
+        self.files.borrow().lookup_applied(thread);
+    }
+
     fn request_answered(&self, request: u64) {
         self.files.borrow().call_answered(request);
     }
 
-    async fn lookup(&self, _: Caller, parent: u64, name: Bytes) -> Answer<Found> {
+    async fn lookup(&self, caller: Caller, parent: u64, name: Bytes) -> Answer<Found> {
+        let _locked = self.locking(parent);
         let files = self.files();
         // The kernel looks these two up to resolve a file handle (open_by_handle_at(2)).
         let found = match &name[..] {
@@ -206,9 +197,9 @@ impl FileSystem for Served {
             }
             _ => files.lookup_for_use(parent, &name).await.map_err(errno)?,
         };
-        match found {
-            Some(inode) => Ok(self.entry(&inode).into()),
-            None => Err(Errno::NOENT),
+        match self.found(caller, parent, &name, found) {
+            Found::Nothing { valid } if valid.is_zero() => Err(Errno::NOENT),
+            found => Ok(found),
         }
     }
 
@@ -222,16 +213,17 @@ impl FileSystem for Served {
         if let Some(handle) = handle {
             let inode = self.files_of(handle)?.attributes_for_cache(node).await.map_err(errno)?;
             let mtime = self.open_files.mtime_for_read(&inode);
-            return Ok(self.stat(&FsInode { mtime, ..inode }));
+            let allocated = self.files().known_allocation(&inode);
+            return Ok(self.cached_stat(&FsInode { mtime, ..inode }, allocated));
         }
         let files = self.files();
         let inode = files.attributes_for_cache(node).await.map_err(errno)?;
         let allocated = files.allocation(&inode).await;
-        self.note_attributes(&inode);
-        Ok(stat(&inode, allocated))
+        Ok(self.cached_stat(&inode, allocated))
     }
 
     async fn set_attributes(&self, by: Caller, node: u64, mut set: SetAttributes) -> Answer<Stat> {
+        let _locked = self.locking(node);
         let sets_time =
             [set.accessed, set.modified].iter().any(|at| matches!(at, Some(SetTime::At(_))));
         let needs_owner = sets_time || set.mode.or(set.uid).or(set.gid).is_some();
@@ -311,8 +303,10 @@ impl FileSystem for Served {
         name: Bytes,
         target: Bytes,
     ) -> Answer<Entry> {
+        let _locked = self.locking(parent);
         let node = NewNode { target, ..new_node(caller, layout::SYMLINK | 0o777, 0) };
-        Ok(self.entry(&self.files().make(parent, &name, node).await.map_err(errno)?))
+        let inode = self.files().make(parent, &name, node).await.map_err(errno)?;
+        Ok(self.new_entry(parent, &name, &inode))
     }
 
     async fn make_node(
@@ -324,8 +318,10 @@ impl FileSystem for Served {
         device: u32,
         umask: u32,
     ) -> Answer<Entry> {
+        let _locked = self.locking(parent);
         let node = NewNode { rdev: device, ..new_node(caller, mode, umask) };
-        Ok(self.entry(&self.files().make(parent, &name, node).await.map_err(errno)?))
+        let inode = self.files().make(parent, &name, node).await.map_err(errno)?;
+        Ok(self.new_entry(parent, &name, &inode))
     }
 
     async fn make_directory(
@@ -336,16 +332,20 @@ impl FileSystem for Served {
         mode: u32,
         umask: u32,
     ) -> Answer<Entry> {
+        let _locked = self.locking(parent);
         let mode = layout::DIRECTORY | mode & !layout::TYPE_MASK;
         let node = new_node(caller, mode, umask);
-        Ok(self.entry(&self.files().make(parent, &name, node).await.map_err(errno)?))
+        let inode = self.files().make(parent, &name, node).await.map_err(errno)?;
+        Ok(self.new_entry(parent, &name, &inode))
     }
 
     async fn unlink(&self, _: Caller, parent: u64, name: Bytes) -> Answer<()> {
+        let _locked = self.locking(parent);
         self.files().remove(parent, &name, false).await.map_err(errno)
     }
 
     async fn remove_directory(&self, _: Caller, parent: u64, name: Bytes) -> Answer<()> {
+        let _locked = self.locking(parent);
         self.files().remove(parent, &name, true).await.map_err(errno)
     }
 
@@ -358,6 +358,13 @@ impl FileSystem for Served {
         new_name: Bytes,
         flags: u32,
     ) -> Answer<()> {
+        let _locked = (self.locking(parent), self.locking(new_parent));
+        if let Some(cache) = self.metadata.get() {
+            cache.has_whiteouts.set(cache.has_whiteouts.get() || flags & RENAME_WHITEOUT != 0);
+            // The kernel may know a name that the client has dropped. The client needs it to write
+            // the file back before it replaces another. The rename reports any error itself.
+            let _ = self.files().lookup(parent, &name).await;
+        }
         self.files()
             .rename((parent, &name), (new_parent, &new_name), flags)
             .await
@@ -369,6 +376,7 @@ impl FileSystem for Served {
     }
 
     async fn link(&self, _: Caller, node: u64, new_parent: u64, new_name: Bytes) -> Answer<Entry> {
+        let _locked = self.locking(new_parent);
         Ok(self.entry(&self.files().link(node, new_parent, &new_name).await.map_err(errno)?))
     }
 
@@ -381,12 +389,14 @@ impl FileSystem for Served {
         flags: u32,
         umask: u32,
     ) -> Answer<(Entry, Opened)> {
+        let _locked = self.locking(parent);
         let mode = layout::REGULAR | mode & !layout::TYPE_MASK;
         let node = new_node(caller, mode, umask);
         let exclusive = flags & O_EXCL != 0;
         let files = self.files();
         let mut inode = files.create(parent, &name, node, exclusive).await.map_err(errno)?;
         let file = OpenFile::new(files.clone(), inode.ino, flags);
+        let created = Unannounced { files: &files, parent };
         // Another machine may have made it just now, and the kernel has not judged who may open it.
         // `ESTALE` has the kernel look the name up again.
         let is_as_asked = caller.uid == inode.uid
@@ -399,7 +409,8 @@ impl FileSystem for Served {
             inode = files.truncate(inode.ino, 0).await.map_err(errno)?;
         }
         let opened = self.add_file(file).await?;
-        Ok((self.entry(&inode), opened))
+        created.announce();
+        Ok((self.new_entry(parent, &name, &inode), opened))
     }
 
     async fn temporary_file(
@@ -455,6 +466,9 @@ impl FileSystem for Served {
     }
 
     async fn release(&self, node: u64, handle: u64, flock_owner: Option<u64>) -> Answer<()> {
+        if self.open_files.remove_lost(node, handle) {
+            self.save(|saved| saved.remove_lost_handle(node, handle));
+        }
         let file = self.open_files.remove(handle)?;
         let unlocked = match flock_owner {
             Some(owner) => file.files.unlock_all(node, owner, true).await.map_err(errno),
@@ -489,6 +503,7 @@ impl FileSystem for Served {
         room: u32,
         with_entries: bool,
     ) -> Answer<Vec<DirectoryEntry>> {
+        let _locked = self.locking(node);
         let mut listed = Vec::new();
         if offset < DOT_DOT {
             let inode = self.files().attributes(node).await.map_err(errno)?;
@@ -562,10 +577,12 @@ impl FileSystem for Served {
     }
 
     async fn set_xattr(&self, caller: Caller, node: u64, set: SetXattr) -> Answer<()> {
+        let _locked = self.locking(node);
         xattrs::set(&self.files(), &self.owners, caller, node, set).await
     }
 
     async fn remove_xattr(&self, caller: Caller, node: u64, name: Bytes) -> Answer<()> {
+        let _locked = self.locking(node);
         xattrs::remove(&self.files(), &self.owners, caller, node, &name).await
     }
 

@@ -68,6 +68,9 @@ pub trait FileSystem: 'static {
         work.await
     }
 
+    /// A thread has sent a request, so the kernel has applied the replies to its earlier lookups.
+    fn thread_continued(&self, _thread: u32) {}
+
     /// The kernel has the reply to a request.
     fn request_answered(&self, _request: u64) {}
 

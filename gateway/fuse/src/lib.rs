@@ -14,6 +14,7 @@ mod connection;
 mod execute;
 mod files;
 mod handoff;
+mod invalidator;
 mod metrics;
 mod mount;
 mod notifier;
@@ -26,6 +27,7 @@ pub use callers::{acts_as_owner, acts_for_group, has_fsetid, has_sys_admin};
 pub use connection::Connection;
 pub use files::{Answer, Features, FileSystem};
 pub use handoff::{Handoff, RowKey};
+pub use invalidator::Invalidator;
 pub use metrics::collect_metrics;
 pub use mount::{
     MountOptions, Unmount, is_read_only, mount, mount_file, mount_minor, mount_with_syncfs,

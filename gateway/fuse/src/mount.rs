@@ -5,7 +5,7 @@ mod helper;
 mod table;
 
 use crate::protocol::DATA_BYTES_MAX;
-use rustix::fs::{Mode, OFlags, open};
+use rustix::fs::{AtFlags, CWD, Mode, OFlags, StatxFlags, open, statx};
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, UnmountFlags};
 use rustix::process::{getegid, geteuid};
@@ -196,7 +196,11 @@ fn is_served(path: &Path) -> bool {
     let (sender, receiver) = mpsc::channel();
     let path = path.to_owned();
     // It may wait for as long as the mount lives.
-    std::thread::spawn(move || sender.send(rustix::fs::stat(&path).map(drop)));
+    std::thread::spawn(move || {
+        // Cached attributes outlive their server.
+        let found = statx(CWD, &path, AtFlags::STATX_FORCE_SYNC, StatxFlags::MODE);
+        sender.send(found.map(drop))
+    });
     match receiver.recv_timeout(ALIVE_PATIENCE) {
         Ok(Err(error)) => {
             !matches!(error, Errno::NOTCONN | Errno::CONNABORTED | Errno::CONNREFUSED)

@@ -280,6 +280,11 @@ impl<F: FileSystem> Server<F> {
             Operation::Release { .. } | Operation::ReleaseDirectory { .. } => Kind::Release,
             _ => Kind::Ordinary,
         };
+        // I/O and releases may have waited in the kernel's background queue.
+        let is_io = matches!(request.operation, Operation::Read { .. } | Operation::Write(_));
+        if !is_io && kind != Kind::Release {
+            self.files.thread_continued(caller);
+        }
         let (server, signal) = (Rc::clone(self), Rc::new(Notify::new()));
         let heard = signal.clone();
         let (since, pending) = (Instant::now(), Pending::of(&request.operation));

@@ -1,9 +1,14 @@
 //! Two mounts under sequences of faults that chance seldom finds.
 
+mod kernel_cache;
 mod pages;
 mod space;
 mod takeover;
 
+pub use kernel_cache::{
+    cached_names_end_before_a_takeover, cached_names_end_with_the_session,
+    cached_names_follow_changes,
+};
 pub use pages::{mappings_on_two_mounts, sync_during_recall};
 pub use space::refused_write_is_kept;
 pub use takeover::{killed_in_every_call, predecessor_writes_late};

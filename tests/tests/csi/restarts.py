@@ -210,6 +210,7 @@ def evicted():
     for _ in sys.stdin:
         wait_for('a new session', lambda: not fails(errno.EIO, os.stat, FIRST))
         assert read(f'{FIRST}/file') == b'second'
+        assert fails(errno.EIO, os.pread, held, 9, 0)
         assert fails(errno.EIO, os.pwrite, held, b'stale', 0)
         assert fails(errno.EIO, os.pread, held, 9, 0)
         print('ok', flush=True)

@@ -126,7 +126,8 @@ fn restart_under_fio(restarts: u32, first: &mut Node<'_>, second: &Node<'_>) -> 
             wait_for("fio to write", TIMEOUT, is_writing)?;
             let began = Instant::now();
             restart(first, round)?;
-            fs::metadata(&pod)?;
+            // Unlike `stat`, this always needs the daemon.
+            fs::File::open(&pod)?;
             outage = outage.max(began.elapsed());
             anyhow::Ok(())
         });
@@ -141,7 +142,7 @@ fn restart_under_fio(restarts: u32, first: &mut Node<'_>, second: &Node<'_>) -> 
     fio(&second.path("pod"), pass, &["--verify_only"])?;
     println!(
         "{restarts} restarts in {pass} passes of fio: longest stall {stall:.2?}, longest time from \
-         the signal to a stat {outage:.2?}"
+         the signal to an open {outage:.2?}"
     );
     Ok(())
 }

@@ -3,6 +3,7 @@
 
 mod acls;
 mod diagnosis;
+mod kernel_cache;
 mod mounts;
 mod quotas;
 mod schedules;

@@ -15,7 +15,10 @@ use nacre_admin::subvolume::by_id;
 use nacre_client::fs::Errno;
 use nacre_client::{ErrorCode, OpError};
 use nacre_files::{Pages, Served};
-use nacre_fuse::{Ended, Handoff, MountOptions, Notifier, mount, mount_minor, serve_with_handoff};
+use nacre_fuse::protocol::ROOT;
+use nacre_fuse::{
+    Ended, Handoff, Invalidator, MountOptions, Notifier, mount, mount_minor, serve_with_handoff,
+};
 use nacre_node::{Condition, Kind, Refusal, Share, ShareMount, aside};
 use std::cell::RefCell;
 use std::fs::File;
@@ -210,21 +213,24 @@ impl Table {
         }
     }
 
-    /// Invalidating pages can wait, unkillably, for a request that this daemon has to serve. So the
+    /// An invalidation can wait, unkillably, for a request that this daemon has to serve. So the
     /// keeper does it: a killed daemon must be able to exit, or no successor is started.
-    fn pages(&self, device: &OwnedFd) -> io::Result<Rc<Pages>> {
+    fn notifier(&self, device: &OwnedFd) -> io::Result<Notifier> {
         let (keeper, device) = (self.keeper.clone(), device.try_clone()?);
-        Ok(Rc::new(Pages(Notifier::with_writer(move |message| {
+        Ok(Notifier::with_writer(move |message| {
             let directly = |_| rustix::io::write(&device, message).map(drop).map_err(Into::into);
             keeper.write(device.as_fd(), message).unwrap_or_else(directly)
-        }))))
+        }))
     }
 
     /// Returns when the mount is gone.
     async fn serve(&self, entry: &Entry, mounted: Mounted) -> anyhow::Result<()> {
         let Mounted { mut session, served, handoff, device } = mounted;
-        let (target, pages) = (self.target_of(entry), self.pages(&device)?);
+        let (target, pages) = (self.target_of(entry), Rc::new(Pages(self.notifier(&device)?)));
         session.files.set_page_cache(pages.clone());
+        if let Some(kernel) = Invalidator::new(device.as_fd(), self.notifier(&device)?, ROOT)? {
+            served.cache_metadata(kernel);
+        }
         // An eviction is handled below, like any other.
         let _ = session.files.recover().await;
         let mut is_stopping = self.is_stopping.subscribe();

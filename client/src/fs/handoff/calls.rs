@@ -83,6 +83,7 @@ impl FileSystem {
 
     /// Forgets a [`repeatable`](Self::repeatable) call that will not be repeated.
     pub fn call_answered(&self, id: u64) {
+        self.mount.check_reply_time();
         let Some(handoff) = self.mount.handoff() else { return };
         let Some(call) = handoff.calls.unanswered.borrow_mut().remove(&id) else { return };
         call.requests.into_keys().for_each(|sum| handoff.store.remove((REQUESTS, id, sum)));

@@ -7,6 +7,7 @@
 
 use super::rows::{self, ChangeRow, FileRow, LocksRow, SessionRow};
 use super::{Handoff, HandoffKey, HandoffStore};
+use crate::fs::kernel_cache::HANDOFF_TIME_MAX;
 use crate::fs::layout::{DIRECTORY, FILE_BYTES_MAX, REGULAR, is_live};
 use crate::fs::names::GONE;
 use crate::fs::nodes::{Node, Nodes};
@@ -109,6 +110,11 @@ impl FileSystem {
         let first_seq = former.first_seq.checked_add(SEQS_PER_INSTANCE);
         let first_seq = first_seq.ok_or(HandoffError::Damaged(rows::SESSION))?;
         mount.next_seq.set(first_seq);
+        if !handoff.store.rows(rows::KERNEL_CACHE).is_empty() && !mutant!(TakeoverIgnoresCache) {
+            handoff.has_kernel_cache.set(true);
+            mount.kernel.borrow_mut().inherited_until =
+                Some(mount.cluster.now() + HANDOFF_TIME_MAX);
+        }
         handoff.restore_calls()?;
         mount.restore_claims(&handoff)?;
         let mut claimed = mount.restore_files(&handoff)?;

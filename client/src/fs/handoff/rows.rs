@@ -19,6 +19,8 @@ pub(super) const LOCKS: u8 = 20;
 pub(super) const FILES: u8 = 21;
 /// By inode and in order: the [`ChangeRow`]s that make up a file's buffer.
 pub(super) const CHANGES: u8 = 22;
+/// One empty row, while the kernel may have cached names or attributes.
+pub(super) const KERNEL_CACHE: u8 = 23;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct SessionRow {

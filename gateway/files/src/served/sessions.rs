@@ -7,7 +7,7 @@ use nacre_client::fs::{FileSystem as Files, HandoffError, Reopen, layout};
 use nacre_fuse::protocol::{Errno, Opened};
 use nacre_fuse::{Answer, Handoff};
 use nacre_wire::messages::FsInode;
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
@@ -21,8 +21,19 @@ impl Served {
     /// Like [`new`](Self::new), with the directory `root` as the root of the mount.
     pub fn subdirectory(files: Files, root: u64) -> Served {
         let (open_files, losses, directories, space, owners, sizes, saved) = Default::default();
-        let files = RefCell::new(files);
-        Served { files, open_files, losses, directories, space, owners, sizes, root, saved }
+        let (files, metadata) = (RefCell::new(files), OnceCell::new());
+        Served {
+            files,
+            open_files,
+            losses,
+            directories,
+            space,
+            owners,
+            sizes,
+            metadata,
+            root,
+            saved,
+        }
     }
 
     /// Like [`new`](Self::new), for a mount that another process can [take over](Self::take_over).
@@ -45,6 +56,7 @@ impl Served {
         let open: Vec<Reopen> = handles.iter().map(reopen).collect();
         files.take_over(saved.clone(), &open, &unanswered)?;
         let served = Served::new(files.clone());
+        served.open_files.add_lost(&saved.lost_handles());
         served.losses.replace(saved.losses());
         served.open_files.continue_after(saved.last_handle(Kind::File));
         served.directories.continue_after(saved.last_handle(Kind::Directory));
@@ -70,10 +82,16 @@ impl Served {
     /// Goes on with a new session after the last was lost. Files that are open answer `EIO` until
     /// they are closed: their locks are gone, and so is what was not written.
     pub fn resume(&self, files: Files) {
+        if let Some(metadata) = self.metadata.get() {
+            metadata.attach(&files);
+        }
         let lost = self.files.replace(files).unsynced();
         // The root stands for all there is.
         self.losses.borrow_mut().extend(lost.into_iter().flat_map(|ino| [ino, self.root]));
         self.directories.forget_all();
+        let handles = self.open_files.handles();
+        self.open_files.add_lost(&handles);
+        self.save(|saved| saved.add_lost_handles(&handles));
         self.save(|saved| saved.begin_session(&self.files(), &self.losses.borrow()));
     }
 

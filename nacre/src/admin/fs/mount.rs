@@ -15,8 +15,8 @@ use nacre_client::fs::layout::{ROOT, is_directory};
 use nacre_client::fs::{Errno, FileSystem};
 use nacre_files::{Pages, Served};
 use nacre_fuse::{
-    Ended, MountOptions, Notifier, Options, Unmount, is_read_only, mount_with_syncfs, serve,
-    unmount,
+    Ended, Invalidator, MountOptions, Notifier, Options, Unmount, is_read_only, mount_with_syncfs,
+    serve, unmount,
 };
 use nacre_runtime::driver::block_on;
 use nacre_volumes::fs_session::{FsSession, FsTarget};
@@ -160,6 +160,10 @@ impl MountArgs {
                 });
             });
             let served = Rc::new(Served::subdirectory(session.files.clone(), root));
+            let names = Notifier::new(device.as_fd())?;
+            if let Some(kernel) = Invalidator::new(device.as_fd(), names, root)? {
+                served.cache_metadata(kernel);
+            }
             let never = std::future::pending();
             let push = |session: &FsSession, evictions| {
                 gateways::mount(session.connection.cluster(), &self.dir, &self.name, evictions)

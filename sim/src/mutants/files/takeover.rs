@@ -18,7 +18,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 #[derive(Default)]
-struct Store {
+pub(super) struct Store {
     rows: RefCell<BTreeMap<HandoffKey, Bytes>>,
     staged: RefCell<Vec<(HandoffKey, Option<Bytes>)>>,
 }
@@ -47,7 +47,7 @@ impl HandoffStore for Store {
 }
 
 /// A lab in which A saves its state, and has the file open.
-fn lab(print: bool) -> Verdict<(Lab, Rc<Store>)> {
+pub(super) fn lab(print: bool) -> Verdict<(Lab, Rc<Store>)> {
     let (mut lab, store) = (Lab::new(print)?, Rc::new(Store::default()));
     let (file, saved) = (lab.file, store.clone());
     lab.call(A, async move |files| {
@@ -59,7 +59,11 @@ fn lab(print: bool) -> Verdict<(Lab, Rc<Store>)> {
 }
 
 /// Kills A, and begins the recovery of its successor.
-fn replace(lab: &mut Lab, store: &Rc<Store>, unanswered: Option<u64>) -> Verdict<Call<()>> {
+pub(super) fn replace(
+    lab: &mut Lab,
+    store: &Rc<Store>,
+    unanswered: Option<u64>,
+) -> Verdict<Call<()>> {
     lab.cluster.world.kill(A, true);
     store.staged.take();
     lab.cluster.world.heal_network();

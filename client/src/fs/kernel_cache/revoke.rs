@@ -1,0 +1,177 @@
+//! Taking names and attributes back from the kernel.
+//!
+//! Attributes go at once. Expiring a name needs the lock of its directory, whose holder may be
+//! waiting for the server, and the server for this client. Such a wait ends when the name times
+//! out, so it is never longer than the lease.
+
+use super::{APPLY_TIME_MAX, Cached, Name};
+use crate::fs::work::Work;
+use crate::fs::{FileSystem, Mount};
+use futures_util::future::select;
+use nacre_types::mutant;
+use nacre_wire::messages::{FsName, FsOp, FsReply};
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// How often a revocation checks whether a lookup has been applied.
+const APPLY_POLL: Duration = Duration::from_millis(1);
+/// Longer than a process needs to stop.
+const STOP_TIME_MAX: Duration = Duration::from_secs(600);
+const RENAME_EXCHANGE: u32 = 2;
+
+impl FileSystem {
+    /// Starts to revoke what is cached under an inode. For a call that has changed it, although the
+    /// cache is told that the call failed.
+    pub fn revoke_cached(&self, ino: u64) {
+        self.mount.start_revoking(ino);
+    }
+}
+
+impl Mount {
+    /// Drops an inode's attributes from the kernel. False if it had none.
+    pub(in crate::fs) fn revoke_attributes(&self, ino: u64) -> bool {
+        let mut kernel = self.kernel.borrow_mut();
+        let cache = kernel.attributes.remove(&ino).and(kernel.cache.as_ref());
+        cache.inspect(|cache| cache.invalidate_attributes(ino)).is_some()
+    }
+
+    /// The same before another client may change the size.
+    pub(in crate::fs) fn release_attributes(&self, ino: u64) {
+        if !mutant!(CachedAttributesKept) && self.revoke_attributes(ino) {
+            self.with_node(ino, |node| node.pages.size.attributes_invalidated(self.cluster.now()));
+        }
+    }
+
+    /// Notes that another client changes an inode.
+    pub(in crate::fs) fn back_off(&self, ino: u64) {
+        let mut kernel = self.kernel.borrow_mut();
+        let until = self.cluster.now() + kernel.backoff;
+        kernel.block(ino, until);
+    }
+
+    /// Resolves when the kernel has no name under an inode's capability. False if it had none.
+    pub(in crate::fs) async fn revoke_names(&self, ino: u64) -> bool {
+        let next = || self.kernel.borrow().names_of(ino).next().map(|one| (one.0.clone(), *one.1));
+        let mut had_names = false;
+        while let Some((name, cached)) = next() {
+            had_names = true;
+            self.kernel.borrow_mut().block(ino, cached.until);
+            self.expire(&name, cached).await;
+            let mut kernel = self.kernel.borrow_mut();
+            if kernel.names.get(&name) == Some(&cached) {
+                kernel.names.remove(&name);
+            }
+        }
+        had_names
+    }
+
+    async fn expire(&self, name: &Name, Cached { until, .. }: Cached) {
+        let now = self.cluster.now();
+        let Some(cache) = self.kernel.borrow().cache.clone().filter(|_| now < until) else {
+            return;
+        };
+        let is_unapplied = || {
+            let (kernel, now) = (self.kernel.borrow(), self.cluster.now());
+            kernel.unapplied.values().any(|&(ino, until)| ino == name.owner && now < until)
+        };
+        let expired = async {
+            // The kernel revalidates a name without a lock, and would set its timeout afterwards.
+            while is_unapplied() && !mutant!(LookupNotAwaited) {
+                self.cluster.sleep(APPLY_POLL).await;
+            }
+            cache.expire_name(name.parent, &name.name).await;
+        };
+        select(pin!(expired), pin!(self.cluster.sleep(until.since(now)))).await;
+    }
+
+    fn start_revoking(self: &Rc<Mount>, ino: u64) {
+        self.revoke_attributes(ino);
+        if self.kernel.borrow().names_of(ino).next().is_some() {
+            let mount = self.clone();
+            self.start(Work::Run(Box::pin(async move {
+                mount.revoke_names(ino).await;
+            })));
+        }
+    }
+
+    /// Resolves when the kernel has nothing. The caller keeps it from getting more.
+    pub(in crate::fs) async fn revoke_all(&self) {
+        let inodes: Vec<u64> = self.kernel.borrow().attributes.keys().copied().collect();
+        inodes.into_iter().for_each(|ino| self.release_attributes(ino));
+        let next = || self.kernel.borrow().names.keys().next().map(|name| name.owner);
+        while let Some(ino) = next() {
+            self.revoke_names(ino).await;
+        }
+        let (inherited_until, now) = (self.kernel.borrow().inherited_until, self.cluster.now());
+        if let Some(until) = inherited_until.filter(|&until| now < until) {
+            self.cluster.sleep(until.since(now)).await;
+        }
+        self.trim_kernel_cache();
+    }
+
+    /// Empties the kernel's cache before a planned exit, so that the successor need not wait.
+    pub(in crate::fs) async fn stop_kernel_cache(&self) {
+        self.kernel.borrow_mut().all_blocked_until = Some(self.cluster.now() + STOP_TIME_MAX);
+        self.revoke_all().await;
+    }
+
+    /// Revokes a reply that was sent late, because this process was stopped after making it.
+    pub(in crate::fs) fn check_reply_time(self: &Rc<Mount>) {
+        let mut kernel = self.kernel.borrow_mut();
+        let Some((ino, made, lifetime)) = kernel.replying.take() else { return };
+        let now = self.cluster.now();
+        if now.since(made) < APPLY_TIME_MAX / 2 {
+            return;
+        }
+        let names: Vec<Name> = kernel.names_of(ino).map(|one| one.0.clone()).collect();
+        names.into_iter().for_each(|name| kernel.add_name(name, now + lifetime));
+        for (_, until) in kernel.unapplied.values_mut().filter(|one| one.0 == ino) {
+            *until = now + APPLY_TIME_MAX;
+        }
+        drop(kernel);
+        self.start_revoking(ino);
+    }
+
+    /// Revokes what a request has changed whose caller was killed.
+    pub(in crate::fs) fn revoke_abandoned(self: &Rc<Mount>, reply: &FsReply) {
+        reply.seen.iter().for_each(|seen| self.start_revoking(seen.inode.ino));
+    }
+
+    /// Follows a change by this client, before the nodes learn of it.
+    pub(in crate::fs) fn follow_change(&self, op: &FsOp, reply: &FsReply, is_abandoned: bool) {
+        if !self.kernel.borrow().is_enabled() {
+            return;
+        }
+        for inode in reply.seen.iter().map(|seen| &seen.inode) {
+            // The kernel's own invalidation does not cover a reply that is not applied yet.
+            self.with_node(inode.ino, |node| {
+                node.is_shown &= node.inode.mode == inode.mode;
+                if node.inode.change != inode.change {
+                    self.revoke_attributes(inode.ino);
+                }
+            });
+        }
+        let mut kernel = self.kernel.borrow_mut();
+        let name = |owner: u64, at: &FsName| Name::new(owner, at.parent, &at.name);
+        if let FsOp::Make(make) = op {
+            kernel.misses.remove(&name(make.at.parent, &make.at));
+        }
+        // The kernel moves a name together with its timeout.
+        let mut move_name = |seen: usize, from: &FsName, to: Option<&FsName>| {
+            let Some(ino) = reply.seen.get(seen).map(|seen| seen.inode.ino) else { return };
+            if let (Some(cached), Some(to)) = (kernel.names.remove(&name(ino, from)), to) {
+                kernel.add_name(name(ino, to), cached.until);
+            }
+        };
+        match op {
+            _ if reply.errno != 0 || reply.repeated || is_abandoned => {}
+            FsOp::Remove(remove) => move_name(1, &remove.at, None),
+            FsOp::Rename(rename) if !mutant!(RenameNotFollowed) => {
+                move_name(3, &rename.to, (rename.flags == RENAME_EXCHANGE).then_some(&rename.from));
+                move_name(2, &rename.from, Some(&rename.to));
+            }
+            _ => {}
+        }
+    }
+}
