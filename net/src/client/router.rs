@@ -3,6 +3,7 @@
 //! A request goes to the worker only under load, so a single request never waits for a thread to
 //! wake. The OSD receives the requests of one PG in the order in which they were sent, as with one
 //! session: a PG changes sessions only after a reply has shown that all of them have arrived.
+//! As with one session, a copy sent before a connection failed may arrive late.
 
 use nacre_types::PgId;
 use nacre_wire::op::{ObjectOpKind, OsdOp};
@@ -67,7 +68,7 @@ impl Router {
         }
     }
 
-    /// The worker has no session and has dropped its requests.
+    /// The worker could not connect. Its requests are resent over the direct session.
     pub fn disable_worker(&mut self) {
         self.is_worker_disabled = true;
         self.pins.retain(|_, pin| pin.path == Path::Direct);
