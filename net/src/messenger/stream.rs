@@ -167,7 +167,7 @@ impl Reader<'_> {
         let mut batch = BatchDecoder::new(bytes);
         while !batch.is_complete() {
             std::future::poll_fn(|cx| self.inner.inbox.poll_room(cx, self.who, self.urgent)).await;
-            link.read(&mut batch, self.inner.config.idle_timeout).await?;
+            link.read(&mut batch, self.connection, self.inner.config.keep_alive).await?;
             if let Err(end) = self.deliver_from(&mut batch).await {
                 return Ok(Err(end));
             }

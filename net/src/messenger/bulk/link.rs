@@ -4,7 +4,7 @@ use super::CONNECTIONS_MAX;
 use crate::messenger::budget::{Budget, Held};
 use bytes::Bytes;
 use nacre_wire::bulk::BatchDecoder;
-use quinn::{RecvStream, SendStream};
+use quinn::{Connection, RecvStream, SendStream};
 use rustix::process::{Resource, getrlimit};
 use socket2::SockRef;
 use std::io::{self, IoSlice};
@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
-use tokio::time::timeout;
+use tokio::time::sleep;
 use tokio_rustls::TlsStream;
 
 /// The most that one system call moves. By itself, rustls reads 4 KiB at a time.
@@ -23,6 +23,9 @@ pub(super) const BUFFER_BYTES: usize = 128 << 10;
 const TURN_BYTES: usize = 1 << 20;
 /// Chunks that are written together, and then freed.
 const CHUNKS: usize = 16;
+/// A stall is this many periods of just over a keep-alive interval. That is less than the heartbeat
+/// grace, because stalled lanes can use up the QUIC window that they share with heartbeats.
+const STALL_PERIODS: u32 = 2;
 
 /// The number of [`Place`]s in this process, which may have several messengers.
 static PLACES: AtomicUsize = AtomicUsize::new(0);
@@ -78,11 +81,28 @@ impl Link {
     }
 
     /// Feeds `batch` from the next TLS record. Only the receiver can detect a stall: the sender
-    /// cannot distinguish one from backpressure.
-    pub async fn read(&mut self, batch: &mut BatchDecoder, stall: Duration) -> io::Result<()> {
+    /// cannot distinguish one from backpressure. Time in which `quic` is silent too does not count,
+    /// because the session's idle timeout covers that.
+    pub async fn read(
+        &mut self,
+        batch: &mut BatchDecoder,
+        quic: &Connection,
+        keep_alive: Duration,
+    ) -> io::Result<()> {
         self.yield_if_due().await;
-        let stalled = |_| io::Error::other(format!("no data arrived for {stall:?}"));
-        let record = timeout(stall, self.tls.fill_buf()).await.map_err(stalled)??;
+        let stalled = async {
+            let mut periods = 0;
+            while periods < STALL_PERIODS {
+                let before = quic.stats().udp_rx.datagrams;
+                sleep(keep_alive * 5 / 4).await;
+                periods += u32::from(quic.stats().udp_rx.datagrams > before);
+            }
+        };
+        let record = tokio::select! {
+            biased;
+            record = self.tls.fill_buf() => record?,
+            () = stalled => return Err(io::Error::other("announced data does not arrive")),
+        };
         if record.is_empty() {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }

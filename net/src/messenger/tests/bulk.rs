@@ -67,7 +67,8 @@ fn a_full_inbox_pushes_back_and_loses_nothing() {
 #[test]
 fn an_incomplete_frame_is_accounted_for_and_ends_with_its_session() {
     run(async {
-        let pair = Pair::new().await;
+        // The stall is not detected within this test.
+        let pair = Pair::with(|config| config.keep_alive = Duration::from_secs(8)).await;
         pair.warm_up().await;
         pair.relay.fault.set(Some((pair.relay.bytes.get() + LARGE, Fault::Stall)));
         pair.client.send(osd(0, &pair.server), sized(1, 8 << 20));
@@ -110,7 +111,7 @@ fn an_unused_connection_is_closed_and_opened_again() {
 
 /// Neither the affected frame nor a later one arrives, and the next session uses only QUIC.
 async fn fail(fault: Fault, is_to_osd: bool) {
-    let pair = Pair::with(|config| config.idle_timeout = Duration::from_secs(5)).await;
+    let pair = Pair::new().await;
     let client = pair.warm_up().await;
     let (sender, to) =
         if is_to_osd { (&pair.client, osd(0, &pair.server)) } else { (&pair.server, client) };
