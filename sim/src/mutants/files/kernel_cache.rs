@@ -170,10 +170,10 @@ pub fn cached_names_end_with_the_session(print: bool) -> Verdict {
     world.take_network_events();
     kernel.must_see_rename(lab, "file", "moved")?;
 
-    kernel.warm(lab, "moved")?;
+    kernel.warm(lab, "first")?;
     kernel.is_locked.set(true);
     lab.cut(&[A], &MDSS);
-    kernel.must_see_rename(lab, "moved", "file")
+    kernel.must_see_rename(lab, "first", "file")
 }
 
 /// The same where the kernel outlives the mount's process.
