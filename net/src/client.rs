@@ -6,12 +6,12 @@ mod router;
 mod transport;
 mod worker;
 
-use super::reactor::{Alarm, log, polling};
+use super::reactor::{Alarm, log};
 use crate::clock::Clock;
 use crate::messenger::{BindError, Messenger, MessengerConfig, MessengerEvent};
 use crate::tls::Credentials;
 use nacre_client::{ClientConfig, ClientEffect, ClientEvent, Cluster};
-use nacre_wire::{Address, Message, OpError};
+use nacre_wire::{Address, OpError};
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::net::SocketAddr;
@@ -165,12 +165,7 @@ async fn drive(cluster: Cluster, transport: Rc<Transport>, clock: Clock) {
 
 fn to_event(event: MessengerEvent) -> Option<ClientEvent> {
     match event {
-        MessengerEvent::Received { from, packet } => {
-            if matches!(packet.message, Message::OsdOpReply(_)) {
-                polling::completed();
-            }
-            Some(ClientEvent::Received { from, packet })
-        }
+        MessengerEvent::Received { from, packet } => Some(ClientEvent::Received { from, packet }),
         MessengerEvent::SessionClosed { session, .. } => Some(ClientEvent::SessionClosed(session)),
         MessengerEvent::ConnectFailed { address: Address::AnyMon, rejected, reason, .. } => {
             Some(ClientEvent::MonitorsUnreachable { reason, rejected })
@@ -186,13 +181,7 @@ fn to_event(event: MessengerEvent) -> Option<ClientEvent> {
 fn carry_out(cluster: &Cluster, transport: &Transport) {
     for effect in cluster.take_effects() {
         match effect {
-            ClientEffect::Send { to, packet } => {
-                let (inflight, _) = cluster.inflight();
-                if let Message::OsdOp(request) = &packet.message {
-                    polling::started(inflight == 1 && polling::is_small_read(request));
-                }
-                transport.send(to, packet, inflight);
-            }
+            ClientEffect::Send { to, packet } => transport.send(to, packet, cluster.inflight().0),
             ClientEffect::CloseSession(session) => transport.close_session(session),
             ClientEffect::Log { level, text } => log(level, &text),
         }
