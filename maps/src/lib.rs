@@ -24,6 +24,7 @@ mod osd_info;
 mod osd_map;
 mod placement;
 mod pool;
+mod shared_disk;
 
 pub use auth_map::{AuthEntry, AuthMap};
 pub use caps::{Access, Caps, CapsError};
@@ -41,3 +42,4 @@ pub use placement::PgPlacement;
 pub use pool::{
     LISTED_SNAPS_MAX, OWNED_SNAPS_MAX, PG_NUM_MAX, Pool, SNAP_OWNERS_MAX, SnapChanges, SnapRange,
 };
+pub use shared_disk::{shared_disk, shared_uuid};

@@ -196,6 +196,17 @@ pub(crate) fn change(
     order: &Change,
     input: &[u8],
 ) -> Result<Reply, Failure> {
+    let reply = dispatch(draft, context, order, input)?;
+    crate::shared_disks::check(draft).map_err(Failure::invalid)?;
+    Ok(reply)
+}
+
+fn dispatch(
+    draft: &mut Draft<'_>,
+    context: &Context<'_>,
+    order: &Change,
+    input: &[u8],
+) -> Result<Reply, Failure> {
     match order {
         Change::Log(order) => did(order, status::log(draft, context, order)),
         Change::AuditReport(order) => did(order, audit::report(draft, context, order)),

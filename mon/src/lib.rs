@@ -29,6 +29,7 @@ mod records;
 mod recovery;
 mod service;
 mod session;
+mod shared_disks;
 mod survivor;
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use crate::commands::Failure;
 use crate::draft::Draft;
+use crate::shared_disks::siblings;
 use nacre_crush::{CrushMap, EditError, Location};
 use nacre_maps::OsdMap;
 use nacre_types::{OsdId, PgId, PoolId};
@@ -33,13 +34,36 @@ pub(crate) fn boot(draft: &mut Draft<'_>, boot: &OsdBoot) -> Result<(), EditErro
     if location.is_empty() && parent(draft.crush(), boot.osd as i32).is_some() {
         return Ok(());
     }
+    let siblings = placed_siblings(draft, OsdId(boot.osd));
+    if let Some(&sibling) = siblings.first().filter(|_| location.is_empty()) {
+        location = self::location(draft.crush(), sibling);
+    }
     if location.is_empty() {
         location.insert("host".into(), boot.host.clone());
         location.insert("root".into(), "default".into());
     }
     let weight = (boot.capacity_bytes as f64 / WEIGHT_UNIT_BYTES).max(WEIGHT_MIN);
     let class = Some(boot.device_class.as_str()).filter(|class| !class.is_empty());
-    edit(draft, |crush| crush.add_osd(boot.osd, weight, class, &location)).map(|_| ())
+    edit(draft, |crush| {
+        crush.add_osd(boot.osd, weight, class, &location)?;
+        move_osds(crush, &siblings, &location)
+    })
+}
+
+/// The other OSDs of this one's disk that are in a bucket. They move with it.
+pub(crate) fn placed_siblings(draft: &Draft<'_>, osd: OsdId) -> Vec<OsdId> {
+    let mut siblings = siblings(draft, osd);
+    siblings.retain(|id| parent(draft.crush(), id.0 as i32).is_some());
+    siblings
+}
+
+/// Moves OSDs with their weights.
+pub(crate) fn move_osds(
+    crush: &mut CrushMap,
+    osds: &[OsdId],
+    location: &Location,
+) -> Result<(), EditError> {
+    osds.iter().try_for_each(|osd| crush.add_osd(osd.0, 0.0, None, location).map(drop))
 }
 
 /// Refuses what a draft does to the CRUSH map or to a pool if PGs that could be written to would no

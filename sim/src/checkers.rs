@@ -14,4 +14,5 @@ pub mod map_hash;
 pub mod one_writer;
 pub mod quotas;
 pub mod series_index;
+pub mod shared_disks;
 pub mod subvolumes;

@@ -111,7 +111,8 @@ pub fn is_evidence(bug: Mutant, caught: &Caught) -> bool {
 
 /// Who speaks, by how they say it.
 fn checker_of(failure: &str) -> &'static str {
-    let signs: [(&str, &str); 34] = [
+    let signs = [
+        ("shared disks: ", "shared disks"),
         ("subvolumes: ", "subvolumes"),
         ("support: ", "support model"),
         ("lifecycle: ", "lifecycle"),
@@ -191,6 +192,8 @@ fn way(bug: Mutant) -> Way {
         Mutant::ScrubErrorsUnstored => {
             Way::Scenario(include_str!("../../tests/scenarios/scrub-errors-outlast-restarts.txt"))
         }
+        Mutant::SiblingsActing => Way::Scenario(include_str!("mutants/siblings.txt")),
+        Mutant::SiblingsUnchecked => Way::Scenario(include_str!("mutants/siblings-pinned.txt")),
         Mutant::OneReporter => Way::Scenario(include_str!("mutants/one-reporter.txt")),
         Mutant::CrashReposted | Mutant::WorseStaysMuted => {
             Way::Probe(|print| crate::support::run(1, print))

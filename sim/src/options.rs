@@ -185,6 +185,8 @@ pub struct Options {
     pub work: Work,
     /// Bytes of every OSD's disk.
     pub disk_bytes: u64,
+    /// The first OSDs are spread over so many disks, in turn. With 0, each has its own.
+    pub shared_disks: usize,
 }
 
 impl Faults {
@@ -369,6 +371,7 @@ impl Options {
             plant: Plant::Nothing,
             work: Work::REGISTERS,
             disk_bytes: 64 << 20,
+            shared_disks: 0,
         }
     }
 
@@ -485,6 +488,7 @@ impl Options {
             "network_us" => self.conditions.latency_mean = Duration::from_micros(number()?),
             "loss" => self.conditions.loss_permille = number()?,
             "reset" => self.conditions.reset_per_100k = number()?,
+            "shared_disks" => self.shared_disks = number()? as usize,
             "disk_mib" => self.disk_bytes = number()?.max(8) << 20,
             "encode" => self.encode_percent = number()?,
             _ => return Err(format!("there is no option '{key}'")),

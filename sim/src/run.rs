@@ -165,7 +165,10 @@ pub fn command(cluster: &mut SimCluster, json: String) -> Result<String, String>
 pub fn start(cluster: &mut SimCluster) -> Result<(), String> {
     let options = cluster.world.options.clone();
     for at in 0..options.osds {
-        let uuid = format!("00000000-0000-4000-8000-{at:012}");
+        let uuid = match at.checked_rem(options.shared_disks) {
+            Some(disk) => nacre_maps::shared_uuid(&disk.to_string(), &at.to_string()),
+            None => format!("00000000-0000-4000-8000-{at:012}"),
+        };
         let id = ask(cluster, osd::New { uuid: uuid.clone(), id: None })?.osdid;
         if id as usize != at {
             return Err(format!("the first OSDs are numbered from 0, but {at} got {id}"));

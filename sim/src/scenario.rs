@@ -1,7 +1,7 @@
 //! Text scenarios: a cluster, what happens to it step by step, and what must hold.
 //!
 //! ```text
-//! cluster osds=3 size=3 min_size=2 [mons=1 clients=2 log=100 pgs=1 unit=8]
+//! cluster osds=3 size=3 min_size=2 [mons=1 clients=2 log=100 pgs=1 unit=8 shared_disks=0]
 //!                                  PG 1.0; A, B, C are its acting set, primary first
 //! each n 1..9                      the second line: all of it once for each number, which `$n`
 //!                                  stands for
@@ -115,6 +115,7 @@ fn options(line: &str) -> Result<Options, String> {
         match key {
             "mons" => options.mons = value as usize,
             "osds" => options.osds = value as usize,
+            "shared_disks" => options.shared_disks = value as usize,
             "clients" => options.clients = value as usize,
             "size" => options.size = value,
             "min_size" => options.min_size = value,

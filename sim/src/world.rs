@@ -13,6 +13,7 @@ use crate::checkers::chatter::Chatter;
 use crate::checkers::evictions::Evictions;
 use crate::checkers::map_hash::MapHash;
 use crate::checkers::one_writer::OneWriter;
+use crate::checkers::shared_disks;
 use crate::network::{Arrival, Network, NetworkEvent, NodeId, mon_name};
 use crate::options::Options;
 use crate::releases::Releases;
@@ -494,7 +495,9 @@ impl<N: Node> World<N> {
                 && epoch != slot.epoch
             {
                 slot.epoch = epoch;
-                if let Err(why) = self.map_hash.observe(&id.to_string(), epoch, hash) {
+                let osd = slot.node.osd().filter(|_| self.options.shared_disks > 0);
+                let apart = osd.map_or(Ok(()), |osd| shared_disks::check(osd.osd().map()));
+                if let Err(why) = self.map_hash.observe(&id.to_string(), epoch, hash).and(apart) {
                     self.fail(why);
                 }
             }

@@ -99,6 +99,8 @@ const QUICK: &[&str] = &[
     "omap-clear-forgotten",
     "omap-lost-in-replay",
     "one-reporter",
+    "siblings-unchecked",
+    "siblings-acting",
     "maps-believed",
     "rights-unchecked",
     "flood-taken",

@@ -99,6 +99,20 @@ fn quotas_acls_snapshots_and_clones_match_their_model() {
 }
 
 #[test]
+fn osds_of_one_disk_never_serve_a_pg_together() {
+    let settings = "osds=8 shared_disks=4 safety=20 faults=crash,partition,reweight,upmap,crush";
+    let mut marks = Vec::new();
+    for seed in 1..=6 {
+        let mut options = Options::draw(seed);
+        for setting in settings.split(' ') {
+            options.set(setting).expect("a setting");
+        }
+        marks.extend(check(options.within_budget()));
+    }
+    assert!(marks.contains(&"fault: upmap"));
+}
+
+#[test]
 fn seeds_that_once_failed() {
     for line in include_str!("seeds.txt")
         .lines()

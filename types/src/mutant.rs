@@ -134,6 +134,9 @@ mutants! {
     VoteUnpersisted "vote-unpersisted" "a monitor sends promises before they are on its disk",
     CommitOfChangeUnwritten "commit-of-change-unwritten" "a monitor forgets at a restart that its members have changed",
     OneReporter "one-reporter" "one OSD's word is enough to mark another down",
+    // Shared disks.
+    SiblingsUnchecked "siblings-unchecked" "the monitors accept a placement with two replicas on one disk",
+    SiblingsActing "siblings-acting" "two OSDs of one disk both count towards min_size",
     // Levels.
     LevelUnchecked "level-unchecked" "a daemon below the cluster's level is given maps",
     SuperblockUnmarked "superblock-unmarked" "an OSD stores maps of a new level on a device that the old release opens",

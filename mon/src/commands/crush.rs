@@ -8,6 +8,7 @@ use nacre_admin::crush::{
     Rules, Set, SetDeviceClass, Step as Told,
 };
 use nacre_crush::{CrushMap, EditError, Step};
+use nacre_types::OsdId;
 use nacre_wire::ErrorCode;
 
 const TEXT_BYTES_MAX: usize = 4 << 20;
@@ -137,15 +138,16 @@ pub(super) fn add_bucket(draft: &mut Draft<'_>, order: &AddBucket) -> Result<Don
 
 pub(super) fn move_item(draft: &mut Draft<'_>, order: &Move) -> Result<Done, Failure> {
     let Move { name, location, yes } = order;
-    placement::edit(draft, |crush| {
-        match crush.item_id(name).and_then(|id| u32::try_from(id).ok()) {
-            Some(osd) => crush.add_osd(osd, 0.0, None, location).map(|_| ()),
-            None => crush.move_bucket(name, location),
-        }
+    let osd = draft.crush().item_id(name).and_then(|id| u32::try_from(id).ok()).map(OsdId);
+    let siblings = osd.map(|osd| placement::placed_siblings(draft, osd)).unwrap_or_default();
+    placement::edit(draft, |crush| match osd {
+        Some(osd) => placement::move_osds(crush, &[&[osd], &siblings[..]].concat(), location),
+        None => crush.move_bucket(name, location),
     })
     .map_err(refused)?;
     placement::keep_writable(draft, *yes)?;
-    Ok(Done::new(format!("'{name}' moved")))
+    let with = if siblings.is_empty() { "" } else { ", with the other OSDs of its disk" };
+    Ok(Done::new(format!("'{name}' moved{with}")))
 }
 
 pub(super) fn rm(draft: &mut Draft<'_>, order: &Rm) -> Result<Done, Failure> {

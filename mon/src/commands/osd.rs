@@ -12,8 +12,9 @@ use nacre_admin::osd::{
 use nacre_crush::CrushMap;
 use nacre_maps::{
     AFFINITY_ONE, AuthEntry, Caps, Flag, OsdInfo, OsdMap, Ratios, WEIGHT_IN, WEIGHT_OUT,
+    shared_disk,
 };
-use nacre_types::{EntityName, Epoch, OsdId, PgId};
+use nacre_types::{EntityName, Epoch, Level, OsdId, PgId};
 use nacre_wire::ErrorCode;
 use std::collections::BTreeSet;
 
@@ -38,6 +39,12 @@ pub(super) fn new(draft: &mut Draft<'_>, order: &New) -> Result<Done<Registered>
         || !uuid.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
     {
         return Err(Failure::invalid("a uuid has 1 to 64 letters, digits and '-'"));
+    }
+    if shared_disk(uuid).is_some() && draft.flags().level() == Level::FIRST {
+        return Err(Failure::invalid(
+            "release 0.1.0 could put two replicas on a disk with several OSDs: run `nacre upgrade \
+             finish` first",
+        ));
     }
     // Asked twice for one disk, the answer is the same.
     if let Some((id, _)) = draft.osds().find(|(_, info)| info.uuid == *uuid) {
@@ -496,13 +503,29 @@ fn some(names: &[String]) -> String {
     if names.len() > 5 { format!("{shown} and {} more", names.len() - 5) } else { shown }
 }
 
+/// The named OSDs with all others of their disks, and words that name those others. The answer must
+/// also hold for an operator who then unplugs the disks.
+fn with_siblings(map: &OsdMap, ids: &[Word<OsdId>]) -> Result<(BTreeSet<OsdId>, String), Failure> {
+    let mut all: BTreeSet<OsdId> = named(ids)?.into_iter().collect();
+    let disk = |id: &OsdId| shared_disk(&map.osd(*id)?.uuid);
+    let disks: BTreeSet<&str> = all.iter().filter_map(disk).collect();
+    let mut others: Vec<OsdId> = map.osds().map(|(id, _)| id).collect();
+    others.retain(|id| disk(id).is_some_and(|disk| disks.contains(disk)) && all.insert(*id));
+    let note = match others.is_empty() {
+        true => String::new(),
+        false => format!("counting {} on the same disk, ", list(&others)),
+    };
+    Ok((all, note))
+}
+
 pub(super) fn ok_to_stop(state: &Service, ids: &[Word<OsdId>]) -> Result<Stoppable, Failure> {
-    let gone: BTreeSet<OsdId> = named(ids)?.into_iter().collect();
+    let (gone, note) = with_siblings(&state.osdmap, ids)?;
     let (stopped, _) = without(state, &gone);
     if stopped.is_empty() {
         return Ok(Stoppable { ok_to_stop: true, bad_become_inactive: Vec::new() });
     }
-    let text = format!("no: {} PGs would stop serving I/O: {}", stopped.len(), some(&stopped));
+    let text =
+        format!("no: {note}{} PGs would stop serving I/O: {}", stopped.len(), some(&stopped));
     Err(Failure::new(ErrorCode::Busy, text))
 }
 
@@ -511,7 +534,7 @@ pub(super) fn safe_to_destroy(
     context: &Context<'_>,
     ids: &[Word<OsdId>],
 ) -> Result<Destroyable, Failure> {
-    let gone: BTreeSet<OsdId> = named(ids)?.into_iter().collect();
+    let (gone, note) = with_siblings(&state.osdmap, ids)?;
     let (_, held) = without(state, &gone);
     if !held.is_empty() {
         let advice = match gone.iter().any(|&id| state.osdmap.is_in(id)) {
@@ -520,7 +543,8 @@ pub(super) fn safe_to_destroy(
                 "wait for their data to move. If it does not, it has nowhere to go: add a disk"
             }
         };
-        let text = format!("no: {} PGs still use them: {}; {advice}", held.len(), some(&held));
+        let text =
+            format!("no: {note}{} PGs still use them: {}; {advice}", held.len(), some(&held));
         return Err(Failure::new(ErrorCode::Busy, text));
     }
     let unclean: Vec<String> = state

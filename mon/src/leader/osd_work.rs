@@ -2,8 +2,8 @@
 //! message that comes late, twice, or from a run that is not the one that is up changes nothing.
 
 use crate::draft::Draft;
-use crate::placement;
-use nacre_maps::{Flag, WEIGHT_IN};
+use crate::{placement, shared_disks};
+use nacre_maps::{Flag, WEIGHT_IN, shared_disk};
 use nacre_types::{EntityName, Epoch, Level, OsdId, PgId, mutant};
 use nacre_wire::messages::{LogLevel, OsdAlive, OsdBoot, OsdPgTemp, OsdStopping};
 use raft::eraftpb::ConfChangeType;
@@ -66,12 +66,21 @@ pub(crate) fn boot(draft: &mut Draft<'_>, boot: &OsdBoot) -> Booted {
     if boot.address.is_empty() || boot.address.len() > 256 {
         return Booted::Refused(format!("its address has {} bytes", boot.address.len()));
     }
+    let crush_before = shared_disk(&info.uuid).map(|_| draft.step.crush.clone());
     if let Err(reason) = placement::boot(draft, boot) {
         draft.log(
             LogLevel::Warning,
             "mon",
             format!("{id} is not put into the CRUSH map: {reason}"),
         );
+    }
+    // Placing any other OSD adds no path to a shared disk.
+    if let Some(before) = crush_before
+        && let Err(reason) = shared_disks::check(draft)
+    {
+        draft.step.crush = before;
+        draft.log(LogLevel::Warning, "mon", format!("{id} cannot boot: {reason}"));
+        return Booted::Refused(reason);
     }
     let (epoch, no_in) = (draft.epoch(), draft.flags().contains(Flag::NoIn));
     let mut text = format!("{id} is up at {} on host {}", boot.address, short(&boot.host));

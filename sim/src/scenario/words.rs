@@ -19,7 +19,7 @@
 //!                                              and all since then
 //! sluggish NODE TIMES                          its disk takes so many times as long
 //! skew NODE SECONDS                            its wall clock
-//! command [fails] {...}                        an operator's, as JSON; $A is the number of A
+//! command [fails|tries] {...}                  an operator's, as JSON; $A is the number of A
 //! pg [asks] ORDER [{...}]                      to the PG's primary; with `asks` nobody waits for
 //!                                              the answer
 //! mon rm|add NAME                              the first leaves the daemon as it is, the second
@@ -344,7 +344,7 @@ impl Scenario {
         }
         match answer {
             Ok(answer) if fails => Err(format!("it succeeds: {answer}")),
-            Err(why) if !fails => Err(why),
+            Err(why) if !fails && !line[..from].contains(" tries ") => Err(why),
             _ => Ok(()),
         }
     }
