@@ -171,14 +171,14 @@ impl Expected {
         let also = brought.filter(|algorithm| *algorithm != kept);
         let hashers = [Some(kept), also].into_iter().flatten();
         let hashers = hashers.map(|algorithm| (algorithm, algorithm.start())).collect();
-        Digests { expected: self, md5: Md5::new(), hashers, size: 0 }
+        Digests { expected: self, md5: nacre_md5::Md5::default(), hashers, size: 0 }
     }
 }
 
 /// The MD5 and the checksums of a body that is still going by.
 pub struct Digests {
     expected: Expected,
-    md5: Md5,
+    md5: nacre_md5::Md5,
     /// The one that is kept comes first.
     hashers: Vec<(Algorithm, Hasher)>,
     size: u64,
@@ -210,8 +210,21 @@ impl Sums {
 impl Digests {
     /// Takes the body's next bytes into all sums.
     pub fn update(&mut self, bytes: &[u8]) {
-        self.size += bytes.len() as u64;
         self.md5.update(bytes);
+        self.update_checksums(bytes);
+    }
+
+    /// The same for several bodies, whose MD5s are computed in one pass.
+    pub fn update_all<'a>(bodies: impl Iterator<Item = (&'a mut Digests, &'a [u8])>) {
+        let streams = bodies.map(|(digests, bytes)| {
+            digests.update_checksums(bytes);
+            (&mut digests.md5, bytes)
+        });
+        nacre_md5::update_all(streams.collect());
+    }
+
+    fn update_checksums(&mut self, bytes: &[u8]) {
+        self.size += bytes.len() as u64;
         self.hashers.iter_mut().for_each(|(_, hasher)| hasher.update(bytes));
     }
 

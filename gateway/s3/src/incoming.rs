@@ -158,7 +158,8 @@ impl<S: Stream<Item = S3Result<Bytes>> + Unpin> Source<S> {
                 writer.push(bytes).await.map_err(to_s3)?;
             }
             if self.has_ended {
-                return Ok(());
+                self.hashing.end().await?;
+                return writer.flush().await.map_err(to_s3);
             }
             self.hashing.ready().await?;
             let has_memory = charge.try_hold(writer.memory());

@@ -1,0 +1,8 @@
+//! MD5 (RFC 1321) for ETags. One stream cannot be vectorized, so [`update_all`] hashes several at
+//! once, one in each SIMD lane. A single stream uses the `md-5` crate's compression function.
+
+mod lanes;
+mod stream;
+
+pub use lanes::LANES;
+pub use stream::{Md5, update_all};
