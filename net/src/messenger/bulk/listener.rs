@@ -30,7 +30,15 @@ impl Inner {
             Mode::AnyPort => address.set_port(0),
             Mode::On => {}
         }
-        match bind(address) {
+        // Peers learn the port over QUIC, so any port works unless a firewall blocks it.
+        let bound = bind(address).or_else(|error| {
+            let mut any_port = address;
+            any_port.set_port(0);
+            let (port, listener) = bind(any_port)?;
+            tracing::info!("cannot listen on TCP {address}: {error}. Using port {port} instead");
+            io::Result::Ok((port, listener))
+        });
+        match bound {
             Ok((port, listener)) => {
                 let task = tokio::task::spawn_local(run(Rc::downgrade(self), listener));
                 self.bulk.listener.set(Some(task.abort_handle()));
@@ -38,7 +46,7 @@ impl Inner {
             }
             Err(error) => tracing::warn!(
                 "cannot listen on TCP {address}: {error}. Large transfers use QUIC, which needs \
-                 more CPU: free the port and restart this OSD"
+                 more CPU, until this OSD restarts"
             ),
         }
     }

@@ -8,7 +8,7 @@ const VARIABLE: &str = "NACRE_BULK_TCP";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mode {
-    /// An OSD listens on the TCP port that has the number of its UDP port.
+    /// An OSD listens on the TCP port that has the number of its UDP port, if that is free.
     On,
     /// An OSD listens on a TCP port that the kernel chooses.
     AnyPort,

@@ -76,7 +76,7 @@ fn frames_do_not_wait_for_a_port_that_is_silent_or_drops_large_segments() {
 }
 
 #[test]
-fn an_osd_whose_tcp_port_is_taken_offers_none() {
+fn an_osd_whose_tcp_port_is_taken_offers_another() {
     run(async {
         let mut pair = Pair::new().await;
         let _taken = loop {
@@ -89,8 +89,10 @@ fn an_osd_whose_tcp_port_is_taken_offers_none() {
                 break taken;
             }
         };
-        pair.exchange().await;
-        assert_eq!((pair.server.inner.bulk.port.get(), pair.places()), (None, 0));
+        let port = pair.server.inner.bulk.port.get().unwrap();
+        assert_ne!(port, pair.server.local_addr().port());
+        tokio::task::spawn_local(pair.relay.clone().run(pair.intercept().await, port));
+        pair.warm_up().await;
     });
 }
 

@@ -31,7 +31,7 @@ pub struct Relay {
 }
 
 impl Relay {
-    async fn run(self: Rc<Relay>, listener: TcpListener, port: u16) {
+    pub async fn run(self: Rc<Relay>, listener: TcpListener, port: u16) {
         while let Ok((mut near, _)) = listener.accept().await {
             let mut far = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
             let relay = self.clone();
