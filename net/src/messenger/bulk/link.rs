@@ -17,8 +17,9 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::sleep;
 use tokio_rustls::TlsStream;
 
-/// The most that one system call moves. By itself, rustls reads 4 KiB at a time.
-pub(super) const BUFFER_BYTES: usize = 128 << 10;
+/// The most that one system call moves. By itself, rustls reads one record at a time. These 15
+/// records fit into four of the kernel's 64 KiB segments, and 16 would need a fifth.
+pub(super) const BUFFER_BYTES: usize = 240 << 10;
 /// After this much, the reactor's other tasks get a turn.
 const TURN_BYTES: usize = 1 << 20;
 /// Chunks that are written together, and then freed.
