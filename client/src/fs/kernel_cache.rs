@@ -6,6 +6,7 @@
 //! name belongs to that of its directory.
 
 mod revoke;
+mod unapplied;
 
 use super::layout::{SNAP_DIR_NAME, is_live};
 use super::nodes::Node;
@@ -16,9 +17,11 @@ use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
+use unapplied::{Subject, Unapplied};
 
-/// The kernel counts a timeout from when the calling thread runs again. That may take this long.
-const APPLY_TIME_MAX: Duration = Duration::from_millis(500);
+/// How long before the lease a timeout ends. It covers a [late](unapplied) start of the timeout
+/// when this process can no longer revoke anything.
+const LEASE_MARGIN: Duration = Duration::from_millis(500);
 /// How long anything stays cached in a mount that can be taken over. The successor waits that long.
 pub(super) const HANDOFF_TIME_MAX: Duration = Duration::from_secs(1);
 /// Cached names, cached attributes and blocked inodes, each. Beyond it, nothing more is cached.
@@ -30,8 +33,12 @@ const MISSES_MAX: usize = 8192;
 
 /// A cache of names and attributes above this client: the kernel's.
 pub trait MetadataCache {
-    /// Drops an inode's attributes, also those of a reply that is not applied yet. Never waits.
-    fn invalidate_attributes(&self, ino: u64);
+    /// Drops the attributes of inodes, also those of a reply that is not applied yet. Waits for no
+    /// call.
+    fn invalidate_attributes(&self, inodes: &[u64]);
+
+    /// Returns a check of whether a thread has applied the reply that it is about to get.
+    fn watch_thread(&self, thread: u32) -> Box<dyn FnMut() -> bool>;
 
     /// Resolves when a name must be looked up again. It may wait for any call in that directory,
     /// and may miss the reply to a lookup that is not applied yet.
@@ -69,10 +76,15 @@ pub(super) struct KernelCache {
     serial: u64,
     /// When each absent name was first looked up.
     misses: BTreeMap<Name, Instant>,
-    /// By thread: the inode of a lookup whose reply may not be applied yet, and until when.
-    unapplied: BTreeMap<u32, (u64, Instant)>,
-    /// The inode of the reply that is being sent, when it was made, and its lifetime.
-    replying: Option<(u64, Instant, Duration)>,
+    /// By thread.
+    unapplied: BTreeMap<u32, Unapplied>,
+    /// Files whose attributes are in the unapplied reply to their creation, with its thread. An
+    /// invalidation would miss them.
+    new_files: BTreeMap<u64, u32>,
+    /// The inode of the reply that is being sent, and when it was made.
+    replying: Option<(u64, Instant)>,
+    /// The end of all timeouts that have started on time.
+    lent_until: Option<Instant>,
     /// Inodes of which nothing more is cached until then.
     blocked: BTreeMap<u64, Instant>,
     all_blocked_until: Option<Instant>,
@@ -104,17 +116,20 @@ impl KernelCache {
         }
     }
 
-    fn may_cache(&self, node: &Node, now: Instant) -> bool {
-        let blocked_until = self.blocked.get(&node.inode.ino).copied().max(self.all_blocked_until);
+    fn is_blocked(&self, ino: u64, now: Instant) -> bool {
+        self.blocked.get(&ino).copied().max(self.all_blocked_until) > Some(now)
+    }
+
+    pub(super) fn may_cache(&self, node: &Node, now: Instant) -> bool {
         let is_held = node.hold >= FsHold::Shared && !node.recalled && !node.is_leaving();
         // The server recalls nothing in a snapshot.
         let is_recallable = is_live(node.inode.ino) && node.inode.nlink > 0;
-        self.is_enabled() && is_held && is_recallable && blocked_until <= Some(now)
+        self.is_enabled() && is_held && is_recallable && !self.is_blocked(node.inode.ino, now)
     }
 }
 
 /// Each timeout must go into a reply without any await, followed by
-/// [`call_answered`](FileSystem::call_answered).
+/// [`call_answered`](FileSystem::call_answered). `thread` is the caller, or 0 if it is unknown.
 impl FileSystem {
     /// Lets `cache` keep names and attributes. Nothing of an inode that another client changes, and
     /// no name in such a directory, is cached for `backoff`.
@@ -124,7 +139,7 @@ impl FileSystem {
     }
 
     /// How long the cache may keep these attributes, of an inode that takes `allocated` bytes.
-    pub fn attributes_timeout(&self, inode: &FsInode, allocated: u64) -> Duration {
+    pub fn attributes_timeout(&self, inode: &FsInode, allocated: u64, thread: u32) -> Duration {
         let (mount, now) = (&self.mount, self.mount.cluster.now());
         let is_counted = self.cached_allocation(inode) == Some(allocated);
         let is_stable = mount.with_node(inode.ino, |node| {
@@ -139,20 +154,14 @@ impl FileSystem {
         if !is_counted || is_stable != Some(true) || kernel.attributes.len() >= ENTRIES_MAX {
             return Duration::ZERO;
         }
-        mount.lend(&mut kernel, inode.ino, |kernel, until| {
-            kernel.attributes.insert(inode.ino, until);
+        mount.lend(&mut kernel, Subject::Attributes(inode.ino), thread, |kernel, until| {
+            let old = kernel.attributes.entry(inode.ino).or_insert(until);
+            *old = until.max(*old);
         })
     }
 
-    /// How long the cache may keep that a name leads to `inode`. `thread` is the caller of a
-    /// lookup, and `None` for a call that has the directory locked.
-    pub fn name_timeout(
-        &self,
-        parent: u64,
-        name: &[u8],
-        inode: &FsInode,
-        thread: Option<u32>,
-    ) -> Duration {
+    /// How long the cache may keep that a name leads to `inode`.
+    pub fn name_timeout(&self, parent: u64, name: &[u8], inode: &FsInode, thread: u32) -> Duration {
         let (mount, now, ino) = (&self.mount, self.mount.cluster.now(), inode.ino);
         let is_held = mount.with_node(ino, |node| {
             node.show(inode);
@@ -161,14 +170,31 @@ impl FileSystem {
         if is_held != Some(true) || !mount.may_cache_name(parent, name, Some(ino)) {
             return Duration::ZERO;
         }
-        mount.lend(&mut mount.kernel.borrow_mut(), ino, |kernel, until| {
+        mount.lend(&mut mount.kernel.borrow_mut(), Subject::Name(ino), thread, |kernel, until| {
             kernel.add_name(Name::new(ino, parent, name), until);
-            kernel.unapplied.extend(thread.map(|thread| (thread, (ino, now + APPLY_TIME_MAX))));
         })
     }
 
+    /// How long the cache may keep the attributes of a file that it learns of by creating it. Call
+    /// this after [`name_timeout`](Self::name_timeout): a recall then waits for the reply.
+    pub fn new_file_timeout(&self, inode: &FsInode, thread: u32) -> Duration {
+        // An empty file has no pages, so only a request can change it.
+        let is_stable = |node: &mut Node| node.inode == *inode && inode.size == 0 && !node.cutting;
+        let is_stable = self.mount.with_node(inode.ino, is_stable) == Some(true);
+        let kernel = &mut *self.mount.kernel.borrow_mut();
+        let may_cache = is_stable && inode.nlink == 1 && kernel.attributes.len() < ENTRIES_MAX;
+        match kernel.unapplied.get(&thread) {
+            Some(reply) if may_cache && reply.subject == Subject::Name(inode.ino) => {
+                kernel.attributes.insert(inode.ino, reply.until);
+                kernel.new_files.insert(inode.ino, thread);
+                reply.timeout
+            }
+            _ => Duration::ZERO,
+        }
+    }
+
     /// How long the cache may keep that a name is absent.
-    pub fn absence_timeout(&self, parent: u64, name: &[u8]) -> Duration {
+    pub fn absence_timeout(&self, parent: u64, name: &[u8], thread: u32) -> Duration {
         let (mount, now) = (&self.mount, self.mount.cluster.now());
         // `.snap` appears without a recall when the cluster is upgraded.
         if name == SNAP_DIR_NAME || !mount.may_cache_name(parent, name, None) {
@@ -181,12 +207,9 @@ impl FileSystem {
         if now < *kernel.misses.entry(name.clone()).or_insert(now) + MISS_AGE_MIN {
             return Duration::ZERO;
         }
-        mount.lend(&mut kernel, parent, |kernel, until| kernel.add_name(name, until))
-    }
-
-    /// Notes that a thread has applied the reply to its last lookup.
-    pub fn lookup_applied(&self, thread: u32) {
-        self.mount.kernel.borrow_mut().unapplied.remove(&thread);
+        mount.lend(&mut kernel, Subject::Name(parent), thread, |kernel, until| {
+            kernel.add_name(name, until)
+        })
     }
 }
 
@@ -210,7 +233,8 @@ impl Mount {
     fn lend(
         &self,
         kernel: &mut KernelCache,
-        ino: u64,
+        subject: Subject,
+        thread: u32,
         record: impl FnOnce(&mut KernelCache, Instant),
     ) -> Duration {
         let now = self.cluster.now();
@@ -219,21 +243,39 @@ impl Mount {
             None if mutant!(CachedPastLease) => now + Duration::from_secs(60),
             None => self.lease_until.get(),
         };
-        if until <= now + APPLY_TIME_MAX {
+        let is_possible = thread != 0 && now + LEASE_MARGIN < until;
+        let Some(cache) = kernel.cache.as_ref().filter(|_| is_possible) else {
             return Duration::ZERO;
+        };
+        let (timeout, has_continued) =
+            (until.since(now) - LEASE_MARGIN, cache.watch_thread(thread));
+        let reply = Unapplied { subject, timeout, until, has_continued, was_pending: false };
+        if !mutant!(LookupNotAwaited) {
+            kernel.unapplied.insert(thread, reply);
         }
         record(kernel, until);
-        kernel.replying = Some((ino, now, until.since(now)));
+        let (Subject::Attributes(ino) | Subject::Name(ino)) = subject;
+        kernel.replying = Some((ino, now));
+        kernel.lent_until = kernel.lent_until.max(Some(until));
         self.save_kernel_cache(true);
-        until.since(now) - APPLY_TIME_MAX
+        timeout
     }
 
-    /// Forgets what has timed out.
-    pub(super) fn trim_kernel_cache(&self) {
+    /// Forgets what has timed out, and revokes what would outlast the lease.
+    pub(super) fn trim_kernel_cache(self: &Rc<Mount>) {
+        self.forget_timed_out();
+        if !self.has_lease() && self.kernel.borrow().lent_until <= Some(self.cluster.now()) {
+            self.revoke_late_replies();
+        }
+    }
+
+    fn forget_timed_out(&self) {
+        self.poll_unapplied(|_| true);
         let (mut kernel, now) = (self.kernel.borrow_mut(), self.cluster.now());
-        kernel.attributes.retain(|_, until| now < *until);
-        kernel.names.retain(|_, cached| now < cached.until);
-        kernel.unapplied.retain(|_, (_, until)| now < *until);
+        let unapplied = kernel.unapplied_subjects();
+        let stays = |subject, until| now < until || unapplied.contains(&subject);
+        kernel.attributes.retain(|&ino, until| stays(Subject::Attributes(ino), *until));
+        kernel.names.retain(|name, cached| stays(Subject::Name(name.owner), cached.until));
         kernel.blocked.retain(|_, until| now < *until);
         kernel.inherited_until.take_if(|until| *until <= now);
         let is_empty = kernel.attributes.is_empty() && kernel.names.is_empty();

@@ -2,7 +2,7 @@
 
 use crate::in_flight::InFlight;
 use nacre_client::fs::{FileSystem as Files, MetadataCache};
-use nacre_fuse::Invalidator;
+use nacre_fuse::{Invalidator, Progress};
 use std::cell::Cell;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -35,10 +35,15 @@ impl Metadata {
 }
 
 impl MetadataCache for Metadata {
-    fn invalidate_attributes(&self, ino: u64) {
-        if let Err(error) = self.kernel.invalidate_attributes(ino) {
-            tracing::error!(ino, %error, "cannot drop the kernel's attributes of a file");
+    fn invalidate_attributes(&self, inodes: &[u64]) {
+        if let Err(error) = self.kernel.invalidate_attributes(inodes) {
+            tracing::error!(%error, "cannot drop the kernel's attributes of a file");
         }
+    }
+
+    fn watch_thread(&self, thread: u32) -> Box<dyn FnMut() -> bool> {
+        let mut progress = Progress::of(thread);
+        Box::new(move || progress.has_continued())
     }
 
     fn expire_name(&self, parent: u64, name: &[u8]) -> Pin<Box<dyn Future<Output = ()>>> {

@@ -6,7 +6,7 @@
 use nacre_fuse::protocol::Errno;
 use nacre_fuse::{Answer, acts_as_owner, acts_for_group};
 use nacre_wire::messages::FsInode;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 
 #[derive(Clone, Copy)]
@@ -18,14 +18,18 @@ struct Given {
     has_group_changed: bool,
 }
 
-/// The owner of each inode in the kernel's cache.
+/// The owners of inodes in the kernel's cache.
 #[derive(Default)]
-pub struct Owners(RefCell<HashMap<u64, Given>>);
+pub struct Owners {
+    given: RefCell<HashMap<u64, Given>>,
+    /// The kernel may have inodes that are missing here.
+    is_partial: Cell<bool>,
+}
 
 impl Owners {
     /// Notes that the kernel is given these attributes.
     pub fn note(&self, inode: &FsInode) {
-        let mut all = self.0.borrow_mut();
+        let mut all = self.given.borrow_mut();
         let first =
             Given { uid: inode.uid, has_changed: false, gid: inode.gid, has_group_changed: false };
         let given = all.entry(inode.ino).or_insert(first);
@@ -35,20 +39,31 @@ impl Owners {
 
     /// For an inode that the kernel has dropped, or whose owner it sets itself.
     pub fn forget(&self, ino: u64) {
-        self.0.borrow_mut().remove(&ino);
+        self.given.borrow_mut().remove(&ino);
+    }
+
+    pub fn retain(&self, stays: impl Fn(u64) -> bool) {
+        self.given.borrow_mut().retain(|&ino, _| stays(ino));
+        self.is_partial.set(true);
+    }
+
+    /// An owner that was dropped here counts as changed.
+    fn get(&self, &FsInode { ino, uid, gid, .. }: &FsInode) -> Option<Given> {
+        let dropped = Given { uid, has_changed: true, gid, has_group_changed: true };
+        self.given.borrow().get(&ino).copied().or(self.is_partial.get().then_some(dropped))
     }
 
     /// Whether the kernel may have judged the thread `pid` by a former group of the inode, and the
     /// thread has no right to the group `gid`.
     pub fn lacks_group(&self, current: &FsInode, gid: u32, pid: u32) -> bool {
-        let Some(given) = self.0.borrow().get(&current.ino).copied() else { return false };
+        let Some(given) = self.get(current) else { return false };
         let is_current = given.gid == current.gid;
         (given.has_group_changed || !is_current) && !acts_for_group(pid, gid).unwrap_or(is_current)
     }
 
     /// `EPERM` if the kernel may have taken the thread `pid` for the owner, and it is not.
     pub fn check(&self, current: &FsInode, pid: u32) -> Answer<()> {
-        let Some(given) = self.0.borrow().get(&current.ino).copied() else { return Ok(()) };
+        let Some(given) = self.get(current) else { return Ok(()) };
         let is_current = given.uid == current.uid;
         if is_current && !given.has_changed {
             return Ok(());

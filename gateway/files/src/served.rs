@@ -26,7 +26,7 @@ use nacre_fuse::{Answer, Features, FileSystem, has_fsetid};
 use nacre_wire::errno::{ENOENT, ESTALE};
 use nacre_wire::messages::FsInode;
 use std::cell::{OnceCell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::rc::Rc;
 
 /// `.` and `..` stand before all names.
@@ -54,6 +54,8 @@ pub struct Served {
     space: Space,
     owners: Owners,
     sizes: KernelSizes,
+    /// The inodes whose attributes the kernel was given since `owners` and `sizes` were trimmed.
+    recent: RefCell<HashSet<u64>>,
     metadata: OnceCell<Metadata>,
     /// The directory that is mounted.
     root: u64,
@@ -177,7 +179,7 @@ impl FileSystem for Served {
     }
 
     fn thread_continued(&self, thread: u32) {
-        self.files.borrow().lookup_applied(thread);
+        self.files.borrow().thread_continued(thread);
     }
 
     fn request_answered(&self, request: u64) {
@@ -209,17 +211,21 @@ impl FileSystem for Served {
     }
 
     async fn attributes(&self, node: u64, handle: Option<u64>) -> Answer<Stat> {
+        self.attributes_by(0, node, handle).await
+    }
+
+    async fn attributes_by(&self, thread: u32, node: u64, handle: Option<u64>) -> Answer<Stat> {
         // The kernel names a handle before a read or a seek, never for stat(2).
         if let Some(handle) = handle {
             let inode = self.files_of(handle)?.attributes_for_cache(node).await.map_err(errno)?;
             let mtime = self.open_files.mtime_for_read(&inode);
             let allocated = self.files().known_allocation(&inode);
-            return Ok(self.cached_stat(&FsInode { mtime, ..inode }, allocated));
+            return Ok(self.cached_stat(thread, &FsInode { mtime, ..inode }, allocated));
         }
         let files = self.files();
         let inode = files.attributes_for_cache(node).await.map_err(errno)?;
         let allocated = files.allocation(&inode).await;
-        Ok(self.cached_stat(&inode, allocated))
+        Ok(self.cached_stat(thread, &inode, allocated))
     }
 
     async fn set_attributes(&self, by: Caller, node: u64, mut set: SetAttributes) -> Answer<Stat> {
@@ -306,7 +312,7 @@ impl FileSystem for Served {
         let _locked = self.locking(parent);
         let node = NewNode { target, ..new_node(caller, layout::SYMLINK | 0o777, 0) };
         let inode = self.files().make(parent, &name, node).await.map_err(errno)?;
-        Ok(self.new_entry(parent, &name, &inode))
+        Ok(self.new_entry(caller, parent, &name, &inode))
     }
 
     async fn make_node(
@@ -321,7 +327,7 @@ impl FileSystem for Served {
         let _locked = self.locking(parent);
         let node = NewNode { rdev: device, ..new_node(caller, mode, umask) };
         let inode = self.files().make(parent, &name, node).await.map_err(errno)?;
-        Ok(self.new_entry(parent, &name, &inode))
+        Ok(self.new_entry(caller, parent, &name, &inode))
     }
 
     async fn make_directory(
@@ -336,7 +342,7 @@ impl FileSystem for Served {
         let mode = layout::DIRECTORY | mode & !layout::TYPE_MASK;
         let node = new_node(caller, mode, umask);
         let inode = self.files().make(parent, &name, node).await.map_err(errno)?;
-        Ok(self.new_entry(parent, &name, &inode))
+        Ok(self.new_entry(caller, parent, &name, &inode))
     }
 
     async fn unlink(&self, _: Caller, parent: u64, name: Bytes) -> Answer<()> {
@@ -394,6 +400,7 @@ impl FileSystem for Served {
         let node = new_node(caller, mode, umask);
         let exclusive = flags & O_EXCL != 0;
         let files = self.files();
+        files.until_inodes_fit().await;
         let mut inode = files.create(parent, &name, node, exclusive).await.map_err(errno)?;
         let file = OpenFile::new(files.clone(), inode.ino, flags);
         let created = Unannounced { files: &files, parent };
@@ -410,7 +417,7 @@ impl FileSystem for Served {
         }
         let opened = self.add_file(file).await?;
         created.announce();
-        Ok((self.new_entry(parent, &name, &inode), opened))
+        Ok((self.new_file(caller, parent, &name, &inode), opened))
     }
 
     async fn temporary_file(
@@ -433,6 +440,10 @@ impl FileSystem for Served {
         let files = self.files();
         // A file that has lost its name was replaced or removed: a new lookup will tell which.
         let stale = |error| errno(if error == FsErrno(ENOENT) { FsErrno(ESTALE) } else { error });
+        if !self.sizes.contains(node) {
+            // The kernel has just checked permissions, so it has the current attributes.
+            self.note_attributes(&files.attributes(node).await.map_err(stale)?);
+        }
         let keep_cache = files.open_node(node).await.map_err(stale)?;
         Ok(Opened { keep_cache, ..self.add_file(OpenFile::new(files, node, flags)).await? })
     }
@@ -490,9 +501,9 @@ impl FileSystem for Served {
 
     async fn open_directory(&self, node: u64, _: u32) -> Answer<Opened> {
         self.files().open_node(node).await.map_err(errno)?;
-        let handle = self.directories.open();
-        self.save(|saved| saved.opened(&self.files(), Kind::Directory, handle, node, 0));
-        Ok(Opened { handle, ..Opened::default() })
+        let opened = self.directories.open(&self.files(), node);
+        self.save(|saved| saved.opened(&self.files(), Kind::Directory, opened.handle, node, 0));
+        Ok(opened)
     }
 
     async fn read_directory(
@@ -543,13 +554,17 @@ impl FileSystem for Served {
             }
             match page.entries.last() {
                 Some(last) if page.more && last.position > after => after = last.position,
-                _ => return Ok(listed),
+                _ => break,
             }
         }
+        if listed.is_empty() {
+            self.directories.reach_end(&self.files(), node, handle).await;
+        }
+        Ok(listed)
     }
 
     async fn release_directory(&self, node: u64, handle: u64) -> Answer<()> {
-        if self.directories.close(handle) {
+        if self.directories.close(node, handle) {
             self.files().release(node);
             self.save(|saved| saved.closed(Kind::Directory, handle));
         }
@@ -561,6 +576,7 @@ impl FileSystem for Served {
         if !self.directories.is_open(handle) {
             return Err(Errno::IO);
         }
+        let _locked = self.locking(node);
         match node == self.root {
             true => self.files().sync_all().await.map_err(errno)?,
             false => self.files().sync_names().await.map_err(errno)?,

@@ -32,7 +32,7 @@ pub(crate) async fn execute<F: FileSystem>(
             copy(&found.encode())
         }
         Operation::GetAttributes { handle } => {
-            copy(&files.attributes(node, handle).await?.encode())
+            copy(&files.attributes_by(caller.pid, node, handle).await?.encode())
         }
         Operation::SetAttributes(set) => {
             copy(&files.set_attributes(caller, node, set).await?.encode())

@@ -68,7 +68,7 @@ pub trait FileSystem: 'static {
         work.await
     }
 
-    /// A thread has sent a request, so the kernel has applied the replies to its earlier lookups.
+    /// A thread has sent a request, so the kernel has applied the replies to its earlier ones.
     fn thread_continued(&self, _thread: u32) {}
 
     /// The kernel has the reply to a request.
@@ -82,6 +82,11 @@ pub trait FileSystem: 'static {
 
     /// `handle` where an open file is asked about.
     async fn attributes(&self, node: u64, handle: Option<u64>) -> Answer<Stat>;
+
+    /// [`attributes`](Self::attributes) for a file system that needs to know the calling thread.
+    async fn attributes_by(&self, _thread: u32, node: u64, handle: Option<u64>) -> Answer<Stat> {
+        self.attributes(node, handle).await
+    }
 
     /// Truncation by open(2) comes as this as well, after `open`.
     async fn set_attributes(

@@ -1,15 +1,34 @@
 //! Invalidating the names and attributes that the kernel has cached.
+//!
+//! Attributes are invalidated before the serving thread continues. The kernel takes only the read
+//! side of one lock for that, which an unmount takes for writing. But the unmount waits for other
+//! notifications, those for locked pages, and the pages for the serving thread. So while any
+//! notification is outstanding, another thread makes the call.
 
 use crate::Notifier;
+use crate::notifier::are_any_outstanding;
+use crate::progress::{is_blocked, is_observable, own_thread};
 use crate::protocol::notification;
 use crate::root::swap;
 use rustix::io::Errno;
+use std::cell::RefCell;
 use std::io;
 use std::os::fd::{BorrowedFd, OwnedFd};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, OnceLock};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+const CHECK_PERIOD: Duration = Duration::from_millis(10);
+/// A thread that is blocked in the kernel at this many checks in a row waits for an unmount. One that
+/// only lacks a CPU is awaited without limit.
+const BLOCKED_CHECKS_MAX: u32 = 200;
 
 /// Invalidates names and attributes of one mount. Like a [`Notifier`], it holds the device open.
 pub struct Invalidator {
-    device: OwnedFd,
+    device: Arc<OwnedFd>,
+    /// The thread that waits for an unmount. No program can use the cache any more.
+    blocked: RefCell<Option<JoinHandle<()>>>,
     names: Notifier,
     root: u64,
 }
@@ -24,17 +43,41 @@ impl Invalidator {
             );
             return Ok(None);
         }
-        Ok(Some(Invalidator { device: device.try_clone_to_owned()?, names, root }))
+        if !is_observable() {
+            tracing::info!("names and attributes are not cached: /proc does not show this process");
+            return Ok(None);
+        }
+        let device = Arc::new(device.try_clone_to_owned()?);
+        Ok(Some(Invalidator { device, blocked: RefCell::default(), names, root }))
     }
 
-    /// Drops a node's attributes and ACLs. The kernel waits for no request here.
-    pub fn invalidate_attributes(&self, node: u64) -> io::Result<()> {
-        let message = notification::inval_inode(swap(node, self.root), -1, 0);
-        match rustix::io::write(&self.device, &message) {
-            // The kernel does not know the node, or the mount is gone.
-            Ok(_) | Err(Errno::NOENT | Errno::NODEV | Errno::NOTCONN) => Ok(()),
-            Err(error) => Err(error.into()),
+    /// Drops the attributes and ACLs of nodes. Waits for no request.
+    pub fn invalidate_attributes(&self, nodes: &[u64]) -> io::Result<()> {
+        let nodes: Vec<u64> = nodes.iter().map(|&node| swap(node, self.root)).collect();
+        if !are_any_outstanding() {
+            return invalidate(&self.device, &nodes);
         }
+        if self.blocked.borrow().as_ref().is_some_and(|thread| !thread.is_finished()) {
+            return Ok(());
+        }
+        let ((sender, receiver), id) = (mpsc::channel(), Arc::new(OnceLock::new()));
+        let (device, copy, own_id) = (self.device.clone(), nodes.clone(), id.clone());
+        let spawned = thread::Builder::new().name("fuse-notify".into()).spawn(move || {
+            own_id.get_or_init(own_thread);
+            let _ = sender.send(invalidate(&device, &copy));
+        });
+        let Ok(thread) = spawned else { return invalidate(&self.device, &nodes) };
+        let mut checks = 0;
+        while checks < BLOCKED_CHECKS_MAX {
+            checks = match receiver.recv_timeout(CHECK_PERIOD) {
+                Ok(result) => return result,
+                Err(error @ RecvTimeoutError::Disconnected) => return Err(io::Error::other(error)),
+                Err(_) if id.get().copied().flatten().is_some_and(is_blocked) => checks + 1,
+                Err(_) => 0,
+            };
+        }
+        self.blocked.replace(Some(thread));
+        Ok(())
     }
 
     /// Ends a name's timeout. Mounts and working directories below it stay as they are. Waits for
@@ -42,6 +85,17 @@ impl Invalidator {
     pub async fn expire_name(&self, parent: u64, name: &[u8]) -> io::Result<()> {
         self.names.inval_entry(swap(parent, self.root), name).await
     }
+}
+
+fn invalidate(device: &OwnedFd, nodes: &[u64]) -> io::Result<()> {
+    for &node in nodes {
+        match rustix::io::write(device, &notification::inval_inode(node, -1, 0)) {
+            // The kernel does not know the node, or the mount is gone.
+            Ok(_) | Err(Errno::NOENT | Errno::NODEV | Errno::NOTCONN) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(())
 }
 
 /// Before 6.2, Linux detaches all mounts below the name. From 6.19 to 7.1 it skips absent names, and

@@ -19,6 +19,7 @@ mod metrics;
 mod mount;
 mod notifier;
 mod open_locks;
+mod progress;
 pub mod protocol;
 mod root;
 mod server;
@@ -34,4 +35,5 @@ pub use mount::{
     open_device, unmount, unmount_file,
 };
 pub use notifier::Notifier;
+pub use progress::Progress;
 pub use server::{Ended, Options, serve, serve_with_handoff};

@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::os::fd::BorrowedFd;
 use std::panic::RefUnwindSafe;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use tokio::sync::oneshot;
@@ -18,6 +19,13 @@ use tokio::sync::oneshot;
 const THREADS_MAX: usize = 16;
 /// They call the kernel and little else.
 const STACK_BYTES: usize = 128 << 10;
+
+/// Notifications of all notifiers that are queued or in the kernel.
+static OUTSTANDING: AtomicUsize = AtomicUsize::new(0);
+
+pub(crate) fn are_any_outstanding() -> bool {
+    OUTSTANDING.load(Ordering::SeqCst) > 0
+}
 
 /// Sends notifications. A clone is another handle to the same threads, which end with the last one.
 ///
@@ -112,6 +120,7 @@ impl Notifier {
                     Err(_) => {}
                 }
             }
+            OUTSTANDING.fetch_add(1, Ordering::SeqCst);
             shared.wake.notify_one();
         }
         receiver.await.unwrap_or_else(|_| Err(io::Error::other("the notifier has ended")))
@@ -129,8 +138,10 @@ impl Shared {
         loop {
             if let Some((message, sender)) = queue.messages.pop_front() {
                 drop(queue);
+                let result = self.tell(&message);
+                OUTSTANDING.fetch_sub(1, Ordering::SeqCst);
                 // Whoever asked may have gone.
-                let _ = sender.send(self.tell(&message));
+                let _ = sender.send(result);
                 queue = self.lock();
             } else if queue.ended {
                 return;

@@ -15,6 +15,7 @@
 //! | `stall OPERATION...` | those wait from now on, until the next `stall` |
 //! | `waiting NUMBER` | answered when so many do, or wait for locks |
 //! | `inval NODE` | has the kernel drop the pages of a file; answered when it has |
+//! | `inval-attributes NODE` | the same for its attributes, on the serving thread |
 //! | `write-below NODE OFFSET TEXT` | changes a file behind the kernel's back |
 //! | `rename-below NODE FROM TO` | changes a name behind the kernel's back, and says so |
 //! | `count WHAT` | `nodes`, or how often an operation has come |
@@ -30,8 +31,9 @@ mod locks;
 mod tree;
 
 use files::Memory;
+use nacre_fuse::protocol::ROOT;
 use nacre_fuse::{
-    Ended, Features, MountOptions, Notifier, Options, Unmount, mount, serve, unmount,
+    Ended, Features, Invalidator, MountOptions, Notifier, Options, Unmount, mount, serve, unmount,
 };
 use std::io::BufRead as _;
 use std::os::fd::AsFd as _;
@@ -83,10 +85,12 @@ async fn run(path: &Path, words: &[&str]) {
         by_handle: true,
     };
     let notifier = Notifier::new(device.as_fd()).expect("a notifier");
+    let invalidator =
+        Invalidator::new(device.as_fd(), notifier.clone(), ROOT).expect("a descriptor");
     let files = Rc::new(Memory::new(features));
     let served = watch::Sender::new(true);
     let mut is_served = served.subscribe();
-    tokio::task::spawn_local(obey(Rc::clone(&files), notifier, served));
+    tokio::task::spawn_local(obey(Rc::clone(&files), notifier, invalidator, served));
     let mut options = Options::default();
     loop {
         let device = device.try_clone().expect("a second descriptor");
@@ -103,7 +107,12 @@ async fn run(path: &Path, words: &[&str]) {
     }
 }
 
-async fn obey(files: Rc<Memory>, notifier: Notifier, served: watch::Sender<bool>) {
+async fn obey(
+    files: Rc<Memory>,
+    notifier: Notifier,
+    invalidator: Option<Invalidator>,
+    served: watch::Sender<bool>,
+) {
     let (sender, mut lines) = mpsc::unbounded_channel();
     std::thread::spawn(move || {
         for line in std::io::stdin().lock().lines().map_while(Result::ok) {
@@ -128,6 +137,11 @@ async fn obey(files: Rc<Memory>, notifier: Notifier, served: watch::Sender<bool>
                     println!("inval {answer:?}");
                 });
                 continue;
+            }
+            "inval-attributes" => {
+                if let Some(invalidator) = &invalidator {
+                    invalidator.invalidate_attributes(&[number(1)]).expect("the kernel accepts it");
+                }
             }
             "rename-below" => {
                 files.rename_below(number(1), words[2], words[3]);

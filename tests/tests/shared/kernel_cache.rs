@@ -4,6 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use nacre_tests::cluster::wait_for;
 use nacre_tests::files::{ADMIN, Mounted, TIMEOUT, restart_mds, with_files};
 use nacre_tests::mounts::Mount;
+use rustix::fs::Dir;
 use std::fs;
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _};
@@ -18,24 +19,30 @@ fn context_switches() -> Result<u64> {
     counts.map(|(_, count)| Ok(count.trim().parse::<u64>()?)).sum()
 }
 
-/// Repeats `stat` of these paths until the kernel serves it without the mount's process.
-fn warm(mount: &Mounted<'_>, paths: &[String]) -> Result<()> {
+/// Whether the kernel serves a call without the mount's process, or cannot cache at all.
+fn is_cached(mount: &Mounted<'_>, mut call: impl FnMut() -> Result<()>) -> Result<bool> {
     const CALLS: u64 = 20;
-    wait_for("the kernel to cache", TIMEOUT, || {
-        let before = context_switches()?;
-        for _ in 0..CALLS {
-            paths.iter().for_each(|path| drop(fs::symlink_metadata(mount.path(path))));
-        }
-        let is_cached = context_switches()? - before < CALLS / 2;
-        let log = fs::read_to_string(mount.dir.with_extension("log"))?;
-        Ok(is_cached || log.contains("names and attributes are not cached"))
-    })
+    let before = context_switches()?;
+    (0..CALLS).try_for_each(|_| call())?;
+    let is_cached = context_switches()? - before < CALLS / 2;
+    let log = fs::read_to_string(mount.dir.with_extension("log"))?;
+    Ok(is_cached || log.contains("names and attributes are not cached"))
+}
+
+/// Repeats `stat` of these paths until the kernel has cached them.
+fn warm(mount: &Mounted<'_>, paths: &[String]) -> Result<()> {
+    let stat = || {
+        paths.iter().for_each(|path| drop(fs::symlink_metadata(mount.path(path))));
+        Ok(())
+    };
+    wait_for("the kernel to cache", TIMEOUT, || is_cached(mount, stat))
 }
 
 /// Creates a directory that no other mount has touched, and has the kernel cache it.
 fn cached_directory(mount: &Mounted<'_>, dir: &str) -> Result<()> {
-    mount
-        .sh(&format!("mkdir -p {dir}; cd {dir}; mkdir sub; echo old > file; echo o > other; ls"))?;
+    mount.sh(&format!(
+        "mkdir -p {dir}; cd {dir}; mkdir sub; echo old > file; echo o > other; ls . ."
+    ))?;
     warm(mount, &["file", "other", "sub", "absent"].map(|name| format!("{dir}/{name}")))
 }
 
@@ -49,7 +56,9 @@ const CASES: &[[&str; 3]] = &[
     [":", "ln file sub/link", "[ $(stat -c %h file) = 2 ]"],
     [":", "chmod 600 file; chown 7 .", "[ $(stat -c %a file) = 600 ]; [ $(stat -c %u .) = 7 ]"],
     [":", "echo more >> file", "[ $(stat -c %s file) = 9 ]"],
-    ["touch -d @5 .; ls", "mv file new; touch -d @5 .", "[ $(ls | grep -c new) = 1 ]"],
+    ["touch -d @5 .; ls . . .", "mv file new; touch -d @5 .", "[ $(ls | grep -c new) = 1 ]"],
+    [": > new", "echo data > new", "[ $(stat -c %s new) = 5 ]"],
+    [": > new", "cat new; chmod 604 new", "[ $(stat -c %a new) = 604 ]"],
     ["mv file sub/moved", "mv sub/moved new", "[ ! -e sub/moved ]"],
     ["ln file link; stat link", "mv link a; mv file b", "[ ! -e link ]; [ ! -e file ]"],
     ["echo more >> file; mkdir absent", ":", "[ $(stat -c %s file) = 9 ]; [ -d absent ]"],
@@ -73,6 +82,54 @@ fn an_open_file_shows_new_data(one: &Mounted<'_>, two: &Mounted<'_>) -> Result<(
     fs::write(two.path("open/file"), "new and long")?;
     let length = file.read_at(&mut found, 0)?;
     assert_eq!(&found[..length], b"new and long");
+    Ok(())
+}
+
+fn count_names(dir: &mut Dir) -> Result<usize> {
+    dir.rewind();
+    Ok(dir.collect::<Result<Vec<_>, _>>()?.len() - 2)
+}
+
+/// Opens a directory until the kernel lists it without the mount's process.
+fn cached_listing(mount: &Mounted<'_>, path: &str) -> Result<Dir> {
+    let mut cached = None;
+    wait_for("the kernel to cache a listing", TIMEOUT, || {
+        let mut dir = Dir::new(fs::File::open(mount.path(path))?)?;
+        cached = is_cached(mount, || count_names(&mut dir).map(drop))?.then_some(dir);
+        Ok(cached.is_some())
+    })?;
+    cached.context("no directory is open")
+}
+
+/// The kernel validates a listing by the modification time, so each change sets that back.
+fn open_directories_show_new_names(one: &Mounted<'_>, two: &Mounted<'_>) -> Result<()> {
+    one.sh("mkdir whole half; touch {whole,half}/a; touch -d @5 whole half")?;
+    let mut dir = cached_listing(one, "whole")?;
+    for (count, mount) in (2..).zip([two, two, one]) {
+        mount.sh(&format!("touch whole/{count}; touch -d @5 whole"))?;
+        assert_eq!(count_names(&mut dir)?, count);
+    }
+
+    // The change comes while the kernel fills its cache.
+    one.sh("ls half")?;
+    let mut dir = Dir::new(fs::File::open(one.path("half"))?)?;
+    dir.next().context("no entry")??;
+    two.sh("touch half/b; touch -d @5 half")?;
+    dir.try_for_each(|entry| entry.map(drop))?;
+    assert_eq!(count_names(&mut dir)?, 2);
+    Ok(())
+}
+
+/// The kernel alone invalidates a directory's attributes after these calls.
+fn own_changes_show_in_the_directory(one: &Mounted<'_>) -> Result<()> {
+    cached_directory(one, "own")?;
+    for (script, links) in [("mkdir a", 4), ("rmdir a", 3), (": > a", 3), ("rm a", 3)] {
+        one.sh("touch -d @5 own")?;
+        warm(one, &["own".into()])?;
+        one.sh(&format!(
+            "cd own; {script}; [ $(stat -c %h .) = {links} ]; [ $(stat -c %Y .) != 5 ]"
+        ))?;
+    }
     Ok(())
 }
 
@@ -142,16 +199,20 @@ fn removals_from_both_sides_end(one: &Mounted<'_>, two: &Mounted<'_>) -> Result<
 
 fn a_frozen_mount_shows_nothing_stale(one: &Mounted<'_>, two: &Mounted<'_>) -> Result<()> {
     cached_directory(one, "frozen")?;
+    one.sh("touch -d @5 frozen")?;
+    let mut dir = cached_listing(one, "frozen")?;
     one.signal(libc::SIGSTOP)?;
-    let moved = fs::rename(two.path("frozen/sub"), two.path("frozen/absent"));
+    let moved = two.sh("cd frozen; mv sub absent; mkdir new; touch -d @5 .");
     let paths = ["frozen/sub", "frozen/absent"].map(|name| one.path(name));
     let lookups = paths.map(|path| thread::spawn(move || path.try_exists()));
+    let listing = thread::spawn(move || count_names(&mut dir));
     // Leaves them time to be served from the kernel's cache.
     thread::sleep(Duration::from_millis(100));
     one.signal(libc::SIGCONT)?;
     moved?;
     let [old, new] = lookups.map(|lookup| lookup.join().expect("no panic"));
     assert_eq!((old?, new?), (false, true));
+    assert_eq!(listing.join().expect("no panic")?, 4);
     Ok(())
 }
 
@@ -161,6 +222,8 @@ fn cached_names_and_attributes_are_coherent() -> Result<()> {
         let (one, two) = (&Mounted::new(cluster, "one")?, &Mounted::new(cluster, "two")?);
         each_change_shows(one, two)?;
         an_open_file_shows_new_data(one, two)?;
+        open_directories_show_new_names(one, two)?;
+        own_changes_show_in_the_directory(one)?;
         submounts_and_open_directories_stay(one, two)?;
         removals_from_both_sides_end(one, two)?;
         a_frozen_mount_shows_nothing_stale(one, two)?;

@@ -2,19 +2,20 @@
 //!
 //! Attributes go at once. Expiring a name needs the lock of its directory, whose holder may be
 //! waiting for the server, and the server for this client. Such a wait ends when the name times
-//! out, so it is never longer than the lease.
+//! out, counted from when the kernel is known to have applied it.
 
-use super::{APPLY_TIME_MAX, Cached, Name};
+use super::{Cached, LEASE_MARGIN, Name, Subject};
 use crate::fs::work::Work;
 use crate::fs::{FileSystem, Mount};
 use futures_util::future::select;
 use nacre_types::mutant;
 use nacre_wire::messages::{FsName, FsOp, FsReply};
+use std::collections::BTreeSet;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// How often a revocation checks whether a lookup has been applied.
+/// How often a revocation checks whether a reply has been applied.
 const APPLY_POLL: Duration = Duration::from_millis(1);
 /// Longer than a process needs to stop.
 const STOP_TIME_MAX: Duration = Duration::from_secs(600);
@@ -33,12 +34,23 @@ impl Mount {
     pub(in crate::fs) fn revoke_attributes(&self, ino: u64) -> bool {
         let mut kernel = self.kernel.borrow_mut();
         let cache = kernel.attributes.remove(&ino).and(kernel.cache.as_ref());
-        cache.inspect(|cache| cache.invalidate_attributes(ino)).is_some()
+        cache.inspect(|cache| cache.invalidate_attributes(&[ino])).is_some()
     }
 
     /// The same before another client may change the size.
     pub(in crate::fs) fn release_attributes(&self, ino: u64) {
         if !mutant!(CachedAttributesKept) && self.revoke_attributes(ino) {
+            self.with_node(ino, |node| node.pages.size.attributes_invalidated(self.cluster.now()));
+        }
+    }
+
+    fn release_all_attributes(&self) {
+        let attributes = std::mem::take(&mut self.kernel.borrow_mut().attributes);
+        let inodes: Vec<u64> = attributes.into_keys().collect();
+        if let Some(cache) = self.kernel.borrow().cache.as_ref().filter(|_| !inodes.is_empty()) {
+            cache.invalidate_attributes(&inodes);
+        }
+        for ino in inodes {
             self.with_node(ino, |node| node.pages.size.attributes_invalidated(self.cluster.now()));
         }
     }
@@ -52,11 +64,21 @@ impl Mount {
 
     /// Resolves when the kernel has no name under an inode's capability. False if it had none.
     pub(in crate::fs) async fn revoke_names(&self, ino: u64) -> bool {
-        let next = || self.kernel.borrow().names_of(ino).next().map(|one| (one.0.clone(), *one.1));
+        let next = || {
+            self.poll_unapplied(|subject| subject == Subject::Name(ino));
+            self.kernel.borrow().names_of(ino).next().map(|one| (one.0.clone(), *one.1))
+        };
         let mut had_names = false;
         while let Some((name, cached)) = next() {
             had_names = true;
-            self.kernel.borrow_mut().block(ino, cached.until);
+            self.kernel
+                .borrow_mut()
+                .block(ino, cached.until.max(self.cluster.now() + LEASE_MARGIN));
+            // The kernel revalidates a name without a lock, and would set its timeout afterwards.
+            if self.kernel.borrow().is_unapplied(Subject::Name(ino)) {
+                self.cluster.sleep(APPLY_POLL).await;
+                continue;
+            }
             self.expire(&name, cached).await;
             let mut kernel = self.kernel.borrow_mut();
             if kernel.names.get(&name) == Some(&cached) {
@@ -71,18 +93,8 @@ impl Mount {
         let Some(cache) = self.kernel.borrow().cache.clone().filter(|_| now < until) else {
             return;
         };
-        let is_unapplied = || {
-            let (kernel, now) = (self.kernel.borrow(), self.cluster.now());
-            kernel.unapplied.values().any(|&(ino, until)| ino == name.owner && now < until)
-        };
-        let expired = async {
-            // The kernel revalidates a name without a lock, and would set its timeout afterwards.
-            while is_unapplied() && !mutant!(LookupNotAwaited) {
-                self.cluster.sleep(APPLY_POLL).await;
-            }
-            cache.expire_name(name.parent, &name.name).await;
-        };
-        select(pin!(expired), pin!(self.cluster.sleep(until.since(now)))).await;
+        let expired = cache.expire_name(name.parent, &name.name);
+        select(expired, pin!(self.cluster.sleep(until.since(now)))).await;
     }
 
     fn start_revoking(self: &Rc<Mount>, ino: u64) {
@@ -95,10 +107,21 @@ impl Mount {
         }
     }
 
+    /// Starts to revoke what is left at the end of the lease: replies that were applied late.
+    pub(super) fn revoke_late_replies(self: &Rc<Mount>) {
+        self.release_all_attributes();
+        let (kernel, now) = (self.kernel.borrow(), self.cluster.now());
+        let owners = kernel.names.keys().map(|name| name.owner);
+        // The names of a blocked inode are being revoked already.
+        let owners: BTreeSet<u64> = owners.filter(|&ino| !kernel.is_blocked(ino, now)).collect();
+        drop(kernel);
+        owners.into_iter().for_each(|ino| self.start_revoking(ino));
+    }
+
     /// Resolves when the kernel has nothing. The caller keeps it from getting more.
     pub(in crate::fs) async fn revoke_all(&self) {
-        let inodes: Vec<u64> = self.kernel.borrow().attributes.keys().copied().collect();
-        inodes.into_iter().for_each(|ino| self.release_attributes(ino));
+        self.forget_timed_out();
+        self.release_all_attributes();
         let next = || self.kernel.borrow().names.keys().next().map(|name| name.owner);
         while let Some(ino) = next() {
             self.revoke_names(ino).await;
@@ -107,7 +130,7 @@ impl Mount {
         if let Some(until) = inherited_until.filter(|&until| now < until) {
             self.cluster.sleep(until.since(now)).await;
         }
-        self.trim_kernel_cache();
+        self.forget_timed_out();
     }
 
     /// Empties the kernel's cache before a planned exit, so that the successor need not wait.
@@ -118,19 +141,10 @@ impl Mount {
 
     /// Revokes a reply that was sent late, because this process was stopped after making it.
     pub(in crate::fs) fn check_reply_time(self: &Rc<Mount>) {
-        let mut kernel = self.kernel.borrow_mut();
-        let Some((ino, made, lifetime)) = kernel.replying.take() else { return };
-        let now = self.cluster.now();
-        if now.since(made) < APPLY_TIME_MAX / 2 {
-            return;
+        let Some((ino, made)) = self.kernel.borrow_mut().replying.take() else { return };
+        if self.cluster.now().since(made) >= LEASE_MARGIN / 2 {
+            self.start_revoking(ino);
         }
-        let names: Vec<Name> = kernel.names_of(ino).map(|one| one.0.clone()).collect();
-        names.into_iter().for_each(|name| kernel.add_name(name, now + lifetime));
-        for (_, until) in kernel.unapplied.values_mut().filter(|one| one.0 == ino) {
-            *until = now + APPLY_TIME_MAX;
-        }
-        drop(kernel);
-        self.start_revoking(ino);
     }
 
     /// Revokes what a request has changed whose caller was killed.
@@ -143,11 +157,21 @@ impl Mount {
         if !self.kernel.borrow().is_enabled() {
             return;
         }
+        // The kernel invalidates this directory's times and size itself. Recent kernels keep
+        // mode and owner, which saves the next call a request.
+        let directory = match op {
+            _ if reply.errno != 0 || reply.repeated || is_abandoned => None,
+            FsOp::Make(make) => Some(make.at.parent),
+            FsOp::Remove(remove) => Some(remove.at.parent),
+            _ => None,
+        };
+        // That does not cover a reply that is not applied yet.
+        let directory =
+            directory.filter(|&ino| !self.kernel.borrow().is_unapplied(Subject::Attributes(ino)));
         for inode in reply.seen.iter().map(|seen| &seen.inode) {
-            // The kernel's own invalidation does not cover a reply that is not applied yet.
             self.with_node(inode.ino, |node| {
                 node.is_shown &= node.inode.mode == inode.mode;
-                if node.inode.change != inode.change {
+                if node.inode.change != inode.change && directory != Some(inode.ino) {
                     self.revoke_attributes(inode.ino);
                 }
             });

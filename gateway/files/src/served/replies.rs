@@ -1,8 +1,7 @@
 //! Replies with names and attributes, and how long the kernel may cache each.
 //!
-//! Only the attributes of a `GETATTR` are cached, because every kernel orders those against an
-//! invalidation. A lookup is therefore followed by another request of the same thread, which shows
-//! that the kernel has applied its reply.
+//! Of an inode that the kernel has, only the attributes of a `GETATTR` are cached: every kernel
+//! orders those against an invalidation.
 
 use super::Served;
 use crate::attributes::{entry, stat};
@@ -12,6 +11,9 @@ use nacre_fuse::Invalidator;
 use nacre_fuse::protocol::{Caller, Entry, Found, Stat};
 use nacre_wire::messages::FsInode;
 use std::time::Duration;
+
+/// Owners and sizes are kept for open files, and for this many to twice as many other inodes.
+const RECENT_INODES_MAX: usize = 50_000;
 
 impl Served {
     /// Lets the kernel cache names and attributes, in this session and all later ones.
@@ -25,7 +27,15 @@ impl Served {
     }
 
     /// Notes that the kernel is given these attributes.
-    fn note_attributes(&self, inode: &FsInode) {
+    pub(super) fn note_attributes(&self, inode: &FsInode) {
+        let mut recent = self.recent.borrow_mut();
+        if recent.len() >= RECENT_INODES_MAX {
+            let stays = |ino| recent.contains(&ino) || self.open_files.is_open(ino);
+            self.owners.retain(stays);
+            self.sizes.retain(stays);
+            recent.clear();
+        }
+        recent.insert(inode.ino);
         self.open_files.note_attributes(inode);
         self.owners.note(inode);
         self.sizes.given(inode.ino, inode.size);
@@ -37,10 +47,26 @@ impl Served {
     }
 
     /// The reply to a call that has created a name.
-    pub(super) fn new_entry(&self, parent: u64, name: &[u8], inode: &FsInode) -> Entry {
+    pub(super) fn new_entry(
+        &self,
+        caller: Caller,
+        parent: u64,
+        name: &[u8],
+        inode: &FsInode,
+    ) -> Entry {
         let mut entry = self.entry(inode);
         if name.len() <= CACHED_NAME_BYTES_MAX {
-            entry.entry_valid = self.files().name_timeout(parent, name, inode, None);
+            entry.entry_valid = self.files().name_timeout(parent, name, inode, caller.pid);
+        }
+        entry
+    }
+
+    /// The reply to a `CREATE`, after which the kernel checks permissions.
+    pub(super) fn new_file(&self, by: Caller, parent: u64, name: &[u8], inode: &FsInode) -> Entry {
+        let is_new_to_kernel = !self.sizes.contains(inode.ino);
+        let mut entry = self.new_entry(by, parent, name, inode);
+        if is_new_to_kernel {
+            entry.attributes_valid = self.files().new_file_timeout(inode, by.pid);
         }
         entry
     }
@@ -53,21 +79,28 @@ impl Served {
         name: &[u8],
         inode: Option<FsInode>,
     ) -> Found {
-        // Threads outside this process's PID namespace all have the number 0.
-        let may_cache =
-            name.len() <= CACHED_NAME_BYTES_MAX && caller.pid != 0 && !matches!(name, b"." | b"..");
+        let may_cache = name.len() <= CACHED_NAME_BYTES_MAX && !matches!(name, b"." | b"..");
         let valid = match &inode {
             _ if !may_cache => Duration::ZERO,
-            Some(inode) => self.files().name_timeout(parent, name, inode, Some(caller.pid)),
+            // The thread would sleep on locked pages before it applies the name, and so seem to have
+            // continued.
+            Some(inode) if self.drops_open_pages(inode) => Duration::ZERO,
+            Some(inode) => self.files().name_timeout(parent, name, inode, caller.pid),
             None if self.metadata.get().is_some_and(|cache| cache.has_whiteouts.get()) => {
                 Duration::ZERO
             }
-            None => self.files().absence_timeout(parent, name),
+            None => self.files().absence_timeout(parent, name, caller.pid),
         };
         match inode {
             Some(inode) => Entry { entry_valid: valid, ..self.entry(&inode) }.into(),
             None => Found::Nothing { valid },
         }
+    }
+
+    /// Whether these attributes make the kernel drop the pages of an open file.
+    fn drops_open_pages(&self, inode: &FsInode) -> bool {
+        let is_known = || self.open_files.has_mtime(inode) && self.sizes.is(inode.ino, inode.size);
+        self.open_files.is_open(inode.ino) && !is_known()
     }
 
     pub(super) fn stat(&self, inode: &FsInode) -> Stat {
@@ -76,12 +109,13 @@ impl Served {
     }
 
     /// The reply to a `GETATTR`.
-    pub(super) fn cached_stat(&self, inode: &FsInode, allocated: u64) -> Stat {
+    pub(super) fn cached_stat(&self, thread: u32, inode: &FsInode, allocated: u64) -> Stat {
         self.note_attributes(inode);
         // A read through a lost handle fails only if the kernel requests attributes for it.
         if self.open_files.has_lost(inode.ino) {
             return stat(inode, allocated);
         }
-        Stat { valid: self.files().attributes_timeout(inode, allocated), ..stat(inode, allocated) }
+        let valid = self.files().attributes_timeout(inode, allocated, thread);
+        Stat { valid, ..stat(inode, allocated) }
     }
 }

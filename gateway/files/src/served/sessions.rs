@@ -30,6 +30,7 @@ impl Served {
             space,
             owners,
             sizes,
+            recent: RefCell::default(),
             metadata,
             root,
             saved,

@@ -1,6 +1,7 @@
 //! What the kernel remembers, and how it is made to forget.
 
-use super::Mounted;
+use super::{Mounted, end};
+use rustix::fs::{Advice, fadvise};
 use rustix::mm::{MapFlags, ProtFlags, mmap};
 use std::cell::Cell;
 use std::fs::{self, File};
@@ -71,6 +72,33 @@ fn a_page_that_is_read_is_waited_for() {
     assert_eq!(mounted.ask("stall"), "done");
     assert_eq!(mounted.hear(), "inval Ok(())");
     assert_eq!(reader.wait_with_output().unwrap().stdout, b"text");
+}
+
+/// The unmount waits for the dropping of pages, that for a read, and new notifications for the unmount.
+#[test]
+fn invalidating_attributes_does_not_deadlock_with_an_unmount() {
+    let mut mounted = Mounted::new(&["invalidates"]);
+    let node = mounted.file("file", "text");
+    assert_eq!(mounted.ask(&format!("inval {node}")), "inval Ok(())");
+    mounted.ask("stall read");
+    fadvise(File::open(mounted.path("file")).unwrap(), 0, None, Advice::WillNeed).unwrap();
+    assert_eq!(mounted.ask("waiting 1"), "done");
+    mounted.say(&format!("inval {node}"));
+    let invalidate = format!("inval-attributes {node}");
+    assert_eq!(mounted.ask(&invalidate), "done");
+
+    let path = mounted.folder.path();
+    let mut unmount = Command::new("umount").arg("--lazy").arg(path).spawn().unwrap();
+    let stat = format!("/proc/{}/stat", unmount.id());
+    // If it overtakes the notification, the server ends and its replies are of no interest.
+    let mut input = mounted.server.stdin.take().unwrap();
+    let mut blocked = 0;
+    while blocked < 10 && unmount.try_wait().unwrap().is_none() {
+        blocked += u32::from(fs::read_to_string(&stat).unwrap().contains(") D "));
+        std::thread::sleep(std::time::Duration::from_millis(10));
+    }
+    let _ = writeln!(input, "{invalidate}\nstall");
+    assert!(end(unmount).success());
 }
 
 #[test]

@@ -19,6 +19,8 @@ use std::time::Duration;
 const THREAD: u32 = 1;
 /// From the reply to a lookup until its thread runs.
 const APPLY_TIME: Duration = Duration::from_millis(200);
+/// The same for a thread that gets no CPU for longer than any timeout.
+const STALL: Duration = Duration::from_secs(5);
 
 /// Values, and when each times out.
 type Timed<K, V> = Rc<RefCell<BTreeMap<K, (V, Instant)>>>;
@@ -29,31 +31,35 @@ struct Kernel {
     names: Timed<Vec<u8>, Option<u64>>,
     owners: Timed<u64, u32>,
     is_locked: Rc<Cell<bool>>,
+    is_applying: Rc<Cell<bool>>,
 }
 
 impl Kernel {
     fn new(files: &FileSystem) -> Kernel {
-        let (names, owners, is_locked) = Default::default();
-        let kernel = Kernel { files: files.clone(), names, owners, is_locked };
+        let (names, owners, is_locked, is_applying) = Default::default();
+        let kernel = Kernel { files: files.clone(), names, owners, is_locked, is_applying };
         files.set_metadata_cache(Rc::new(kernel.clone()), Duration::ZERO);
         kernel
     }
 
     /// Requests a name and its attributes, and caches the replies.
-    async fn stat(&self, name: &'static str) -> Answer<()> {
+    async fn stat(&self, name: &'static str, apply_time: Duration) -> Answer<()> {
         let (files, cluster) = (&self.files, self.files.cluster());
+        files.thread_continued(THREAD);
         let found = files.lookup(ROOT, &name.into()).await?;
         let timeout = match &found {
-            Some(inode) => files.name_timeout(ROOT, name.as_bytes(), inode, Some(THREAD)),
-            None => files.absence_timeout(ROOT, name.as_bytes()),
+            Some(inode) => files.name_timeout(ROOT, name.as_bytes(), inode, THREAD),
+            None => files.absence_timeout(ROOT, name.as_bytes(), THREAD),
         };
-        cluster.sleep(APPLY_TIME).await;
+        self.is_applying.set(true);
+        cluster.sleep(apply_time).await;
+        self.is_applying.set(false);
         let ino = found.map(|inode| inode.ino);
         self.names.borrow_mut().insert(name.into(), (ino, cluster.now() + timeout));
-        files.lookup_applied(THREAD);
         if let Some(ino) = ino {
+            files.thread_continued(THREAD);
             let inode = files.attributes(ino).await?;
-            let timeout = files.attributes_timeout(&inode, inode.size);
+            let timeout = files.attributes_timeout(&inode, inode.size, THREAD);
             self.owners.borrow_mut().insert(ino, (inode.uid, cluster.now() + timeout));
         }
         Ok(())
@@ -75,7 +81,7 @@ impl Kernel {
         lab.cluster.run_for(4 * SECOND);
         for _ in 0..2 {
             let kernel = self.clone();
-            lab.call(A, async move |_| kernel.stat(name).await)?;
+            lab.call(A, async move |_| kernel.stat(name, APPLY_TIME).await)?;
         }
         same("whether a name is cached after two lookups", self.has_name(lab, name), true)
     }
@@ -105,8 +111,13 @@ impl Kernel {
 }
 
 impl MetadataCache for Kernel {
-    fn invalidate_attributes(&self, ino: u64) {
-        self.owners.borrow_mut().remove(&ino);
+    fn invalidate_attributes(&self, inodes: &[u64]) {
+        self.owners.borrow_mut().retain(|ino, _| !inodes.contains(ino));
+    }
+
+    fn watch_thread(&self, _: u32) -> Box<dyn FnMut() -> bool> {
+        let is_applying = self.is_applying.clone();
+        Box::new(move || !is_applying.get())
     }
 
     fn expire_name(&self, _: u64, name: &[u8]) -> Pin<Box<dyn Future<Output = ()>>> {
@@ -145,10 +156,18 @@ pub fn cached_names_follow_changes(print: bool) -> Verdict {
 
     kernel.warm(lab, "late")?;
     let looking = kernel.clone();
-    let lookup = lab.begin(A, async move |_| looking.stat("late").await);
-    kernel.must_see_rename(lab, "late", "locked")?;
+    let lookup = lab.begin(A, async move |_| looking.stat("late", STALL).await);
+    kernel.must_see_rename(lab, "late", "later")?;
     lab.wait(&lookup)?;
     kernel.must_lack(lab, "late")?;
+
+    // The timeout starts after it should have ended.
+    kernel.warm(lab, "later")?;
+    let looking = kernel.clone();
+    lab.call(A, async move |_| looking.stat("later", STALL).await)?;
+    lab.cluster.run_for(SECOND / 2);
+    same("whether a late name is cached", kernel.has_name(lab, "later"), true)?;
+    kernel.must_see_rename(lab, "later", "locked")?;
 
     // As if the holder of the lock were waiting for B.
     kernel.warm(lab, "locked")?;
