@@ -124,7 +124,12 @@ fn take_turn(
         Workload::Objects(request, size) => {
             objects::measure(cluster, request, size, round, options)
         }
-        Workload::Files(operation) => files::measure(cluster, operation, round, options),
+        Workload::Files(operation) => {
+            files::measure(cluster, &cluster.dir.path().join("mount"), operation, round, options)
+        }
+        Workload::WriteBehind(operation) => {
+            files::measure(cluster, &cluster.write_behind_dir()?, operation, round, options)
+        }
     }
 }
 

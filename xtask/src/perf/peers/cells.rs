@@ -13,6 +13,8 @@ pub enum Workload {
     Block(Load),
     Objects(Request, Size),
     Files(Operation),
+    /// Nacre is mounted with `--write-behind`. The peers keep their defaults.
+    WriteBehind(Operation),
 }
 
 pub struct Cell {
@@ -29,7 +31,7 @@ impl Cell {
         match self.workload {
             Workload::Block(_) => "block",
             Workload::Objects(..) => "s3",
-            Workload::Files(_) => "files",
+            Workload::Files(_) | Workload::WriteBehind(_) => "files",
         }
     }
 }
@@ -42,7 +44,7 @@ const BEST: &[System] =
 
 /// In the order of a run. Random reads precede the sequential one, which fills the OSDs' caches.
 #[rustfmt::skip]
-pub static CELLS: [Cell; 18] = {
+pub static CELLS: [Cell; 20] = {
     use {Operation::*, Request::*, Size::*, Workload::*};
     [
         cell("block-read-4k-q1", "Block, 4 KiB read, depth 1", block("randread", 4, 1), CEPH, 1.8),
@@ -52,10 +54,12 @@ pub static CELLS: [Cell; 18] = {
         cell("block-write-4k-q1", "Block, 4 KiB write, depth 1", block("randwrite", 4, 1), CEPH, 2.2),
         cell("block-write-4k-q32", "Block, 4 KiB write, depth 32", block("randwrite", 4, 32), CEPH, 4.3),
         cell("files-untar", "Files, untar", Files(Untar), CEPH, 4.5),
+        cell("files-untar-write-behind", "Files, untar, --write-behind", WriteBehind(Untar), CEPH, 4.5),
         cell("files-stat", "Files, repeated stat", Files(Stat), SEAWEED, 1.2),
         cell("files-git-status", "Files, repeated git status", Files(GitStatus), SEAWEED, 1.2),
         cell("files-append", "Files, append and fsync", Files(Append), CEPH, 1.5),
         cell("files-create", "Files, create", Files(Create), CEPH, 4.0),
+        cell("files-create-write-behind", "Files, create, --write-behind", WriteBehind(Create), CEPH, 4.0),
         cell("s3-put-4k", "S3, 4 KiB PUT", Objects(Put, Small), BEST, 3.5),
         cell("s3-get-4k", "S3, 4 KiB GET", Objects(Get, Small), BEST, 3.0),
         cell("s3-put-1m", "S3, 1 MiB PUT", Objects(Put, Medium), BEST, 1.4),

@@ -28,11 +28,12 @@ pub enum Operation {
 
 pub fn measure(
     cluster: &Cluster,
+    mount: &Path,
     operation: Operation,
     round: u32,
     options: &Options,
 ) -> anyhow::Result<Measurement> {
-    let (mount, daemons) = (cluster.dir.path().join("mount"), &cluster.daemons);
+    let daemons = &cluster.daemons;
     let source = source_tree(TREE_FILES * options.scale)?;
     let unpacked = mount.join("tree-0");
     if matches!(operation, Operation::Stat | Operation::GitStatus) && !unpacked.exists() {

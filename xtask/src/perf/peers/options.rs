@@ -145,7 +145,7 @@ impl Options {
         };
         let medium = if uses(Size::Medium) { 250.0 * self.duration.as_secs_f64() } else { 0.0 };
         let large = if uses(Size::Large) { 256 } else { 0 };
-        (40 + medium as u64 + large) * u64::from(self.rounds * self.scale)
+        (60 + medium as u64 + large) * u64::from(self.rounds * self.scale)
     }
 
     pub fn store_mib(&self) -> u64 {

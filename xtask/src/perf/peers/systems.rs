@@ -7,7 +7,7 @@ use super::usage::Daemons;
 use crate::perf::side::{Ceph, Load, Sample, Side as _, run_image_bench};
 use anyhow::{Context as _, ensure};
 use nacre_tests::node::Process;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
 
@@ -121,6 +121,18 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Nacre's mount with `--write-behind`, or a directory in the only mount of another system.
+    pub fn write_behind_dir(&self) -> anyhow::Result<PathBuf> {
+        let mount = self.dir.path().join("write-behind");
+        if mount.exists() {
+            return Ok(mount);
+        }
+        ensure!(self.system != System::Nacre, "this binary has no 'fs mount --write-behind'");
+        let dir = self.dir.path().join("mount/write-behind");
+        std::fs::create_dir_all(&dir)?;
+        Ok(dir)
+    }
+
     pub fn block_load(
         &self,
         load: &Load,
@@ -139,6 +151,6 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         self.daemons.kill();
-        let _ = run_in(self.dir.path(), "umount --lazy mount");
+        let _ = run_in(self.dir.path(), "umount --lazy mount write-behind");
     }
 }

@@ -5,7 +5,7 @@
 use super::run_in;
 use crate::perf::meter::{DiskCounters, process_cpu};
 use crate::perf::side::Sample;
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use nacre_tests::cluster::{alive, send_signal, wait_for};
 use std::collections::BTreeMap;
 use std::fs;
@@ -78,14 +78,14 @@ impl Daemons {
         timeout: Duration,
         work: impl FnOnce() -> anyhow::Result<T>,
     ) -> anyhow::Result<T> {
-        let mut expired = false;
+        let mut expired = None;
         let expire = || {
-            expired = true;
+            expired.get_or_insert_with(client_waits);
             kill(client_programs().into_iter().chain(self.0.values().copied()));
         };
         let result = with_ticks(timeout, expire, work);
-        ensure!(!expired, "no result after {} s, so the cluster was stopped", timeout.as_secs());
-        result
+        let (Some(waits), seconds) = (expired, timeout.as_secs()) else { return result };
+        bail!("no result after {seconds} s ({waits}), so the cluster was stopped")
     }
 
     pub fn measure(
@@ -140,6 +140,16 @@ pub fn client_cpu() -> anyhow::Result<f64> {
 fn client_programs() -> Vec<i32> {
     let children = fs::read_to_string(format!("/proc/self/task/{}/children", std::process::id()));
     children.unwrap_or_default().split(' ').filter_map(|pid| pid.parse().ok()).collect()
+}
+
+/// The kernel function in which this process and each of its programs waits.
+fn client_waits() -> String {
+    let describe = |pid: i32| {
+        let file = |name| fs::read_to_string(format!("/proc/{pid}/{name}")).unwrap_or_default();
+        format!("{} waits in {}", file("comm").trim(), file("wchan"))
+    };
+    let pids = client_programs().into_iter().chain([std::process::id() as i32]);
+    pids.map(describe).collect::<Vec<_>>().join(", ")
 }
 
 fn threads_of(process: &str, pid: i32) -> Threads {
