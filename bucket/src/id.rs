@@ -16,7 +16,8 @@ pub(crate) fn fresh_number(cluster: &Cluster) -> u64 {
 
 /// An id as text, two lower-case digits for each byte, as it stands in names of objects.
 pub fn hex(id: &[u8]) -> String {
-    id.iter().map(|byte| format!("{byte:02x}")).collect()
+    let digit = |value: u8| char::from(b"0123456789abcdef"[usize::from(value)]);
+    id.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
 }
 
 /// An id from its text, if it is one.

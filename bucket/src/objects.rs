@@ -61,7 +61,7 @@ impl Bucket {
         for _ in 0..ATTEMPTS_MAX {
             match ask().await {
                 Err(error) if error.is(Reason::Closed) => {
-                    self.store.reopened(&self.name, &self.record.id).await?;
+                    Box::pin(self.store.reopened(&self.name, &self.record.id)).await?;
                 }
                 Err(error) if error.is(Reason::NoRange) => {
                     return Err(Error::NoBucket(self.name.clone()));

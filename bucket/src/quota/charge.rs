@@ -88,6 +88,17 @@ impl Store {
         if let Some(epoch) = self.spend(&key, need) {
             return Ok(epoch);
         }
+        // Boxed, because it is rare and its future is large.
+        Box::pin(self.refill_and_charge(subject, key, need, is_final)).await
+    }
+
+    async fn refill_and_charge(
+        &self,
+        subject: &QuotaSubject,
+        key: (String, String),
+        need: Amount,
+        is_final: bool,
+    ) -> Result<u64> {
         let (ledgers, refills) = (&self.shared.quotas.ledgers, self.refills(&key.0));
         let earlier_recounts = refills.recounts_begun.get();
         let _turn = refills.turn.lock().await;

@@ -70,7 +70,7 @@ impl Accounts {
             }
             return Ok(known.requests_per_second);
         }
-        self.read(store, name).await
+        Box::pin(self.read(store, name)).await
     }
 
     async fn read(&self, store: &Store, name: &str) -> S3Result<Option<u32>> {

@@ -5,6 +5,7 @@ use crate::version;
 use bytes::Bytes;
 use http::HeaderMap;
 use nacre_index::{Field, Object};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use s3s::dto::Metadata;
 use s3s::{S3Result, s3_error};
 
@@ -126,12 +127,9 @@ pub fn unescape(text: &str) -> Option<String> {
 
 /// Text for a query string or a path: the opposite.
 pub fn escape(text: &str) -> String {
-    let plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_.~/".contains(byte);
-    let escape = |byte: u8| match plain(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    text.bytes().map(escape).collect()
+    const ESCAPED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'/');
+    utf8_percent_encode(text, ESCAPED).collect()
 }
 
 /// Stored bytes as text for an answer; what is not UTF-8 is replaced.

@@ -353,11 +353,11 @@ impl Inner {
         let Some(envelope) = envelope else { return Ok(None) };
         let wrapping_key = match customer {
             Some(key) => key,
-            None => self
-                .master_keys
-                .version(key_name(&envelope.key_id), envelope.key_version)
-                .await
-                .map_err(key_error)?,
+            None => {
+                Box::pin(self.master_keys.version(key_name(&envelope.key_id), envelope.key_version))
+                    .await
+                    .map_err(key_error)?
+            }
         };
         match wrapping_key.unwrap(&envelope.data_key, &binding(bucket, key, &envelope.context)) {
             Some(data_key) => Ok(Some((envelope, data_key))),

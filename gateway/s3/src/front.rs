@@ -93,8 +93,11 @@ impl Front {
         // hyper has dropped the length that came beside it: the next request may begin anywhere.
         let is_chunked = parts.headers.contains_key(header::TRANSFER_ENCODING);
         let cors = match &target {
-            Ok(target) if parts.method != Method::OPTIONS => {
-                self.inner.cors(&parts, &target.bucket).await
+            Ok(target)
+                if parts.method != Method::OPTIONS
+                    && parts.headers.contains_key(header::ORIGIN) =>
+            {
+                Box::pin(self.inner.cors(&parts, &target.bucket)).await
             }
             _ => HeaderMap::new(),
         };
@@ -108,6 +111,7 @@ impl Front {
         response.map(|body| Metered::new(body, Some(exchange)))
     }
 
+    /// Rare paths are boxed here and in the handlers: every request copies the whole future.
     async fn route(
         &self,
         mut parts: Parts,
@@ -121,11 +125,11 @@ impl Front {
             return Err(s3_error!(InvalidRequest, "the request headers exceed 16 KiB"));
         }
         if parts.method == Method::OPTIONS {
-            return inner.preflight(&parts, &target.bucket).await;
+            return Box::pin(inner.preflight(&parts, &target.bucket)).await;
         }
         target.check()?;
         if parts.method == Method::POST && target.bucket.is_empty() {
-            return Ok(inner.sts(parts, target, origin, exchange).await);
+            return Ok(Box::pin(inner.sts(parts, target, origin, exchange)).await);
         }
         let prefetch = Prefetch::new(&inner.store, &parts, &target);
         let has_body = exchange.payload.length() != Some(0);
@@ -155,7 +159,7 @@ impl Front {
             asker.prefetch = prefetch;
         }
         let (document, _charge) = match operation.body {
-            BodyKind::Form => return inner.post_form(asker).await,
+            BodyKind::Form => return Box::pin(inner.post_form(asker)).await,
             BodyKind::Content => (Bytes::new(), asker.charge.empty()),
             _ => document::read(&asker, inner.config.patience).await?,
         };

@@ -270,7 +270,7 @@ pub async fn get_object(
         StreamingBlob::from(Body::from(got.bytes.slice(wanted.start as usize..wanted.end as usize)))
     } else {
         let (length, key) = (wanted.end - wanted.start, unlocked.as_ref().map(|(_, key)| key));
-        let content = read(&bucket, &got, wanted, key, asker.charge.empty()).await?;
+        let content = Box::pin(read(&bucket, &got, wanted, key, asker.charge.empty())).await?;
         StreamingBlob::new(Outgoing::new(content, length).await?)
     };
     Ok(GetObjectOutput { body: Some(body), ..output })
