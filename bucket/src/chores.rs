@@ -3,7 +3,7 @@
 
 use crate::tree::Tree;
 use crate::writer::Place;
-use nacre_index::BlobName;
+use nacre_index::{BlobName, Mover};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -17,6 +17,8 @@ const CHORES_MAX: usize = 1000;
 pub(crate) enum Chore {
     /// A range has more than it should.
     Split(Tree, u64),
+    /// A call has completed a handover, and left the cleanup.
+    FinishMove(Tree, Mover),
     /// A blob was begun that will not be put.
     Abandon(Place, BlobName),
 }

@@ -153,6 +153,10 @@ impl Store {
                     moving.borrow_mut().remove(&name);
                     done
                 }
+                Chore::FinishMove(tree, mover) => match tree.drive(mover).await {
+                    Err(error) if error.is_race() => Ok(()),
+                    done => done,
+                },
                 Chore::Abandon(place, blob) => place.abandon(blob).await,
             };
             if let Err(error) = done {

@@ -3,6 +3,7 @@
 //! ranges begin is a hint, and never wrong for long.
 
 mod count;
+mod handover;
 mod list;
 mod split;
 
@@ -12,7 +13,7 @@ use crate::chores::{Chore, Chores};
 use crate::error::found;
 use crate::{Error, Result};
 use bytes::Bytes;
-use nacre_client::{Object, Pool};
+use nacre_client::{ErrorCode, Object, Pool};
 use nacre_index::{ChargedPut, CreateRange, Header, Put, Reason, Request, StatRange, Stored};
 use nacre_types::Instant;
 use std::cell::{Cell, RefCell};
@@ -44,8 +45,7 @@ struct Inner {
     /// Those that stand in the tree's map.
     mapped: RefCell<BTreeSet<u64>>,
     has_map: Cell<bool>,
-    /// When a call that waited last began to finish a move itself.
-    helped: Cell<Option<Instant>>,
+    openings: handover::Openings,
     /// Ranges that were found to hold a single key, and when.
     single_key: RefCell<BTreeMap<u64, Instant>>,
     chores: Chores,
@@ -56,7 +56,7 @@ impl Tree {
     /// or made; splits that fall due go to `chores`.
     pub fn new(pool: &Pool, name: String, chores: &Chores) -> Tree {
         let (pool, chores) = (pool.clone(), chores.clone());
-        let (known, mapped, has_map, helped, single_key) = Default::default();
+        let (known, mapped, has_map, openings, single_key) = Default::default();
         Tree {
             inner: Rc::new(Inner {
                 pool,
@@ -64,7 +64,7 @@ impl Tree {
                 known,
                 mapped,
                 has_map,
-                helped,
+                openings,
                 single_key,
                 chores,
             }),
@@ -127,7 +127,7 @@ impl Tree {
         let (mut range, mut waits) = (self.nearest(key), 0);
         // The map may name a range that was merged long ago. Going back to it would never end.
         let mut redirected = Vec::new();
-        let mut quick_retries = 0;
+        let (mut quick_retries, mut has_assisted) = (0, false);
         for hop in 1..=HOPS_MAX + QUICK_RETRIES {
             let refused = match self.range(range).index(request.clone()).await? {
                 Ok(answer) => return Ok((range, answer)),
@@ -149,6 +149,16 @@ impl Tree {
                 Ok(Reason::NoRange) if range != 0 => {
                     self.inner.known.borrow_mut().retain(|_, known| *known != range);
                     self.nearest(key)
+                }
+                Ok(Reason::Filling) if !has_assisted => {
+                    has_assisted = true;
+                    // A client that may only read fails here, and waits for the mover.
+                    match self.open(range, refused.range).await {
+                        Err(Error::Cluster(error)) if error.code == ErrorCode::NotPermitted => {
+                            range
+                        }
+                        next => next?,
+                    }
                 }
                 Ok(Reason::Filling | Reason::Moving) if quick_retries < QUICK_RETRIES => {
                     quick_retries += 1;

@@ -2,7 +2,7 @@
 
 use crate::call::{Ask, Call, Done, Outcome, Reason, Reply};
 use crate::check::Invalid;
-use crate::moves::{source, target};
+use crate::moves::{backlog, source, target};
 use crate::rows::Rows;
 use crate::table::{Result, Stop, Table};
 use crate::{
@@ -102,5 +102,9 @@ fn run(table: &mut Table<'_>, call: &Call) -> Result<Bytes> {
         Ask::ChargedPut(ask) => encoded(put::put(table, &ask.put, Some((ask.epochs, ask.charge)))?),
         Ask::Recount(ask) => encoded(quota::recount(table, ask)?),
         Ask::Expire(ask) => encoded(expire::expire(table, ask)?),
+        Ask::OfferUnthrottled(ask) => encoded(backlog::offer(table, ask)?),
+        Ask::GetBacklog(_) => encoded(backlog::page(table)?),
+        Ask::ClearBacklog(ask) => encoded(backlog::clear(table, ask)?),
+        Ask::HandOverBacklog(ask) => encoded(backlog::hand_over(table, ask)?),
     })
 }

@@ -3,6 +3,7 @@
 //! The table below is the index of everything that can be asked. A change answers at most 1 KiB:
 //! that is what an OSD's log keeps for a request that is sent again.
 
+mod backlog;
 mod expire;
 mod garbage;
 mod moves;
@@ -11,6 +12,7 @@ mod quota;
 mod range;
 mod uploads;
 
+pub use backlog::*;
 pub use expire::*;
 pub use garbage::*;
 pub use moves::*;
@@ -98,7 +100,7 @@ macro_rules! calls {
 }
 
 calls! {
-    "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34"
+    "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38"
     // The range itself.
     "1" CreateRange Takes -> Done,
     "2" StatRange Reads -> Header,
@@ -141,6 +143,11 @@ calls! {
     "32" ChargedPut Takes -> Stored,
     "33" Recount Frees -> Recounted,
     "34" Expire Frees -> Done,
+    // From level 2: moves that do not throttle writers.
+    "35" OfferUnthrottled Takes -> Done,
+    "36" GetBacklog Reads -> Notes,
+    "37" ClearBacklog Frees -> Done,
+    "38" HandOverBacklog Frees -> Done,
 }
 
 /// Why a range did not do what it was asked for. Nothing was changed then.

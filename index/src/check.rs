@@ -22,6 +22,8 @@ pub const BYTES_MAX: usize = 4 << 20;
 /// Most notes that are read at once: their rows fit [`BYTES_MAX`]. No more than these may be left
 /// when keys are handed over.
 pub const NOTES_MAX: usize = BYTES_MAX / ROW_BYTES_MAX;
+/// Notes in a page of the backlog. Each counts as two of `ROWS_MAX`: itself and the changed row.
+pub const BACKLOG_MAX: usize = 480;
 /// Most keys that one call removes.
 pub const TARGETS_MAX: usize = 100;
 /// Headers, pieces of metadata or tags.
@@ -169,6 +171,7 @@ macro_rules! free {
 }
 
 free! { CreateRange StatRange CloseRange GetSealed GetNotes HandOver Tidy Withdraw }
+free! { GetBacklog HandOverBacklog }
 
 impl Checked for Get {
     fn check(&self) -> Checks {
@@ -393,11 +396,31 @@ impl Checked for ExportRows {
     }
 }
 
+impl Checked for OfferUnthrottled {
+    fn check(&self) -> Checks {
+        self.offer.check()
+    }
+}
+
+fn seen_notes(notes: &[SeenNote], notes_max: usize) -> Checks {
+    most("notes", notes.len(), notes_max)?;
+    let row = |note: &SeenNote| most("bytes of a row's key", note.row.len(), ROW_KEY_BYTES_MAX);
+    notes.iter().try_for_each(row)
+}
+
+impl Checked for ClearBacklog {
+    fn check(&self) -> Checks {
+        seen_notes(&self.clear.notes, BACKLOG_MAX)
+    }
+
+    fn parts(&self) -> usize {
+        self.clear.parts()
+    }
+}
+
 impl Checked for ClearNotes {
     fn check(&self) -> Checks {
-        most("notes", self.notes.len(), NOTES_MAX)?;
-        let row = |note: &SeenNote| most("bytes of a row's key", note.row.len(), ROW_KEY_BYTES_MAX);
-        self.notes.iter().try_for_each(row)
+        seen_notes(&self.notes, NOTES_MAX)
     }
 
     fn parts(&self) -> usize {

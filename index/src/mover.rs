@@ -5,7 +5,7 @@
 //! headers.
 
 use crate::call::*;
-use crate::header::{AT_TOP_SPLIT, Moved};
+use crate::header::{AT_TOP_SPLIT, Header, Moved};
 use crate::keys;
 use crate::split_point::{AFTER_CONTENT, Weights};
 use bytes::Bytes;
@@ -14,6 +14,8 @@ use bytes::Bytes;
 const NOTES_LEFT: usize = 32;
 /// or, from this round on, until one call takes them all.
 const ROUNDS_MAX: u32 = 2;
+/// A mover that has copied this many pages is being outrun. Half of a full range is about 6.
+const UNTHROTTLED_PAGES_MAX: u32 = 32;
 
 /// What to do next.
 #[allow(clippy::large_enum_variant, reason = "there is one at a time")]
@@ -43,6 +45,7 @@ enum At {
     HandedOver,
     LastNotes,
     Open { notes: Notes },
+    OpenRefused,
     Tidy,
     Withdraw,
     Done,
@@ -59,6 +62,8 @@ pub struct Mover {
     offer: u64,
     token: u64,
     rounds: u32,
+    /// Pages that it may still copy without throttling writers; `None` at level 1.
+    pages_left: Option<u32>,
     /// The source has handed over.
     moved: Option<Moved>,
     at: At,
@@ -66,7 +71,17 @@ pub struct Mover {
 
 impl Mover {
     fn new(source: u64, target: u64, key: Bytes, at: At) -> Mover {
-        Mover { source, target, key, offer: 0, token: 0, rounds: 0, moved: None, at }
+        Mover {
+            source,
+            target,
+            key,
+            offer: 0,
+            token: 0,
+            rounds: 0,
+            pages_left: None,
+            moved: None,
+            at,
+        }
     }
 
     /// Gives half of a range to a new one. Its number is one that no range ever had.
@@ -86,12 +101,50 @@ impl Mover {
         Mover { offer, moved: Some(moved), ..Mover::new(source, target, key, At::Fill) }
     }
 
+    /// As [`Mover::finish`], but with the current mover's token, so that neither displaces the other.
+    /// That is safe because all read the same final rows. `None` if the target is already open.
+    pub fn assist(source: u64, moved: Moved, target: &Header) -> Option<Mover> {
+        let mover = Mover::finish(source, moved);
+        Some(Mover { token: mover.current_token(target)?, at: At::LastNotes, ..mover })
+    }
+
+    /// Lets writers go on during the copy, unless they keep outrunning it. Needs cluster level 2.
+    pub fn unthrottled(self) -> Mover {
+        Mover { pages_left: Some(UNTHROTTLED_PAGES_MAX), ..self }
+    }
+
+    /// Whether no client depends on its remaining steps.
+    pub fn is_cleaning_up(&self) -> bool {
+        matches!(self.at, At::OpenRefused | At::Tidy)
+    }
+
+    fn current_token(&self, target: &Header) -> Option<u64> {
+        let filling = target.filling.as_ref()?;
+        ((filling.from, filling.offer) == (self.source, self.offer)).then_some(filling.token)
+    }
+
+    fn clear(&self, notes: Vec<SeenNote>) -> Call {
+        let clear = ClearNotes { offer: self.offer, notes };
+        match self.pages_left {
+            Some(pages) => ClearBacklog { clear, throttle: pages == 0 }.into(),
+            None => clear.into(),
+        }
+    }
+
     /// What to ask now.
     pub fn step(&self) -> Step {
         let rows = |notes: &Notes| notes.notes.iter().map(|note| note.change.clone()).collect();
         let (source, target, token) = (self.source, self.target, self.token);
         let (at, from, offer) = (self.key.clone(), source, self.offer);
+        let is_level_2 = self.pages_left.is_some();
         let (range, call): (u64, Call) = match &self.at {
+            At::Offer if is_level_2 => {
+                (source, OfferUnthrottled { offer: OfferKeys { at, to: target } }.into())
+            }
+            At::Notes if is_level_2 => (source, GetBacklog {}.into()),
+            At::HandOver if is_level_2 => {
+                (source, HandOverBacklog { hand_over: HandOver { offer } }.into())
+            }
             At::Stat | At::Offered | At::HandedOver => (source, StatRange {}.into()),
             At::Weigh { after, .. } => {
                 (source, ExportRows { from: Bytes::new(), after: after.clone() }.into())
@@ -111,14 +164,14 @@ impl Mover {
             At::Clear { notes } => {
                 let seen =
                     |note: &Note| SeenNote { row: note.change.key.clone(), number: note.number };
-                let notes = notes.notes.iter().map(seen).collect();
-                (source, ClearNotes { offer, notes }.into())
+                (source, self.clear(notes.notes.iter().map(seen).collect()))
             }
             At::HandOver => (source, HandOver { offer }.into()),
             At::Open { notes } => {
                 let moved = self.moved.clone().unwrap_or_default();
                 (target, OpenRange { token, rows: rows(notes), moved }.into())
             }
+            At::OpenRefused => (target, StatRange {}.into()),
             At::Tidy => (source, Tidy { offer }.into()),
             At::Withdraw => (source, Withdraw { number: offer }.into()),
             At::Done => return Step::Done,
@@ -130,13 +183,15 @@ impl Mover {
     /// What tells the source that this mover lives, while it only reads there. Its answer is of no
     /// interest. Due well within [`crate::MOVER_SILENT_MS`].
     pub fn sign_of_life(&self) -> Option<(u64, Call)> {
-        let nothing = ClearNotes { offer: self.offer, notes: Vec::new() };
-        matches!(self.at, At::Export { .. }).then(|| (self.source, nothing.into()))
+        matches!(self.at, At::Export { .. }).then(|| (self.source, self.clear(Vec::new())))
     }
 
     /// Takes the reply to what [`Mover::step`] said; `None` if it was lost.
     pub fn answered(&mut self, reply: Option<&Reply>) {
         let at = std::mem::replace(&mut self.at, At::Done);
+        if matches!(at, At::Import { .. } | At::ImportNotes { .. }) {
+            self.pages_left = self.pages_left.map(|pages| pages.saturating_sub(1));
+        }
         self.at = match reply.map(|reply| self.next(&at, reply)) {
             Some(Ok(next)) => next,
             Some(Err(Some(refused))) => self.refused(&at, refused),
@@ -157,6 +212,8 @@ impl Mover {
             (At::Fill, Ok(Reason::NotNow)) if self.moved.is_none() => At::Withdraw,
             // Too much was changed meanwhile.
             (At::HandOver, Ok(Reason::NotNow)) => At::Notes,
+            // A client may have opened it.
+            (At::Open { .. }, Ok(Reason::Overtaken)) => At::OpenRefused,
             _ => At::Refused(refused),
         }
     }
@@ -247,6 +304,10 @@ impl Mover {
                 read::<OpenRange>(reply)?;
                 At::Tidy
             }
+            At::OpenRefused => match self.current_token(&read::<StatRange>(reply)?) {
+                Some(_) => At::Refused(Reason::Overtaken.into()),
+                None => At::Tidy,
+            },
             At::Withdraw => {
                 read::<Withdraw>(reply)?;
                 At::Tidy

@@ -28,6 +28,7 @@ const CALL: Shape = Shape(&[
     (30, Shape(&[(2, FLAT), (3, FLAT)])),
     (32, Shape(&[(1, Shape(&[(3, FLAT), (4, OBJECT)]))])),
     (34, FLAT),
+    (37, Shape(&[(1, Shape(&[(2, FLAT)]))])),
 ]);
 
 /// Fields of an encoded [`crate::Call`], counted up to `most`.

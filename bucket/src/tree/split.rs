@@ -7,10 +7,9 @@ use crate::{Error, Result};
 use bytes::Bytes;
 use nacre_client::ErrorCode;
 use nacre_index::{Header, List, Listing, MOVER_SILENT_MS, Mover, Reason, Step, Tidy, Withdraw};
+use nacre_types::Level;
 use std::time::Duration;
 
-/// Of all calls that wait here, one in so long finishes a move: each overtakes the one before.
-const HELP_PERIOD: Duration = Duration::from_millis(250);
 const SIGN_OF_LIFE_PERIOD: Duration = Duration::from_millis(MOVER_SILENT_MS / 4);
 /// So many answers of one move may be lost.
 const LOST_MAX: u32 = 10;
@@ -105,7 +104,19 @@ impl Tree {
         Ok(is_taken)
     }
 
-    async fn drive(&self, mut mover: Mover) -> Result<()> {
+    /// Runs a mover to its end.
+    pub async fn drive(&self, mut mover: Mover) -> Result<()> {
+        if self.pool().cluster().current_osdmap().is_some_and(|map| map.level() > Level::FIRST) {
+            mover = mover.unthrottled();
+        }
+        self.drive_until(&mut mover, |_| false).await
+    }
+
+    pub(super) async fn drive_until(
+        &self,
+        mover: &mut Mover,
+        stop: fn(&Mover) -> bool,
+    ) -> Result<()> {
         let cluster = self.pool().cluster();
         let (mut lost, mut told) = (0, cluster.now());
         loop {
@@ -117,6 +128,7 @@ impl Tree {
                 let _ = self.range(source).index_call(call).await;
             }
             let (range, call) = match mover.step() {
+                _ if stop(mover) => return Ok(()),
                 Step::Ask(range, call) => (range, call),
                 Step::Done => return Ok(()),
                 Step::Refused(refused) => return Err(refused.into()),
@@ -129,25 +141,6 @@ impl Tree {
                 }
                 Err(error) => return Err(error.into()),
             }
-        }
-    }
-
-    /// Opens a range whose mover seems to have died. Answers where to ask for its keys.
-    pub(super) async fn open(&self, range: u64, from: u64) -> Result<u64> {
-        match self.header(from).await?.moved {
-            Some(moved) if moved.offer.to == range => {
-                let now = self.pool().cluster().now();
-                if self.inner.helped.get().is_some_and(|then| now.since(then) < HELP_PERIOD) {
-                    return Ok(range);
-                }
-                self.inner.helped.set(Some(now));
-                match self.drive(Mover::finish(from, moved)).await {
-                    Err(error) if error.is(Reason::Overtaken) => {}
-                    result => result?,
-                }
-                Ok(range)
-            }
-            _ => Ok(from),
         }
     }
 

@@ -16,7 +16,8 @@
 //! to that.
 //!
 //! While the source has many notes and its mover lives, changes of offered keys are refused with
-//! `Moving`, and are asked again. Reads, and keys that stay, never wait.
+//! `Moving`, and are asked again. Reads, and keys that stay, never wait. At level 2 this is only a
+//! last resort: see [`crate::Mover::unthrottled`].
 
 use crate::header::Moved;
 use crate::rows::Row;

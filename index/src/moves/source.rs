@@ -8,8 +8,10 @@ use crate::call::{
 use crate::check::NOTES_MAX;
 use crate::header::{Counters, Moved, Offer};
 use crate::keys::{self, Kind};
+use crate::rows::Row;
 use crate::table::{Result, Table};
 use bytes::Bytes;
+use nacre_types::mutant;
 
 pub(crate) fn offer(table: &mut Table<'_>, offer: &OfferKeys) -> Result<Done> {
     let header = &mut table.header;
@@ -45,14 +47,18 @@ pub(crate) fn export(table: &Table<'_>, export: &ExportRows) -> Result<Page> {
 }
 
 pub(crate) fn notes(table: &Table<'_>) -> Result<Notes> {
-    let (rows, more) = table.scan(&[], &[Kind::Note as u8], NOTES_MAX / 2)?;
-    let mut notes = Vec::with_capacity(rows.len());
-    for row in rows {
-        let key = row.key.slice(1..);
-        let change = Change { value: table.get(&key)?, key };
-        notes.push(Note { number: number(&row.value), change });
+    // Every mover opens the target with this one reply.
+    if table.header.moved.is_some() && !mutant!(BacklogTruncated) {
+        return super::backlog::page(table);
     }
+    let (rows, more) = table.scan(&[], &[Kind::Note as u8], NOTES_MAX / 2)?;
+    let notes = rows.iter().map(|row| note(table, row)).collect::<Result<_>>()?;
     Ok(Notes { notes, more })
+}
+
+pub(super) fn note(table: &Table<'_>, row: &Row) -> Result<Note> {
+    let key = row.key.slice(1..);
+    Ok(Note { number: number(&row.value), change: Change { value: table.get(&key)?, key } })
 }
 
 fn number(value: &[u8]) -> u64 {
@@ -75,6 +81,15 @@ pub(crate) fn clear(table: &mut Table<'_>, clear: &ClearNotes) -> Result<Done> {
 }
 
 pub(crate) fn hand_over(table: &mut Table<'_>, hand_over: &HandOver) -> Result<Done> {
+    let notes_fit = table.header.counters.notes <= (NOTES_MAX / 2) as u64;
+    hand_over_if(table, hand_over, notes_fit)
+}
+
+pub(super) fn hand_over_if(
+    table: &mut Table<'_>,
+    hand_over: &HandOver,
+    notes_fit: bool,
+) -> Result<Done> {
     let now_ms = table.now_ms;
     let header = &mut table.header;
     if header.moved.as_ref().is_some_and(|moved| moved.offer.number == hand_over.offer) {
@@ -84,7 +99,7 @@ pub(crate) fn hand_over(table: &mut Table<'_>, hand_over: &HandOver) -> Result<D
         return Err(Reason::Overtaken.into());
     };
     // The other range takes them over in one call.
-    if header.counters.notes > (NOTES_MAX / 2) as u64 {
+    if !notes_fit {
         return Err(Reason::NotNow.into());
     }
     // All of them go to the left: whoever looks after this range's garbage has to know of it there.

@@ -2,6 +2,8 @@
 //! and whose messages may be lost or come late. No write is lost, and versions keep their order,
 //! though the ranges' clocks differ.
 
+mod backlog;
+
 use super::*;
 use crate::testing::Model;
 use nacre_types::Rng;
@@ -14,6 +16,8 @@ struct World {
     movers: Vec<Mover>,
     /// What was sent and has not arrived yet.
     late: Vec<(u64, Call)>,
+    /// Half of the gateways are of level 2.
+    is_mixed: bool,
 }
 
 fn reason(refused: &Refused) -> Reason {
@@ -24,7 +28,15 @@ impl World {
     fn new(seed: u64) -> World {
         let ranges = BTreeMap::from([(0, Range::new())]);
         let (rng, model) = (Rng::new(seed), Model::default());
-        World { rng, ranges, last_range: 0, model, movers: Vec::new(), late: Vec::new() }
+        World {
+            rng,
+            ranges,
+            last_range: 0,
+            model,
+            movers: Vec::new(),
+            late: Vec::new(),
+            is_mixed: false,
+        }
     }
 
     fn send(&mut self, range: u64, call: &Call) -> Reply {
@@ -60,7 +72,7 @@ impl World {
                         let from = refused.range;
                         match self.header(from).and_then(|header| header.moved) {
                             Some(moved) if moved.offer.to == range => {
-                                self.run(Mover::finish(from, moved));
+                                self.open(from, moved);
                             }
                             _ => range = from,
                         }
@@ -70,6 +82,17 @@ impl World {
             }
         }
         panic!("no range answers for it: {:?}", self.headers());
+    }
+
+    fn open(&mut self, source: u64, moved: Moved) {
+        if !(self.is_mixed && self.rng.chance(1, 2)) {
+            return self.run(Mover::finish(source, moved));
+        }
+        let target = self.header(moved.offer.to).expect("it is filling");
+        let mut mover = Mover::assist(source, moved, &target).expect("for this offer");
+        // Another gateway does the same, but slowly.
+        self.movers.push(mover.clone());
+        while !mover.is_cleaning_up() && self.advance(&mut mover) {}
     }
 
     fn headers(&mut self) -> Vec<(u64, Option<Header>)> {
@@ -119,7 +142,8 @@ impl World {
                 Mover::split(range, self.last_range)
             }
         };
-        self.movers.push(mover);
+        let is_new = self.is_mixed && self.rng.chance(1, 2);
+        self.movers.push(if is_new { mover.unthrottled() } else { mover });
     }
 
     /// What a walk over all ranges does with moves that nobody works on.
@@ -202,9 +226,18 @@ impl World {
 
 #[test]
 fn no_write_is_lost_whoever_moves_the_keys_and_dies() {
+    move_keys_at_random(false);
+}
+
+#[test]
+fn no_write_is_lost_between_gateways_of_both_levels() {
+    move_keys_at_random(true);
+}
+
+fn move_keys_at_random(is_mixed: bool) {
     let (mut splits, mut merges) = (0, 0);
     for seed in 0..50 {
-        let mut world = World::new(seed);
+        let mut world = World { is_mixed, ..World::new(seed) };
         for _ in 0..900 {
             match world.rng.below(100) {
                 0..=29 => world.write(),

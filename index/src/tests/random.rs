@@ -332,6 +332,14 @@ pub(super) fn samples() -> Vec<Call> {
             now_ms: 7,
         }
         .into(),
+        OfferUnthrottled { offer: OfferKeys { at: bytes("k"), to: 2 } }.into(),
+        GetBacklog {}.into(),
+        ClearBacklog {
+            clear: ClearNotes { offer: 1, notes: vec![SeenNote { row: bytes("o"), number: 2 }] },
+            throttle: true,
+        }
+        .into(),
+        HandOverBacklog { hand_over: HandOver { offer: 1 } }.into(),
     ]
 }
 
@@ -402,6 +410,7 @@ fn every_list_in_a_call_is_counted() {
     let fields = vec![Field::default(); many];
     let object = || Object { headers: fields.clone(), tags: fields.clone(), ..Object::default() };
     let row = Change::default();
+    let clear = ClearNotes { notes: vec![SeenNote::default(); many], ..ClearNotes::default() };
     let moved = Moved { signposts: vec![1; many], ..Moved::default() };
     let calls: Vec<(usize, Call)> = vec![
         (1, Get { condition: condition.clone(), ..Get::default() }.into()),
@@ -429,7 +438,8 @@ fn every_list_in_a_call_is_counted() {
         (2, StartUpload { object: object(), ..StartUpload::default() }.into()),
         (1, Seal { parts: vec![Choice::default(); many], ..Seal::default() }.into()),
         (1, Forget { names: vec![Bytes::new(); many], ..Forget::default() }.into()),
-        (1, ClearNotes { notes: vec![SeenNote::default(); many], ..ClearNotes::default() }.into()),
+        (1, clear.clone().into()),
+        (1, ClearBacklog { clear, throttle: false }.into()),
         (1, ImportRows { rows: vec![row.clone(); many], ..ImportRows::default() }.into()),
         (1, OpenRange { rows: vec![row; many], moved, ..OpenRange::default() }.into()),
     ];

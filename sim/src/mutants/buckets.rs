@@ -3,11 +3,11 @@
 use super::probes::cluster;
 use crate::checkers::index::Condition::Nothing;
 use crate::run::{POOL, admin};
-use crate::workload::buckets::{BUCKET, put};
+use crate::workload::buckets::{BUCKET, list, put};
 use bytes::Bytes;
-use futures_util::future::{join, maybe_done, poll_immediate};
-use nacre_bucket::{Bucket, BucketRecord, Error, Limits, Place, QuotaSubject, Result, Store};
-use nacre_index::{Choice, Condition, Delete, Get, Object, Put, Reason, Target};
+use futures_util::future::{join, maybe_done, poll_immediate, try_join_all};
+use nacre_bucket::{Bucket, BucketRecord, Error, Limits, Place, QuotaSubject, Result, Store, hex};
+use nacre_index::{Choice, Condition, Delete, Get, List, Mover, Object, Put, Reason, Step, Target};
 use std::pin::pin;
 use std::time::Duration;
 
@@ -107,6 +107,33 @@ pub fn stale_grant_after_split(print: bool) -> Verdict {
         other.split_at(&KEY).await?;
         let over = put(Place::Key(bucket, "z".into()), 2, 2, 8, Nothing).await;
         Ok(matches!(over, Err(Error::QuotaExceeded(_))))
+    })
+}
+
+/// A mover stalls after each of its steps, until a burst of puts to the moving keys has completed.
+pub fn puts_during_split(print: bool) -> Verdict {
+    const BURST: usize = 40;
+    probe(print, "a split neither holds up nor loses a put", async |bucket| {
+        let pool = bucket.store().pool();
+        let (mut mover, mut stored) = (Mover::split(0, 1).unthrottled(), 0);
+        let mut before_split = None;
+        loop {
+            let place = |number| Place::Key(bucket.clone(), format!("{number:05}").into());
+            let began = pool.cluster().now();
+            try_join_all((stored..stored + BURST).map(|at| put(place(at), 1, 1, 8, Nothing)))
+                .await?;
+            stored += BURST;
+            let took = pool.cluster().now().since(began);
+            // The handover adds round trips. Waiting for the mover would add a second.
+            if took > *before_split.get_or_insert(took) + SECOND / 4 {
+                return Ok(false);
+            }
+            let Step::Ask(range, call) = mover.step() else { break };
+            let range = pool.object(format!("b-{}.{range:x}", hex(&bucket.record.id)));
+            mover.answered(Some(&range.index_call(call).await?));
+        }
+        let listed = list(&bucket, List { max: 1000, ..List::default() }).await?;
+        Ok(mover.step() == Step::Done && listed.len() == stored)
     })
 }
 
