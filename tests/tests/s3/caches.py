@@ -127,6 +127,13 @@ class Caches(Served):
                      ContentMD5="A" * 22 + "==")
         self.assertEqual(self.keys(), ["k"])
 
+    def test_concurrent_uploads_get_their_own_etags(self) -> None:
+        bodies = [os.urandom(130_000 + 100_003 * number) for number in range(16)]
+        with ThreadPoolExecutor(10) as threads:
+            puts = list(threads.map(lambda body: self.put(str(len(body)), body), bodies))
+        self.assertEqual([put["ETag"] for put in puts],
+                         [f'"{hashlib.md5(body).hexdigest()}"' for body in bodies])
+
     def test_a_cache_size_without_its_unit_is_refused(self) -> None:
         error = fails("s3", "serve", "--listen", "127.0.0.1:0", "--cache-memory", "128")
         self.assertIn("from 4M", error)
