@@ -156,6 +156,12 @@ impl Cluster {
         self.shared.objecter.borrow_mut().command_sessions_max = count;
     }
 
+    /// For the driver: names the OSD of a session before it reports that session as closed. The end
+    /// of an unknown session resends the requests to every OSD that has not replied yet.
+    pub fn identify_session(&self, session: nacre_wire::SessionId, osd: nacre_types::OsdId) {
+        self.shared.objecter.borrow_mut().sessions.insert(session, osd);
+    }
+
     /// The newest osdmap there is here.
     pub fn current_osdmap(&self) -> Option<Rc<OsdMap>> {
         self.shared.objecter.borrow().osdmap()

@@ -91,7 +91,7 @@ pub struct Objecter {
     by_object: BTreeMap<(PoolId, u32), Vec<u64>>,
     /// Calls to each PG that has any, by the present map.
     by_pg: BTreeMap<PgId, BTreeSet<u64>>,
-    sessions: BTreeMap<SessionId, OsdId>,
+    pub(crate) sessions: BTreeMap<SessionId, OsdId>,
     /// See [`crate::Cluster::limit_command_sessions`].
     pub(crate) command_sessions_max: usize,
     mon_session: Option<SessionId>,

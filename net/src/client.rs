@@ -1,6 +1,7 @@
 //! Drives a client: one local task per cluster carries packets and time in and packets out, while
 //! the program's own tasks await what they have asked of the [`Cluster`].
 
+mod backlog;
 pub mod process;
 mod router;
 mod transport;
@@ -146,6 +147,11 @@ async fn drive(cluster: Cluster, transport: Rc<Transport>, clock: Clock) {
             else {
                 break;
             };
+            if let ClientEvent::SessionClosed(session) = next
+                && let Some(osd) = transport::osd_of(session)
+            {
+                cluster.identify_session(session, osd);
+            }
             cluster.set_waker(waker.clone());
             let now = clock.now();
             cluster.step(now, next);

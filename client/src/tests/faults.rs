@@ -479,3 +479,33 @@ fn a_pool_that_goes_away_is_an_error() {
         (ErrorCode::NotFound, "pool 1 does not exist any more")
     );
 }
+
+#[test]
+fn the_end_of_an_identified_session_resends_only_to_its_osd() {
+    use crate::{ClientEffect, ClientEvent};
+    use nacre_wire::{Address, SessionId};
+
+    let mut fake = Fake::new(1);
+    let cluster = fake.cluster();
+    let pool = &fake.run(cluster.pool("rbd")).unwrap();
+    let read = |i: u32| async move { pool.object(format!("o{i}")).read(0, 1).await };
+    let mut reads = pin!(futures_util::future::join_all((0..24).map(read)));
+    let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+    assert!(reads.as_mut().poll(&mut context).is_pending());
+    let sent_after = |event| -> Vec<(OsdId, u64)> {
+        cluster.step(fake.now, event);
+        let sent = cluster.take_effects().into_iter().filter_map(|effect| match effect {
+            ClientEffect::Send { to: Address::Osd { id, .. }, packet } => {
+                Some((id, packet.request.seq))
+            }
+            _ => None,
+        });
+        sent.collect()
+    };
+    let mut sent = sent_after(ClientEvent::Wake);
+    let (osd, session) = (sent[0].0, SessionId(999));
+    assert!(sent.iter().any(|&(to, _)| to != osd));
+    sent.retain(|&(to, _)| to == osd);
+    cluster.identify_session(session, osd);
+    assert_eq!(sent_after(ClientEvent::SessionClosed(session)), sent);
+}

@@ -9,6 +9,7 @@
 //! with an OSD appear under one id, so the loss of either makes the client resend. If a worker
 //! cannot connect, the client's own messenger takes over.
 
+use super::backlog::Backlog;
 use super::router::{Path, Router};
 use super::worker::{Command, Link};
 use crate::messenger::{Messenger, MessengerEvent};
@@ -56,7 +57,8 @@ struct Osd {
     router: Router,
     worker: usize,
     address: String,
-    direct_session: Option<SessionId>,
+    /// Indexed by [`Path`].
+    backlogs: [Backlog; 2],
 }
 
 impl Transport {
@@ -82,8 +84,15 @@ impl Transport {
         let Some(workers) = &mut *workers else { return self.messenger.send(to, packet) };
         if let Address::Osd { id, address } = &to {
             let osd = workers.osd(*id);
-            osd.address.clone_from(address);
-            if osd.router.route(&packet, inflight) == Path::Worker {
+            if osd.address != *address {
+                osd.address.clone_from(address);
+                osd.backlogs.iter_mut().for_each(Backlog::clear);
+            }
+            let path = osd.router.route(&packet, inflight);
+            if !osd.backlogs[path as usize].admit(&packet) {
+                return;
+            }
+            if path == Path::Worker {
                 let worker = osd.worker;
                 let open = || Link::open(worker, self.messenger.credentials().clone());
                 let slot = &mut workers.slots[worker];
@@ -102,7 +111,7 @@ impl Transport {
     /// Of the sessions with an OSD this closes the direct one, which carries the commands.
     pub fn close_session(&self, session: SessionId) {
         let direct = match (&mut *self.workers.borrow_mut(), osd_of(session)) {
-            (Some(workers), Some(id)) => workers.osd(id).direct_session,
+            (Some(workers), Some(id)) => workers.backlog(id, Path::Direct).session,
             _ => None,
         };
         self.messenger.close_session(direct.unwrap_or(session));
@@ -153,8 +162,12 @@ impl Workers {
             router: Router::default(),
             worker,
             address: String::new(),
-            direct_session: None,
+            backlogs: Default::default(),
         })
+    }
+
+    fn backlog(&mut self, id: OsdId, path: Path) -> &mut Backlog {
+        &mut self.osd(id).backlogs[path as usize]
     }
 
     /// Polls all sources in turn, so that none delays another.
@@ -184,19 +197,25 @@ impl Workers {
                 *session = session_of(*id);
             }
             (_, SessionClosed { session, peer: Some(EntityName::Osd(id)) }) => {
+                self.backlog(*id, path).session.take_if(|open| open == session);
                 *session = session_of(*id);
             }
-            (Path::Direct, SessionOpened(Peer { session, entity: EntityName::Osd(id) })) => {
-                let osd = self.osd(*id);
-                osd.direct_session = Some(*session);
-                osd.router.enable_worker();
+            (_, SessionOpened(Peer { session, entity: EntityName::Osd(id) })) => {
+                let backlog = self.backlog(*id, path);
+                backlog.session = Some(*session);
+                backlog.clear();
+                match path {
+                    Path::Direct => self.osd(*id).router.enable_worker(),
+                    Path::Worker => return,
+                }
             }
-            // Each resend lengthens the objecter's own timer, so a fallback is repeated until the
-            // OSD is reached. The messenger paces its attempts.
-            (_, ConnectFailed { address: Address::Osd { id, .. }, .. })
-                if path == Path::Worker || self.osd(*id).router.is_worker_disabled() =>
-            {
-                return self.fall_back(*id);
+            (_, ConnectFailed { address: Address::Osd { id, .. }, .. }) => {
+                self.backlog(*id, path).clear();
+                // Each resend lengthens the objecter's own timer, so a fallback is repeated until
+                // the OSD is reached. The messenger paces its attempts.
+                if path == Path::Worker || self.osd(*id).router.is_worker_disabled() {
+                    return self.fall_back(*id);
+                }
             }
             (Path::Direct, _) => {}
             (Path::Worker, _) => return,
@@ -208,6 +227,7 @@ impl Workers {
         self.slots[worker].link = None;
         let served = self.osds.iter().filter(|(_, osd)| osd.worker == worker);
         for id in served.map(|(&id, _)| id).collect::<Vec<_>>() {
+            *self.backlog(id, Path::Worker) = Backlog::default();
             self.fall_back(id);
         }
     }
@@ -228,7 +248,8 @@ fn session_of(id: OsdId) -> SessionId {
     SessionId(MERGED | u64::from(id.0))
 }
 
-fn osd_of(session: SessionId) -> Option<OsdId> {
+/// The OSD whose two sessions an id stands for.
+pub(super) fn osd_of(session: SessionId) -> Option<OsdId> {
     u32::try_from(session.0 ^ MERGED).ok().map(OsdId)
 }
 

@@ -90,16 +90,18 @@ impl Link {
 }
 
 fn thread(worker: usize) -> UnboundedSender<Job> {
-    static THREADS: Mutex<BTreeMap<usize, mpsc::WeakUnboundedSender<Job>>> =
+    static THREADS: Mutex<BTreeMap<(u32, usize), mpsc::WeakUnboundedSender<Job>>> =
         Mutex::new(BTreeMap::new());
     let mut threads = THREADS.lock().unwrap_or_else(PoisonError::into_inner);
-    let running = threads.get(&worker).and_then(mpsc::WeakUnboundedSender::upgrade);
+    // A forked child inherits the table, but not the threads.
+    let key = (std::process::id(), worker);
+    let running = threads.get(&key).and_then(mpsc::WeakUnboundedSender::upgrade);
     running.filter(|sender| !sender.is_closed()).unwrap_or_else(|| {
         let (sender, jobs) = mpsc::unbounded_channel();
         let builder = std::thread::Builder::new().name(format!("nacre-net-{worker}"));
         let spawned = builder.spawn(|| block_on(run(jobs)).unwrap_or_else(warn));
         spawned.map_or_else(warn, drop);
-        threads.insert(worker, sender.downgrade());
+        threads.insert(key, sender.downgrade());
         sender
     })
 }

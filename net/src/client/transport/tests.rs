@@ -108,3 +108,19 @@ fn an_unused_link_is_closed_and_shutdown_sends_what_is_queued() {
         assert_eq!(pair.osd_receives().await, (second, read(0, 4, LARGE)));
     });
 }
+
+#[test]
+fn a_resend_is_dropped_only_while_its_first_copy_waits_for_the_connection() {
+    for inflight in [1, BUSY] {
+        run(100, async |pair| {
+            for seq in [1, 2, 1, 2, 1, 3] {
+                pair.send(seq, inflight);
+            }
+            for seq in 1..=3 {
+                assert_eq!(pair.osd_receives().await.1.request.seq, seq);
+            }
+            pair.round_trip(4, inflight).await;
+            pair.round_trip(1, inflight).await;
+        });
+    }
+}
