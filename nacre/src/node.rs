@@ -2,6 +2,7 @@
 //! them while it is replaced.
 
 mod identity;
+mod reactor;
 mod roster;
 
 pub use identity::Identity;
@@ -11,20 +12,17 @@ use crate::metrics::gateways;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use nacre_node::keeper::{Keeper, keep};
-use nacre_node::{Condition, Config, Driver, Local, Node};
-use nacre_runtime::driver::{block_on, connect};
-use nacre_volumes::disks::ImageDisks;
+use nacre_node::{Condition, Config, Devices as _, Driver, Local, NodeGroup};
+use nacre_runtime::driver::block_on;
 use nacre_volumes::doors::{self, Doors, Kubelet};
-use nacre_volumes::membership::Membership;
-use nacre_volumes::served_image::Writers;
 use nacre_volumes::shares::{ClusterShares, SharesConfig};
-use nacre_volumes::volumes::{Catalogue, ClusterVolumes};
+use nacre_volumes::volumes::ClusterVolumes;
+use reactor::{Reactor, Settings};
 use rustix::fs::Mode;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -188,28 +186,30 @@ fn serve(context: &Context, args: ServeArgs) -> anyhow::Result<()> {
         host,
     };
     let shares = ClusterShares::start(config, keeper.clone(), &mut found)?;
+    let names = args.csi.names(&credentials.fsid);
+    let settings = Settings {
+        credentials,
+        timeout,
+        pool: args.pool,
+        nodes_pool: args.csi.nodes_pool.clone(),
+        node_name: args.node_name.clone(),
+        volumes_max: args.volumes_max,
+        config: Config { folder: args.place.devices(), names: args.names, driver: args.driver },
+        keeper,
+    };
+    let others = settings.start_others()?;
     block_on(async move {
-        let connection = connect(credentials.clone(), timeout).await?.with_workers()?;
-        let images = Rc::new(Catalogue { cluster: connection.cluster(), pool: args.pool });
-        let membership = args.node_name.as_ref().map(|name| {
-            let cluster = connection.cluster();
-            let pool = args.csi.nodes_pool.as_ref().unwrap_or(&images.pool).clone();
-            Rc::new(Membership { cluster, pool, name: name.clone(), volumes_max: args.volumes_max })
-        });
-        let names = args.csi.names(&credentials.fsid);
-        let writers = Writers::new(credentials, timeout, "node serve", membership.clone());
-        let disks = Rc::new(ImageDisks { images: images.clone(), writers: writers.clone() });
-        let config =
-            Config { folder: args.place.devices(), names: args.names, driver: args.driver };
-        let node = Node::start(config, disks, keeper, found)?;
-        let pusher =
-            gateways::node(connection.cluster(), args.node_name.clone(), node.clone(), writers);
+        let Reactor { connection, images, membership, node } = settings.start().await?;
+        let node = NodeGroup::start(node, others, found).await?;
+        let pusher = gateways::node(connection.cluster(), args.node_name.clone(), node.clone());
         let member = membership.clone().map(|membership| {
             let node = node.clone();
             tokio::task::spawn_local(async move {
                 let lost =
                     |one: &nacre_node::Device| matches!(one.condition, Condition::Lost { .. });
-                membership.keep(|| node.list().iter().any(lost)).await
+                let has_lost =
+                    async || node.list().await.ok().is_none_or(|all| all.iter().any(lost));
+                membership.keep(has_lost).await
             })
         });
         let purged = images.clone();
@@ -234,9 +234,8 @@ fn serve(context: &Context, args: ServeArgs) -> anyhow::Result<()> {
             tracing::info!("ready");
         };
         let volumes = ClusterVolumes(Local::new(images));
-        let devices = Local::new(node.clone());
         let mut open =
-            doors::open_with_shares(doors, volumes, devices, Arc::new(shares.clone()), ready)?;
+            doors::open_with_shares(doors, volumes, node.clone(), Arc::new(shares.clone()), ready)?;
         tokio::select! {
             error = open.failed() => {
                 tracing::error!("{error:#}");

@@ -22,6 +22,11 @@ pub fn is_root() -> bool {
     root
 }
 
+/// Gives a daemon several reactors on any host, unless the environment sets their number.
+pub fn with_reactors(command: &mut Command) -> &mut Command {
+    command.env("NACRE_REACTORS", std::env::var_os("NACRE_REACTORS").unwrap_or_else(|| "3".into()))
+}
+
 /// A child process that is killed when this is dropped.
 pub struct Process(pub Child);
 
@@ -142,6 +147,7 @@ impl NodeDaemon {
         }
         let mut serve = self.command(&["node", "serve", "--wait-for-keeper"]);
         serve.arg("--names").arg(self.root.join("names")).args(&self.options);
+        with_reactors(&mut serve);
         let list = b"\"list\"\n";
         wait_for("the node daemon", START_TIMEOUT, || {
             // A program that the killed daemon was starting holds its socket for a moment.

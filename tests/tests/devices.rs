@@ -4,14 +4,18 @@ use anyhow::Result;
 use nacre_client::Cluster as Client;
 use nacre_runtime::driver::{block_on, connect};
 use nacre_runtime::tls::Credentials;
-use nacre_tests::cluster::{Cluster, alone, fails, says, wait_for};
+use nacre_tests::cluster::{Cluster, alone, fails, says, send_signal, wait_for};
 use nacre_tests::mounts::Mount;
 use nacre_tests::nbd::NbdClient;
 use nacre_tests::node::{NodeDaemon, Process, is_root};
+use nacre_tests::sample::noise;
 use nacre_tests::tool::run;
 use std::fs;
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -223,6 +227,97 @@ fn an_nbd_export_name_never_leads_to_another_image() -> Result<()> {
     rename_unchecked(&cluster, "a", "b")?;
     cluster.nacre(&["image", "create", "rbd/a", "--size", "16M"])?;
     assert_eq!(NbdClient::connect(&socket, "rbd/a", TIMEOUT)?.size(), 16 << 20);
+    Ok(())
+}
+
+/// How many bytes each reactor besides the main thread has passed to `write` and `writev`.
+fn bytes_written_by_reactors(pid: u32) -> Result<Vec<u64>> {
+    let written = |thread: fs::DirEntry| {
+        let file = |name| fs::read_to_string(thread.path().join(name)).ok();
+        file("comm")?.strip_prefix("reactor-")?;
+        file("io")?.lines().find_map(|line| line.strip_prefix("wchar: ")?.parse().ok())
+    };
+    Ok(fs::read_dir(format!("/proc/{pid}/task"))?.flatten().filter_map(written).collect())
+}
+
+#[test]
+fn an_nbd_server_spreads_images_over_reactors() -> Result<()> {
+    let _alone = alone();
+    let cluster = cluster_with(&[])?;
+    for number in 0..3 {
+        cluster.line(&format!("image create rbd/v{number} --size {}M", 16 + number))?;
+    }
+    let (socket, log) = (cluster.path("nbd.sock"), cluster.path("nbd.log"));
+    let mut serve = cluster.command(&["nbd", "serve", "--default=rbd/v2", "--listen=127.0.0.1:0"]);
+    serve.arg("--unix").arg(&socket);
+    says(&fails(serve.env("NACRE_REACTORS", "0"))?, &["NACRE_REACTORS '0'", "from 1 to 64"])?;
+    let mut server = Process::start(serve.env("NACRE_REACTORS", "3"), &log)?;
+    let port = || {
+        let text = fs::read_to_string(&log).ok()?;
+        Some(text.split_once("serving on 127.0.0.1:")?.1.split_once('\n')?.0.to_owned())
+    };
+    wait_for("the server", TIMEOUT, || Ok(port().is_some()))?;
+    let images = ["rbd/v0", "rbd/v1", "rbd/v2"];
+    let connect = |image| NbdClient::connect(&socket, image, TIMEOUT);
+    let _open: Vec<NbdClient> = images.into_iter().map(connect).collect::<Result<_>>()?;
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/nbd_reactors.py");
+    run(Command::new("/usr/bin/python3").arg(script).arg(&socket).args(port()))?;
+    let written = bytes_written_by_reactors(server.0.id())?;
+    assert_eq!(written.iter().filter(|&&bytes| bytes >= 1 << 20).count(), 2, "{written:?}");
+
+    // Every reactor releases its images before the server exits.
+    send_signal(server.0.id() as i32, libc::SIGTERM)?;
+    assert!(server.0.wait()?.success());
+    images.iter().try_for_each(|image| cluster.nacre(&["image", "rm", image, "--yes"]).map(drop))
+}
+
+#[test]
+fn devices_on_several_reactors_keep_their_writes_through_restarts() -> Result<()> {
+    const BYTES: usize = 64 << 10;
+    const BLOCKS: u64 = 256;
+    if !is_root() {
+        return Ok(());
+    }
+    let _alone = alone();
+    let images = ["rbd/a", "rbd/b", "rbd/c"];
+    let cluster = cluster_with(&images)?;
+    let mut node = node(&cluster, "host", &[])?;
+    let devices: Vec<_> = images.iter().map(|image| node.map(image)).collect::<Result<_>>()?;
+    let (is_over, counts) = (Arc::new(AtomicBool::new(false)), Arc::<[AtomicU64; 3]>::default());
+    let mut writers = Vec::new();
+    for (number, device) in devices.iter().enumerate() {
+        let device = fs::File::options().write(true).open(device)?;
+        let (is_over, counts) = (is_over.clone(), counts.clone());
+        writers.push(std::thread::spawn(move || {
+            let mut expected = vec![vec![0; BYTES]; BLOCKS as usize];
+            while !is_over.load(SeqCst) {
+                let count = counts[number].fetch_add(1, SeqCst);
+                let block = &mut expected[(count % BLOCKS) as usize];
+                *block = noise(1 + 3 * count + number as u64, BYTES);
+                device.write_all_at(block, count % BLOCKS * BYTES as u64)?;
+                device.sync_data()?;
+            }
+            anyhow::Ok(expected.concat())
+        }));
+    }
+    let progress = |count: &AtomicU64| {
+        let goal = count.load(SeqCst) + 3;
+        wait_for("more writes", TIMEOUT, || Ok(count.load(SeqCst) >= goal))
+    };
+    for is_planned in [false, true, false] {
+        if is_planned {
+            node.stop()?;
+        }
+        node.restart()?;
+        counts.iter().try_for_each(progress)?;
+    }
+    is_over.store(true, SeqCst);
+    for ((image, device), writer) in images.into_iter().zip(devices).zip(writers) {
+        let expected = writer.join().unwrap()?;
+        assert_eq!(node.map(image)?, device);
+        node.unmap(image)?;
+        assert!(fs::read(node.map(image)?)?.starts_with(&expected), "{image} has lost a write");
+    }
     Ok(())
 }
 

@@ -1,14 +1,14 @@
 //! The doors to this machine's volumes: the command line, the kubelet, Docker.
 //!
-//! They have a thread of their own. Requests of devices are answered on another one, which no call
-//! of theirs keeps from its work.
+//! They have a thread of their own. Requests of devices are answered on the reactors, which no call
+//! of theirs keeps from their work.
 
 use super::volumes::ClusterVolumes;
 use anyhow::Context as _;
 use futures_util::future::{FutureExt as _, try_join_all};
 use nacre_csi::NodeConfig;
 use nacre_gateway::listener::UnixSocket;
-use nacre_node::{Local, Mounts, Node, Shares, control};
+use nacre_node::{Devices, Mounts, Shares, control};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::sync::{oneshot, watch};
@@ -89,7 +89,7 @@ impl Open {
 pub fn open(
     doors: Doors,
     volumes: ClusterVolumes,
-    devices: Local<Node>,
+    devices: impl Devices + 'static,
     ready: impl FnOnce() + Send + 'static,
 ) -> anyhow::Result<Open> {
     start(doors, volumes, devices, None, ready)
@@ -99,7 +99,7 @@ pub fn open(
 pub fn open_with_shares(
     doors: Doors,
     volumes: ClusterVolumes,
-    devices: Local<Node>,
+    devices: impl Devices + 'static,
     shares: Arc<dyn Shares>,
     ready: impl FnOnce() + Send + 'static,
 ) -> anyhow::Result<Open> {
@@ -109,7 +109,7 @@ pub fn open_with_shares(
 fn start(
     doors: Doors,
     volumes: ClusterVolumes,
-    devices: Local<Node>,
+    devices: impl Devices + 'static,
     shares: Option<Arc<dyn Shares>>,
     ready: impl FnOnce() + Send + 'static,
 ) -> anyhow::Result<Open> {
@@ -130,7 +130,7 @@ fn start(
 async fn serve(
     doors: Doors,
     volumes: Arc<ClusterVolumes>,
-    devices: Arc<Local<Node>>,
+    devices: Arc<dyn Devices>,
     shares: Option<Arc<dyn Shares>>,
     stopped: watch::Receiver<bool>,
     ready: impl FnOnce(),

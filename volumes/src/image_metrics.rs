@@ -2,9 +2,8 @@
 
 use crate::image_spec::ImageSpec;
 use nacre_metrics::{Samples, Totals, table};
-use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Open images beyond this number share one row, whose labels are empty.
 const IMAGES_MAX: usize = 200;
@@ -18,35 +17,48 @@ pub(crate) struct ImageIo {
     collections_since_close: u32,
 }
 
-pub(crate) type Row = Rc<RefCell<ImageIo>>;
+pub(crate) type Row = Arc<Mutex<ImageIo>>;
+
+/// One table for all reactors: an image that is opened again continues its row.
+pub(crate) static METRICS: ImageMetrics = ImageMetrics(Mutex::new(BTreeMap::new()));
+
+/// Adds the I/O counters of the images that this process serves.
+pub fn collect_metrics(samples: &mut Samples) {
+    METRICS.collect(samples);
+}
+
+/// Counters stay usable after a panic.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// By pool with namespace, and image.
 #[derive(Default)]
-pub(crate) struct ImageMetrics(RefCell<BTreeMap<(String, String), Row>>);
+pub(crate) struct ImageMetrics(Mutex<BTreeMap<(String, String), Row>>);
 
 impl ImageMetrics {
     pub fn row(&self, spec: &ImageSpec) -> Row {
-        let (mut rows, mut key) = (self.0.borrow_mut(), (spec.pool.clone(), spec.image.clone()));
+        let (mut rows, mut key) = (lock(&self.0), (spec.pool.clone(), spec.image.clone()));
         if rows.len() >= IMAGES_MAX && !rows.contains_key(&key) {
-            rows.retain(|_, row| Rc::strong_count(row) > 1);
+            rows.retain(|_, row| Arc::strong_count(row) > 1);
             if rows.len() >= IMAGES_MAX {
                 key = Default::default();
             }
         }
         let row = rows.entry(key).or_default();
-        row.borrow_mut().collections_since_close = 0;
+        lock(row).collections_since_close = 0;
         row.clone()
     }
 
-    pub fn collect(&self, samples: &mut Samples) {
-        self.0.borrow_mut().retain(|_, row| {
-            let count = &mut row.borrow_mut().collections_since_close;
-            *count += u32::from(Rc::strong_count(row) == 1);
+    fn collect(&self, samples: &mut Samples) {
+        lock(&self.0).retain(|_, row| {
+            let count = &mut lock(row).collections_since_close;
+            *count += u32::from(Arc::strong_count(row) == 1);
             *count <= COLLECTIONS_AFTER_CLOSE
         });
-        for ((pool, image), row) in self.0.borrow().iter() {
+        for ((pool, image), row) in lock(&self.0).iter() {
             let (pool, namespace) = pool.split_once('/').unwrap_or((pool, ""));
-            let ImageIo { reads, writes, .. } = &*row.borrow();
+            let ImageIo { reads, writes, .. } = &*lock(row);
             for (metric, value) in [
                 (table::ceph_rbd_read_ops, reads.count()),
                 (table::ceph_rbd_read_bytes, reads.bytes),
@@ -73,9 +85,9 @@ mod tests {
         let metrics = ImageMetrics::default();
         let row = |number: usize| metrics.row(&format!("rbd/{number}").parse().unwrap());
         let open: Vec<Row> = (0..2 * IMAGES_MAX).map(row).collect();
-        assert_eq!(metrics.0.borrow().len(), IMAGES_MAX + 1);
-        assert!(Rc::ptr_eq(&row(0), &open[0]) && Rc::ptr_eq(&row(1000), &open[IMAGES_MAX]));
+        assert_eq!(lock(&metrics.0).len(), IMAGES_MAX + 1);
+        assert!(Arc::ptr_eq(&row(0), &open[0]) && Arc::ptr_eq(&row(1000), &open[IMAGES_MAX]));
         drop(open);
-        assert!(!Rc::ptr_eq(&row(1000), &row(1001)));
+        assert!(!Arc::ptr_eq(&row(1000), &row(1001)));
     }
 }

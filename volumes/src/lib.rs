@@ -25,3 +25,5 @@ pub mod shares;
 pub mod trash;
 pub mod volumes;
 pub mod watch;
+
+pub use image_metrics::collect_metrics;

@@ -31,7 +31,7 @@ impl Membership {
 
     /// Has the cluster know this machine for as long as this runs. `is_shut_out` says whether any
     /// device here is.
-    pub async fn keep(&self, is_shut_out: impl Fn() -> bool) -> Infallible {
+    pub async fn keep(&self, is_shut_out: impl AsyncFn() -> bool) -> Infallible {
         let mut said = false;
         loop {
             match self.enter().await {
@@ -69,7 +69,7 @@ impl Membership {
     }
 
     /// Returns when the lease is lost.
-    async fn stay(&self, roster: &Roster, lease: &Lease, is_shut_out: &impl Fn() -> bool) {
+    async fn stay(&self, roster: &Roster, lease: &Lease, is_shut_out: &impl AsyncFn() -> bool) {
         let mut settled = Duration::ZERO;
         while lease.check().is_ok() {
             sleep(LOOK_PERIOD).await;
@@ -81,7 +81,7 @@ impl Membership {
             if roster.is_listed(&self.name).await.is_ok_and(|listed| !listed) {
                 return;
             }
-            if is_shut_out() {
+            if is_shut_out().await {
                 continue;
             }
             let back = async {

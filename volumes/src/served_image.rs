@@ -4,7 +4,7 @@
 //! owner, and for that a client of its own for each image: owners that are pushed out are shut out
 //! as clients, so what happens to one image happens to no other.
 
-use crate::image_metrics::{ImageMetrics, Row};
+use crate::image_metrics::{METRICS, Row, lock};
 use crate::image_spec::ImageSpec;
 use crate::membership::Membership;
 use crate::opening::to_write_on;
@@ -38,7 +38,6 @@ pub struct Writers {
     /// Hears of each client that writes, where machines are watched.
     membership: Option<Rc<Membership>>,
     closing: RefCell<JoinSet<()>>,
-    metrics: ImageMetrics,
 }
 
 impl Writers {
@@ -49,13 +48,8 @@ impl Writers {
         membership: Option<Rc<Membership>>,
     ) -> Rc<Writers> {
         let machine = membership.as_ref().map_or_else(host_name, |one| one.name.clone());
-        let (closing, metrics) = Default::default();
-        Rc::new(Writers { credentials, timeout, command, machine, membership, closing, metrics })
-    }
-
-    /// Adds the I/O counters of the images that are served with these writers.
-    pub fn collect_metrics(&self, samples: &mut nacre_metrics::Samples) {
-        self.metrics.collect(samples);
+        let closing = RefCell::default();
+        Rc::new(Writers { credentials, timeout, command, machine, membership, closing })
     }
 
     async fn open(
@@ -190,7 +184,7 @@ impl ServedImage {
         let mut snapshots = image.info().snapshots.into_iter();
         let snapshot = snapshots.find(|snapshot| Some(&snapshot.name) == spec.snapshot.as_ref());
         Rc::new(ServedImage {
-            io: writers.metrics.row(&spec),
+            io: METRICS.row(&spec),
             spec,
             snapshot_id: snapshot.map(|snapshot| snapshot.id),
             ownership,
@@ -373,7 +367,7 @@ impl Export for ServedImage {
             let began = Instant::now();
             let read = self.image().read_segments(offset, u64::from(length)).await;
             let bytes = if read.is_ok() { length.into() } else { 0 };
-            self.io.borrow_mut().reads.record(began.elapsed(), bytes, read.is_err());
+            lock(&self.io).reads.record(began.elapsed(), bytes, read.is_err());
             self.notice_size();
             let segments = read.map_err(failure)?;
             let segment = |segment| match segment {
@@ -398,7 +392,7 @@ impl Export for ServedImage {
                 Err(failure) => Err(failure),
             };
             let bytes = if result.is_ok() { length } else { 0 };
-            self.io.borrow_mut().writes.record(began.elapsed(), bytes, result.is_err());
+            lock(&self.io).writes.record(began.elapsed(), bytes, result.is_err());
             result
         })
     }

@@ -1,17 +1,19 @@
 //! Shared volumes in the node daemon: each is a FUSE mount with a client instance of its own.
 //!
-//! They have their own thread, so that they do not delay block devices. The keeper holds each
+//! They have their own reactors, so that they do not delay block devices. The keeper holds each
 //! mount's `/dev/fuse` and its memory file, from which the next daemon continues.
 
 mod record;
 mod serving;
 mod table;
 
+use futures_util::future::{TryFutureExt as _, join_all, try_join_all};
+use nacre_gateway::reactors::{self, Placement};
 use nacre_node::keeper::Keeper;
 use nacre_node::mounts::Statistics;
-use nacre_node::{Call, Local, Share, ShareMount, Shares};
-use nacre_runtime::driver::block_on;
+use nacre_node::{Call, Local, Refusal, Share, ShareMount, Shares};
 use nacre_runtime::tls::Credentials;
+use record::Place;
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::OwnedFd;
@@ -21,6 +23,7 @@ use std::time::Duration;
 use table::Table;
 
 /// What all shares of a daemon have in common.
+#[derive(Clone)]
 pub struct SharesConfig {
     /// Has one entry for each share. A reboot must clear it.
     pub folder: PathBuf,
@@ -33,7 +36,11 @@ pub struct SharesConfig {
 
 /// The shares of this host. Cheap to clone.
 #[derive(Clone)]
-pub struct ClusterShares(Local<Table>);
+pub struct ClusterShares {
+    /// One for each reactor.
+    tables: Vec<Local<Table>>,
+    placement: Placement,
+}
 
 impl ClusterShares {
     /// Starts to adopt the previous daemon's shares, and takes their descriptors out of `found`.
@@ -42,45 +49,72 @@ impl ClusterShares {
         keeper: Keeper,
         found: &mut BTreeMap<String, OwnedFd>,
     ) -> io::Result<ClusterShares> {
-        let own = found.extract_if(.., |name, _| name.starts_with(record::KEY_PREFIX)).collect();
-        let (sender, started) = std::sync::mpsc::channel();
-        let serve = async move || {
-            // The receiver waits just below.
-            let _ = sender.send(Table::start(config, keeper, own).map(Local::new));
-            std::future::pending::<()>().await;
+        let mut own: BTreeMap<_, _> =
+            found.extract_if(.., |name, _| name.starts_with(record::KEY_PREFIX)).collect();
+        let (records, count) = (Place::all(&config.folder)?, reactors::count()?);
+        let placement = Placement::new(count);
+        let common = (config, keeper, placement.clone());
+        let start = |number: usize| {
+            let (config, keeper, placement) = common.clone();
+            let setup = async move || Local::new(Table::new(config, keeper, placement));
+            reactors::spawn(format!("shares-{number}"), setup)
         };
-        std::thread::Builder::new().name("shares".into()).spawn(move || block_on(serve()))?;
-        let failed = |_| io::Error::other("cannot start the thread for shared volumes");
-        started.recv().map_err(failed)?.map(ClusterShares)
+        let tables = (0..count).map(start).collect::<io::Result<_>>()?;
+        let shares = ClusterShares { tables, placement };
+        for (place, record) in records {
+            let [state, device] = place.keys().map(|key| own.remove(&key));
+            let path = record.mount.path.clone();
+            // A reactor starts its calls in order, so every later call finds the entry.
+            drop(shares.call(&path, |table, _| async move {
+                let entry = table.add(place, record);
+                tokio::task::spawn_local(table.adopt(entry, state.zip(device)));
+                Ok(())
+            }));
+        }
+        Ok(shares)
     }
 
     /// Writes buffers back and stops serving. The mounts stay, for the next daemon.
     pub async fn stop(&self) {
-        let stopped = self.0.call(async |table: Rc<Table>| {
+        let stop = async |table: Rc<Table>| {
             table.stop().await;
             Ok(())
-        });
-        // If the thread is gone, it serves nothing.
-        let _ = stopped.await;
+        };
+        // If a thread is gone, it serves nothing.
+        join_all(self.tables.iter().map(|table| table.call(stop))).await;
+    }
+
+    /// Starts `work` on the reactor of a mount path.
+    fn call<T: Send + 'static, F: Future<Output = Result<T, Refusal>> + 'static>(
+        &self,
+        path: &Path,
+        work: impl FnOnce(Rc<Table>, PathBuf) -> F + Send + 'static,
+    ) -> Call<'static, T> {
+        let (assignment, path) = (self.placement.assign(table::key(path)), path.to_owned());
+        self.tables[assignment.reactor()].call(move |table| async move {
+            let _assignment = assignment;
+            work(table, path).await
+        })
     }
 }
 
 impl Shares for ClusterShares {
     fn mount(&self, request: ShareMount) -> Call<'_, Share> {
-        self.0.call(async move |table: Rc<Table>| table.mount(request).await)
+        let path = request.path.clone();
+        self.call(&path, |table, _| table.mount(request))
     }
 
     fn unmount(&self, path: &Path) -> Call<'_, ()> {
-        let path = path.to_owned();
-        self.0.call(async move |table: Rc<Table>| table.unmount(&path).await)
+        self.call(path, |table, path| async move { table.unmount(&path).await })
     }
 
     fn statistics(&self, path: &Path) -> Call<'_, Statistics> {
-        let path = path.to_owned();
-        self.0.call(async move |table: Rc<Table>| table.statistics(&path).await)
+        self.call(path, |table, path| async move { table.statistics(&path).await })
     }
 
     fn list(&self) -> Call<'_, Vec<Share>> {
-        self.0.call(async |table: Rc<Table>| Ok(table.list()))
+        let list = async |table: Rc<Table>| Ok(table.list());
+        let lists = try_join_all(self.tables.iter().map(|table| table.call(list)));
+        Box::pin(lists.map_ok(|lists| lists.into_iter().flatten().collect()))
     }
 }

@@ -6,6 +6,7 @@
 mod block;
 mod errno;
 pub mod listener;
+pub mod reactors;
 mod size;
 
 pub use block::{

@@ -14,6 +14,11 @@ pub trait Exports {
     fn lookup<'a>(&'a self, name: &'a str)
     -> ExportFuture<'a, Result<Rc<dyn Export>, ExportError>>;
 
+    /// The name that all aliases of an export share. It selects the export's reactor.
+    fn canonical_name(&self, name: &str) -> String {
+        name.to_owned()
+    }
+
     /// The exports to show to a client that asks for a list.
     fn list(&self) -> ExportFuture<'_, Result<Vec<ExportInfo>, ExportError>>;
 }

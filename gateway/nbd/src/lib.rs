@@ -19,8 +19,8 @@
 //! - A request that was started runs to its end, also when its client is gone: no write is torn by
 //!   a disconnect.
 //!
-//! Everything runs on one `current_thread` runtime inside a `LocalSet`: exports are `Rc`, and no
-//! locks are needed.
+//! An export and all its connections run on one `current_thread` runtime inside a `LocalSet`, so
+//! exports are `Rc`. [`Server::with_reactors`] spreads exports over several such threads.
 
 mod config;
 mod export;
@@ -31,5 +31,5 @@ mod stats;
 
 pub use config::{Config, ConfigError};
 pub use export::{ExportError, ExportInfo, Exports};
-pub use server::{Server, StopHandle};
+pub use server::{Reactor, Server, StopHandle};
 pub use stats::Stats;

@@ -4,6 +4,10 @@
 //! tasks on the current `LocalSet`. [`Server::stop`] (or a [`StopHandle`], from any thread) closes
 //! the listeners, lets every connection finish the requests it has begun, and closes it.
 
+mod reactor;
+
+pub use reactor::Reactor;
+
 use std::cell::Cell;
 use std::future::Future;
 use std::net::SocketAddr;
@@ -23,6 +27,7 @@ use crate::export::Exports;
 use crate::session::budget::ServerBudget;
 use crate::session::{SessionContext, serve};
 use crate::stats::{Counters, Stats};
+use reactor::{Reactors, Socket};
 
 /// Buffer of a UNIX socket in either direction: a queue of 32 reads of 128 KiB. TCP's buffers are
 /// left alone: setting them would switch off their growth.
@@ -36,10 +41,12 @@ pub struct Server {
 
 struct Shared {
     exports: Rc<dyn Exports>,
-    config: Rc<Config>,
-    budget: Rc<ServerBudget>,
-    counters: Rc<Counters>,
+    config: Arc<Config>,
+    budget: Arc<ServerBudget>,
+    counters: Arc<Counters>,
     stop: Arc<watch::Sender<bool>>,
+    /// `None` if this thread is the only one.
+    reactors: Option<Rc<Reactors>>,
     /// Listeners and connections there are.
     tasks: Cell<usize>,
     task_ended: Notify,
@@ -59,12 +66,27 @@ impl StopHandle {
 impl Server {
     /// A server of `exports`, not listening yet.
     pub fn new(exports: Rc<dyn Exports>, config: Config) -> Result<Server, ConfigError> {
+        Server::with_reactors(exports, config, Vec::new())
+    }
+
+    /// A server that spreads exports over the calling thread and `others`. The bounds of `config`
+    /// apply to all of them together. Connections from [`Server::serve_stream`] do not move.
+    pub fn with_reactors(
+        exports: Rc<dyn Exports>,
+        config: Config,
+        mut others: Vec<Reactor>,
+    ) -> Result<Server, ConfigError> {
         config.validate()?;
+        let reactors = (!others.is_empty()).then(|| {
+            others.insert(0, Reactor::new(Rc::clone(&exports)));
+            Rc::new(Reactors::new(others))
+        });
         let shared = Shared {
+            reactors,
             exports,
             budget: ServerBudget::new(config.server_bytes_max),
-            config: Rc::new(config),
-            counters: Rc::default(),
+            config: Arc::new(config),
+            counters: Arc::default(),
             stop: Arc::new(watch::Sender::new(false)),
             tasks: Cell::new(0),
             task_ended: Notify::new(),
@@ -86,7 +108,7 @@ impl Server {
                 // The kernel lowers them to its limit; smaller ones are slower, nothing else.
                 let _ = options.set_send_buffer_size(UNIX_BUFFER_BYTES);
                 let _ = options.set_recv_buffer_size(UNIX_BUFFER_BYTES);
-                server.serve_stream(stream, format!("{name}#{number}"));
+                server.serve_socket(stream, format!("{name}#{number}"));
             }
         });
         Ok(())
@@ -111,7 +133,7 @@ impl Server {
             let name = format!("tcp:{local}");
             while let Some((stream, peer)) = server.accept(&name, || listener.accept()).await {
                 match tune_tcp(&stream) {
-                    Ok(()) => server.serve_stream(stream, peer.to_string()),
+                    Ok(()) => server.serve_socket(stream, peer.to_string()),
                     Err(error) => tracing::warn!(%peer, %error, "cannot set up the connection"),
                 }
             }
@@ -122,9 +144,20 @@ impl Server {
     /// Serves one connection that is there already. `peer` names it in the log.
     pub fn serve_stream<S: AsyncRead + AsyncWrite + Unpin + 'static>(
         &self,
-        stream: S,
+        mut stream: S,
         peer: String,
     ) {
+        self.admit(peer, async move |context| drop(serve(context, &mut stream, None).await));
+    }
+
+    fn serve_socket(&self, socket: impl Socket, peer: String) {
+        match self.shared.reactors.clone() {
+            Some(all) => self.admit(peer, async move |context| all.serve(context, socket).await),
+            None => self.serve_stream(socket, peer),
+        }
+    }
+
+    fn admit(&self, peer: String, session: impl AsyncFnOnce(SessionContext) + 'static) {
         let shared = &self.shared;
         let connections_max = shared.config.connections_max as u64;
         if shared.counters.read().connections >= connections_max {
@@ -141,16 +174,17 @@ impl Server {
         });
         let context = SessionContext {
             exports: Rc::clone(&shared.exports),
-            config: Rc::clone(&shared.config),
-            budget: Rc::clone(&shared.budget),
-            counters: Rc::clone(&shared.counters),
+            config: Arc::clone(&shared.config),
+            budget: Arc::clone(&shared.budget),
+            counters: Arc::clone(&shared.counters),
             stop: shared.stop.subscribe(),
             peer,
+            reactor: None,
         };
-        let counted = CountedConnection(Rc::clone(&shared.counters));
+        let counted = CountedConnection(Arc::clone(&shared.counters));
         self.spawn(async move {
             let _counted = counted;
-            serve(context, stream).await;
+            session(context).await;
         });
     }
 
@@ -231,7 +265,7 @@ impl Drop for RunningTask {
 }
 
 /// Notes the end of a connection, however it ends.
-struct CountedConnection(Rc<Counters>);
+struct CountedConnection(Arc<Counters>);
 
 impl Drop for CountedConnection {
     fn drop(&mut self) {

@@ -9,7 +9,9 @@ mod output;
 mod transmission;
 
 use std::rc::Rc;
+use std::sync::Arc;
 
+use nacre_gateway::reactors::Placement;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch;
 
@@ -17,19 +19,23 @@ use crate::config::Config;
 use crate::export::Exports;
 use crate::stats::Counters;
 use budget::ServerBudget;
-use handshake::{Handshake, Outcome};
+pub(crate) use handshake::Moved;
+use handshake::{Handshake, Negotiated, Outcome};
 use transmission::Transmission;
 
 /// What a connection knows of its server.
+#[derive(Clone)]
 pub(crate) struct SessionContext {
     pub(crate) exports: Rc<dyn Exports>,
-    pub(crate) config: Rc<Config>,
-    pub(crate) budget: Rc<ServerBudget>,
-    pub(crate) counters: Rc<Counters>,
+    pub(crate) config: Arc<Config>,
+    pub(crate) budget: Arc<ServerBudget>,
+    pub(crate) counters: Arc<Counters>,
     /// Becomes true when the server stops.
     pub(crate) stop: watch::Receiver<bool>,
     /// Who is at the other end, for the log.
     pub(crate) peer: String,
+    /// The table of reactors and the number of this one, if the connection can move.
+    pub(crate) reactor: Option<(Placement, usize)>,
 }
 
 impl SessionContext {
@@ -39,29 +45,42 @@ impl SessionContext {
     }
 }
 
-/// Serves a connection until it ends.
+/// Serves a connection until it ends, or has to continue on another reactor.
 pub(crate) async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     context: SessionContext,
-    mut stream: S,
-) {
+    stream: &mut S,
+    moved: Option<Moved>,
+) -> Option<Moved> {
     let peer = context.peer.as_str();
     let handshake = tokio::select! {
         biased;
-        () = context.stopped() => return,
-        outcome = Handshake::new(&context, &mut stream).run() => outcome,
+        () = context.stopped() => return None,
+        outcome = Handshake::new(&context, &mut *stream).run(moved) => outcome,
     };
-    let (name, negotiated) = match handshake {
-        Ok(Outcome::Transmission { name, negotiated }) => (name, negotiated),
-        Ok(Outcome::Ended) => {
-            return tracing::debug!(peer, "connection ended during the handshake");
+    match handshake {
+        Ok(Outcome::Transmission { name, negotiated, assignment }) => {
+            transmit(&context, stream, &name, negotiated).await;
+            drop(assignment);
         }
+        Ok(Outcome::Moved(moved)) => return Some(moved),
+        Ok(Outcome::Ended) => tracing::debug!(peer, "connection ended during the handshake"),
         Err(error) if error.is_io() => {
-            return tracing::debug!(peer, %error, "connection lost during the handshake");
+            tracing::debug!(peer, %error, "connection lost during the handshake");
         }
-        Err(error) => return tracing::warn!(peer, %error, "connection closed during the handshake"),
-    };
+        Err(error) => tracing::warn!(peer, %error, "connection closed during the handshake"),
+    }
+    None
+}
+
+async fn transmit<S: AsyncRead + AsyncWrite + Unpin>(
+    context: &SessionContext,
+    stream: &mut S,
+    name: &str,
+    negotiated: Negotiated,
+) {
+    let peer = context.peer.as_str();
     tracing::info!(peer, export = name, "attached");
-    let closed = Transmission::new(&context, &mut stream, negotiated).run(context.stopped()).await;
+    let closed = Transmission::new(context, &mut *stream, negotiated).run(context.stopped()).await;
     if closed.is_violation() {
         tracing::warn!(peer, export = name, reason = %closed, "closed");
     } else {

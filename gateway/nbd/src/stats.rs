@@ -1,6 +1,6 @@
 //! Counters for the gateway's metrics: what was asked, what it moved, what failed.
 
-use std::cell::Cell;
+use std::sync::{Mutex, PoisonError};
 
 /// A reading of a server's counters since its start, except for the two that say what is there now.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,18 +26,16 @@ pub struct Stats {
     pub written_bytes: u64,
 }
 
-/// The live counters; one thread, so plain cells.
+/// The live counters of all reactors.
 #[derive(Debug, Default)]
-pub(crate) struct Counters(Cell<Stats>);
+pub(crate) struct Counters(Mutex<Stats>);
 
 impl Counters {
     pub(crate) fn update(&self, change: impl FnOnce(&mut Stats)) {
-        let mut stats = self.0.get();
-        change(&mut stats);
-        self.0.set(stats);
+        change(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
     pub(crate) fn read(&self) -> Stats {
-        self.0.get()
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

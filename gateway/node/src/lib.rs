@@ -32,7 +32,7 @@ pub use joined::{Joined, Step};
 pub use kernel::Driver;
 pub use local::Local;
 pub use mounts::Mounts;
-pub use node::{Config, Node};
+pub use node::{Config, Node, NodeGroup};
 pub use refusal::{Kind, Refusal};
 pub use shares::{Share, ShareMount, Shares};
 pub use volumes::{

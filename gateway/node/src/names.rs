@@ -4,6 +4,10 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Component, Path, PathBuf};
+use std::sync::Mutex;
+
+/// Each change takes several system calls, and reactors share directories and pass names on.
+static CHANGING: Mutex<()> = Mutex::new(());
 
 /// Where a volume's link is. `None` for a name that would lead elsewhere.
 fn place(folder: &Path, name: &str) -> Option<PathBuf> {
@@ -14,6 +18,7 @@ fn place(folder: &Path, name: &str) -> Option<PathBuf> {
 
 pub(crate) fn link(folder: &Path, name: &str, device: &Path) -> io::Result<()> {
     let path = place(folder, name).ok_or_else(|| io::Error::other("no name for a file"))?;
+    let _changing = CHANGING.lock();
     if let Some(parent) = path.parent() {
         fs::create_dir_all(parent)?;
         for folder in [folder, parent] {
@@ -29,6 +34,7 @@ pub(crate) fn link(folder: &Path, name: &str, device: &Path) -> io::Result<()> {
 /// Takes a link away, if it still leads to that device.
 pub(crate) fn unlink(folder: &Path, name: &str, device: &Path) {
     let Some(path) = place(folder, name) else { return };
+    let _changing = CHANGING.lock();
     if fs::read_link(&path).is_ok_and(|target| target == device) {
         let _ = fs::remove_file(&path);
         // The pool's folder, if that was its last.

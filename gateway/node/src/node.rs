@@ -9,6 +9,10 @@
 //! A daemon may die between any two steps. The next one finds the record and looks what is there: a
 //! device means that somebody may use it, so it goes on; without one the rest is taken away.
 
+mod group;
+
+pub use group::NodeGroup;
+
 use crate::abortable::Abortable;
 use crate::attached::{Attached, Served, Stage, follow_size, now_ms};
 use crate::disk::{Disk, Disks};
@@ -20,7 +24,8 @@ use crate::record::{Place, Record};
 use crate::stray::release_file;
 use crate::{Attach, Device, Kind, Refusal, names};
 use nacre_fuse::{Connection, mount_file, open_device, unmount_file};
-use std::cell::RefCell;
+use nacre_gateway::reactors::Assignment;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::io;
 use std::mem::ManuallyDrop;
@@ -60,6 +65,7 @@ pub struct Node {
     keeper: Keeper,
     slots: RefCell<BTreeMap<String, Rc<Slot>>>,
     stop: watch::Sender<bool>,
+    group: OnceCell<NodeGroup>,
 }
 
 /// What there is of one volume, or may be in a moment.
@@ -68,6 +74,8 @@ struct Slot {
     /// Held by whoever changes it.
     turn: Mutex<()>,
     device: RefCell<Option<Attached>>,
+    /// Keeps the calls for this volume on this node of its group.
+    _assignment: Option<Assignment>,
 }
 
 impl Slot {
@@ -111,19 +119,29 @@ impl Node {
     ) -> io::Result<Rc<Node>> {
         std::fs::create_dir_all(&config.folder)?;
         let records = Place::all(&config.folder)?;
-        let (slots, stop) = (RefCell::default(), watch::Sender::new(false));
-        let node = Rc::new(Node { config, disks, keeper, slots, stop });
+        let node = Node::new(config, disks, keeper);
         for (place, record) in records {
-            let (name, descriptor) = (record.name.clone(), found.remove(&place.key()));
-            if let Err(error) = node.take_over(place, record, descriptor) {
-                // The others are not to suffer for it.
-                tracing::error!(volume = name, %error, "cannot be taken over");
-            }
+            let descriptor = found.remove(&place.key());
+            node.adopt(place, record, descriptor);
         }
         for (unknown, _) in found {
             node.forget(&unknown);
         }
         Ok(node)
+    }
+
+    /// A node without devices, for a [`NodeGroup`].
+    pub fn new(config: Config, disks: Rc<dyn Disks>, keeper: Keeper) -> Rc<Node> {
+        let (slots, stop) = (RefCell::default(), watch::Sender::new(false));
+        Rc::new(Node { config, disks, keeper, slots, stop, group: OnceCell::new() })
+    }
+
+    fn adopt(self: &Rc<Node>, place: Place, record: Record, descriptor: Option<OwnedFd>) {
+        let name = record.name.clone();
+        if let Err(error) = self.take_over(place, record, descriptor) {
+            // The others are not to suffer for it.
+            tracing::error!(volume = name, %error, "cannot be taken over");
+        }
     }
 
     fn take_over(
@@ -142,7 +160,8 @@ impl Node {
             tracing::info!(volume = record.name, "cleaning up after an interrupted attach");
             drop(descriptor);
             if self.remove_rest(&place).is_err() {
-                spawn_local(self.clone().remove_rest_later(place, record.volume));
+                let slot = self.slot(&record.volume);
+                spawn_local(self.clone().remove_rest_later(slot, place, record.volume));
             }
             return Ok(());
         };
@@ -270,11 +289,18 @@ impl Node {
         })
     }
 
+    /// In a group, the caller must have the volume's assignment to this node.
     fn slot(&self, volume: &str) -> Rc<Slot> {
+        self.prune_slots();
+        let assign = || self.group.get().map(|group| group.placement.assign(volume));
+        let new = || Rc::new(Slot { _assignment: assign(), ..Slot::default() });
+        self.slots.borrow_mut().entry(volume.into()).or_insert_with(new).clone()
+    }
+
+    fn prune_slots(&self) {
         let mut slots = self.slots.borrow_mut();
         // Those that hold nothing and that nobody is about to change.
         slots.retain(|_, slot| Rc::strong_count(slot) > 1 || slot.device.borrow().is_some());
-        slots.entry(volume.into()).or_default().clone()
     }
 
     /// See [`Devices::attach`](crate::Devices::attach).
@@ -418,6 +444,13 @@ impl Node {
     /// `name` now belongs to the volume `owner`. Another device that still has it, because its
     /// image was renamed or removed, is listed under its volume id from now on.
     fn release_name(&self, name: &str, owner: &str) {
+        self.release_name_here(name, owner);
+        if let Some(group) = self.group.get() {
+            group.release_name(name, owner);
+        }
+    }
+
+    fn release_name_here(&self, name: &str, owner: &str) {
         for (_, slot) in self.slots.borrow().iter().filter(|(volume, _)| *volume != owner) {
             let mut device = slot.device.borrow_mut();
             if let Some(device) = device.as_mut().filter(|device| device.record.name == name) {
@@ -475,8 +508,7 @@ impl Node {
     }
 
     /// For a file that a former daemon's `losetup` still has open.
-    async fn remove_rest_later(self: Rc<Node>, place: Place, volume: String) {
-        let slot = self.slot(&volume);
+    async fn remove_rest_later(self: Rc<Node>, slot: Rc<Slot>, place: Place, volume: String) {
         let _turn = slot.turn.lock().await;
         if slot.device.borrow().is_some() {
             return;

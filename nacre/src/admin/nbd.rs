@@ -12,19 +12,23 @@ use crate::cli::examples;
 use crate::metrics::gateways;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
+use futures_util::future::join_all;
 use nacre_client::image::Ownership;
 use nacre_client::{Cluster, ErrorCode, Image, OpError, OpenOptions};
-use nacre_gateway::{Export, ExportFuture};
-use nacre_nbd::{ExportError, ExportInfo, Exports, Server};
-use nacre_runtime::driver::{block_on, connect};
+use nacre_gateway::{Export, ExportFuture, reactors};
+use nacre_nbd::{ExportError, ExportInfo, Exports, Reactor, Server};
+use nacre_node::Local;
+use nacre_runtime::driver::{Connection, block_on, connect};
+use nacre_runtime::tls::Credentials;
 use nacre_volumes::image_spec::ImageSpec;
 use nacre_volumes::opening::to_read;
 use nacre_volumes::served_image::{ServedImage, Writers};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
+use std::time::Duration;
 
 const COMMAND: &str = "nbd serve";
 #[derive(Subcommand)]
@@ -66,24 +70,22 @@ impl NbdCommand {
         if let Some(warning) = exposure(&args.listen).filter(|_| !args.unencrypted) {
             tracing::warn!("{warning}");
         }
-        let credentials = context.credentials()?;
-        let timeout = context.timeout;
+        let settings = Settings {
+            credentials: context.credentials()?,
+            timeout: context.timeout,
+            default: args.default,
+            ownership: if args.shared { Ownership::Shared } else { Ownership::Alone },
+        };
+        let others = (1..reactors::count()?).map(|number| settings.clone().spawn(number));
+        let (reactors, others): (Vec<Reactor>, Vec<Local<Images>>) =
+            others.collect::<anyhow::Result<_>>()?;
         block_on(async move {
-            let connection = connect(credentials.clone(), timeout).await?.with_workers()?;
-            let cluster = connection.cluster();
+            let images = settings.connect().await?;
             // Answers now or says why not: a gateway that cannot reach its cluster should not look
             // as if it served.
-            cluster.osdmap().await.context("cannot serve")?;
-            let ownership = if args.shared { Ownership::Shared } else { Ownership::Alone };
-            let writers = Writers::new(credentials, timeout, COMMAND, None);
-            let exports = Images {
-                cluster,
-                default: args.default,
-                open: RefCell::default(),
-                ownership,
-                writers: writers.clone(),
-            };
-            let server = Server::new(Rc::new(exports), nacre_nbd::Config::default())?;
+            images.cluster.osdmap().await.context("cannot serve")?;
+            let config = nacre_nbd::Config::default();
+            let server = Server::with_reactors(images.clone(), config, reactors)?;
             for path in &args.unix {
                 server.serve_unix(path).await?;
                 tracing::info!("serving on {}", path.display());
@@ -92,19 +94,20 @@ impl NbdCommand {
                 let local = server.serve_tcp(*address).await?;
                 tracing::info!("serving on {local}");
             }
-            let pusher = gateways::nbd(
-                connection.cluster(),
-                &args.listen,
-                &args.unix,
-                server.clone(),
-                writers.clone(),
-            );
+            let pusher =
+                gateways::nbd(images.cluster.clone(), &args.listen, &args.unix, server.clone());
             let _ = sd_notify::notify(false, &[sd_notify::NotifyState::Ready]);
             crate::daemon::shutdown().await;
             server.stop().await;
-            writers.closed().await;
+            let close = async |images: Rc<Images>| {
+                images.writers.closed().await;
+                images.disconnect().await;
+                Ok(())
+            };
+            let closed = join_all(others.iter().map(|images| images.call(close)));
+            tokio::join!(images.writers.closed(), closed);
             pusher.finish().await;
-            connection.shutdown().await;
+            images.disconnect().await;
             Ok(())
         })?
     }
@@ -120,8 +123,40 @@ fn exposure(addresses: &[SocketAddr]) -> Option<String> {
     ))
 }
 
-/// The cluster's images. Those in use are open once, for all connections.
+/// What all reactors have in common.
+#[derive(Clone)]
+struct Settings {
+    credentials: Credentials,
+    timeout: Duration,
+    default: Option<ImageSpec>,
+    ownership: Ownership,
+}
+
+impl Settings {
+    /// Sets up the calling thread, without waiting for the cluster.
+    async fn connect(self) -> anyhow::Result<Rc<Images>> {
+        let connection = connect(self.credentials.clone(), self.timeout).await?.with_workers()?;
+        Ok(Rc::new(Images {
+            cluster: connection.cluster(),
+            connection: Cell::new(Some(connection)),
+            default: self.default,
+            open: RefCell::default(),
+            ownership: self.ownership,
+            writers: Writers::new(self.credentials, self.timeout, COMMAND, None),
+        }))
+    }
+
+    fn spawn(self, number: usize) -> anyhow::Result<(Reactor, Local<Images>)> {
+        reactors::spawn(format!("reactor-{number}"), async move || {
+            let images = self.connect().await?;
+            anyhow::Ok((Reactor::new(images.clone()), Local::new(images)))
+        })?
+    }
+}
+
+/// The cluster's images, for one reactor. Those in use are open once, for all connections.
 struct Images {
+    connection: Cell<Option<Connection>>,
     cluster: Cluster,
     default: Option<ImageSpec>,
     open: RefCell<HashMap<String, Weak<ServedImage>>>,
@@ -130,6 +165,12 @@ struct Images {
 }
 
 impl Images {
+    async fn disconnect(&self) {
+        if let Some(connection) = self.connection.take() {
+            connection.shutdown().await;
+        }
+    }
+
     async fn find(&self, name: &str) -> Result<Rc<dyn Export>, ExportError> {
         let spec = match (name, &self.default) {
             ("", Some(default)) => default.clone(),
@@ -197,7 +238,7 @@ impl Exports for Images {
     ) -> ExportFuture<'a, Result<Rc<dyn Export>, ExportError>> {
         Box::pin(async move {
             // The handshake must end by itself, also where the open image will wait for ever.
-            let limit = self.cluster.timeout().unwrap_or(std::time::Duration::from_secs(30));
+            let limit = self.cluster.timeout().unwrap_or(Duration::from_secs(30));
             match tokio::time::timeout(limit, self.find(name)).await {
                 Ok(found) => found,
                 Err(_) => {
@@ -205,6 +246,13 @@ impl Exports for Images {
                 }
             }
         })
+    }
+
+    fn canonical_name(&self, name: &str) -> String {
+        match (name, &self.default) {
+            ("", Some(default)) => default.to_string(),
+            _ => name.to_owned(),
+        }
     }
 
     fn list(&self) -> ExportFuture<'_, Result<Vec<ExportInfo>, ExportError>> {

@@ -3,13 +3,11 @@
 use super::Pusher;
 use nacre_client::Cluster;
 use nacre_metrics::{Source, table};
-use nacre_node::{Condition, Node};
+use nacre_node::{Condition, Devices as _, NodeGroup};
 use nacre_runtime::host::host_name;
 use nacre_s3::SharedState;
-use nacre_volumes::served_image::Writers;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
 use std::sync::Arc;
 
 /// `HOST:PORT` of the first address, or else `HOST:PATH`.
@@ -32,7 +30,6 @@ pub fn nbd(
     listen: &[SocketAddr],
     sockets: &[PathBuf],
     server: nacre_nbd::Server,
-    writers: Rc<Writers>,
 ) -> Pusher {
     let name = name(listen, sockets.first().map(PathBuf::as_path));
     Pusher::start(cluster, Source::Nbd, &name, move |samples| {
@@ -57,19 +54,15 @@ pub fn nbd(
         ] {
             samples.add_u64(table::nacre_nbd_requests_total, &[operation], count);
         }
-        writers.collect_metrics(samples);
+        nacre_volumes::collect_metrics(samples);
     })
 }
 
-pub fn node(
-    cluster: Cluster,
-    name: Option<String>,
-    node: Rc<Node>,
-    writers: Rc<Writers>,
-) -> Pusher {
-    Pusher::start(cluster, Source::Node, &name.unwrap_or_else(host_name), move |samples| {
+pub fn node(cluster: Cluster, name: Option<String>, node: NodeGroup) -> Pusher {
+    let name = name.unwrap_or_else(host_name);
+    Pusher::start_async(cluster, Source::Node, &name, async move |samples| {
         let (mut good, mut waiting, mut lost) = (0, 0, 0);
-        for device in node.list() {
+        for device in node.list().await.unwrap_or_default() {
             match device.condition {
                 Condition::Good => good += 1,
                 Condition::Waiting { .. } => waiting += 1,
@@ -79,7 +72,7 @@ pub fn node(
         for (state, count) in [("good", good), ("waiting", waiting), ("lost", lost)] {
             samples.add(table::nacre_node_devices, &[state], count);
         }
-        writers.collect_metrics(samples);
+        nacre_volumes::collect_metrics(samples);
         nacre_csi::collect_metrics(samples);
     })
 }

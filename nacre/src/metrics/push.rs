@@ -28,6 +28,16 @@ impl Pusher {
         name: &str,
         collect: impl Fn(&mut Samples) + 'static,
     ) -> Pusher {
+        Pusher::start_async(cluster, source, name, async move |samples| collect(samples))
+    }
+
+    /// The same for samples that come from other threads.
+    pub fn start_async(
+        cluster: Cluster,
+        source: Source,
+        name: &str,
+        collect: impl AsyncFn(&mut Samples) + 'static,
+    ) -> Pusher {
         static INSTANCE: OnceLock<u64> = OnceLock::new();
         let instance = *INSTANCE.get_or_init(|| cluster.random());
         let name = name[..name.floor_char_boundary(LABEL_BYTES_MAX)].into();
@@ -52,7 +62,7 @@ impl Drop for Pusher {
     }
 }
 
-async fn run(cluster: Cluster, empty: Report, collect: impl Fn(&mut Samples)) {
+async fn run(cluster: Cluster, empty: Report, collect: impl AsyncFn(&mut Samples)) {
     let mut ticks = tokio::time::interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut last_error = None;
@@ -60,7 +70,7 @@ async fn run(cluster: Cluster, empty: Report, collect: impl Fn(&mut Samples)) {
         ticks.tick().await;
         let mut samples = Samples::default();
         process::collect(&mut samples);
-        collect(&mut samples);
+        collect(&mut samples).await;
         let json = Command::Push(Report { samples: Some(samples), ..empty.clone() }).to_json();
         if let Err(error) = cluster.ask_monitors(&json, PERIOD).await
             && error.code != ErrorCode::TimedOut

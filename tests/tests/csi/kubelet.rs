@@ -3,6 +3,7 @@
 use anyhow::{Context as _, Result, bail};
 use nacre_csi::proto::*;
 use nacre_tests::cluster::{Cluster, alone, send_signal, wait_for};
+use nacre_tests::node::with_reactors;
 use nacre_tests::tool::{installed, run};
 use prost::Message;
 use serde_json::Value;
@@ -403,7 +404,7 @@ fn type_command(cluster: &Cluster, command: &str) -> Result<String> {
 fn spawn(cluster: &Cluster, program: &Path, arguments: &[&str]) -> Result<Process> {
     let log: File = File::options().create(true).append(true).open(cluster.path("log"))?;
     let mut command: Command = Command::new(program);
-    command.args(arguments).current_dir(cluster.path(""));
+    with_reactors(&mut command).args(arguments).current_dir(cluster.path(""));
     command.env("NACRE_CLUSTER", cluster.path(CREDENTIAL)).env("NACRE_DRIVER", "loop");
     Ok(Process(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?))
 }

@@ -166,6 +166,36 @@ fn a_restart_of_the_node_daemon_is_only_a_pause() -> Result<()> {
 }
 
 #[test]
+fn volumes_on_several_reactors_survive_restarts() -> Result<()> {
+    let Some(site) = Site::with_file_system()? else { return Ok(()) };
+    let (mut node, shared) = (site.node("a")?, usage("", Mode::MultiNodeMultiWriter));
+    let mut pods = Vec::new();
+    for name in ["one", "two", "three"] {
+        site.cluster.line(&format!("fs subvolume create files {name} --size 20M"))?;
+        let volume = Volume { volume_id: format!("fs:files/{name}"), ..Volume::default() };
+        node.stage(&volume, &shared)?;
+        node.publish(&volume, &shared, name, false)?;
+        pods.push((name, volume));
+    }
+    for round in [2, 3] {
+        for (name, _) in &pods {
+            fs::write(node.path(name).join(round.to_string()), name)?;
+        }
+        restart(&mut node, round)?;
+    }
+    for (name, volume) in &pods {
+        for file in ["2", "3"] {
+            assert_eq!(fs::read_to_string(node.path(name).join(file))?, *name);
+        }
+        node.stage(volume, &shared)?;
+        node.unpublish(volume, name)?;
+        node.unstage(volume)?;
+    }
+    let is_empty = || Ok(fs::read_dir(node.path("state/shares"))?.count() == 0);
+    wait_for("the shares to end", TIMEOUT, is_empty)
+}
+
+#[test]
 #[ignore = "takes minutes"]
 fn a_hundred_restarts_under_fio() -> Result<()> {
     with_pods(|_, first, second| restart_under_fio(100, first, second))

@@ -1,22 +1,21 @@
-//! The shares of this host, and the calls that add and remove them.
+//! The shares of one reactor, and the calls that add and remove them.
 
 use super::SharesConfig;
 use super::record::{Place, Record};
 use super::serving::{Entry, Phase};
 use nacre_fuse::protocol::{Errno, ROOT};
 use nacre_fuse::{FileSystem as _, Unmount, mount_minor, unmount};
+use nacre_gateway::reactors::{Assignment, Placement};
 use nacre_node::keeper::Keeper;
 use nacre_node::mounts::Statistics;
 use nacre_node::{Kind, Refusal, Share, ShareMount, aside};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
-use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::task::spawn_local;
 use tokio::time::timeout;
 
 /// Each takes two of the keeper's 10,000 descriptors, and its own connections.
@@ -28,7 +27,9 @@ pub(super) struct Table {
     pub config: SharesConfig,
     pub keeper: Keeper,
     pub is_stopping: watch::Sender<bool>,
-    entries: RefCell<BTreeMap<Place, Rc<Entry>>>,
+    /// By mount path, for all reactors.
+    placement: Placement,
+    entries: RefCell<BTreeMap<Place, (Rc<Entry>, Assignment)>>,
     /// The paths with a call in progress.
     busy: RefCell<BTreeSet<PathBuf>>,
 }
@@ -44,26 +45,22 @@ pub(super) fn failed(path: &Path, error: io::Error) -> Refusal {
     }
 }
 
+/// The same for all spellings of a path that compare equal.
+pub(super) fn key(path: &Path) -> PathBuf {
+    path.components().collect()
+}
+
 impl Table {
-    pub fn start(
-        config: SharesConfig,
-        keeper: Keeper,
-        mut found: BTreeMap<String, OwnedFd>,
-    ) -> io::Result<Rc<Table>> {
-        let records = Place::all(&config.folder)?;
+    pub fn new(config: SharesConfig, keeper: Keeper, placement: Placement) -> Rc<Table> {
         let (is_stopping, entries, busy) = Default::default();
-        let table = Rc::new(Table { config, keeper, is_stopping, entries, busy });
-        for (place, record) in records {
-            let [state, device] = place.keys().map(|key| found.remove(&key));
-            let entry = table.add(place, record);
-            spawn_local(table.clone().adopt(entry, state.zip(device)));
-        }
-        Ok(table)
+        Rc::new(Table { config, keeper, is_stopping, placement, entries, busy })
     }
 
+    /// The caller must have the path's assignment to this reactor.
     pub fn add(&self, place: Place, record: Record) -> Rc<Entry> {
+        let assignment = self.placement.assign(key(&record.mount.path));
         let entry = Rc::new(Entry::new(place.clone(), record));
-        self.entries.borrow_mut().insert(place, entry.clone());
+        self.entries.borrow_mut().insert(place, (entry.clone(), assignment));
         entry
     }
 
@@ -86,7 +83,8 @@ impl Table {
 
     fn attached(&self) -> Vec<Rc<Entry>> {
         let entries = self.entries.borrow();
-        entries.values().filter(|entry| !entry.record.borrow().is_detached).cloned().collect()
+        let all = entries.values().map(|(entry, _)| entry);
+        all.filter(|entry| !entry.record.borrow().is_detached).cloned().collect()
     }
 
     fn find(&self, path: &Path) -> Option<Rc<Entry>> {
@@ -130,7 +128,7 @@ impl Table {
                 );
                 return Err(Refusal::new(Kind::Exists, text));
             }
-            if self.entries.borrow().len() >= SHARES_MAX {
+            if self.entries.borrow().len() >= SHARES_MAX || self.placement.assigned() > SHARES_MAX {
                 let text = format!("this host has {SHARES_MAX} shared volumes: unmount some");
                 return Err(Refusal::new(Kind::OutOfRange, text));
             }

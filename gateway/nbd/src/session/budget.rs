@@ -8,6 +8,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll};
 
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
@@ -21,23 +22,23 @@ type Acquire = Pin<Box<dyn Future<Output = Result<OwnedSemaphorePermit, AcquireE
 #[derive(Debug)]
 pub(crate) struct ServerBudget {
     bytes: Arc<Semaphore>,
-    waiting: Cell<usize>,
+    waiting: AtomicUsize,
 }
 
 impl ServerBudget {
-    pub(crate) fn new(bytes_max: usize) -> Rc<ServerBudget> {
-        Rc::new(ServerBudget { bytes: Arc::new(Semaphore::new(bytes_max)), waiting: Cell::new(0) })
+    pub(crate) fn new(bytes_max: usize) -> Arc<ServerBudget> {
+        Arc::new(ServerBudget { bytes: Arc::new(Semaphore::new(bytes_max)), waiting: 0.into() })
     }
 
     /// Connections that wait for memory others hold.
     pub(crate) fn waiting(&self) -> usize {
-        self.waiting.get()
+        self.waiting.load(Relaxed)
     }
 }
 
 /// One connection's part of the budget.
 pub(crate) struct ConnectionBudget {
-    server: Rc<ServerBudget>,
+    server: Arc<ServerBudget>,
     free: Rc<Cell<usize>>,
     bytes_max: usize,
     acquire: Option<Acquire>,
@@ -58,7 +59,7 @@ impl Drop for Charge {
 }
 
 impl ConnectionBudget {
-    pub(crate) fn new(server: Rc<ServerBudget>, bytes_max: usize) -> ConnectionBudget {
+    pub(crate) fn new(server: Arc<ServerBudget>, bytes_max: usize) -> ConnectionBudget {
         ConnectionBudget { server, free: Rc::new(Cell::new(bytes_max)), bytes_max, acquire: None }
     }
 
@@ -96,7 +97,7 @@ impl ConnectionBudget {
             }
             self.acquire =
                 Some(Box::pin(Arc::clone(&self.server.bytes).acquire_many_owned(permits)));
-            self.server.waiting.set(self.server.waiting.get() + 1);
+            self.server.waiting.fetch_add(1, Relaxed);
         }
         let Some(acquire) = &mut self.acquire else {
             return Poll::Pending;
@@ -114,7 +115,7 @@ impl ConnectionBudget {
     /// Gives up a wait, if there is one.
     pub(crate) fn stop_waiting(&mut self) {
         if self.acquire.take().is_some() {
-            self.server.waiting.set(self.server.waiting.get() - 1);
+            self.server.waiting.fetch_sub(1, Relaxed);
         }
     }
 }
@@ -138,7 +139,7 @@ mod tests {
     #[test]
     fn a_connection_is_held_to_its_part() {
         let server = ServerBudget::new(1000);
-        let mut budget = ConnectionBudget::new(Rc::clone(&server), 100);
+        let mut budget = ConnectionBudget::new(Arc::clone(&server), 100);
         let Poll::Ready(first) = poll(&mut budget, 60) else { panic!("60 of 100 are there") };
         assert!(poll(&mut budget, 41).is_pending());
         assert_eq!(server.waiting(), 0, "waiting for its own part is nobody else's concern");
@@ -150,8 +151,8 @@ mod tests {
     #[test]
     fn connections_wait_for_each_other_and_are_counted() {
         let server = ServerBudget::new(100);
-        let mut one = ConnectionBudget::new(Rc::clone(&server), 100);
-        let mut two = ConnectionBudget::new(Rc::clone(&server), 100);
+        let mut one = ConnectionBudget::new(Arc::clone(&server), 100);
+        let mut two = ConnectionBudget::new(Arc::clone(&server), 100);
         let Poll::Ready(charge) = poll(&mut one, 80) else { panic!("80 of 100 are there") };
         assert!(poll(&mut two, 30).is_pending());
         assert!(one.others_waiting());

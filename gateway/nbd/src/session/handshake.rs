@@ -20,6 +20,7 @@ use crate::protocol::option_reply::{OptionReply, export_name, greeting};
 use crate::protocol::reply::ReplyStyle;
 use crate::protocol::*;
 use nacre_gateway::Export;
+use nacre_gateway::reactors::Assignment;
 
 /// A list is sent in pieces of about this size.
 const LIST_PIECE_BYTES: usize = 64 << 10;
@@ -35,9 +36,30 @@ pub(crate) enum Outcome {
     Transmission {
         name: String,
         negotiated: Negotiated,
+        assignment: Option<Assignment>,
     },
+    Moved(Moved),
     /// The client left, in a way the protocol allows.
     Ended,
+}
+
+/// A handshake that continues on the reactor of the export that its last option names.
+pub(crate) struct Moved {
+    assignment: Assignment,
+    /// That option, which has no reply yet.
+    option: u32,
+    data: Vec<u8>,
+    options_left: usize,
+    flags: ClientFlags,
+    deadline: Instant,
+    style: ReplyStyle,
+    allocation_for: Option<String>,
+}
+
+impl Moved {
+    pub(crate) fn reactor(&self) -> usize {
+        self.assignment.reactor()
+    }
 }
 
 /// Why a handshake failed.
@@ -69,6 +91,8 @@ pub(crate) struct Handshake<'a, S> {
     allocation_for: Option<String>,
     /// The export looked up last: INFO and GO usually follow each other, and must then agree.
     last: Option<(String, Rc<dyn Export>)>,
+    /// Keeps that export on this reactor.
+    assignment: Option<Assignment>,
     out: Vec<u8>,
 }
 
@@ -81,17 +105,29 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Handshake<'a, S> {
             style: ReplyStyle::Simple,
             allocation_for: None,
             last: None,
+            assignment: None,
             out: Vec::new(),
         }
     }
 
-    pub(crate) async fn run(mut self) -> Result<Outcome, Error> {
+    pub(crate) async fn run(mut self, moved: Option<Moved>) -> Result<Outcome, Error> {
+        if let Some(moved) = moved {
+            (self.deadline, self.style) = (moved.deadline, moved.style);
+            (self.allocation_for, self.assignment) = (moved.allocation_for, Some(moved.assignment));
+            return match self.answer(moved.option, &moved.data, moved.flags).await? {
+                Some(outcome) => Ok(outcome),
+                None => self.negotiate(moved.flags, moved.options_left).await,
+            };
+        }
         self.out.extend_from_slice(&greeting());
         self.send().await?;
         let mut flags = [0; CLIENT_FLAGS_BYTES];
         self.receive(&mut flags).await?;
-        let flags = ClientFlags::decode(flags)?;
-        for _ in 0..MAX_OPTIONS {
+        self.negotiate(ClientFlags::decode(flags)?, MAX_OPTIONS).await
+    }
+
+    async fn negotiate(mut self, flags: ClientFlags, options_max: usize) -> Result<Outcome, Error> {
+        for options_left in (0..options_max).rev() {
             let Some(header) = self.receive_header().await? else {
                 return Ok(Outcome::Ended);
             };
@@ -100,11 +136,38 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Handshake<'a, S> {
                     .await?;
                 continue;
             };
+            if let Some(assignment) = self.assign(header.option, &data) {
+                return Ok(Outcome::Moved(Moved {
+                    assignment,
+                    option: header.option,
+                    data,
+                    options_left,
+                    flags,
+                    deadline: self.deadline,
+                    style: self.style,
+                    allocation_for: self.allocation_for,
+                }));
+            }
             if let Some(outcome) = self.answer(header.option, &data, flags).await? {
                 return Ok(outcome);
             }
         }
         Err(HandshakeError::TooManyOptions.into())
+    }
+
+    /// Finds the reactor of the export that an option names. Returns it if it is another one.
+    fn assign(&mut self, option: u32, data: &[u8]) -> Option<Assignment> {
+        use ClientOption::{ExportName, Go, Info, ListMetaContext, SetMetaContext};
+        let (placement, here) = self.context.reactor.as_ref()?;
+        let name = match ClientOption::decode(option, data).ok()? {
+            ExportName(name) => name,
+            Go(request) | Info(request) => request.name,
+            ListMetaContext(request) | SetMetaContext(request) => request.name,
+            _ => return None,
+        };
+        self.last.take_if(|(last, _)| *last != name);
+        self.assignment = Some(placement.assign(self.context.exports.canonical_name(&name)));
+        self.assignment.take_if(|assignment| assignment.reactor() != *here)
     }
 
     async fn answer(
@@ -224,6 +287,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Handshake<'a, S> {
         Outcome::Transmission {
             name,
             negotiated: Negotiated { export, style: self.style, block_status },
+            assignment: self.assignment.take(),
         }
     }
 

@@ -150,7 +150,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Transmission<'a, S> {
             block_status,
         };
         let budget =
-            ConnectionBudget::new(Rc::clone(&context.budget), context.config.connection_bytes_max);
+            ConnectionBudget::new(context.budget.clone(), context.config.connection_bytes_max);
         Transmission {
             context,
             stream,
