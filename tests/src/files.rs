@@ -164,7 +164,7 @@ impl<'a> Mounted<'a> {
     }
 
     /// The process that serves this mount: its command line has this test's own directory.
-    fn process(&self) -> Option<i32> {
+    pub fn process(&self) -> Option<i32> {
         mount_processes(&format!("{}\0", self.dir.display())).next()
     }
 

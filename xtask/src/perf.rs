@@ -18,6 +18,7 @@ mod recovery;
 mod side;
 mod startup;
 mod subvolumes;
+mod threads;
 mod versus;
 
 use anyhow::{Context as _, bail, ensure};
@@ -48,6 +49,8 @@ usage:
       lists of 1,000 keys in a bucket of ten thousand, and in one of N, ten million unless given
   cargo xtask perf library  [--seconds S] [--size 1G] [--rounds N]
       4 KiB random reads and writes through the Rust library, in turns with `nacre image bench`
+  cargo xtask perf threads  [--seconds S]
+      each thread's share of the CPU time of a library client, mount, node daemon, NBD server and S3 gateway
   cargo xtask perf dashboard [--seconds S] [--rounds N] [--views N]
       with 1,000 OSDs and 10,000 images: page times, commands beside 64 viewers, memory after N views
   cargo xtask perf metrics  [--seconds S] [--size 1G] [--rounds N]
@@ -137,6 +140,7 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
         "images" => images::run(&args),
         "keys" => keys::run(&args),
         "library" => library::run(&args),
+        "threads" => threads::run(&args),
         "versus" => versus::run(&args),
         "s3" => buckets::run(&args),
         _ => bail!("there is no measurement '{what}'\n{USAGE}"),

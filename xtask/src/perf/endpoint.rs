@@ -157,7 +157,7 @@ impl Connection<'_> {
     }
 }
 
-pub struct Gateway(Child);
+pub struct Gateway(pub Child);
 
 impl Drop for Gateway {
     fn drop(&mut self) {
@@ -167,13 +167,18 @@ impl Drop for Gateway {
 }
 
 pub fn serve(cluster: &Cluster) -> anyhow::Result<(Gateway, Endpoint)> {
+    serve_with(cluster, &[])
+}
+
+/// The same with more options for `nacre s3 serve`.
+pub fn serve_with(cluster: &Cluster, options: &[&str]) -> anyhow::Result<(Gateway, Endpoint)> {
     let made = cluster.json(&["s3", "user", "create", "perf"])?;
     let field = |name: &str| made[name].as_str().map(String::from).context("no such field");
     let (access, secret) = (field("access_key")?, field("secret_key")?);
     let path = cluster.path("s3.log");
     let log = fs::File::create(&path)?;
     let mut command = cluster.command(&["s3", "serve", "--listen", "127.0.0.1:0"]);
-    command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+    command.args(options).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     let gateway = Gateway(command.spawn()?);
     let mut address = String::new();
     wait_for("the gateway", Duration::from_secs(20), || {

@@ -7,7 +7,7 @@ use super::versus::print_ratio;
 use super::{Args, number};
 use crate::release::build;
 use nacre_tests::tool;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const LOADS: [Load; 4] = [
@@ -17,11 +17,16 @@ const LOADS: [Load; 4] = [
     Load { rw: "randwrite", block: 4096, depth: 1 },
 ];
 
+/// The path of `library_io`.
+pub fn program() -> anyhow::Result<PathBuf> {
+    match std::env::var_os("NACRE_LIBRARY_BENCH") {
+        Some(path) => Ok(path.into()),
+        None => build("nacre-benches", "library_io"),
+    }
+}
+
 pub fn run(args: &Args) -> anyhow::Result<()> {
-    let program = match std::env::var_os("NACRE_LIBRARY_BENCH") {
-        Some(path) => path.into(),
-        None => build("nacre-benches", "library_io")?,
-    };
+    let program = program()?;
     let nacre = Nacre::up(&args.size, "4G", &args.set)?;
     println!(
         "{} rounds of {} s: the library, nacre image bench, ratio with standard error",
