@@ -84,6 +84,10 @@ impl Node for SimNode {
         self.inner().map()
     }
 
+    fn osdmap(&self) -> Option<&nacre_maps::OsdMap> {
+        self.inner().osdmap()
+    }
+
     fn check(&self) {
         self.inner().check();
     }

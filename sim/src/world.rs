@@ -73,6 +73,10 @@ pub trait Node {
     fn map(&self) -> Option<(Epoch, u64)> {
         None
     }
+    /// An OSD's newest osdmap, for the checker of shared disks.
+    fn osdmap(&self) -> Option<&nacre_maps::OsdMap> {
+        None
+    }
     fn check(&self) {}
     /// Whether it would serve reads of that PG at that instant of its clock.
     fn serves_reads(&self, _pg: PgId, _now: Instant) -> bool {
@@ -495,8 +499,8 @@ impl<N: Node> World<N> {
                 && epoch != slot.epoch
             {
                 slot.epoch = epoch;
-                let osd = slot.node.osd().filter(|_| self.options.shared_disks > 0);
-                let apart = osd.map_or(Ok(()), |osd| shared_disks::check(osd.osd().map()));
+                let map = slot.node.osdmap().filter(|_| self.options.shared_disks > 0);
+                let apart = map.map_or(Ok(()), shared_disks::check);
                 if let Err(why) = self.map_hash.observe(&id.to_string(), epoch, hash).and(apart) {
                     self.fail(why);
                 }

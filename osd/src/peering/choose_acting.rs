@@ -10,7 +10,7 @@
 
 use crate::log::{Best, Info, find_best};
 use crate::pg::{Membership, Pg, PgContext, State};
-use nacre_types::{Needs, OsdId};
+use nacre_types::{Needs, OsdId, mutant};
 use nacre_wire::messages::LogLevel;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,6 +48,20 @@ pub fn choose_acting(
     is_up: impl Fn(OsdId) -> bool,
     is_full: impl Fn(OsdId) -> bool,
 ) -> Choice {
+    choose_on_disks(me, infos, (up, acting), sizes, is_up, is_full, |a, b| a == b)
+}
+
+/// As [`choose_acting`], with at most one member on each disk. While a PG moves between two OSDs of
+/// a disk, both have a copy, and only one may count towards `size` and `min_size`.
+fn choose_on_disks(
+    me: OsdId,
+    infos: &BTreeMap<OsdId, &Info>,
+    (up, acting): (&[OsdId], &[OsdId]),
+    sizes: Sizes,
+    is_up: impl Fn(OsdId) -> bool,
+    is_full: impl Fn(OsdId) -> bool,
+    is_same_disk: impl Fn(OsdId, OsdId) -> bool,
+) -> Choice {
     let Sizes { size, min_size, lag_max } = sizes;
     let Some(best) = find_best(infos.iter().map(|(&osd, &info)| (osd, info)), Some(me)) else {
         return Choice::Incomplete;
@@ -71,8 +85,8 @@ pub fn choose_acting(
     let mut want = vec![primary];
     let mut seat = |among: &mut dyn Iterator<Item = OsdId>, seats: usize, lagging: bool| {
         for osd in among {
-            if want.len() < seats && !want.contains(&osd) && usable(osd) && (lagging || !lags(osd))
-            {
+            let is_new_disk = !want.iter().any(|&member| is_same_disk(member, osd));
+            if want.len() < seats && is_new_disk && usable(osd) && (lagging || !lags(osd)) {
                 want.push(osd);
             }
         }
@@ -104,8 +118,10 @@ impl Pg {
         let map = ctx.map.clone();
         let Membership { up, acting, .. } = &self.members;
         let is_full = |osd| osd != self.me && ctx.is_too_full_to_lead(Some(osd));
+        let is_up = |osd| map.is_up(osd);
+        let is_same_disk = |a, b| a == b || (map.is_same_disk(a, b) && !mutant!(SiblingsActing));
         let choice =
-            choose_acting(self.me, &infos, up, acting, sizes, |osd| map.is_up(osd), is_full);
+            choose_on_disks(self.me, &infos, (up, acting), sizes, is_up, is_full, is_same_disk);
         match choice {
             Choice::Incomplete => {
                 let started = self.info.history.last_epoch_started;

@@ -355,6 +355,10 @@ impl Node for OsdNode {
         Some((map.epoch(), map.hash()))
     }
 
+    fn osdmap(&self) -> Option<&nacre_maps::OsdMap> {
+        Some(self.osd.map())
+    }
+
     fn check(&self) {
         self.osd.check();
     }
