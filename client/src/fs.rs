@@ -38,6 +38,7 @@ mod quiesce;
 mod quota;
 mod session;
 mod snap_dir;
+mod stamps;
 pub mod subvolume;
 mod times;
 mod work;
@@ -52,6 +53,7 @@ pub use link::{Link, Service};
 pub use locking::Releasing;
 pub use names::{Changes, Entry, NewNode, When};
 pub use naming::Naming;
+pub use stamps::SizeStamp;
 pub use subvolume::Subvolumes;
 
 use crate::{Cluster, ErrorCode, OpError, Pool, Result};
@@ -117,6 +119,7 @@ struct Mount {
     data: Pool,
     naming: Naming,
     snapshots: RefCell<quiesce::Snapshots>,
+    stamps: RefCell<stamps::Stamps>,
     handoff: OnceCell<handoff::Handoff>,
     nodes: RefCell<Nodes>,
     pending: RefCell<BTreeMap<u64, Pending>>,
@@ -193,6 +196,7 @@ impl FileSystem {
             data,
             naming,
             snapshots: RefCell::default(),
+            stamps: RefCell::default(),
             handoff: OnceCell::new(),
             nodes: RefCell::default(),
             pending: RefCell::default(),
@@ -246,7 +250,7 @@ impl FileSystem {
     /// Inodes with changes that are not known to be durable, or with a loss that nobody was told.
     pub fn unsynced(&self) -> Vec<u64> {
         let mut nodes = self.mount.nodes.borrow_mut();
-        let files = nodes.iter_mut().filter(|(_, node)| !node.is_synced() || node.error != 0);
+        let files = nodes.iter_mut().filter(|(_, node)| !node.is_durable() || node.error != 0);
         files.map(|(ino, _)| ino).chain(self.mount.early.borrow().inodes()).collect()
     }
 

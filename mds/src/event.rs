@@ -5,6 +5,7 @@ use crate::place::Place;
 use crate::scrub::objects::{DataQuery, DataReply};
 use bytes::Bytes;
 use nacre_admin::subvolume::Snapshot;
+use nacre_client::fs::SizeStamp;
 use nacre_types::{EntityName, Epoch, Instant};
 use nacre_wire::messages::LogLevel;
 use nacre_wire::{Message, OpError, Peer, SessionId};
@@ -133,6 +134,13 @@ pub enum Task {
     Snapshot(SnapshotTask),
     /// Lists or measures data objects for a scrub.
     QueryData(DataQuery),
+    /// Reads the size stamps that an evicted writer may have left in a file.
+    ReadStamps {
+        ino: u64,
+        generation: u64,
+        size: u64,
+        limit: u64,
+    },
 }
 
 /// A task for snapshots. Its failure is [`Answer::Refused`].
@@ -173,4 +181,5 @@ pub enum Answer {
     Changes(Batch),
     Data(DataReply),
     Refused(OpError),
+    Stamps(Vec<SizeStamp>),
 }

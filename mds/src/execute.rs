@@ -104,6 +104,7 @@ fn dispatch(view: &mut View<'_>, op: &FsOp) -> Step<Done> {
         FsOp::SetQuota(set) => set_quota(view, set),
         FsOp::Give(_)
         | FsOp::Unreserve(_)
+        | FsOp::Growing(_)
         | FsOp::Lock(_)
         | FsOp::TestLock(_)
         | FsOp::Cancel(_)

@@ -6,13 +6,15 @@
 //! one counts.
 
 use nacre_types::Instant;
-use nacre_wire::messages::FsHold;
+use nacre_wire::messages::{FsGrowing, FsHold};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// After somebody had to be asked for an inode, it is held by nobody who has not asked for it by
 /// itself: two hosts at work in one directory would recall it from each other all the time.
 const CONTENDED: Duration = Duration::from_secs(1);
+/// Announced sizes that are kept. Further ones show in totals when they are reported.
+const GROWING_MAX: usize = 4096;
 
 /// What one session holds of one inode, and the number of the newest grant.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -35,6 +37,8 @@ pub struct Holds {
     last_grant: u64,
     /// Sessions that have not come back since this server took over: what they hold is unknown.
     absent: BTreeSet<u64>,
+    /// Sizes that writers have announced and not reported, by inode.
+    growing: BTreeMap<u64, FsGrowing>,
 }
 
 impl Holds {
@@ -134,6 +138,9 @@ impl Holds {
     pub fn lower(&mut self, ino: u64, session: u64, level: FsHold) {
         let Some(holders) = self.by_inode.get_mut(&ino) else { return };
         let Some(held) = holders.get_mut(&session) else { return };
+        if held.level == FsHold::Exclusive && level < FsHold::Exclusive {
+            self.growing.remove(&ino);
+        }
         held.level = held.level.min(level);
         held.recalled = held.recalled.filter(|&asked| held.level > asked);
         if held.recalled.is_none() {
@@ -187,6 +194,24 @@ impl Holds {
             holders.get(&session).is_some_and(|held| held.level > above)
         };
         self.by_inode.iter().filter(|(_, holders)| held(holders)).map(|(&ino, _)| ino).collect()
+    }
+
+    /// Keeps an announced size, if it comes from the file's writer.
+    pub fn announce(&mut self, session: u64, growth: FsGrowing) {
+        if self.level(growth.ino, session) == FsHold::Exclusive && self.growing.len() < GROWING_MAX
+        {
+            self.growing.insert(growth.ino, growth);
+        }
+    }
+
+    /// The file's writer has reported its size.
+    pub fn end_growth(&mut self, ino: u64) {
+        self.growing.remove(&ino);
+    }
+
+    /// The sizes that writers have announced and not reported.
+    pub fn growing(&self) -> impl Iterator<Item = &FsGrowing> {
+        self.growing.values()
     }
 
     /// Every open recall: the inode, the session, and when it was sent.

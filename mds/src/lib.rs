@@ -36,6 +36,7 @@ mod report;
 mod scrub;
 mod serve;
 mod sessions;
+mod stamps;
 mod storage;
 mod subvolume;
 mod table;

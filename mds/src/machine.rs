@@ -30,6 +30,7 @@ mod requests;
 mod reservations;
 mod scrub;
 mod settle;
+mod size_recovery;
 mod snapshots;
 mod start;
 mod takeover;
@@ -123,6 +124,7 @@ enum Purpose {
     Scrub,
     FencePredecessor(u64, u64),
     RequireLevel,
+    ReadStamps(u64),
     Snapshot,
     SnapshotRead(snapshots::Read),
 }
@@ -194,6 +196,7 @@ pub struct Mds {
     /// The writer of each file that the replayed journal names, until all clients have reconnected.
     former_writers: BTreeMap<u64, u64>,
     losses: losses::Losses,
+    sizes: size_recovery::SizeRecovery,
     /// Replies and log lines that wait for the paths of their files.
     naming: Vec<naming::Job>,
     inspections: Vec<inspect::Job>,
@@ -260,6 +263,7 @@ impl Mds {
             evictions: BTreeMap::new(),
             former_writers: BTreeMap::new(),
             losses: losses::Losses::default(),
+            sizes: size_recovery::SizeRecovery::default(),
             naming: Vec::new(),
             inspections: Vec::new(),
             activity: activity::RequestCounts::default(),
@@ -321,6 +325,7 @@ impl Mds {
             }
             (result, Purpose::RequireLevel) => return self.level_required(result.map(drop), out),
             (result, Purpose::Scrub) => return self.scrub_task_done(task, result, out),
+            (result, &Purpose::ReadStamps(job)) => return self.stamps_read(job, result, out),
             (Ok(answer), _) => answer,
             // What cannot be read is lost for whoever wants it; all else goes on.
             (Err(why), Purpose::Load(place)) => {
@@ -549,6 +554,7 @@ impl Machine for Mds {
         }
         if self.is_active() {
             self.look_at_quotas(out);
+            self.offer_stamps(out);
             while let Some(request) = self.ready.pop_front() {
                 self.run(request, out);
             }

@@ -8,7 +8,7 @@
 //! | | `r` session, request | what a request did, until its answer has arrived |
 //! | | `q` | how far the tree is counted |
 //! | | `u` number | the charge of an unlinked file that is open |
-//! | | `w` number | nothing: the file has a reservation |
+//! | | `w` number | the file has a reservation: which of its size stamps count |
 //! | `inodes.CHUNK` | number | the inode |
 //! | | number, `a`, 0 or 1 | the access ACL; the default ACL |
 //! | | number, `l`, directory, name | a back-link: the generation in which it was counted |

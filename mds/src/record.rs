@@ -135,6 +135,15 @@ pub struct QuotaRecord {
     pub max_files: u64,
 }
 
+/// The lowest change counters with which a stamp's size, and its modification time, still count.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct StampFloor {
+    #[prost(uint64, tag = "1")]
+    pub size: u64,
+    #[prost(uint64, tag = "2")]
+    pub mtime: u64,
+}
+
 /// What an unlinked file that is open is charged, and to which directory.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct UnlinkedRecord {
@@ -146,6 +155,8 @@ pub struct UnlinkedRecord {
     pub size: u64,
     #[prost(uint64, tag = "4")]
     pub reserved: u64,
+    #[prost(message, optional, tag = "5")]
+    pub floor: Option<StampFloor>,
 }
 
 impl UnlinkedRecord {

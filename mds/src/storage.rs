@@ -184,6 +184,9 @@ impl Storage {
             Task::QueryData(query) => {
                 query.run(&self.data(), &self.data_naming).await.map(Answer::Data)
             }
+            &Task::ReadStamps { ino, generation, size, limit } => {
+                self.content(ino, generation).stamps(size, limit).await.map(Answer::Stamps)
+            }
             Task::Snapshot(task) => self.snapshot_task(task).await,
         }
     }

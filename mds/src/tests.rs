@@ -11,6 +11,7 @@ mod losses;
 mod quotas;
 mod scrub;
 mod snapshots;
+mod stamps;
 mod takeovers;
 mod tree;
 mod whiteouts;

@@ -11,10 +11,12 @@
 
 mod charges;
 mod count;
+mod growth;
 mod ledger;
 
 pub use charges::{account, account_within_quotas, release_closed};
 pub use count::{count_some, is_counted, recount};
+pub use growth::shown_totals;
 
 use crate::place::{Place, key};
 use crate::record::{QuotaRecord, ROOT, TotalsRecord, UnlinkedRecord, is_directory};
@@ -59,6 +61,10 @@ pub struct Accounting {
     pub undurably_freed: Amount,
     /// An inode that loses its last name while nobody has it open.
     pub closed: u64,
+    /// A file whose writer reports its size, which voids its stamps.
+    pub reported: u64,
+    /// An inode whose modification time is set, which earlier stamps must not undo.
+    pub retimed: u64,
     /// What this request frees under a quota.
     pub freed: Amount,
     /// A successor that replayed this request could pass a quota, so its reply must be durable.
@@ -181,11 +187,16 @@ fn nearest_quota(view: &mut View<'_>, inode: &FsInode) -> Step<Option<u64>> {
     Ok(None)
 }
 
-/// The files whose reservations, or whose closing, could relieve a shortage.
-pub fn reservations(view: &mut View<'_>, shortage: &Shortage) -> Step<Vec<u64>> {
+/// All files that have a reservation, or are unlinked and open.
+pub fn reserving_files(view: &mut View<'_>) -> Step<Vec<u64>> {
     let main = view.rows(Place::Main)?;
     let rows = main.range(key::all_reserving()).chain(main.range(key::all_unlinked()));
-    let all: Vec<u64> = rows.filter_map(|(key, _)| key::number(&key[1..])).collect();
+    Ok(rows.filter_map(|(key, _)| key::number(&key[1..])).collect())
+}
+
+/// The files whose reservations, or whose closing, could relieve a shortage.
+pub fn reservations(view: &mut View<'_>, shortage: &Shortage) -> Step<Vec<u64>> {
+    let all = reserving_files(view)?;
     view.need(all.iter().map(|&ino| Place::of_inode(ino)))?;
     let matters = |ino: &u64| *ino == shortage.dir || shortage.moved.contains(ino);
     let mut found = Vec::new();

@@ -230,6 +230,12 @@ fn way(bug: Mutant) -> Way {
             Way::Probe(files::killed_in_every_call)
         }
         Mutant::TakeoverUnfenced => Way::Probe(files::predecessor_writes_late),
+        Mutant::StampIgnored => Way::Probe(files::stamps::synced_sizes_survive),
+        Mutant::StampOutlivesTruncation => Way::Probe(files::stamps::truncation_voids_stamps),
+        Mutant::StampBeforeData => Way::Probe(files::stamps::half_an_append_is_not_shown),
+        Mutant::StampCrossesReport => Way::Probe(files::stamps::report_crosses_stamp),
+        Mutant::StampInSnapshot => Way::Probe(files::stamps::sync_during_snapshot),
+        Mutant::StampPunched => Way::Probe(files::stamps::punch_keeps_synced_size),
         Mutant::ReaderOverlooked => Way::Probe(buckets::long_download),
         Mutant::SentReadJoined => Way::Probe(buckets::revoked_during_read),
         Mutant::PrefetchUnvalidated => Way::Probe(buckets::published_during_lookup),

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use nacre_tests::cluster::{Cluster, wait_for};
-use nacre_tests::files::{Mounted, with_files};
+use nacre_tests::files::{Mounted, restart_mds, with_files};
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
@@ -94,5 +94,36 @@ fn a_refused_write_is_not_read_back() -> Result<()> {
         file.read_exact_at(&mut read, 0)?;
         assert!(read == [b'a'; 8192]);
         Ok(())
+    })
+}
+
+#[test]
+fn synced_and_closed_files_survive_their_mount_and_the_mds() -> Result<()> {
+    with_files(|cluster| {
+        cluster.line("fs subvolume create files a --size 1G")?;
+        let writer = Mounted::subvolume(cluster, "writer", "a")?;
+        let mut log = File::options().create(true).append(true).open(writer.path("log"))?;
+        let records: Vec<u8> = (0..50_000).map(|at| (at % 251) as u8).collect();
+        for record in records.chunks(1000) {
+            log.write_all(record)?;
+            log.sync_all()?;
+        }
+        fs::write(writer.path("closed"), "closed")?;
+        let modified = log.metadata()?.modified()?;
+        writer.kill()?;
+        restart_mds(cluster)?;
+
+        // The snapshot is the first to need these files.
+        cluster.line("fs subvolume snapshot create files a s")?;
+        cluster.line("fs subvolume snapshot clone files a s b")?;
+        for (name, subvolume) in [("source", "a"), ("clone", "b")] {
+            let mount = Mounted::subvolume(cluster, name, subvolume)?;
+            assert_eq!(mount.number(".", "nacre.dir.rbytes")?, 50_006, "{name}");
+            assert!(fs::read(mount.path("log"))? == records, "{name}");
+            assert_eq!(fs::metadata(mount.path("log"))?.modified()?, modified, "{name}");
+            mount.sh("truncate -s 8 closed; printf x >> closed")?;
+            assert_eq!(fs::read(mount.path("closed"))?, b"closed\0\0x", "{name}");
+        }
+        cluster.line("fs scrub start files --all").map(drop)
     })
 }

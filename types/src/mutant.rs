@@ -192,6 +192,12 @@ mutants! {
     TakeoverUnfenced "takeover-unfenced" "a mount's successor does not have its dead predecessor fenced",
     TakeoverRepeats "takeover-repeats" "a call that is repeated after a takeover takes effect again",
     TakeoverDropsWrites "takeover-drops-writes" "a mount's successor does not restore buffered writes",
+    StampIgnored "stamp-ignored" "an eviction does not recover sizes from stamps",
+    StampOutlivesTruncation "stamp-outlives-truncation" "a size stamp still counts after a truncation",
+    StampBeforeData "stamp-before-data" "a size is stamped while earlier data is still being written",
+    StampCrossesReport "stamp-crosses-report" "fsync relies on a stamp that a size report has voided",
+    StampInSnapshot "stamp-in-snapshot" "fsync relies on a stamp while a snapshot is being taken",
+    StampPunched "stamp-punched" "a hole punch removes the stamp of an unreported size",
     // Clients.
     SnapshotUntold "snapshot-untold" "a snapshot is shown before the image's owner knows of it",
     HoldIgnored "hold-ignored" "a writer goes on while snapshots of several images are taken",

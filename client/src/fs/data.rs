@@ -12,6 +12,7 @@ use super::write_back::Refusal;
 use super::{Answer, Errno, FileSystem, Mount};
 use crate::{ErrorCode, OpError};
 use bytes::{Bytes, BytesMut};
+use futures_util::future::try_join;
 use futures_util::{StreamExt as _, stream};
 use nacre_types::Instant;
 use nacre_wire::errno::{EFBIG, EISDIR, ENOSPC};
@@ -202,6 +203,7 @@ impl FileSystem {
         let (mount, end) = (self.mount.clone(), offset.saturating_add(length));
         let zeroing = async move {
             mount.unbuffer(ino, offset..end).await?;
+            mount.report_before_punch(ino).await?;
             let inode = mount.with_node(ino, |node| mount.modified(node)).ok_or(GONE)?;
             let content = mount.content_to_change(ino, inode.generation).await?;
             let zeroed = content.zero(offset.min(inode.size), end.min(inode.size)).await;
@@ -431,7 +433,7 @@ impl Mount {
     /// `closing` of the file's opens are about to end.
     async fn sync(self: &Rc<Mount>, ino: u64, data_only: bool, closing: u32) -> Answer<()> {
         let (losses, early) = (self.losses(ino), self.early.borrow().count());
-        if let Err(errno) = self.until_flushed(ino).await {
+        if let Err(errno) = try_join(self.until_flushed(ino), self.announce_growth(ino)).await {
             self.with_node(ino, |node| node.refusal = Refusal::Reported);
             return Err(errno);
         }
@@ -439,7 +441,7 @@ impl Mount {
             let is_open = node.untold.is_some() || node.telling > 0;
             is_open && (!data_only || node.inode.size != node.told_size)
         });
-        if needs_word {
+        if needs_word && !self.rely_on_stamp(ino, !data_only && closing == 0) {
             self.tell_closing(ino, closing).await?;
         }
         self.until_durable(early).await?;

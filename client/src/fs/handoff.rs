@@ -97,7 +97,10 @@ impl FileSystem {
             link.map(Rc::downgrade).unwrap_or_default()
         };
         let mut announced = announce();
-        let unsynced = stream::iter(self.unsynced());
+        let stamped = |(ino, node): (u64, &mut Node)| node.is_stamped().then_some(ino);
+        let mut unsynced = self.unsynced();
+        unsynced.extend(mount.nodes.borrow_mut().iter_mut().filter_map(stamped));
+        let unsynced = stream::iter(unsynced);
         unsynced.for_each_concurrent(WORK_AT_ONCE, |ino| mount.settle(ino)).await;
         mount.release_files(|node| !node.pages.may_be_dirty()).await;
         // It fails only if the session has ended, which the successor finds out.

@@ -96,7 +96,7 @@ impl Mount {
     /// Logs each file whose changes a session that has ended takes along.
     pub(super) fn log_unsynced(&self) {
         let unsynced = |(ino, node): (u64, &mut Node)| {
-            (!node.is_synced()).then_some((ino, node.dirty.bytes() as u64))
+            (!node.is_durable()).then_some((ino, node.dirty.bytes() as u64))
         };
         let files: Vec<_> = self.nodes.borrow_mut().iter_mut().filter_map(unsynced).collect();
         for (ino, bytes) in files {

@@ -5,6 +5,7 @@ use super::holes::Allocation;
 use super::layout::{DATA_OBJECT_BYTES, NAME_BYTES_MAX, is_directory};
 use super::listing::Listing;
 use super::pages::Pages;
+use super::stamps::SizeStamp;
 use super::write_back::Refusal;
 use bytes::Bytes;
 use nacre_types::Instant;
@@ -106,6 +107,8 @@ pub(super) struct Node {
     pub(super) refusals: u64,
     /// The size that the server knows.
     pub(super) told_size: u64,
+    /// The stamp of the last write-back, unless that has failed or a size report has followed.
+    pub(super) stamp: Option<SizeStamp>,
     /// Since when there is something that the server or the OSDs do not know.
     pub(super) untold: Option<Instant>,
     /// Words to the server about size and times that are not answered yet.
@@ -149,6 +152,7 @@ impl Node {
             refusal: Refusal::None,
             refusals: 0,
             told_size: inode.size,
+            stamp: None,
             untold: None,
             telling: 0,
             losses: 0,

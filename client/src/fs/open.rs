@@ -100,6 +100,7 @@ impl FileSystem {
     /// Writes everything back, lets the server forget this client, and ends [`run`](Self::run).
     pub async fn unmount(&self) -> Answer<()> {
         let mount = &self.mount;
+        mount.stamps.borrow_mut().is_unmounting = true;
         let result = self.sync_all().await;
         let refused = |(ino, node): (u64, &mut Node)| node.is_refused().then_some(ino);
         let refused: Vec<u64> = mount.nodes.borrow_mut().iter_mut().filter_map(refused).collect();
@@ -116,7 +117,10 @@ impl FileSystem {
         // it, and whose answer was lost, does not know this client any more.
         let leave = std::pin::pin!(mount.ask(FsOp::Leave(FsLeave {})));
         let patience = std::pin::pin!(mount.cluster.sleep(GOODBYE_MAX));
-        select(leave, patience).await;
+        // Only an eviction recovers sizes whose reports have failed.
+        if !mount.has_unreported_stamps() {
+            select(leave, patience).await;
+        }
         mount.unmounted.set(true);
         mount.start(Work::Forget(0));
         result

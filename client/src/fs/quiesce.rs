@@ -115,6 +115,8 @@ impl Mount {
         let context = SnapContext::of(message.snapshots.iter().map(|one| one.id));
         state.pool = Some(self.data.with_snap_context(context));
         state.is_paused = message.quiesce() == FsQuiesce::Pause;
+        let is_quiescing = message.quiesce() != FsQuiesce::Nothing && !mutant!(StampInSnapshot);
+        self.stamps.borrow_mut().are_accepted = message.recovers_stamps && !is_quiescing;
         let readable = message.snapshots.iter().filter(|one| one.number != 0);
         let ids = readable.map(|one| (one.number, one.id)).collect();
         let mut removed = std::mem::replace(&mut state.ids, ids);

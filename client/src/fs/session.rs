@@ -133,6 +133,7 @@ impl Mount {
             && let Some(node) = self.nodes.borrow_mut().get_mut(ino)
         {
             node.telling += 1;
+            node.stamp.take_if(|_| !mutant!(StampCrossesReport));
         }
         self.send(seq, &op);
         self.pending.borrow_mut().insert(seq, Pending { op, slot: slot.clone() });

@@ -67,6 +67,7 @@ impl Mount {
                     self.expire_pins();
                     self.trim_kernel_cache();
                     self.forget_reported_times();
+                    self.forget_reported_stamps();
                     // What is queued would be found due once more.
                     if self.work.borrow().is_empty() {
                         self.look_around();

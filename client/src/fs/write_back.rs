@@ -6,6 +6,7 @@
 
 use super::layout::DATA_OBJECT_BYTES;
 use super::nodes::Node;
+use super::stamps::SizeStamp;
 use super::work::Work;
 use super::{Answer, Errno, Mount};
 use crate::{ErrorCode, ObjectRequest};
@@ -58,6 +59,11 @@ impl Node {
 fn requests(pieces: &[Piece]) -> Vec<&[Piece]> {
     let objects = pieces.chunk_by(|a, b| a.0 / DATA_OBJECT_BYTES == b.0 / DATA_OBJECT_BYTES);
     objects.flat_map(|object| object.chunks(OBJECT_OPS_MAX - 1)).collect()
+}
+
+/// Whether the pieces are stored atomically, by one request that has room for a stamp.
+fn can_carry_stamp(pieces: &[Piece]) -> bool {
+    pieces.len() < OBJECT_OPS_MAX - 1 && (requests(pieces).len() == 1 || mutant!(StampBeforeData))
 }
 
 fn end_of(pieces: &[Piece]) -> u64 {
@@ -155,10 +161,12 @@ impl Mount {
             }
             let bytes = node.dirty.bytes();
             let pieces = node.dirty.take().into_iter().map(|(at, piece)| (at, piece.freeze()));
-            Some((node.inode.generation, node.wrote, bytes, pieces.collect::<Vec<Piece>>()))
+            let pieces: Vec<Piece> = pieces.collect();
+            node.stamp = self.stamp_for(node, end_of(&pieces)).filter(|_| can_carry_stamp(&pieces));
+            Some((node.inode.generation, node.wrote, bytes, pieces, node.stamp))
         });
-        if let Some((generation, wrote, bytes, pieces)) = taken.flatten() {
-            let outcome = self.store(ino, generation, &pieces).await;
+        if let Some((generation, wrote, bytes, pieces, stamp)) = taken.flatten() {
+            let outcome = self.store(ino, generation, &pieces, stamp).await;
             self.dirty_bytes.set(self.dirty_bytes.get() - bytes);
             self.with_node(ino, |node| self.finish_write_back(node, wrote, outcome));
         }
@@ -166,7 +174,13 @@ impl Mount {
         self.wake_all();
     }
 
-    async fn store(&self, ino: u64, generation: u64, pieces: &[Piece]) -> Outcome {
+    async fn store(
+        &self,
+        ino: u64,
+        generation: u64,
+        pieces: &[Piece],
+        stamp: Option<SizeStamp>,
+    ) -> Outcome {
         let Ok(content) = self.content_to_change(ino, generation).await else {
             let lost_bytes = pieces.iter().map(|(_, piece)| piece.len()).sum();
             return Outcome { lost_bytes, ..Outcome::default() };
@@ -175,7 +189,10 @@ impl Mount {
             let write = |request: ObjectRequest, (offset, piece): &Piece| {
                 request.write(offset % DATA_OBJECT_BYTES, piece.clone())
             };
-            let request = group.iter().fold(ObjectRequest::new(), write);
+            let mut request = group.iter().fold(ObjectRequest::new(), write);
+            if let Some(stamp) = stamp {
+                request = stamp.add_to(request);
+            }
             content.change(group[0].0 / DATA_OBJECT_BYTES, request).await
         };
         let sends = stream::iter(requests(pieces)).map(|group| {
@@ -199,6 +216,8 @@ impl Mount {
     fn finish_write_back(&self, node: &mut Node, wrote: u64, mut outcome: Outcome) {
         node.flushing = false;
         node.stored_end = node.stored_end.max(outcome.stored_end);
+        // Once the lease is over, the server may have looked for stamps already.
+        node.stamp.take_if(|stamp| outcome.stored_end != stamp.size || !self.has_lease());
         if node.flushed >= wrote {
             // The buffer was discarded meanwhile.
             return;

@@ -19,6 +19,9 @@ pub fn change(view: &mut View<'_>, change: &FsChange) -> Step<Done> {
         |set: Option<i64>, is_now: bool, old: i64| if is_now { now } else { set.unwrap_or(old) };
     inode.atime = time(change.atime, change.atime_now, inode.atime);
     inode.mtime = time(change.mtime, change.mtime_now, inode.mtime);
+    if change.mtime.is_some() || change.mtime_now {
+        view.accounting.retimed = inode.ino;
+    }
     changed(view, &mut inode);
     view.set_inode(&inode);
     Ok(Done::seen([inode]).redoable_if(true))

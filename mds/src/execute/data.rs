@@ -122,6 +122,7 @@ fn note(view: &mut View<'_>, inode: &mut FsInode, written: &FsWritten) -> Step<(
         return Err(Stop::Errno(EINVAL));
     }
     inode.size = written.size;
+    view.accounting.reported = inode.ino;
     if written.clean {
         inode.limit = written.size;
     }
@@ -152,6 +153,8 @@ pub fn give(view: &mut View<'_>, ino: u64, written: Option<&FsWritten>) -> Step<
 pub fn settle_writer(view: &mut View<'_>, ino: u64) -> Step<()> {
     let Some(mut inode) = view.find_inode(ino)? else { return Ok(()) };
     (inode.limit, inode.writer) = (inode.size, 0);
+    // The same session may become the writer again, and its old stamps must not count then.
+    inode.change += u64::from(view.generation().is_some());
     view.set_inode(&inode);
     usage::account(view)
 }

@@ -14,7 +14,7 @@ pub fn report(view: &mut View<'_>, ino: u64) -> Step<Done> {
     let inode = view.inode(ino)?;
     let mut report = FsUsage { is_counting: !usage::is_counted(view), ..FsUsage::default() };
     for (depth, dir) in usage::ancestors(view, &inode)?.into_iter().enumerate() {
-        let (totals, quota) = (usage::totals(view, dir)?, usage::quota(view, dir)?);
+        let (totals, quota) = (usage::shown_totals(view, dir)?, usage::quota(view, dir)?);
         if depth == 0 {
             (report.bytes, report.files) = (totals.bytes, totals.files);
             (report.subdirs, report.ctime) = (totals.subdirs, totals.ctime.max(inode.ctime));

@@ -75,6 +75,7 @@ pub(super) fn subject(op: &FsOp) -> Option<u64> {
         FsOp::Hold(want) => want.ino,
         FsOp::Extend(extend) => extend.ino,
         FsOp::Written(written) => written.ino,
+        FsOp::Growing(growth) => growth.ino,
         FsOp::SetXattr(set) => set.ino,
         FsOp::Give(give) => give.ino,
         FsOp::Lock(locking) => locking.lock.ino,

@@ -205,6 +205,7 @@ impl Mds {
             answer.push(FsHeld { ino, grant });
             self.wake(Wait::Inode(ino));
         }
+        self.restore_growth(id, &attach.held);
         let named: BTreeSet<u64> = held.iter().map(|&(ino, _)| ino).collect();
         for ino in before.into_iter().filter(|ino| !named.contains(ino)) {
             self.release(ino, id, FsHold::Nothing);
@@ -273,7 +274,7 @@ impl Mds {
         let mut awaits = false;
         for (id, session) in &mut self.sessions {
             // One that cannot be fenced must not block the locks of all files.
-            let is_stuck = self.evictions.get(id).is_some_and(|one| one.refusal.is_some());
+            let is_stuck = self.evictions.get(id).is_some_and(|one| one.may_take_long());
             if self.holds.is_absent(*id) && !is_stuck {
                 (session.wanted, awaits) = (true, true);
             }

@@ -1,8 +1,8 @@
 //! Evicting a client: its capabilities and locks are released only after the monitors fenced it.
 //!
 //! ```text
-//!  Requested --the osdmap has the fence--> Fenced --its lease is over--> the session ends
-//!    |   ^                                 (its locks are released)
+//!  Requested --the osdmap has the fence--> Fenced --its lease is over--> Recovering --> ended
+//!    |   ^                                 (its locks are released)      (file sizes)
 //!    v   | after FENCE_RETRY
 //!  Refused: only requests for what this client holds wait
 //! ```
@@ -25,6 +25,7 @@ enum State {
     Requested,
     Refused { retry_at: Instant },
     Fenced,
+    Recovering,
 }
 
 /// The eviction of one session, until that session ends.
@@ -35,6 +36,13 @@ pub(super) struct Eviction {
     pub(super) refusal: Option<String>,
     /// Administrators' commands that wait for the result.
     callers: Vec<Caller>,
+}
+
+impl Eviction {
+    /// Whether it waits for an administrator or for data OSDs, which must not block all clients.
+    pub(super) fn may_take_long(&self) -> bool {
+        self.refusal.is_some() || self.state == State::Recovering
+    }
 }
 
 impl Mds {
@@ -76,11 +84,7 @@ impl Mds {
 
     pub(super) fn fence_refused(&mut self, id: u64, why: String, out: &mut Outbox<Effect>) {
         let client = self.describe(id);
-        let (Some(eviction), Some(session)) =
-            (self.evictions.get_mut(&id), self.sessions.get_mut(&id))
-        else {
-            return;
-        };
+        let Some(eviction) = self.evictions.get_mut(&id) else { return };
         eviction.state = State::Refused { retry_at: self.now + FENCE_RETRY };
         let text = format!("cannot fence {client}: {why}");
         eviction.callers.drain(..).for_each(|caller| caller.refuse(ErrorCode::Busy, &text, out));
@@ -88,9 +92,13 @@ impl Mds {
             out.push(Effect::ClusterLog { level: LogLevel::Error, text });
         }
         eviction.refusal = Some(why);
+        self.stop_awaiting(id);
+    }
+
+    fn stop_awaiting(&mut self, id: u64) {
         // Other clients stop waiting for its unsafe requests. The journal says so before their
         // changes, so that no successor replays those requests on top of them.
-        if session.early.take().is_some() {
+        if self.sessions.get_mut(&id).and_then(|session| session.early.take()).is_some() {
             self.record_session(id);
         }
         self.wake(Wait::Locks);
@@ -111,6 +119,14 @@ impl Mds {
         if self.sessions.get(&id).is_some_and(|session| session.has_lease(self.now)) {
             return;
         }
+        if !self.recover_sizes(id) {
+            return self.end_eviction(id, out);
+        }
+        self.evictions.entry(id).and_modify(|eviction| eviction.state = State::Recovering);
+        self.stop_awaiting(id);
+    }
+
+    pub(super) fn end_eviction(&mut self, id: u64, out: &mut Outbox<Effect>) {
         let text = format!("evicted {}", self.describe(id));
         for caller in self.evictions.remove(&id).into_iter().flat_map(|one| one.callers) {
             caller.reply(ErrorCode::Ok, &text, String::new(), out);
@@ -125,7 +141,7 @@ impl Mds {
             match state {
                 State::Refused { retry_at } if retry_at <= self.now => self.request_fence(id, out),
                 State::Fenced => self.finish_eviction(id, out),
-                State::Requested | State::Refused { .. } => {}
+                State::Requested | State::Refused { .. } | State::Recovering => {}
             }
         }
     }

@@ -56,7 +56,8 @@ fn resolve(view: &mut View<'_>, path: &str) -> Step<Trail> {
 fn quotas(view: &mut View<'_>, trail: &Trail) -> Step<Vec<QuotaUse>> {
     let mut quotas = Vec::new();
     for (dir, path) in trail.iter().filter(|(inode, _)| is_directory(inode)) {
-        let (quota, used) = (usage::quota(view, dir.ino)?, usage::totals(view, dir.ino)?.used());
+        let (quota, used) =
+            (usage::quota(view, dir.ino)?, usage::shown_totals(view, dir.ino)?.used());
         if quota != QuotaRecord::default() && quotas.len() < LISTED_MAX {
             quotas.push(QuotaUse {
                 path: path.clone(),

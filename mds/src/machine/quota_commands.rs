@@ -54,7 +54,8 @@ impl Command {
         if max_bytes.or(max_files).is_some() {
             set_quota(view, &FsSetQuota { ino: dir.ino, max_bytes, max_files })?;
         }
-        let (used, quota) = (usage::totals(view, dir.ino)?.used(), usage::quota(view, dir.ino)?);
+        let (used, quota) =
+            (usage::shown_totals(view, dir.ino)?.used(), usage::quota(view, dir.ino)?);
         Ok(Quota {
             path: self.path.clone(),
             bytes: used.bytes,

@@ -59,7 +59,7 @@ impl Mds {
     fn root_totals(&self) -> Option<TotalsRecord> {
         let mut view = View::new(&self.table, &self.holds, 0, self.wall_ns, self.hash_key);
         let is_known = self.is_active() && !self.is_reclaiming() && usage::is_counted(&mut view);
-        usage::totals(&mut view, ROOT).ok().filter(|_| is_known)
+        usage::shown_totals(&mut view, ROOT).ok().filter(|_| is_known)
     }
 
     /// What a new view has to know.

@@ -1,6 +1,7 @@
 //! One request, from its arrival to its answer.
 
 use super::quotas::{COMMAND, COUNT, RESERVATION, SHRINK};
+use super::size_recovery::RECOVERY;
 use super::{Effect, Loading, Mds, Purpose, Request, Wait};
 use crate::event::{Rights, Task};
 use crate::execute::{Done, Want, execute, is_system, leaves_whiteout};
@@ -78,6 +79,7 @@ impl Mds {
         }
         match id {
             CUT => return self.was_cut(seq, out),
+            RECOVERY => return self.recover_size(seq, out),
             COUNT => return self.count(out),
             RESERVATION => return self.pursue_reservation(seq, out),
             COMMAND => return self.run_quota_command(seq, out),
@@ -118,6 +120,10 @@ impl Mds {
             FsOp::TestLock(lock) => return self.test_lock(request, lock),
             FsOp::Cancel(cancel) => return self.cancel(request, cancel.seq),
             FsOp::Leave(_) => return self.leave(request),
+            &FsOp::Growing(growth) => {
+                self.holds.announce(id, growth);
+                return self.reply(request, FsReply::default(), changed);
+            }
             FsOp::Sync(_) => return self.reply(request, FsReply::default(), changed),
             // Also its former writer: the cut would take what that writes now.
             FsOp::Hold(want) if writes(&op) && self.cutting.contains(&want.ino) => {
@@ -150,6 +156,9 @@ impl Mds {
         });
         match result.and_then(|done| self.keep_snapshots_reachable(done)) {
             Ok(done) => {
+                if let FsOp::Written(written) = &op {
+                    self.holds.end_growth(written.ino);
+                }
                 if let FsOp::Written(FsWritten { ino, emptied: true, .. }) = op {
                     self.quotas.reservations.limit_told(ino);
                 }
@@ -250,6 +259,7 @@ impl Mds {
         for request in self.waits.remove(&Wait::Load(place)).into_iter().flatten() {
             match request {
                 (CUT, ino) => self.not_cut(ino),
+                (RECOVERY, job) => self.recovery_failed(job, "its metadata cannot be read", out),
                 (COUNT, _) => self.quotas.counting.skip(place),
                 (id, ATTACH) => self.disclaim(id, place, out),
                 request => self.refuse(request, EIO, 0),
@@ -398,7 +408,7 @@ fn writes(op: &FsOp) -> bool {
         FsOp::Give(_) | FsOp::TestLock(_) | FsOp::Cancel(_) | FsOp::Leave(_) | FsOp::Sync(_) => {
             false
         }
-        FsOp::Unreserve(_) => false,
+        FsOp::Unreserve(_) | FsOp::Growing(_) => false,
         op => changes(op),
     }
 }

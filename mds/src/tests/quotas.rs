@@ -219,7 +219,7 @@ fn the_size_of_a_subvolume_is_a_quota_that_no_mount_changes() {
 
 #[test]
 fn golden_bytes() {
-    use crate::record::{CountRecord, QuotaRecord, TotalsRecord, UnlinkedRecord};
+    use crate::record::{CountRecord, QuotaRecord, StampFloor, TotalsRecord, UnlinkedRecord};
     let keys = [key::acl(1, true), key::back_link(1, 2, b"n"), key::totals(1), key::quota(1)];
     let tails = keys.map(|key| format!("{:x}", key.slice(7..)));
     assert_eq!(tails, ["016101", "016c00000000000000026e", "0174", "0171"]);
@@ -240,6 +240,7 @@ fn golden_bytes() {
     assert_eq!(QuotaRecord { max_bytes: 1, max_files: 2 }.encode_to_vec(), fields[..4]);
     let count = CountRecord { generation, next_ino: 2, after: 3, end_ino: 4 };
     assert_eq!(count.encode_to_vec(), fields[..8]);
-    let unlinked = UnlinkedRecord { generation, home: 2, size: 3, reserved: 4 };
-    assert_eq!(unlinked.encode_to_vec(), fields[..8]);
+    let floor = Some(StampFloor { size: 1, mtime: 2 });
+    let unlinked = UnlinkedRecord { generation, home: 2, size: 3, reserved: 4, floor };
+    assert_eq!(unlinked.encode_to_vec(), [&fields[..8], &[42, 4], &fields[..4]].concat());
 }

@@ -32,6 +32,10 @@ pub struct Objects {
     /// The monitors refuse every fence.
     pub refuses_fences: bool,
     pub data: super::scrub::DataPool,
+    /// What a read of any file's stamps returns.
+    pub stamps: Vec<nacre_client::fs::SizeStamp>,
+    /// Such reads never end.
+    pub stalls_stamps: bool,
     pub unreadable: BTreeSet<Place>,
     pub catalogue: catalogue::Catalogue,
 }
@@ -41,6 +45,7 @@ impl Objects {
         self.data.apply(task);
         match task {
             Task::QueryData(query) => return Answer::Data(self.data.answer(query)),
+            Task::ReadStamps { .. } => return Answer::Stamps(self.stamps.clone()),
             Task::ReadHead => return Answer::Bytes(self.head.clone()),
             Task::WriteHead(bytes) => self.head = Some(bytes.clone()),
             Task::Load(place) => {
@@ -296,7 +301,10 @@ impl World {
         self.tasks.remove(at);
         self.now = self.now + Duration::from_micros(300);
         let result = match &what {
-            Task::RemoveData { ino, .. } | Task::PurgeData { ino, .. }
+            Task::ReadStamps { .. } if self.objects.stalls_stamps => return,
+            Task::RemoveData { ino, .. }
+            | Task::PurgeData { ino, .. }
+            | Task::ReadStamps { ino, .. }
                 if self.objects.stuck.contains(ino) =>
             {
                 Err("an object is unfound".to_string())

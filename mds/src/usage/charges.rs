@@ -7,6 +7,7 @@ use super::ledger::Ledger;
 use super::{first_counted, former_parent, home, home_of_unlinked, unlinked};
 use crate::place::{Place, key};
 use crate::record::{ROOT, TotalsRecord, UnlinkedRecord, is_directory, is_file};
+use crate::stamps;
 use crate::view::{Step, Stop, View, decode_inode};
 use bytes::Bytes;
 use nacre_wire::errno::EBUSY;
@@ -117,7 +118,7 @@ fn file(
     new: Option<&FsInode>,
 ) -> Step<()> {
     let generation = ledger.generation;
-    let (mut from, mut to, mut record, mut is_reserving) = (None, None, None, false);
+    let (mut from, mut to, mut record, mut floor) = (None, None, None, None);
     if let Some(record) = unlinked(view, ino)? {
         from = Some(record.home);
         ledger.take(view, from, record.charge(generation))?;
@@ -130,13 +131,14 @@ fn file(
     match new {
         Some(new) if new.nlink > 0 => {
             to = home(view, new)?;
-            is_reserving = new.limit > new.size;
+            floor = stamps::floor(view, old, new)?;
             ledger.add(view, to, charge_of(new))?;
         }
         Some(new) if is_file(new) && view.accounting.closed != ino => {
             let home = from.map_or_else(|| home_of_unlinked(view, new), Ok)?;
             let TotalsRecord { bytes: size, reserved, .. } = charge_of(new);
-            let open = UnlinkedRecord { generation, home, size, reserved };
+            let floor = stamps::floor(view, old, new)?;
+            let open = UnlinkedRecord { generation, home, size, reserved, floor };
             (to, record) = (Some(home), Some(open.encode_to_vec().into()));
             ledger.add(view, to, open.charge(generation))?;
         }
@@ -146,5 +148,5 @@ fn file(
         ledger.moved.push(ino);
     }
     view.update(Place::Main, key::unlinked(ino), record)?;
-    view.update(Place::Main, key::reserving(ino), is_reserving.then(Bytes::new))
+    view.update(Place::Main, key::reserving(ino), floor.map(|floor| floor.encode_to_vec().into()))
 }

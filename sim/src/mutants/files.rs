@@ -3,6 +3,7 @@
 mod kernel_cache;
 mod pages;
 mod space;
+pub mod stamps;
 mod takeover;
 
 pub use kernel_cache::{
@@ -46,8 +47,11 @@ struct Lab {
 
 impl Lab {
     fn new(print: bool) -> Verdict<Lab> {
-        let cluster =
-            cluster_with(print, |options| (options.clients, options.work.files) = (2, true))?;
+        Lab::with(print, |options| (options.clients, options.work.files) = (2, true))
+    }
+
+    fn with(print: bool, adjust: fn(&mut crate::Options)) -> Verdict<Lab> {
+        let cluster = cluster_with(print, adjust)?;
         let mut lab = Lab { cluster, mounts: Vec::new(), file: 0 };
         for node in [A, B] {
             let call: Call<FileSystem> = Rc::default();

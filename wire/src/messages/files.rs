@@ -12,7 +12,7 @@
 //!
 //! Errors are Linux errno numbers, since that is what programs get to see.
 
-use super::{FsSetQuota, FsUnreserve};
+use super::{FsGrowing, FsSetQuota, FsUnreserve};
 use bytes::Bytes;
 
 /// What a client may do with an inode without asking, in steps. Whoever has the file open holds at
@@ -227,7 +227,7 @@ pub struct FsRequest {
     #[prost(
         oneof = "FsOp",
         tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, \
-                26, 27, 28"
+                26, 27, 28, 29"
     )]
     pub op: Option<FsOp>,
     /// The client takes an answer that is not durable yet.
@@ -311,6 +311,9 @@ pub enum FsOp {
     /// Lowers the limit of a file that the session is writing. The reply is empty.
     #[prost(message, tag = "28")]
     Unreserve(FsUnreserve),
+    /// Like `Sync`, and announces a size. Only for a server that recovers stamps.
+    #[prost(message, tag = "29")]
+    Growing(FsGrowing),
 }
 
 /// Names the inode whose attributes, or whose xattrs, are asked for.

@@ -24,6 +24,17 @@ pub struct FsUnreserve {
     pub recall: u64,
 }
 
+/// The size of a file that is being synced, for totals only. Its report follows later.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct FsGrowing {
+    #[prost(uint64, tag = "1")]
+    pub ino: u64,
+    #[prost(uint64, tag = "2")]
+    pub size: u64,
+    #[prost(sint64, tag = "3")]
+    pub ctime: i64,
+}
+
 /// What lies below a directory, and the quotas that apply. For a file, those of its directory.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct FsUsage {

@@ -12,6 +12,10 @@ pub struct FsSnapshots {
     /// What `FsQuiesced` has to name.
     #[prost(uint64, tag = "3")]
     pub round: u64,
+    /// An eviction recovers file sizes from stamps. A snapshot does not, so the client may rely on
+    /// them only while it is not being quiesced.
+    #[prost(bool, tag = "4")]
+    pub recovers_stamps: bool,
 }
 
 /// One snapshot of a tree.

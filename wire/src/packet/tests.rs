@@ -95,6 +95,8 @@ fn golden_bytes_of_file_messages() {
     assert_eq!(hex(request(FsOp::SetQuota(quota))), (114, "0801da0106080210031800".into()));
     let lower = crate::messages::FsUnreserve { ino: 2, limit: Some(3), recall: 4 };
     assert_eq!(hex(request(FsOp::Unreserve(lower))), (114, "0801e20106080210031804".into()));
+    let growing = crate::messages::FsGrowing { ino: 2, size: 3, ctime: 2 };
+    assert_eq!(hex(request(FsOp::Growing(growing))), (114, "0801ea0106080210031804".into()));
     let lost = FsOp::Lost(FsLost { ino: 2, errno: 28, bytes: 4 });
     assert_eq!(hex(request(lost)), (114, "0801b201060802101c1804".into()));
     let admin = FsAdmin { fs: 1, json: "{}".into() };
@@ -102,8 +104,13 @@ fn golden_bytes_of_file_messages() {
     let reply = FsAdminReply { code: 1, message: "m".into(), json: "[]".into() };
     assert_eq!(hex(reply.into()), (119, "080112016d1a025b5d".into()));
     let snapshots = vec![FsSnapshot { id: 7, number: 3 }];
-    let pause = FsSnapshots { snapshots, quiesce: FsQuiesce::Pause as i32, round: 4 };
-    assert_eq!(hex(pause.into()), (120, "0a040807100310021804".into()));
+    let pause = FsSnapshots {
+        snapshots,
+        quiesce: FsQuiesce::Pause as i32,
+        round: 4,
+        recovers_stamps: true,
+    };
+    assert_eq!(hex(pause.into()), (120, "0a0408071003100218042001".into()));
     assert_eq!(hex(FsQuiesced { round: 4, errno: 28 }.into()), (121, "0804101c".into()));
 }
 

@@ -46,6 +46,7 @@ fn checksum(op: &FsOp) -> Option<u64> {
         | FsOp::Extend(_)
         | FsOp::Give(_)
         | FsOp::Written(_)
+        | FsOp::Growing(_)
         | FsOp::Lock(_)
         | FsOp::TestLock(_)
         | FsOp::Cancel(_)

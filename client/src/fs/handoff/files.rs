@@ -99,6 +99,14 @@ impl Mount {
         }
     }
 
+    /// Saves how much of a file is stored. A successor that reported less would void its stamp.
+    pub(in crate::fs) fn save_stored_size(&self, ino: u64) {
+        if let Some(handoff) = self.file_handoff() {
+            self.save_file(ino);
+            handoff.store.commit();
+        }
+    }
+
     /// Waits until the store has room for a write. Returns its result if a predecessor has done it.
     pub(in crate::fs) async fn begin_saved_write(&self, ino: u64) -> Answer<Option<FsInode>> {
         let Some(handoff) = self.file_handoff() else { return Ok(None) };

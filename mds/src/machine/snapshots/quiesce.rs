@@ -64,6 +64,7 @@ impl Mds {
             snapshots: self.snapshots.table.iter().filter_map(preserved).collect(),
             quiesce: quiesce as i32,
             round: self.snapshots.round,
+            recovers_stamps: self.sizes.is_offered,
         };
         out.push(Effect::Send { to, seq: 0, message: message.into() });
     }
