@@ -21,6 +21,8 @@ pub mod recover;
 mod renumber;
 mod restart;
 mod services;
+pub mod shared_disk;
+mod sharing;
 mod turn;
 mod unit_files;
 
@@ -66,6 +68,11 @@ pub struct MachineArgs {
     /// it. Without this option, `init` and `join` at a terminal offer each free disk.
     #[arg(long = "disk", value_name = "DEVICE[=WHAT]")]
     disks: Vec<Disk>,
+    /// Partition each new disk for this many OSDs, from 1 to 16. An OSD uses one core, so a fast
+    /// NVMe disk needs 2 to 4. With more than 1, --index-size applies to each OSD, and no pool can
+    /// have the failure domain `osd`. Default: 1.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=16))]
+    osds_per_disk: Option<u8>,
     /// Space on each new disk for its index, which also holds small S3 objects and file metadata,
     /// such as 100G. Default: 4 % of the disk, and at least 256M.
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]

@@ -73,6 +73,12 @@ impl LoopDevice {
         Ok(LoopDevice(name.trim().into()))
     }
 
+    /// The kernel removes the partitions of such a device when it is detached.
+    pub fn attach_with_partitions(file: &Path) -> anyhow::Result<LoopDevice> {
+        let name = run(Command::new("losetup").args(["--find", "--show", "--partscan"]).arg(file))?;
+        Ok(LoopDevice(name.trim().into()))
+    }
+
     /// Attaches under a name that tests beside this one do not get, because they take the lowest
     /// free one. Waits for the name: a device is detached only when its last reader closes it.
     pub fn attach_as(number: u16, file: &Path) -> anyhow::Result<LoopDevice> {

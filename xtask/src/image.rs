@@ -30,6 +30,7 @@ const PROGRAMS: &[&str] = &[
     "mkfs.ext4",
     "mkfs.xfs",
     "mount",
+    "partx",
     "resize2fs",
     "rmdir",
     "sh",

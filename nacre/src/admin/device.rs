@@ -2,6 +2,7 @@
 
 use super::Context;
 use crate::cli::examples;
+use crate::host::shared_disk::{SharedDisk, forget_partitions};
 use crate::host::{convert, mounts};
 use crate::output;
 use anyhow::Context as _;
@@ -98,6 +99,18 @@ fn describe(disk: &BlockDevice) -> Value {
     let whole_disk = label.map(|label| {
         json!({"osd": label.osd, "fsid": label.fsid, "index_bytes": label.index_bytes, "mounted_at": mounted_at})
     });
+    let shared = SharedDisk::of(&path).ok().flatten().filter(|shared| shared.is_at(&path));
+    let labels = shared.as_ref().map(SharedDisk::labels).unwrap_or_default();
+    let state = match &shared {
+        Some(shared) => {
+            let osds: Vec<_> = labels.iter().map(|(_, one)| format!(", osd.{}", one.osd)).collect();
+            format!("{state}, partitioned for {} OSDs{}", shared.count(), osds.concat())
+        }
+        None => state,
+    };
+    let shared_by = labels
+        .iter()
+        .map(|(path, label)| json!({"path": path, "osd": label.osd, "fsid": label.fsid}));
     let found = contents.iter().flat_map(|contents| &contents.found);
     json!({
         "path": path,
@@ -108,6 +121,7 @@ fn describe(disk: &BlockDevice) -> Value {
         "holds": found.map(|content| content.about.as_str()).collect::<Vec<_>>(),
         "state": state,
         "whole_disk": whole_disk,
+        "shared_by": shared_by.collect::<Vec<_>>(),
     })
 }
 
@@ -131,21 +145,14 @@ pub fn erase_index(device: &Path, label: &Label) -> std::io::Result<()> {
     file.sync_all()
 }
 
-fn wipe(context: &Context, device: &Path, what: Option<&str>) -> anyhow::Result<()> {
-    let mut disk = FileDisk::open(device)?;
-    let contents = Contents::of(device)?;
+fn explain_refusal(device: &Path, contents: &Contents, error: OpenDiskError) -> anyhow::Error {
     let warning = match contents.name().contains("nacre:") {
         true => {
             " If `nacre osd tree` still lists that OSD, the disk may have the last copy of data."
         }
         false => "",
     };
-    let label = Label::of_ready(device);
-    let refused = contents.check(what);
-    if refused.is_ok() {
-        mount_points_of(device).iter().try_for_each(|dir| unmount_osd(dir))?;
-    }
-    refused.and_then(|()| disk.clear(what)).map_err(|error| match error {
+    match error {
         OpenDiskError::Holds { contents, name, .. } => anyhow::anyhow!(
             "{} holds {contents}; nothing was changed.{warning} To wipe it, run: nacre device wipe {} \
              {name}",
@@ -153,13 +160,49 @@ fn wipe(context: &Context, device: &Path, what: Option<&str>) -> anyhow::Result<
             shell_word(device)
         ),
         other => other.into(),
-    })?;
+    }
+}
+
+/// Returns what the device held.
+fn wipe_device(device: &Path, what: Option<&str>) -> anyhow::Result<Contents> {
+    let mut disk = FileDisk::open(device)?;
+    let contents = Contents::of(device)?;
+    let label = Label::of_ready(device);
+    let refused = contents.check(what);
+    if refused.is_ok() {
+        mount_points_of(device).iter().try_for_each(|dir| unmount_osd(dir))?;
+    }
+    let cleared = refused.and_then(|()| disk.clear(what));
+    cleared.map_err(|error| explain_refusal(device, &contents, error))?;
     if let Some(label) = label {
         eprintln!("overwriting the index, which contains keys. Stored data is not erased");
         erase_index(device, &label).map_err(|error| {
             anyhow::anyhow!("{} still contains keys, so destroy it: {error}", device.display())
         })?;
     }
+    Ok(contents)
+}
+
+/// The table goes last, so that an interrupted command can be repeated.
+fn wipe_shared(shared: &SharedDisk, what: Option<&str>) -> anyhow::Result<Contents> {
+    let (path, partitions) = (shared.device.path(), shared.attach()?);
+    if let Some(holder) = shared.device.user() {
+        return Err(OpenDiskError::InUse { path, holder }.into());
+    }
+    let contents = Contents::of(&path)?;
+    contents.check(what).map_err(|error| explain_refusal(&path, &contents, error))?;
+    for device in partitions.iter().chain([&path]) {
+        wipe_device(device, Some(&Contents::of(device)?.name()))?;
+    }
+    forget_partitions(&shared.device)?;
+    Ok(contents)
+}
+
+fn wipe(context: &Context, device: &Path, what: Option<&str>) -> anyhow::Result<()> {
+    let contents = match SharedDisk::of(device)?.filter(|shared| shared.is_at(device)) {
+        Some(shared) => wipe_shared(&shared, what)?,
+        None => wipe_device(device, what)?,
+    };
     let gone: Vec<&str> = contents.found.iter().map(|content| content.about.as_str()).collect();
     output::print(context.format, &json!({"path": device, "wiped": gone}), |_| {
         match contents.is_empty() {

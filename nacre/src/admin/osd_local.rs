@@ -3,6 +3,7 @@
 use super::{Context, auth};
 use crate::daemon::{Settings, host_name};
 use crate::host::choose_address;
+use crate::host::shared_disk::SharedDisk;
 use crate::output;
 use crate::units::parse_size;
 use clap::Args;
@@ -177,6 +178,14 @@ fn register<T>(
 ) -> anyhow::Result<T> {
     let bytes = match (&spec.device, spec.size_bytes) {
         (Some(device), _) => {
+            if let Some(shared) = SharedDisk::of(device)? {
+                anyhow::ensure!(
+                    shared.owns(&registration.uuid),
+                    "{0} is partitioned for several OSDs. Nothing was changed: run `nacre join TOKEN \
+                     --disk {0}`, or `nacre device wipe {0}` first",
+                    shared.device.path().display()
+                );
+            }
             let disk = FileDisk::open(device)?;
             // Looked at again when it is written to; but a refusal must not cost the cluster an
             // OSD's number.

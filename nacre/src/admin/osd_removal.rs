@@ -76,6 +76,10 @@ pub fn check(context: &Context, ids: &[OsdId], confirmed: &Confirmation) -> anyh
         error
     );
     let count = pgs.iter().filter(|pg| !pg.is("clean")).count();
+    // The monitors have answered for the entire disk, whose other OSDs stay.
+    if count == 0 && own.iter().any(|osd| nacre_maps::shared_disk(&osd.uuid).is_some()) {
+        return Ok(());
+    }
     ensure!(
         confirmed.yes_i_really_mean_it,
         "{count} PGs lack a replica or are moving, and {names} cannot rejoin after removal. Other OSDs \

@@ -11,6 +11,7 @@ use nacre_admin::osd_daemon::pg::{Detail, Query};
 use nacre_admin::osd_daemon::status::Status;
 use nacre_admin::pg::Pg;
 use nacre_client::{Cluster, ErrorCode};
+use nacre_maps::shared_disk;
 use nacre_types::OsdId;
 use std::collections::BTreeSet;
 
@@ -74,9 +75,22 @@ fn silent_peers(context: &Context, pgs: &[Pg], osds: &[OsdId]) -> anyhow::Result
     })
 }
 
+/// These OSDs, and all that share a disk with one of them.
+fn with_siblings(context: &Context, osds: &[OsdId]) -> anyhow::Result<Vec<OsdId>> {
+    let known = context.ask(&osd::Dump::default())?.osds;
+    let is_named = |osd: &&osd::Osd| osds.contains(&OsdId(osd.osd));
+    let disks: BTreeSet<&str> =
+        known.iter().filter(is_named).filter_map(|osd| shared_disk(&osd.uuid)).collect();
+    let all = known.iter().filter(|osd| {
+        is_named(osd) || shared_disk(&osd.uuid).is_some_and(|disk| disks.contains(disk))
+    });
+    Ok(all.map(|osd| OsdId(osd.osd)).collect())
+}
+
 /// Fails if stopping these OSDs would block I/O for a reason that the monitors do not know yet.
 pub fn check_stoppable(context: &Context, osds: &[OsdId]) -> anyhow::Result<()> {
     check_exist(context, osds)?;
+    let osds = &with_siblings(context, osds)?[..];
     let mut pgs = pg::list(context, None)?;
     pgs.retain(|pg| osds.iter().any(|osd| pg.acting.contains(&osd.0)));
     let silent = silent_peers(context, &pgs, osds)?;

@@ -3,8 +3,10 @@
 mod daemons;
 mod system;
 
-use super::MachineArgs;
+use super::disks::is_known;
 use super::machine::{self, Disk, IndexPlace};
+use super::shared_disk::{SharedDisk, partition_bytes};
+use super::{MachineArgs, sharing};
 use crate::admin::Context;
 use crate::background::Folder;
 use crate::daemon::host_name;
@@ -91,8 +93,9 @@ pub fn run(context: &Context, args: &MachineArgs) -> ExitCode {
     if own.is_empty() || args.address.is_some() {
         system::address(&mut report, args.address, own.is_empty());
     }
-    let new_disks = args.disks.iter().filter(|disk| matches!(disk.user_in(&folder), Ok(None)));
-    let osds = own.iter().filter(|daemon| daemon.kind() == "osd").count() + new_disks.count();
+    let count = args.osds_per_disk.unwrap_or(1);
+    let added: usize = args.disks.iter().map(|disk| added_osds(&folder, disk, count)).sum();
+    let osds = own.iter().filter(|daemon| daemon.kind() == "osd").count() + added;
     system::all(&mut report, &folder, osds.max(1));
     let fix = "run as root, install e2fsprogs, and load the module loop";
     match machine::check_whole_disk_support() {
@@ -100,7 +103,10 @@ pub fn run(context: &Context, args: &MachineArgs) -> ExitCode {
         Err(error) => report.doubtful("whole disks", crate::sentence(&error), fix),
     }
     for disk in &args.disks {
-        check_disk(&mut report, &folder, disk, args.index());
+        match SharedDisk::of(&disk.device) {
+            Ok(Some(shared)) => check_shared_disk(&mut report, &folder, &shared, args),
+            _ => check_disk(&mut report, &folder, disk, args.index(), count),
+        }
     }
     daemons::all(&mut report, context, &folder, &own);
     let worst = report.0.iter().map(|line| line.verdict).max().unwrap_or(Verdict::Good);
@@ -109,7 +115,32 @@ pub fn run(context: &Context, args: &MachineArgs) -> ExitCode {
     if worst == Verdict::Bad { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
-fn check_disk(report: &mut Report, folder: &Folder, disk: &Disk, index: IndexPlace) {
+/// How many OSDs the host gains with this disk.
+fn added_osds(folder: &Folder, disk: &Disk, per_new_disk: u8) -> usize {
+    if let Ok(Some(shared)) = SharedDisk::of(&disk.device) {
+        let labels = shared.labels();
+        let known = labels.iter().filter(|(_, label)| is_known(folder, label.osd, &label.uuid));
+        return shared.count() - known.count();
+    }
+    if matches!(disk.user_in(folder), Ok(None)) { per_new_disk.into() } else { 0 }
+}
+
+fn check_shared_disk(
+    report: &mut Report,
+    folder: &Folder,
+    shared: &SharedDisk,
+    args: &MachineArgs,
+) {
+    let check = format!("disk {}", shared.device.path().display());
+    let finding = sharing::check_count(shared, args.osds_per_disk)
+        .map(|()| format!("partitioned for {} OSDs", shared.count()));
+    report.require(&check, finding, "leave out --osds-per-disk");
+    for device in shared.partitions() {
+        check_disk(report, folder, &Disk { device, holds: None }, args.index(), 1);
+    }
+}
+
+fn check_disk(report: &mut Report, folder: &Folder, disk: &Disk, index: IndexPlace, count: u8) {
     let check = format!("disk {}", disk.device.display());
     if let Ok(Some(own)) = disk.user_in(folder) {
         return report.good(&check, format!("used by osd.{} of this host", own.osd));
@@ -119,7 +150,12 @@ fn check_disk(report: &mut Report, folder: &Folder, disk: &Disk, index: IndexPla
         let fix = "`nacre join` with a token of that cluster takes it over; any other refuses it";
         return report.doubtful(&check, finding, fix);
     }
-    let usable = disk.check().and_then(|()| index.bytes_on(disk)).and_then(|index| {
+    let usable = disk.check().and_then(|()| sharing::check_disk(disk, count, index));
+    let usable = usable.and_then(|_| index.bytes_on(disk)).and_then(|index| {
+        if count > 1 {
+            let each = human_bytes(partition_bytes(disk.size_bytes(), count));
+            return Ok(format!("{count} OSDs of {each}"));
+        }
         let geometry = FileDisk::look(&disk.device)?.geometry().clone();
         let index = index.map_or("in the OSD's directory".into(), human_bytes);
         let cache = geometry.write_cache.as_deref().unwrap_or("unknown");

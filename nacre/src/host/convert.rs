@@ -66,6 +66,11 @@ pub fn run(context: &Context, args: &ConvertArgs) -> anyhow::Result<()> {
     let (folder, _lock) = lock_folder(&args.folder.dir)?;
     let (disk, state) =
         (Disk { device: args.device.clone(), holds: None }, folder.0.join(STATE_FILE));
+    ensure!(
+        super::shared_disk::SharedDisk::of(&disk.device)?.is_none(),
+        "the OSDs of {} keep their index on that disk already",
+        disk.device.display()
+    );
     let store = nacre_store::inspect(&mut FileDisk::look(&disk.device)?).ok();
     let uuid = Label::of(&disk.device)?.map(|label| label.uuid).or(store.map(|one| one.osd_uuid));
     check_whole_disk_support()?;

@@ -1,7 +1,8 @@
 //! The disks of `init` and `join`: each is formatted, or taken over with the OSD that it holds.
 
 use super::machine::{Disk, IndexPlace, Machine, check_whole_disk_support, daemons, fresh};
-use super::{OSD_PORT, services};
+use super::shared_disk::SharedDisk;
+use super::{OSD_PORT, services, sharing};
 use crate::admin::Context;
 use crate::admin::osd_local::{FormatSpec, format_osd, format_whole_disk};
 use crate::background::{DaemonName, Folder};
@@ -28,7 +29,7 @@ const WHOLE_DISK_LEVEL: u32 = 2;
 const DOWN_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_PERIOD: Duration = Duration::from_millis(250);
 
-/// What is to be done with each disk. Making the plan changes nothing.
+/// What is to be done with each disk. Making the plan changes no disk.
 pub struct Plan {
     format: Vec<Disk>,
     take_over: Vec<(Disk, Label)>,
@@ -85,6 +86,13 @@ impl Plan {
                 }
             }
         }
+        let mut is_shared = false;
+        for disk in &plan.format {
+            is_shared |= sharing::check_disk(disk, machine.osds_per_disk, machine.index)?;
+        }
+        if is_shared {
+            sharing::check_cluster(context, &machine.name)?;
+        }
         Ok(plan)
     }
 
@@ -103,7 +111,9 @@ impl Plan {
             osds.push(osd.to_string());
         }
         for disk in &self.format {
-            osds.push(self.format(context, machine, disk)?.to_string());
+            for part in partition(disk, machine.osds_per_disk)? {
+                osds.push(self.format(context, machine, &part)?.to_string());
+            }
         }
         Ok(osds)
     }
@@ -129,7 +139,7 @@ impl Plan {
         let index_bytes = machine.index.bytes_on(disk)?;
         let (osd, index) = match index_bytes.filter(|_| self.allows_whole_disks) {
             Some(bytes) => {
-                let label = format_whole_disk(context, &new, &spec, bytes, &registration(disk))?;
+                let label = format_whole_disk(context, &new, &spec, bytes, &registration(disk)?)?;
                 let osd = DaemonName::Osd(label.osd);
                 create_mount_point(&machine.folder.dir(&osd), &disk.device, &label)?;
                 (osd, format!("including {} for its index", human_bytes(label.index_bytes)))
@@ -160,11 +170,26 @@ impl Plan {
     }
 }
 
+/// The device of each OSD that `disk` is to hold.
+fn partition(disk: &Disk, count: u8) -> anyhow::Result<Vec<Disk>> {
+    if count == 1 || SharedDisk::of(&disk.device)?.is_some() {
+        return Ok(vec![disk.clone()]);
+    }
+    mount_points_of(&disk.device).iter().try_for_each(|dir| unmount_osd(dir))?;
+    let shared = SharedDisk::create(&disk.device, disk.holds.as_deref(), count)
+        .with_context(|| format!("cannot partition {}", disk.device.display()))?;
+    Ok(shared.attach()?.into_iter().map(|device| Disk { device, holds: None }).collect())
+}
+
 /// A format that was interrupted continues as the same OSD.
-fn registration(disk: &Disk) -> osd::New {
+fn registration(disk: &Disk) -> anyhow::Result<osd::New> {
     let begun = Label::of(&disk.device).ok().flatten().filter(|label| !label.ready);
-    let uuid = begun.map_or_else(|| uuid::Uuid::new_v4().to_string(), |label| label.uuid);
-    osd::New { uuid, id: None }
+    let begun = begun.map(|label| label.uuid);
+    let uuid = match SharedDisk::of(&disk.device)? {
+        Some(shared) => begun.filter(|uuid| shared.owns(uuid)).unwrap_or_else(|| shared.new_uuid()),
+        None => begun.unwrap_or_else(|| uuid::Uuid::new_v4().to_string()),
+    };
+    Ok(osd::New { uuid, id: None })
 }
 
 fn check_takeover(context: &Context, disk: &Disk, label: &Label, fsid: &str) -> anyhow::Result<()> {
@@ -296,5 +321,16 @@ pub fn free_port(
 pub fn whole_disks() -> Vec<(PathBuf, Label)> {
     let disks = BlockDevice::all().into_iter();
     let disks = disks.filter(|disk| disk.is_disk() && disk.holders().is_empty());
-    disks.filter_map(|disk| Some((disk.path(), Label::of_ready(&disk.path())?))).collect()
+    let found = disks.filter_map(|disk| {
+        osds_on(&disk.path()).inspect_err(|error| eprintln!("warning: {error:#}")).ok()
+    });
+    found.flatten().collect()
+}
+
+/// The device and label of each OSD on a whole or shared disk.
+pub fn osds_on(device: &Path) -> anyhow::Result<Vec<(PathBuf, Label)>> {
+    match SharedDisk::of(device)? {
+        Some(shared) => shared.attach().map(|_| shared.labels()),
+        None => Ok(Vec::from_iter(Label::of_ready(device).map(|label| (device.into(), label)))),
+    }
 }

@@ -1,7 +1,8 @@
 //! This machine: its name, address, disks, and the directories of its daemons.
 
-use super::MachineArgs;
 use super::disks::is_known;
+use super::shared_disk::SharedDisk;
+use super::{MachineArgs, sharing};
 use crate::background::{DaemonName, Folder};
 use crate::daemon::recovery_files::erase_key;
 use crate::daemon::{Settings, host_name};
@@ -107,7 +108,10 @@ impl Disk {
     }
 
     pub fn class(&self) -> &'static str {
-        let turns = BlockDevice::at(&self.device).is_some_and(|device| device.is_rotational());
+        let shared = SharedDisk::of(&self.device).ok().flatten().map(|shared| shared.device);
+        let turns = shared
+            .or_else(|| BlockDevice::at(&self.device))
+            .is_some_and(|device| device.is_rotational());
         if turns { "hdd" } else { "ssd" }
     }
 
@@ -137,6 +141,12 @@ impl IndexPlace {
         if let Err(error) = check_whole_disk_support() {
             return given.map_or(Ok(None), |_| Err(error.context("--index-size cannot be used")));
         }
+        self.bytes_within(&name.to_string(), capacity)
+    }
+
+    /// The same for a block device of this capacity, which need not exist yet.
+    pub fn bytes_within(self, name: &str, capacity: u64) -> anyhow::Result<Option<u64>> {
+        let IndexPlace::Disk(given) = self else { return Ok(None) };
         let bytes = given.unwrap_or_else(|| default_index_bytes(capacity));
         ensure!(
             Label::divide(capacity, bytes).is_some(),
@@ -272,6 +282,7 @@ pub struct Machine {
     pub address: IpAddr,
     pub folder: Folder,
     pub index: IndexPlace,
+    pub osds_per_disk: u8,
     disks: Vec<Disk>,
     _lock: File,
 }
@@ -283,8 +294,9 @@ impl Machine {
         check_name(&name)?;
         let address = choose_address(args.address, towards)?;
         let (folder, lock) = lock_folder(&args.dir)?;
-        let (disks, index) = (args.disks.clone(), args.index());
-        let machine = Machine { name, address, folder, index, disks, _lock: lock };
+        let (disks, index) = (sharing::expand(&args.disks, args.osds_per_disk)?, args.index());
+        let osds_per_disk = args.osds_per_disk.unwrap_or(1);
+        let machine = Machine { name, address, folder, index, osds_per_disk, disks, _lock: lock };
         // Refused before anything is made: a machine without its disk is of no use.
         for (at, disk) in machine.disks.iter().enumerate() {
             let is_same =
@@ -293,7 +305,10 @@ impl Machine {
             match (disk.user_in(&machine.folder)?, Label::of_ready(&disk.device)) {
                 (Some(_), _) => {}
                 (None, Some(_)) => disk.check_unused()?,
-                (None, None) => disk.check()?,
+                (None, None) => {
+                    disk.check()?;
+                    sharing::check_disk(disk, osds_per_disk, index)?;
+                }
             }
             ensure!(
                 !machine.disks[..at].iter().any(is_same),

@@ -1,10 +1,11 @@
 //! `nacre device mount` and `nacre device eject`: which whole disks a machine has. They ask no
 //! cluster.
 
-use super::disks::{free_port, is_known, relocate, whole_disks};
+use super::disks::{free_port, is_known, osds_on, relocate, whole_disks};
 use super::machine::{
     check_name, choose_address, daemons, lock_folder, move_aside, remove_recovery_key,
 };
+use super::shared_disk::SharedDisk;
 use super::{FolderArgs, services};
 use crate::admin::Context;
 use crate::background::{DaemonName, Folder, Until};
@@ -12,6 +13,7 @@ use crate::daemon::{Settings, host_name};
 use crate::output;
 use anyhow::{Context as _, ensure};
 use clap::Args;
+use nacre_maps::shared_disk;
 use nacre_runtime::disk::{FileDisk, Label};
 use nacre_runtime::driver::{
     create_mount_point, find_whole_disk, mount_osd, osd_identity, remove_mount_point,
@@ -46,24 +48,33 @@ pub struct MountArgs {
 
 #[derive(Args)]
 pub struct EjectArgs {
-    /// Block device, or the name of its OSD, such as osd.3.
+    /// Block device, or the name of its OSD, such as osd.3. All OSDs of the disk are ejected.
     disk: String,
     #[command(flatten)]
     folder: FolderArgs,
 }
 
-fn label_of(device: &Path) -> anyhow::Result<Label> {
-    Label::of(device)?.filter(|label| label.ready).with_context(|| {
-        format!("{} is not a whole disk: it does not hold an OSD with its index", device.display())
-    })
+fn labels_of(device: &Path) -> anyhow::Result<Vec<(PathBuf, Label)>> {
+    FileDisk::look(device)?;
+    let labels = osds_on(device)?;
+    ensure!(
+        !labels.is_empty(),
+        "{} is not a whole disk: it does not hold an OSD with its index",
+        device.display()
+    );
+    Ok(labels)
 }
 
 /// Makes the directories of this machine's OSDs available, without a monitor, and returns the OSDs.
 /// `devices` are whole disks that the folder may not know yet; by default, all of the hardware.
 /// An OSD whose disk cannot be mounted is reported and left out.
 pub fn mount_all(folder: &Folder, devices: &[PathBuf]) -> anyhow::Result<Vec<u32>> {
-    let named = devices.iter().map(|device| Ok((device.clone(), label_of(device)?)));
-    let mut disks = named.collect::<anyhow::Result<Vec<_>>>()?;
+    let mut disks = Vec::new();
+    for device in devices {
+        let mut labels = labels_of(device)?;
+        labels.retain(|label| !disks.contains(label));
+        disks.append(&mut labels);
+    }
     if devices.is_empty() {
         disks = whole_disks();
     }
@@ -161,11 +172,62 @@ pub fn mount(context: &Context, args: &MountArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
+fn release_if_failed(folder: &Folder, osd: &DaemonName) -> anyhow::Result<()> {
+    if unmount_if_failed(&folder.dir(osd)).is_err() {
+        // Its OSD has not ended yet.
+        services::stop(folder, std::slice::from_ref(osd))?;
+        unmount_if_failed(&folder.dir(osd))?;
+    }
+    Ok(())
+}
+
+/// This host's OSDs on the shared disk with this ID, which may have failed.
+fn osds_sharing(folder: &Folder, disk: &str) -> anyhow::Result<Vec<u32>> {
+    let mut found = Vec::new();
+    for daemon in daemons(folder)? {
+        let DaemonName::Osd(id) = daemon else { continue };
+        let dir = folder.dir(&daemon);
+        if osd_identity(&dir).is_err() {
+            release_if_failed(folder, &daemon)?;
+        }
+        if shared_disk(&osd_identity(&dir)?.uuid) == Some(disk) {
+            found.push(id);
+        }
+    }
+    Ok(found)
+}
+
+/// The `named` OSD goes last, so that an interrupted command can be repeated.
+fn eject_shared(context: &Context, folder: &Folder, disk: &str, named: u32) -> anyhow::Result<()> {
+    let mut ids = osds_sharing(folder, disk)?;
+    let names: Vec<String> = ids.iter().map(|&id| OsdId(id).to_string()).collect();
+    ids.sort_by_key(|&id| id == named);
+    for osd in ids.into_iter().map(DaemonName::Osd) {
+        services::disable(folder, &osd)?;
+        remove_recovery_key(&folder.dir(&osd));
+        remove_mount_point(&folder.dir(&osd))?;
+    }
+    let json = json!({"ejected": OsdId(named).to_string(), "directory": null, "osds": names});
+    output::print(context.format, &json, |_| {
+        format!(
+            "The disk of {} is stopped, and can be unplugged. To start it on any host, run there: \
+             nacre join TOKEN --disk DEVICE",
+            names.join(", ")
+        )
+    });
+    Ok(())
+}
+
 pub fn eject(context: &Context, args: &EjectArgs) -> anyhow::Result<()> {
     let (folder, _lock) = lock_folder(&args.folder.dir)?;
-    let (id, uuid) = match args.disk.parse::<OsdId>() {
-        Ok(id) => (id.0, None),
-        Err(_) => {
+    let (id, uuid) = match (args.disk.parse::<OsdId>(), SharedDisk::of(Path::new(&args.disk))?) {
+        (Ok(id), _) => (id.0, None),
+        (Err(_), Some(shared)) => {
+            let first = osds_sharing(&folder, &shared.id)?.first().copied();
+            let unknown = || format!("no OSD of {} uses {}", folder.0.display(), args.disk);
+            (first.with_context(unknown)?, None)
+        }
+        (Err(_), None) => {
             let store = nacre_store::inspect(&mut FileDisk::look(Path::new(&args.disk))?);
             let store = store.with_context(|| format!("name the OSD instead of {}", args.disk))?;
             (store.osd, Some(store.osd_uuid))
@@ -179,18 +241,18 @@ pub fn eject(context: &Context, args: &EjectArgs) -> anyhow::Result<()> {
         let advice = "Give the other OSD's --dir, or leave out --cluster and $NACRE_CLUSTER";
         context.check_cluster(&own.fsid, &dir.display().to_string(), advice)?;
     }
-    if unmount_if_failed(&dir).is_err() {
-        // Its OSD has not ended yet.
-        services::stop(&folder, std::slice::from_ref(&osd))?;
-        unmount_if_failed(&dir)?;
-    }
+    release_if_failed(&folder, &osd)?;
     ensure!(
         dir.exists() && uuid.is_none_or(|uuid| is_known(&folder, id, &uuid)),
         "{} is not among the OSDs of {}",
         args.disk,
         folder.0.display()
     );
-    let is_whole_disk = osd_identity(&dir)?.is_whole_disk();
+    let identity = osd_identity(&dir)?;
+    if let Some(disk) = shared_disk(&identity.uuid) {
+        return eject_shared(context, &folder, disk, id);
+    }
+    let is_whole_disk = identity.is_whole_disk();
     services::disable(&folder, &osd)?;
     remove_recovery_key(&dir);
     let kept = match is_whole_disk {

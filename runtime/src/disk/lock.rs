@@ -112,8 +112,9 @@ pub(crate) fn device_holder(path: &Path) -> Option<String> {
     let real = std::fs::canonicalize(path).unwrap_or_else(|_| path.to_path_buf());
     let processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     let mut pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-    let has_open =
-        |pid| open_files(pid).any(|fd| std::fs::read_link(fd).is_ok_and(|target| target == real));
+    let partitions = BlockDevice::at(path).map(|device| device.partitions()).unwrap_or_default();
+    let paths: Vec<PathBuf> = partitions.iter().map(BlockDevice::path).chain([real]).collect();
+    let has_open = |pid| open_files(pid).flat_map(std::fs::read_link).any(|to| paths.contains(&to));
     // A child may complete its exec, and close the device, after the first look.
     pids.find(|&pid| has_open(pid) && !is_ending(pid) && !is_starting(pid) && has_open(pid))
         .map(name_process)

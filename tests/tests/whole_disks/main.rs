@@ -5,6 +5,7 @@ mod full;
 mod moving;
 mod pods;
 mod search;
+mod sharing;
 
 use anyhow::{Result, ensure};
 use nacre_tests::cluster::{fails, says, wait_for};

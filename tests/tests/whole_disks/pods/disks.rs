@@ -44,6 +44,13 @@ fn the_agent_reports_each_disk_and_follows_changes() -> Result<()> {
     })?;
     node.sh(&format!("echo precious | dd of={} conv=fsync", late.path().display()))?;
     agent.wait_report(|report| state(report, "late")["HasData"].is_string())?;
+
+    // As `join --osds-per-disk` leaves a disk before it formats the first partition.
+    node.sh("truncate -s 3G shared
+         part='size=1G, type=6e616372-6500-4f53-9d44-3c1b7a52e8f6, name=nacre-0123456789abcdef0123'
+         printf '%s\\n' \"$part\" \"$part\" | sfdisk --label gpt shared")?;
+    let _shared = node.plug("shared", 37)?;
+    agent.wait_report(|report| state(report, "shared")["HasData"].to_string().contains("gpt"))?;
     agent.stop()
 }
 
