@@ -43,6 +43,7 @@ pub mod subvolume;
 mod times;
 mod work;
 mod write_back;
+mod write_behind;
 mod xattr;
 
 pub use content::Content;
@@ -126,6 +127,7 @@ struct Mount {
     next_seq: Cell<u64>,
     early: RefCell<Early>,
     takes_early: Cell<bool>,
+    write_behind: RefCell<write_behind::WriteBehind>,
     /// The session, while it is attached.
     link: RefCell<Option<Rc<Link>>>,
     /// It has been attached to a server of the file system.
@@ -203,6 +205,7 @@ impl FileSystem {
             next_seq: Cell::new(1),
             early: RefCell::default(),
             takes_early: Cell::new(true),
+            write_behind: RefCell::default(),
             link: RefCell::default(),
             was_attached: Cell::new(false),
             read_only: Cell::new(false),

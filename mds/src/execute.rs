@@ -11,6 +11,7 @@ mod make;
 mod quota;
 mod remove;
 mod rename;
+mod write_behind;
 mod xattr;
 
 use crate::record::NAME_BYTES_MAX;
@@ -19,7 +20,9 @@ use crate::view::{Step, Stop, View};
 use bytes::Bytes;
 use nacre_types::mutant;
 use nacre_wire::errno::{EINVAL, ENAMETOOLONG, ENOENT};
-use nacre_wire::messages::{FsExtend, FsHold, FsInode, FsName, FsOp, FsWant, FsXattr};
+use nacre_wire::messages::{
+    FsExtend, FsHold, FsInode, FsName, FsOp, FsQueued, FsQueuedOp, FsWant, FsXattr,
+};
 
 /// How a client will hold an inode that it is told of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -71,7 +74,13 @@ pub fn execute(view: &mut View<'_>, op: &FsOp) -> Step<Done> {
     let mut done = dispatch(view, op)?;
     match op {
         FsOp::Rename(rename) if rename.flags == rename::EXCHANGE && mutant!(ExchangeUncounted) => {}
-        FsOp::Rename(_) => rename::account(view, &done)?,
+        FsOp::Rename(_) => {
+            write_behind::check_rename(view, &done)?;
+            rename::account(view, &done)?;
+        }
+        FsOp::Queued(FsQueued { op: Some(FsQueuedOp::Make(_)), .. }) => {
+            usage::account_within_quotas(view)?;
+        }
         FsOp::Make(_) | FsOp::MakeUnnamed(_) | FsOp::Link(_) => {
             usage::account_within_quotas(view)?;
         }
@@ -102,6 +111,8 @@ fn dispatch(view: &mut View<'_>, op: &FsOp) -> Step<Done> {
         FsOp::SetXattr(set) => xattr::set(view, set),
         FsOp::Usage(look) => quota::report(view, look.ino),
         FsOp::SetQuota(set) => set_quota(view, set),
+        FsOp::Delegate(dir) => write_behind::delegate(view, dir.ino),
+        FsOp::Queued(queued) => write_behind::run(view, queued),
         FsOp::Give(_)
         | FsOp::Unreserve(_)
         | FsOp::Growing(_)

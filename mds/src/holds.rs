@@ -39,6 +39,8 @@ pub struct Holds {
     absent: BTreeSet<u64>,
     /// Sizes that writers have announced and not reported, by inode.
     growing: BTreeMap<u64, FsGrowing>,
+    /// The directories that are held `Exclusive`, with their sessions.
+    delegations: BTreeSet<(u64, u64)>,
 }
 
 impl Holds {
@@ -142,6 +144,9 @@ impl Holds {
             self.growing.remove(&ino);
         }
         held.level = held.level.min(level);
+        if level < FsHold::Exclusive {
+            self.delegations.remove(&(ino, session));
+        }
         held.recalled = held.recalled.filter(|&asked| held.level > asked);
         if held.recalled.is_none() {
             self.recalls.remove(&(ino, session));
@@ -194,6 +199,18 @@ impl Holds {
             holders.get(&session).is_some_and(|held| held.level > above)
         };
         self.by_inode.iter().filter(|(_, holders)| held(holders)).map(|(&ino, _)| ino).collect()
+    }
+
+    /// Notes that an inode which was just granted is a directory.
+    pub fn note_directory(&mut self, ino: u64, session: u64) {
+        if self.level(ino, session) == FsHold::Exclusive {
+            self.delegations.insert((ino, session));
+        }
+    }
+
+    /// Every delegated directory, with its session.
+    pub fn delegations(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.delegations.iter().copied()
     }
 
     /// Keeps an announced size, if it comes from the file's writer.

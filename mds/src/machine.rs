@@ -34,6 +34,7 @@ mod size_recovery;
 mod snapshots;
 mod start;
 mod takeover;
+mod write_behind;
 
 pub use problems::Problems;
 
@@ -107,6 +108,10 @@ enum Wait {
     SnapshotRead(snapshots::Read),
     /// Fewer snapshots are being read.
     SnapshotReader,
+    /// A queued change of this session is done.
+    Queue(u64),
+    /// The next tick, by which all delegations may have been released.
+    Delegations,
 }
 
 /// What a task was for.
@@ -193,6 +198,8 @@ pub struct Mds {
     sessions: BTreeMap<u64, Session>,
     attaching: BTreeMap<u64, Attaching>,
     evictions: BTreeMap<u64, evict::Eviction>,
+    /// Sessions whose queued change has failed in this step, with the errno.
+    failed_queues: BTreeMap<u64, u32>,
     /// The writer of each file that the replayed journal names, until all clients have reconnected.
     former_writers: BTreeMap<u64, u64>,
     losses: losses::Losses,
@@ -261,6 +268,7 @@ impl Mds {
             sessions: BTreeMap::new(),
             attaching: BTreeMap::new(),
             evictions: BTreeMap::new(),
+            failed_queues: BTreeMap::new(),
             former_writers: BTreeMap::new(),
             losses: losses::Losses::default(),
             sizes: size_recovery::SizeRecovery::default(),
@@ -558,6 +566,7 @@ impl Machine for Mds {
             while let Some(request) = self.ready.pop_front() {
                 self.run(request, out);
             }
+            self.evict_failed_queues(out);
             self.continue_snapshots(out);
             self.continue_inspections(out);
             self.continue_scrub(out);

@@ -53,6 +53,8 @@ pub struct Session {
     pub heard: Instant,
     /// Requests that are not answered yet.
     pub waiting: BTreeMap<u64, Asked>,
+    /// Those of them that are queued changes.
+    pub queue: BTreeSet<u64>,
     /// Requests whose answers are kept in case they are asked again.
     pub answered: BTreeSet<u64>,
     /// The last batch that an answer to it waits for. Later answers wait behind that one.
@@ -84,6 +86,7 @@ impl Session {
             connection: None,
             heard: now,
             waiting: BTreeMap::new(),
+            queue: BTreeSet::new(),
             answered: BTreeSet::new(),
             queued: 0,
             changed: 0,

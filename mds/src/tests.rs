@@ -16,4 +16,5 @@ mod takeovers;
 mod tree;
 mod whiteouts;
 mod world;
+mod write_behind;
 mod xattrs;

@@ -178,7 +178,8 @@ pub fn check_same_quota(view: &mut View<'_>, from: &FsInode, to: &FsInode) -> St
     Err(Stop::Errno(EXDEV))
 }
 
-fn nearest_quota(view: &mut View<'_>, inode: &FsInode) -> Step<Option<u64>> {
+/// The nearest directory with a quota that applies to an inode.
+pub fn nearest_quota(view: &mut View<'_>, inode: &FsInode) -> Step<Option<u64>> {
     for dir in ancestors(view, inode)? {
         if quota(view, dir)? != QuotaRecord::default() {
             return Ok(Some(dir));

@@ -41,6 +41,8 @@ pub enum Stop {
     Quota(Shortage),
     /// Level 1 clients have to be excluded first. If they cannot be, it fails with this errno.
     Level(u32),
+    /// All delegated directories have to be released first.
+    Delegations,
 }
 
 /// The result of a part of a request: a value, or why the request stops there.
@@ -243,7 +245,12 @@ impl<'a> View<'a> {
     /// A directory to find names in.
     pub fn directory(&mut self, ino: u64) -> Step<FsInode> {
         let inode = self.inode(ino)?;
-        if is_directory(&inode) { Ok(inode) } else { Err(Stop::Errno(ENOTDIR)) }
+        if !is_directory(&inode) {
+            return Err(Stop::Errno(ENOTDIR));
+        }
+        // A client must see the changes that another has queued there.
+        let is_delegated = ![0, self.session].contains(&inode.writer) && self.session != 0;
+        if is_delegated && !mutant!(DelegationIgnored) { self.current(ino) } else { Ok(inode) }
     }
 
     /// A directory whose names are about to change: it must exist, and nobody else keep it.

@@ -206,6 +206,11 @@ fn way(bug: Mutant) -> Way {
         Mutant::AnsweredEarly | Mutant::RedoReversed | Mutant::RedoNotAwaited => {
             Way::Probe(files::maker_comes_late)
         }
+        Mutant::QueueLeftBehind
+        | Mutant::QueueOvertaken
+        | Mutant::DelegationIgnored
+        | Mutant::WhiteoutNumberReused => Way::Probe(files::queued_changes_are_seen),
+        Mutant::QuotaOverDelegation => Way::Probe(files::quota_meets_queued_changes),
         Mutant::LeaseOverrun => Way::Probe(files::reader_cut_off),
         Mutant::ReclaimSkipped => Way::Probe(files::reader_misses_failover),
         Mutant::JournalCutEarly => Way::Probe(files::failover_after_settling),

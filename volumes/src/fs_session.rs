@@ -19,6 +19,7 @@ pub struct FsTarget {
     /// `HOST:DIRECTORY`, as `nacre fs client ls` shows it.
     pub place: String,
     pub dirsync: bool,
+    pub write_behind: bool,
 }
 
 /// It ends when it is dropped.
@@ -55,6 +56,9 @@ impl FsTarget {
         };
         if self.dirsync {
             files.refuse_early_answers();
+        }
+        if self.write_behind {
+            files.enable_write_behind().await?;
         }
         Ok(FsSession { connection, files, running: JoinSet::new() })
     }

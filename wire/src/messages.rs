@@ -6,6 +6,7 @@ mod peer;
 mod quotas;
 mod snapshots;
 mod takeover;
+mod write_behind;
 
 pub use files::*;
 pub use monitor::*;
@@ -13,3 +14,4 @@ pub use peer::*;
 pub use quotas::*;
 pub use snapshots::*;
 pub use takeover::*;
+pub use write_behind::*;

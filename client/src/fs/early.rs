@@ -2,14 +2,17 @@
 //! and handed to its successor if it dies before.
 
 use super::{Answer, FileSystem, Mount};
-use nacre_wire::messages::{FsOp, FsRedo, FsReply, FsRequest, FsSync};
+use nacre_wire::messages::{FsOp, FsQueued, FsRedo, FsReply, FsRequest, FsSync};
 use std::collections::VecDeque;
 use std::rc::Rc;
 
 #[derive(Default)]
 pub(super) struct Early {
-    /// With their batches, in the order of their answers.
-    kept: VecDeque<(u64, FsRedo)>,
+    /// With their batches, in the order of their answers. A queued change counts as answered when
+    /// its call returns, and has no batch until the server replies.
+    kept: VecDeque<(Option<u64>, FsRedo)>,
+    /// How many have no batch.
+    queued: usize,
     /// How many have become durable since the mount began.
     durable: u64,
 }
@@ -17,23 +20,55 @@ pub(super) struct Early {
 impl Early {
     /// Continues with a predecessor's requests, after `durable` earlier ones.
     pub(super) fn restore(&mut self, durable: u64, kept: impl Iterator<Item = FsRedo>) {
-        *self = Early { kept: kept.map(|redo| (u64::MAX, redo)).collect(), durable };
+        *self =
+            Early { kept: kept.map(|redo| (Some(u64::MAX), redo)).collect(), queued: 0, durable };
+    }
+
+    /// Counts a change that has returned before it was sent.
+    pub(super) fn queue(&mut self, seq: u64, queued: &FsQueued) {
+        let op = Some(FsOp::Queued(queued.clone()));
+        let request = Some(Box::new(FsRequest { op, ..FsRequest::default() }));
+        let redo = FsRedo { seq, request, wall_ns: queued.wall_ns, ino: queued.ino };
+        self.kept.push_back((None, redo));
+        self.queued += 1;
+    }
+
+    /// How many queued changes have no reply.
+    pub(super) fn queued(&self) -> usize {
+        self.queued
+    }
+
+    /// What a server has answered, and its successor may have to replay.
+    pub(super) fn redos(&self) -> Vec<FsRedo> {
+        self.kept.iter().filter(|one| one.0.is_some()).map(|one| one.1.clone()).collect()
+    }
+
+    /// All that a server has answered is durable.
+    pub(super) fn attached(&mut self) {
+        self.kept.iter_mut().for_each(|(batch, _)| *batch = batch.and(Some(0)));
+        self.durable_through(0);
     }
 
     /// Takes note of any answer.
     pub(super) fn answered(&mut self, seq: u64, op: &FsOp, reply: &FsReply) {
-        if let Some(early) = reply.early {
-            let request = Some(Box::new(FsRequest { op: Some(op.clone()), ..Default::default() }));
+        let request = || Some(Box::new(FsRequest { op: Some(op.clone()), ..Default::default() }));
+        if let FsOp::Queued(_) = op
+            && let Some((batch, redo)) = self.kept.iter_mut().rfind(|one| one.1.seq == seq)
+        {
+            // The request may have been amended before it was sent.
+            (*batch, redo.request) = (Some(reply.early.map_or(0, |early| early.batch)), request());
+            self.queued -= 1;
+        } else if let Some(early) = reply.early {
             let ino = reply.seen.last().map_or(0, |seen| seen.inode.ino);
-            self.kept
-                .push_back((early.batch, FsRedo { seq, request, wall_ns: early.wall_ns, ino }));
+            let redo = FsRedo { seq, request: request(), wall_ns: early.wall_ns, ino };
+            self.kept.push_back((Some(early.batch), redo));
         }
         self.durable_through(reply.durable);
     }
 
     /// Forgets what lies in this batch and in earlier ones.
     pub(super) fn durable_through(&mut self, batch: u64) {
-        while self.kept.pop_front_if(|(of, _)| *of <= batch).is_some() {
+        while self.kept.pop_front_if(|(of, _)| of.is_some_and(|of| of <= batch)).is_some() {
             self.durable += 1;
         }
     }
@@ -49,6 +84,7 @@ impl Early {
             Some(FsOp::Link(link)) => vec![redo.ino, link.to.parent],
             Some(FsOp::Remove(remove)) => vec![redo.ino, remove.at.parent],
             Some(FsOp::Rename(rename)) => vec![redo.ino, rename.from.parent, rename.to.parent],
+            Some(FsOp::Queued(queued)) => queued.inodes().collect(),
             _ => vec![redo.ino],
         })
     }

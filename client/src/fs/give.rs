@@ -104,7 +104,7 @@ impl Mount {
                 FsHold::Shared => node.hold.min(FsHold::Shared),
                 _ => node.hold.min(least),
             };
-            let written = (node.hold == FsHold::Exclusive).then(|| {
+            let written = (node.hold == FsHold::Exclusive && is_file(&node.inode)).then(|| {
                 node.untold = None;
                 let (size, mtime) = (node.inode.size, Some(node.inode.mtime));
                 FsWritten { ino, size, mtime, ctime: node.inode.ctime, clean: true, emptied: false }
@@ -116,7 +116,9 @@ impl Mount {
         let mut nodes = self.nodes.borrow_mut();
         let Some(node) = nodes.get_mut(ino) else { return true };
         (node.giving, node.recalled) = (false, false);
-        node.names.clear();
+        if to.min(node.hold) < FsHold::Shared {
+            node.names.clear();
+        }
         let woken: Vec<Waker> = node.changed().collect();
         if node.hold == FsHold::Nothing && node.is_idle() && node.error == 0 {
             nodes.remove(ino);

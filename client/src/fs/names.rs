@@ -9,14 +9,14 @@ use crate::fs::layout::{REGULAR, TYPE_MASK, is_directory};
 use bytes::Bytes;
 use nacre_wire::errno::{EAGAIN, EEXIST, EIO, ENOENT, EPERM, ESTALE};
 use nacre_wire::messages::{
-    FsChange, FsHold, FsInode, FsLink, FsList, FsLook, FsMake, FsName, FsOp, FsRemove, FsRename,
-    FsReply,
+    FsChange, FsHold, FsInode, FsLink, FsList, FsLook, FsMake, FsName, FsOp, FsQueued, FsQueuedOp,
+    FsRemove, FsRename, FsReply,
 };
 use std::rc::Rc;
 use std::task::Waker;
 
 /// The flag of renameat2(2) that leaves a whiteout under the old name.
-const RENAME_WHITEOUT: u32 = 4;
+pub(super) const RENAME_WHITEOUT: u32 = 4;
 /// How often a file may vanish between a failed creation and its opening. Then `ESTALE`.
 const CREATE_ATTEMPTS_MAX: usize = 100;
 
@@ -123,6 +123,9 @@ impl FileSystem {
     pub async fn make(&self, parent: u64, name: &Bytes, node: NewNode) -> Answer<FsInode> {
         self.refuse_virtual(parent, name, EEXIST).await?;
         let make = make_op(name_at(parent, name), node, FsHold::Nothing);
+        if let Some(inode) = self.mount.queue_make(&make).await {
+            return Ok(inode);
+        }
         self.mount.last_of(&self.mount.ask(FsOp::Make(make)).await?)
     }
 
@@ -139,6 +142,10 @@ impl FileSystem {
         let hold =
             if node.mode & TYPE_MASK == REGULAR { FsHold::Exclusive } else { FsHold::Nothing };
         let make = make_op(name_at(parent, name), node, hold);
+        if let Some(inode) = self.mount.queue_make(&make).await {
+            self.mount.opened(inode.ino);
+            return Ok(inode);
+        }
         for _ in 0..CREATE_ATTEMPTS_MAX {
             match self.mount.ask_for(FsOp::Make(make.clone())).await {
                 Ok((reply, used)) => {
@@ -187,6 +194,9 @@ impl FileSystem {
             return self.remove_snapshot(parent, name).await;
         }
         self.refuse_virtual(parent, name, EPERM).await?;
+        if !directory && self.mount.queue_unlink(&name_at(parent, name)).await.is_some() {
+            return Ok(());
+        }
         let closed = self.mount.close_for_good(parent, name).await.map_or(0, Closing::asked);
         let remove = FsRemove { at: name_at(parent, name), directory, closed };
         self.mount.ask(FsOp::Remove(remove)).await.map(drop)
@@ -222,6 +232,7 @@ impl FileSystem {
         };
         if let Some(node) = self.mount.nodes.borrow_mut().get_mut(ino)
             && node.hold == FsHold::Exclusive
+            && !is_directory(&node.inode)
             && changes.mtime.is_some()
         {
             // The writer tells this time with every size from now on.
@@ -237,6 +248,9 @@ impl FileSystem {
             atime_now: changes.atime == Some(When::Now),
             mtime_now: changes.mtime == Some(When::Now),
         };
+        if let Some(inode) = self.mount.queue_change(change) {
+            return Ok(inode);
+        }
         self.mount.last_of(&self.mount.ask(FsOp::Change(change)).await?)
     }
 }
@@ -345,7 +359,10 @@ impl Mount {
             woken.extend(node.changed());
         }
         if let Some((at, closed)) = match op {
-            FsOp::Remove(remove) => Some((1, remove.closed)),
+            FsOp::Remove(remove)
+            | FsOp::Queued(FsQueued { op: Some(FsQueuedOp::Remove(remove)), .. }) => {
+                Some((1, remove.closed))
+            }
             FsOp::Rename(rename) => Some((3, rename.closed)),
             _ => None,
         } {

@@ -63,6 +63,8 @@ pub(super) struct Node {
     pub(super) names: Names,
     /// The count of early answers that must be durable before the file's number is its own.
     pub(super) made: u64,
+    /// Its queued changes that have no reply. Until they all have, `inode` is newer than any reply.
+    pub(super) queued: u32,
     /// It is being made shorter, or a hole is punched. Its size here is the old one until then.
     pub(super) cutting: bool,
     /// How many truncations have begun.
@@ -128,6 +130,7 @@ impl Node {
             grant: 0,
             names: Names::default(),
             made: 0,
+            queued: 0,
             cutting: false,
             cut_at: None,
             cuts: 0,
@@ -184,7 +187,8 @@ impl Node {
 
     /// Nothing would be lost with it but memory.
     pub(super) fn is_idle(&self) -> bool {
-        self.opens == 0 && self.uses == 0 && !self.is_leaving() && self.is_synced()
+        let is_unused = self.opens == 0 && self.uses == 0 && self.queued == 0;
+        is_unused && !self.is_leaving() && self.is_synced()
     }
 
     /// No data and no size is still to be written.
@@ -199,13 +203,14 @@ impl Node {
 
 #[derive(Debug, Default)]
 pub(super) struct Nodes {
-    all: BTreeMap<u64, Node>,
+    /// Boxed, because the leaves of the tree are half empty.
+    all: BTreeMap<u64, Box<Node>>,
     clock: u64,
 }
 
 impl Nodes {
     pub(super) fn get(&self, ino: u64) -> Option<&Node> {
-        self.all.get(&ino)
+        self.all.get(&ino).map(Box::as_ref)
     }
 
     pub(super) fn get_mut(&mut self, ino: u64) -> Option<&mut Node> {
@@ -216,11 +221,16 @@ impl Nodes {
     }
 
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (u64, &mut Node)> {
-        self.all.iter_mut().map(|(&ino, node)| (ino, node))
+        self.all.iter_mut().map(|(&ino, node)| (ino, &mut **node))
     }
 
     pub(super) fn remove(&mut self, ino: u64) {
         self.all.remove(&ino);
+    }
+
+    /// Adds an inode whose creation is queued.
+    pub(super) fn create(&mut self, inode: FsInode) {
+        self.all.insert(inode.ino, Node { hold: FsHold::Exclusive, ..Node::new(inode) }.into());
     }
 
     /// Takes what a server says of an inode. Answers who waits for a change of it.
@@ -230,14 +240,16 @@ impl Nodes {
             return Vec::new();
         }
         self.clock += 1;
-        let node = self.all.entry(ino).or_insert_with(|| Node::new(seen.inode.clone()));
+        let node = self.all.entry(ino).or_insert_with(|| Node::new(seen.inode.clone()).into());
         node.used = self.clock;
         let is_writer = node.hold == FsHold::Exclusive;
         node.told_size = seen.inode.size;
         if !is_writer {
             (node.safe_size, node.stored_end) = (seen.inode.size, 0);
         }
-        if is_writer {
+        if node.queued > 0 {
+            // The reply to its last queued change follows.
+        } else if is_writer && !is_directory(&node.inode) {
             // Its writer knows size and mtime better, and may have given up some of its limit
             // since.
             let FsInode { size, mtime, limit, .. } = node.inode;
@@ -278,7 +290,7 @@ impl Nodes {
     /// Keeps the names of all directories within `NAMES_BYTES_MAX`.
     pub(super) fn trim_names(&mut self) {
         let mut dirs: Vec<&mut Node> =
-            self.all.values_mut().filter(|node| node.names.bytes > 0).collect();
+            self.all.values_mut().map(Box::as_mut).filter(|node| node.names.bytes > 0).collect();
         let mut total: usize = dirs.iter().map(|dir| dir.names.memory_bytes()).sum();
         if total > NAMES_BYTES_MAX {
             dirs.sort_unstable_by_key(|dir| std::cmp::Reverse(dir.used));

@@ -54,6 +54,7 @@ impl FileSystem {
         let Some(node) = nodes.get_mut(ino) else { return };
         node.opens = node.opens.saturating_sub(1);
         if node.opens == 0 {
+            self.mount.drop_unsent_limit(node);
             if node.inode.nlink == 0 || node.hold == FsHold::Open {
                 self.mount.start(Work::Forget(ino));
             } else if node.hold == FsHold::Exclusive && node.inode.limit > node.inode.size {

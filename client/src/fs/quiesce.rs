@@ -136,6 +136,7 @@ impl Mount {
 
     /// Stores all that was written so far, mapped pages included, and reports the sizes.
     async fn flush_for_snapshot(self: &Rc<Mount>) -> Answer<()> {
+        self.drain_queue().await?;
         let in_use = |(ino, node): (u64, &mut Node)| {
             (node.pages.has_writers() || node.cutting || !node.is_synced()).then_some(ino)
         };

@@ -48,6 +48,11 @@ pub(super) struct Pending {
 }
 
 impl Pending {
+    /// A request that no caller waits for.
+    pub(super) fn detached(op: FsOp) -> Pending {
+        Pending { op, slot: Rc::default() }
+    }
+
     /// Whether its caller has stopped waiting.
     pub(super) fn is_abandoned(&self) -> bool {
         self.slot.abandoned.get()
@@ -127,6 +132,9 @@ impl Mount {
         if let Some(errno) = self.dead.get() {
             return Err(errno);
         }
+        if !mutant!(QueueLeftBehind) {
+            self.send_queued();
+        }
         let seq = self.request_number(&op);
         let slot = Rc::new(Slot::default());
         if let Some(ino) = tells_size(&op)
@@ -156,14 +164,15 @@ impl Mount {
     }
 
     /// Sends a question if there is a session; else it goes out when there is one.
-    fn send(&self, seq: u64, op: &FsOp) {
+    pub(super) fn send(&self, seq: u64, op: &FsOp) {
         let Some(link) = self.link.borrow().clone() else { return };
         let (pending, kept) = (self.pending.borrow(), self.early.borrow());
         // A lock may be waited for without end, and the server keeps no answer for it.
         let open = pending.iter().find(|(_, open)| !matches!(open.op, FsOp::Lock(_)));
         let needed = kept.kept().map(|redo| redo.seq).chain(open.map(|(&seq, _)| seq));
         let answered_below = needed.chain(self.oldest_repeatable()).fold(seq, u64::min);
-        let early = self.takes_early.get() && kept.kept().len() + pending.len() < FS_REDOS_MAX;
+        let redos = kept.kept().len() - kept.queued() + pending.len();
+        let early = self.takes_early.get() && redos < FS_REDOS_MAX;
         link.send(seq, FsRequest { answered_below, op: Some(op.clone()), early });
     }
 
@@ -218,6 +227,7 @@ impl Mount {
     fn die(&self, errno: Errno) {
         self.dead.set(Some(errno));
         self.log_unsynced();
+        self.log_queued();
         self.lease_until.set(Instant::ZERO);
         for (_, pending) in self.pending.take() {
             *pending.slot.answer.borrow_mut() = Some((Err(errno), None));
@@ -310,6 +320,11 @@ impl Mount {
                         // Of a time before this attachment: what they say of holds is void, and all
                         // that is open is asked again.
                         Message::FsReply(_) | Message::FsRecall(_) if !attached => {}
+                        Message::FsReply(reply)
+                            if reply.errno != 0 && self.is_queued(packet.request.seq) =>
+                        {
+                            return self.die(Errno(EIO));
+                        }
                         Message::FsReply(reply) => self.answered(packet.request.seq, reply),
                         Message::FsRecall(recall) => self.receive_recall(recall),
                         _ => {}
@@ -346,7 +361,7 @@ impl Mount {
         let held = self.nodes.borrow_mut().iter_mut().filter_map(held).collect();
         let locks = self.locks_to_claim(None);
         let again = self.was_attached.get();
-        let redo = self.early.borrow().kept().cloned().collect();
+        let redo = self.early.borrow().redos();
         let place = self.place.clone();
         self.greeting(FsAttach { fs: self.fs, run, held, locks, place, again, redo })
     }
@@ -354,9 +369,10 @@ impl Mount {
     /// Keeps only what is written here. Of the rest others may have made something else.
     fn let_go(&self) {
         for (_, node) in self.nodes.borrow_mut().iter_mut() {
+            // Also of a delegated directory: a repeated reply would not update them.
+            node.names.clear();
             if node.hold != FsHold::Exclusive {
                 node.expire_pages(self.cluster.now());
-                node.names.clear();
                 node.hold = if node.opens > 0 { FsHold::Open } else { FsHold::Nothing };
             }
         }
@@ -367,7 +383,7 @@ impl Mount {
         self.read_only.set(answer.read_only);
         self.can_extend.set(true);
         // A server answers an attachment when all before it is durable.
-        self.early.borrow_mut().durable_through(u64::MAX);
+        self.early.borrow_mut().attached();
         self.save_redos();
         self.epoch.set(self.epoch.get().max(Epoch(answer.epoch)));
         let mut nodes = self.nodes.borrow_mut();
@@ -378,7 +394,7 @@ impl Mount {
         }
         let held: BTreeSet<u64> = answer.held.iter().map(|held| held.ino).collect();
         for (ino, node) in nodes.iter_mut() {
-            if node.hold == FsHold::Exclusive && !held.contains(&ino) {
+            if node.hold == FsHold::Exclusive && !held.contains(&ino) && !node.is_local_only() {
                 // It was given back, and only the answer to that was lost; or somebody else had it
                 // since.
                 node.hold = FsHold::Nothing;
@@ -402,6 +418,8 @@ impl Mount {
             }
         }
         drop((nodes, pending));
+        // They are sent with all other requests.
+        self.take_unsent();
         *self.link.borrow_mut() = Some(link.clone());
         let open: Vec<(u64, FsOp)> =
             self.pending.borrow().iter().map(|(&seq, open)| (seq, open.op.clone())).collect();
@@ -416,7 +434,10 @@ impl Mount {
         let Some(Pending { op, slot }) = self.pending.borrow_mut().remove(&seq) else { return };
         self.epoch.set(self.epoch.get().max(Epoch(reply.epoch)));
         self.early.borrow_mut().answered(seq, &op, &reply);
-        self.follow_change(&op, &reply, slot.abandoned.get());
+        self.note_reply(&op, &reply);
+        if !matches!(op, FsOp::Queued(_)) {
+            self.follow_change(&op, &reply, slot.abandoned.get());
+        }
         let used = self.learn(&op, &reply);
         self.save_request(&op, Some(&reply));
         if slot.abandoned.get() {

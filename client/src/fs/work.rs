@@ -65,6 +65,7 @@ impl Mount {
                     self.expire_unleased_pages();
                     self.poll_sizes();
                     self.expire_pins();
+                    self.release_idle_delegations();
                     self.trim_kernel_cache();
                     self.forget_reported_times();
                     self.forget_reported_stamps();

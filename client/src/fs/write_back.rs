@@ -150,7 +150,7 @@ impl Mount {
         // Nobody would find, or ever remove, the data of a file whose creation was lost.
         let waits = |node: &mut Node| (node.dirty.end() > UNAWAITED_BYTES_MAX).then_some(node.made);
         let made = self.with_node(ino, waits).flatten().unwrap_or(0);
-        if self.until_durable(made).await.is_err() {
+        if self.until_created(ino).await.is_err() || self.until_durable(made).await.is_err() {
             return;
         }
         let taken = self.with_node(ino, |node| {

@@ -80,7 +80,7 @@ pub fn extend(view: &mut View<'_>, extend: &FsExtend) -> Step<Done> {
         return Err(Stop::Errno(EBADF));
     }
     let mut inode = view.inode(extend.ino)?;
-    if inode.writer != view.session {
+    if inode.writer != view.session || !is_file(&inode) {
         return Err(Stop::Errno(EBADF));
     }
     if extend.limit > FILE_BYTES_MAX {
@@ -108,7 +108,7 @@ pub fn written(view: &mut View<'_>, written: &FsWritten) -> Step<Done> {
 }
 
 fn note(view: &mut View<'_>, inode: &mut FsInode, written: &FsWritten) -> Step<()> {
-    if inode.writer != view.session {
+    if inode.writer != view.session || !is_file(inode) {
         return Err(Stop::Errno(EBADF));
     }
     if written.emptied && inode.limit > 0 {

@@ -1,6 +1,6 @@
 //! Reading recursive usage, and setting quotas.
 
-use super::{Done, Want};
+use super::{Done, Want, write_behind};
 use crate::place::{Place, key};
 use crate::record::{QuotaRecord, ROOT};
 use crate::usage::{self, Shortage};
@@ -58,6 +58,9 @@ pub fn set_quota(view: &mut View<'_>, set: &FsSetQuota) -> Step<Done> {
     let row = (new != QuotaRecord::default()).then(|| new.encode_to_vec().into());
     if row.is_some() && !view.accounting.excludes_old_clients {
         return Err(Stop::Level(EBUSY));
+    }
+    if row.is_some() {
+        write_behind::require_no_delegations(view)?;
     }
     let charged = usage::totals(view, dir.ino)?.charged();
     if (1..charged.bytes).contains(&new.max_bytes) && !view.accounting.reclaimed.contains(&dir.ino)

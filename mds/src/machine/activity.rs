@@ -64,7 +64,8 @@ fn busiest(counts: &BTreeMap<u64, u64>, limit: usize) -> BTreeMap<u64, u64> {
 /// The inode that a request is about. A request for a name counts for its directory.
 pub(super) fn subject(op: &FsOp) -> Option<u64> {
     Some(match op {
-        FsOp::Look(look) | FsOp::GetXattrs(look) => look.ino,
+        FsOp::Look(look) | FsOp::GetXattrs(look) | FsOp::Delegate(look) => look.ino,
+        FsOp::Queued(queued) => queued.parent().unwrap_or(queued.ino),
         FsOp::Lookup(at) => at.parent,
         FsOp::List(list) => list.ino,
         FsOp::Make(make) | FsOp::MakeUnnamed(make) => make.at.parent,

@@ -4,6 +4,7 @@ use super::requests::ATTACH;
 use super::{Effect, Mds, Wait};
 use crate::event::Rights;
 use crate::place::{Place, key};
+use crate::record::is_directory;
 use crate::sessions::{LEASE, LEASE_OVER, Session};
 use crate::view::{Outcome, Stop};
 use nacre_types::mutant;
@@ -122,6 +123,8 @@ impl Mds {
         session.place = place.into();
         // All that was not answered is asked again, and what was on its way is void.
         session.waiting.clear();
+        session.queue.clear();
+        self.waits.remove(&Wait::Queue(id));
         if std::mem::take(&mut session.is_suspended) {
             self.record_session(id);
         }
@@ -166,6 +169,7 @@ impl Mds {
         }
         let claims: Vec<(u64, i32)> =
             attach.held.iter().map(|seen| (seen.inode.ino, seen.hold)).collect();
+        let mut directories = Vec::new();
         let (checked, _, batch) = self.try_out(id, |view| {
             view.need(claims.iter().map(|&(ino, _)| Place::of_inode(ino)))?;
             let mut held = Vec::new();
@@ -180,6 +184,7 @@ impl Mds {
                 let exists = inode.nlink > 0 || is_absent || view.holds.is_held(ino);
                 if is_exclusive && has_kept && inode.writer == id && others == FsHold::Exclusive {
                     held.push((ino, FsHold::Exclusive));
+                    directories.extend(is_directory(&inode).then_some(ino));
                 } else if exists && (is_takeover || !is_exclusive) {
                     held.push((ino, FsHold::Open));
                 }
@@ -205,6 +210,7 @@ impl Mds {
             answer.push(FsHeld { ino, grant });
             self.wake(Wait::Inode(ino));
         }
+        directories.into_iter().for_each(|ino| self.holds.note_directory(ino, id));
         self.restore_growth(id, &attach.held);
         let named: BTreeSet<u64> = held.iter().map(|&(ino, _)| ino).collect();
         for ino in before.into_iter().filter(|ino| !named.contains(ino)) {
@@ -332,6 +338,7 @@ impl Mds {
             return;
         }
         self.end_early_answers();
+        self.look_at_delegations();
         self.continue_evictions(out);
         if !self.is_reclaiming() {
             self.wake(Wait::Reclaim);
@@ -360,6 +367,7 @@ impl Mds {
         let Some(session) = self.sessions.remove(&id) else { return 0 };
         self.connections.retain(|_, of| *of != id);
         self.attaching.remove(&id);
+        self.waits.remove(&Wait::Queue(id));
         let (unused, ..) = self.try_out(id, |view| view.own_number());
         let mut outcome = Outcome::default();
         let rows = outcome.rows.entry(Place::Main).or_default();

@@ -32,6 +32,12 @@ impl Mds {
 
     /// Notes which sessions have become quiet. The journal has their changes before this note.
     pub(super) fn end_early_answers(&mut self) {
+        // A successor must learn of all delegations before it sets a quota.
+        for (_, id) in self.holds.delegations() {
+            if let Some(last) = self.sessions.get_mut(&id).and_then(|one| one.early.as_mut()) {
+                *last = self.now;
+            }
+        }
         let mut quiet = Vec::new();
         for (&id, session) in self.sessions.iter_mut().filter(|one| !self.holds.is_absent(*one.0)) {
             if session.early.take_if(|last| self.now >= *last + QUIET).is_some() {

@@ -6,13 +6,13 @@ use super::{Effect, Loading, Mds, Purpose, Request, Wait};
 use crate::event::{Rights, Task};
 use crate::execute::{Done, Want, execute, is_system, leaves_whiteout};
 use crate::place::{Place, key};
-use crate::record::AnswerRecord;
+use crate::record::{AnswerRecord, is_directory};
 use crate::sessions::{Asked, HOLDS_MAX, REQUESTS_MAX};
 use crate::view::{Outcome, Step, Stop, View};
 use bytes::Bytes;
 use nacre_types::Outbox;
 use nacre_types::mutant;
-use nacre_wire::errno::{EINVAL, EIO, ENOSPC, EROFS};
+use nacre_wire::errno::{EAGAIN, EINVAL, EIO, ENOSPC, EROFS};
 use nacre_wire::messages::{
     FsEarly, FsEntry, FsHold, FsInode, FsLockKind, FsOp, FsReply, FsRequest, FsSeen, FsWritten,
 };
@@ -67,6 +67,7 @@ impl Mds {
             return self.answer(0, id, seq, reply.into());
         };
         self.activity.count(self.now, id, &op);
+        session.queue.extend(matches!(op, FsOp::Queued(_)).then_some(seq));
         session.waiting.insert(seq, Asked { op, early: request.early });
         self.ready.push_back((id, seq));
     }
@@ -99,6 +100,9 @@ impl Mds {
         }
         if self.is_reclaiming() {
             return self.wait(Wait::Reclaim, request);
+        }
+        if self.is_behind_queue(request) {
+            return self.wait(Wait::Queue(id), request);
         }
         if session.answered.contains(&seq) && !mutant!(RepeatedAnew) {
             return self.repeat(request, out);
@@ -135,6 +139,9 @@ impl Mds {
             }
             _ => {}
         }
+        if self.refuses_delegation(&op) {
+            return self.refuse(request, EAGAIN, 0);
+        }
         if self.is_full && takes_space(&op) {
             return self.refuse(request, ENOSPC, 0);
         }
@@ -144,7 +151,7 @@ impl Mds {
         // An older client takes the old name for absent while it may cache that directory.
         if let FsOp::Rename(rename) = &op
             && leaves_whiteout(rename)
-            && self.holds.level(rename.from.parent, id) == FsHold::Shared
+            && self.holds.level(rename.from.parent, id) >= FsHold::Shared
         {
             self.wait(Wait::Inode(rename.from.parent), request);
             return self.recall(rename.from.parent, 0, FsHold::Open);
@@ -161,6 +168,10 @@ impl Mds {
                 }
                 if let FsOp::Written(FsWritten { ino, emptied: true, .. }) = op {
                     self.quotas.reservations.limit_told(ino);
+                }
+                if let FsOp::Delegate(_) = op {
+                    // So that a successor waits for this session.
+                    self.may_answer_early(id);
                 }
                 let is_early = early && done.redoable && self.may_answer_early(id);
                 let own = self.take_effect(request, &done, outcome);
@@ -227,6 +238,10 @@ impl Mds {
             }
             Stop::Quota(shortage) => self.relieve(request, &shortage, out),
             Stop::Level(errno) => self.require_level(request, errno, out),
+            Stop::Delegations => {
+                self.wait(Wait::Delegations, request);
+                self.recall_delegations();
+            }
         }
     }
 
@@ -328,12 +343,18 @@ impl Mds {
             }
         };
         let (level, grant) = self.holds.grant(ino, session, level);
+        if is_directory(&inode) {
+            self.holds.note_directory(ino, session);
+        }
         FsSeen { inode, hold: level as i32, grant }
     }
 
     /// Answers once all that the answer depends on is durable.
     pub(super) fn reply(&mut self, request: Request, reply: FsReply, batch: u64) {
         self.quotas.reservations.forget(request);
+        if !self.advance_queue(request, reply.errno) {
+            return;
+        }
         let (id, seq) = request;
         let Some(session) = self.sessions.get_mut(&id) else { return };
         if session.waiting.remove(&seq).is_some() {
@@ -362,6 +383,7 @@ impl Mds {
                 let gone = FsInode { ino, ..FsInode::default() };
                 let inode = view.find_inode(ino)?.unwrap_or(gone);
                 let may_write = inode.writer == id
+                    && !is_directory(&inode)
                     && !cutting.contains(&ino)
                     && view.holds.possible(ino, id) == FsHold::Exclusive;
                 let want = match may_write {

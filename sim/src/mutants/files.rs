@@ -5,6 +5,7 @@ mod pages;
 mod space;
 pub mod stamps;
 mod takeover;
+mod write_behind;
 
 pub use kernel_cache::{
     cached_names_end_before_a_takeover, cached_names_end_with_the_session,
@@ -13,6 +14,7 @@ pub use kernel_cache::{
 pub use pages::{mappings_on_two_mounts, sync_during_recall};
 pub use space::refused_write_is_kept;
 pub use takeover::{killed_in_every_call, predecessor_writes_late};
+pub use write_behind::{queued_changes_are_seen, quota_meets_queued_changes};
 
 use super::probes::cluster_with;
 use crate::cluster::{SERVERS, SimCluster};

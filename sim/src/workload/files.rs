@@ -23,13 +23,14 @@ const READ_BYTES: u64 = 64 << 20;
 /// One mount, for all tasks of a client.
 pub struct Mount {
     pub files: FileSystem,
+    pub writes_behind: bool,
     users: Cell<usize>,
     /// Directories of single files, by their numbers.
     dirs: RefCell<BTreeMap<u64, u64>>,
     /// Answers that count once so many early answers are durable: a mount that is lost before
     /// takes them along.
     provisional: RefCell<VecDeque<(u64, Invocation, Instant, Answer)>>,
-    /// Appends under way.
+    /// Appends under way, and failed ones: data that was refused for lack of space stays buffered.
     appends: Cell<usize>,
 }
 
@@ -37,8 +38,18 @@ impl Mount {
     /// Mounts, and keeps that going until all users have left.
     pub async fn open(cluster: &Cluster, users: usize) -> Option<Rc<Mount>> {
         let files = FileSystem::open(cluster, NAME, "sim").await.ok()?;
+        // About every other mount, where the cluster's level allows it.
+        let writes_behind =
+            cluster.client_id().number % 2 == 1 && files.enable_write_behind().await.is_ok();
         let (dirs, provisional, appends) = Default::default();
-        Some(Rc::new(Mount { files, users: Cell::new(users), dirs, provisional, appends }))
+        Some(Rc::new(Mount {
+            files,
+            writes_behind,
+            users: Cell::new(users),
+            dirs,
+            provisional,
+            appends,
+        }))
     }
 
     /// Enters the answers that are final into the history, with the times at which they came.
@@ -179,7 +190,7 @@ async fn perform_in(
         Action::Append(id) => {
             mount.appends.update(|count| count + 1);
             let appended = append(files, place, *id, &units.encode(*id)).await;
-            mount.appends.update(|count| count - 1);
+            mount.appends.update(|count| count - usize::from(appended.is_ok()));
             appended
         }
         Action::Remove => match files.remove(dir, &name, false).await {

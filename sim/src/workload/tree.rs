@@ -135,7 +135,16 @@ impl TreeTask {
         let files = &self.mount.files;
         match step {
             Step::Make(name, uid) => {
-                let made = files.make(dir, name, NewNode { uid: *uid, ..regular() }).await?;
+                let node = NewNode { uid: *uid, ..regular() };
+                // Only a creation that opens the file can be queued.
+                let made = if self.mount.writes_behind && uid % 4 > 0 {
+                    files
+                        .create(dir, name, node, true)
+                        .await
+                        .inspect(|new| files.release(new.ino))?
+                } else {
+                    files.make(dir, name, node).await?
+                };
                 self.inodes.insert(*uid, made.ino);
                 Ok(())
             }

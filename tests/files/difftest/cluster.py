@@ -48,6 +48,7 @@ class Mount:
         self.path, self.log = folder / name, folder / f"{name}.log"
         self.credential = folder / "client.nacre"
         self.options: list[str] = []
+        self.write_behind = False
         self.process: subprocess.Popen[bytes] | None = None
         self.path.mkdir()
 
@@ -56,7 +57,7 @@ class Mount:
             begin = log.tell()
             self.process = subprocess.Popen(
                 [self.program, "--cluster", self.credential, "fs", "mount", "files", self.path,
-                 "--foreground", *self.options],
+                 "--foreground", *self.options, *(["--write-behind"] if self.write_behind else [])],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
         deadline = time.monotonic() + COMMAND_SECONDS_MAX
         while b"mounted" not in (said := self.log.read_bytes()[begin:]).splitlines():

@@ -56,6 +56,7 @@ def _parse() -> argparse.Namespace:
            help=f"{', '.join(FAULTS)} (default: none)")
     option("--tree", choices=TREES, default="root",
            help="what is mounted; with clone, each round moves to a new one (default: root)")
+    option("--write-behind", action="store_true", help="mount with --write-behind")
     option("--round", type=int, default=500, metavar="STEPS",
            help="steps before each fault and each comparison of the whole tree (default: 500)")
     option("--away-seconds", type=float, default=60, metavar="SECONDS",
@@ -69,6 +70,8 @@ def _parse() -> argparse.Namespace:
         parser.error("--round must be at least 1")
     if options.cap and options.tree in ("subvolume", "clone"):
         parser.error("--cap does not apply to the credential of a subvolume")
+    if options.write_behind and options.tree in ("subvolume", "clone"):
+        parser.error("--write-behind does not apply to a subvolume")
     options.program = shutil.which(os.environ.get("NACRE_BIN", "nacre"))
     if not options.program:
         parser.error("cannot find the binary: set NACRE_BIN, or put nacre into PATH")
@@ -85,6 +88,7 @@ def _replay_command(options: argparse.Namespace, steps: Steps) -> str:
         sys.argv[0], "--seed", options.seed, "--steps", steps.taken, "--round", options.round,
         "--tree", options.tree, "--families", listed(options.families, FAMILIES),
         "--faults", listed(options.faults, FAULTS), "--away-seconds", options.away_seconds,
+        *(["--write-behind"] if options.write_behind else []),
         *(f"--cap={cap}" for cap in options.cap)]))
 
 
@@ -128,6 +132,8 @@ def main() -> int:
         signal.signal(number, signal.default_int_handler)
     folder = Path(tempfile.mkdtemp(prefix="nacre-differential-"))
     cluster = Cluster(os.path.abspath(options.program), folder, options.tree)
+    for mount in cluster.mounts:
+        mount.write_behind = options.write_behind
     trace = Trace(options.verbose)
     run = Run(cluster, trace, options.hang_seconds)
     steps = Steps(run, options.families, options.away_seconds)

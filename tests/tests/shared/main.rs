@@ -10,3 +10,4 @@ mod schedules;
 mod scrub;
 mod snapshots;
 mod subvolumes;
+mod write_behind;

@@ -116,6 +116,7 @@ impl Table {
                 .then(|| id.map_or_else(|| mount.subvolume.clone(), by_id)),
             place: format!("{}:{}", self.config.host, mount.path.display()),
             dirsync: mount.dirsync,
+            write_behind: false,
         }
     }
 

@@ -12,7 +12,7 @@
 //!
 //! Errors are Linux errno numbers, since that is what programs get to see.
 
-use super::{FsGrowing, FsSetQuota, FsUnreserve};
+use super::{FsGrowing, FsQueued, FsSetQuota, FsUnreserve};
 use bytes::Bytes;
 
 /// What a client may do with an inode without asking, in steps. Whoever has the file open holds at
@@ -25,7 +25,8 @@ pub enum FsHold {
     Open = 1,
     /// Nobody changes it: attributes, names in a directory and a file's content may be kept.
     Shared = 2,
-    /// Files only. Nobody else has it `Shared`: this client may write, and knows size and times.
+    /// Nobody else has it `Shared`: this client may write, and knows size and times. A directory
+    /// is held so only for write-behind ([`FsQueued`]).
     Exclusive = 3,
 }
 
@@ -227,7 +228,7 @@ pub struct FsRequest {
     #[prost(
         oneof = "FsOp",
         tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, \
-                26, 27, 28, 29"
+                26, 27, 28, 29, 40, 41"
     )]
     pub op: Option<FsOp>,
     /// The client takes an answer that is not durable yet.
@@ -314,6 +315,13 @@ pub enum FsOp {
     /// Like `Sync`, and announces a size. Only for a server that recovers stamps.
     #[prost(message, tag = "29")]
     Growing(FsGrowing),
+    /// Requests `Exclusive` on a directory, and returns it. `EAGAIN` if another client uses it, a
+    /// quota may apply, or the cluster is full.
+    #[prost(message, tag = "40")]
+    Delegate(FsLook),
+    /// Returns what the operation inside returns.
+    #[prost(message, tag = "41")]
+    Queued(FsQueued),
 }
 
 /// Names the inode whose attributes, or whose xattrs, are asked for.

@@ -97,6 +97,17 @@ fn golden_bytes_of_file_messages() {
     assert_eq!(hex(request(FsOp::Unreserve(lower))), (114, "0801e20106080210031804".into()));
     let growing = crate::messages::FsGrowing { ino: 2, size: 3, ctime: 2 };
     assert_eq!(hex(request(FsOp::Growing(growing))), (114, "0801ea0106080210031804".into()));
+    let delegate = FsOp::Delegate(crate::messages::FsLook { ino: 2 });
+    assert_eq!(hex(request(delegate)), (114, "0801c202020802".into()));
+    for (op, bytes) in [
+        (crate::messages::FsQueuedOp::Make(Default::default()), "0a08021002180122020a00"),
+        (crate::messages::FsQueuedOp::Remove(Default::default()), "0a0802100218012a020a00"),
+        (crate::messages::FsQueuedOp::Change(Default::default()), "080802100218013200"),
+    ] {
+        let queued =
+            crate::messages::FsQueued { wall_ns: 1, ino: 2, stays_empty: true, op: Some(op) };
+        assert_eq!(hex(request(FsOp::Queued(queued))), (114, format!("0801ca02{bytes}")));
+    }
     let lost = FsOp::Lost(FsLost { ino: 2, errno: 28, bytes: 4 });
     assert_eq!(hex(request(lost)), (114, "0801b201060802101c1804".into()));
     let admin = FsAdmin { fs: 1, json: "{}".into() };

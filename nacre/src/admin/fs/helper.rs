@@ -81,6 +81,7 @@ fn translate(arguments: &[String]) -> anyhow::Result<Option<Vec<String>>> {
             Some(("log", file)) => after.extend(["--log", file]),
             None if option == "ro" => after.push("--read-only"),
             None if option == "dirsync" => after.push("--dirsync"),
+            None if option == "write_behind" => after.push("--write-behind"),
             None if option == "noexec" => after.push("--noexec"),
             None if option == "nosuid" => after.push("--nosuid"),
             None if option == "nodev" => after.push("--nodev"),
@@ -90,8 +91,8 @@ fn translate(arguments: &[String]) -> anyhow::Result<Option<Vec<String>>> {
             _ if sloppy || option.starts_with("x-") || option.starts_with("comment=") => {}
             _ => bail!(
                 "'{option}' is not a Nacre mount option: the options are credential=FILE, \
-                 subvolume=NAME, path=/SUB/DIR, log=FILE, timeout=SECONDS, ro, noexec, dirsync \
-                 and suid_dev"
+                 subvolume=NAME, path=/SUB/DIR, log=FILE, timeout=SECONDS, ro, noexec, dirsync, \
+                 write_behind and suid_dev"
             ),
         }
     }
@@ -128,6 +129,8 @@ mod tests {
         let devices = said("files /mnt -o dev,nosuid").unwrap();
         assert_eq!(devices, "fs mount files /mnt --suid-dev --nosuid");
         assert_eq!(said("files /mnt -o suid_dev").unwrap(), "fs mount files /mnt --suid-dev");
+        let behind = said("files /mnt -o write_behind").unwrap();
+        assert_eq!(behind, "fs mount files /mnt --write-behind");
         let part = said("files /mnt -o subvolume=web,path=/a/b").unwrap();
         assert_eq!(part, "fs mount files /mnt --subvolume web --path /a/b");
         assert_eq!(said("files /mnt -f"), None);

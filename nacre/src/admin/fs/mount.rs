@@ -55,6 +55,10 @@ pub struct MountArgs {
     /// ms later.
     #[arg(long)]
     dirsync: bool,
+    /// Return from creations, removals and attribute changes before the metadata server has them.
+    /// If the mount's process is killed, its last changes since a sync are lost.
+    #[arg(long, conflicts_with_all = ["dirsync", "subvolume"])]
+    write_behind: bool,
     /// Honour setuid and setgid bits and device files. The default is nosuid,nodev.
     #[arg(long)]
     suid_dev: bool,
@@ -129,6 +133,7 @@ impl MountArgs {
             subvolume: self.subvolume.clone(),
             place: format!("{}:{}", host_name(), self.dir.display()),
             dirsync: self.dirsync,
+            write_behind: self.write_behind,
         };
         block_on(async move {
             let mut session = target.attach().await?;

@@ -39,8 +39,10 @@ def compare_totals(run: Run) -> None:
     ext4 = run.cluster.ext4
     paths = {str(path.relative_to(ext4)): path.lstat() for path in [ext4, *_below(ext4)]}
     # Totals have the sizes that writers have reported. A stat from another mount makes them report.
+    # The same goes for names that are queued.
+    queues = any(mount.write_behind for mount in run.cluster.mounts)
     for path, found in paths.items():
-        if stat.S_ISREG(found.st_mode) and found.st_size:
+        if stat.S_ISREG(found.st_mode) and found.st_size or queues and stat.S_ISDIR(found.st_mode):
             for inspector in run.inspectors:
                 inspector.on_nacre("lstat", path)
     actor = run.random.choice(run.inspectors)

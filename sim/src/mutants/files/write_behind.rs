@@ -1,0 +1,150 @@
+//! Mount A queues changes while mount B looks at them, and the server or A fails.
+
+use super::{A, B, Lab, MDSS, OSDS, SECOND, Verdict, same};
+use crate::workload::files::regular;
+use nacre_client::fs::layout::{DIRECTORY, ROOT};
+use nacre_client::fs::{Answer, Changes, Errno, FileSystem, NewNode, When};
+use nacre_wire::errno::{EDQUOT, EINVAL, EIO};
+use nacre_wire::messages::FsInode;
+
+const RENAME_WHITEOUT: u32 = 4;
+
+async fn touch(files: &FileSystem, dir: u64, name: &'static str) -> Answer<FsInode> {
+    let inode = files.create(dir, &name.into(), regular(), true).await?;
+    files.release(inode.ino);
+    Ok(inode)
+}
+
+async fn mkdir(files: &FileSystem, dir: u64, name: &'static str) -> Answer<u64> {
+    let node = NewNode { mode: DIRECTORY | 0o755, ..NewNode::default() };
+    Ok(files.make(dir, &name.into(), node).await?.ino)
+}
+
+/// What programs see of an inode.
+fn visible(inode: FsInode) -> FsInode {
+    FsInode { change: 0, limit: 0, writer: 0, ..inode }
+}
+
+/// A lab in which `/dir` is delegated to A, and the root is not.
+fn delegated(print: bool) -> Verdict<(Lab, u64)> {
+    let mut lab = Lab::new(print)?;
+    lab.cluster.run_for(2 * SECOND);
+    let dir = lab.call(A, async |files| {
+        let dir = mkdir(&files, ROOT, "dir").await?;
+        files.enable_write_behind().await.map_err(|_| Errno(EINVAL))?;
+        touch(&files, dir, "synced").await?;
+        files.sync_all().await.map(|()| dir)
+    })?;
+    Ok((lab, dir))
+}
+
+/// Cuts A off and has it make each kind of change. Returns the inodes as A then sees them.
+fn queue_changes(lab: &mut Lab, dir: u64) -> Verdict<Vec<FsInode>> {
+    lab.cut(&[A], &MDSS);
+    let inodes = lab.call(A, async move |files| {
+        let shared = Changes { mode: Some(0o2775), gid: Some(7), ..Changes::default() };
+        files.change(dir, shared).await?;
+        let below = mkdir(&files, dir, "below").await?;
+        touch(&files, below, "file").await?;
+        files.remove(below, &"file".into(), false).await?;
+        let file = touch(&files, below, "file").await?.ino;
+        let (atime, mtime) = (Some(When::Now), Some(When::At(5)));
+        let file = files.change(file, Changes { atime, mtime, ..Changes::default() }).await?;
+        Ok(vec![files.attributes(dir).await?, files.attributes(below).await?, file])
+    })?;
+    same("the number of queued changes", lab.mounts[0].queued_changes(), 6)?;
+    Ok(inodes)
+}
+
+/// B looks for those changes, and the network heals while it does.
+fn must_show(lab: &mut Lab, dir: u64, inodes: Vec<FsInode>) -> Verdict {
+    let found = lab.begin(B, async move |files| files.lookup(dir, &"below".into()).await);
+    lab.cluster.run_for(SECOND);
+    lab.cluster.world.heal_network();
+    same("a queued directory", lab.wait(&found)?.map(|inode| inode.ino), Some(inodes[1].ino))?;
+    for inode in inodes {
+        let found = lab.call(B, async move |files| files.attributes(inode.ino).await)?;
+        same("an inode with queued changes", visible(found), visible(inode))?;
+    }
+    lab.call(A, async |files| files.sync_all().await)
+}
+
+/// B sees exactly what A has predicted, also after a failover, and A's requests follow its queue.
+pub fn queued_changes_are_seen(print: bool) -> Verdict {
+    for fails_over in [false, true] {
+        let (mut lab, dir) = delegated(print)?;
+        if fails_over {
+            // This one gets an early reply, and must be replayed.
+            lab.cut(&MDSS, &OSDS);
+            lab.call(A, async move |files| mkdir(&files, dir, "early").await)?;
+            lab.cluster.run_for(SECOND / 10);
+        }
+        let inodes = queue_changes(&mut lab, dir)?;
+        if fails_over {
+            lab.restart_servers();
+        }
+        must_show(&mut lab, dir, inodes)?;
+    }
+    let (mut lab, dir) = delegated(print)?;
+    let inodes = queue_changes(&mut lab, dir)?;
+    // The successor has to read the directory in the middle of the queue.
+    lab.restart_servers();
+    must_show(&mut lab, dir, inodes)?;
+
+    let (mut lab, dir) = delegated(print)?;
+    lab.call(A, async move |files| {
+        let other = mkdir(&files, dir, "other").await?;
+        touch(&files, dir, "oldest").await?;
+        files.rename((dir, &"oldest".into()), (dir, &"old".into()), 0).await?;
+        files.rename((dir, &"old".into()), (dir, &"new".into()), RENAME_WHITEOUT).await?;
+        touch(&files, other, "next").await?;
+        files.sync_all().await
+    })?;
+    lost_queue_is_reported(print)
+}
+
+/// An evicted mount keeps what it has synced, and reports the rest.
+fn lost_queue_is_reported(print: bool) -> Verdict {
+    let (mut lab, dir) = delegated(print)?;
+    queue_changes(&mut lab, dir)?;
+    let (entries, _) = lab.call(B, async move |files| files.list(dir, 0, 10).await)?;
+    let names: Vec<&[u8]> = entries.iter().map(|entry| &entry.name[..]).collect();
+    same("the directory of an evicted mount", names, vec![&b"synced"[..]])?;
+    lab.cluster.world.heal_network();
+    let synced = lab.call(A, async |files| Ok(files.sync_names().await))?;
+    same("the result of a sync", synced, Err(Errno(EIO)))?;
+    same("whether the directory is reported", lab.mounts[0].unsynced().contains(&dir), true)
+}
+
+/// A quota that is set above a delegated directory, or that the directory is moved under, refuses
+/// no queued change and all later ones.
+pub fn quota_meets_queued_changes(print: bool) -> Verdict {
+    for moves in [false, true] {
+        let (mut lab, outer) = delegated(print)?;
+        let limited = lab.call(B, async |files| {
+            let limited = mkdir(&files, ROOT, "limited").await?;
+            files.set_quota(limited, None, Some(5)).await.map(|()| limited)
+        })?;
+        let dir = lab.call(A, async move |files| {
+            let dir = mkdir(&files, outer, "inner").await?;
+            touch(&files, dir, "gone").await?;
+            files.remove(dir, &"gone".into(), false).await?;
+            files.sync_all().await.map(|()| dir)
+        })?;
+        queue_changes(&mut lab, dir)?;
+        let limiting = lab.begin(B, async move |files| match moves {
+            true => files.rename((ROOT, &"dir".into()), (limited, &"dir".into()), 0).await,
+            false => files.set_quota(ROOT, None, Some(1)).await,
+        });
+        lab.cluster.run_for(SECOND / 2);
+        lab.cluster.world.heal_network();
+        lab.wait(&limiting)?;
+        for pause in [0, 3] {
+            lab.cluster.run_for(pause * SECOND);
+            let more = lab.call(A, async move |files| Ok(mkdir(&files, dir, "more").await))?;
+            same("a creation over the quota", more, Err(Errno(EDQUOT)))?;
+        }
+        lab.call(A, async |files| files.sync_all().await)?;
+    }
+    Ok(())
+}
