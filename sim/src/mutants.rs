@@ -242,6 +242,7 @@ fn way(bug: Mutant) -> Way {
         Mutant::StampInSnapshot => Way::Probe(files::stamps::sync_during_snapshot),
         Mutant::StampPunched => Way::Probe(files::stamps::punch_keeps_synced_size),
         Mutant::ReaderOverlooked => Way::Probe(buckets::long_download),
+        Mutant::SplitThrottles | Mutant::BacklogTruncated => Way::Probe(buckets::puts_during_split),
         Mutant::SentReadJoined => Way::Probe(buckets::revoked_during_read),
         Mutant::PrefetchUnvalidated => Way::Probe(buckets::published_during_lookup),
         Mutant::ConditionJudgedEarly => Way::Probe(buckets::overtaken_put),

@@ -37,6 +37,8 @@ const QUICK: &[&str] = &[
     "receipt-forgotten",
     "shared-removed",
     "reader-overlooked",
+    "split-throttles",
+    "backlog-truncated",
     "sent-read-joined",
     "prefetch-unvalidated",
     "condition-judged-early",

@@ -97,6 +97,8 @@ mutants! {
     ReceiptForgotten "receipt-forgotten" "who completes an upload once more is told that there is none",
     SharedRemoved "shared-removed" "the first of several copies that goes takes their content along",
     ReaderOverlooked "reader-overlooked" "garbage goes although a long download holds it",
+    SplitThrottles "split-throttles" "puts wait for the mover of a range split",
+    BacklogTruncated "backlog-truncated" "a range is opened with only a part of the rows that changed during its split",
     SentReadJoined "sent-read-joined" "a request shares a read of its access key that was sent before it arrived",
     PrefetchUnvalidated "prefetch-unvalidated" "a prefetched object is used although its bucket's record has changed",
     ConditionJudgedEarly "condition-judged-early" "a put's condition is judged before its content comes, and not again",
