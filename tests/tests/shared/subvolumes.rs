@@ -73,7 +73,7 @@ fn subvolumes_are_resized_cloned_restored_and_purged() -> anyhow::Result<()> {
         cluster
             .line_fails("fs subvolume snapshot clone files a s b --size 1M", &["cannot contain"])?;
         a.sh("echo later > g")?;
-        a.unmount()?;
+        end_session(a)?;
         cluster.line("fs subvolume rm files a")?;
         ensure!(Mounted::subvolume(cluster, "a", "a").is_err());
         cluster.line("fs trash restore files a")?;
@@ -82,7 +82,7 @@ fn subvolumes_are_resized_cloned_restored_and_purged() -> anyhow::Result<()> {
         ensure!(!info(cluster, "a")?.open);
         let a = Mounted::subvolume(cluster, "a", "a")?;
         a.sh("cmp d/f ../expected; echo other | dd of=g conv=notrunc; grep later .snap/closed/g")?;
-        a.unmount()?;
+        end_session(a)?;
 
         cluster.line("fs subvolume rm files a --now --retain-snapshots")?;
         as_client(cluster, ADMIN, async |client| {
@@ -104,6 +104,12 @@ fn subvolumes_are_resized_cloned_restored_and_purged() -> anyhow::Result<()> {
         cluster.line("fs subvolume rm files b --now")?;
         wait_for_purge(cluster)
     })
+}
+
+/// Unmounts, and waits for the mount's process: it leaves the MDS after `fs umount` has returned.
+fn end_session(mount: Mounted<'_>) -> anyhow::Result<()> {
+    mount.cluster.nacre(&["fs", "umount", &mount.dir.to_string_lossy()])?;
+    wait_for("the mount's process to end", TIMEOUT, || Ok(!mount.is_running()))
 }
 
 /// Gives tree 2 an object that the OSDs cannot clone, and so cannot delete under a snapshot.
@@ -326,7 +332,7 @@ fn a_full_cluster_can_be_emptied_by_removing_a_subvolume() -> anyhow::Result<()>
         b.sh("cmp f ../a/f")?;
         cluster.line("fs subvolume resize files a 100M")?;
         for (name, mount) in [("a", a), ("b", b)] {
-            mount.unmount()?;
+            end_session(mount)?;
             cluster.line(&format!("fs subvolume rm files {name}"))?;
         }
         cluster.line("fs trash purge files --all --yes")?;
