@@ -19,6 +19,7 @@ mod risks;
 mod s3;
 mod schedules;
 mod servers;
+mod shared_disks;
 mod subvolumes;
 mod support;
 mod words;
