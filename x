@@ -20,7 +20,7 @@ UP_PACKAGES=(libnbd-bin qemu-utils)
 DEB_PACKAGES=(binutils dpkg-dev git)
 LINT_PACKAGES=(git node-typescript pycodestyle pyflakes3 shellcheck)
 TEST_PACKAGES=(acl attr ceph-base curl fio git libnbd-bin openssl qemu-utils fuse3 e2fsprogs xfsprogs btrfs-progs mount
-    iproute2 nftables python3 python3-boto3 python3-libnbd rclone restic rsync s3cmd sqlite3)
+    fdisk iproute2 nftables python3 python3-boto3 python3-libnbd rclone restic rsync s3cmd sqlite3)
 OPTIONAL_TEST_PACKAGES=(awscli chromium chromium-driver python3-selenium)
 
 say() { printf '\033[1m==> %s\033[0m\n' "$*" >&2; }
@@ -40,6 +40,7 @@ provided() {
         attr) has setfattr ;;
         ceph-base) has crushtool ;;
         chromium-driver) has chromedriver ;;
+        fdisk) has sfdisk ;;
         fuse3) has fusermount3 ;;
         e2fsprogs) has mkfs.ext4 ;;
         xfsprogs) has mkfs.xfs ;;
