@@ -55,7 +55,7 @@ pub fn plan(desired: &Desired, seen: &Observed) -> Plan {
         waits: Vec::new(),
         plan: Plan::default(),
     };
-    if desired.is_deleting && desired.volumes.is_empty() {
+    if desired.is_stopping() {
         planner.delete_cluster();
     } else {
         planner.reconcile();

@@ -1,7 +1,7 @@
 //! The operator's process: everything that talks to Kubernetes, the agents or the cluster.
 //!
 //! One loop observes, plans and acts. It runs after each change in Kubernetes, and periodically for
-//! changes of the cluster and its disks. A round that cannot read Kubernetes does nothing, and a
+//! changes of the cluster and its disks. A round that cannot read Kubernetes plans nothing, and a
 //! round that finds nothing to change writes nothing. The process may be killed at any point.
 
 mod administration;
@@ -20,6 +20,7 @@ mod pools;
 mod reconciler;
 mod round;
 mod secrets;
+mod stall;
 mod status;
 mod steps;
 mod storage;
@@ -93,11 +94,13 @@ pub async fn run(options: Options, administration: &dyn Administration) -> Resul
 /// Logs an error after which the operator tries again.
 fn unless_fatal<T>(result: Result<T>, warnings: &mut Warnings) -> Result<Option<T>> {
     let value = match result {
-        Err(error) if error.is::<lock::Lost>() || error.is::<environment::Conflict>() => {
-            return Err(error);
-        }
+        Err(error) if is_fatal(&error) => return Err(error),
         result => result.map_err(|error| warnings.report(format!("waiting: {error:#}"))).ok(),
     };
     warnings.end_round();
     Ok(value)
+}
+
+fn is_fatal(error: &anyhow::Error) -> bool {
+    error.is::<lock::Lost>() || error.is::<environment::Conflict>()
 }

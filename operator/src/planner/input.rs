@@ -21,6 +21,13 @@ pub struct Desired {
     pub users: BTreeMap<String, Resource<ObjectStoreUserSpec>>,
 }
 
+impl Desired {
+    /// Whether the `Cluster` is deleted and waits for no volume, so that its daemons stop.
+    pub fn is_stopping(&self) -> bool {
+        self.is_deleting && self.volumes.is_empty()
+    }
+}
+
 /// A resource other than the `Cluster`.
 #[derive(Clone, Debug)]
 pub struct Resource<S> {

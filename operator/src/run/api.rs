@@ -191,9 +191,13 @@ async fn reply(request: impl Future<Output = kube::Result<Value>>) -> Result<Val
     })
 }
 
+pub fn is_not_found(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(Refused { code: 404, .. }))
+}
+
 fn optional(result: Result<Value>) -> Result<Option<Value>> {
     match result {
-        Err(error) if matches!(error.downcast_ref(), Some(Refused { code: 404, .. })) => Ok(None),
+        Err(error) if is_not_found(&error) => Ok(None),
         other => other.map(Some),
     }
 }

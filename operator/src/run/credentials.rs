@@ -10,7 +10,7 @@ use nacre_net::tls::{Credentials, Identity, MonAddress};
 use nacre_types::EntityName;
 use serde_json::{Value, json};
 
-use super::api::{Type, annotation, name};
+use super::api::{Type, annotation, name, text};
 use super::monitors::ADDRESS_ANNOTATION;
 use super::round::Round;
 use super::secrets::{self, encode, random_hex};
@@ -23,6 +23,8 @@ use crate::render::{DISK_ANNOTATION, NODE_ANNOTATION, UUID_ANNOTATION};
 pub const CSI_ENTITY: &str = "client.csi";
 /// A certificate is renewed this long before it expires, which is before its user starts to warn.
 const RENEWAL_SECONDS: i64 = 2 * EXPIRY_NOTICE_SECONDS;
+/// The UID of the Secret for which a credential was issued. A restore changes the UID.
+const ISSUED_ANNOTATION: &str = "nacre.io/issued-for";
 
 pub type Caps = BTreeMap<String, String>;
 
@@ -86,11 +88,26 @@ impl Round<'_> {
     }
 
     /// The Secret and the entity of a workload that can be removed from a running cluster.
-    pub fn revocable_credential(&self, workload: &Workload) -> Option<(String, String)> {
+    fn revocable_credential(&self, workload: &Workload) -> Option<(String, String)> {
         self.secrets_of(workload).into_iter().find_map(|(secret, content)| match content {
             Content::Credential(entity, _) if *workload != Workload::Csi => Some((secret, entity)),
             _ => None,
         })
+    }
+
+    /// A credential from a backup may have been revoked since, so no pod may start with it.
+    pub async fn replace_restored_credential(&mut self, workload: &Workload) -> Result<()> {
+        let Some((secret, _)) = self.revocable_credential(workload) else { return Ok(()) };
+        let is_original =
+            |seen: Value| annotation(&seen, ISSUED_ANNOTATION) == text(&seen["metadata"]["uid"]);
+        if self.objects.get(Type::Secret, &secret).is_some_and(is_original) {
+            return Ok(());
+        }
+        self.objects.delete(Type::Secret, &secret).await?;
+        self.create_secrets(workload).await?;
+        let new = self.objects.require(Type::Secret, &secret)?;
+        let mark = json!({"annotations": {ISSUED_ANNOTATION: new["metadata"]["uid"]}});
+        self.objects.merge(Type::Secret, &new, json!({"metadata": mark})).await
     }
 
     /// The Secret goes first, so that an interruption leaves no revoked credential in it.

@@ -4,7 +4,7 @@
 //! So a plan never sees an object in a state older than the operator's last write to it.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result};
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 
-use super::api::{Kubernetes, Type, annotation, name};
+use super::api::{Kubernetes, Type, annotation, is_not_found, name};
 use super::secrets::hex;
 use super::watch::Watches;
 use crate::render::{MANAGED_BY_LABEL, MANAGER};
@@ -32,6 +32,8 @@ struct List {
 
 pub struct Objects {
     pub kubernetes: Kubernetes,
+    /// The custom types whose CRD does not exist. They have no objects.
+    pub undefined: BTreeSet<Type>,
     lists: BTreeMap<Type, List>,
 }
 
@@ -73,11 +75,16 @@ impl Objects {
             }
             (of, List { objects: BTreeMap::new(), stale, read_at: Instant::now() })
         });
-        Self { kubernetes: watches.kubernetes.clone(), lists: lists.collect() }
+        Self {
+            kubernetes: watches.kubernetes.clone(),
+            undefined: BTreeSet::new(),
+            lists: lists.collect(),
+        }
     }
 
-    /// Lists the types that may have changed.
+    /// Lists the types that may have changed. One that fails does not hold up the others.
     pub async fn refresh(&mut self, has_prometheus: bool) -> Result<()> {
+        let mut outcome = Ok(());
         for (&of, list) in &mut self.lists {
             if is_optional(of) && !has_prometheus {
                 list.objects.clear();
@@ -89,17 +96,24 @@ impl Objects {
                 };
                 let result = self.kubernetes.list(of, &selector(of), &mut add).await;
                 match result.with_context(|| format!("cannot list {}s", of.kind())) {
-                    Ok(()) => list.objects = listed,
+                    Ok(()) => {
+                        list.objects = listed;
+                        self.undefined.remove(&of);
+                    }
+                    Err(error) if matches!(of, Type::Custom(..)) && is_not_found(&error) => {
+                        list.objects.clear();
+                        self.undefined.insert(of);
+                    }
                     // Monitoring must not hold up a failover.
                     Err(error) if is_optional(of) => tracing::warn!("{error:#}"),
                     Err(error) => {
                         list.stale.set(true);
-                        return Err(error);
+                        outcome = outcome.and(Err(error));
                     }
                 }
             }
         }
-        Ok(())
+        outcome
     }
 
     pub fn all(&self, of: Type) -> impl Iterator<Item = Value> {

@@ -19,7 +19,7 @@ use super::storage::{Report, Session};
 use super::volumes::with_volumes;
 use super::warnings::Warnings;
 use super::watch::Watches;
-use super::{Administration, Options, status};
+use super::{Administration, Options, is_fatal, stall, status};
 use crate::planner::{Desired, Progress, Storage, plan};
 use crate::render::Context;
 use crate::resources::{Kind, Phase};
@@ -27,6 +27,8 @@ use crate::resources::{Kind, Phase};
 const DETECTION_PERIOD: Duration = Duration::from_secs(30);
 /// The rest of a plan that takes longer is dropped, because its observations are out of date.
 const PLAN_AGE_MAX: Duration = Duration::from_secs(10);
+/// Shorter failures are normal: a watch that is resumed, or a write that conflicts.
+const STALL_GRACE: Duration = Duration::from_secs(10);
 
 /// The first error for each resource. `None` stands for the `Cluster`.
 type Failures = BTreeMap<Option<(Kind, String)>, String>;
@@ -42,6 +44,7 @@ pub struct Reconciler<'a> {
     detected_at: Instant,
     session: Session,
     outages: Outages,
+    failing_since: Option<Instant>,
 }
 
 impl<'a> Reconciler<'a> {
@@ -60,11 +63,26 @@ impl<'a> Reconciler<'a> {
             nodes: Nodes::watch(watches),
             session: Session::default(),
             outages: Outages::default(),
+            failing_since: None,
         })
     }
 
     /// Returns whether any resource is progressing.
     pub async fn reconcile(&mut self, warnings: &mut Warnings) -> Result<bool> {
+        let outcome = self.round(warnings).await;
+        match &outcome {
+            Err(error) if !is_fatal(error) => {
+                if self.failing_since.get_or_insert_with(Instant::now).elapsed() > STALL_GRACE {
+                    let cause = format!("{error:#}");
+                    stall::report(&mut self.objects, self.options.apis(), &cause, warnings).await;
+                }
+            }
+            _ => self.failing_since = None,
+        }
+        outcome
+    }
+
+    async fn round(&mut self, warnings: &mut Warnings) -> Result<bool> {
         self.lock.check(&self.objects.kubernetes).await?;
         if self.detected_at.elapsed() > DETECTION_PERIOD {
             match Environment::detect(&self.objects.kubernetes, self.options).await {
@@ -84,6 +102,7 @@ impl<'a> Reconciler<'a> {
         // The daemons of a `Cluster` that has become invalid still serve volumes.
         let is_running =
             resources.iter().any(|one| one.kind == Kind::Cluster && one.has_finalizer());
+        stall::close_budgets(&mut self.objects).await?;
         for resource in resources {
             if is_deleting(&resource.object) && !is_running {
                 resource.set_finalizer(&mut self.objects, false).await?;
@@ -120,6 +139,7 @@ impl<'a> Reconciler<'a> {
             nodes: &self.nodes,
             objects: &mut self.objects,
             connected: None,
+            is_stopping: false,
         };
         if let Err(error) = round.check_identity() {
             for cluster in resources.iter_mut().filter(|one| one.kind == Kind::Cluster) {
@@ -129,6 +149,10 @@ impl<'a> Reconciler<'a> {
         }
         let mut failures = add_finalizers(round.objects, resources).await?;
         round.record_spec().await?;
+        if let Some(kind) = round.objects.undefined.first().map(|of| of.kind()) {
+            let advice = "apply common.yaml again, or run `helm upgrade`";
+            failures.insert(None, format!("the CRD of {kind} is missing: {advice}"));
+        }
 
         // The monitors are consulted last, so that their report is the newest observation.
         let mut observed = round.observe().await?;
@@ -142,6 +166,7 @@ impl<'a> Reconciler<'a> {
 
         let desired =
             with_volumes(&round.objects.kubernetes, *rook, desired, report.as_ref()).await?;
+        round.is_stopping = desired.is_stopping();
         let plan = plan(&desired, &observed);
         let steps = round.steps(&plan.actions, &observed, report.as_ref())?;
         failures.extend(act(&mut round, &self.lock, &steps, resources, warnings).await?);

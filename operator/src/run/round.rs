@@ -28,6 +28,8 @@ pub struct Round<'a> {
     pub objects: &'a mut Objects,
     /// `None` unless the monitors have responded in this round.
     pub connected: Option<Cluster>,
+    /// See [`Desired::is_stopping`]. `desired` does not list the volumes.
+    pub is_stopping: bool,
 }
 
 impl Round<'_> {

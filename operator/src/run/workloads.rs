@@ -176,18 +176,12 @@ impl Round<'_> {
         let rendered = self.render(workload)?;
         let is_new =
             !self.members().any(|(owner, of, _)| owner == *workload && of == Type::Deployment);
-        let inherited = self
-            .revocable_credential(workload)
-            .filter(|(secret, _)| is_new && self.has_secret(secret));
+        if is_new {
+            self.replace_restored_credential(workload).await?;
+        }
         self.create_secrets(workload).await?;
         for object in rendered {
             self.objects.apply(object).await?;
-        }
-        // A Secret from a backup may have been revoked since. It is replaced last, so that a
-        // Deployment that Kubernetes refuses does not cause a new credential in each round.
-        if let Some((secret, _)) = inherited {
-            self.objects.delete(Type::Secret, &secret).await?;
-            self.create_secrets(workload).await?;
         }
         Ok(())
     }
@@ -206,7 +200,7 @@ impl Round<'_> {
 
     pub async fn delete(&mut self, workload: &Workload) -> Result<()> {
         // A deleted Cluster keeps its credentials, and may have no monitors any more.
-        if !self.desired.is_deleting {
+        if !self.is_stopping {
             self.revoke_credential(workload).await?;
         }
         let members: Vec<_> = self.members().filter(|(owner, ..)| owner == workload).collect();

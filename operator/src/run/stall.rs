@@ -1,0 +1,46 @@
+//! An operator that cannot reconcile withdraws what it last reported and allowed.
+
+use anyhow::Result;
+use serde_json::json;
+
+use super::api::{Type, annotation, label};
+use super::objects::Objects;
+use super::observe::EXEMPT_ANNOTATION;
+use super::warnings::Warnings;
+use super::{custom, status};
+use crate::planner::Progress;
+use crate::render::COMPONENT_LABEL;
+use crate::resources::{Api, Phase};
+
+/// Closes the budgets and writes `cause` into every status, as far as Kubernetes permits.
+pub async fn report(objects: &mut Objects, apis: &[Api], cause: &str, warnings: &mut Warnings) {
+    if let Err(error) = close_budgets(objects).await {
+        warnings.report(format!("cannot close the disruption budgets: {error:#}"));
+    }
+    let message = format!("the operator cannot work: {cause}. Check its log and its RBAC roles");
+    for resource in custom::read(objects, apis).0 {
+        let progress = Progress { phase: Phase::Progressing, message: message.clone() };
+        let details = status::lasting_details(&resource);
+        if let Err(error) = status::write(objects, &resource, progress, &details).await {
+            // The API server may be down, and each further write would wait for its deadline.
+            return warnings.report(format!("cannot write the statuses: {error:#}"));
+        }
+    }
+}
+
+/// Allows no eviction of a monitor or an OSD, because nothing checks whether it is safe.
+pub async fn close_budgets(objects: &mut Objects) -> Result<()> {
+    let open = objects.all(Type::PodDisruptionBudget).filter(|budget| {
+        matches!(label(budget, COMPONENT_LABEL), "mon" | "osd")
+            && (budget["spec"]["maxUnavailable"] != 0
+                || !annotation(budget, EXEMPT_ANNOTATION).is_empty())
+    });
+    for budget in open.collect::<Vec<_>>() {
+        let patch = json!({
+            "metadata": {"annotations": {EXEMPT_ANNOTATION: null}},
+            "spec": {"maxUnavailable": 0, "selector": {"matchExpressions": null}},
+        });
+        objects.merge(Type::PodDisruptionBudget, &budget, patch).await?;
+    }
+    Ok(())
+}
