@@ -127,7 +127,8 @@ impl Model for Queued {
         allow(Action::ComeBack, lives && s.is_absent);
         allow(Action::Evict, lives);
         allow(Action::Read, !s.is_delegated() || !self.read_recalls);
-        allow(Action::SetQuota, !s.has(Record::Quota) && !(s.is_delegated() && self.quota_recalls));
+        let needs_recall = s.is_delegated() && self.quota_recalls;
+        allow(Action::SetQuota, !s.has(Record::Quota) && !needs_recall);
     }
 
     fn next_state(&self, last: &State, action: Action) -> Option<State> {
