@@ -77,7 +77,7 @@ pub(super) struct Stamps {
     /// The server reads no stamps of a client that leaves.
     pub(super) is_unmounting: bool,
     /// Files that have grown before an `fsync` or `close`, until their sizes are reported.
-    unreported: BTreeSet<u64>,
+    pub(super) unreported: BTreeSet<u64>,
 }
 
 impl Node {

@@ -240,6 +240,7 @@ impl Mount {
                 (node.inode.size, node.stored_end) = (saved.size, saved.size);
                 (node.safe_size, node.untold) = (saved.safe_size, Some(self.cluster.now()));
                 self.local_times.borrow_mut().insert(ino);
+                self.stamps.borrow_mut().unreported.insert(ino);
                 written.insert(ino);
             }
             handoff.files.borrow_mut().entry(ino).or_default().row = row;
