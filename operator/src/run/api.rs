@@ -178,7 +178,7 @@ impl Kubernetes {
 /// The API server's reply to a request that it did not carry out.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
-struct Refused {
+pub struct Refused {
     code: u16,
     message: String,
 }

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use serde_json::json;
 
-use super::api::{Type, annotation, label};
+use super::api::{Refused, Type, annotation, label};
 use super::objects::Objects;
 use super::observe::EXEMPT_ANNOTATION;
 use super::warnings::Warnings;
@@ -22,8 +22,11 @@ pub async fn report(objects: &mut Objects, apis: &[Api], cause: &str, warnings: 
         let progress = Progress { phase: Phase::Progressing, message: message.clone() };
         let details = status::lasting_details(&resource);
         if let Err(error) = status::write(objects, &resource, progress, &details).await {
-            // The API server may be down, and each further write would wait for its deadline.
-            return warnings.report(format!("cannot write the statuses: {error:#}"));
+            warnings.report(format!("cannot write the status of {}: {error:#}", resource.name()));
+            // Without an API server, each further write would wait for its deadline.
+            if !error.is::<Refused>() {
+                return;
+            }
         }
     }
 }
