@@ -3,7 +3,7 @@
 
 use crate::call::{Done, Forget, GarbageItem, GarbageList, ListGarbage, Sweep, Swept};
 use crate::header::Counters;
-use crate::keys::Kind;
+use crate::keys::{self, Kind};
 use crate::record::{Garbage, Intent, Receipt};
 use crate::rows::Row;
 use crate::table::{Result, Table, decode};
@@ -23,7 +23,7 @@ pub(crate) fn sweep(table: &mut Table<'_>, sweep: &Sweep) -> Result<Swept> {
             let (rows, more) = table.scan(&after, &prefix, usize::MAX)?;
             for row in rows {
                 let until_ms = deadline(kind, &row)?;
-                if table.now_ms < until_ms {
+                if table.now_ms < until_ms || is_copy(table, &row) {
                     next = if next == 0 { until_ms } else { until_ms.min(next) };
                 } else {
                     done += 1;
@@ -47,6 +47,12 @@ pub(crate) fn sweep(table: &mut Table<'_>, sweep: &Sweep) -> Result<Swept> {
         table.header.due_ms = next;
     }
     Ok(Swept::default())
+}
+
+/// During a move, a range holds rows of keys that another range answers for. An intent among them
+/// may have been committed there, so its blob is not garbage.
+fn is_copy(table: &Table<'_>, row: &Row) -> bool {
+    keys::split(&row.key).is_some_and(|(key, _)| !table.header.covers(&key))
 }
 
 fn deadline(kind: Kind, row: &Row) -> Result<u64> {

@@ -282,6 +282,22 @@ fn move_keys_at_random(is_mixed: bool) {
 }
 
 #[test]
+fn an_intent_expires_only_in_the_range_that_answers_for_its_key() {
+    let mut range = Range::new();
+    for (number, key) in [(1, "a"), (2, "z")] {
+        let blob = Blob { id: id(number), ..Blob::default() };
+        range.ok(Intend { key: bytes(key), blob, keep_ms: 1000, condition: None });
+    }
+    range.ok(OfferKeys { at: bytes("m"), to: 1 });
+    range.ok(HandOver { offer: 1 });
+    range.now_ms += 2000;
+    range.ok(Sweep::default());
+    let garbage = range.ok(ListGarbage::default()).items;
+    let blobs: Vec<_> = garbage.into_iter().map(|item| item.garbage.blob.id).collect();
+    assert_eq!(blobs, [id(1)]);
+}
+
+#[test]
 fn a_split_ends_beside_many_writers() {
     let (mut world, mut stored) = (World::new(4), 0);
     let mut mover = Mover::split(0, 1);
