@@ -2,8 +2,12 @@
 //!
 //! A reply makes its thread runnable. The thread has applied it once it sleeps again, has exited,
 //! or has used more CPU time than applying takes. Elapsed time proves nothing.
+//!
+//! The serving thread must not read a caller's `stat`. That waits for a lock which `execve` holds
+//! while it closes files, and closing a file of this mount waits for the serving thread.
 
 use rustix::io::Errno;
+use std::thread::{Builder, JoinHandle};
 use std::{fs, io};
 
 /// In ticks of 10 ms. One tick may be a rounding step.
@@ -39,25 +43,39 @@ impl Sample {
 pub struct Progress {
     thread: u32,
     first: Option<Sample>,
+    /// Reads the next sample.
+    sampler: Option<JoinHandle<io::Result<Sample>>>,
 }
 
 impl Progress {
     /// Reads nothing yet.
     pub fn of(thread: u32) -> Progress {
-        Progress { thread, first: None }
+        Progress { thread, first: None, sampler: None }
     }
 
     /// Whether the thread has applied the reply, which must have been sent. A thread that never
     /// sleeps takes more than one call.
     pub fn has_continued(&mut self) -> bool {
-        match Sample::read(self.thread) {
-            Ok(sample) => self.is_shown_by(sample),
+        match is_runnable(self.thread) {
+            Ok(false) => true,
+            Ok(true) => self.next_sample().is_some_and(|sample| self.is_shown_by(sample)),
             // It has exited, or `hidepid` hides it for good.
             Err(error) => matches!(
                 Errno::from_io_error(&error),
                 Some(Errno::NOENT | Errno::SRCH | Errno::PERM | Errno::ACCESS)
             ),
         }
+    }
+
+    /// Returns the sample that an earlier call requested, if it is ready, and requests another.
+    fn next_sample(&mut self) -> Option<Sample> {
+        let finished = self.sampler.take_if(|sampler| sampler.is_finished());
+        if self.sampler.is_none() {
+            let (thread, builder) = (self.thread, Builder::new().name("fuse-progress".into()));
+            // After a failure, the next call tries again.
+            self.sampler = builder.spawn(move || Sample::read(thread)).ok();
+        }
+        finished?.join().ok()?.ok()
     }
 
     fn is_shown_by(&mut self, now: Sample) -> bool {
@@ -68,12 +86,20 @@ impl Progress {
     }
 }
 
+/// Unlike `stat`, `status` does not wait for an `execve`.
+fn is_runnable(thread: u32) -> io::Result<bool> {
+    let status = fs::read(format!("/proc/{thread}/task/{thread}/status"))?;
+    let status = String::from_utf8_lossy(&status);
+    let (_, state) = status.split_once("\nState:\t").ok_or(io::ErrorKind::InvalidData)?;
+    Ok(state.starts_with('R'))
+}
+
 /// The calling thread's number in `/proc`.
 pub(crate) fn own_thread() -> Option<u32> {
     fs::read_link("/proc/thread-self").ok()?.file_name()?.to_str()?.parse().ok()
 }
 
-/// Whether a thread is in an uninterruptible sleep.
+/// Whether a thread of this process is in an uninterruptible sleep.
 pub(crate) fn is_blocked(thread: u32) -> bool {
     Sample::read(thread).is_ok_and(|sample| sample.state == 'D')
 }
