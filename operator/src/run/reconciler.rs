@@ -94,31 +94,39 @@ impl<'a> Reconciler<'a> {
         }
         self.objects.refresh(self.environment.has_prometheus).await?;
         let (mut resources, desired) = custom::read(&self.objects, self.options.apis());
-        let Some(desired) = desired else { return self.without_cluster(&resources).await };
+        let Some(desired) = desired else {
+            return self.without_cluster(&resources, warnings).await;
+        };
         self.with_cluster(&mut resources, &desired, warnings).await
     }
 
-    async fn without_cluster(&mut self, resources: &[Custom]) -> Result<bool> {
+    /// It must not fail after it has written a status, which a stall would overwrite in each round.
+    async fn without_cluster(
+        &mut self,
+        resources: &[Custom],
+        warnings: &mut Warnings,
+    ) -> Result<bool> {
         // The daemons of a `Cluster` that has become invalid still serve volumes.
         let is_running =
             resources.iter().any(|one| one.kind == Kind::Cluster && one.has_finalizer());
         stall::close_budgets(&mut self.objects).await?;
         for resource in resources {
+            let name = resource.name();
             if is_deleting(&resource.object) && !is_running {
-                resource.set_finalizer(&mut self.objects, false).await?;
-                tracing::info!("action: release the {:?} {}", resource.kind, resource.name());
+                match resource.set_finalizer(&mut self.objects, false).await {
+                    Ok(()) => tracing::info!("action: release the {:?} {name}", resource.kind),
+                    Err(error) => warnings.report(format!("cannot release {name}: {error:#}")),
+                }
                 continue;
             }
             let message = "waiting for a valid cluster resource in this namespace".into();
             let progress =
                 refusal(resource).unwrap_or(Progress { phase: Phase::Progressing, message });
-            status::write(
-                &mut self.objects,
-                resource,
-                progress,
-                &status::lasting_details(resource),
-            )
-            .await?;
+            let details = status::lasting_details(resource);
+            if let Err(error) = status::write(&mut self.objects, resource, progress, &details).await
+            {
+                warnings.report(format!("cannot write the status of {name}: {error:#}"));
+            }
         }
         Ok(false)
     }
@@ -145,7 +153,7 @@ impl<'a> Reconciler<'a> {
             for cluster in resources.iter_mut().filter(|one| one.kind == Kind::Cluster) {
                 cluster.refusal.get_or_insert(format!("{error:#}"));
             }
-            return self.without_cluster(resources).await;
+            return self.without_cluster(resources, warnings).await;
         }
         let mut failures = add_finalizers(round.objects, resources).await?;
         round.record_spec().await?;

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use serde_json::json;
 
-use super::api::{Refused, Type, annotation, label};
+use super::api::{Refused, Type, annotation, label, name};
 use super::objects::Objects;
 use super::observe::EXEMPT_ANNOTATION;
 use super::warnings::Warnings;
@@ -38,12 +38,16 @@ pub async fn close_budgets(objects: &mut Objects) -> Result<()> {
             && (budget["spec"]["maxUnavailable"] != 0
                 || !annotation(budget, EXEMPT_ANNOTATION).is_empty())
     });
-    for budget in open.collect::<Vec<_>>() {
+    let mut outcome = Ok(());
+    for listed in open.collect::<Vec<_>>() {
+        // The list may be old, and each change of a budget's status makes a write conflict.
+        let current = objects.kubernetes.get(Type::PodDisruptionBudget, name(&listed)).await;
+        let budget = current.ok().flatten().unwrap_or(listed);
         let patch = json!({
             "metadata": {"annotations": {EXEMPT_ANNOTATION: null}},
             "spec": {"maxUnavailable": 0, "selector": {"matchExpressions": null}},
         });
-        objects.merge(Type::PodDisruptionBudget, &budget, patch).await?;
+        outcome = outcome.and(objects.merge(Type::PodDisruptionBudget, &budget, patch).await);
     }
-    Ok(())
+    outcome
 }
