@@ -3,7 +3,7 @@
 use super::{Context, auth};
 use crate::daemon::{Settings, host_name};
 use crate::host::choose_address;
-use crate::host::shared_disk::SharedDisk;
+use crate::host::shared_disk::{SharedDisk, check_no_siblings};
 use crate::output;
 use crate::units::parse_size;
 use clap::Args;
@@ -185,6 +185,8 @@ fn register<T>(
                      --disk {0}`, or `nacre device wipe {0}` first",
                     shared.device.path().display()
                 );
+            } else {
+                check_no_siblings(device)?;
             }
             let disk = FileDisk::open(device)?;
             // Looked at again when it is written to; but a refusal must not cost the cluster an

@@ -141,6 +141,25 @@ impl SharedDisk {
     }
 }
 
+/// Refuses an ordinary OSD on a partition beside an OSD that shares its disk: the cluster would
+/// count two disks. The kernel may still show the partitions of a damaged table.
+pub fn check_no_siblings(path: &Path) -> anyhow::Result<()> {
+    let Some(named) = BlockDevice::at(path) else { return Ok(()) };
+    let mut disks = BlockDevice::all().into_iter().map(|disk| disk.partitions());
+    let partitions = disks.find(|parts| parts.contains(&named)).unwrap_or_default();
+    let others = partitions.iter().filter(|part| **part != named);
+    for label in others.filter_map(|part| Label::of_ready(&part.path())) {
+        ensure!(
+            nacre_maps::shared_disk(&label.uuid).is_none(),
+            "{} shares a disk with osd.{}, but the partition table is damaged or was edited. \
+             Restore the table, or replace the disk",
+            path.display(),
+            label.osd
+        );
+    }
+    Ok(())
+}
+
 /// Removes the partitions of an erased table from the kernel.
 pub fn forget_partitions(device: &BlockDevice) -> anyhow::Result<()> {
     tell_kernel(device, "--delete", || device.partitions().is_empty().then_some(()))
