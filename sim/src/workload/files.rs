@@ -9,7 +9,7 @@ use nacre_client::fs::{Errno, FileSystem, NewNode, layout};
 use nacre_types::Instant;
 use nacre_wire::errno::{EEXIST, ENOENT, ESTALE};
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -30,8 +30,10 @@ pub struct Mount {
     /// Answers that count once so many early answers are durable: a mount that is lost before
     /// takes them along.
     provisional: RefCell<VecDeque<(u64, Invocation, Instant, Answer)>>,
-    /// Appends under way, and failed ones: data that was refused for lack of space stays buffered.
+    /// Appends under way.
     appends: Cell<usize>,
+    /// Files with a failed append. Data that was refused for lack of space stays buffered.
+    failed: RefCell<BTreeSet<Bytes>>,
 }
 
 impl Mount {
@@ -49,6 +51,7 @@ impl Mount {
             dirs,
             provisional,
             appends,
+            failed: RefCell::default(),
         }))
     }
 
@@ -190,7 +193,8 @@ async fn perform_in(
         Action::Append(id) => {
             mount.appends.update(|count| count + 1);
             let appended = append(files, place, *id, &units.encode(*id)).await;
-            mount.appends.update(|count| count - usize::from(appended.is_ok()));
+            mount.appends.update(|count| count - 1);
+            mount.failed.borrow_mut().extend(appended.is_err().then(|| name.clone()));
             appended
         }
         Action::Remove => match files.remove(dir, &name, false).await {
@@ -214,7 +218,8 @@ async fn read(mount: &Mount, (dir, name): Place<'_>) -> Result<Option<Bytes>, Er
         }
         let bytes = files.read(inode.ino, 0, READ_BYTES).await;
         // It may show what another task has written and not synced, which a crash takes along.
-        let is_final = mount.appends.get() == 0 && !files.is_lost();
+        let is_final =
+            mount.appends.get() == 0 && !mount.failed.borrow().contains(name) && !files.is_lost();
         let synced = if is_final { Ok(()) } else { files.sync(inode.ino, true).await };
         files.release(inode.ino);
         return synced.and(bytes).map(Some);
