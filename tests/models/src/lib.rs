@@ -1,7 +1,8 @@
 //! Models of the protocols that everything else leans on, small enough to visit every state there
 //! is: peering ([`peering`]), the read lease ([`lease`]), objects that are made of others while
 //! some copies lack those ([`inherit`]), an image that changes hands ([`fence`]), and answers of a
-//! metadata server before they are durable ([`early`]) or even sent ([`queued`]). They say
+//! metadata server before they are durable ([`early`]) or even sent ([`queued`]), and a PG that
+//! splits ([`split`]). They say
 //! nothing about the code, only about the rules the code follows; the code's own tests and the
 //! simulator do the other half. Each rule can be switched off, and then a property must fail.
 
@@ -11,6 +12,7 @@ pub mod inherit;
 pub mod lease;
 pub mod peering;
 pub mod queued;
+pub mod split;
 
 use stateright::{Checker, HasDiscoveries, Model};
 use std::fmt::Debug;
