@@ -23,6 +23,7 @@
 //! | `backfill` | filling whom the log cannot bring up to date |
 //! | `scrub` | comparing copies |
 //! | `operations` | clients' operations and the trimming of snapshots |
+//! | `split` | dividing a copy when its pool gets more PGs |
 //! | `machine` | the OSD: messages, maps, heartbeats, and its PGs' turns |
 
 mod backfill;
@@ -38,6 +39,7 @@ pub mod pg;
 mod recovery;
 mod replication;
 mod scrub;
+mod split;
 mod stages;
 #[cfg(test)]
 mod testing;

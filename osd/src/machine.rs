@@ -4,6 +4,7 @@
 mod admin;
 mod boot;
 mod client;
+mod device_latency;
 mod disk_errors;
 mod dispatch;
 mod explain;
@@ -16,6 +17,7 @@ mod open;
 mod pg_stats;
 mod receive;
 mod report;
+mod splits;
 mod status;
 
 pub use open::OpenError;
@@ -53,6 +55,7 @@ pub(crate) struct Core<S> {
     pub maps: MapsKeeper,
     pub auth: Option<AuthMap>,
     pub monmap_epoch: u64,
+    pub device: device_latency::DeviceMeter,
     pub disk_errors: disk_errors::DiskErrors,
     pub host: Option<HostState>,
     /// As the daemon was started; the central configuration is laid over them.
@@ -172,12 +175,16 @@ impl<S: ObjectStore> Machine for Osd<S> {
             OsdEvent::SessionClosed(session) => self.session_closed(now, session, out),
             OsdEvent::PeerRefused { osd, address } => self.peer_refused(now, osd, &address, out),
             OsdEvent::Disk(done) => {
-                self.core.store.disk_done(done);
+                self.core.device.completed(now, done.token);
+                if done.token != device_latency::PROBE_TOKEN {
+                    self.core.store.disk_done(done);
+                }
                 self.core.stages.journal.look(now, &self.core.store.stats());
             }
             OsdEvent::KvFlushed { token, result } => self.core.store.kv_flushed(token, result),
             OsdEvent::Gathered => {
                 while let Some(request) = self.core.store.poll_disk() {
+                    self.core.device.submitted(now, &request);
                     out.push(OsdEffect::Disk(request));
                 }
                 self.core.stages.journal.look(now, &self.core.store.stats());

@@ -10,6 +10,7 @@
 //! [`Requests`](context::Requests).
 
 pub mod context;
+mod counts;
 pub(crate) mod lifecycle;
 mod readiness;
 pub(crate) mod shared;
@@ -79,8 +80,9 @@ pub struct Pg {
     pub clean: bool,
     /// Primary: who watches what.
     pub watch: crate::objects::watch::Registry,
-    /// Objects are found by it; the pool's, also after the pool is gone.
+    /// Gives the range of the copy's objects, also after the pool is gone. Only a split changes it.
     pub(crate) pg_num: u32,
+    recount: Option<counts::Recount>,
     /// Whether `past` covers all since the PG was last clean; not if this OSD missed maps or has
     /// just met the PG.
     pub(crate) past_known: bool,

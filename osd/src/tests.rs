@@ -12,4 +12,5 @@ mod rows;
 mod service;
 mod settings;
 mod space;
+mod splits;
 mod world;

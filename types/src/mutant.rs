@@ -78,6 +78,12 @@ mutants! {
     SlotsRenewedAtOnce "slots-renewed-at-once" "slots for recovery are renewed as soon as they are granted",
     ScrubTakesBadCopy "scrub-takes-bad-copy" "a scrub does not see that a copy cannot be read",
     SeriesNotEntered "series-not-entered" "recovery does not enter what it brings into the index of series",
+    // PG splitting.
+    SplitDropsDups "split-drops-dups" "a child PG does not get its parent's dup table",
+    SplitCompletesBackfill "split-completes-backfill" "a split marks a copy in backfill as complete",
+    SplitDropsLease "split-drops-lease" "a child PG does not get its parent's lease promises",
+    SplitParentFirst "split-parent-first" "a split stores the parent before its children",
+    SplitListingRewinds "split-listing-rewinds" "a listing does not say where its PG ended",
     // Snapshots, locks, fencing.
     SourceNotAwaited "source-not-awaited" "an object is made of one that a member does not have yet",
     DiscardedRemoved "discarded-removed" "a clone's discarded object goes instead of staying, empty",
@@ -139,6 +145,16 @@ mutants! {
     // Shared disks.
     SiblingsUnchecked "siblings-unchecked" "the monitors accept a placement with two replicas on one disk",
     SiblingsActing "siblings-acting" "two OSDs of one disk both count towards min_size",
+    // Growth.
+    LearnerVotesAlone "learner-votes-alone" "a second monitor votes before a third is ready",
+    WidenedEarly "widened-early" "a pool's failure domain becomes the host while there are too few hosts",
+    DrainUnchecked "drain-unchecked" "a drain is accepted although its replicas have nowhere to go",
+    ReplaceUnchecked "replace-unchecked" "a disk is replaced although it may have the last copy",
+    // Slow disks.
+    SlowPeersIgnored "slow-peers-ignored" "a disk counts as slow although its peers are as slow",
+    SlowOsdNotSpared "slow-osd-not-spared" "a slow OSD is isolated although its PGs fall below min_size",
+    SlowOsdKeptDown "slow-osd-kept-down" "a slow OSD stays isolated although a PG needs it",
+    SlowProbesIgnored "slow-probes-ignored" "an isolated OSD is released while its disk is still slow",
     // Levels.
     LevelUnchecked "level-unchecked" "a daemon below the cluster's level is given maps",
     SuperblockUnmarked "superblock-unmarked" "an OSD stores maps of a new level on a device that the old release opens",
@@ -205,6 +221,8 @@ mutants! {
     StampCrossesReport "stamp-crosses-report" "fsync relies on a stamp that a size report has voided",
     StampInSnapshot "stamp-in-snapshot" "fsync relies on a stamp while a snapshot is being taken",
     StampPunched "stamp-punched" "a hole punch removes the stamp of an unreported size",
+    StampAbandoned "stamp-abandoned" "only an eviction reads the stamps of a file that has lost its writer",
+    CloseOutlastsSync "close-outlasts-sync" "fsync of a directory does not wait for files closed with write-behind",
     // Clients.
     SnapshotUntold "snapshot-untold" "a snapshot is shown before the image's owner knows of it",
     HoldIgnored "hold-ignored" "a writer goes on while snapshots of several images are taken",

@@ -648,7 +648,7 @@ pub struct ObjectList {
     /// Clones under the newest snapshot that they serve.
     #[prost(message, repeated, tag = "1")]
     pub objects: Vec<ObjectName>,
-    /// Where to go on; empty at the end of the PG.
+    /// Where to go on, perhaps in another PG. At level 1, empty at the end of the PG.
     #[prost(bytes = "bytes", tag = "2")]
     pub next: Bytes,
     /// Allocated bytes of each, where asked for. Of a clone those that it does not have in common

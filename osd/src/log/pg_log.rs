@@ -4,7 +4,7 @@
 use super::entry::{Entry, RecordError, decode_version, encode_version};
 use super::requests::Requests;
 use bytes::Bytes;
-use nacre_types::{ClientId, EVersion, ObjectId, RequestId, mutant};
+use nacre_types::{ClientId, EVersion, ObjectId, PgId, RequestId, mutant};
 use nacre_wire::ErrorCode;
 use nacre_wire::messages::LogEntry;
 use std::collections::VecDeque;
@@ -293,6 +293,24 @@ impl PgLog {
         let apart = |a: &EVersion, b: &EVersion| kept_before(*a) == kept_before(*b);
         let spans = versions.chunk_by(apart);
         spans.filter_map(|span| Some((*span.first()?, *span.last()?))).collect()
+    }
+
+    /// Turns the entries of objects that a split has given to other PGs into entries that change
+    /// nothing. They keep their versions, so that the log has no gap and all copies agree.
+    pub(crate) fn void_foreign(&mut self, pg: PgId, pg_num: u32) {
+        for entry in self.entries.iter_mut().filter(|entry| entry.object.pg(pg_num) != pg) {
+            self.reverts -= usize::from(entry.is_revert());
+            *entry = Entry {
+                answered_below: entry.answered_below,
+                unanswered: std::mem::take(&mut entry.unanswered),
+                ..Entry::answer(&entry.object, entry.version, entry.request)
+            };
+        }
+    }
+
+    /// For the mutant `split-drops-dups`.
+    pub(crate) fn without_dups(&self) -> PgLog {
+        PgLog { dups: VecDeque::new(), ..self.clone() }
     }
 
     /// Takes back every entry after `version`, newest first.

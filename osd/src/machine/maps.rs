@@ -174,6 +174,9 @@ impl<S: ObjectStore> Osd<S> {
         let Osd { core, pgs } = self;
         let mut ctx = core.ctx_at(now, out, new.clone());
         for pg in pgs.values_mut() {
+            if pg.splits_in(new) {
+                pg.disconnect_watchers(&mut ctx);
+            }
             if gap {
                 pg.skip_to_map(&mut ctx, new);
             } else {
@@ -181,6 +184,7 @@ impl<S: ObjectStore> Osd<S> {
             }
         }
         core.touched.extend(pgs.keys());
+        self.split_pgs(now, new, out);
         if !gap {
             self.create_pgs(now, new);
         }

@@ -85,6 +85,7 @@ impl<S: ObjectStore> Osd<S> {
         let held_bytes_max = config.tunables.queued_bytes_max / 4;
         let disk_errors = super::disk_errors::DiskErrors::load(&store)?;
         let core = Core {
+            device: super::device_latency::DeviceMeter::new(&config.device_class),
             config,
             store,
             tokens,
@@ -139,9 +140,10 @@ impl<S: ObjectStore> Osd<S> {
                 }
             });
         }
+        self.split_pgs(now, &first, &mut out);
         for step in steps {
             let (Step::Next { new, .. } | Step::Gap { new, .. }) = step;
-            for &id in &ids {
+            for id in self.pgs.keys().copied().collect::<Vec<_>>() {
                 self.with_pg(now, &mut out, id, |pg, ctx| {
                     match step {
                         Step::Next { old, new } => pg.advance_map(ctx, old, new),
@@ -150,7 +152,10 @@ impl<S: ObjectStore> Osd<S> {
                     pg.place_loaded(new);
                 });
             }
+            self.split_pgs(now, new, &mut out);
         }
+        self.core.timers.recount = self.pgs.values().any(Pg::has_estimated_counts).then_some(now);
+        // Only those that were loaded: a split has begun the removal of its children.
         for &id in &ids {
             self.with_pg(now, &mut out, id, |pg, ctx| {
                 if *pg.state() == State::Removing {

@@ -6,7 +6,7 @@ use super::boot::Phase;
 use crate::OsdEffect;
 use crate::log::encode_version;
 use nacre_store::ObjectStore;
-use nacre_types::{EVersion, Epoch, Instant, OsdId, Outbox, PgId};
+use nacre_types::{EVersion, Epoch, Instant, Level, OsdId, Outbox, PgId};
 use nacre_wire::Address;
 use nacre_wire::messages::{
     HostState, Lease, LeaseAck, MapRequest, OsdAlive, OsdPgTemp, OsdStats, PgTempWant, RepAck,
@@ -27,6 +27,8 @@ pub(crate) struct Timers {
     pub last_stats: Instant,
     pub reclaim: Instant,
     pub ask_maps: Instant,
+    /// The next turn of the recount, while copies have estimated counts.
+    pub recount: Option<Instant>,
     /// When a monitor is asked (again) whether pools are really gone.
     pub confirm_gone: Instant,
     /// When up_thru and pg_temp requests are sent again.
@@ -42,7 +44,7 @@ impl<S: ObjectStore> Osd<S> {
 
     pub(crate) fn own_deadline(&self) -> Instant {
         let core = &self.core;
-        let mut at = core.timers.subscribe;
+        let mut at = core.timers.subscribe.min(core.timers.recount.unwrap_or(Instant::MAX));
         match core.phase {
             Phase::Starting => {}
             Phase::Booting => at = at.min(core.timers.boot),
@@ -102,6 +104,7 @@ impl<S: ObjectStore> Osd<S> {
         if self.core.phase == Phase::Up {
             self.heartbeat_round(now, out);
         }
+        self.recount_tick(now, out);
         let due: Vec<PgId> = self
             .core
             .pg_timers
@@ -242,6 +245,7 @@ impl<S: ObjectStore> Osd<S> {
             checksum_errors,
             host: core.host.clone(),
             latency: Some(core.shared.perf.latency_sums()),
+            device: (core.maps.current().level() > Level::FIRST).then(|| core.device.report(now)),
             ..OsdStats::default()
         };
         let ctx = core.ctx(now, out);

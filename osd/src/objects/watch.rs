@@ -233,6 +233,12 @@ impl Registry {
         }
     }
 
+    /// Disconnects every watcher. Notifications end without a reply: their requests run again.
+    pub(crate) fn disconnect_all(&mut self) {
+        self.retain(|_, _, _| false);
+        self.out.retain(|output| matches!(output, WatchOutput::Send { .. }));
+    }
+
     /// The object was removed: whoever watches it is told that this is over.
     pub fn object_removed(&mut self, object: &ObjectId) {
         let all = self.watchers(object);

@@ -2,7 +2,7 @@
 
 use crate::objects::listing;
 use crate::pg::{Pg, PgContext};
-use nacre_types::ObjectId;
+use nacre_types::{Level, ObjectId, mutant};
 use nacre_wire::op::OsdOpReply;
 use nacre_wire::{Data, ErrorCode};
 
@@ -11,9 +11,15 @@ impl Pg {
         let list = self.pipeline.get(id).and_then(|op| op.message.list.clone()).unwrap_or_default();
         let keys = ObjectId::pg_key_range(self.id, self.pg_num);
         match listing::page(&*ctx.store, &keys, &self.missing, &list) {
-            Ok(list) => {
+            Ok(mut page) => {
+                // Without a cursor, a client goes on from the PG's end by its own map. Across a
+                // split, that lies before objects which it has already listed.
+                let may_split = ctx.map.level() > Level::FIRST;
+                if page.next.is_empty() && may_split && !mutant!(SplitListingRewinds) {
+                    page.next = list.after.max(keys.1.into());
+                }
                 if let Some(op) = self.forget(ctx, id) {
-                    let reply = OsdOpReply { list: Some(list), ..OsdOpReply::default() };
+                    let reply = OsdOpReply { list: Some(page), ..OsdOpReply::default() };
                     self.answer(ctx, &op, reply, Data::default());
                 }
             }

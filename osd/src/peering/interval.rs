@@ -60,9 +60,6 @@ impl Pg {
             acting: place.acting,
             sure,
         };
-        if let Some(pool) = map.pool(self.id.pool) {
-            self.pg_num = pool.pg_num;
-        }
         self.info.history.same_interval_since = self.members.since;
         self.peers.clear();
         self.peering.restart();

@@ -43,7 +43,7 @@ struct MembershipRecord {
 }
 
 impl Pg {
-    fn bare(id: PgId, me: OsdId, now: Instant) -> Pg {
+    pub(crate) fn bare(id: PgId, me: OsdId, now: Instant) -> Pg {
         Pg {
             id,
             me,
@@ -61,6 +61,7 @@ impl Pg {
             clean: false,
             watch: crate::objects::watch::Registry::new(0),
             pg_num: 1,
+            recount: None,
             past_known: false,
             written_epoch: Epoch::ZERO,
             dirty: true,
@@ -144,6 +145,11 @@ impl Pg {
                 .then(|| record.promised.iter().map(|&osd| OsdId(osd)).collect());
         }
         if removing {
+            if pg.epoch == Epoch::ZERO {
+                // Its pool was deleted before anything of it was stored. The range of a `pg_num`
+                // below its seed would reach into the next pool.
+                pg.pg_num = nacre_maps::PG_NUM_MAX;
+            }
             pg.state = State::Removing;
             return Ok(Some(pg));
         }
@@ -151,6 +157,9 @@ impl Pg {
             return Ok(None);
         };
         (pg.info, pg.log, pg.missing, pg.past) = (info, log, missing, past_intervals);
+        // A split leaves the parent's stored log as it is.
+        pg.log.void_foreign(id, pg.pg_num);
+        pg.recount = store.meta_get(id, super::counts::ESTIMATED)?.map(|_| Default::default());
         pg.lease = Lease::after_restart(now, lease, holders);
         pg.written_epoch = pg.epoch;
         pg.dirty = false;
@@ -160,7 +169,9 @@ impl Pg {
     /// Members as of the map the PG was loaded at.
     pub(crate) fn place_loaded(&mut self, map: &OsdMap) {
         if map.epoch() == self.epoch {
+            let pg_num = self.pg_num;
             self.place(map);
+            self.pg_num = pg_num;
         }
     }
 

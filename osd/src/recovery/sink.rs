@@ -170,16 +170,9 @@ impl Pg {
         t: &mut Transaction,
     ) -> Result<(), Refusal> {
         let was = ctx.store.stat(object)?.map(|stat| stat.size);
-        self.count(was, (!push.delete).then_some(push.size));
+        self.count(object, was, (!push.delete).then_some(push.size));
         persist::counts(t, self.info.objects, self.info.bytes);
         Ok(())
-    }
-
-    /// An object of this disk changes its size, or comes, or goes.
-    fn count(&mut self, was: Option<u64>, is: Option<u64>) {
-        let count = |before: u64, plus: u64, minus: u64| (before + plus).saturating_sub(minus);
-        self.info.objects = count(self.info.objects, is.is_some().into(), was.is_some().into());
-        self.info.bytes = count(self.info.bytes, is.unwrap_or(0), was.unwrap_or(0));
     }
 
     pub(crate) fn count_removal(
@@ -188,7 +181,7 @@ impl Pg {
         object: &ObjectId,
     ) -> Result<(), StoreError> {
         let was = ctx.store.stat(object)?.map(|stat| stat.size);
-        self.count(was, None);
+        self.count(object, was, None);
         Ok(())
     }
 

@@ -150,12 +150,8 @@ impl Pg {
         // is submitted.
         let after = predicted(&transaction, &touched, &before);
         let counted = (self.info.objects, self.info.bytes);
-        for (was, is) in before.iter().zip(&after) {
-            let bytes =
-                self.info.bytes.saturating_add(is.unwrap_or(0)).saturating_sub(was.unwrap_or(0));
-            self.info.bytes = bytes;
-            let objects = self.info.objects + u64::from(is.is_some());
-            self.info.objects = objects.saturating_sub(u64::from(was.is_some()));
+        for ((object, was), is) in touched.iter().zip(before).zip(after) {
+            self.count(object, was, is);
         }
         if (self.info.objects, self.info.bytes) != counted {
             persist::counts(&mut transaction, self.info.objects, self.info.bytes);

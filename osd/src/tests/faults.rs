@@ -21,7 +21,7 @@ struct Faults {
 
 const NONE: Faults = Faults { kills: false, cuts: false, loss: 0, moves: false, short_logs: false };
 
-fn short_logs() -> Tunables {
+pub(super) fn short_logs() -> Tunables {
     Tunables {
         log_entries_clean: 12,
         log_entries_degraded: 20,
@@ -30,7 +30,7 @@ fn short_logs() -> Tunables {
     }
 }
 
-fn cluster(
+pub(super) fn cluster(
     osds: u32,
     size: u32,
     min_size: u32,
@@ -58,7 +58,7 @@ fn cluster(
 }
 
 /// Clients reach it, the monitors and other OSDs do not.
-fn isolate(world: &mut World, id: u32) {
+pub(super) fn isolate(world: &mut World, id: u32) {
     let others = (0..world.slots.len() as u32).filter(|&other| other != id).map(Node::Osd);
     for other in others.chain([Node::Mon]).collect::<Vec<_>>() {
         world.cut.insert((Node::Osd(id), other));
@@ -76,7 +76,7 @@ fn heal(world: &mut World) {
     world.publish();
 }
 
-fn finish(mut world: World, truth: &Shared, seed: u64) {
+pub(super) fn finish(mut world: World, truth: &Shared, seed: u64) {
     heal(&mut world);
     let settled = world.run_until(120_000, |w| w.is_clean());
     assert!(settled, "seed {seed}: not clean\n{}", world.explain());

@@ -299,7 +299,7 @@ impl World {
     }
 
     /// The next thing that happens before `end`.
-    fn next(&mut self, end: Instant) -> bool {
+    pub fn next(&mut self, end: Instant) -> bool {
         let event = self.events.first_key_value().map(|((at, _), _)| *at);
         let mut timer: Option<(Instant, u32)> = None;
         for (id, slot) in self.slots.iter().enumerate() {

@@ -200,6 +200,17 @@ impl Scrub {
         (self.builder, self.due_ms) = (None, None);
     }
 
+    /// What a child inherits: a scrub that was requested covers its objects too.
+    pub fn for_child(&self) -> Scrub {
+        Scrub { run: None, builder: None, inconsistent: self.inconsistent.clone(), ..*self }
+    }
+
+    /// After a split. Error counts name no objects, so a deep scrub finds out whose they are.
+    pub fn narrow(&mut self, owns: impl Fn(&ObjectId) -> bool, has_errors: bool) {
+        self.inconsistent.retain(owns);
+        self.verify |= has_errors;
+    }
+
     /// On demand. What runs or waits already and does as much is not begun again.
     pub fn want(&mut self, now: Instant, deep: bool, repair: bool) {
         if self.run.is_none() {
