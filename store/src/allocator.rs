@@ -43,6 +43,10 @@ impl Allocator {
         }
     }
 
+    pub fn total_blocks(&self) -> u64 {
+        self.total
+    }
+
     /// Blocks that can be allocated now: with the reserve, without those in quarantine or lent.
     pub fn free_blocks(&self) -> u64 {
         self.free.total()

@@ -98,7 +98,8 @@ pub fn format<K: Kv>(
         let _ = disk.discard(data_offset, data_blocks * BLOCK_U64);
     }
     disk.flush()?;
-    let identity = Identity { fsid: options.fsid, osd_uuid: options.osd_uuid };
+    let identity =
+        Identity { fsid: options.fsid, osd_uuid: options.osd_uuid, ..Identity::default() };
     let put = |key: &[u8], value: Vec<u8>| KvOp::Put { key: key.to_vec(), value: value.into() };
     kv.write(vec![
         KvOp::DeleteRange { first: Vec::new(), end: vec![0xff] },

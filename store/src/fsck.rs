@@ -7,7 +7,7 @@ use crate::index::keys;
 use crate::index::onode::Onode;
 use crate::index::references::{CHUNK_BLOCKS, References};
 use crate::index::shard::{SHARD_BLOCKS, Shard};
-use crate::mount::recover;
+use crate::mount::{read_identity, recover};
 use crate::{DiskSync, Kv, KvError, OpenError, superblock};
 use bytes::Bytes;
 use nacre_types::ObjectId;
@@ -143,6 +143,7 @@ struct Check {
     owners: BTreeMap<u64, Owner>,
     omaps: BTreeMap<u64, String>,
     blocks: Owners,
+    reserved: std::ops::Range<u64>,
     references: BTreeMap<u64, References>,
 }
 
@@ -165,6 +166,7 @@ impl Check {
         let superblock = superblock::inspect(disk).map_err(FsckError::Open)?;
         let replayed = recover(disk, kv, &superblock).map_err(FsckError::Open)?;
         self.report.records_replayed = replayed.records;
+        self.reserved = read_identity(kv, &superblock).map_err(FsckError::Open)?.reserved();
         self.onodes(kv)?;
         self.reference_counts(kv)?;
         let first = superblock.data_offset / BLOCK_U64;
@@ -244,7 +246,7 @@ impl Check {
         for (at, &disk_block) in shard.blocks.iter().enumerate().filter(|(_, b)| **b != 0) {
             let block = logical(index, at);
             owner.found += 1;
-            if !data.contains(&disk_block) {
+            if !data.contains(&disk_block) || self.reserved.contains(&disk_block) {
                 errors.push(FsckError::OutOfRange { object: object.clone(), block, disk_block });
             }
             if block * BLOCK_U64 >= size {

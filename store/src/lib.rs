@@ -17,6 +17,7 @@ mod disk;
 mod engine;
 mod format;
 mod fsck;
+mod grow;
 mod index;
 mod io;
 mod journal;
@@ -40,6 +41,7 @@ pub use changes::{Changes, KeyRanges};
 pub use disk::{DiskDone, DiskError, DiskRequest, DiskSync};
 pub use format::{FormatError, FormatOptions, format, wipe};
 pub use fsck::{FsckError, FsckReport, fsck, fsck_with_progress};
+pub use grow::grow;
 pub use kv::{Kv, KvError, KvOp};
 pub use object_store::{
     OBJECT_INDEX, OMAP_PAGE_BYTES_MAX, OSD_META, ObjectStat, ObjectStore, StoreError, StoreEvent,

@@ -72,7 +72,7 @@ impl<K: Kv> Store<K> {
             overlay: Overlay::new(checkpointed.seq + 1),
             cache: Cache::new(config.cache_objects, config.cache_shards),
             references: ReferenceCache::new(config.cache_references),
-            allocator: Allocator::new(space.free, superblock.data_blocks),
+            allocator: Allocator::new(space.free, space.total),
             omap_usage,
             deferred: Deferred::default(),
             checkpoint: CheckpointState::Idle,
@@ -105,17 +105,23 @@ fn read_state<K: Kv, M: prost::Message + Default>(
         .ok_or_else(|| OpenError::IndexCorrupt(format!("its {what} does not decode")))
 }
 
+/// Fails unless the index belongs to this device.
+pub(crate) fn read_identity<K: Kv>(kv: &K, superblock: &Superblock) -> Result<Identity, OpenError> {
+    let identity: Identity = read_state(kv, keys::IDENTITY, "identity")?;
+    if identity.osd_uuid != superblock.osd_uuid {
+        let (found, expected) = (identity.osd_uuid, superblock.osd_uuid.clone());
+        return Err(OpenError::ForeignIndex { found, expected });
+    }
+    Ok(identity)
+}
+
 /// Brings device and index to the end of the journal, and leaves the journal empty.
 pub(crate) fn recover<K: Kv>(
     disk: &mut dyn DiskSync,
     kv: &mut K,
     superblock: &Superblock,
 ) -> Result<ReplayReport, OpenError> {
-    let identity: Identity = read_state(kv, keys::IDENTITY, "identity")?;
-    if identity.osd_uuid != superblock.osd_uuid {
-        let (found, expected) = (identity.osd_uuid, superblock.osd_uuid.clone());
-        return Err(OpenError::ForeignIndex { found, expected });
-    }
+    read_identity(kv, superblock)?;
     let applied: Applied = read_state(kv, keys::APPLIED, "applied position")?;
     let from: Checkpointed = read_state(kv, keys::CHECKPOINTED, "checkpoint")?;
     let sane =
@@ -258,6 +264,8 @@ impl<K: Kv> Replay<'_, K> {
 
 struct Space {
     free: RangeSet,
+    /// Blocks for data, used or free.
+    total: u64,
     /// (object number, block) of patched blocks.
     patched: BTreeSet<(u64, u64)>,
 }
@@ -265,6 +273,7 @@ struct Space {
 /// What the extent maps leave free.
 fn scan_space<K: Kv>(kv: &K, superblock: &Superblock) -> Result<Space, OpenError> {
     let first = superblock.data_offset / BLOCK_U64;
+    let reserved = read_identity(kv, superblock)?.reserved();
     let mut used = vec![0_u64; superblock.data_blocks.div_ceil(64) as usize];
     let mut patched = BTreeSet::new();
     let mut bad = None;
@@ -276,7 +285,7 @@ fn scan_space<K: Kv>(kv: &K, superblock: &Superblock) -> Result<Space, OpenError
         };
         for &block in shard.blocks.iter().filter(|&&b| b != 0) {
             let at = block.wrapping_sub(first);
-            if at >= superblock.data_blocks {
+            if at >= superblock.data_blocks || reserved.contains(&block) {
                 bad = Some(format!(
                     "shard {index} of object {number} maps block {block}, outside the data"
                 ));
@@ -291,7 +300,12 @@ fn scan_space<K: Kv>(kv: &K, superblock: &Superblock) -> Result<Space, OpenError
     if let Some(what) = bad {
         return Err(OpenError::IndexCorrupt(what));
     }
-    Ok(Space { free: free_ranges(&used, first, superblock.data_blocks), patched })
+    let mut free = free_ranges(&used, first, superblock.data_blocks);
+    let used = superblock.data_blocks - free.total();
+    if !reserved.is_empty() {
+        free.remove(reserved.start, reserved.end);
+    }
+    Ok(Space { total: used + free.total(), free, patched })
 }
 
 /// The zero bits of a map of `count` blocks from `first` on.

@@ -4,6 +4,7 @@ mod costs;
 mod crashes;
 mod discards;
 mod faults;
+mod growth;
 mod host;
 mod omap_usage;
 mod ordering;

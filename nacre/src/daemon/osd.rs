@@ -105,7 +105,7 @@ async fn serve(
         host,
         device_class: settings.device_class.clone().unwrap_or_else(|| "ssd".into()),
         version: env!("CARGO_PKG_VERSION").into(),
-        capacity_bytes: disk.capacity_bytes(),
+        capacity_bytes: opened.store.capacity_bytes(),
         tunables: Tunables::default(),
     };
     let machine = Osd::open(config, opened.store, clock.now())?;

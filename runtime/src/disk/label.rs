@@ -36,7 +36,7 @@ pub struct Label {
     pub fsid: String,
     pub osd: u32,
     pub uuid: String,
-    /// Also the end of the store.
+    /// Also the end of the store, until the device grows.
     pub index_offset: u64,
     pub index_bytes: u64,
     /// False while the disk is being formatted. Such a disk has never held data.
@@ -50,6 +50,17 @@ impl Label {
         let offset = (capacity_bytes / MIB * MIB).checked_sub(index_bytes.checked_add(MIB)?)?;
         (index_bytes >= INDEX_BYTES_MIN && offset + MIB >= index_bytes)
             .then_some((offset, index_bytes))
+    }
+
+    /// The bytes of the index file system.
+    pub(crate) fn index_region(&self) -> std::ops::Range<u64> {
+        self.index_offset..self.index_offset.saturating_add(self.index_bytes)
+    }
+
+    /// How far the store may reach. On a device that has grown, it continues after the index.
+    pub(crate) fn store_end(&self, capacity_bytes: u64) -> u64 {
+        let end = (capacity_bytes / MIB * MIB).saturating_sub(MIB);
+        if end > self.index_region().end { end } else { self.index_offset }
     }
 
     /// Reads the label of a device, beside whoever uses it.

@@ -249,8 +249,16 @@ pub fn open_osd(
         let (disk, directory) = (superblock.osd_uuid, identity.uuid);
         return Err(OpenOsdError::OtherDisk { path: data, disk, directory });
     }
-    let (index, flushes) = RocksKv::open(&kv_dir(dir), kv)?;
+    let (mut index, flushes) = RocksKv::open(&kv_dir(dir), kv)?;
+    let reserved = crate::disk::Label::read(&mut disk).map(|label| label.index_region());
+    // Without its label, a whole disk would grow over its index.
+    if reserved.is_some() == identity.is_whole_disk()
+        && nacre_store::grow(&mut disk, &mut index, reserved).map_err(failed)?
+    {
+        tracing::info!("{} has grown: the store now uses the new space", data.display());
+    }
     let store = Store::mount(&mut disk, index, store).map_err(failed)?;
+    let superblock = store.superblock().clone();
     Ok(OpenedOsd { lock, identity, superblock, disk, store, flushes })
 }
 

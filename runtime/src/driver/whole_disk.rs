@@ -254,6 +254,6 @@ pub(super) fn open_store(dir: &Path, identity: &OsdIdentity) -> Result<FileDisk,
     }
     let mut disk = FileDisk::open(&data)?;
     let label = Label::read(&mut disk).ok_or_else(missing)?;
-    disk.limit(label.index_offset);
+    disk.limit(label.store_end(disk.capacity_bytes()));
     Ok(disk)
 }

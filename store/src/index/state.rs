@@ -7,6 +7,17 @@ pub(crate) struct Identity {
     pub fsid: String,
     #[prost(string, tag = "2")]
     pub osd_uuid: String,
+    #[prost(uint64, tag = "3")]
+    pub reserved_start: u64,
+    #[prost(uint64, tag = "4")]
+    pub reserved_end: u64,
+}
+
+impl Identity {
+    /// The device blocks that a grown store must skip.
+    pub fn reserved(&self) -> std::ops::Range<u64> {
+        self.reserved_start..self.reserved_end
+    }
 }
 
 /// The last journal record whose changes the index holds; written with them atomically, so it is

@@ -283,6 +283,11 @@ impl SimDisk {
         self.fail_writes = fail;
     }
 
+    /// Makes the device larger by `bytes`.
+    pub fn extend(&mut self, bytes: u64) {
+        self.capacity += bytes;
+    }
+
     pub fn fail_flushes(&mut self, fail: bool) {
         self.fail_flushes = fail;
     }
