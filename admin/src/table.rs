@@ -3,8 +3,9 @@
 
 use crate::arguments::{Arguments, shown};
 use crate::{
-    Answer, Misread, audit, auth, config, crash, crush, explain, fence, follow, fs, fs_tree, host,
-    mon, mute, osd, osd_perf, pg, pool, s3, schedule, stale, status, subvolume, upgrade,
+    Answer, Misread, audit, auth, balancer, config, crash, crush, explain, fence, follow, fs,
+    fs_tree, growth, host, mon, mute, osd, osd_perf, pg, plan, pool, s3, schedule, stale, status,
+    subvolume, upgrade,
 };
 use nacre_maps::Access;
 use serde::de::DeserializeOwned;
@@ -114,6 +115,7 @@ commands! {
         "mon recovery-copy"                ALL   MUM RecoveryCopy(mon::RecoveryCopy) -> mon::CopyTag;
         "osd tree"                         READ  MUM OsdTree(osd::Tree) -> osd::Hierarchy;
         "osd df"                           READ  MUM OsdDf(osd::Df) -> osd::Fullness;
+        "balancer status"                  READ  MUM BalancerStatus(balancer::Status) -> balancer::Report;
         "osd perf"                         READ  MUM OsdPerf(osd_perf::Perf) -> osd_perf::Latencies;
         "osd stat"                         READ  MUM OsdStat(osd::Stat) -> osd::Counts;
         "osd dump"                         READ  MUM OsdDump(osd::Dump) -> osd::Map;
@@ -124,6 +126,7 @@ commands! {
         "osd blocklist ls"                 READ  MUM Blocklist(fence::Ls) -> fence::Blocklist;
         "osd pool ls"                      READ  MUM PoolLs(pool::Ls) -> pool::Pools;
         "osd pool get"                     READ  MUM PoolGet(pool::Get) -> pool::Settings;
+        "plan ls"                          READ  MUM PlanLs(plan::Ls) -> plan::Entries;
         "pg ls"                            READ  MUM PgLs(pg::Ls) -> pg::Page;
         "pg dump"                          READ  MUM PgDump(pg::Dump) -> pg::Dumped;
         "pg map"                           READ  MUM PgMap(pg::Map) -> pg::Place;
@@ -160,6 +163,8 @@ commands! {
         "schedule add"                     WRITE LOG ScheduleAdd(schedule::Add) -> ();
         "schedule rm"                      WRITE LOG ScheduleRm(schedule::Rm) -> ();
         "schedule report"                  WRITE MUM ScheduleReport(schedule::Report) -> ();
+        "balancer on"                      WRITE LOG BalancerOn(balancer::On) -> ();
+        "balancer off"                     WRITE LOG BalancerOff(balancer::Off) -> ();
         "health mute"                      WRITE LOG HealthMute(mute::Mute) -> ();
         "health unmute"                    WRITE LOG HealthUnmute(mute::Unmute) -> ();
         "upgrade finish"                   WRITE LOG UpgradeFinish(upgrade::Finish) -> upgrade::Finished;
@@ -172,6 +177,11 @@ commands! {
         "osd down"                         WRITE LOG OsdDown(osd::Down) -> ();
         "osd lost"                         WRITE LOG OsdLost(osd::Lost) -> ();
         "osd rm" | "osd purge"             WRITE LOG OsdRm(osd::Rm) -> ();
+        "osd drain"                        WRITE LOG OsdDrain(growth::OsdDrain) -> ();
+        "osd undrain"                      WRITE LOG OsdUndrain(growth::OsdUndrain) -> ();
+        "osd replace"                      WRITE LOG OsdReplace(growth::OsdReplace) -> ();
+        "host drain"                       WRITE LOG HostDrain(growth::HostDrain) -> ();
+        "host undrain"                     WRITE LOG HostUndrain(growth::HostUndrain) -> ();
         "osd reweight"                     WRITE LOG OsdReweight(osd::Reweight) -> ();
         "osd primary-affinity"             WRITE LOG OsdPrimaryAffinity(osd::PrimaryAffinity) -> ();
         "osd set"                          WRITE LOG OsdSet(osd::Set) -> ();
@@ -224,6 +234,9 @@ commands! {
         "osd crush move"                   WRITE LOG CrushMove(crush::Move) -> ();
         "osd crush rm"                     WRITE LOG CrushRm(crush::Rm) -> ();
         "osd crush set-device-class"       WRITE LOG CrushSetDeviceClass(crush::SetDeviceClass) -> ();
+        "plan"                             WRITE MUM Plan(plan::Plan) -> plan::Forecast;
+        "plan apply"                       WRITE LOG PlanApply(plan::Apply) -> plan::Started;
+        "plan revert"                      WRITE LOG PlanRevert(plan::Revert) -> plan::Started;
         "config set"                       WRITE LOG ConfigSet(config::Set) -> ();
         "config rm"                        WRITE LOG ConfigRm(config::Rm) -> ();
         "auth get-or-create"               ALL   LOG AuthGetOrCreate(auth::GetOrCreate) -> auth::Issued;

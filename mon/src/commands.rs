@@ -3,10 +3,12 @@
 
 mod audit;
 pub(crate) mod auth;
+mod balancer;
 mod capacity;
 mod config;
 mod crash;
 mod crush;
+pub(crate) mod drain;
 pub(crate) mod fence;
 mod fs;
 pub(crate) mod host;
@@ -17,6 +19,7 @@ pub(crate) mod osd;
 mod osd_perf;
 mod pg;
 pub(crate) mod pool;
+pub(crate) mod replace;
 mod reply;
 mod s3;
 mod schedule;
@@ -29,6 +32,7 @@ pub(crate) use reply::{Done, Failure, Reply};
 use crate::census::Census;
 use crate::draft::Draft;
 use crate::leader::Memory;
+use crate::plans;
 use crate::service::Service;
 use nacre_admin::crush::MapEpoch;
 use nacre_admin::status::{ClusterId, Running};
@@ -129,6 +133,7 @@ pub(crate) fn look(
         }
         Question::OsdTree(asked) => told(asked, &osd::tree(map)),
         Question::OsdDf(asked) => told(asked, &osd::df(state, context)),
+        Question::BalancerStatus(asked) => told(asked, &balancer::report(&draft(), context)),
         Question::OsdPerf(asked) => told(asked, &osd_perf::latencies(state, context)),
         Question::OsdStat(asked) => told(asked, &osd::stat(map)),
         Question::OsdDump(asked) => told(asked, &osd::dump(state, asked)?),
@@ -141,6 +146,7 @@ pub(crate) fn look(
         Question::Blocklist(asked) => told(asked, &fence::ls(map)),
         Question::PoolLs(asked) => told(asked, &pool::ls(state, asked)),
         Question::PoolGet(asked) => told(asked, &pool::get(state, asked)?),
+        Question::PlanLs(asked) => told(asked, &plans::ls(&draft())),
         Question::PgLs(asked) => told(asked, &pg::ls(state, context, asked)?),
         Question::PgDump(asked) => told(asked, &pg::dump(state, context, asked)),
         Question::PgMap(asked) => told(asked, &pg::map(map, asked)?),
@@ -196,6 +202,18 @@ pub(crate) fn change(
     order: &Change,
     input: &[u8],
 ) -> Result<Reply, Failure> {
+    let reply = execute(draft, context, order, input)?;
+    plans::record(draft, context, order)?;
+    Ok(reply)
+}
+
+/// Like [`change`], without an entry in the history of placement changes.
+pub(crate) fn execute(
+    draft: &mut Draft<'_>,
+    context: &Context<'_>,
+    order: &Change,
+    input: &[u8],
+) -> Result<Reply, Failure> {
     let reply = dispatch(draft, context, order, input)?;
     crate::shared_disks::check(draft).map_err(Failure::invalid)?;
     Ok(reply)
@@ -216,6 +234,8 @@ fn dispatch(
         Change::CrashPost(order) => did(order, crash::post(draft, context, order)),
         Change::CrashArchive(order) => did(order, crash::archive(draft, order)),
         Change::CrashArchiveAll(order) => did(order, crash::archive_all(draft)),
+        Change::BalancerOn(order) => did(order, balancer::switch(draft, true)),
+        Change::BalancerOff(order) => did(order, balancer::switch(draft, false)),
         Change::HealthMute(order) => did(order, mute::mute(draft, context, order)),
         Change::HealthUnmute(order) => did(order, mute::unmute(draft, order)),
         Change::UpgradeFinish(order) => did(order, upgrade::finish(draft, &context.quorum.census)),
@@ -230,6 +250,11 @@ fn dispatch(
         Change::OsdDown(order) => did(order, osd::mark_down(draft, &order.ids)),
         Change::OsdLost(order) => did(order, osd::lost(draft, order)),
         Change::OsdRm(order) => did(order, osd::rm(draft, order)),
+        Change::OsdDrain(order) => did(order, drain::osds(draft, context, order)),
+        Change::OsdUndrain(order) => did(order, drain::undo_osds(draft, order)),
+        Change::HostDrain(order) => did(order, drain::hosts(draft, context, order)),
+        Change::HostUndrain(order) => did(order, drain::undo_hosts(draft, order)),
+        Change::OsdReplace(order) => did(order, replace::replace(draft, context, order)),
         Change::OsdReweight(order) => did(order, osd::reweight(draft, order)),
         Change::OsdPrimaryAffinity(order) => did(order, osd::primary_affinity(draft, order)),
         Change::OsdSet(order) => did(order, osd::set_flag(draft, &order.key)),
@@ -291,6 +316,9 @@ fn dispatch(
         Change::CrushMove(order) => did(order, crush::move_item(draft, order)),
         Change::CrushRm(order) => did(order, crush::rm(draft, order)),
         Change::CrushSetDeviceClass(order) => did(order, crush::set_device_class(draft, order)),
+        Change::Plan(order) => did(order, plans::plan(draft, context, order, input)),
+        Change::PlanApply(order) => did(order, plans::apply(draft, context, order)),
+        Change::PlanRevert(order) => did(order, plans::revert(draft, context, order)),
         Change::ConfigSet(order) => did(order, config::set(draft, order)),
         Change::ConfigRm(order) => did(order, config::rm(draft, order)),
         Change::AuthGetOrCreate(order) => did(order, auth::get_or_create(draft, context, order)),

@@ -105,6 +105,7 @@ pub(crate) fn checks(state: &Service, context: &Context<'_>) -> Vec<Check> {
     hosts::reported(state, context, &mut found);
     hosts::unreachable(state, context, &mut found);
     osds::unresponsive(state, context, &mut found);
+    osds::slow_disks(state, context, &mut found);
     osds::recovery_copies(state, context, &mut found);
     hosts::bad_disks(state, context, &mut found);
     limits::tables(state, &mut found);
@@ -147,7 +148,9 @@ fn osds(state: &Service, context: &Context<'_>, found: &mut Found) {
         .map(|(id, info)| {
             let refused = context.memory.boots.get(&id).and_then(|boot| boot.refused.as_ref());
             let why = refused.map(|why| format!(": {why}")).unwrap_or_default();
-            format!("{id} (host={}) is down{why}", info.host)
+            let is_vacant = crate::commands::replace::awaits_disk(info);
+            let vacant = if is_vacant { " and awaits its new disk" } else { "" };
+            format!("{id} (host={}) is down{vacant}{why}", info.host)
         })
         .collect();
     let down_count = down.len();

@@ -8,6 +8,7 @@
 //! that a peer sends can make a monitor panic; nothing is promised before the driver reported it
 //! durable.
 
+mod balancer;
 mod bootstrap;
 mod census;
 mod checkpoint;
@@ -17,13 +18,16 @@ mod draft;
 mod error;
 mod event;
 mod explain;
+mod failure_domain;
 mod forward;
 mod health;
 mod leader;
 mod mon;
 pub mod options;
 mod osd_hosts;
+mod pg_count;
 mod placement;
+mod plans;
 mod quorum;
 mod records;
 mod recovery;
@@ -35,6 +39,8 @@ mod survivor;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
+pub use balancer::offline::OfflineBalancer;
 pub use config::{BatchConfig, CheckpointConfig, CommandConfig, MonConfig};
 pub use error::OpenError;
 pub use event::{LogLevel, MonEffect, MonEvent, Write};

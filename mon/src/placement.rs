@@ -13,6 +13,8 @@ use nacre_wire::messages::OsdBoot;
 const WEIGHT_UNIT_BYTES: f64 = (1_u64 << 40) as f64;
 /// No OSD weighs nothing: it would never get data.
 const WEIGHT_MIN: f64 = 0.0001;
+/// What a weight can lose to fixed point and to an export as text.
+const WEIGHT_ROUNDING: f64 = 2.0 / 65_536.0;
 
 /// Changes the draft's CRUSH map, as it will be.
 pub(crate) fn edit<T>(
@@ -30,6 +32,7 @@ pub(crate) fn edit<T>(
 /// Puts a booting OSD where its settings say it is. Where they say nothing, one that is new goes
 /// under its host, and one that is in the map stays where it is: somebody may have put it there.
 pub(crate) fn boot(draft: &mut Draft<'_>, boot: &OsdBoot) -> Result<(), EditError> {
+    follow_capacity(draft, boot)?;
     let mut location: Location = boot.location.clone();
     if location.is_empty() && parent(draft.crush(), boot.osd as i32).is_some() {
         return Ok(());
@@ -42,12 +45,29 @@ pub(crate) fn boot(draft: &mut Draft<'_>, boot: &OsdBoot) -> Result<(), EditErro
         location.insert("host".into(), boot.host.clone());
         location.insert("root".into(), "default".into());
     }
-    let weight = (boot.capacity_bytes as f64 / WEIGHT_UNIT_BYTES).max(WEIGHT_MIN);
+    let weight = weight_of(boot.capacity_bytes);
     let class = Some(boot.device_class.as_str()).filter(|class| !class.is_empty());
     edit(draft, |crush| {
         crush.add_osd(boot.osd, weight, class, &location)?;
         move_osds(crush, &siblings, &location)
     })
+}
+
+fn weight_of(capacity_bytes: u64) -> f64 {
+    (capacity_bytes as f64 / WEIGHT_UNIT_BYTES).max(WEIGHT_MIN)
+}
+
+/// Adjusts the CRUSH weight to a device of another size, unless the user has set the weight.
+fn follow_capacity(draft: &mut Draft<'_>, boot: &OsdBoot) -> Result<(), EditError> {
+    let id = OsdId(boot.osd);
+    let before = draft.osd(id).map_or(0, |info| info.capacity_bytes);
+    if [0, boot.capacity_bytes].contains(&before)
+        || draft.flags().level() == nacre_types::Level::FIRST
+        || (weight(draft.crush(), id) - weight_of(before)).abs() > WEIGHT_ROUNDING
+    {
+        return Ok(());
+    }
+    edit(draft, |crush| crush.reweight_item(&id.to_string(), weight_of(boot.capacity_bytes)))
 }
 
 /// The other OSDs of this one's disk that are in a bucket. They move with it.
@@ -73,7 +93,7 @@ pub(crate) fn keep_writable(draft: &Draft<'_>, meant: bool) -> Result<(), Failur
     if meant || draft.step.is_empty() {
         return Ok(());
     }
-    let after = before.apply(&draft.step).map_err(|e| Failure::invalid(e.to_string()))?;
+    let after = crate::balancer::next_map(draft).map_err(|e| Failure::invalid(e.to_string()))?;
     let writable = |map: &OsdMap, pg: PgId| {
         let least = map.pool(pg.pool).map_or(0, |pool| pool.min_size as usize);
         map.pg(pg).is_some_and(|place| place.up.len() >= least)
@@ -90,7 +110,7 @@ pub(crate) fn keep_writable(draft: &Draft<'_>, meant: bool) -> Result<(), Failur
 
 /// How many OSDs the PGs of a pool map to, as a draft has it, at worst.
 pub(crate) fn copies_found(draft: &Draft<'_>, pool: PoolId) -> Option<usize> {
-    let map = draft.state.osdmap.apply(&draft.step).ok()?;
+    let map = crate::balancer::next_map(draft).ok()?;
     let pgs = map.pgs().filter(|pg| pg.pool == pool);
     pgs.filter_map(|pg| map.pg(pg)).map(|place| place.up.len()).min()
 }

@@ -2,6 +2,7 @@
 //! and print the answer.
 
 pub mod auth;
+pub mod balancer;
 pub mod bench;
 pub mod config;
 mod context;
@@ -28,7 +29,9 @@ mod object_value;
 pub mod osd;
 pub mod osd_local;
 pub mod osd_removal;
+pub mod osd_replacement;
 pub mod pg;
+pub mod plan;
 pub mod pool;
 pub mod replicas;
 pub mod s3;

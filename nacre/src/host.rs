@@ -38,6 +38,7 @@ use anyhow::{Context as _, ensure};
 use clap::{Args, Subcommand};
 use disks::Plan;
 use machine::{Disk, IndexPlace, Machine, fresh, members};
+use nacre_admin::growth::{HostDrain, HostUndrain};
 use nacre_admin::host::{Add, Joined, Ls, Withdraw};
 use nacre_admin::status::Fsid;
 use nacre_admin::{auth, osd};
@@ -52,7 +53,7 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Monitors beyond that are added by hand.
+/// Monitors beyond that are added on request.
 const MONS_WANTED: usize = 3;
 const MON_PORT: u16 = 6789;
 /// The first OSD of a machine; the next one gets the next port.
@@ -112,6 +113,9 @@ pub struct InitArgs {
 pub struct JoinArgs {
     /// Join token from `nacre host add`.
     token: String,
+    /// Run a monitor here although the cluster has three. Five monitors survive two failures.
+    #[arg(long)]
+    monitor: bool,
     #[command(flatten)]
     machine: MachineArgs,
 }
@@ -141,6 +145,25 @@ pub enum HostCommand {
     Withdraw {
         /// Token ID from `nacre host ls`.
         id: String,
+    },
+    /// Move all data off hosts gradually, so that they can be removed.
+    ///
+    /// Refused if the other hosts are too few or lack room. Monitors and metadata servers stay.
+    #[command(after_help = examples!("nacre host drain h4 h5"))]
+    Drain {
+        /// Host names, as `nacre osd tree` shows them.
+        #[arg(required = true)]
+        names: Vec<String>,
+        /// If too few hosts remain, let pools with the default rule keep several replicas on one
+        /// host. They then do not survive a host failure.
+        #[arg(long)]
+        allow_shared_hosts: bool,
+    },
+    /// Let draining or drained hosts take data again.
+    Undrain {
+        /// Host names, as `nacre osd tree` shows them.
+        #[arg(required = true)]
+        names: Vec<String>,
     },
     /// Remove a stopped host: its OSDs, its monitor and its CRUSH bucket.
     ///
@@ -193,6 +216,10 @@ impl HostCommand {
             }
             HostCommand::Ls => context.run(&Ls {}),
             HostCommand::Withdraw { id } => context.run(&Withdraw { id }),
+            HostCommand::Drain { names, allow_shared_hosts } => {
+                context.run(&HostDrain { names, allow_shared_hosts })
+            }
+            HostCommand::Undrain { names } => context.run(&HostUndrain { names }),
             HostCommand::Rm { name, confirmed } => membership::remove(context, &name, &confirmed),
             HostCommand::Start(args) => {
                 services::start_all(context, &args.folder.dir, &args.daemons)
@@ -301,7 +328,7 @@ fn finish_init(
             false => format!("\n    export NACRE_CLUSTER={}", args.output.display()),
         };
         format!(
-            "Cluster {fsid} runs, with {said}.\nPools keep three copies on three machines. For the next machine:\n{file}\n    \
+            "Cluster {fsid} runs, with {said}.\nPools keep three copies: on three disks, and on three machines once there are three.\nFor the next machine:\n{file}\n    \
              nacre host add\n\nFor a login link to the dashboard:\n\n    nacre dashboard"
         )
     });
@@ -352,7 +379,7 @@ pub fn join(context: &Context, args: &JoinArgs) -> anyhow::Result<()> {
     let plan = Plan::new(&own, &machine)?;
     membership::check_name(&own, &machine)?;
     resume(&own, &machine, &plan)?;
-    let mon = add_monitor(&own, &machine, &credentials)?;
+    let mon = add_monitor(&own, &machine, &credentials, args.monitor)?;
     let osds = plan.run(&own, &machine)?;
     if let Err(error) = own.ask(&Joined {}) {
         // The answer may be lost with the session, which ends with the entity. Asked again, the
@@ -423,6 +450,7 @@ fn add_monitor(
     context: &Context,
     machine: &Machine,
     credentials: &Credentials,
+    is_requested: bool,
 ) -> anyhow::Result<Option<String>> {
     let mon = DaemonName::Mon(machine.name.clone());
     if machine.folder.dir(&mon).exists() {
@@ -435,7 +463,11 @@ fn add_monitor(
     // Its own name is there if it was reinstalled, or interrupted after that.
     let there = mons.iter().filter(|mon| mon.name != machine.name).count();
     let is_replaced = there < mons.len();
-    if !may || (there >= MONS_WANTED && !is_replaced) {
+    ensure!(
+        may || !is_requested,
+        "this token allows no monitor: leave out --monitor, or create a token without --osds-only"
+    );
+    if !may || (there >= MONS_WANTED && !is_replaced && !is_requested) {
         return Ok(None);
     }
     if is_replaced {

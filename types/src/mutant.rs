@@ -145,6 +145,10 @@ mutants! {
     // Shared disks.
     SiblingsUnchecked "siblings-unchecked" "the monitors accept a placement with two replicas on one disk",
     SiblingsActing "siblings-acting" "two OSDs of one disk both count towards min_size",
+    // Movement.
+    UpmapDroppedWhole "upmap-dropped-whole" "a PG with a member that is out returns to CRUSH's choice",
+    RevertReplans "revert-replans" "a revert restores the weights, but not each PG's OSDs",
+    StalePlanApplied "stale-plan-applied" "a plan is applied although the maps have changed",
     // Growth.
     LearnerVotesAlone "learner-votes-alone" "a second monitor votes before a third is ready",
     WidenedEarly "widened-early" "a pool's failure domain becomes the host while there are too few hosts",

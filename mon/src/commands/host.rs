@@ -2,7 +2,7 @@
 //! gets, once, an entity of its own that may add this machine's daemons and nothing else, and gives
 //! it up when they run.
 
-use super::{Context, Done, Failure, auth, osd};
+use super::{Context, Done, Failure, auth, osd, replace};
 use crate::draft::Draft;
 use crate::service::{JoinToken, Service};
 use nacre_admin::Change;
@@ -202,7 +202,9 @@ pub(super) fn permits(service: &Service, entity: &EntityName, order: &Change) ->
         Change::OsdNew(_) | Change::HostJoined(_) => true,
         // What it made and could not use.
         Change::OsdRm(order) => {
-            osd::named(&order.ids).is_ok_and(|osds| osds.into_iter().all(unused))
+            let is_new =
+                |id| unused(id) && !service.osdmap.osd(id).is_some_and(replace::awaits_disk);
+            osd::named(&order.ids).is_ok_and(|osds| osds.into_iter().all(is_new))
         }
         Change::AuthGetOrCreate(order) => match &order.entity.0 {
             EntityName::Osd(id) => unused(*id) && order.caps.is_none(),

@@ -1,6 +1,7 @@
 //! OSDs: made, marked, removed, weighed; flags and ratios; how they are and lie.
 
-use super::{Context, Done, Failure, fence};
+use super::{Context, Done, Failure, fence, replace};
+use crate::balancer::Drain;
 use crate::draft::Draft;
 use crate::placement;
 use crate::service::Service;
@@ -20,7 +21,7 @@ use std::collections::BTreeSet;
 
 const OSDS_MAX: usize = 10_000;
 
-fn no_osd(id: OsdId) -> Failure {
+pub(super) fn no_osd(id: OsdId) -> Failure {
     Failure::not_found(format!("there is no {id}: `nacre osd tree` lists them"))
 }
 
@@ -57,6 +58,10 @@ pub(super) fn new(draft: &mut Draft<'_>, order: &New) -> Result<Done<Registered>
     if id.0 > nacre_crush::DEVICE_ID_MAX {
         let text = format!("{id} is above the highest OSD number {}", nacre_crush::DEVICE_ID_MAX);
         return Err(Failure::invalid(text));
+    }
+    if draft.osd(id).is_some_and(replace::awaits_disk) {
+        replace::assign(draft, id, uuid);
+        return Ok(Done::new("").with(Registered { osdid: id.0 }));
     }
     if draft.osd(id).is_some() {
         let text = format!(
@@ -97,7 +102,7 @@ fn each(
     Ok(list(&osds))
 }
 
-fn list(osds: &[OsdId]) -> String {
+pub(super) fn list(osds: &[OsdId]) -> String {
     osds.iter().map(OsdId::to_string).collect::<Vec<_>>().join(", ")
 }
 
@@ -537,7 +542,8 @@ pub(super) fn safe_to_destroy(
     let (gone, note) = with_siblings(&state.osdmap, ids)?;
     let (_, held) = without(state, &gone);
     if !held.is_empty() {
-        let advice = match gone.iter().any(|&id| state.osdmap.is_in(id)) {
+        let is_draining = |id: OsdId| state.movement.get::<Drain>(id.0.into()).is_some();
+        let advice = match gone.iter().any(|&id| state.osdmap.is_in(id) && !is_draining(id)) {
             true => "mark them out and wait",
             false => {
                 "wait for their data to move. If it does not, it has nowhere to go: add a disk"

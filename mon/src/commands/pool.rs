@@ -1,8 +1,11 @@
 //! Pools: made, changed, removed; self-managed snapshots.
 
+use super::upgrade::require_finished;
 use super::{Context, Done, Failure};
 use crate::draft::Draft;
+use crate::failure_domain;
 use crate::options::mon_number;
+use crate::pg_count::{OVERRIDE, autoscaler, override_of};
 use crate::placement;
 use crate::service::Service;
 use nacre_admin::pool::{
@@ -12,7 +15,7 @@ use nacre_admin::pool::{
 use nacre_maps::{
     FileSystem, LISTED_SNAPS_MAX, OWNED_SNAPS_MAX, OsdMap, PG_NUM_MAX, Pool, SNAP_OWNERS_MAX,
 };
-use nacre_types::{EntityName, NAMESPACE_BYTES_MAX, PoolId, SnapId};
+use nacre_types::{EntityName, Level, NAMESPACE_BYTES_MAX, PoolId, SnapId};
 use nacre_wire::ErrorCode;
 
 const NAME_BYTES_MAX: usize = 128;
@@ -79,19 +82,91 @@ fn mon_entity(context: &Context<'_>) -> EntityName {
 fn default_pg_num(draft: &Draft<'_>, size: u32) -> u32 {
     let osds = draft.osds().filter(|(_, info)| info.is_in()).count() as u64;
     let wanted = osds * PGS_PER_OSD / (u64::from(size) * 2);
-    wanted.next_power_of_two().clamp(PG_NUM_DEFAULT_MIN, PG_NUM_DEFAULT_MAX) as u32
+    let count = wanted.next_power_of_two().clamp(PG_NUM_DEFAULT_MIN, PG_NUM_DEFAULT_MAX) as u32;
+    if draft.flags().level() == Level::FIRST {
+        return count;
+    }
+    // A cluster with fewer OSDs than replicas is still being installed.
+    count.min(autoscaler::initial_max(pg_replicas(draft, None) / osds.max(size.into())))
 }
 
-/// PGs that a new pool may have, by `mon_max_pg_per_osd`; one always.
-fn room_for_pgs(draft: &Draft<'_>, context: &Context<'_>, size: u32) -> u32 {
+/// The PG replicas of all pools but `except`, once they have reached their overrides.
+fn pg_replicas(draft: &Draft<'_>, except: Option<PoolId>) -> u64 {
+    let count = |pool: &Pool| u64::from(override_of(pool).unwrap_or(pool.pg_num));
+    let pools = draft.pools().filter(|(id, _)| Some(*id) != except);
+    pools.map(|(_, pool)| count(pool) * u64::from(pool.size)).sum()
+}
+
+/// PGs that a pool may have, by `mon_max_pg_per_osd`; one always.
+fn room_for_pgs(draft: &Draft<'_>, context: &Context<'_>, id: PoolId, size: u32) -> u32 {
     let osds = draft.osds().filter(|(_, info)| info.is_in()).count().max(1) as u64;
-    let copies: u64 =
-        draft.pools().map(|(_, pool)| u64::from(pool.pg_num) * u64::from(pool.size)).sum();
+    let copies = pg_replicas(draft, Some(id));
     let most = osds * mon_number(&draft.state.config, &mon_entity(context), "mon_max_pg_per_osd");
     (most.saturating_sub(copies) / u64::from(size.max(1))).clamp(1, u64::from(PG_NUM_MAX)) as u32
 }
 
-fn check_sizes(
+fn check_pg_num(pg_num: u32, size: u32, room: u32) -> Result<(), Failure> {
+    if !(1..=PG_NUM_MAX).contains(&pg_num) {
+        return Err(Failure::invalid(format!("pg_num {pg_num} is not between 1 and {PG_NUM_MAX}")));
+    }
+    if pg_num > room {
+        let text = format!(
+            "{pg_num} PGs of {size} copies are more than the OSDs should hold: there is room for {room} (setting \
+             mon_max_pg_per_osd)"
+        );
+        return Err(Failure::invalid(text));
+    }
+    Ok(())
+}
+
+/// Sets or removes the override that [`crate::pg_count`] works towards.
+fn set_pg_num(
+    draft: &mut Draft<'_>,
+    context: &Context<'_>,
+    id: PoolId,
+    mut pool: Pool,
+    value: &str,
+) -> Result<Done, Failure> {
+    let (name, count) = (&pool.name, pool.pg_num);
+    if draft.flags().level() == Level::FIRST && value.parse() == Ok(count) {
+        return Ok(Done::new(format!("pool '{name}' has {count} PGs")));
+    }
+    let message = if value == "auto" {
+        pool.options.remove(OVERRIDE);
+        format!("pool '{name}' has {count} PGs, and the autoscaler raises that as needed")
+    } else {
+        let wanted: u32 = value.parse().map_err(|_| {
+            Failure::invalid(format!(
+                "'{value}' is not a valid value for pg_num: give a number, or auto"
+            ))
+        })?;
+        if wanted < count {
+            let text = format!(
+                "pool '{name}' has {count} PGs, and PGs cannot be merged: for fewer, create another pool \
+                 and copy the data to it"
+            );
+            return Err(Failure::new(ErrorCode::NotSupported, text));
+        }
+        check_pg_num(wanted, pool.size, room_for_pgs(draft, context, id, pool.size).max(count))?;
+        pool.options.insert(OVERRIDE.into(), wanted.to_string());
+        let state = match wanted == count {
+            true => format!("has {count} PGs"),
+            false => {
+                format!("grows from {count} to {wanted} PGs, a few at a time while all are active")
+            }
+        };
+        format!(
+            "pool '{name}' {state}; `nacre pool set {name} pg_num auto` returns it to the autoscaler"
+        )
+    };
+    require_finished(draft, "changing a pool's PG count")?;
+    if draft.pool(id) != Some(&pool) {
+        draft.step.pools.insert(id, Some(pool));
+    }
+    Ok(Done::new(message))
+}
+
+pub(crate) fn check_sizes(
     draft: &Draft<'_>,
     context: &Context<'_>,
     size: u32,
@@ -147,40 +222,34 @@ pub(super) fn create(
     check_sizes(draft, context, size, min_size)?;
     let rule = match &order.rule {
         Some(rule) => rule_id(draft, rule)?,
-        None => match draft.crush().rules().next() {
-            Some(rule) => rule.id,
-            None => return Err(Failure::not_found("the CRUSH map has no rule: create one first")),
-        },
+        None => {
+            let first = draft.crush().rules().next().map(|rule| rule.id);
+            let none = || Failure::not_found("the CRUSH map has no rule: create one first");
+            failure_domain::initial_rule(draft, first.ok_or_else(none)?, size)
+        }
     };
-    let pg_num = match order.pg_num.unwrap_or(0) {
-        0 => match setting("osd_pool_default_pg_num") {
-            0 => default_pg_num(draft, size).min(room_for_pgs(draft, context, size)),
-            given => given,
-        },
-        given => given,
-    };
-    if !(1..=PG_NUM_MAX).contains(&pg_num) {
-        return Err(Failure::invalid(format!("pg_num {pg_num} is not between 1 and {PG_NUM_MAX}")));
-    }
-    let room = room_for_pgs(draft, context, size);
-    if pg_num > room {
-        let text = format!(
-            "{pg_num} PGs of {size} copies are more than the OSDs should hold: there is room for {room} (setting \
-             mon_max_pg_per_osd)"
-        );
-        return Err(Failure::invalid(text));
-    }
     let id = draft.next_pool();
+    let room = room_for_pgs(draft, context, id, size);
+    let counts = [order.pg_num.unwrap_or(0), setting("osd_pool_default_pg_num")];
+    let given = counts.into_iter().find(|&count| count > 0);
+    let pg_num = given.unwrap_or_else(|| default_pg_num(draft, size).min(room));
+    check_pg_num(pg_num, size, room)?;
     let mut pool = Pool::new(name, size, min_size, pg_num, rule, draft.epoch());
     pool.created_ms = draft.at_ms;
+    if given.is_some() && draft.flags().level() > Level::FIRST {
+        pool.options.insert(OVERRIDE.into(), pg_num.to_string());
+    }
     pool.applications = order.application.iter().cloned().collect();
     draft.step.pools.insert(id, Some(pool));
     let mut message = format!("pool '{name}' created");
+    if failure_domain::is_narrow(draft, rule) {
+        message += &format!("; its replicas share hosts until there are {size} hosts");
+    }
     if let Some(copies) =
         placement::copies_found(draft, id).filter(|copies| *copies < min_size as usize)
     {
         message += &format!(
-            "; it takes no writes yet: its rule finds places for {copies} of at least {min_size} copies. Add machines: \
+            "; it takes no writes yet: its rule finds places for {copies} of at least {min_size} copies. Add disks or machines: \
              `nacre host add`"
         );
     }
@@ -290,17 +359,14 @@ pub(super) fn set(
                 ));
             }
         }
-        "pg_num" | "pgp_num" => {
-            let wanted = number()?;
-            if wanted == pool.pg_num {
-                return Ok(Done::new(format!("pool '{name}' has {wanted} PGs")));
+        "pg_num" => return set_pg_num(draft, context, id, pool, val),
+        "pgp_num" => {
+            // Scripts for Ceph set it after pg_num.
+            if number()? == override_of(&pool).unwrap_or(pool.pg_num) {
+                return Ok(Done::new(format!("pool '{name}' has {} PGs", pool.pg_num)));
             }
-            return Err(Failure::new(
-                ErrorCode::NotSupported,
-                format!(
-                    "the PGs of '{name}' cannot be split or merged: create a pool with {wanted} PGs, and copy the data to it"
-                ),
-            ));
+            let text = format!("pgp_num follows pg_num: use `nacre pool set {name} pg_num {val}`");
+            return Err(Failure::new(ErrorCode::NotSupported, text));
         }
         "crush_rule" | "rule" => new.rule = rule_id(draft, val)?,
         "target_max_bytes" | "quota_max_bytes" => {
@@ -323,7 +389,7 @@ pub(super) fn set(
                 let shown: String = other.chars().take(60).collect();
                 let known = known.join(", ");
                 let text = format!(
-                    "pools have no setting '{shown}'; there are size, min_size, rule, quota_max_bytes, \
+                    "pools have no setting '{shown}'; there are size, min_size, pg_num, rule, quota_max_bytes, \
                              quota_max_objects, {known}"
                 );
                 return Err(Failure::invalid(text));
@@ -342,9 +408,7 @@ pub(super) fn set(
                 }
             };
             if other == "bulk" && value == "true" {
-                let text = "'bulk' is a hint for an autoscaler, and there is none: choose the \
-                            number of PGs with `nacre pool create --pg-num`";
-                return Err(Failure::new(ErrorCode::NotSupported, text));
+                require_finished(draft, "the autoscaler")?;
             }
             new.options.insert(other.into(), value);
         }

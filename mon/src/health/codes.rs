@@ -53,7 +53,7 @@ codes! {
         "New clients cannot use it"
         "if the daemon is not running, run `nacre host start` on its host. Otherwise open the UDP port that `nacre health detail` names in that host's firewall";
     FS_DAMAGED Error "operations/filesystem-scrub.md"
-        "A scrub found damage in a file system or subvolume, and has not repaired it"
+        "A file system or subvolume has damage that is not repaired"
         "Some files may be unreachable or fail with I/O errors"
         "list the damage with `nacre fs scrub status FS`, then repair it with \
          `nacre fs scrub start FS --repair`";
@@ -168,6 +168,10 @@ codes! {
         "A scrub found damaged replicas that are not repaired"
         "Those objects have fewer good replicas"
         "run `nacre pg repair PG` for the PGs listed under PG_DAMAGED";
+    OSD_SLOW Warning "operations/slow-disks.md"
+        "A disk takes much longer than the others of its class"
+        "An isolated OSD's PGs lack a replica until it is rebuilt. Otherwise clients wait for the disk"
+        "check the disk and its cable, and replace it if it stays slow";
     OSD_TOO_MANY_REPAIRS Warning "operations/maintenance.md#replace-a-disk"
         "Reads of an OSD's disk have failed their checksums `mon_osd_warn_num_repaired` times"
         "The disk is probably failing"
@@ -220,7 +224,8 @@ codes! {
     POOL_SHARED_HOST Warning "operations/maintenance.md#manage-pools"
         "Some PGs have several replicas on one host, although there are enough hosts"
         "They stop when that host fails"
-        "run `nacre crush create-rule hosts --type host` and `nacre pool set POOL rule hosts`";
+        "add disks to the smaller hosts if the pool has the rule `osd_until_enough_hosts`, or else run \
+         `nacre crush create-rule hosts --type host` and `nacre pool set POOL rule hosts`";
     RECENT_CRASH Warning "operations/support.md#crash-reports"
         "A daemon or gateway reported a crash within the last 14 days, and the report is not archived"
         "It can crash again"

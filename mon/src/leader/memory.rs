@@ -2,11 +2,14 @@
 //! not know is dropped.
 
 mod latency;
+mod splits;
 
 use super::failure::Reports;
 use super::mds_reports::MdsReports;
 use super::mds_work::Servers;
 use super::s3_reports::S3Reports;
+use super::slow_disks::SlowDisks;
+use crate::pg_count::{SPLITTING, autoscaler::Autoscaler};
 use crate::service::Service;
 use latency::LatencyWindow;
 use nacre_maps::OsdMap;
@@ -30,6 +33,12 @@ pub(crate) struct PgReport {
     pub stat: PgStat,
     pub from: OsdId,
     pub at: Instant,
+}
+
+impl PgReport {
+    pub fn has_state(&self, word: &str) -> bool {
+        self.stat.state.split('+').any(|known| known == word)
+    }
 }
 
 /// An OSD wants to be marked up.
@@ -102,9 +111,16 @@ pub(crate) struct Memory {
     pub down_since: BTreeMap<OsdId, Instant>,
     /// When it saw each up OSD up first.
     pub up_since: BTreeMap<OsdId, Instant>,
+    /// Before this, no pool's failure domain is widened.
+    pub next_widening: Instant,
     pub servers: Servers,
     pub mds_reports: MdsReports,
     pub s3_reports: S3Reports,
+    pub progress: crate::plans::progress::Tracker,
+    /// Each pool's PG count in the last map that was followed.
+    pg_counts: BTreeMap<PoolId, u32>,
+    pub autoscaler: Autoscaler,
+    pub slow_disks: SlowDisks,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Debug)]
@@ -128,9 +144,14 @@ impl Memory {
             boots: BTreeMap::new(),
             down_since: BTreeMap::new(),
             up_since: BTreeMap::new(),
+            next_widening: now,
             servers: Servers::new(now),
             mds_reports: MdsReports::default(),
             s3_reports: S3Reports::default(),
+            progress: Default::default(),
+            pg_counts: BTreeMap::new(),
+            autoscaler: Autoscaler::default(),
+            slow_disks: SlowDisks::default(),
         }
     }
 
@@ -154,6 +175,9 @@ impl Memory {
                 continue;
             }
             if let Some(old) = self.pgs.get(&pg).filter(|old| old.from == osd) {
+                if splits::is_still_splitting(now, old, &stat) {
+                    continue;
+                }
                 // Counters begin anew with a run of the OSD.
                 let since = Io::of(&stat).with(Io::of(&old.stat), u64::saturating_sub);
                 moved = moved.with(since, u64::saturating_add);
@@ -188,6 +212,7 @@ impl Memory {
     pub fn follow(&mut self, now: Instant, state: &Service) {
         let map = &state.osdmap;
         self.pgs.retain(|&pg, _| map.pg_exists(pg));
+        self.follow_splits(map);
         self.osds.retain(|&osd, _| map.is_up(osd));
         self.pool_io.retain(|&pool, _| map.pool(pool).is_some());
         self.reports.retain(map);
@@ -234,6 +259,16 @@ impl Memory {
             && !state.contains("stale")
             && place.acting.iter().all(|osd| report.stat.acting.contains(&osd.0))
             && place.acting.len() == report.stat.acting.len()
+    }
+
+    /// Whether the PG has been reported active on the OSDs that serve it in `map`, recently and
+    /// since it was last split.
+    pub fn is_active(&self, now: Instant, map: &OsdMap, pg: PgId) -> bool {
+        let (Some(report), Some(place)) = (self.pgs.get(&pg), map.pg(pg)) else { return false };
+        report.has_state("active")
+            && !report.has_state(SPLITTING)
+            && now.since(report.at) <= STALE_AFTER
+            && place.acting.iter().map(|osd| &osd.0).eq(&report.stat.acting)
     }
 
     /// The PGs' last reports added up by pool. A pool none of whose PGs has reported is absent.

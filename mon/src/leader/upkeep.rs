@@ -2,7 +2,7 @@
 //! down who went silent, watch fullness and quotas, let blocklist entries run out, look after
 //! metadata servers.
 
-use super::{Frame, Memory, mds_work, system_disks};
+use super::{Frame, Memory, mds_work, slow_disks, system_disks};
 use crate::commands::subvolume::removal;
 use crate::draft::Draft;
 use crate::options::{mon_number, mon_text};
@@ -19,9 +19,13 @@ pub(crate) fn look_after(draft: &mut Draft<'_>, memory: &mut Memory, frame: &Fra
     mark_out(draft, memory, frame);
     mark_silent_down(draft, memory, frame);
     system_disks::look_after(draft, memory, frame);
+    slow_disks::review(draft, memory, frame);
     watch_full(draft, memory);
     watch_quotas(draft, memory);
     watch_starts(draft, memory);
+    crate::pg_count::advance(draft, memory, frame);
+    crate::failure_domain::widen(draft, memory, frame.now);
+    crate::plans::progress::sample(draft.state, memory, frame.now);
     expire_blocklist(draft);
     removal::expire(draft);
     mds_work::look_after(draft, memory, frame.now);

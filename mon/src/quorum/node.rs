@@ -323,7 +323,9 @@ impl Quorum {
     /// of either would stop the cluster.
     pub fn next_voter(&self) -> Option<u64> {
         let ready = self.ready_learners();
-        let is_enough = self.members.voters.len() > 1 || ready.len() > 1;
+        let is_enough = self.members.voters.len() > 1
+            || ready.len() > 1
+            || nacre_types::mutant!(LearnerVotesAlone);
         ready.first().copied().filter(|_| is_enough)
     }
 

@@ -1,12 +1,12 @@
 //! `nacre osd`.
 
-use super::{Context, osd_local, osd_removal};
+use super::{Context, osd_local, osd_removal, osd_replacement};
 use crate::cli::examples;
 use clap::Subcommand;
 use nacre_admin::osd_daemon::perf::Perf;
 use nacre_admin::osd_daemon::status::{ClearErrors, Status};
 use nacre_admin::text::outline;
-use nacre_admin::{Word, fence, osd, osd_perf, pg};
+use nacre_admin::{Word, fence, growth, osd, osd_perf, pg};
 use nacre_client::{ErrorCode, OpError};
 use nacre_maps::Fence;
 use nacre_types::OsdId;
@@ -40,6 +40,31 @@ pub enum OsdCommand {
         /// OSD names or numbers, such as osd.3 or 3.
         #[arg(required = true)]
         osds: Vec<OsdId>,
+    },
+    /// Move all data off OSDs gradually, so that they can be removed.
+    ///
+    /// Refused if the other OSDs lack room or failure domains. `nacre osd safe-to-destroy` succeeds
+    /// when the data has moved.
+    #[command(after_help = examples!("nacre osd drain osd.3"))]
+    Drain {
+        /// OSD names or numbers, such as osd.3 or 3.
+        #[arg(required = true)]
+        osds: Vec<OsdId>,
+    },
+    /// Let draining or drained OSDs take data again.
+    Undrain {
+        /// OSD names or numbers, such as osd.3 or 3.
+        #[arg(required = true)]
+        osds: Vec<OsdId>,
+    },
+    /// Give up a stopped OSD's disk, and keep its number and PGs for a new disk.
+    ///
+    /// The old disk cannot rejoin. Refused if it may have the last copy of any data. Add the new
+    /// disk on the same host, with `nacre join` or `nacre osd format --replace`.
+    #[command(after_help = examples!("nacre osd replace osd.3"))]
+    Replace {
+        /// OSD name or number, such as osd.3 or 3.
+        osd: OsdId,
     },
     /// Mark OSDs down. An OSD that is still running comes up again automatically.
     Down {
@@ -173,6 +198,9 @@ impl OsdCommand {
             OsdCommand::Perf { osd: None } => context.run(&osd_perf::Perf {})?,
             OsdCommand::In { osds } => context.run(&osd::In { ids: ids(osds) })?,
             OsdCommand::Out { osds } => context.run(&osd::Out { ids: ids(osds) })?,
+            OsdCommand::Drain { osds } => context.run(&growth::OsdDrain { ids: ids(osds) })?,
+            OsdCommand::Undrain { osds } => context.run(&growth::OsdUndrain { ids: ids(osds) })?,
+            OsdCommand::Replace { osd } => osd_replacement::replace(context, osd)?,
             OsdCommand::Down { osds } => context.run(&osd::Down { ids: ids(osds) })?,
             OsdCommand::Reweight { osd, weight } => {
                 context.run(&osd::Reweight { id: osd.into(), weight })?

@@ -1,6 +1,6 @@
 //! `nacre osd format` and `nacre osd fsck`: work on a device or directory of this machine.
 
-use super::{Context, auth};
+use super::{Context, auth, osd_replacement};
 use crate::daemon::{Settings, host_name};
 use crate::host::choose_address;
 use crate::host::shared_disk::{SharedDisk, check_no_siblings};
@@ -33,6 +33,9 @@ pub struct FormatArgs {
     /// error shows the value to give, such as `ext4:backup`.
     #[arg(long, value_name = "WHAT", requires = "device")]
     wipe: Option<String>,
+    /// Take over the number and PGs of this OSD, after `nacre osd replace`.
+    #[arg(long, value_name = "OSD")]
+    replace: Option<OsdId>,
     /// Directory to create for the OSD's credential, index and settings.
     #[arg(long, value_name = "D")]
     dir: PathBuf,
@@ -128,7 +131,10 @@ pub fn format(context: &Context, args: &FormatArgs) -> anyhow::Result<()> {
         size_bytes: args.size,
         settings,
     };
-    let id = format_osd(context, &args.dir, &spec)?;
+    if let Some(id) = args.replace {
+        osd_replacement::check_vacant(context, id, &spec.settings)?;
+    }
+    let id = format_osd(context, &args.dir, &spec, args.replace)?;
     output::print(context.format, &json!({"osdid": id.0, "dir": args.dir}), |_| {
         format!("{id} is formatted; start it with: nacre daemon osd --dir {}", args.dir.display())
     });
@@ -137,11 +143,17 @@ pub fn format(context: &Context, args: &FormatArgs) -> anyhow::Result<()> {
 
 /// Registers a new OSD with the cluster and makes its directory. Trying again after a failure
 /// continues with the same OSD.
-pub fn format_osd(context: &Context, dir: &Path, spec: &FormatSpec) -> anyhow::Result<OsdId> {
+pub fn format_osd(
+    context: &Context,
+    dir: &Path,
+    spec: &FormatSpec,
+    replaced: Option<OsdId>,
+) -> anyhow::Result<OsdId> {
     if let Ok(old) = osd_identity(dir) {
         anyhow::bail!("{} already holds osd.{} of cluster {}", dir.display(), old.osd, old.fsid);
     }
-    let registration = osd::New { uuid: uuid::Uuid::new_v4().to_string(), id: None };
+    let registration =
+        osd::New { uuid: uuid::Uuid::new_v4().to_string(), id: replaced.map(Into::into) };
     register(context, spec, &registration, |format, credentials| {
         let _progress = output::progress::waiting("formatting");
         format_directory(dir, format, &KvConfig::default())?;
@@ -216,7 +228,10 @@ fn register<T>(
         .and_then(|credentials| make(&format, &credentials))
         .inspect_err(|_| {
             // The number was never used; without this every failed try would leave one in the map.
-            let _ = context.ask(&osd::Rm { ids: vec![id.into()], force: true });
+            let is_new = |osd: &osd::Osd| osd.osd == id.0 && !osd_replacement::awaits_disk(osd);
+            if context.ask(&osd::Dump::default()).is_ok_and(|map| map.osds.iter().any(is_new)) {
+                let _ = context.ask(&osd::Rm { ids: vec![id.into()], force: true });
+            }
         })
 }
 

@@ -185,7 +185,7 @@ fn format_missing(layout: &mut Layout, context: &Context) -> anyhow::Result<()> 
         };
         let size_bytes = Some(layout.config.size_bytes);
         let spec = osd_local::FormatSpec { device: None, wipe: None, size_bytes, settings };
-        let id = osd_local::format_osd(context, &staging, &spec)?;
+        let id = osd_local::format_osd(context, &staging, &spec, None)?;
         let dir = layout.root.join(id.to_string());
         std::fs::rename(&staging, &dir)
             .with_context(|| format!("cannot create {}", dir.display()))?;

@@ -3,8 +3,8 @@
 use super::machine::{Disk, IndexPlace, Machine, check_whole_disk_support, daemons, fresh};
 use super::shared_disk::SharedDisk;
 use super::{OSD_PORT, services, sharing};
-use crate::admin::Context;
 use crate::admin::osd_local::{FormatSpec, format_osd, format_whole_disk};
+use crate::admin::{Context, osd_replacement};
 use crate::background::{DaemonName, Folder};
 use crate::daemon::{Lineage, Settings, mark_moved};
 use anyhow::{Context as _, bail, ensure};
@@ -136,16 +136,18 @@ impl Plan {
             settings: Settings { device_class: Some(disk.class().into()), ..settings },
         };
         mount_points_of(&disk.device).iter().try_for_each(|dir| unmount_osd(dir))?;
+        let replaced = osd_replacement::vacancy(&osds, &spec.settings);
         let index_bytes = machine.index.bytes_on(disk)?;
         let (osd, index) = match index_bytes.filter(|_| self.allows_whole_disks) {
             Some(bytes) => {
-                let label = format_whole_disk(context, &new, &spec, bytes, &registration(disk)?)?;
+                let order = osd::New { id: replaced.map(Into::into), ..registration(disk)? };
+                let label = format_whole_disk(context, &new, &spec, bytes, &order)?;
                 let osd = DaemonName::Osd(label.osd);
                 create_mount_point(&machine.folder.dir(&osd), &disk.device, &label)?;
                 (osd, format!("including {} for its index", human_bytes(label.index_bytes)))
             }
             None => {
-                let osd = DaemonName::Osd(format_osd(context, &new, &spec)?.0);
+                let osd = DaemonName::Osd(format_osd(context, &new, &spec, replaced)?.0);
                 machine.keep(&new, &osd)?;
                 let place = format!("and its index in {}", machine.folder.dir(&osd).display());
                 (osd, place)

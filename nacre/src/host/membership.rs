@@ -93,6 +93,10 @@ pub fn remove(context: &Context, name: &str, confirmed: &Confirmation) -> anyhow
         "this would revoke your own credential: run the command on another machine"
     );
     ensure!(
+        quorum.monmap.mons.len() != 2 || !quorum.quorum_names.iter().any(|voter| voter == name),
+        "the quorum needs mon.{name}: run `nacre mon rm {name}` before you stop its daemons"
+    );
+    ensure!(
         !has_monitor || quorum.outside_quorum.iter().any(|down| down == name),
         "mon.{name} is running: stop the daemons of {name} first. If they have just stopped, repeat \
          the command once `nacre health` shows MON_DOWN"

@@ -1,0 +1,38 @@
+//! Draining OSDs and hosts, and replacing disks.
+
+use crate::Word;
+use nacre_types::OsdId;
+use serde::{Deserialize, Serialize};
+
+/// Moves all data off OSDs, if the others can take it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct OsdDrain {
+    pub ids: Vec<Word<OsdId>>,
+}
+
+/// Lets drained OSDs take data again.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct OsdUndrain {
+    pub ids: Vec<Word<OsdId>>,
+}
+
+/// Drains all OSDs of these CRUSH hosts.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct HostDrain {
+    pub names: Vec<String>,
+    /// Pools with the default rule may keep several replicas on a host if too few hosts remain.
+    #[serde(default)]
+    pub allow_shared_hosts: bool,
+}
+
+/// Undrains all OSDs of these CRUSH hosts.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct HostUndrain {
+    pub names: Vec<String>,
+}
+
+/// Gives up a stopped OSD's disk, and keeps its number and placement for an `osd new` with that ID.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct OsdReplace {
+    pub id: Word<OsdId>,
+}
