@@ -164,7 +164,7 @@ pub(crate) fn decode_map(bytes: &[u8]) -> Result<OsdMap, MapError> {
         crush: Arc::new(crush),
         compiled: Arc::new(compiled),
         pg_temp: unlist(raw.pg_temp, WHAT)?,
-        pg_upmap: unlist(raw.pg_upmap, WHAT)?,
+        pg_upmap: unlist(raw.pg_upmap, WHAT)?.into(),
         pg_upmap_items: unlist_pairs(raw.pg_upmap_items, WHAT)?,
         blocklist,
         tables: Arc::default(),

@@ -148,7 +148,7 @@ impl Incremental {
             set(&mut map.pg_temp, pg, some(acting));
         }
         for (&pg, pinned) in &self.pg_upmap {
-            set(&mut map.pg_upmap, pg, some(pinned));
+            set(Arc::make_mut(&mut map.pg_upmap), pg, some(pinned));
         }
         for (&pg, items) in &self.pg_upmap_items {
             set(&mut map.pg_upmap_items, pg, (!items.is_empty()).then(|| items.clone()));
@@ -162,7 +162,9 @@ impl Incremental {
         let pools = &map.pools;
         let exists = |pg: &PgId| pools.get(&pg.pool).is_some_and(|pool| pg.seed < pool.pg_num);
         map.pg_temp.retain(|pg, _| exists(pg));
-        map.pg_upmap.retain(|pg, _| exists(pg));
+        if !map.pg_upmap.keys().all(exists) {
+            Arc::make_mut(&mut map.pg_upmap).retain(|pg, _| exists(pg));
+        }
         map.pg_upmap_items.retain(|pg, _| exists(pg));
         map.tables = Arc::new(Tables::derived(base, &map, self));
         Ok(map)

@@ -28,7 +28,8 @@ pub struct OsdMap {
     pub(crate) crush: Arc<CrushMap>,
     pub(crate) compiled: Arc<Compiled>,
     pub(crate) pg_temp: BTreeMap<PgId, Vec<OsdId>>,
-    pub(crate) pg_upmap: BTreeMap<PgId, Vec<OsdId>>,
+    /// Shared between epochs: the balancer may give most PGs an entry.
+    pub(crate) pg_upmap: Arc<BTreeMap<PgId, Vec<OsdId>>>,
     pub(crate) pg_upmap_items: BTreeMap<PgId, Vec<(OsdId, OsdId)>>,
     /// Clients that may not touch anything until that wall time.
     pub(crate) blocklist: BTreeMap<Fence, u64>,
@@ -62,7 +63,7 @@ impl OsdMap {
             crush: Arc::new(crush),
             compiled: Arc::new(compiled),
             pg_temp: BTreeMap::new(),
-            pg_upmap: BTreeMap::new(),
+            pg_upmap: Arc::default(),
             pg_upmap_items: BTreeMap::new(),
             blocklist: BTreeMap::new(),
             tables: Arc::default(),

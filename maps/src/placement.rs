@@ -31,6 +31,8 @@ impl PgPlacement {
 #[derive(Clone, Debug)]
 struct Row {
     place: PgPlacement,
+    /// See [`OsdMap::pg_members`]. `None` if it equals the up set.
+    members: Option<Box<[OsdId]>>,
     asked: Vec<OsdId>,
 }
 
@@ -176,7 +178,7 @@ fn exceptions<'a>(
     let named = step.pg_temp.keys().chain(step.pg_upmap.keys()).chain(step.pg_upmap_items.keys());
     let maps = [base, next].into_iter().filter(|_| !changed.is_empty());
     let mentioned = maps.flat_map(|map| {
-        let lists = map.pg_temp.iter().chain(&map.pg_upmap);
+        let lists = map.pg_temp.iter().chain(map.pg_upmap());
         let lists = lists.filter(|(_, osds)| osds.iter().any(|osd| changed.contains(osd)));
         let pairs = map.pg_upmap_items.iter();
         let pairs = pairs.filter(|(_, pairs)| {
@@ -190,10 +192,26 @@ fn exceptions<'a>(
 impl OsdMap {
     /// Where a PG lies; `None` if there is no such PG.
     pub fn pg(&self, pg: PgId) -> Option<&PgPlacement> {
+        self.row(pg).map(|row| &row.place)
+    }
+
+    /// The OSDs that CRUSH and upmaps give a PG, including those that are down, and before primary
+    /// affinity reorders them. Empty if there is no such PG.
+    pub fn pg_members(&self, pg: PgId) -> &[OsdId] {
+        self.row(pg).map_or(&[], |row| row.members.as_deref().unwrap_or(&row.place.up))
+    }
+
+    /// A function that returns the members that a PG would have without upmaps.
+    pub fn crush_mapper(&self) -> impl FnMut(PgId) -> Vec<OsdId> {
+        let mut mapper = Mapper::new(self);
+        move |pg| mapper.crush(pg)
+    }
+
+    fn row(&self, pg: PgId) -> Option<&Row> {
         let pool = self.pools.get(&pg.pool)?;
         let slot = self.tables.pools.get(&pg.pool)?;
         let table = slot.get_or_init(|| PoolTable::new(self, pg.pool, pool));
-        table.get(pg.seed).map(|row| &row.place)
+        table.get(pg.seed)
     }
 
     /// The OSDs that would have a say in where a PG lies if all were up: those in its place, and
@@ -251,14 +269,15 @@ impl Mapper<'_> {
                 }
             }
         }
-        let mut up: Vec<OsdId> = raw.into_iter().filter(|&id| self.map.is_up(id)).collect();
+        let mut up: Vec<OsdId> = raw.iter().copied().filter(|&id| self.map.is_up(id)).collect();
         self.prefer_primary(pg, &mut up);
         let temp =
             self.map.pg_temp.get(&pg).map(|temp| {
                 temp.iter().copied().filter(|&id| self.map.is_up(id)).collect::<Vec<_>>()
             });
         let acting = temp.filter(|temp| !temp.is_empty()).unwrap_or_else(|| up.clone());
-        Row { place: PgPlacement { up, acting }, asked }
+        let members = (raw != up).then(|| raw.into());
+        Row { place: PgPlacement { up, acting }, members, asked }
     }
 
     fn crush(&mut self, pg: PgId) -> Vec<OsdId> {

@@ -47,6 +47,9 @@ metrics! {
         ceph_num_objects_degraded Gauge [] "Missing replicas of objects";
         ceph_num_objects_misplaced Gauge [] "Replicas that wait to move to another OSD";
         ceph_num_objects_unfound Gauge [] "Objects whose newest version no reachable OSD has";
+        nacre_movement_remaining_bytes Gauge [] "Bytes that backfill, recovery and queued moves have yet to copy";
+        nacre_movement_done_ratio Gauge [] "Part of the present data movement that is done; absent without one";
+        nacre_movement_remaining_seconds Gauge [] "Estimated time until it is done; absent while nothing advances";
         ceph_osd_metadata Gauge [ceph_daemon hostname device_class public_addr objectstore ceph_version]
             "Always 1";
         ceph_osd_up Gauge [ceph_daemon] "1 if the OSD is up";
@@ -55,6 +58,9 @@ metrics! {
         ceph_osd_numpg Gauge [ceph_daemon] "PGs on the OSD";
         ceph_osd_stat_bytes Gauge [ceph_daemon] "Capacity of the data device";
         ceph_osd_stat_bytes_used Gauge [ceph_daemon] "Space used on the data device";
+        nacre_balancer_active Gauge [] "1 if the balancer is on";
+        nacre_balancer_queued_pgs Gauge [] "PGs whose planned move has not started";
+        nacre_balancer_queued_bytes Gauge [] "Bytes that the queued moves will copy";
         nacre_osd_used_ratio Gauge [ceph_daemon]
             "Usage of the data device or of the index, whichever is fuller";
         nacre_osd_commit_latency_seconds Gauge [ceph_daemon]

@@ -3,9 +3,11 @@
 //! changes in one batch see each other.
 
 mod catalogue;
+mod movement;
 mod support;
 
 use crate::service::catalogue::{Catalogue, CatalogueChange};
+use crate::service::movement::MovementChange;
 use crate::service::support::SupportChange;
 use crate::service::{
     Answer, AuthChange, AuthChangeEntry, Batch, ConfigChange, JoinToken, Service, TokenChange,
@@ -20,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Longest line of the cluster log, in bytes.
 const LOG_LINE_BYTES_MAX: usize = 2_000;
 
+#[derive(Clone)]
 pub(crate) struct Draft<'a> {
     pub state: &'a Service,
     pub at_ms: u64,
@@ -29,6 +32,9 @@ pub(crate) struct Draft<'a> {
     tokens: BTreeMap<String, Option<JoinToken>>,
     log: Vec<LogLine>,
     support: Vec<SupportChange>,
+    movement: movement::Changes,
+    /// Where these PGs must end up. If it is set, the planner adds no moves for balance.
+    pub targets: Option<BTreeMap<PgId, Vec<OsdId>>>,
     catalogue_changes: Vec<CatalogueChange>,
     /// The state's catalogue with those changes, once there are any.
     catalogue: Option<Catalogue>,
@@ -50,6 +56,8 @@ pub(crate) struct Mark {
     tokens: BTreeMap<String, Option<JoinToken>>,
     log: usize,
     support: usize,
+    movement: movement::Changes,
+    targets: Option<BTreeMap<PgId, Vec<OsdId>>>,
     catalogue_changes: usize,
     monmap: Option<MonMap>,
     fsmap: Option<FsMap>,
@@ -69,6 +77,8 @@ impl<'a> Draft<'a> {
             tokens: BTreeMap::new(),
             log: Vec::new(),
             support: Vec::new(),
+            movement: BTreeMap::new(),
+            targets: None,
             catalogue_changes: Vec::new(),
             catalogue: None,
             monmap: None,
@@ -94,6 +104,8 @@ impl<'a> Draft<'a> {
             tokens: self.tokens.clone(),
             log: self.log.len(),
             support: self.support.len(),
+            movement: self.movement.clone(),
+            targets: self.targets.clone(),
             catalogue_changes: self.catalogue_changes.len(),
             monmap: self.monmap.clone(),
             fsmap: self.fsmap.clone(),
@@ -106,6 +118,7 @@ impl<'a> Draft<'a> {
         (self.step, self.auth, self.config) = (mark.step, mark.auth, mark.config);
         (self.tokens, self.monmap, self.change) = (mark.tokens, mark.monmap, mark.change);
         self.fsmap = mark.fsmap;
+        (self.movement, self.targets) = (mark.movement, mark.targets);
         self.log.truncate(mark.log);
         self.support.truncate(mark.support);
         self.truncate_catalogue(mark.catalogue_changes);
@@ -350,6 +363,7 @@ impl<'a> Draft<'a> {
             && self.tokens.is_empty()
             && self.log.is_empty()
             && self.support.is_empty()
+            && self.movement.is_empty()
             && self.catalogue_changes.is_empty()
             && self.monmap.is_none()
             && self.fsmap.is_none()
@@ -408,6 +422,11 @@ impl<'a> Draft<'a> {
             tokens: self.tokens.into_iter().map(|(id, token)| TokenChange { id, token }).collect(),
             log: self.log,
             support: self.support,
+            movement: self
+                .movement
+                .into_iter()
+                .map(|((table, key), value)| MovementChange { table, key, value })
+                .collect(),
             catalogue: self.catalogue_changes,
             monmap: self.monmap.map(|monmap| monmap.encode()),
             fsmap: self.fsmap.map(|fsmap| fsmap.encode()),

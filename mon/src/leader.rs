@@ -16,11 +16,13 @@ pub(crate) mod mds_work;
 mod memory;
 mod osd_work;
 mod s3_reports;
+pub(crate) mod slow_disks;
 mod system_disks;
 mod upkeep;
 
-pub(crate) use memory::{BootAsked, Memory, PoolUse};
+pub(crate) use memory::{BootAsked, Memory, PoolUse, STALE_AFTER};
 
+use crate::balancer::Balancer;
 use crate::commands::{self, Context, Failure};
 use crate::draft::Draft;
 use crate::service::{AUDIT, Batch, Service};
@@ -149,11 +151,14 @@ pub(crate) struct ReadWork {
 
 pub(crate) struct Leader {
     pub memory: Memory,
+    balancer: Balancer,
     queue: VecDeque<Work>,
     batch_at: Option<Instant>,
     in_flight: Option<InFlight>,
     nonce: u64,
     next_upkeep: Instant,
+    /// It gave way to a command that runs alone, and comes before the next such command.
+    upkeep_is_deferred: bool,
     next_mute_review: Instant,
     pub reads: VecDeque<ReadWork>,
     /// The round asked for, if its proof is out: round, when asked, index to reach once proven.
@@ -174,12 +179,14 @@ impl Leader {
     pub fn new(now: Instant, term: u64, raft_id: u64) -> Leader {
         Leader {
             memory: Memory::new(now),
+            balancer: Balancer::new(now),
             queue: VecDeque::new(),
             batch_at: None,
             in_flight: None,
             // Unlike any other leadership's.
             nonce: (term << 32) ^ (raft_id << 24),
             next_upkeep: now + Duration::from_millis(500),
+            upkeep_is_deferred: false,
             next_mute_review: now,
             reads: VecDeque::new(),
             proof: None,
@@ -252,7 +259,7 @@ impl Leader {
         if !self.batch_is_due(context.now) {
             return None;
         }
-        let upkeep = self.next_upkeep <= context.now;
+        let mut upkeep = self.next_upkeep <= context.now;
         let mut draft = Draft::new(state, context.wall_ms);
         let mut flight = InFlight {
             nonce: self.nonce,
@@ -266,15 +273,22 @@ impl Leader {
         while let Some(work) = self.queue.pop_front() {
             input_bytes += work.input_bytes();
             let full = flight.work.len() >= BATCH_WORK_MAX || input_bytes > BATCH_INPUT_BYTES_MAX;
-            let waits = draft.change.is_some() && changes_members(&work);
+            let runs_alone = matches!(&work, Work::Command(command) if crate::plans::runs_alone(state, &command.order));
+            let waits = (draft.change.is_some() && changes_members(&work))
+                || (runs_alone && (self.upkeep_is_deferred || !flight.work.is_empty()));
             if (full && !flight.work.is_empty()) || waits {
                 self.queue.push_front(work);
                 break;
             }
             self.carry_out(&mut draft, context, &work, &mut flight);
             flight.work.push(work);
+            if runs_alone {
+                self.upkeep_is_deferred = std::mem::take(&mut upkeep);
+                break;
+            }
         }
         if upkeep {
+            self.upkeep_is_deferred = false;
             self.next_upkeep = context.now + Duration::from_millis(500);
             upkeep::look_after(&mut draft, &mut self.memory, context);
         }
@@ -285,6 +299,7 @@ impl Leader {
                 &context.context(&self.memory, context.me, None),
             );
         }
+        self.balancer.run(&mut draft, &self.memory, context.now, upkeep);
         self.batch_at = (!self.queue.is_empty()).then_some(context.now);
         if draft.is_empty() {
             // Nothing to agree on: repeats of what is so already.
@@ -435,7 +450,9 @@ impl Leader {
     ) {
         match work {
             Work::Boot(boot) => {
-                let booted = match system_disks::refusal(draft, &self.memory, boot) {
+                let refusal = slow_disks::refusal(draft, &mut self.memory, frame.now, boot)
+                    .or_else(|| system_disks::refusal(draft, &self.memory, boot));
+                let booted = match refusal {
                     Some(why) => osd_work::Booted::Refused(why),
                     None => osd_work::boot(draft, boot),
                 };

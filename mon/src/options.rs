@@ -71,12 +71,33 @@ pub const OPTIONS: &[ConfigOption] = options! {
     mon_osd_report_timeout ["mon"] number(30, DAY), "120",
         "Seconds without a report from an OSD after which the monitors mark it down, even if no \
          peer reports a failure.";
+    mon_osd_slow_latency_ms ["mon"] number(20, 60_000), "50",
+        "Milliseconds for a request above which a disk is slow, if it also takes four times as long \
+         as its peers. Doubled for the device class hdd.";
+    mon_osd_slow_isolate ["mon"] Kind::Bool, "true",
+        "Keep an OSD with a slow disk down while its PGs can spare the replica. If false, health \
+         only reports OSD_SLOW.";
     mon_allow_pool_delete ["mon"] Kind::Bool, "false",
         "Allow deleting pools.";
     mon_allow_pool_size_one ["mon"] Kind::Bool, "false",
         "Allow creating a pool with a single replica, or reducing a pool to one.";
     mon_max_pg_per_osd ["mon"] number(1, 10_000), "1000",
-        "Maximum average number of PG replicas per OSD. Checked when a pool is created.";
+        "Maximum average number of PG replicas per OSD. Limits the autoscaler, and the counts that \
+         users give.";
+    mon_pg_autoscale ["mon"] Kind::Bool, "true",
+        "Raise the PG count of pools as the cluster, their data and their load grow. Does not apply \
+         to a pool whose count was given.";
+    mon_balancer_max_deviation ["mon"] Kind::Fraction { min: 0.005, max: 0.5 }, "0.03",
+        "Fraction by which an OSD's data may differ from its share before the balancer moves PGs.";
+    mon_balancer_max_moves_per_osd ["mon"] number(1, 64), "1",
+        "Maximum number of PGs that the balancer moves into an OSD concurrently, and out of one. A \
+         PG below 128 MiB counts in proportion to its size, at least as a sixteenth.";
+    mon_balancer_max_moving_ratio ["mon"] Kind::Fraction { min: 0.001, max: 1.0 }, "0.05",
+        "Maximum fraction of all data that the balancer has under way. One PG, or 256 MiB, is \
+         always allowed.";
+    mon_balancer_interval ["mon"] number(1, DAY), "60",
+        "Seconds between the balancer's checks for uneven growth. Changes to the cluster are \
+         planned at once.";
     mon_mds_standby_wanted ["mon"] number(0, 100), "1",
         "Number of standby metadata servers below which health shows MDS_INSUFFICIENT_STANDBY. 0 \
          disables the warning.";
@@ -86,7 +107,7 @@ pub const OPTIONS: &[ConfigOption] = options! {
         "Number of replicas below which a new pool's PGs stop serving I/O (min_size). 0 means a \
          majority of its size.";
     osd_pool_default_pg_num ["mon"] number(0, 65_536), "0",
-        "Number of PGs of a new pool. 0 derives it from the number of OSDs.";
+        "Number of PGs of a new pool. 0 leaves it to the autoscaler.";
     osd_heartbeat_interval_ms ["osd"] number(100, 60_000), "1000",
         "Milliseconds between an OSD's heartbeats to each peer. Must be at most half of \
          osd_heartbeat_grace_ms, or OSDs ignore the new configuration.";

@@ -6,6 +6,7 @@ mod batch;
 pub(crate) mod catalogue;
 mod encode;
 mod history;
+pub(crate) mod movement;
 mod parse;
 pub(crate) mod schedule;
 pub(crate) mod support;
@@ -53,6 +54,7 @@ pub(crate) struct Service {
     /// Of machines that may join, by their id.
     pub tokens: BTreeMap<String, JoinToken>,
     pub support: support::Support,
+    pub movement: movement::Movement,
     pub catalogue: catalogue::Catalogue,
     log: VecDeque<LogLine>,
     audit: VecDeque<LogLine>,
@@ -86,6 +88,7 @@ impl Service {
             ca_cert_pem,
             tokens: BTreeMap::new(),
             support: support::Support::default(),
+            movement: movement::Movement::default(),
             catalogue: catalogue::Catalogue::default(),
             log: VecDeque::new(),
             audit: VecDeque::new(),
@@ -102,7 +105,8 @@ impl Service {
             Service::new(self.osdmap.clone(), self.monmap.clone(), self.auth.clone(), key, cert);
         let (config, fsmap) = (self.config.clone(), self.fsmap.clone());
         let (version, hash, at_ms) = (self.version, self.hash, self.at_ms);
-        Service { version, hash, at_ms, config, fsmap, catalogue: self.catalogue.clone(), ..maps }
+        let (catalogue, movement) = (self.catalogue.clone(), self.movement.essentials());
+        Service { version, hash, at_ms, config, fsmap, catalogue, movement, ..maps }
     }
 
     /// The id of the cluster.
@@ -172,6 +176,7 @@ impl Service {
         for change in &batch.catalogue {
             self.catalogue.apply(change.clone());
         }
+        batch.movement.iter().for_each(|change| self.movement.apply(change));
         for line in &batch.log {
             self.log_seq += 1;
             self.keep_line(LogLine { seq: self.log_seq, ..line.clone() });

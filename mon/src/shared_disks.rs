@@ -3,6 +3,7 @@
 //! The check looks at the structure of rules and upmaps, not at today's placement. Its result thus
 //! holds for all weights, and whichever OSDs are up or in. Primaries do the same for acting sets.
 
+use crate::balancer::user_upmaps::is_users;
 use crate::draft::Draft;
 use nacre_crush::{CrushMap, Rule, Step};
 use nacre_maps::shared_disk;
@@ -100,7 +101,9 @@ fn paths_to_disks<'a>(
 
 fn check_upmaps(draft: &Draft<'_>, disks: &Disks<'_>) -> Result<(), String> {
     let (map, step) = (&draft.state.osdmap, &draft.step);
-    for (pg, osds) in merged(map.pg_upmap(), &step.pg_upmap) {
+    // The planner's upmaps follow the rules.
+    for (pg, osds) in merged(map.pg_upmap(), &step.pg_upmap).filter(|(pg, _)| is_users(draft, **pg))
+    {
         let mut used = BTreeMap::new();
         for osd in osds {
             if let Some(other) = disks.get(osd).and_then(|disk| used.insert(disk, osd)) {

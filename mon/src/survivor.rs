@@ -249,6 +249,7 @@ impl Survivor {
         }
         let text = format!("quorum forced: mon.{} is the only monitor", self.identity.name);
         draft.log(LogLevel::Warning, "mon", text);
+        crate::balancer::repair(&mut draft);
         let batch = draft.finish(0).encode_to_vec();
         service.apply(&batch).map_err(|error| OpenError::Config(error.reason))?;
 

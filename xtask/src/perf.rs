@@ -2,13 +2,16 @@
 //! nothing here fails on a clock.
 
 mod ageing;
+mod balancer;
 mod buckets;
 mod clones;
 mod dashboard;
+mod delayed_disk;
 mod endpoint;
 mod files;
 mod images;
 mod keys;
+mod latency;
 mod library;
 mod meter;
 mod metrics;
@@ -16,6 +19,7 @@ mod monitors;
 mod peers;
 mod recovery;
 mod side;
+mod split;
 mod startup;
 mod subvolumes;
 mod threads;
@@ -33,10 +37,18 @@ usage:
       block loads beside Ceph's image rbd/bench, natively and over NBD; prints JSON for `plot`
   cargo xtask perf ageing   [--seconds S] [--size 1G] [--snapshots N]
       the same loads on a fresh image, after overwriting it twice at random, and with N snapshots
+  cargo xtask perf balancer
+      planning time and map size at 10,000 OSDs, and evenness beside `osdmaptool --upmap`
   cargo xtask perf clones
       how long a clone of 100 GiB takes, and the first write to each of its objects
   cargo xtask perf recovery [--seconds S] [--size 1G] [--peer DIR/ceph.conf]
       how fast a member that was away, and one that is new, is filled, and how a client fares meanwhile
+  cargo xtask perf split    [--seconds S]
+      the slowest write while a pool grows from 8 to 256 PGs, and without a split
+  cargo xtask perf movement [--seconds S] [--size 1G]
+      clients' p99 on twelve OSDs, idle and while three are drained or refilled
+  cargo xtask perf slow-disk [--seconds S] [--size 1G]
+      the same with one disk delayed by 200 ms; needs FUSE, nbdfuse and qemu-nbd
   cargo xtask perf monitors [--seconds S] [--subscribers N]
       changes of the map a second, and how long an epoch takes to N clients
   cargo xtask perf files    [--seconds S] [--peer DIR]
@@ -82,6 +94,10 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     let Some((&what, words)) = words.split_first() else { bail!(USAGE) };
     if what == "peers" {
         return peers::main(words);
+    }
+    if what == "balancer" {
+        ensure!(words.is_empty(), "'balancer' takes no options");
+        return balancer::run().map(|()| ExitCode::SUCCESS);
     }
     let mut args = Args {
         seconds: 6.0,
@@ -132,9 +148,12 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
         "clones" => clones::run(&args),
         "dashboard" => dashboard::run(&args),
         "metrics" => metrics::run(&args),
+        "split" => split::run(&args),
         "startup" => startup::run(&args),
         "subvolumes" => subvolumes::measure(&args),
         "recovery" => recovery::run(&args),
+        "movement" => latency::movement(&args),
+        "slow-disk" => latency::slow_disk(&args),
         "monitors" => monitors::run(&args),
         "files" => files::run_all(&args),
         "images" => images::run(&args),

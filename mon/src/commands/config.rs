@@ -38,6 +38,13 @@ pub(super) fn set(draft: &mut Draft<'_>, order: &Set) -> Result<Done, Failure> {
             option.name
         )));
     }
+    if option.name.starts_with("mon_balancer_") {
+        super::upgrade::require_finished(draft, "the balancer")?;
+        if who != kind {
+            let text = format!("{} must be equal on all monitors: set it for mon", option.name);
+            return Err(Failure::invalid(text));
+        }
+    }
     let value = option.parse(&order.value).map_err(Failure::invalid)?;
     if draft.config(who, option.name) != Some(&value) {
         draft.set_config(who, option.name, Some(value.clone()));

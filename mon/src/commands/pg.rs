@@ -1,6 +1,7 @@
 //! PGs: where they lie, how they are, pins.
 
 use super::{Context, Done, Failure, osd, pool};
+use crate::balancer::user_upmaps;
 use crate::draft::Draft;
 use crate::service::Service;
 use nacre_admin::Word;
@@ -215,6 +216,7 @@ pub(super) fn upmap(draft: &mut Draft<'_>, order: &Upmap) -> Result<Done, Failur
     }
     usable(draft, &osds)?;
     draft.step.pg_upmap_items.insert(pg, Vec::new());
+    user_upmaps::mark(draft, pg, true);
     draft.step.pg_upmap.insert(pg, osds.clone());
     if !draft.state.osdmap.pg_upmap_items().contains_key(&pg) {
         draft.step.pg_upmap_items.remove(&pg);
@@ -225,6 +227,7 @@ pub(super) fn upmap(draft: &mut Draft<'_>, order: &Upmap) -> Result<Done, Failur
 pub(super) fn rm_upmap(draft: &mut Draft<'_>, order: &RmUpmap) -> Result<Done, Failure> {
     let pg = order.pgid.0;
     if draft.state.osdmap.pg_upmap().contains_key(&pg) || draft.step.pg_upmap.contains_key(&pg) {
+        user_upmaps::mark(draft, pg, false);
         draft.step.pg_upmap.insert(pg, Vec::new());
     }
     Ok(Done::new(format!("{pg} is not pinned")))
@@ -246,7 +249,7 @@ pub(super) fn upmap_items(draft: &mut Draft<'_>, order: &UpmapItems) -> Result<D
     }
     let to: Vec<OsdId> = pairs.iter().map(|pair| pair.1).collect();
     usable(draft, &to)?;
-    draft.step.pg_upmap_items.insert(pg, pairs);
+    user_upmaps::set_items(draft, pg, pairs);
     Ok(Done::new(format!("set the upmap items of {pg}")))
 }
 
@@ -255,7 +258,7 @@ pub(super) fn rm_upmap_items(draft: &mut Draft<'_>, order: &RmUpmapItems) -> Res
     if draft.state.osdmap.pg_upmap_items().contains_key(&pg)
         || draft.step.pg_upmap_items.contains_key(&pg)
     {
-        draft.step.pg_upmap_items.insert(pg, Vec::new());
+        user_upmaps::set_items(draft, pg, Vec::new());
     }
     Ok(Done::new(format!("{pg} has no upmap items")))
 }

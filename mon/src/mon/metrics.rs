@@ -40,7 +40,7 @@ impl Mon {
         let (wall_ms, quorum) = (self.wall_ms(now), self.quorum_view(now));
         let frame = Frame { now, wall_ms, quorum, version: &self.config.version, me: &self.me };
         let context = frame.context(&leader.memory, &self.me, None);
-        for collect in [health_checks, monitors, osds, totals, pools] {
+        for collect in [health_checks, monitors, osds, balancer, totals, pools] {
             collect(&self.service, &context, &mut samples);
         }
         file_systems(&self.service, &mut samples);
@@ -71,6 +71,15 @@ fn monitors(state: &Service, context: &Context<'_>, samples: &mut Samples) {
         samples.add(table::ceph_mon_metadata, &labels, 1);
         samples.add(table::ceph_mon_quorum_status, &[daemon], view.in_quorum.contains(name));
     }
+}
+
+fn balancer(state: &Service, context: &Context<'_>, samples: &mut Samples) {
+    use crate::balancer::{Usage, status};
+    let usage = Usage::new(&state.osdmap, context.memory, context.now);
+    let (pgs, bytes) = status::backlog(state, &usage);
+    samples.add(table::nacre_balancer_active, &[], status::is_on(state));
+    samples.add_u64(table::nacre_balancer_queued_pgs, &[], pgs);
+    samples.add_u64(table::nacre_balancer_queued_bytes, &[], bytes);
 }
 
 fn ratio(permille: u32) -> f64 {
@@ -129,6 +138,15 @@ fn totals(state: &Service, context: &Context<'_>, samples: &mut Samples) {
         samples.add(table::ceph_num_objects_degraded, &[], degraded);
         samples.add(table::ceph_num_objects_misplaced, &[], misplaced);
         samples.add(table::ceph_num_objects_unfound, &[], unfound);
+        let progress = crate::plans::progress::report(state, memory);
+        let bytes = progress.as_ref().map_or(0, |progress| progress.bytes_left);
+        samples.add_u64(table::nacre_movement_remaining_bytes, &[], bytes);
+        if let Some(progress) = progress {
+            samples.add(table::nacre_movement_done_ratio, &[], progress.done_ratio());
+            if let Some(seconds) = progress.seconds_left {
+                samples.add_u64(table::nacre_movement_remaining_seconds, &[], seconds);
+            }
+        }
     }
 }
 

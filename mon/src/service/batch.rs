@@ -5,6 +5,7 @@
 //! outcome, and it names the state it was made for: applied to any other it does nothing.
 
 use super::catalogue::CatalogueChange;
+use super::movement::MovementChange;
 use super::support::SupportChange;
 use bytes::Bytes;
 use nacre_types::{ClientId, RequestId};
@@ -48,6 +49,8 @@ pub(crate) struct Batch {
     pub support: Vec<SupportChange>,
     #[prost(message, repeated, tag = "14")]
     pub catalogue: Vec<CatalogueChange>,
+    #[prost(message, repeated, tag = "15")]
+    pub movement: Vec<MovementChange>,
 }
 
 /// An absent token removes.

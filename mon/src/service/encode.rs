@@ -1,6 +1,7 @@
 //! The replicated state as the bytes of a checkpoint.
 
 use super::catalogue::{self, CatalogueChange};
+use super::movement::MovementChange;
 use super::support::{self, SupportChange};
 use super::{Answer, History, JoinToken, Service};
 use bytes::Bytes;
@@ -48,6 +49,8 @@ struct ServiceBytes {
     support: Vec<SupportChange>,
     #[prost(message, repeated, tag = "18")]
     catalogue: Vec<CatalogueChange>,
+    #[prost(message, repeated, tag = "19")]
+    movement: Vec<MovementChange>,
 }
 
 impl Service {
@@ -80,6 +83,7 @@ impl Service {
             fsmap: Some(self.fsmap.encode()),
             support: self.support.to_changes(),
             catalogue: self.catalogue.to_changes(),
+            movement: self.movement.to_changes(),
         };
         bytes.encode_to_vec().into()
     }
@@ -111,6 +115,7 @@ impl Service {
         raw.support.into_iter().for_each(|change| service.support.apply(change));
         catalogue::check_known(&raw.catalogue)?;
         raw.catalogue.into_iter().for_each(|change| service.catalogue.apply(change));
+        raw.movement.iter().for_each(|change| service.movement.apply(change));
         if let Some(bytes) = &raw.fsmap {
             service.fsmap = FsMap::decode(bytes).map_err(text)?;
         }

@@ -21,6 +21,8 @@ fn each_command_changes_or_shows_what_it_names() -> Result<()> {
         ("pg upmap-items 1.0 0 3", "osd dump", r#""from":0"#),
         ("pg rm-upmap-items 1.0", "osd dump", r#""pg_upmap_items":[]"#),
         ("pg rm-upmap 1.0", "osd dump", r#""pg_upmap":[]"#),
+        ("balancer off", "balancer status", r#""active":false"#),
+        ("balancer on", "balancer status", r#""active":true"#),
         ("osd primary-affinity 1 0.5", "osd dump", r#""primary_affinity":0.5"#),
         ("crush add-bucket r1 rack root=default", "osd tree", r#""name":"r1""#),
         ("crush move dev-1 rack=r1", "osd find 1", r#""rack":"r1""#),

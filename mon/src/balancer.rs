@@ -1,0 +1,145 @@
+//! Decides where replicas go, from level 2. See `docs/internals/movement.md`.
+//!
+//! ```text
+//!  change or review -> plan -> required moves ----------------------> upmaps in the same epoch
+//!                           -> drains, balance -> queue -> release -> upmaps in later epochs
+//! ```
+//!
+//! [`plan`] is pure, and serves both prediction and execution.
+
+mod goals;
+mod model;
+pub(crate) mod offline;
+mod planner;
+mod primaries;
+mod records;
+mod release;
+mod repair;
+mod rule;
+mod spread;
+pub(crate) mod status;
+#[cfg(test)]
+mod tests;
+mod trigger;
+mod usage;
+pub(crate) mod user_upmaps;
+
+pub(crate) use planner::plan;
+pub(crate) use records::{Drain, Hold, UserUpmap};
+pub(crate) use usage::Usage;
+
+use crate::draft::Draft;
+use crate::leader::Memory;
+use crate::options::mon_number;
+use crate::service::Service;
+use nacre_maps::{MapError, OsdMap};
+use nacre_types::{EntityName, Instant, Level, OsdId, PgId};
+use records::{Move, Reweighted};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use trigger::Trigger;
+
+/// How often a review is tried while a weight change waits for statistics.
+const RETRY_PERIOD: Duration = Duration::from_secs(2);
+
+/// The moves that are not in the osdmap yet, each with the PG's final members.
+pub(crate) fn queued(state: &Service) -> impl Iterator<Item = (PgId, Vec<OsdId>)> {
+    state.movement.all::<Move>().map(|(key, queued)| (PgId::from_u64(key), queued.target()))
+}
+
+/// The members of every PG once the queue is empty.
+pub(crate) fn targets(state: &Service) -> BTreeMap<PgId, Vec<OsdId>> {
+    let map = &state.osdmap;
+    let mut targets: BTreeMap<_, _> =
+        map.pgs().map(|pg| (pg, map.pg_members(pg).to_vec())).collect();
+    targets.extend(queued(state));
+    targets
+}
+
+/// Makes a draft's required moves without any statistics.
+pub(crate) fn repair(draft: &mut Draft<'_>) {
+    let memory = Memory::new(Instant::ZERO);
+    if Trigger::of(draft).is_some() {
+        records::follow_map(draft);
+        plan(draft, &Usage::new(&draft.state.osdmap, &memory, Instant::ZERO)).write(draft);
+    }
+}
+
+/// The osdmap after a draft and its required moves. With statistics, the planner may choose other
+/// OSDs, but as many.
+pub(crate) fn next_map(draft: &Draft<'_>) -> Result<OsdMap, MapError> {
+    let mut draft = draft.clone();
+    repair(&mut draft);
+    draft.state.osdmap.apply(&draft.step)
+}
+
+/// A balancer setting. All monitors have the same value.
+fn setting(state: &Service, name: &str) -> u64 {
+    mon_number(&state.config, &EntityName::Mon(String::new()), name)
+}
+
+/// The balancer's timer during one leadership.
+pub(crate) struct Balancer {
+    /// When it last planned or started a move.
+    active_at: Instant,
+}
+
+impl Balancer {
+    pub fn new(now: Instant) -> Balancer {
+        Balancer { active_at: now }
+    }
+
+    /// Completes a draft, after all its other changes. `is_tick`: periodic work is due.
+    pub fn run(&mut self, draft: &mut Draft<'_>, memory: &Memory, now: Instant, is_tick: bool) {
+        if draft.flags().level() == Level::FIRST {
+            return;
+        }
+        let state = draft.state;
+        if state.osdmap.level() == Level::FIRST {
+            return user_upmaps::adopt(draft);
+        }
+        records::follow_map(draft);
+        let usage = || Usage::new(&state.osdmap, memory, now);
+        if Trigger::of(draft).is_some() {
+            let usage = usage();
+            plan(draft, &usage).write(draft);
+            release::start_moves(draft, &usage);
+            self.active_at = now;
+        } else if is_tick && !trigger::splits(draft) {
+            if queued(state).next().is_some() && release::start_moves(draft, &usage()) > 0 {
+                self.active_at = now;
+            } else if self.is_review_due(state, now) {
+                self.active_at = now;
+                review(draft, &usage());
+            }
+        }
+    }
+
+    fn is_review_due(&self, state: &Service, now: Instant) -> bool {
+        let period = match state
+            .movement
+            .all::<Reweighted>()
+            .find(|(id, _)| state.osdmap.is_up(OsdId(*id as u32)))
+        {
+            Some(_) => RETRY_PERIOD,
+            None => Duration::from_secs(setting(state, "mon_balancer_interval")),
+        };
+        now.since(self.active_at) >= period
+    }
+}
+
+/// Plans again without a change: PGs have grown, or queued moves cannot start.
+fn review(draft: &mut Draft<'_>, usage: &Usage<'_>) {
+    records::expire(draft);
+    let nearfull = draft.ratios().nearfull_permille;
+    if draft
+        .osd_ids()
+        .into_iter()
+        .any(|osd| usage.room(osd, nearfull).is_some_and(|room| room < 0.0))
+    {
+        draft.set_record::<Hold>(0, None);
+    }
+    if release::paused_by(draft.flags()).is_none() && usage.is_complete() && !usage.is_copying() {
+        planner::plan_for(draft, usage, Trigger::Review).write(draft);
+    }
+}

@@ -1,0 +1,79 @@
+//! The balancer's switch, and what `balancer status` and the metrics show.
+
+use super::records::{self, Drain, Hold, Move, Off, Reason};
+use super::release::{Traffic, paused_by, without};
+use super::rule::Rule;
+use super::{Usage, planner, queued, setting};
+use crate::draft::Draft;
+use crate::service::Service;
+use nacre_admin::balancer::{Draining, OsdBalance, Report, State};
+use nacre_types::Level;
+use std::collections::BTreeMap;
+
+/// Turning it off drops the queued moves that no change has asked for.
+pub(crate) fn switch(draft: &mut Draft<'_>, is_on: bool) {
+    draft.set_record(0, (!is_on).then_some(Off {}));
+    if is_on {
+        draft.set_record::<Hold>(0, None);
+    } else {
+        records::retain::<Move>(draft, |_, _, queued| queued.reason() != Reason::Balance);
+    }
+}
+
+pub(crate) fn is_on(state: &Service) -> bool {
+    state.osdmap.level() > Level::FIRST && state.movement.get::<Off>(0).is_none()
+}
+
+/// The number of queued moves, and the bytes that they will copy.
+pub(crate) fn backlog(state: &Service, usage: &Usage<'_>) -> (u64, u64) {
+    queued(state).fold((0, 0), |(pgs, bytes), (pg, target)| {
+        let copies = without(&target, state.osdmap.pg_members(pg)).len() as u64;
+        (pgs + 1, bytes.saturating_add(usage.bytes(pg).saturating_mul(copies)))
+    })
+}
+
+fn draining(state: &Service, usage: &Usage<'_>) -> Vec<Draining> {
+    let map = &state.osdmap;
+    let mut left: BTreeMap<u32, u64> =
+        state.movement.all::<Drain>().map(|(id, _)| (id as u32, 0)).collect();
+    for pg in map.pgs() {
+        let members = map.pg_members(pg);
+        for osd in without(&usage.holders(map, pg), members).iter().chain(members) {
+            left.entry(osd.0).and_modify(|pgs| *pgs += 1);
+        }
+    }
+    left.into_iter().map(|(id, pgs)| Draining { id, pgs }).collect()
+}
+
+pub(crate) fn report(draft: &Draft<'_>, usage: &Usage<'_>) -> Report {
+    let (service, map) = (draft.state, &draft.state.osdmap);
+    let (traffic, (queued_pgs, queued_bytes)) = (Traffic::of(map, usage), backlog(service, usage));
+    let states = [
+        (map.level() == Level::FIRST, State::NeedsUpgrade),
+        (paused_by(map.flags()).is_some(), State::Paused),
+        (!usage.is_complete(), State::NoStatistics),
+        (traffic.pgs > 0, State::Moving),
+        (queued_pgs > 0, State::Waiting),
+        (draft.record::<Hold>(0).is_some(), State::Held),
+    ];
+    let osds = planner::loads(draft, usage).into_iter().map(|(osd, load, goal)| OsdBalance {
+        id: osd.0,
+        bytes: load as u64,
+        goal_bytes: goal as u64,
+        deviation: load / goal - 1.0,
+    });
+    let unmanaged = map.pools().filter(|(_, pool)| Rule::of(map, pool).is_none());
+    Report {
+        active: is_on(service),
+        state: states.into_iter().find(|(holds, _)| *holds).map_or(State::Idle, |(_, state)| state),
+        max_deviation: setting(service, "mon_balancer_max_deviation") as f64 / 1000.0,
+        moving_pgs: traffic.pgs,
+        moving_bytes: traffic.bytes as u64,
+        queued_pgs,
+        queued_bytes,
+        upmaps: map.pg_upmap().len() as u64,
+        draining: draining(service, usage),
+        unmanaged_pools: unmanaged.map(|(_, pool)| pool.name.clone()).collect(),
+        osds: osds.collect(),
+    }
+}

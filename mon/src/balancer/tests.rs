@@ -1,0 +1,6 @@
+//! The balancer on osdmaps without daemons.
+
+mod cluster;
+mod limits;
+mod required;
+mod spread;

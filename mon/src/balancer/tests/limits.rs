@@ -1,0 +1,84 @@
+//! When queued moves start.
+
+use super::cluster::{Cluster, GIB};
+use crate::balancer::targets;
+use crate::leader::Memory;
+use crate::service::Service;
+use nacre_maps::Flag;
+use nacre_types::OsdId;
+
+#[test]
+fn an_osd_receives_one_pg_at_a_time_also_after_a_change_of_leader() {
+    let mut cluster = Cluster::standard();
+    cluster.add_disks("default", 5, "hdd", &[1]);
+    let planned = targets(&cluster.mon.state);
+    cluster.mon.tick();
+    assert_eq!(cluster.pgs_on(10).len(), 1);
+    cluster.mon.state = Service::decode(cluster.mon.state.encode()).unwrap();
+    cluster.mon.memory = Memory::new(cluster.mon.now);
+    cluster.mon.tick();
+    assert_eq!(cluster.pgs_on(10).len(), 1);
+    cluster.report();
+    (0..3).for_each(|_| cluster.mon.tick());
+    assert_eq!(cluster.pgs_on(10).len(), 2);
+    cluster.converge();
+    assert!(cluster.placement() == planned);
+}
+
+#[test]
+fn at_most_a_twentieth_of_the_data_is_under_way() {
+    let mut cluster = Cluster::standard();
+    cluster.mon.commit(|draft| {
+        draft.set_config("mon", "mon_balancer_max_moves_per_osd", Some("64".into()))
+    });
+    cluster.add_disks("default", 5, "hdd", &[2]);
+    let share = cluster.bytes_on(10) / (0..11).map(|osd| cluster.bytes_on(osd)).sum::<f64>();
+    assert!((0.045..=0.05).contains(&share), "{share}");
+}
+
+#[test]
+fn moves_wait_for_flags_and_for_a_destination_that_is_down_or_nearly_full() {
+    let mut cluster = Cluster::standard();
+    let flags = cluster.mon.map().flags();
+    cluster.mon.change(|_, step| step.flags = Some(flags.with(Flag::NoRebalance)));
+    cluster.add_disks("default", 5, "hdd", &[1]);
+    assert_eq!(cluster.converge(), 0);
+    cluster.mon.memory.osds.get_mut(&OsdId(10)).unwrap().stats.used_bytes = 870 * GIB;
+    cluster.mon.change(|_, step| step.flags = Some(flags));
+    cluster.set_up(10, false);
+    cluster.converge();
+    assert_eq!(cluster.pgs_on(10), []);
+    cluster.set_up(10, true);
+    cluster.converge();
+    cluster.assert_even(0..11);
+}
+
+#[test]
+fn a_drain_goes_first_and_ignores_the_limits_once_its_osd_is_down() {
+    let mut cluster = Cluster::standard();
+    let (flags, count) = (cluster.mon.map().flags(), cluster.pgs_on(0).len());
+    cluster.mon.change(|_, step| step.flags = Some(flags.with(Flag::NoRebalance)));
+    cluster.add_disks("default", 0, "hdd", &[3]);
+    cluster.drain(0, true);
+    cluster.report();
+    cluster.mon.change(|_, step| step.flags = Some(flags));
+    assert_eq!(cluster.pgs_on(0).len(), count - 1);
+    cluster.set_up(0, false);
+    assert_eq!(cluster.pgs_on(0), []);
+}
+
+#[test]
+fn a_backfill_that_finds_no_space_is_redirected() {
+    let mut cluster = Cluster::standard();
+    let before = cluster.placement();
+    cluster.set_weight(0, 0);
+    let (pg, full) = cluster.gained_since(&before)[0];
+    cluster.report();
+    cluster.mon.memory.osds.get_mut(&full).unwrap().stats.used_bytes = 950 * GIB;
+    let stat = &mut cluster.mon.memory.pgs.get_mut(&pg).unwrap().stat;
+    stat.acting.retain(|&osd| osd != full.0);
+    stat.state = "active+undersized+degraded+remapped+backfill_toofull".into();
+    cluster.mon.tick();
+    assert!(!cluster.pgs_on(full.0).contains(&pg));
+    cluster.assert_on_hosts(3);
+}

@@ -1,0 +1,129 @@
+//! The OSDs' reports as the planner needs them, with estimates where reports are missing.
+
+use crate::leader::{Memory, STALE_AFTER};
+use nacre_maps::OsdMap;
+use nacre_types::{Instant, OsdId, PgId, PoolId};
+use nacre_wire::messages::PgStat;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A new leader waits this long for all reports. Then it accepts that some PGs have none.
+const REPORTS_WAIT: Duration = Duration::from_secs(30);
+const UNREPORTED_PERCENT_MAX: u64 = 10;
+
+pub(crate) struct Usage<'a> {
+    memory: &'a Memory,
+    now: Instant,
+    mean_bytes: BTreeMap<PoolId, u64>,
+    is_complete: bool,
+    /// Bytes on disk for each byte of a replica, at most 1: objects are sparse, and clones share.
+    density: f64,
+}
+
+impl<'a> Usage<'a> {
+    pub fn new(map: &OsdMap, memory: &'a Memory, now: Instant) -> Usage<'a> {
+        let mut mean_bytes = BTreeMap::new();
+        let (mut expected, mut missing, mut stored) = (0, 0, 0.0);
+        for (id, pool) in map.pools() {
+            let (mut count, mut fresh, mut bytes) = (0, 0, 0_u64);
+            for (_, report) in memory.pgs.range(PgId::new(id, 0)..PgId::new(id, pool.pg_num)) {
+                count += 1;
+                fresh += u32::from(now.since(report.at) <= STALE_AFTER);
+                bytes = bytes.saturating_add(report.stat.bytes);
+                stored += report.stat.bytes as f64 * report.stat.acting.len() as f64;
+            }
+            mean_bytes.insert(id, bytes / count.max(1));
+            if pool.started {
+                expected += u64::from(pool.pg_num);
+                missing += u64::from(pool.pg_num - fresh);
+            }
+        }
+        let has_waited = now.since(memory.since) >= REPORTS_WAIT;
+        let is_complete =
+            missing == 0 || (has_waited && missing * 100 <= expected * UNREPORTED_PERCENT_MAX);
+        let density = if stored > 0.0 { (memory.space().0 as f64 / stored).min(1.0) } else { 1.0 };
+        Usage { memory, now, mean_bytes, is_complete, density }
+    }
+
+    /// Whether enough PGs have a recent report to balance by.
+    pub fn is_complete(&self) -> bool {
+        self.is_complete
+    }
+
+    /// The size of one replica. Without a report, the mean of the pool.
+    pub fn bytes(&self, pg: PgId) -> u64 {
+        self.memory.pgs.get(&pg).map_or_else(|| self.mean_bytes(pg.pool), |one| one.stat.bytes)
+    }
+
+    /// The OSDs that have the PG's data, including members that are down. For a moment after a
+    /// remapping, the osdmap's acting set names OSDs that have nothing, so reports come first.
+    pub fn holders(&self, map: &OsdMap, pg: PgId) -> Vec<OsdId> {
+        let mut holders: Vec<OsdId> = match self.stat(pg).filter(|stat| has_peered(stat)) {
+            Some(stat) => stat.acting.iter().copied().map(OsdId).collect(),
+            None => map.pg(pg).map(|place| place.acting.clone()).unwrap_or_default(),
+        };
+        for &osd in map.pg_members(pg) {
+            if !holders.contains(&osd) && !map.is_up(osd) {
+                holders.push(osd);
+            }
+        }
+        holders
+    }
+
+    pub fn density(&self) -> f64 {
+        self.density
+    }
+
+    /// An OSD's used and total bytes.
+    pub fn space(&self, osd: OsdId) -> Option<(u64, u64)> {
+        let stats = &self.memory.osds.get(&osd)?.stats;
+        (stats.total_bytes > 0).then_some((stats.used_bytes, stats.total_bytes))
+    }
+
+    /// The bytes of replicas that an OSD can take until it is that full. Negative if it is fuller.
+    pub(super) fn room(&self, osd: OsdId, permille: u32) -> Option<f64> {
+        self.space(osd).map(|space| self.room_in(space, permille))
+    }
+
+    pub(super) fn room_in(&self, (used, total): (u64, u64), permille: u32) -> f64 {
+        (total as f64 * f64::from(permille) / 1000.0 - used as f64) / self.density.max(1e-6)
+    }
+
+    pub(super) fn mean_bytes(&self, pool: PoolId) -> u64 {
+        self.mean_bytes.get(&pool).copied().unwrap_or(0)
+    }
+
+    /// The PG's report, unless it is stale.
+    pub(super) fn stat(&self, pg: PgId) -> Option<&PgStat> {
+        let report = self.memory.pgs.get(&pg)?;
+        (self.now.since(report.at) <= STALE_AFTER).then_some(&report.stat)
+    }
+
+    /// Whether one of the PG's state words starts with one of `words`.
+    pub(super) fn is_in_state(&self, pg: PgId, words: &[&str]) -> bool {
+        let matches = |word: &str| words.iter().any(|start| word.starts_with(start));
+        self.stat(pg).is_some_and(|stat| stat.state.split('+').any(matches))
+    }
+
+    /// Whether any PG is receiving data.
+    pub(super) fn is_copying(&self) -> bool {
+        self.memory.pgs.keys().any(|&pg| self.is_in_state(pg, &["backfilling", "recovering"]))
+    }
+
+    /// Whether exactly the PG's members serve it and have all its data. Unlike `clean`, this can
+    /// hold where the rule finds too few OSDs.
+    pub(super) fn is_at_rest(&self, map: &OsdMap, pg: PgId) -> bool {
+        let members = map.pg_members(pg);
+        let is_served = |stat: &PgStat| {
+            has_peered(stat)
+                && stat.acting.len() == members.len()
+                && members.iter().all(|osd| stat.acting.contains(&osd.0))
+        };
+        self.stat(pg).is_some_and(is_served)
+            && !self.is_in_state(pg, &["recover", "backfill", "splitting"])
+    }
+}
+
+fn has_peered(stat: &PgStat) -> bool {
+    stat.state.starts_with("active") || stat.state.starts_with("peered")
+}
