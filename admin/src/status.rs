@@ -32,6 +32,9 @@ pub struct Overview {
     /// What the failure of one more host would cost, for people. Empty from release 0.1.0.
     #[serde(default)]
     pub next_failure: String,
+    /// Absent while no data moves, and from release 0.1.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub movement: Option<crate::plan::Progress>,
 }
 
 /// The monmap as `status` sums it up.
@@ -159,6 +162,9 @@ impl Answer for Overview {
             if count > 0 {
                 text.push_str(&format!("             {count} object copies {what}\n"));
             }
+        }
+        if let Some(movement) = &self.movement {
+            text.push_str(&format!("    moving:  {}\n", movement.summary()));
         }
         let mut table = Table::new(&["", ""]);
         let mut any = false;

@@ -1,5 +1,6 @@
 //! The command line: what there is to type.
 
+use crate::admin::plan::PlanFlags as _;
 use crate::admin::{self, Context};
 use crate::output::Format;
 use crate::{crash, csi, daemon, dashboard, dev, host, node, operator, pod, prometheus, support};
@@ -22,7 +23,7 @@ const AFTER_OWN_OPTIONS: usize = 900;
 
 /// Nacre: distributed storage for block images, file systems, S3 buckets and objects.
 #[derive(Parser)]
-#[command(name = "nacre", version, propagate_version = true, max_term_width = 80)]
+#[command(name = "nacre", version, propagate_version = true, max_term_width = 80, plan_flags = "")]
 pub struct Cli {
     /// Credential file of the cluster. Default: ~/.config/nacre/admin.nacre, or else
     /// /etc/nacre/admin.nacre.
@@ -82,6 +83,9 @@ enum Command {
     Df,
     /// Show the versions of daemons and connected clients.
     Versions,
+    /// Show and switch the balancer, which keeps the OSDs evenly filled.
+    #[command(subcommand)]
+    Balancer(admin::balancer::BalancerCommand),
     /// Check and finish a cluster upgrade.
     #[command(subcommand)]
     Upgrade(admin::upgrade::UpgradeCommand),
@@ -108,6 +112,14 @@ enum Command {
     /// Show, edit and test the CRUSH map.
     #[command(subcommand)]
     Crush(admin::crush::CrushCommand),
+    /// List stored plans and recent changes of placement.
+    Plans,
+    /// Carry out a plan that `--plan` has stored, unless it is stale.
+    #[command(after_help = examples!("nacre osd out osd.3 --plan", "nacre apply 7"))]
+    Apply(admin::plan::ApplyArgs),
+    /// Undo a change of placement, so that every PG returns to the OSDs that it had.
+    #[command(after_help = examples!("nacre revert", "nacre revert 7 --plan"))]
+    Revert(admin::plan::RevertArgs),
     /// Show and change cluster-wide settings.
     #[command(subcommand)]
     Config(admin::config::ConfigCommand),
@@ -205,6 +217,7 @@ impl Cli {
             format: if self.json { Format::Json } else { Format::Human },
             timeout: Duration::from_secs_f64(self.timeout),
         };
+        admin::plan::read_flag(matches);
         let done = |()| ExitCode::SUCCESS;
         support::supervise(&context, matches, || match self.command {
             Command::Init(args) => host::init(&context, &args).map(done),
@@ -218,6 +231,7 @@ impl Cli {
             Command::Dashboard(args) => args.run(&context).map(done),
             Command::Df => admin::status::df(&context).map(done),
             Command::Versions => admin::status::versions(&context).map(done),
+            Command::Balancer(command) => command.run(&context),
             Command::Upgrade(command) => command.run(&context),
             Command::Explain(command) => command.run(&context).map(done),
             Command::WhySlow(args) => args.run(&context).map(done),
@@ -227,6 +241,9 @@ impl Cli {
             Command::Pool(command) => command.run(&context).map(done),
             Command::Pg(command) => command.run(&context).map(done),
             Command::Crush(command) => command.run(&context).map(done),
+            Command::Plans => admin::plan::list(&context).map(done),
+            Command::Apply(args) => args.run(&context).map(done),
+            Command::Revert(args) => args.run(&context).map(done),
             Command::Config(command) => command.run(&context).map(done),
             Command::Mon(command) => command.run(&context).map(done),
             Command::Fs(command) => command.run(&context).map(done),

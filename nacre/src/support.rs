@@ -66,12 +66,21 @@ fn crash_spool(
 
 /// Like [`Context::run`], for a command that release 0.1.0 lacks.
 pub fn run_new_command(context: &Context, command: &impl Command) -> anyhow::Result<()> {
-    context.run(command).map_err(|error| match error.downcast_ref::<OpError>() {
-        Some(OpError { code: ErrorCode::InvalidArgument, message, .. }) if message.contains("is no command of the monitors") => {
-            anyhow::anyhow!("the leading monitor is too old for this command: upgrade all daemons, then run `nacre upgrade finish`")
+    context.run(command).map_err(explain_old_leader)
+}
+
+/// Rewords the error of a monitor that does not know a command.
+pub fn explain_old_leader(error: anyhow::Error) -> anyhow::Error {
+    match error.downcast_ref::<OpError>() {
+        Some(OpError { code: ErrorCode::InvalidArgument, message, .. })
+            if message.contains("is no command of the monitors") =>
+        {
+            anyhow::anyhow!(
+                "the leading monitor is too old for this command: upgrade all daemons, then run `nacre upgrade finish`"
+            )
         }
         _ => error,
-    })
+    }
 }
 
 /// The directory of the development cluster whose credential is in use, or else the host's.

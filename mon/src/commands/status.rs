@@ -49,6 +49,7 @@ pub(super) fn status(state: &Service, context: &Context<'_>) -> Overview {
         fsid: state.fsid().into(),
         next_failure: margin::next_failure(state, view, &health),
         health,
+        movement: crate::plans::progress::report(state, context.memory),
         election_epoch: view.term,
         quorum: mon::ranks(state, view),
         quorum_names: view.in_quorum.clone(),

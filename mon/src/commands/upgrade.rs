@@ -93,7 +93,7 @@ fn listed(mut items: Vec<String>, separator: &str) -> String {
 }
 
 /// `Busy` at the first level, whose monitors would drop what `action` stores.
-pub(super) fn require_finished(draft: &Draft<'_>, action: &str) -> Result<(), Failure> {
+pub(crate) fn require_finished(draft: &Draft<'_>, action: &str) -> Result<(), Failure> {
     if draft.flags().level() > Level::FIRST {
         return Ok(());
     }

@@ -123,6 +123,11 @@ impl Context {
 
     /// Asks the monitors.
     pub fn ask<C: Command>(&self, command: &C) -> anyhow::Result<C::Answer> {
+        anyhow::ensure!(
+            super::plan::wrapped(command).is_none(),
+            "'{}' cannot be planned",
+            C::WORDS
+        );
         self.with_cluster(async |cluster: Cluster| Ok(cluster.ask(command).await?))
     }
 
@@ -139,6 +144,15 @@ impl Context {
     }
 
     pub fn run_with<C: Command>(&self, command: &C, input: Bytes) -> anyhow::Result<()> {
+        match super::plan::wrapped(command) {
+            Some(plan) => {
+                self.print_reply(&plan, input).map_err(crate::support::explain_old_leader)
+            }
+            None => self.print_reply(command, input),
+        }
+    }
+
+    fn print_reply<C: Command>(&self, command: &C, input: Bytes) -> anyhow::Result<()> {
         let reply = self.reply(command, input)?;
         match self.format {
             // As it is, whatever this program knows of it.

@@ -5,7 +5,7 @@ use crate::chart::Chart;
 use crate::format::{self, bytes, count, number};
 use crate::layout::Page;
 use crate::view::View;
-use crate::widgets::{Tone, badge, card, tabs, usage};
+use crate::widgets::{Tone, badge, bar, card, tabs, usage};
 use maud::{Markup, html};
 use nacre_admin::status::{Overview, Severity};
 use std::time::{Duration, Instant};
@@ -123,7 +123,12 @@ fn tiles(status: &Overview, unresponsive: u64) -> Markup {
             (tile("pools", "Raw capacity", &used, &format!("of {total}"),
                 usage(data.bytes_used, data.bytes_total)))
         }
-        @if let Some(seconds) = left.checked_div(data.recovering_objects_per_sec).filter(|_| left > 0) {
+        @if let Some(movement) = &status.movement {
+            (card("Data movement", html! {
+                (bar(movement.done_ratio(), ""))
+                p { (movement.summary()) ". Rate: " (format::rate(movement.bytes_per_sec)) "." }
+            }))
+        } @else if let Some(seconds) = left.checked_div(data.recovering_objects_per_sec).filter(|_| left > 0) {
             p.notice.unknown {
                 "Recovering at " (format::rate(data.recovering_bytes_per_sec)) ": " (number(left))
                 " object replicas left, about " (seconds / 60 + 1) " min."

@@ -1,0 +1,144 @@
+//! A plan's figures: the difference between where the data is and the planner's targets.
+
+use super::layout::Targets;
+use super::{lower_bound, progress};
+use crate::balancer::{self, Usage};
+use crate::commands::Failure;
+use crate::draft::Draft;
+use nacre_admin::plan::{Forecast, OsdForecast};
+use nacre_maps::OsdMap;
+use nacre_types::{OsdId, PgId};
+use std::collections::BTreeMap;
+
+/// What one OSD is taken to send or receive, until the leader has measured a movement.
+const ASSUMED_BYTES_PER_SEC: u64 = 50 << 20;
+/// For peering and the first reports.
+const START_SECONDS: u64 = 3;
+
+/// One PG before and after.
+pub(super) struct Transition<'a> {
+    pub pg: PgId,
+    pub bytes: u64,
+    /// The OSDs that have its data.
+    pub holders: Vec<OsdId>,
+    pub target: &'a [OsdId],
+}
+
+impl Transition<'_> {
+    fn joining(&self) -> impl Iterator<Item = OsdId> {
+        self.target.iter().copied().filter(|osd| !self.holders.contains(osd))
+    }
+
+    fn leaving(&self) -> impl Iterator<Item = OsdId> {
+        self.holders.iter().copied().filter(|osd| !self.target.contains(osd))
+    }
+}
+
+/// The draft's osdmap before the planner has added upmaps.
+pub(super) fn next_map(draft: &Draft<'_>) -> Result<OsdMap, Failure> {
+    draft.state.osdmap.apply(&draft.step).map_err(|error| Failure::invalid(error.to_string()))
+}
+
+fn transitions<'a>(
+    map: &OsdMap,
+    next: &OsdMap,
+    usage: &Usage<'_>,
+    targets: &'a Targets,
+) -> Vec<Transition<'a>> {
+    let transition = |(&pg, target): (&PgId, &'a Vec<OsdId>)| {
+        let mut holders = usage.holders(map, pg);
+        // A disk that is removed, replaced or lost has nothing.
+        holders.retain(|&osd| next.osd(osd).is_some_and(|info| info.up || info.may_return()));
+        Transition { pg, bytes: usage.bytes(pg), holders, target }
+    };
+    targets.iter().map(transition).collect()
+}
+
+fn copied(pgs: &[Transition<'_>]) -> u64 {
+    pgs.iter().flat_map(|pg| pg.joining().map(|_| pg.bytes)).fold(0, u64::saturating_add)
+}
+
+/// All but the ID and the command. `rate` is that of the whole cluster, in bytes a second.
+pub(super) fn of(
+    draft: &Draft<'_>,
+    usage: &Usage<'_>,
+    targets: &Targets,
+    rate: Option<u64>,
+) -> Result<Forecast, Failure> {
+    let (map, next) = (&draft.state.osdmap, next_map(draft)?);
+    let pgs = transitions(map, &next, usage, targets);
+    let mut forecast = Forecast {
+        bytes: copied(&pgs),
+        pending_bytes: copied(&transitions(map, map, usage, &balancer::targets(draft.state))),
+        least_bytes: lower_bound::bytes(draft, &pgs),
+        measured_bytes_per_sec: rate,
+        ..Forecast::default()
+    };
+    let mut flows: BTreeMap<OsdId, [u64; 2]> = BTreeMap::new();
+    for pg in &pgs {
+        for (osd, side) in pg.joining().map(|osd| (osd, 0)).chain(pg.leaving().map(|osd| (osd, 1)))
+        {
+            let sum = &mut flows.entry(osd).or_default()[side];
+            *sum = sum.saturating_add(pg.bytes);
+        }
+        let size = next.pool(pg.pg.pool).map_or(0, |pool| pool.size as usize);
+        let running = pg.holders.iter().filter(|&&osd| next.is_up(osd)).count();
+        forecast.pgs += u64::from(pg.joining().chain(pg.leaving()).next().is_some());
+        forecast.degraded_pgs += u64::from(running < size);
+        forecast.undersized_pgs += u64::from(pg.target.len() < size);
+    }
+    for (id, info) in next.osds() {
+        let [bytes_in, bytes_out] = flows.get(&id).copied().unwrap_or_default();
+        let (used, total) = usage.space(id).unwrap_or((0, info.capacity_bytes));
+        let ratio =
+            |more: f64| (used as f64 + more * usage.density()).max(0.0) / total.max(1) as f64;
+        let [used_ratio, peak_ratio, final_ratio] =
+            [0.0, bytes_in as f64, bytes_in as f64 - bytes_out as f64].map(ratio);
+        forecast.peak_ratio = forecast.peak_ratio.max(peak_ratio);
+        if flows.contains_key(&id) {
+            forecast.osds.push(OsdForecast {
+                osd: id.0,
+                bytes_in,
+                bytes_out,
+                used_ratio,
+                peak_ratio,
+                final_ratio,
+            });
+        }
+    }
+    if forecast.pgs > 0 {
+        let busiest = flows.into_values().flatten().max().unwrap_or(0).min(forecast.bytes);
+        let measured = rate.and_then(|rate| forecast.bytes.checked_div(rate));
+        forecast.seconds =
+            measured.unwrap_or(busiest / ASSUMED_BYTES_PER_SEC).saturating_add(START_SECONDS);
+    }
+    forecast.warnings = warnings(&next, &forecast);
+    Ok(forecast)
+}
+
+fn warnings(map: &OsdMap, forecast: &Forecast) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let receivers = || forecast.osds.iter().filter(|osd| osd.bytes_in > 0);
+    if let Some(fullest) = receivers().max_by(|a, b| a.peak_ratio.total_cmp(&b.peak_ratio)) {
+        let limits = [
+            (map.ratios().backfillfull_permille, "backfillfull ratio, at which its backfills stop"),
+            (map.ratios().nearfull_permille, "nearfull ratio"),
+        ];
+        let passed =
+            limits.iter().find(|(permille, _)| fullest.peak_ratio * 1000.0 > f64::from(*permille));
+        warnings
+            .extend(passed.map(|(_, limit)| format!("osd.{} may pass the {limit}", fullest.osd)));
+    }
+    if let Some(down) = receivers().find(|osd| !map.is_up(OsdId(osd.osd))) {
+        warnings
+            .push(format!("osd.{} is down, and receives its data only once it is up", down.osd));
+    }
+    if forecast.undersized_pgs > 0 {
+        warnings.push(format!(
+            "{} PGs would map to fewer OSDs than their pool's size",
+            forecast.undersized_pgs
+        ));
+    }
+    warnings.extend(progress::paused_by(map).map(|flag| format!("moves wait while {flag} is set")));
+    warnings
+}
