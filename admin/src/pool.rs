@@ -55,7 +55,7 @@ impl Answer for Pools {
             Pools::Details(pools) => pools,
             Pools::Names(names) => return names.join("\n"),
         };
-        let mut table = Table::new(&["POOL", "ID", "SIZE", "MIN_SIZE", "PGS", "RULE"]);
+        let mut table = Table::new(&["POOL", "ID", "SIZE", "MIN_SIZE", "PGS", "RULE", "PG_TARGET"]);
         for pool in pools {
             table.row([
                 pool.pool_name.clone(),
@@ -64,6 +64,7 @@ impl Answer for Pools {
                 pool.min_size.to_string(),
                 pool.pg_num.to_string(),
                 pool.crush_rule_name.clone().unwrap_or_else(|| "-".into()),
+                pool.options.get("pg_num_target").cloned().unwrap_or_else(|| "auto".into()),
             ]);
         }
         table.render()

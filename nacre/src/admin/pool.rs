@@ -16,15 +16,15 @@ pub enum PoolCommand {
     /// Create a replicated pool.
     #[command(after_help = examples!(
         "nacre pool create rbd",
-        "nacre pool create fast --size 3 --pg-num 128 --rule ssd",
+        "nacre pool create fast --size 3 --rule ssd",
     ))]
     Create(CreateArgs),
     /// List pools.
     Ls,
     /// Change a pool setting.
     ///
-    /// The number of PGs is fixed when the pool is created. Changing size raises min_size only
-    /// from size 1, so check both afterwards.
+    /// pg_num overrides the autoscaler until it is set to auto; it can rise but not fall. Changing
+    /// size raises min_size only from size 1, so check both afterwards.
     #[command(after_help = examples!(
         "nacre pool set rbd size 3",
         "nacre pool set rbd quota_max_bytes 1T",
@@ -32,7 +32,7 @@ pub enum PoolCommand {
     Set {
         /// Pool name.
         pool: String,
-        /// One of size, min_size, rule, quota_max_bytes, quota_max_objects, nodelete,
+        /// One of size, min_size, pg_num, bulk, rule, quota_max_bytes, quota_max_objects, nodelete,
         /// nosizechange, noscrub, nodeep-scrub, recovery_priority (-10 to 10), and, in seconds, scrub_min_interval,
         /// scrub_max_interval and deep_scrub_interval.
         key: String,
@@ -103,8 +103,8 @@ pub struct CreateArgs {
     /// osd_pool_default_min_size, initially a majority.
     #[arg(long)]
     min_size: Option<u32>,
-    /// Number of placement groups, which cannot be changed later. Default: the setting
-    /// osd_pool_default_pg_num, initially derived from the number of OSDs.
+    /// Number of placement groups, which overrides the autoscaler. Default: the setting
+    /// osd_pool_default_pg_num, initially automatic.
     #[arg(long)]
     pg_num: Option<u32>,
     /// Name of the CRUSH rule. Default: the first rule in the CRUSH map.

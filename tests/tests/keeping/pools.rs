@@ -58,7 +58,7 @@ fn a_pool_with_an_open_image_is_neither_renamed_nor_removed() -> Result<()> {
         &words("pool rm rbd rbd --yes-i-really-really-mean-it"),
         &["rbd/team/vm", "--force"],
     )?;
-    cluster.fails_saying(&words("pool set rbd bulk true"), &["autoscaler"])?;
+    cluster.fails_saying(&words("pool set rbd pg_num 2"), &["cannot be merged"])?;
     cluster.nacre(&words("pool set rbd recovery_priority -5"))?;
     says(
         &cluster.nacre(&words("pool rm rbd rbd --yes-i-really-really-mean-it --force"))?,

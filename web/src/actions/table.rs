@@ -83,7 +83,7 @@ actions! {
         [
             field("pool", "Name", "", Required),
             field("size", "Replicas", "Usually 3", Optional),
-            field("pgs", "PGs", "Usually chosen for you. It cannot be changed later", Optional),
+            field("pgs", "PGs", "Leave empty, and it grows automatically", Optional),
         ];
     POOL_SET "pool-set" "pools" MonWrite PLAIN "Change pool setting"
         "Changing the size, which is the number of replicas, copies or deletes replicas."

@@ -168,7 +168,7 @@ const POOL: Table = &[
     (Refused("set a pool's quota with `nacre pool set`"), "quotas"),
     (Ignored("Nacre does not compress data"), "compressionMode parameters.compression_mode"),
     (
-        Ignored("the number of PGs is chosen once, from the number of OSDs"),
+        Ignored("the number of PGs follows the OSDs, the data and the load"),
         "replicated.targetSizeRatio parameters.target_size_ratio parameters.bulk",
     ),
     (Ignored("the operator does not change a pool's CRUSH rule"), "enableCrushUpdates"),
