@@ -7,6 +7,8 @@
 pub mod checkers;
 pub mod cluster;
 pub mod executor;
+mod growth;
+mod movement;
 #[cfg(feature = "mutants")]
 pub mod mutants;
 pub mod nemesis;
@@ -19,6 +21,7 @@ pub mod run;
 pub mod scenario;
 pub mod script;
 pub mod shrink;
+pub mod slow_disks;
 pub mod support;
 pub mod trace;
 pub mod upgrade;

@@ -10,6 +10,7 @@ use crate::network::Conditions;
 use crate::options::{Faults, Options, Work};
 use crate::run::run;
 use crate::scenario;
+use crate::slow_disks::{self, Case};
 use nacre_types::mutant::{self, Mutant};
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -112,12 +113,17 @@ pub fn is_evidence(bug: Mutant, caught: &Caught) -> bool {
 /// Who speaks, by how they say it.
 fn checker_of(failure: &str) -> &'static str {
     let signs = [
+        ("growth: ", "growth"),
+        ("slow disks: ", "slow disks"),
         ("shared disks: ", "shared disks"),
+        ("movement: ", "movement"),
         ("subvolumes: ", "subvolumes"),
         ("support: ", "support model"),
         ("lifecycle: ", "lifecycle"),
         ("quotas: ", "quotas"),
         ("levels: ", "levels"),
+        ("splits: ", "splits"),
+        ("listing of client", "listings"),
         ("files: ", "files"),
         ("series: ", "series index"),
         ("lease safety: ", "lease safety"),
@@ -198,6 +204,21 @@ fn way(bug: Mutant) -> Way {
         Mutant::CrashReposted | Mutant::WorseStaysMuted => {
             Way::Probe(|print| crate::support::run(1, print))
         }
+        Mutant::SplitDropsDups => {
+            Way::Scenario(include_str!("../../tests/scenarios/f27-split-resend.txt"))
+        }
+        Mutant::SplitDropsLease => {
+            Way::Scenario(include_str!("../../tests/scenarios/f27-split-lease.txt"))
+        }
+        Mutant::SplitCompletesBackfill => {
+            Way::Scenario(include_str!("../../tests/scenarios/f27-split-in-backfill.txt"))
+        }
+        Mutant::SlowPeersIgnored => Way::Probe(|print| slow_disks::probe(Case::AllSlow, print)),
+        Mutant::SlowOsdNotSpared => Way::Probe(|print| slow_disks::probe(Case::NoSpare, print)),
+        Mutant::SlowOsdKeptDown => {
+            Way::Probe(|print| slow_disks::probe(Case::SecondFailure, print))
+        }
+        Mutant::SlowProbesIgnored => Way::Probe(|print| slow_disks::probe(Case::ReadOnly, print)),
         Mutant::LockNotChecked => Way::Probe(probes::locks),
         Mutant::NotifyLost => Way::Probe(probes::watches),
         Mutant::SnapsetDropped => Way::Probe(probes::whiteouts),
@@ -240,6 +261,8 @@ fn way(bug: Mutant) -> Way {
         Mutant::StampBeforeData => Way::Probe(files::stamps::half_an_append_is_not_shown),
         Mutant::StampCrossesReport => Way::Probe(files::stamps::report_crosses_stamp),
         Mutant::StampInSnapshot => Way::Probe(files::stamps::sync_during_snapshot),
+        Mutant::StampAbandoned => Way::Probe(files::stamps::successor_is_read_only),
+        Mutant::CloseOutlastsSync => Way::Probe(files::closes_do_not_wait),
         Mutant::StampPunched => Way::Probe(files::stamps::punch_keeps_synced_size),
         Mutant::ReaderOverlooked => Way::Probe(buckets::long_download),
         Mutant::SplitThrottles | Mutant::BacklogTruncated => Way::Probe(buckets::puts_during_split),
@@ -297,6 +320,9 @@ fn options(bug: Mutant, seed: u64) -> Options {
         ..pair.clone()
     };
     match bug {
+        LearnerVotesAlone | WidenedEarly | DrainUnchecked | ReplaceUnchecked => {
+            Options { growth: true, ..busy }
+        }
         AckBeforeAll
         | DivergentKept
         | RewoundLogKept
@@ -524,6 +550,23 @@ fn options(bug: Mutant, seed: u64) -> Options {
         LevelUnchecked | SuperblockUnmarked | MonitorUnmarked => {
             Options { upgrade: true, faults: faults("none"), ..busy }
         }
+        SplitParentFirst => Options {
+            faults: faults("split,power,buggify"),
+            pg_num: 1,
+            objects: 100,
+            think: Duration::from_millis(50),
+            fault_interval: Duration::from_secs(600),
+            ..pair
+        },
+        SplitListingRewinds => Options {
+            faults: faults("split"),
+            pg_num: 1,
+            think: Duration::from_micros(100),
+            conditions: slow_network,
+            work: Work { registers: false, listings: true, ..Work::REGISTERS },
+            ..busy
+        },
+        UpmapDroppedWhole | RevertReplans | StalePlanApplied => Options { movement: true, ..busy },
         DroppedAtMapChange => Options { images: true, ..crashing },
         _ => busy,
     }

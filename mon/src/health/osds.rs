@@ -35,6 +35,14 @@ pub(super) fn unresponsive(state: &Service, context: &Context<'_>, found: &mut F
     }
 }
 
+pub(super) fn slow_disks(state: &Service, context: &Context<'_>, found: &mut Found) {
+    let items = crate::leader::slow_disks::findings(state, context.memory);
+    if !items.is_empty() {
+        let summary = plural(items.len(), "osd has a slow disk", "osds have slow disks");
+        found.add(&codes::OSD_SLOW, summary, items);
+    }
+}
+
 pub(super) fn recovery_copies(state: &Service, context: &Context<'_>, found: &mut Found) {
     // Monitors of 0.1.0 have no copy to give.
     if context.quorum.census.mons.values().any(|mon| mon.level == Level::FIRST) {

@@ -105,10 +105,12 @@ impl<S: ObjectStore> Osd<S> {
     pub(crate) fn boot(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
         let core = &mut self.core;
         core.timers.boot = now + core.config.tunables.resend_interval;
+        let mut metadata = core.probe_device(now, out);
         let config = &core.config;
         let nearly = core.maps.current().ratios().backfillfull_permille;
         let full =
             core.host.iter().filter(|host| host.is_dir_shared && host.index_permille() >= nearly);
+        metadata.extend(full.map(|host| (OsdBoot::FULL_DIR.into(), host.dir.clone())));
         let message = OsdBoot {
             osd: config.id.0,
             uuid: config.uuid.clone(),
@@ -121,7 +123,7 @@ impl<S: ObjectStore> Osd<S> {
             newest_map: core.maps.epoch().0,
             oldest_map: core.maps.oldest().0,
             version: Level::NEWEST.tag_version(&config.version),
-            metadata: full.map(|host| (OsdBoot::FULL_DIR.into(), host.dir.clone())).collect(),
+            metadata,
         };
         core.send_mon(out, message);
     }
@@ -183,6 +185,7 @@ impl<S: ObjectStore> Osd<S> {
                 );
                 self.core.log(out, LogLevel::Warning, text);
                 self.core.phase = Phase::Booting;
+                self.core.device.marked_down(now);
                 self.boot(now, out);
             }
             Phase::Stopping(_) if !up => {

@@ -235,6 +235,9 @@ pub struct OsdStats {
     /// Absent if the OSD, or a monitor that forwards its report, is of release 0.1.0.
     #[prost(message, optional, tag = "12")]
     pub latency: Option<LatencySums>,
+    /// Absent at level 1.
+    #[prost(message, optional, tag = "15")]
+    pub device: Option<DeviceLatency>,
 }
 
 /// Client reads, client writes and local commits since an OSD started, each with their total time.
@@ -252,6 +255,17 @@ pub struct LatencySums {
     pub commits: u64,
     #[prost(uint64, tag = "6")]
     pub commit_ns: u64,
+}
+
+/// How long an OSD's device has recently taken for each kind of request; 0 if it had too few.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct DeviceLatency {
+    #[prost(uint64, tag = "1")]
+    pub read_us: u64,
+    #[prost(uint64, tag = "2")]
+    pub write_us: u64,
+    #[prost(uint64, tag = "3")]
+    pub flush_us: u64,
 }
 
 /// What a daemon sees on its own machine.
@@ -308,6 +322,8 @@ impl OsdBoot {
     /// The key in `metadata` of the OSD's directory, if that is on a shared and nearly full file
     /// system.
     pub const FULL_DIR: &str = "full_dir";
+    /// The keys in `metadata` of the fields of [`DeviceLatency`], while the OSD probes its device.
+    pub const DEVICE_LATENCY: [&str; 3] = ["read_us", "write_us", "flush_us"];
 }
 
 impl OsdStats {

@@ -1,0 +1,53 @@
+//! Whether the cluster can do without a slow OSD. A slow replica is better than none.
+
+use crate::leader::Memory;
+use nacre_maps::Flag::{NoBackfill, NoRecover};
+use nacre_maps::{OsdMap, Pool};
+use nacre_types::{Instant, OsdId, PgId, mutant};
+
+/// The replicas that isolation must leave: never a single one, whatever `min_size` allows.
+fn replicas_min(pool: &Pool) -> usize {
+    pool.min_size.max(2) as usize
+}
+
+/// A PG that may need any replica that it can get. The monitors do not know where old replicas
+/// are, so this concerns all isolated OSDs.
+pub(super) fn endangered_pg(map: &OsdMap, memory: &Memory) -> Option<PgId> {
+    map.pgs().find(|&pg| {
+        let (Some(place), Some(pool)) = (map.pg(pg), map.pool(pg.pool)) else { return false };
+        let is_short = place.acting.len() < replicas_min(pool).min(pool.size as usize);
+        let is_stuck = memory.pgs.get(&pg).is_some_and(|report| {
+            let states = ["down", "incomplete", "inconsistent"];
+            report.stat.unfound > 0 || states.iter().any(|state| report.has_state(state))
+        });
+        is_short || is_stuck
+    })
+}
+
+/// A PG whose missing replicas are not being rebuilt.
+pub(super) fn unrepaired_pg(map: &OsdMap, memory: &Memory) -> Option<PgId> {
+    let is_paused = map.flags().contains(NoBackfill) || map.flags().contains(NoRecover);
+    map.pgs().find(|&pg| {
+        let (Some(place), Some(pool)) = (map.pg(pg), map.pool(pg.pool)) else { return false };
+        let is_full = memory.pgs.get(&pg).is_some_and(|one| one.stat.state.contains("toofull"));
+        let size = pool.size as usize;
+        place.acting.len() < size && (place.up.len() < size || is_full || is_paused)
+    })
+}
+
+/// Why one of the OSD's PGs cannot spare it now.
+pub(super) fn objection(now: Instant, map: &OsdMap, memory: &Memory, osd: OsdId) -> Option<String> {
+    map.pgs().find_map(|pg| {
+        let (place, pool) = (map.pg(pg)?, map.pool(pg.pool)?);
+        if !place.acting.contains(&osd) || mutant!(SlowOsdNotSpared) {
+            return None;
+        }
+        let least = replicas_min(pool);
+        if place.acting.len() <= least {
+            return Some(format!("pg {pg} would have fewer than {least} replicas"));
+        }
+        let is_degraded = memory.pgs.get(&pg).is_some_and(|report| report.has_state("degraded"));
+        (is_degraded || !memory.is_active(now, map, pg))
+            .then(|| format!("pg {pg} is {}", memory.pg_state(now, map, pg)))
+    })
+}
