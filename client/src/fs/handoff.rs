@@ -10,6 +10,7 @@ mod recover;
 mod rows;
 
 pub use recover::{HandoffError, Reopen};
+pub(super) use rows::{NameRow, UnappliedRow};
 
 use super::nodes::Node;
 use super::session::tells_size;
@@ -177,6 +178,16 @@ impl Mount {
             _ => return,
         }
         handoff.store.commit();
+    }
+
+    /// Stages a thread's unapplied reply, or its removal. The next reply commits it.
+    pub(super) fn save_unapplied(&self, thread: u32, row: impl FnOnce() -> Option<UnappliedRow>) {
+        let Some(handoff) = self.handoff() else { return };
+        let key = (rows::UNAPPLIED, thread.into(), 0);
+        match row() {
+            Some(row) => handoff.store.put(key, &row.encode_to_vec()),
+            None => handoff.store.remove(key),
+        }
     }
 
     /// Brings the saved early replies up to date, and commits. One that the server was allowed to

@@ -6,14 +6,15 @@
 //! name belongs to that of its directory.
 
 mod revoke;
+mod suspects;
 mod unapplied;
 
-use super::layout::{SNAP_DIR_NAME, is_live};
+use super::layout::{SNAP_DIR_NAME, is_directory, is_live};
 use super::nodes::Node;
 use super::{FileSystem, Mount};
 use nacre_types::{Instant, mutant};
 use nacre_wire::messages::{FsHold, FsInode};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
@@ -31,18 +32,23 @@ const MISS_AGE_MIN: Duration = Duration::from_millis(100);
 /// Missed names that are remembered. With more, all are forgotten.
 const MISSES_MAX: usize = 8192;
 
-/// A cache of names and attributes above this client: the kernel's.
+/// A cache of names and attributes above this client: the kernel's. It must have valid attributes
+/// of a directory, or [request](FileSystem::attributes_for_cache) them, to use a name in it.
 pub trait MetadataCache {
     /// Drops the attributes of inodes, also those of a reply that is not applied yet. Waits for no
     /// call.
     fn invalidate_attributes(&self, inodes: &[u64]);
 
-    /// Returns a check of whether a thread has applied the reply that it is about to get.
-    fn watch_thread(&self, thread: u32) -> Box<dyn FnMut() -> bool>;
+    /// Whether a thread is known to have applied the replies that it was sent.
+    fn has_continued(&self, thread: u32) -> bool;
 
     /// Resolves when a name must be looked up again. It may wait for any call in that directory,
     /// and may miss the reply to a lookup that is not applied yet.
     fn expire_name(&self, parent: u64, name: &[u8]) -> Pin<Box<dyn Future<Output = ()>>>;
+
+    /// Like [`expire_name`](Self::expire_name), but misses no reply. Only for a name that is wrong,
+    /// because it also detaches the mounts and working directories below it.
+    fn drop_name(&self, parent: u64, name: &[u8]) -> Pin<Box<dyn Future<Output = ()>>>;
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,6 +62,11 @@ struct Name {
 impl Name {
     fn new(owner: u64, parent: u64, name: &[u8]) -> Name {
         Name { owner, parent, name: name.into() }
+    }
+
+    /// The inode that it leads to, unless it is absent.
+    fn target(&self) -> Option<u64> {
+        (self.owner != self.parent).then_some(self.owner)
     }
 }
 
@@ -78,9 +89,10 @@ pub(super) struct KernelCache {
     misses: BTreeMap<Name, Instant>,
     /// By thread.
     unapplied: BTreeMap<u32, Unapplied>,
-    /// Files whose attributes are in the unapplied reply to their creation, with its thread. An
-    /// invalidation would miss them.
-    new_files: BTreeMap<u64, u32>,
+    /// The [suspect](suspects) names whose timeout has started, and when it ends.
+    suspects: BTreeMap<Name, Instant>,
+    /// The suspect names that are wrong, and are being removed from the kernel.
+    removing: BTreeSet<Name>,
     /// The inode of the reply that is being sent, and when it was made.
     replying: Option<(u64, Instant)>,
     /// The end of all timeouts that have started on time.
@@ -95,6 +107,17 @@ pub(super) struct KernelCache {
 impl KernelCache {
     pub(super) fn is_enabled(&self) -> bool {
         self.cache.is_some()
+    }
+
+    fn is_in_use(&self) -> bool {
+        let has_names = !self.names.is_empty() || self.all_suspects().next().is_some();
+        has_names || !self.attributes.is_empty() || self.inherited_until.is_some()
+    }
+
+    /// When the newest unapplied reply with a name was made.
+    fn newest_reply(&self, name: &Name) -> Option<Instant> {
+        let replies = self.unapplied.values().filter(|reply| reply.names.contains(name));
+        replies.map(|reply| reply.made).max()
     }
 
     fn add_name(&mut self, name: Name, until: Instant) {
@@ -136,6 +159,7 @@ impl FileSystem {
     pub fn set_metadata_cache(&self, cache: Rc<dyn MetadataCache>, backoff: Duration) {
         let mut kernel = self.mount.kernel.borrow_mut();
         (kernel.cache, kernel.backoff) = (Some(cache), backoff);
+        kernel.cancel_inherited_attributes();
     }
 
     /// How long the cache may keep these attributes, of an inode that takes `allocated` bytes.
@@ -154,10 +178,10 @@ impl FileSystem {
         if !is_counted || is_stable != Some(true) || kernel.attributes.len() >= ENTRIES_MAX {
             return Duration::ZERO;
         }
-        mount.lend(&mut kernel, Subject::Attributes(inode.ino), thread, |kernel, until| {
-            let old = kernel.attributes.entry(inode.ino).or_insert(until);
-            *old = until.max(*old);
-        })
+        if is_directory(inode) && kernel.all_suspects().any(|name| name.parent == inode.ino) {
+            return Duration::ZERO;
+        }
+        mount.lend(&mut kernel, inode.ino, None, thread)
     }
 
     /// How long the cache may keep that a name leads to `inode`.
@@ -170,27 +194,7 @@ impl FileSystem {
         if is_held != Some(true) || !mount.may_cache_name(parent, name, Some(ino)) {
             return Duration::ZERO;
         }
-        mount.lend(&mut mount.kernel.borrow_mut(), Subject::Name(ino), thread, |kernel, until| {
-            kernel.add_name(Name::new(ino, parent, name), until);
-        })
-    }
-
-    /// How long the cache may keep the attributes of a file that it learns of by creating it. Call
-    /// this after [`name_timeout`](Self::name_timeout): a recall then waits for the reply.
-    pub fn new_file_timeout(&self, inode: &FsInode, thread: u32) -> Duration {
-        // An empty file has no pages, so only a request can change it.
-        let is_stable = |node: &mut Node| node.inode == *inode && inode.size == 0 && !node.cutting;
-        let is_stable = self.mount.with_node(inode.ino, is_stable) == Some(true);
-        let kernel = &mut *self.mount.kernel.borrow_mut();
-        let may_cache = is_stable && inode.nlink == 1 && kernel.attributes.len() < ENTRIES_MAX;
-        match kernel.unapplied.get(&thread) {
-            Some(reply) if may_cache && reply.subject == Subject::Name(inode.ino) => {
-                kernel.attributes.insert(inode.ino, reply.until);
-                kernel.new_files.insert(inode.ino, thread);
-                reply.timeout
-            }
-            _ => Duration::ZERO,
-        }
+        mount.lend(&mut mount.kernel.borrow_mut(), ino, Some(Name::new(ino, parent, name)), thread)
     }
 
     /// How long the cache may keep that a name is absent.
@@ -207,9 +211,7 @@ impl FileSystem {
         if now < *kernel.misses.entry(name.clone()).or_insert(now) + MISS_AGE_MIN {
             return Duration::ZERO;
         }
-        mount.lend(&mut kernel, Subject::Name(parent), thread, |kernel, until| {
-            kernel.add_name(name, until)
-        })
+        mount.lend(&mut kernel, parent, Some(name), thread)
     }
 }
 
@@ -226,16 +228,18 @@ impl Mount {
     fn may_cache_name(&self, parent: u64, name: &[u8], ino: Option<u64>) -> bool {
         let (kernel, now) = (self.kernel.borrow(), self.cluster.now());
         let is_current = |dir: &mut Node| kernel.may_cache(dir, now) && dir.find(name) == Some(ino);
-        kernel.names.len() < ENTRIES_MAX && self.with_node(parent, is_current) == Some(true)
+        kernel.names.len() < ENTRIES_MAX
+            && !kernel.removing.iter().any(|name| name.parent == parent)
+            && self.with_node(parent, is_current) == Some(true)
     }
 
-    /// Returns a timeout that ends within the lease. Unless it is zero, `record` gets that end.
+    /// Returns a timeout that ends within the lease, for a name or else for the attributes of `ino`.
     fn lend(
         &self,
         kernel: &mut KernelCache,
-        subject: Subject,
+        ino: u64,
+        name: Option<Name>,
         thread: u32,
-        record: impl FnOnce(&mut KernelCache, Instant),
     ) -> Duration {
         let now = self.cluster.now();
         let until = match self.handoff.get() {
@@ -243,18 +247,30 @@ impl Mount {
             None if mutant!(CachedPastLease) => now + Duration::from_secs(60),
             None => self.lease_until.get(),
         };
-        let is_possible = thread != 0 && now + LEASE_MARGIN < until;
-        let Some(cache) = kernel.cache.as_ref().filter(|_| is_possible) else {
+        if thread == 0 || now + LEASE_MARGIN >= until {
             return Duration::ZERO;
+        }
+        let subject = if let Some(name) = &name {
+            kernel.add_name(name.clone(), until);
+            Subject::Name(ino)
+        } else {
+            let old = kernel.attributes.entry(ino).or_insert(until);
+            *old = until.max(*old);
+            Subject::Attributes(ino)
         };
-        let (timeout, has_continued) =
-            (until.since(now) - LEASE_MARGIN, cache.watch_thread(thread));
-        let reply = Unapplied { subject, timeout, until, has_continued, was_pending: false };
+        let (timeout, names) = (until.since(now) - LEASE_MARGIN, Vec::from_iter(name));
+        let reply = Unapplied {
+            subject,
+            names,
+            timeout,
+            made: now,
+            was_pending: false,
+            is_released: false,
+        };
         if !mutant!(LookupNotAwaited) {
+            self.save_reply(thread, &reply);
             kernel.unapplied.insert(thread, reply);
         }
-        record(kernel, until);
-        let (Subject::Attributes(ino) | Subject::Name(ino)) = subject;
         kernel.replying = Some((ino, now));
         kernel.lent_until = kernel.lent_until.max(Some(until));
         self.save_kernel_cache(true);
@@ -272,13 +288,13 @@ impl Mount {
     fn forget_timed_out(&self) {
         self.poll_unapplied(|_| true);
         let (mut kernel, now) = (self.kernel.borrow_mut(), self.cluster.now());
-        let unapplied = kernel.unapplied_subjects();
+        let unapplied: BTreeSet<_> = kernel.unapplied.values().map(|reply| reply.subject).collect();
         let stays = |subject, until| now < until || unapplied.contains(&subject);
         kernel.attributes.retain(|&ino, until| stays(Subject::Attributes(ino), *until));
         kernel.names.retain(|name, cached| stays(Subject::Name(name.owner), cached.until));
         kernel.blocked.retain(|_, until| now < *until);
         kernel.inherited_until.take_if(|until| *until <= now);
-        let is_empty = kernel.attributes.is_empty() && kernel.names.is_empty();
-        self.save_kernel_cache(!is_empty || kernel.inherited_until.is_some());
+        kernel.suspects.retain(|_, until| now < *until);
+        self.save_kernel_cache(kernel.is_in_use());
     }
 }

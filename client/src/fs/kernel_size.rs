@@ -8,7 +8,7 @@
 //! `sendfile`, `splice` and page faults do not request attributes at all. For them the size is sent
 //! when a lock is granted, and polled while a file is open for reading without a capability.
 
-use super::layout::is_file;
+use super::layout::{is_directory, is_file};
 use super::names::GONE;
 use super::nodes::Node;
 use super::pages::PAGE_BYTES;
@@ -111,6 +111,10 @@ impl FileSystem {
     pub async fn attributes_for_cache(&self, ino: u64) -> Answer<FsInode> {
         let (mount, requested) = (self.mount.clone(), self.mount.cluster.now());
         let inode = self.attributes(ino).await?;
+        // Only now: names become suspect while the mount attaches again.
+        if is_directory(&inode) {
+            self.check_suspects(ino).await?;
+        }
         let may_miss = mount.with_node(ino, |node| {
             let may_miss = node.opens > 0 && node.pages.size.may_miss(inode.size, requested);
             if !may_miss {

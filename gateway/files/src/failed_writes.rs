@@ -70,11 +70,6 @@ impl KernelSizes {
         self.0.borrow().contains_key(&ino)
     }
 
-    /// Whether the kernel is known to have exactly this size.
-    pub fn is(&self, ino: u64, size: u64) -> bool {
-        self.0.borrow().get(&ino).is_some_and(|known| (known.least, known.most) == (size, size))
-    }
-
     pub fn attempt<'a>(
         &'a self,
         ino: u64,

@@ -2,8 +2,9 @@
 
 use crate::in_flight::InFlight;
 use nacre_client::fs::{FileSystem as Files, MetadataCache};
-use nacre_fuse::{Invalidator, Progress};
+use nacre_fuse::{Invalidator, has_continued};
 use std::cell::Cell;
+use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
@@ -32,6 +33,19 @@ impl Metadata {
     pub fn attach(&self, files: &Files) {
         files.set_metadata_cache(Rc::new(self.clone()), BACKOFF);
     }
+
+    /// Sends a notification about a name. Never resolves if that fails.
+    async fn notify(&self, parent: u64, name: &[u8], send: impl Future<Output = io::Result<()>>) {
+        // They may keep the directory locked for a whole outage, and a thread that waits for that
+        // lock cannot be killed.
+        self.in_flight.drain(parent).await;
+        // A rename can make a cached name longer.
+        if name.len() <= CACHED_NAME_BYTES_MAX {
+            let Err(error) = send.await else { return };
+            tracing::warn!(parent, %error, "cannot expire a name: waiting for its timeout");
+        }
+        std::future::pending().await
+    }
 }
 
 impl MetadataCache for Metadata {
@@ -41,24 +55,22 @@ impl MetadataCache for Metadata {
         }
     }
 
-    fn watch_thread(&self, thread: u32) -> Box<dyn FnMut() -> bool> {
-        let mut progress = Progress::of(thread);
-        Box::new(move || progress.has_continued())
+    fn has_continued(&self, thread: u32) -> bool {
+        has_continued(thread)
     }
 
     fn expire_name(&self, parent: u64, name: &[u8]) -> Pin<Box<dyn Future<Output = ()>>> {
-        let (Metadata { kernel, in_flight, .. }, name) = (self.clone(), name.to_vec());
-        Box::pin(async move {
-            // They may keep the directory locked for a whole outage, and a thread that waits for
-            // that lock cannot be killed.
-            in_flight.drain(parent).await;
-            // A rename can make a cached name longer.
-            if name.len() <= CACHED_NAME_BYTES_MAX {
-                let Err(error) = kernel.expire_name(parent, &name).await else { return };
-                tracing::warn!(parent, %error, "cannot expire a name: waiting for its timeout");
-            }
-            std::future::pending().await
-        })
+        let (this, name) = (self.clone(), name.to_vec());
+        Box::pin(
+            async move { this.notify(parent, &name, this.kernel.expire_name(parent, &name)).await },
+        )
+    }
+
+    fn drop_name(&self, parent: u64, name: &[u8]) -> Pin<Box<dyn Future<Output = ()>>> {
+        let (this, name) = (self.clone(), name.to_vec());
+        Box::pin(
+            async move { this.notify(parent, &name, this.kernel.drop_name(parent, &name)).await },
+        )
     }
 }
 

@@ -204,11 +204,6 @@ impl OpenFiles {
         self.inodes.borrow().contains_key(&ino)
     }
 
-    /// Whether the kernel was last given this modification time of an open file.
-    pub fn has_mtime(&self, inode: &FsInode) -> bool {
-        self.inodes.borrow().get(&inode.ino).and_then(|open| open.kernel_mtime) == Some(inode.mtime)
-    }
-
     /// Whether a program can have a writable shared mapping of the file.
     pub fn may_be_mapped(&self, ino: u64) -> bool {
         self.inodes.borrow().get(&ino).is_some_and(|inode| inode.read_write_opens > 0)

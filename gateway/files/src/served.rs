@@ -417,7 +417,7 @@ impl FileSystem for Served {
         }
         let opened = self.add_file(file).await?;
         created.announce();
-        Ok((self.new_file(caller, parent, &name, &inode), opened))
+        Ok((self.new_entry(caller, parent, &name, &inode), opened))
     }
 
     async fn temporary_file(

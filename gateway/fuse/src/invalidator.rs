@@ -85,6 +85,12 @@ impl Invalidator {
     pub async fn expire_name(&self, parent: u64, name: &[u8]) -> io::Result<()> {
         self.names.inval_entry(swap(parent, self.root), name).await
     }
+
+    /// Removes a name, so that a lookup in progress cannot give it a new timeout. Detaches the
+    /// mounts below it. Waits for all calls that have the directory locked.
+    pub async fn drop_name(&self, parent: u64, name: &[u8]) -> io::Result<()> {
+        self.names.send(notification::drop_entry(swap(parent, self.root), name)).await
+    }
 }
 
 fn invalidate(device: &OwnedFd, nodes: &[u64]) -> io::Result<()> {

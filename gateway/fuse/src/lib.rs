@@ -31,9 +31,9 @@ pub use handoff::{Handoff, RowKey};
 pub use invalidator::Invalidator;
 pub use metrics::collect_metrics;
 pub use mount::{
-    MountOptions, Unmount, is_read_only, mount, mount_file, mount_minor, mount_with_syncfs,
-    open_device, unmount, unmount_file,
+    MountOptions, Unmount, Watchdog, is_read_only, mount, mount_file, mount_minor,
+    mount_with_syncfs, open_device, unmount, unmount_file,
 };
 pub use notifier::Notifier;
-pub use progress::Progress;
+pub use progress::has_continued;
 pub use server::{Ended, Options, serve, serve_with_handoff};

@@ -3,6 +3,9 @@
 mod block;
 mod helper;
 mod table;
+mod watchdog;
+
+pub use watchdog::Watchdog;
 
 use crate::protocol::DATA_BYTES_MAX;
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, StatxFlags, open, statx};
@@ -186,7 +189,7 @@ pub fn unmount(path: &Path, how: Unmount) -> io::Result<()> {
 
 /// Ends a connection by fusectl, where each belongs to whoever mounted it.
 fn abort(mounted: &Mounted) -> io::Result<()> {
-    let file = format!("/sys/fs/fuse/connections/{}/abort", mounted.device_minor);
+    let file = format!("/sys/fs/fuse/connections/{}/abort", mounted.connection());
     std::fs::write(&file, "1")
         .map_err(|error| io::Error::new(error.kind(), format!("cannot write to {file}: {error}")))
 }

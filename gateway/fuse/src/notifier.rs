@@ -31,8 +31,8 @@ pub(crate) fn are_any_outstanding() -> bool {
 ///
 /// It holds the device open: as long as there is a notifier, the mount does not notice that nobody
 /// serves it any more. If a process is killed while the kernel waits for a page that it was to
-/// fill, it stays until the mount is taken down by force
-/// ([`Unmount::Force`](crate::Unmount::Force)) or served by a successor.
+/// fill, it stays until a [`Watchdog`](crate::Watchdog) or a forced unmount aborts the connection,
+/// or a successor serves it.
 #[derive(Clone)]
 pub struct Notifier {
     last: Arc<Last>,
@@ -98,7 +98,7 @@ impl Notifier {
         self.send(notification::store(node, offset, data)).await
     }
 
-    async fn send(&self, message: Vec<u8>) -> io::Result<()> {
+    pub(crate) async fn send(&self, message: Vec<u8>) -> io::Result<()> {
         let shared = &self.last.0;
         let (sender, receiver) = oneshot::channel();
         {

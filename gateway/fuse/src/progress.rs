@@ -1,97 +1,62 @@
 //! Whether a thread has applied the reply to its request, according to `/proc`.
 //!
-//! A reply makes its thread runnable. The thread has applied it once it sleeps again, has exited,
-//! or has used more CPU time than applying takes. Elapsed time proves nothing.
+//! A reply makes its thread runnable. Until it has applied the reply, it can also sleep
+//! uninterruptibly, for memory or for a page. Any other state shows that it has continued. Elapsed
+//! time proves nothing.
 //!
-//! The serving thread must not read a caller's `stat`. That waits for a lock which `execve` holds
-//! while it closes files, and closing a file of this mount waits for the serving thread.
+//! The serving thread must not read about a running caller itself. `stat` waits for the caller's
+//! `execve`, which may be closing a file of this mount. And if the caller exits meanwhile, even the
+//! reader of `status` is left to unmap its files, and waits for their write-back.
 
 use rustix::io::Errno;
-use std::thread::{Builder, JoinHandle};
-use std::{fs, io};
+use rustix::process::{Pid, getpriority_process};
+use std::cell::Cell;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::time::Duration;
+use std::{fs, thread};
 
-/// In ticks of 10 ms. One tick may be a rounding step.
-const USER_TICKS_MIN: u64 = 2;
-/// For threads that never leave the kernel.
-const SYSTEM_TICKS_MIN: u64 = 100;
+/// A reader that takes longer is replaced, and exits when it can.
+const READ_TIME_MAX: Duration = Duration::from_millis(100);
 
-#[derive(Clone, Copy)]
-struct Sample {
-    state: char,
-    user_ticks: u64,
-    system_ticks: u64,
+thread_local! {
+    static READER: Cell<Option<Reader>> = const { Cell::new(None) };
 }
 
-impl Sample {
-    fn read(thread: u32) -> io::Result<Sample> {
-        // `/proc/ID/stat` has the times of the whole process.
-        let stat = fs::read(format!("/proc/{thread}/task/{thread}/stat"))?;
-        Sample::parse(&String::from_utf8_lossy(&stat)).ok_or(io::ErrorKind::InvalidData.into())
-    }
-
-    fn parse(stat: &str) -> Option<Sample> {
-        let mut fields = stat.rsplit_once(") ")?.1.split(' ');
-        Some(Sample {
-            state: fields.next()?.parse().ok()?,
-            user_ticks: fields.nth(10)?.parse().ok()?,
-            system_ticks: fields.next()?.parse().ok()?,
-        })
-    }
+/// A thread that reads the states of others.
+struct Reader {
+    threads: Sender<u32>,
+    states: Receiver<Option<char>>,
 }
 
-/// Watches the [thread](crate::protocol::Caller::pid) of one reply.
-pub struct Progress {
-    thread: u32,
-    first: Option<Sample>,
-    /// Reads the next sample.
-    sampler: Option<JoinHandle<io::Result<Sample>>>,
-}
-
-impl Progress {
-    /// Reads nothing yet.
-    pub fn of(thread: u32) -> Progress {
-        Progress { thread, first: None, sampler: None }
+impl Reader {
+    fn start(read: impl Fn(u32) -> Option<char> + Send + 'static) -> Option<Reader> {
+        let ((threads, requests), (replies, states)) = (channel(), channel());
+        let run = move || requests.iter().try_for_each(|thread| replies.send(read(thread)));
+        thread::Builder::new().name("fuse-progress".into()).spawn(run).ok()?;
+        Some(Reader { threads, states })
     }
 
-    /// Whether the thread has applied the reply, which must have been sent. A thread that never
-    /// sleeps takes more than one call.
-    pub fn has_continued(&mut self) -> bool {
-        match is_runnable(self.thread) {
-            Ok(false) => true,
-            Ok(true) => self.next_sample().is_some_and(|sample| self.is_shown_by(sample)),
-            // It has exited, or `hidepid` hides it for good.
-            Err(error) => matches!(
-                Errno::from_io_error(&error),
-                Some(Errno::NOENT | Errno::SRCH | Errno::PERM | Errno::ACCESS)
-            ),
-        }
-    }
-
-    /// Returns the sample that an earlier call requested, if it is ready, and requests another.
-    fn next_sample(&mut self) -> Option<Sample> {
-        let finished = self.sampler.take_if(|sampler| sampler.is_finished());
-        if self.sampler.is_none() {
-            let (thread, builder) = (self.thread, Builder::new().name("fuse-progress".into()));
-            // After a failure, the next call tries again.
-            self.sampler = builder.spawn(move || Sample::read(thread)).ok();
-        }
-        finished?.join().ok()?.ok()
-    }
-
-    fn is_shown_by(&mut self, now: Sample) -> bool {
-        let first = self.first.get_or_insert(now);
-        now.state != 'R'
-            || now.user_ticks >= first.user_ticks + USER_TICKS_MIN
-            || now.system_ticks >= first.system_ticks + SYSTEM_TICKS_MIN
+    /// `None` if the state is unknown, as under `hidepid`.
+    fn state_of(thread: u32) -> Option<char> {
+        let reader = READER.take().or_else(|| Reader::start(state))?;
+        reader.threads.send(thread).ok()?;
+        let state = reader.states.recv_timeout(READ_TIME_MAX).ok()?;
+        READER.set(Some(reader));
+        state
     }
 }
 
-/// Unlike `stat`, `status` does not wait for an `execve`.
-fn is_runnable(thread: u32) -> io::Result<bool> {
-    let status = fs::read(format!("/proc/{thread}/task/{thread}/status"))?;
-    let status = String::from_utf8_lossy(&status);
-    let (_, state) = status.split_once("\nState:\t").ok_or(io::ErrorKind::InvalidData)?;
-    Ok(state.starts_with('R'))
+/// Whether a [thread](crate::protocol::Caller::pid) is known to have applied the replies that were
+/// sent to it.
+pub fn has_continued(thread: u32) -> bool {
+    let id = i32::try_from(thread).ok().and_then(Pid::from_raw);
+    let has_exited = getpriority_process(id) == Err(Errno::SRCH);
+    has_exited || matches!(Reader::state_of(thread), Some('S' | 'T' | 't' | 'Z' | 'X'))
+}
+
+fn state(thread: u32) -> Option<char> {
+    let status = fs::read(format!("/proc/{thread}/task/{thread}/status")).ok()?;
+    String::from_utf8_lossy(&status).split_once("\nState:\t")?.1.chars().next()
 }
 
 /// The calling thread's number in `/proc`.
@@ -101,7 +66,7 @@ pub(crate) fn own_thread() -> Option<u32> {
 
 /// Whether a thread of this process is in an uninterruptible sleep.
 pub(crate) fn is_blocked(thread: u32) -> bool {
-    Sample::read(thread).is_ok_and(|sample| sample.state == 'D')
+    state(thread) == Some('D')
 }
 
 /// Whether `/proc` belongs to this process's PID namespace.
@@ -115,23 +80,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_runnable_thread_must_use_cpu_time() {
-        let mut progress = Progress::of(7);
-        for (state, user, system, expected) in [
-            ('R', 50, 50, false),
-            ('R', 51, 149, false),
-            ('R', 52, 50, true),
-            ('R', 50, 150, true),
-            ('S', 50, 50, true),
-        ] {
-            let stat = format!("7 (a) S (b) {state} 1 7 7 0 -1 0 9 9 9 9 {user} {system} 0 0");
-            assert_eq!(progress.is_shown_by(Sample::parse(&stat).unwrap()), expected, "{stat}");
+    fn a_runnable_blocked_or_hidden_thread_has_not_continued() {
+        for state in [Some('R'), Some('D'), None] {
+            READER.set(Reader::start(move |_| state));
+            assert!(!has_continued(std::process::id()), "{state:?}");
         }
+        assert!(has_continued(i32::MAX as u32));
+        assert_eq!(state(own_thread().unwrap()), Some('R'));
     }
 
     #[test]
-    fn a_running_thread_is_awaited_and_a_missing_one_is_not() {
-        assert!(!Progress::of(own_thread().unwrap()).has_continued());
-        assert!(Progress::of(u32::MAX).has_continued());
+    fn a_reader_that_waits_for_the_serving_thread_is_abandoned() {
+        let (_reply, write_back) = channel();
+        READER.set(Reader::start(move |_| write_back.recv().ok()));
+        assert!(!has_continued(std::process::id()));
+        assert!(READER.take().is_none());
     }
 }

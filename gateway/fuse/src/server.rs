@@ -282,7 +282,9 @@ impl<F: FileSystem> Server<F> {
         };
         // I/O and releases may have waited in the kernel's background queue.
         let is_io = matches!(request.operation, Operation::Read { .. } | Operation::Write(_));
-        if !is_io && kind != Kind::Release {
+        // A security module reads a new inode's label before the kernel applies its name.
+        let may_be_label = matches!(request.operation, Operation::GetXattr { .. });
+        if !is_io && !may_be_label && kind != Kind::Release {
             self.files.thread_continued(caller);
         }
         let (server, signal) = (Rc::clone(self), Rc::new(Notify::new()));

@@ -30,7 +30,7 @@ fn is_cached(mount: &Mounted<'_>, mut call: impl FnMut() -> Result<()>) -> Resul
 }
 
 /// Repeats `stat` of these paths until the kernel has cached them.
-fn warm(mount: &Mounted<'_>, paths: &[String]) -> Result<()> {
+pub fn warm(mount: &Mounted<'_>, paths: &[String]) -> Result<()> {
     let stat = || {
         paths.iter().for_each(|path| drop(fs::symlink_metadata(mount.path(path))));
         Ok(())
@@ -153,6 +153,15 @@ fn the_root_of_a_subdirectory_mount_follows(two: &Mounted<'_>) -> Result<()> {
     part.sh("[ ! -e file ]; [ -f absent ]; [ $(stat -c %a .) = 700 ]").map(drop)
 }
 
+/// With a cache, the attributes would outlive the mount's process.
+fn the_cache_can_be_turned_off(two: &Mounted<'_>) -> Result<()> {
+    let plain = Mounted::with_credential(two.cluster, "plain", ADMIN, &["--no-metadata-cache"])?;
+    plain.sh("stat part part part")?;
+    plain.kill()?;
+    ensure!(plain.path("part").metadata().is_err(), "the kernel has cached attributes");
+    Ok(())
+}
+
 /// Threads keep lookups in flight while their names and attributes are revoked.
 fn lookups_race_with_changes(one: &Mounted<'_>, two: &Mounted<'_>) -> Result<()> {
     const ROUNDS: usize = 60;
@@ -235,6 +244,7 @@ fn cached_names_and_attributes_are_coherent() -> Result<()> {
 
         // These change the root through the second mount, which stops the first from caching in it.
         lookups_race_with_changes(one, two)?;
-        the_root_of_a_subdirectory_mount_follows(two)
+        the_root_of_a_subdirectory_mount_follows(two)?;
+        the_cache_can_be_turned_off(two)
     })
 }

@@ -9,5 +9,6 @@ mod quotas;
 mod schedules;
 mod scrub;
 mod snapshots;
+mod stalled_callers;
 mod subvolumes;
 mod write_behind;

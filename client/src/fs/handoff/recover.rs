@@ -15,10 +15,10 @@ use crate::fs::work::{WORK_AT_ONCE, Work};
 use crate::fs::{Answer, Errno, FileSystem, Mount};
 use futures_util::{StreamExt as _, stream};
 use nacre_types::mutant;
-use nacre_wire::errno::EIO;
+use nacre_wire::errno::{EBADF, EIO};
 use nacre_wire::messages::{
-    FS_PREDECESSORS_MAX, FsExtend, FsHold, FsInode, FsLook, FsLost, FsOp, FsRecall, FsRedo, FsSeen,
-    FsSync,
+    FS_PREDECESSORS_MAX, FsExtend, FsGive, FsHold, FsInode, FsLook, FsLost, FsOp, FsRecall, FsRedo,
+    FsSeen, FsSync,
 };
 use prost::Message;
 use std::collections::BTreeSet;
@@ -115,6 +115,9 @@ impl FileSystem {
             mount.kernel.borrow_mut().inherited_until =
                 Some(mount.cluster.now() + HANDOFF_TIME_MAX);
         }
+        for ((_, thread, _), row) in handoff.read(rows::UNAPPLIED)? {
+            mount.kernel.borrow_mut().restore_unapplied(thread as u32, &row);
+        }
         handoff.restore_calls()?;
         mount.restore_claims(&handoff)?;
         let mut claimed = mount.restore_files(&handoff)?;
@@ -181,8 +184,12 @@ impl FileSystem {
     async fn recover_file(&self, handoff: &Handoff, ino: u64) {
         let mount = &self.mount;
         let saved = handoff.files.borrow().get(&ino).and_then(|file| file.row.unsynced.clone());
-        if mount.confirm_claim(ino, saved.is_some()).await.is_err() {
-            return mount.drop_claim(ino);
+        match mount.confirm_claim(ino, saved.is_some()).await {
+            Ok(()) => {}
+            Err(Errno(EBADF)) => return mount.drop_claim(ino),
+            Err(_) => {
+                return mount.abandon_claim(ino, saved.is_none_or(|one| one.is_stamped)).await;
+            }
         }
         let finished = match saved.and_then(|saved| saved.removal) {
             Some(ChangeRow { start, end: u64::MAX, .. }) => {
@@ -296,6 +303,19 @@ impl Mount {
         self.with_node(ino, |node| (node.flushing, node.cutting) = (false, false));
         self.wake(ino);
         Ok(())
+    }
+
+    /// Releases a file that this instance cannot write, as with a read-only key. It reports no size,
+    /// so the server recovers the synced one. Later writes are lost, also those that were stored.
+    async fn abandon_claim(self: &Rc<Mount>, ino: u64, is_durable: bool) {
+        let Some(grant) = self.with_node(ino, |node| node.grant) else { return };
+        // The server takes the capability also if it replies with an error.
+        let give = FsGive { ino, hold: FsHold::Open as i32, written: None, grant };
+        let _ = self.ask(FsOp::Give(give)).await;
+        if !is_durable && self.dead.get().is_none() {
+            self.with_node(ino, |node| self.lose(node));
+        }
+        self.drop_claim(ino);
     }
 
     /// Gives up a file that the predecessor had released, or removed with its buffer.

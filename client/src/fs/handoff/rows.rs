@@ -21,6 +21,8 @@ pub(super) const FILES: u8 = 21;
 pub(super) const CHANGES: u8 = 22;
 /// One empty row, while the kernel may have cached names or attributes.
 pub(super) const KERNEL_CACHE: u8 = 23;
+/// By thread: an [`UnappliedRow`].
+pub(super) const UNAPPLIED: u8 = 24;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct SessionRow {
@@ -64,6 +66,9 @@ pub(super) struct Unsynced {
     /// A truncation or hole that may be half done.
     #[prost(message, optional, tag = "5")]
     pub removal: Option<ChangeRow>,
+    /// All of it is durable through a size stamp.
+    #[prost(bool, tag = "6")]
+    pub is_stamped: bool,
 }
 
 /// A write to a range or, without data, its removal. A truncation ends at `u64::MAX`.
@@ -75,6 +80,27 @@ pub(super) struct ChangeRow {
     pub end: u64,
     #[prost(bytes = "bytes", tag = "3")]
     pub data: Bytes,
+}
+
+/// A reply with a timeout that the kernel may not have applied yet.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(in crate::fs) struct UnappliedRow {
+    /// The inode whose capability covered it.
+    #[prost(uint64, tag = "1")]
+    pub ino: u64,
+    /// Otherwise it has that inode's attributes.
+    #[prost(bool, tag = "2")]
+    pub is_name: bool,
+    #[prost(message, repeated, tag = "3")]
+    pub names: Vec<NameRow>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(in crate::fs) struct NameRow {
+    #[prost(uint64, tag = "1")]
+    pub parent: u64,
+    #[prost(bytes = "vec", tag = "2")]
+    pub name: Vec<u8>,
 }
 
 #[cfg(test)]
@@ -89,10 +115,14 @@ mod tests {
         let change = ChangeRow { start: 1, end: 2, data: Bytes::from_static(b"a") };
         assert_eq!(change.encode_to_vec(), [8, 1, 16, 2, 26, 1, 97]);
         let removal = Some(ChangeRow::default());
-        let unsynced = Some(Unsynced { size: 2, safe_size: 1, mtime: 3, ctime: 4, removal });
+        let unsynced =
+            Some(Unsynced { size: 2, safe_size: 1, mtime: 3, ctime: 4, removal, is_stamped: true });
         let file = FileRow { unsynced, error: 5 };
-        assert_eq!(file.encode_to_vec(), [10, 10, 8, 2, 16, 1, 24, 6, 32, 8, 42, 0, 16, 5]);
+        assert_eq!(file.encode_to_vec(), [10, 12, 8, 2, 16, 1, 24, 6, 32, 8, 42, 0, 48, 1, 16, 5]);
         let locks = LocksRow { locks: vec![FsLock { ino: 9, ..FsLock::default() }] };
         assert_eq!(locks.encode_to_vec(), [10, 2, 8, 9]);
+        let names = vec![NameRow { parent: 1, name: b"a".into() }];
+        let reply = UnappliedRow { ino: 9, is_name: true, names };
+        assert_eq!(reply.encode_to_vec(), [8, 9, 16, 1, 26, 5, 8, 1, 18, 1, 97]);
     }
 }

@@ -2,8 +2,10 @@
 //!
 //! Attributes go at once. Expiring a name needs the lock of its directory, whose holder may be
 //! waiting for the server, and the server for this client. Such a wait ends when the name times
-//! out, counted from when the kernel is known to have applied it.
+//! out, counted from when the kernel is known to have applied it. A name that is not applied yet
+//! becomes [suspect](super::suspects).
 
+use super::suspects::RENAME_EXCHANGE;
 use super::{Cached, LEASE_MARGIN, Name, Subject};
 use crate::fs::work::Work;
 use crate::fs::{FileSystem, Mount};
@@ -16,10 +18,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// How often a revocation checks whether a reply has been applied.
-const APPLY_POLL: Duration = Duration::from_millis(1);
+pub(super) const APPLY_POLL: Duration = Duration::from_millis(1);
+/// How long after a reply it does so. Most threads need less, and a suspect name slows its directory.
+const APPLY_WAIT_MAX: Duration = Duration::from_millis(20);
 /// Longer than a process needs to stop.
 const STOP_TIME_MAX: Duration = Duration::from_secs(600);
-const RENAME_EXCHANGE: u32 = 2;
 
 impl FileSystem {
     /// Starts to revoke what is cached under an inode. For a call that has changed it, although the
@@ -65,7 +68,7 @@ impl Mount {
     /// Resolves when the kernel has no name under an inode's capability. False if it had none.
     pub(in crate::fs) async fn revoke_names(&self, ino: u64) -> bool {
         let next = || {
-            self.poll_unapplied(|subject| subject == Subject::Name(ino));
+            self.poll_unapplied(|reply| reply.subject == Subject::Name(ino));
             self.kernel.borrow().names_of(ino).next().map(|one| (one.0.clone(), *one.1))
         };
         let mut had_names = false;
@@ -75,8 +78,12 @@ impl Mount {
                 .borrow_mut()
                 .block(ino, cached.until.max(self.cluster.now() + LEASE_MARGIN));
             // The kernel revalidates a name without a lock, and would set its timeout afterwards.
-            if self.kernel.borrow().is_unapplied(Subject::Name(ino)) {
-                self.cluster.sleep(APPLY_POLL).await;
+            let unapplied = self.kernel.borrow().newest_reply(&name);
+            if let Some(made) = unapplied {
+                match self.cluster.now() < made + APPLY_WAIT_MAX {
+                    true => self.cluster.sleep(APPLY_POLL).await,
+                    false => self.make_suspect(&name),
+                }
                 continue;
             }
             self.expire(&name, cached).await;
@@ -118,7 +125,7 @@ impl Mount {
         owners.into_iter().for_each(|ino| self.start_revoking(ino));
     }
 
-    /// Resolves when the kernel has nothing. The caller keeps it from getting more.
+    /// Resolves when the kernel has only suspect names. The caller keeps it from getting more.
     pub(in crate::fs) async fn revoke_all(&self) {
         self.forget_timed_out();
         self.release_all_attributes();
@@ -175,6 +182,9 @@ impl Mount {
                     self.revoke_attributes(inode.ino);
                 }
             });
+        }
+        if let (FsOp::Rename(rename), 0, false) = (op, reply.errno, is_abandoned) {
+            self.rename_suspects(rename, reply);
         }
         let mut kernel = self.kernel.borrow_mut();
         let name = |owner: u64, at: &FsName| Name::new(owner, at.parent, &at.name);

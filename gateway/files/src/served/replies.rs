@@ -1,7 +1,6 @@
 //! Replies with names and attributes, and how long the kernel may cache each.
 //!
-//! Of an inode that the kernel has, only the attributes of a `GETATTR` are cached: every kernel
-//! orders those against an invalidation.
+//! Only the attributes of a `GETATTR` are cached: every kernel orders those against an invalidation.
 
 use super::Served;
 use crate::attributes::{entry, stat};
@@ -61,16 +60,6 @@ impl Served {
         entry
     }
 
-    /// The reply to a `CREATE`, after which the kernel checks permissions.
-    pub(super) fn new_file(&self, by: Caller, parent: u64, name: &[u8], inode: &FsInode) -> Entry {
-        let is_new_to_kernel = !self.sizes.contains(inode.ino);
-        let mut entry = self.new_entry(by, parent, name, inode);
-        if is_new_to_kernel {
-            entry.attributes_valid = self.files().new_file_timeout(inode, by.pid);
-        }
-        entry
-    }
-
     /// The reply to a lookup.
     pub(super) fn found(
         &self,
@@ -79,12 +68,12 @@ impl Served {
         name: &[u8],
         inode: Option<FsInode>,
     ) -> Found {
+        if let Some(inode) = &inode {
+            self.files().name_found(parent, name, inode);
+        }
         let may_cache = name.len() <= CACHED_NAME_BYTES_MAX && !matches!(name, b"." | b"..");
         let valid = match &inode {
             _ if !may_cache => Duration::ZERO,
-            // The thread would sleep on locked pages before it applies the name, and so seem to have
-            // continued.
-            Some(inode) if self.drops_open_pages(inode) => Duration::ZERO,
             Some(inode) => self.files().name_timeout(parent, name, inode, caller.pid),
             None if self.metadata.get().is_some_and(|cache| cache.has_whiteouts.get()) => {
                 Duration::ZERO
@@ -95,12 +84,6 @@ impl Served {
             Some(inode) => Entry { entry_valid: valid, ..self.entry(&inode) }.into(),
             None => Found::Nothing { valid },
         }
-    }
-
-    /// Whether these attributes make the kernel drop the pages of an open file.
-    fn drops_open_pages(&self, inode: &FsInode) -> bool {
-        let is_known = || self.open_files.has_mtime(inode) && self.sizes.is(inode.ino, inode.size);
-        self.open_files.is_open(inode.ino) && !is_known()
     }
 
     pub(super) fn stat(&self, inode: &FsInode) -> Stat {

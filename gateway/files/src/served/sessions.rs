@@ -86,7 +86,8 @@ impl Served {
         if let Some(metadata) = self.metadata.get() {
             metadata.attach(&files);
         }
-        let lost = self.files.replace(files).unsynced();
+        let former = self.files.replace(files);
+        let lost = former.unsynced();
         // The root stands for all there is.
         self.losses.borrow_mut().extend(lost.into_iter().flat_map(|ino| [ino, self.root]));
         self.directories.forget_all();
@@ -94,6 +95,7 @@ impl Served {
         self.open_files.add_lost(&handles);
         self.save(|saved| saved.add_lost_handles(&handles));
         self.save(|saved| saved.begin_session(&self.files(), &self.losses.borrow()));
+        self.files().inherit_replies(&former);
     }
 
     /// Fails once for an inode that may have lost changes with a former session.

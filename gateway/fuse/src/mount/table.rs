@@ -9,10 +9,17 @@ use std::path::Path;
 pub(super) struct Mounted {
     pub kind: String,
     pub source: String,
-    /// By it fusectl calls a connection.
+    pub device_major: u32,
     pub device_minor: u32,
     /// Of the file system, not only of this bind mount.
     pub is_read_only: bool,
+}
+
+impl Mounted {
+    /// The name of its connection in fusectl: the device number in the kernel's own form.
+    pub fn connection(&self) -> u32 {
+        self.device_major << 20 | self.device_minor
+    }
 }
 
 /// The uppermost mount on exactly this path.
@@ -32,10 +39,10 @@ fn uppermost(table: &[u8], path: &Path) -> Option<Mounted> {
         fields.find(|field| *field == b"-")?;
         let text = |field| unescaped(field).to_string_lossy().into_owned();
         let (kind, source) = (text(fields.next()?), text(fields.next()?));
-        let minor = device.split(|byte| *byte == b':').next_back()?;
-        let device_minor = str::from_utf8(minor).ok()?.parse().ok()?;
+        let (major, minor) = str::from_utf8(device).ok()?.split_once(':')?;
+        let (device_major, device_minor) = (major.parse().ok()?, minor.parse().ok()?);
         let is_read_only = text(fields.next()?).split(',').next() == Some("ro");
-        Some(Mounted { kind, source, device_minor, is_read_only })
+        Some(Mounted { kind, source, device_major, device_minor, is_read_only })
     })
 }
 
@@ -72,6 +79,7 @@ mod tests {
         let mounted = Mounted {
             kind: "fuse.nacre".into(),
             source: "my files".into(),
+            device_major: 0,
             device_minor: 52,
             is_read_only: true,
         };

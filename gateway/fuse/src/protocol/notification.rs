@@ -41,10 +41,19 @@ pub fn store(node: u64, offset: u64, data: &[u8]) -> Vec<u8> {
 pub fn inval_entry(parent: u64, name: &[u8]) -> Vec<u8> {
     /// Linux 6.2: what is mounted below the name stays. Older kernels know no such flag.
     const EXPIRE_ONLY: u32 = 1;
+    entry(parent, name, EXPIRE_ONLY)
+}
+
+/// Removes a name from the kernel's cache, and detaches what is mounted below it.
+pub fn drop_entry(parent: u64, name: &[u8]) -> Vec<u8> {
+    entry(parent, name, 0)
+}
+
+fn entry(parent: u64, name: &[u8], flags: u32) -> Vec<u8> {
     let mut message = notification(3, 16 + name.len() + 1);
     message.put_u64_ne(parent);
     message.put_u32_ne(name.len() as u32);
-    message.put_u32_ne(EXPIRE_ONLY);
+    message.put_u32_ne(flags);
     message.put_slice(name);
     message.put_u8(0);
     message

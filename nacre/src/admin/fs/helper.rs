@@ -82,6 +82,7 @@ fn translate(arguments: &[String]) -> anyhow::Result<Option<Vec<String>>> {
             None if option == "ro" => after.push("--read-only"),
             None if option == "dirsync" => after.push("--dirsync"),
             None if option == "write_behind" => after.push("--write-behind"),
+            None if option == "no_metadata_cache" => after.push("--no-metadata-cache"),
             None if option == "noexec" => after.push("--noexec"),
             None if option == "nosuid" => after.push("--nosuid"),
             None if option == "nodev" => after.push("--nodev"),
@@ -92,7 +93,7 @@ fn translate(arguments: &[String]) -> anyhow::Result<Option<Vec<String>>> {
             _ => bail!(
                 "'{option}' is not a Nacre mount option: the options are credential=FILE, \
                  subvolume=NAME, path=/SUB/DIR, log=FILE, timeout=SECONDS, ro, noexec, dirsync, \
-                 write_behind and suid_dev"
+                 write_behind, no_metadata_cache and suid_dev"
             ),
         }
     }

@@ -15,8 +15,8 @@ use nacre_client::fs::layout::{ROOT, is_directory};
 use nacre_client::fs::{Errno, FileSystem};
 use nacre_files::{Pages, Served};
 use nacre_fuse::{
-    Ended, Invalidator, MountOptions, Notifier, Options, Unmount, is_read_only, mount_with_syncfs,
-    serve, unmount,
+    Ended, Invalidator, MountOptions, Notifier, Options, Unmount, Watchdog, is_read_only,
+    mount_with_syncfs, serve, unmount,
 };
 use nacre_runtime::driver::block_on;
 use nacre_volumes::fs_session::{FsSession, FsTarget};
@@ -55,10 +55,13 @@ pub struct MountArgs {
     /// ms later.
     #[arg(long)]
     dirsync: bool,
-    /// Return from creations, removals and attribute changes before the metadata server has them.
+    /// Return from creations, removals, attribute changes and close(2) before they are stored.
     /// If the mount's process is killed, its last changes since a sync are lost.
     #[arg(long, conflicts_with_all = ["dirsync", "subvolume"])]
     write_behind: bool,
+    /// Do not let the kernel cache names, attributes and listings. Repeated lookups are much slower.
+    #[arg(long)]
+    no_metadata_cache: bool,
     /// Honour setuid and setgid bits and device files. The default is nosuid,nodev.
     #[arg(long)]
     suid_dev: bool,
@@ -152,7 +155,14 @@ impl MountArgs {
                 mounted.with_context(|| format!("cannot mount on {}", self.dir.display()))?;
             let pages = Rc::new(Pages(Notifier::new(device.as_fd())?));
             session.files.set_page_cache(pages.clone());
+            let watchdog = Watchdog::start(&self.dir);
             tell_mounted()?;
+            if let Err(error) = &watchdog {
+                tracing::warn!(
+                    "cannot start the watchdog, which needs /bin/sh and fusectl: {error}. If this \
+                     process is killed, it may hang until 'nacre fs umount --force'"
+                );
+            }
             let dir = self.dir.clone();
             spawn_local(async move {
                 stop.await;
@@ -166,7 +176,9 @@ impl MountArgs {
             });
             let served = Rc::new(Served::subdirectory(session.files.clone(), root));
             let names = Notifier::new(device.as_fd())?;
-            if let Some(kernel) = Invalidator::new(device.as_fd(), names, root)? {
+            if !self.no_metadata_cache
+                && let Some(kernel) = Invalidator::new(device.as_fd(), names, root)?
+            {
                 served.cache_metadata(kernel);
             }
             let never = std::future::pending();
