@@ -152,8 +152,6 @@ impl Pg {
                 self.peering.blocking = prior.blocking;
                 return self.enter(ctx, State::Down { blocked_by: prior.blocked_by });
             }
-        } else if !self.info.exists && self.has_heard_newest_copy(ctx) {
-            self.past_known = true;
         } else {
             // Every OSD that could know more has said that it does not.
             if !self.info.exists {
@@ -168,15 +166,6 @@ impl Pg {
             self.persist_everything(ctx);
         }
         self.choose(ctx);
-    }
-
-    /// After a discovery that found only copies which missed maps: whether no newer one can have
-    /// been wiped, because every store was there when the newest of them started.
-    fn has_heard_newest_copy(&self, ctx: &PgContext<'_>) -> bool {
-        let witnesses = self.peers.values().map(|peer| Witness::of(&peer.info, peer.store_since));
-        let started = witnesses.clone().map(|witness| witness.started).max().unwrap_or_default();
-        let mut stores = witnesses.map(|witness| witness.store_since).chain([ctx.store_since]);
-        started > Epoch::ZERO && stores.all(|since| since <= started)
     }
 
     /// Active: a copy that is no member makes itself known. It goes once nobody needs it.

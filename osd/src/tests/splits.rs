@@ -107,8 +107,9 @@ fn children_wait_for_the_only_copy_which_missed_the_maps_of_several_splits() {
     let holder = world.mon.map.pg(PG).unwrap().acting[0];
     world.kill(holder.0);
     world.mon.mark_down(holder);
+    world.mon.set_in(holder, false);
     for more in [2, 1, 9] {
-        split(&mut world, more, true);
+        split(&mut world, more, false);
         world.run(2000);
     }
     let running = world.slots.iter().filter_map(|slot| slot.osd.as_ref());
