@@ -262,6 +262,7 @@ fn way(bug: Mutant) -> Way {
         Mutant::StampCrossesReport => Way::Probe(files::stamps::report_crosses_stamp),
         Mutant::StampInSnapshot => Way::Probe(files::stamps::sync_during_snapshot),
         Mutant::StampAbandoned => Way::Probe(files::stamps::successor_is_read_only),
+        Mutant::FsmapNotSought => Way::Probe(files::monitor_fails_with_server),
         Mutant::CloseOutlastsSync => Way::Probe(files::closes_do_not_wait),
         Mutant::StampPunched => Way::Probe(files::stamps::punch_keeps_synced_size),
         Mutant::ReaderOverlooked => Way::Probe(buckets::long_download),

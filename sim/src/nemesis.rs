@@ -16,10 +16,12 @@ pub mod files;
 mod lies;
 mod links;
 mod operators;
+mod splits;
 
 use crate::cluster::SimCluster;
 use crate::network::NodeId;
 use crate::run;
+use nacre_admin::growth::{OsdDrain, OsdReplace, OsdUndrain};
 use nacre_admin::{Command as _, osd};
 use nacre_client::ErrorCode;
 use nacre_types::{Instant, Rng};
@@ -46,6 +48,7 @@ pub struct Nemesis {
     /// OSDs that are lost and still in the map.
     gone: Vec<usize>,
     operators: operators::Operators,
+    splits: splits::Splits,
     /// More than the first fault at a time: mark of what began last.
     load: u64,
 }
@@ -104,6 +107,7 @@ impl Nemesis {
             flaky: None,
             gone: Vec::new(),
             operators: operators::Operators::default(),
+            splits: splits::Splits::new(cluster.world.options.seed),
             load: 0,
         };
         nemesis.prepare(cluster);
@@ -133,6 +137,7 @@ impl Nemesis {
         self.finish_replacing(cluster);
         self.finish_mons(cluster);
         self.tend_lie(cluster);
+        self.tend_splits(cluster);
         if now >= self.next_at {
             self.plan(cluster);
             if !self.is_held(now) {
@@ -167,6 +172,9 @@ impl Nemesis {
         let ids: Vec<usize> = cluster.osds.iter().copied().collect();
         for &id in &ids {
             run::ask(cluster, osd::Reweight { id: word(id), weight: 1.0 })?;
+            if is_drained_for_out(cluster, id) {
+                run::ask(cluster, OsdUndrain { ids: vec![word(id)] })?;
+            }
         }
         Ok(())
     }
@@ -178,7 +186,8 @@ impl Nemesis {
         self.replaced += 1;
         let uuid = format!("00000000-0000-4000-9000-{:012}", self.replaced);
         let number = Rc::new(Cell::new(None));
-        let (result, new) = (number.clone(), osd::New { uuid: uuid.clone(), id: None });
+        let keeps_number = !keep && self.replaced % 2 == cluster.world.options.seed % 2;
+        let (result, mut new) = (number.clone(), osd::New { uuid: uuid.clone(), id: None });
         let away = match keep {
             true => osd::Lost { id: word(at), yes: true }.to_json(),
             false => osd::Rm { ids: vec![word(at)], force: true }.to_json(),
@@ -187,7 +196,19 @@ impl Nemesis {
             self.gone.push(at);
         }
         cluster.as_admin(move |handle| async move {
-            for order in [osd::Down { ids: vec![word(at)] }.to_json(), away] {
+            let down = osd::Down { ids: vec![word(at)] };
+            let mut orders = vec![down.to_json(), away];
+            // Other faults can make the monitors refuse for long. The OSD is then removed.
+            for _ in 0..if keeps_number { 10 } else { 0 } {
+                let _ = handle.ask(&down).await;
+                if handle.ask(&OsdReplace { id: word(at) }).await.is_ok() {
+                    nacre_types::reached("operator: a disk replaced under its number");
+                    (new.id, orders) = (Some(word(at)), Vec::new());
+                    break;
+                }
+                handle.sleep(Duration::from_millis(500)).await;
+            }
+            for order in orders {
                 loop {
                     match handle.command(order.as_str(), "").await {
                         Ok(_) => break,
@@ -297,7 +318,10 @@ impl Nemesis {
                 let at =
                     *self.rng.pick(&cluster.osds.iter().copied().collect::<Vec<_>>()).unwrap_or(&0);
                 cluster.world.mark("fault: reweight");
+                let drains = is_drained_for_out(cluster, at);
                 match self.rng.below(4) {
+                    0 if drains => self.order(cluster, OsdDrain { ids: vec![word(at)] }),
+                    1 if drains => self.order(cluster, OsdUndrain { ids: vec![word(at)] }),
                     0 => self.order(cluster, osd::Out { ids: vec![word(at)] }),
                     1 => self.order(cluster, osd::In { ids: vec![word(at)] }),
                     2 => self.order(cluster, osd::Reweight { id: word(at), weight: 1.0 }),
@@ -371,7 +395,10 @@ impl Nemesis {
 
     fn end(&mut self, cluster: &mut SimCluster, end: End) {
         match end {
-            End::StartOsd(at) => cluster.start_osd(at),
+            End::StartOsd(at) => {
+                cluster.start_osd(at);
+                self.skip_maps_of_splits(cluster, at);
+            }
             End::StartMon(at) => cluster.start_mon(at),
             End::Heal => {
                 cluster.world.trace.note(cluster.world.now, format_args!("network heals"));
@@ -448,4 +475,10 @@ impl Nemesis {
         }
         cluster.world.take_network_events();
     }
+}
+
+/// The fault `reweight` drains every third OSD instead of marking it out.
+fn is_drained_for_out(cluster: &SimCluster, osd: usize) -> bool {
+    let options = &cluster.world.options;
+    options.faults.reweight && !options.upgrade && options.seed % 3 == osd as u64 % 3
 }

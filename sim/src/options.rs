@@ -75,6 +75,10 @@ pub struct Faults {
     pub transient: bool,
     /// Somebody with a certificate and few rights sends anything the wire can carry.
     pub hostile: bool,
+    /// Pools get more PGs.
+    pub split: bool,
+    /// Weight changes are planned, applied and reverted.
+    pub plans: bool,
 }
 
 /// What clients do.
@@ -181,6 +185,10 @@ pub struct Options {
     pub lag_max: u64,
     /// The cluster begins at the first level, and is upgraded during the safety phase.
     pub upgrade: bool,
+    /// The cluster goes from one host to five and back. This sets its shape, load and faults.
+    pub growth: bool,
+    /// Planned changes of placement are measured first. This sets the shape, load and faults.
+    pub movement: bool,
     pub plant: Plant,
     pub work: Work,
     /// Bytes of every OSD's disk.
@@ -213,7 +221,7 @@ impl Faults {
         self.named_mut().into_iter().map(|(name, on)| (name, *on)).collect()
     }
 
-    fn named_mut(&mut self) -> [(&'static str, &mut bool); 30] {
+    fn named_mut(&mut self) -> [(&'static str, &mut bool); 32] {
         [
             ("crash", &mut self.crash),
             ("power", &mut self.power),
@@ -245,6 +253,8 @@ impl Faults {
             ("lie", &mut self.lie),
             ("transient", &mut self.transient),
             ("hostile", &mut self.hostile),
+            ("split", &mut self.split),
+            ("plans", &mut self.plans),
         ]
     }
 }
@@ -368,6 +378,8 @@ impl Options {
             log_entries: *rng.pick(&[12, 100, 1000]).expect("not empty"),
             lag_max: 16,
             upgrade: false,
+            growth: false,
+            movement: false,
             plant: Plant::Nothing,
             work: Work::REGISTERS,
             disk_bytes: 64 << 20,
@@ -387,6 +399,8 @@ impl Options {
         let work = Work { buckets: rng.chance(1, 4), groups: rng.chance(1, 5), ..work };
         let work = Work { lifecycle: rng.chance(1, 8), quotas: rng.chance(1, 8), ..work };
         let work = Work { subvolumes: rng.chance(1, 8), ..work };
+        let faults = Faults { split: rng.chance(1, 4), ..faults };
+        let faults = Faults { plans: rng.chance(1, 6) && !faults.full, ..faults };
         Options { faults, work, lag_max, ..swarm }.within_budget()
     }
 
@@ -440,6 +454,12 @@ impl Options {
     /// The same, less what would break the fault budget: what spoils a copy needs a second
     /// acknowledged one, and a pool that loses whole disks does not also have a spoilt one.
     pub fn within_budget(mut self) -> Options {
+        if self.growth {
+            self = crate::growth::shape(self);
+        }
+        if self.movement {
+            self = crate::movement::shape(self);
+        }
         let spoils = self.faults.spoils();
         if spoils {
             self.faults.replace = false;
@@ -481,6 +501,8 @@ impl Options {
             "log_entries" => self.log_entries = number()? as usize,
             "lag_max" => self.lag_max = number()?,
             "upgrade" => self.upgrade = number()? != 0,
+            "growth" => self.growth = number()? != 0,
+            "movement" => self.movement = number()? != 0,
             "safety" => self.safety = Duration::from_secs(number()?),
             "think" => self.think = Duration::from_millis(number()?.max(1)),
             "fault_interval" => self.fault_interval = Duration::from_millis(number()?.max(1)),

@@ -107,6 +107,7 @@ pub fn run(options: Options, print: bool) -> Outcome {
 
 fn phases(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
     start(cluster)?;
+    crate::movement::measure(cluster)?;
     let volumes = subvolumes::begin(cluster)?;
     safety(cluster, history)?;
     lock_out(cluster)?;
@@ -224,7 +225,7 @@ fn wait_healthy(
         let status = ask(cluster, Status {})?;
         let pgs = ask(cluster, pg::Ls::default())?.pg_stats;
         // Reports lag behind: what the machines themselves say counts too.
-        if healthy(&status, &pgs) && cluster.is_clean() {
+        if healthy(&status, &pgs) && cluster.is_clean() && checkers::splits::are_done(cluster) {
             return Ok(());
         }
         if cluster.world.now >= until {
@@ -309,8 +310,14 @@ fn safety(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
         shift.begin(cluster, 0, async |worker| drop(groups::write(worker).await));
         shift.begin(cluster, options.clients - 1, groups::take);
     }
+    if options.faults.plans {
+        shift.begin(cluster, 0, |worker| crate::movement::churn(worker, options.clone()));
+    }
     spawn_more(cluster, &shift);
     cluster.mounts().for_each(|mount| spawn_files(cluster, &shift, mount));
+    if options.growth {
+        return crate::growth::run(cluster, until);
+    }
     let mut trouble = options.work.has_file_system().then(|| FileTrouble::new(options.seed));
     let mut nemesis = Nemesis::new(cluster);
     let mut upgrade = options.upgrade.then(|| Upgrade::new(cluster));

@@ -113,6 +113,7 @@ const QUICK: &[&str] = &[
     "stamp-in-snapshot",
     "stamp-punched",
     "stamp-abandoned",
+    "fsmap-not-sought",
     "close-outlasts-sync",
     "commit-before-flush",
     "checkpoint-early",

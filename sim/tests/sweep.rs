@@ -130,6 +130,8 @@ fn seeds_that_once_failed() {
                 options.faults = Faults::parse(faults.unwrap_or_default()).expect("faults by name")
             }
         }
+        // A line that needs splits names them in a setting.
+        options.faults.split = false;
         for setting in words.take_while(|word| word.contains('=')) {
             options.set(setting).expect("a setting");
         }

@@ -110,7 +110,7 @@ pub fn audit(cluster: &mut SimCluster) -> Result<(), String> {
             log.is_prefix_of(primary, *pg)?;
         }
     }
-    Ok(())
+    super::splits::check(cluster)
 }
 
 fn bound(who: &str, what: &str, count: usize, most: usize) -> Result<(), String> {
