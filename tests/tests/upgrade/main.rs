@@ -5,5 +5,6 @@ mod load;
 mod mixed;
 mod rolling;
 mod schema;
+mod split;
 mod stored;
 mod surface;

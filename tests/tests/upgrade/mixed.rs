@@ -24,7 +24,7 @@ const ORDERS: [[&str; 3]; 6] = [
 ];
 
 /// A command of `program`, which may be another one than the cluster's.
-fn command(cluster: &Cluster, program: &Path, line: &str) -> Command {
+pub fn command(cluster: &Cluster, program: &Path, line: &str) -> Command {
     let mut command = Command::new(program);
     command.args(line.split(' ')).env("NACRE_CLUSTER", cluster.dir().join("admin.nacre"));
     command.current_dir(cluster.path(""));
@@ -36,7 +36,7 @@ fn start(cluster: &Cluster, program: &Path, daemon: &str) -> Command {
 }
 
 /// Kills every daemon in turn, and starts it again as `program`.
-fn replace(
+pub fn replace(
     cluster: &Cluster,
     order: [&str; 3],
     program: &Path,
@@ -72,7 +72,10 @@ fn old_clients_work_through(orders: &[[&str; 3]]) -> Result<()> {
         replace(&cluster, order, &old.program, &progress)?;
         says(&fails(&mut command(&cluster, &new, "upgrade finish"))?, &["level 1", "install"])?;
     }
+    says(&fails(&mut command(&cluster, &new, "osd out 0 --plan"))?, &["too old"])?;
     replace(&cluster, ["mon", "none", "none"], &new, &progress)?;
+    says(&fails(&mut command(&cluster, &new, "osd out 0 --plan"))?, &["upgrade finish"])?;
+    assert_eq!(cluster.json(&["osd", "dump"])?["osds"][0]["in"], 1);
     let refused = fails(&mut command(&cluster, &new, "upgrade finish"))?;
     says(&refused, &["osd.0 runs 0.1.0", "mds.a", "install Nacre 0.2.0"])?;
     replace(&cluster, ["osd", "mds", "none"], &new, &progress)?;
