@@ -7,6 +7,7 @@
 //!
 //! [`plan`] is pure, and serves both prediction and execution.
 
+mod density;
 mod goals;
 mod model;
 pub(crate) mod offline;
@@ -24,6 +25,7 @@ mod trigger;
 mod usage;
 pub(crate) mod user_upmaps;
 
+pub(crate) use density::Densities;
 pub(crate) use planner::plan;
 pub(crate) use records::{Drain, Hold, UserUpmap};
 pub(crate) use usage::Usage;
@@ -39,6 +41,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use trigger::Trigger;
 
+/// How often the densities of pools are compared with the reports.
+const DENSITY_PERIOD: Duration = Duration::from_secs(5);
 /// How often a review is tried while a weight change waits for statistics.
 const RETRY_PERIOD: Duration = Duration::from_secs(2);
 
@@ -78,19 +82,20 @@ fn setting(state: &Service, name: &str) -> u64 {
     mon_number(&state.config, &EntityName::Mon(String::new()), name)
 }
 
-/// The balancer's timer during one leadership.
+/// The balancer's timers during one leadership.
 pub(crate) struct Balancer {
     /// When it last planned or started a move.
     active_at: Instant,
+    densities_at: Instant,
 }
 
 impl Balancer {
     pub fn new(now: Instant) -> Balancer {
-        Balancer { active_at: now }
+        Balancer { active_at: now, densities_at: now }
     }
 
     /// Completes a draft, after all its other changes. `is_tick`: periodic work is due.
-    pub fn run(&mut self, draft: &mut Draft<'_>, memory: &Memory, now: Instant, is_tick: bool) {
+    pub fn run(&mut self, draft: &mut Draft<'_>, memory: &mut Memory, now: Instant, is_tick: bool) {
         if draft.flags().level() == Level::FIRST {
             return;
         }
@@ -99,6 +104,12 @@ impl Balancer {
             return user_upmaps::adopt(draft);
         }
         records::follow_map(draft);
+        // Not beside a change, which must move what was predicted for it.
+        if is_tick && draft.is_empty() && now.since(self.densities_at) >= DENSITY_PERIOD {
+            self.densities_at = now;
+            density::update(&state.osdmap, memory, now);
+        }
+        let memory = &*memory;
         let usage = || Usage::new(&state.osdmap, memory, now);
         if Trigger::of(draft).is_some() {
             let usage = usage();
@@ -139,7 +150,12 @@ fn review(draft: &mut Draft<'_>, usage: &Usage<'_>) {
     {
         draft.set_record::<Hold>(0, None);
     }
-    if release::paused_by(draft.flags()).is_none() && usage.is_complete() && !usage.is_copying() {
+    // A queue that advances stays as it was predicted.
+    let is_busy = usage.is_any_in_state(&["backfilling", "recovering"])
+        || (queued(draft.state).next().is_some()
+            && release::Traffic::of(&draft.state.osdmap, usage).pgs > 0
+            && !usage.is_any_in_state(&["backfill_toofull"]));
+    if release::paused_by(draft.flags()).is_none() && usage.is_complete() && !is_busy {
         planner::plan_for(draft, usage, Trigger::Review).write(draft);
     }
 }

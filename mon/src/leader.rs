@@ -299,7 +299,7 @@ impl Leader {
                 &context.context(&self.memory, context.me, None),
             );
         }
-        self.balancer.run(&mut draft, &self.memory, context.now, upkeep);
+        self.balancer.run(&mut draft, &mut self.memory, context.now, upkeep);
         self.batch_at = (!self.queue.is_empty()).then_some(context.now);
         if draft.is_empty() {
             // Nothing to agree on: repeats of what is so already.

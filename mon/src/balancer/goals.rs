@@ -16,7 +16,7 @@ const BISECTIONS: usize = 48;
 pub(super) fn shares(
     demands: &[(&Rule, f64)],
     fixed: &[f64],
-    is_draining: impl Fn(OsdId) -> bool,
+    has_no_share: impl Fn(OsdId) -> bool,
 ) -> Vec<Vec<f64>> {
     let mut shares = vec![vec![0.0; fixed.len()]; demands.len()];
     let mut loads = fixed.to_vec();
@@ -25,7 +25,7 @@ pub(super) fn shares(
         for (&(rule, load), share) in demands.iter().zip(&mut shares).filter(|(one, _)| one.1 > 0.0)
         {
             let mut domains: BTreeMap<i32, Vec<Vessel>> = BTreeMap::new();
-            for (osd, leaf) in rule.leaves().filter(|&(osd, _)| !is_draining(osd)) {
+            for (osd, leaf) in rule.leaves().filter(|&(osd, _)| !has_no_share(osd)) {
                 let at = osd.0 as usize;
                 let vessel = Vessel { at, weight: leaf.weight, base: loads[at] - share[at] };
                 domains.entry(leaf.domain).or_default().push(vessel);

@@ -90,7 +90,10 @@ impl<'a> Model<'a> {
             pg.holders.iter().for_each(|osd| osds[osd.0 as usize].room += pg.bytes);
             pg.members.iter().for_each(|osd| charge(&mut osds[osd.0 as usize], at, pg));
         }
-        let mut fractions = goals::shares(&demands, &fixed, |osd| osds[osd.0 as usize].is_draining);
+        // A share that its OSD cannot take would make all others look too full.
+        let has_no_share = |osd: &Osd| osd.is_draining || (!osd.is_up && osd.pgs.is_empty());
+        let mut fractions =
+            goals::shares(&demands, &fixed, |id| has_no_share(&osds[id.0 as usize]));
         for (at, osd) in osds.iter_mut().enumerate() {
             let shares: f64 = fractions.iter().map(|share| share[at]).sum();
             osd.goal = (fixed[at] + shares).max(GOAL_MIN);

@@ -52,6 +52,7 @@ impl OfflineBalancer {
                 state: "active+clean".into(),
                 acting: place.up.iter().map(|osd| osd.0).collect(),
                 bytes: bytes(pg),
+                reported_epoch: map.epoch().0,
                 ..PgStat::default()
             });
         }
@@ -76,7 +77,7 @@ impl OfflineBalancer {
     pub(super) fn commit(&mut self, change: impl FnOnce(&mut Draft<'_>)) {
         let mut draft = Draft::new(&self.state, self.now.since(Instant::ZERO).as_millis() as u64);
         change(&mut draft);
-        self.balancer.run(&mut draft, &self.memory, self.now, true);
+        self.balancer.run(&mut draft, &mut self.memory, self.now, true);
         if !draft.is_empty() {
             let batch = draft.finish(0).encode_to_vec();
             self.state.apply(&batch).expect("the batch was made for this state");

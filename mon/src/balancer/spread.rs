@@ -11,6 +11,8 @@ use std::collections::{BTreeSet, BinaryHeap};
 const MARGIN: f64 = 1.1;
 /// OSDs that are tried as the other end of a move.
 const PARTNERS_MAX: usize = 64;
+/// Pairs of PGs that are tried for one swap.
+const PAIRS_MAX: usize = 20_000;
 /// How often OSDs that found no move try again after others have moved.
 const ROUNDS_MAX: usize = 16;
 /// An OSD gets no PG of a pool of which it has more than this many times its share, plus one.
@@ -48,10 +50,57 @@ impl Model<'_> {
                     has_moved = true;
                 }
             }
-            if !has_moved {
+            if !(has_moved || (matches!(scope, Scope::All) && self.swap_round(tolerance))) {
                 return;
             }
         }
+    }
+
+    /// Lets each OSD that is still too full exchange a PG for a smaller one. False if none can.
+    fn swap_round(&mut self, tolerance: f64) -> bool {
+        let mut has_swapped = false;
+        for from in Vec::from_iter(self.fullest_first()) {
+            if self.osd(from).ratio(0.0) > 1.0 + tolerance
+                && self.takes_part(from)
+                && let Some((large, small, to)) = self.best_swap(from, tolerance)
+            {
+                for (at, from, to) in [(large, from, to), (small, to, from)] {
+                    self.remove(at, from);
+                    self.add(at, to);
+                }
+                has_swapped = true;
+            }
+        }
+        has_swapped
+    }
+
+    /// A swap copies two PGs, so it must gain a third of the tolerance.
+    fn best_swap(&self, from: OsdId, tolerance: f64) -> Option<(usize, usize, OsdId)> {
+        let source = self.osd(from);
+        let movable = |from: OsdId, to: OsdId| {
+            self.osd(from).pgs.iter().copied().filter(move |&at| {
+                let pg = &self.pgs[at];
+                pg.freedom == Freedom::Spread
+                    && pg.bytes <= self.osd(to).room
+                    && self.rules[pg.rule].admits(&pg.members, Some(from), to)
+            })
+        };
+        let partners = self.fullest_first().rev().filter(|&to| self.are_partners(from, to));
+        let pairs = partners.take(PARTNERS_MAX).flat_map(|to| {
+            movable(from, to)
+                .flat_map(move |large| movable(to, from).map(move |small| (large, small, to)))
+        });
+        let fuller = |&(large, small, to): &(usize, usize, OsdId)| {
+            let difference = self.pgs[large].load - self.pgs[small].load;
+            source.ratio(-difference).max(self.osd(to).ratio(difference))
+        };
+        let best = pairs.take(PAIRS_MAX).min_by_key(|swap| fuller(swap).to_bits());
+        best.filter(|swap| fuller(swap) < source.ratio(0.0) - tolerance / 3.0)
+    }
+
+    fn are_partners(&self, osd: OsdId, other: OsdId) -> bool {
+        self.takes_part(other)
+            && self.rules.iter().any(|rule| rule.leaf(osd).and(rule.leaf(other)).is_some())
     }
 
     fn takes_part(&self, osd: OsdId) -> bool {
@@ -72,8 +121,7 @@ impl Model<'_> {
         scope: Scope<'_>,
     ) -> Option<(usize, OsdId, OsdId)> {
         let is_partner = |&other: &OsdId| {
-            self.takes_part(other)
-                && self.rules.iter().any(|rule| rule.leaf(osd).and(rule.leaf(other)).is_some())
+            self.are_partners(osd, other)
                 && !matches!(scope, Scope::Around(osds) if !osds.contains(&osd) && !osds.contains(&other))
         };
         let between = |from, to| Some((self.best_pg(from, to, tolerance, scope)?, from, to));

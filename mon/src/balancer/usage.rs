@@ -16,7 +16,7 @@ pub(crate) struct Usage<'a> {
     now: Instant,
     mean_bytes: BTreeMap<PoolId, u64>,
     is_complete: bool,
-    /// Bytes on disk for each byte of a replica, at most 1: objects are sparse, and clones share.
+    /// Bytes on disk for each byte of a replica, at most 1. Near 1 once pools' densities are known.
     density: f64,
 }
 
@@ -29,8 +29,9 @@ impl<'a> Usage<'a> {
             for (_, report) in memory.pgs.range(PgId::new(id, 0)..PgId::new(id, pool.pg_num)) {
                 count += 1;
                 fresh += u32::from(now.since(report.at) <= STALE_AFTER);
-                bytes = bytes.saturating_add(report.stat.bytes);
-                stored += report.stat.bytes as f64 * report.stat.acting.len() as f64;
+                let own = memory.allocated(id, report.stat.bytes);
+                bytes = bytes.saturating_add(own);
+                stored += own as f64 * report.stat.acting.len() as f64;
             }
             mean_bytes.insert(id, bytes / count.max(1));
             if pool.started {
@@ -50,9 +51,12 @@ impl<'a> Usage<'a> {
         self.is_complete
     }
 
-    /// The size of one replica. Without a report, the mean of the pool.
+    /// The allocated bytes of one replica. Without a report, the mean of the pool.
     pub fn bytes(&self, pg: PgId) -> u64 {
-        self.memory.pgs.get(&pg).map_or_else(|| self.mean_bytes(pg.pool), |one| one.stat.bytes)
+        self.memory.pgs.get(&pg).map_or_else(
+            || self.mean_bytes(pg.pool),
+            |one| self.memory.allocated(pg.pool, one.stat.bytes),
+        )
     }
 
     /// The OSDs that have the PG's data, including members that are down. For a moment after a
@@ -105,9 +109,8 @@ impl<'a> Usage<'a> {
         self.stat(pg).is_some_and(|stat| stat.state.split('+').any(matches))
     }
 
-    /// Whether any PG is receiving data.
-    pub(super) fn is_copying(&self) -> bool {
-        self.memory.pgs.keys().any(|&pg| self.is_in_state(pg, &["backfilling", "recovering"]))
+    pub(super) fn is_any_in_state(&self, words: &[&str]) -> bool {
+        self.memory.pgs.keys().any(|&pg| self.is_in_state(pg, words))
     }
 
     /// Whether exactly the PG's members serve it and have all its data. Unlike `clean`, this can

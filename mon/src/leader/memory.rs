@@ -104,6 +104,7 @@ pub(crate) struct Memory {
     pub pgs: BTreeMap<PgId, PgReport>,
     /// Cumulative since this leadership began.
     pub pool_io: BTreeMap<PoolId, Io>,
+    pub densities: crate::balancer::Densities,
     pub reports: Reports,
     /// OSDs that asked to be marked up and are not.
     pub boots: BTreeMap<OsdId, BootAsked>,
@@ -140,6 +141,7 @@ impl Memory {
             osds: BTreeMap::new(),
             pgs: BTreeMap::new(),
             pool_io: BTreeMap::new(),
+            densities: BTreeMap::new(),
             reports: Reports::default(),
             boots: BTreeMap::new(),
             down_since: BTreeMap::new(),
@@ -289,6 +291,11 @@ impl Memory {
     pub fn rate(&self, now: Instant) -> Io {
         let lately = self.osds.values().filter(|report| now.since(report.at) < RATE_OVER * 5);
         lately.fold(Io::default(), |sum, report| sum.with(report.rate, u64::saturating_add))
+    }
+
+    /// An estimate of the space that objects of that size take in a pool.
+    pub fn allocated(&self, pool: PoolId, bytes: u64) -> u64 {
+        self.densities.get(&pool).map_or(bytes, |density| (bytes as f64 * density) as u64)
     }
 
     /// Used and total bytes of all OSDs.

@@ -14,7 +14,10 @@ pub type Placement = BTreeMap<PgId, Vec<OsdId>>;
 
 pub struct Cluster {
     pub mon: OfflineBalancer,
+    /// Allocated.
     pub bytes: BTreeMap<PgId, u64>,
+    /// The sizes that PGs report, where they differ.
+    pub sizes: BTreeMap<PgId, u64>,
 }
 
 impl Cluster {
@@ -27,7 +30,7 @@ impl Cluster {
 
     pub fn at_first_level(hosts: &[&[u64]]) -> Cluster {
         let mon = OfflineBalancer::new(OsdMap::initial("f", CrushMap::initial(), 0).unwrap());
-        let mut cluster = Cluster { mon, bytes: BTreeMap::new() };
+        let mut cluster = Cluster { mon, bytes: BTreeMap::new(), sizes: BTreeMap::new() };
         for (host, disks) in hosts.iter().enumerate() {
             cluster.add_disks("default", host, "hdd", disks);
         }
@@ -87,6 +90,9 @@ impl Cluster {
 
     pub fn report(&mut self) {
         self.mon.report(|pg| self.bytes[&pg]);
+        for (pg, &size) in &self.sizes {
+            self.mon.memory.pgs.get_mut(pg).unwrap().stat.bytes = size;
+        }
     }
 
     /// Runs until the monitors change nothing more. Returns the number of replicas copied.

@@ -128,3 +128,38 @@ fn when_it_is_off_only_weight_changes_move_data() {
     cluster.converge();
     cluster.assert_even(0..10);
 }
+
+#[test]
+fn few_large_pgs_are_swapped() {
+    for pg_num in [24, 32, 48] {
+        let mut cluster = Cluster::new(&[&[1_u64, 2][..]; 4]);
+        cluster.add_pool(0, pg_num, 32 * GIB);
+        cluster.converge();
+        cluster.assert_even(0..8);
+        cluster.assert_on_hosts(3);
+    }
+}
+
+#[test]
+fn sparse_and_omap_pools_beside_a_dense_one_count_as_what_they_allocate() {
+    let mut cluster = Cluster::new(&[&[1_u64, 2][..]; 5]);
+    let [dense, thin, omap] =
+        [(128, 8 * GIB), (256, 2 * GIB), (32, 0)].map(|(pgs, mean)| cluster.add_pool(0, pgs, mean));
+    for (&pg, &bytes) in &cluster.bytes {
+        if pg.pool == thin {
+            cluster.sizes.insert(pg, bytes * u64::from(98 + hash2(pg.seed, 3) % 5));
+        } else if pg.pool == omap {
+            cluster.sizes.insert(pg, GIB);
+        }
+    }
+    cluster.converge();
+    cluster.assert_even(0..10);
+    let densities = &cluster.mon.memory.densities;
+    assert!((0.9..1.1).contains(&densities[&dense]), "{densities:?}");
+    assert!((0.008..0.012).contains(&densities[&thin]), "{densities:?}");
+    // By their sizes, the thin PGs would not fit.
+    cluster.drain(9, true);
+    cluster.converge();
+    assert_eq!(cluster.pgs_on(9), []);
+    cluster.assert_even(0..9);
+}
