@@ -320,11 +320,11 @@ impl SimCluster {
             instance: 0,
             seed: 0,
             address: osd_address(at, run),
-            host: format!("h{at}"),
+            host: format!("h{}", crate::growth::host_of(&self.world.options, at)),
             device_class: "ssd".into(),
             version: "sim".into(),
             location: BTreeMap::new(),
-            capacity_bytes: 64 << 30,
+            capacity_bytes: crate::movement::capacity_bytes(&self.world.options),
             tunables: Tunables {
                 // The checkers must see every error that a scrub finds.
                 scrub_auto_repair: false,

@@ -1,0 +1,310 @@
+//! `growth=1`: an administrator takes a cluster from one host to three, five, three and one, and
+//! replaces a disk, while clients work and one host after another loses power.
+//!
+//! Checked: each PG always has a place for all its replicas; the failure domain widens; a second
+//! monitor does not vote; unsafe drains and replacements are refused; a replaced disk stays out.
+
+use crate::checkers::audit;
+use crate::cluster::SimCluster;
+use crate::network::mon_name;
+use crate::options::{Faults, Options, Work};
+use nacre_admin::growth::{HostDrain, OsdDrain, OsdReplace, OsdUndrain};
+use nacre_admin::{Command, Word, mon, osd};
+use nacre_client::{ErrorCode, OpError};
+use nacre_maps::OsdMap;
+use nacre_types::{Instant, OsdId, PgId, Rng};
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// The first host has so many OSDs, and each other host one. Monitor N runs on host N.
+const FIRST_OSDS: usize = 3;
+const STEP: Duration = Duration::from_millis(200);
+const STAGE_TIMEOUT: Duration = Duration::from_secs(300);
+
+type Checked<T = ()> = Result<T, String>;
+
+/// The options that the first host needs, with a light load that lasts through all stages.
+pub(crate) fn shape(options: Options) -> Options {
+    let Work { compound, snapshots, .. } = options.work;
+    Options {
+        mons: 1,
+        osds: FIRST_OSDS,
+        size: 3,
+        min_size: 2,
+        clients: options.clients.min(2),
+        tasks: 1,
+        images: false,
+        think: Duration::from_millis(300),
+        safety: Duration::from_secs(120),
+        faults: Faults { buggify: options.faults.buggify, ..Faults::default() },
+        work: Work { compound, snapshots, ..Work::REGISTERS },
+        disk_bytes: 64 << 20,
+        ..options
+    }
+}
+
+pub(crate) fn host_of(options: &Options, osd: usize) -> usize {
+    if options.growth { osd.saturating_sub(FIRST_OSDS - 1) } else { osd }
+}
+
+/// The only OSD of a later host.
+fn osd_of(host: usize) -> usize {
+    host + FIRST_OSDS - 1
+}
+
+fn word(osd: usize) -> Word<OsdId> {
+    OsdId(osd as u32).into()
+}
+
+/// Takes the nemesis's place in the safety phase. Clients work `until` then.
+pub(crate) fn run(cluster: &mut SimCluster, until: Instant) -> Checked {
+    cluster.world.following.is_on = true;
+    let (rng, next_fault) = (cluster.world.rng.fork(), Some(cluster.world.now));
+    let mut growth = Growth { cluster, rng, hosts: 1, next_fault, victim: None };
+    growth.stages().map_err(|why| format!("growth: {why}"))?;
+    growth.pause_faults();
+    if cluster.world.now < until {
+        cluster.world.mark("met: growth and its way back under load");
+    }
+    let calm = cluster.world.options.calm();
+    cluster.world.network.calm(calm);
+    Ok(())
+}
+
+struct Growth<'a> {
+    cluster: &'a mut SimCluster,
+    rng: Rng,
+    hosts: usize,
+    /// When a host loses power, or the victim returns. `None` while faults are paused.
+    next_fault: Option<Instant>,
+    victim: Option<usize>,
+}
+
+impl Growth<'_> {
+    fn stages(&mut self) -> Checked {
+        self.add_host()?;
+        self.check_voters(1)?;
+        self.add_host()?;
+        self.wait("one replica per host", Self::is_spread)?;
+        self.check_voters(3)?;
+        self.check_refusals()?;
+        self.add_host()?;
+        self.add_host()?;
+        self.check_voters(5)?;
+        self.replace_disk()?;
+        let ids = vec![word(self.rng.below(self.cluster.osds.len() as u64) as usize)];
+        self.insist(OsdDrain { ids: ids.clone() })?;
+        (0..self.rng.below(10)).try_for_each(|_| self.step())?;
+        self.insist(OsdUndrain { ids })?;
+        self.remove_two_hosts(false)?;
+        self.wait("one replica per host", Self::is_spread)?;
+        self.check_voters(3)?;
+        self.remove_two_hosts(true)?;
+        self.check_voters(1)
+    }
+
+    fn add_host(&mut self) -> Checked {
+        let host = self.hosts;
+        let add = mon::Add { name: mon_name(host), address: format!("10.0.0.{host}:6789") };
+        let monmap = self.insist(add)?.monmap().ok_or("a malformed monmap")?;
+        self.cluster.add_mon(host, &monmap);
+        let (osd, uuid) = (osd_of(host), format!("disk-of-{host}"));
+        self.insist(osd::New { uuid: uuid.clone(), id: Some(word(osd)) })?;
+        self.cluster.add_osd(osd, &uuid);
+        self.hosts += 1;
+        Ok(())
+    }
+
+    fn remove_two_hosts(&mut self, allow_shared_hosts: bool) -> Checked {
+        let hosts = [self.hosts - 1, self.hosts - 2];
+        let names = hosts.map(|host| format!("h{host}")).to_vec();
+        self.insist(HostDrain { names, allow_shared_hosts })?;
+        let ids = hosts.map(|host| word(osd_of(host))).to_vec();
+        self.insist(osd::SafeToDestroy { ids: ids.clone() })?;
+        hosts.iter().for_each(|&host| self.cluster.destroy_osd(osd_of(host)));
+        self.wait("the OSDs' removal", |growth| {
+            let _ = growth.ask(osd::Down { ids: ids.clone() })?;
+            growth.ask(osd::Rm { ids: ids.clone(), force: true }).map(is_removed)
+        })?;
+        for host in hosts {
+            let rm = mon::Rm { name: mon_name(host) };
+            self.wait("a monitor's removal", |growth| growth.ask(rm.clone()).map(is_removed))?;
+            self.cluster.drop_mon(host);
+            self.hosts -= 1;
+        }
+        Ok(())
+    }
+
+    /// With three hosts, none can be drained. Nor can a disk be replaced while its PG is down.
+    fn check_refusals(&mut self) -> Checked {
+        self.pause_faults();
+        self.wait("one replica per host", Self::is_spread)?;
+        let drain = HostDrain { names: vec!["h2".into()], allow_shared_hosts: false };
+        self.expect_refusal(drain, "needs 3 hosts")?;
+        let map = self.map()?;
+        let members = map.pg_members(map.pgs().next().ok_or("no PG")?);
+        members.iter().for_each(|osd| self.cluster.crash_osd(osd.0 as usize, true));
+        self.insist(osd::Down { ids: members.iter().map(|&id| id.into()).collect() })?;
+        self.expect_refusal(OsdReplace { id: members[0].into() }, "last copy")?;
+        self.cluster.start_everything();
+        self.resume_faults();
+        Ok(())
+    }
+
+    fn replace_disk(&mut self) -> Checked {
+        self.pause_faults();
+        self.wait("one replica per host", Self::is_spread)?;
+        let osd = self.rng.below(self.cluster.osds.len() as u64) as usize;
+        let id = OsdId(osd as u32);
+        let pgs_on = |map: &OsdMap| -> Vec<PgId> {
+            map.pgs().filter(|&pg| map.pg_members(pg).contains(&id)).collect()
+        };
+        self.cluster.crash_osd(osd, true);
+        self.insist(osd::Down { ids: vec![id.into()] })?;
+        let before = pgs_on(&self.map()?);
+        self.insist(OsdReplace { id: id.into() })?;
+        self.cluster.start_osd(osd);
+        self.insist(osd::New { uuid: "spare".into(), id: Some(id.into()) })?;
+        (0..10).try_for_each(|_| self.step())?;
+        let map = self.map()?;
+        if map.is_up(id) {
+            return Err(format!("the replaced disk of {id} is up"));
+        }
+        if pgs_on(&map) != before {
+            return Err(format!("the replaced {id} has {:?}, but had {before:?}", pgs_on(&map)));
+        }
+        self.cluster.destroy_osd(osd);
+        self.cluster.add_osd(osd, "spare");
+        self.resume_faults();
+        Ok(())
+    }
+
+    /// Fails at once if more monitors vote.
+    fn check_voters(&mut self, wanted: usize) -> Checked {
+        let mut seen = 0;
+        self.wait("the monitors", |growth| {
+            let quorum = growth.insist(mon::QuorumStatus {})?;
+            let voters = quorum.monmap.mons.len() - quorum.learners.len();
+            if voters > wanted {
+                return Err(format!("{voters} monitors vote instead of {wanted}"));
+            }
+            // A learner gets time to catch up.
+            seen += usize::from(voters == wanted && quorum.outside_quorum.is_empty());
+            Ok(seen > 10 * quorum.learners.len())
+        })
+    }
+
+    fn is_spread(&mut self) -> Checked<bool> {
+        let Some(map) = self.cluster.newest_map() else { return Ok(false) };
+        let host = |osd: &OsdId| host_of(&self.cluster.world.options, osd.0 as usize);
+        let hosts = |pg| map.pg_members(pg).iter().map(host).collect::<BTreeSet<_>>().len();
+        let is_wide = map.pools().all(|(_, pool)| pool.rule == 0);
+        Ok(is_wide && map.pgs().all(|pg| hosts(pg) == 3) && self.cluster.is_clean())
+    }
+
+    fn map(&mut self) -> Checked<OsdMap> {
+        self.cluster.newest_map().ok_or_else(|| "no monitor runs".into())
+    }
+
+    fn ask<C: Command>(&mut self, command: C) -> Checked<Result<C::Answer, OpError>> {
+        let world = &mut self.cluster.world;
+        world.trace.note(world.now, format_args!("{}", command.to_json()));
+        let answer = Rc::new(RefCell::new(None));
+        let slot = answer.clone();
+        self.cluster
+            .as_admin(async move |handle| drop(slot.replace(Some(handle.ask(&command).await))));
+        self.wait(C::WORDS, |_| Ok(answer.borrow().is_some()))?;
+        Ok(answer.take().expect("it was awaited"))
+    }
+
+    /// Repeats a command until it succeeds.
+    fn insist<C: Command + Clone>(&mut self, command: C) -> Checked<C::Answer> {
+        let deadline = self.cluster.world.now + STAGE_TIMEOUT;
+        loop {
+            match self.ask(command.clone())? {
+                Ok(answer) => return Ok(answer),
+                Err(_) if self.cluster.world.now < deadline => self.step()?,
+                Err(error) => return Err(format!("{}: {error}; {}", C::WORDS, self.why())),
+            }
+        }
+    }
+
+    fn expect_refusal<C: Command + Clone>(&mut self, command: C, reason: &str) -> Checked {
+        self.wait(reason, |growth| match growth.ask(command.clone())? {
+            Ok(_) => Err(format!("'{}' was not refused with '{reason}'", C::WORDS)),
+            Err(error) => Ok(error.message.contains(reason)),
+        })
+    }
+
+    fn wait(&mut self, what: &str, mut holds: impl FnMut(&mut Self) -> Checked<bool>) -> Checked {
+        let deadline = self.cluster.world.now + STAGE_TIMEOUT;
+        while !holds(self)? {
+            if self.cluster.world.now >= deadline {
+                return Err(format!("waited {STAGE_TIMEOUT:?} for {what}; {}", self.why()));
+            }
+            self.step()?;
+        }
+        Ok(())
+    }
+
+    fn why(&mut self) -> String {
+        format!("{} hosts; {}", self.hosts, self.cluster.why_pgs().join("; "))
+    }
+
+    fn step(&mut self) -> Checked {
+        self.cluster.run_for(STEP);
+        if let Some(failure) = &self.cluster.world.failure {
+            return Err(failure.clone());
+        }
+        if let Some(map) = self.cluster.newest_map()
+            && let Some(pg) = map.pgs().find(|&pg| map.pg_members(pg).len() < 3)
+        {
+            return Err(format!("epoch {} places {pg} on {:?}", map.epoch(), map.pg_members(pg)));
+        }
+        if self.next_fault.is_none_or(|at| at > self.cluster.world.now) {
+            return Ok(());
+        }
+        audit::audit(self.cluster)?;
+        if self.victim.is_some() {
+            self.pause_faults();
+            self.resume_faults();
+        } else {
+            self.kill_host();
+        }
+        Ok(())
+    }
+
+    fn kill_host(&mut self) {
+        let (host, power) = (self.rng.below(self.hosts as u64) as usize, self.rng.chance(1, 2));
+        self.cluster.world.mark("fault: a host killed during growth");
+        self.cluster.crash_mon(host);
+        for osd in self.cluster.osds.clone() {
+            if host_of(&self.cluster.world.options, osd) == host {
+                self.cluster.crash_osd(osd, power);
+            }
+        }
+        self.victim = Some(host);
+        self.schedule_fault(5_000);
+    }
+
+    fn pause_faults(&mut self) {
+        self.cluster.start_everything();
+        (self.victim, self.next_fault) = (None, None);
+    }
+
+    fn resume_faults(&mut self) {
+        self.schedule_fault(5_000);
+    }
+
+    fn schedule_fault(&mut self, delay_ms_max: u64) {
+        let delay = Duration::from_millis(self.rng.below(delay_ms_max));
+        self.next_fault = Some(self.cluster.world.now + delay);
+    }
+}
+
+/// The reply to an earlier attempt may have been lost.
+fn is_removed(result: Result<(), OpError>) -> bool {
+    result.err().is_none_or(|error| error.code == ErrorCode::NotFound)
+}
