@@ -4,6 +4,7 @@
 
 pub mod cluster;
 pub mod daemon;
+pub mod file_writer;
 pub mod files;
 pub mod fio;
 pub mod machines;

@@ -19,6 +19,7 @@ pub fn lines_of(page: &str) -> impl Iterator<Item = (&str, &str)> {
 /// Three machines that share this one: each has an address, a folder and a disk of its own.
 pub struct Machines {
     folder: tempfile::TempDir,
+    hosts: usize,
     pub token: String,
 }
 
@@ -26,8 +27,13 @@ impl Machines {
     /// Their addresses begin with `subnet`, such as `127.0.0`. They run `program` until a line
     /// installs another one as `/usr/bin/nacre`.
     pub fn new(program: &Path, subnet: &str) -> anyhow::Result<Machines> {
-        let machines = Machines { folder: tempfile::tempdir()?, token: String::new() };
-        for host in 1..=3 {
+        Machines::with_hosts(program, subnet, 3)
+    }
+
+    /// The same with another number of machines.
+    pub fn with_hosts(program: &Path, subnet: &str, hosts: usize) -> anyhow::Result<Machines> {
+        let machines = Machines { folder: tempfile::tempdir()?, hosts, token: String::new() };
+        for host in 1..=hosts {
             std::fs::File::create(machines.path(&format!("h{host}.disk")))?.set_len(2 << 30)?;
             std::fs::create_dir(machines.path(&format!("bin{host}")))?;
             // What tells the machines apart that are one.
@@ -110,8 +116,9 @@ impl Machines {
 
 impl Drop for Machines {
     fn drop(&mut self) {
-        for host in ["1", "2", "3"] {
-            let _ = self.shell(host, &format!("nacre host stop --dir h{host}")).output();
+        for host in 1..=self.hosts {
+            let _ =
+                self.shell(&host.to_string(), &format!("nacre host stop --dir h{host}")).output();
         }
     }
 }

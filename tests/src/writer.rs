@@ -49,13 +49,24 @@ impl Writer {
         threads: u64,
         known: Option<&Known>,
     ) -> Writer {
+        Writer::sparse(socket, export, (blocks, 1), threads, known)
+    }
+
+    /// The same with every `stride`th block, so that few blocks reach many objects.
+    pub fn sparse(
+        socket: PathBuf,
+        export: &str,
+        (blocks, stride): (u64, u64),
+        threads: u64,
+        known: Option<&Known>,
+    ) -> Writer {
         let stop = Arc::new(AtomicBool::new(false));
         let writes = Arc::new(AtomicU64::new(0));
         let spawn = |thread: u64| {
             let (socket, export) = (socket.clone(), export.to_string());
             let (stop, writes) = (stop.clone(), writes.clone());
             let mut state: Vec<(u64, u64, u64)> = (0..blocks)
-                .filter(|block| block % threads == thread)
+                .filter(|block| block % (threads * stride) == thread * stride)
                 .map(|block| {
                     let of = |list: &[u64]| list.get(block as usize).copied().unwrap_or(0);
                     (block, known.map_or(0, |k| of(&k.acked)), known.map_or(0, |k| of(&k.sent)))
@@ -145,8 +156,20 @@ fn content(block: u64, version: u64) -> Vec<u8> {
 
 /// Reads every block and checks it against what is known.
 pub fn verify(socket: &std::path::Path, export: &str, known: &Known) -> anyhow::Result<()> {
+    verify_sparse(socket, export, known, 1)
+}
+
+/// The same after [`Writer::sparse`].
+pub fn verify_sparse(
+    socket: &std::path::Path,
+    export: &str,
+    known: &Known,
+    stride: u64,
+) -> anyhow::Result<()> {
     let mut client = NbdClient::connect(socket, export, Duration::from_secs(120))?;
-    for (block, (&acked, &sent)) in known.acked.iter().zip(&known.sent).enumerate() {
+    for (block, (&acked, &sent)) in
+        known.acked.iter().zip(&known.sent).enumerate().step_by(stride as usize)
+    {
         let block = block as u64;
         let data = client.read(block * BLOCK as u64, BLOCK as u32)?;
         let version = version_of(block, &data).with_context(|| format!("block {block}"))?;

@@ -2,6 +2,7 @@
 
 mod converting;
 mod full;
+mod growing;
 mod moving;
 mod pods;
 mod search;

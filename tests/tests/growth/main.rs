@@ -1,0 +1,5 @@
+//! Clusters of real processes that gain and lose hosts and disks.
+
+mod clients;
+mod disks;
+mod hosts;
