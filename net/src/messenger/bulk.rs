@@ -6,6 +6,7 @@
 //! fails while in use, the session ends, so that its users resend, and the dialer uses only QUIC
 //! with that address for a while. [`nacre_wire::bulk`] describes how order is kept.
 
+mod buffers;
 mod handshake;
 mod link;
 mod listener;
@@ -26,8 +27,9 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::io;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 
@@ -47,6 +49,8 @@ pub(super) struct Bulk {
     /// for at least one.
     pub period: Cell<Duration>,
     pub places: Rc<Budget>,
+    /// Those of the process, except in tests. See [`buffers`].
+    pub buffers: RefCell<Arc<Semaphore>>,
     listener: Cell<Option<AbortHandle>>,
     /// Handshakes that wait for a TCP connection, by their token. Each has one of `places`.
     offers: RefCell<HashMap<handshake::Secret, oneshot::Sender<link::Tls>>>,
@@ -60,6 +64,7 @@ impl Bulk {
             port: Cell::new(None),
             period: Cell::new(Duration::from_secs(60)),
             places: Budget::new(CONNECTIONS_MAX),
+            buffers: RefCell::new(buffers::BUFFERS.clone()),
             listener: Cell::new(None),
             offers: RefCell::default(),
             paused: RefCell::default(),

@@ -13,7 +13,7 @@
 //! declines by closing the stream. No failure here affects the session.
 
 use super::Owner;
-use super::link::{self, BUFFER_BYTES, Control, Link, Place, Tls};
+use super::link::{self, Control, Link, Place, Tls};
 use crate::tls::CertificateInfo;
 use nacre_wire::Lane;
 use std::io::{self, Error};
@@ -124,10 +124,9 @@ impl Owner {
             own.set_port(0);
             socket.bind(own)?;
         }
-        let stream = link::prepare(socket.connect(target).await?)?;
+        let stream = link::prepare(socket.connect(target).await?, &self.inner.bulk)?;
         let connector = self.inner.quic.borrow().bulk_connector.clone();
         let mut tls = connector.connect(target.ip().into(), stream).await?;
-        tls.get_mut().1.set_buffer_limit(Some(BUFFER_BYTES));
         tls.write_all(&token).await?;
         tls.flush().await?;
         Ok(tls.into())

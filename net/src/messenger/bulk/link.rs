@@ -1,6 +1,7 @@
 //! An established bulk connection, and the resources that it holds.
 
-use super::CONNECTIONS_MAX;
+use super::buffers::{BUFFER_BYTES, BufferedStream, RECORD_BYTES};
+use super::{Bulk, CONNECTIONS_MAX};
 use crate::messenger::budget::{Budget, Held};
 use bytes::Bytes;
 use nacre_wire::bulk::BatchDecoder;
@@ -12,14 +13,11 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::sleep;
 use tokio_rustls::TlsStream;
 
-/// The most that one system call moves. By itself, rustls reads one record at a time. These 15
-/// records fit into four of the kernel's 64 KiB segments, and 16 would need a fifth.
-pub(super) const BUFFER_BYTES: usize = 240 << 10;
 /// After this much, the reactor's other tasks get a turn.
 const TURN_BYTES: usize = 1 << 20;
 /// Chunks that are written together, and then freed.
@@ -31,7 +29,7 @@ const STALL_PERIODS: u32 = 2;
 /// The number of [`Place`]s in this process, which may have several messengers.
 static PLACES: AtomicUsize = AtomicUsize::new(0);
 
-pub(super) type Tls = TlsStream<BufReader<TcpStream>>;
+pub(super) type Tls = TlsStream<BufferedStream>;
 /// The QUIC stream of a connection's handshake. It stays open as long as the connection.
 pub(super) type Control = (SendStream, RecvStream);
 
@@ -42,11 +40,11 @@ pub(super) fn socket(address: SocketAddr) -> io::Result<TcpSocket> {
     Ok(socket)
 }
 
-pub(super) fn prepare(stream: TcpStream) -> io::Result<BufReader<TcpStream>> {
+pub(super) fn prepare(stream: TcpStream, bulk: &Bulk) -> io::Result<BufferedStream> {
     stream.set_nodelay(true)?;
     // The kernel keeps no unsent data after the session has ended.
     SockRef::from(&stream).set_linger(Some(Duration::ZERO))?;
-    Ok(BufReader::with_capacity(BUFFER_BYTES, stream))
+    Ok(BufferedStream::new(stream, bulk.buffers.borrow().clone()))
 }
 
 /// The right to one connection. All of them use at most a quarter of the file descriptors.
@@ -115,6 +113,12 @@ impl Link {
 
     /// Writes `chunks`, none of which may be empty, and leaves them empty.
     pub(super) async fn write(&mut self, chunks: &mut [Bytes]) -> io::Result<()> {
+        let buffer = self.tls.get_ref().0.try_reserve();
+        let limit = Some(if buffer.is_some() { BUFFER_BYTES } else { RECORD_BYTES });
+        match &mut self.tls {
+            Tls::Client(tls) => tls.get_mut().1.set_buffer_limit(limit),
+            Tls::Server(tls) => tls.get_mut().1.set_buffer_limit(limit),
+        }
         for group in chunks.chunks_mut(CHUNKS) {
             let mut slices: Vec<_> = group.iter().map(|chunk| IoSlice::new(chunk)).collect();
             let mut rest = &mut slices[..];

@@ -2,7 +2,7 @@
 
 use super::Mode;
 use super::handshake::{self, Secret};
-use super::link::{self, BUFFER_BYTES};
+use super::link;
 use crate::messenger::Inner;
 use crate::messenger::budget::Budget;
 use nacre_types::EntityKind;
@@ -84,8 +84,8 @@ async fn run(inner: Weak<Inner>, listener: TcpListener) {
 }
 
 async fn admit(inner: Weak<Inner>, acceptor: TlsAcceptor, stream: TcpStream) -> io::Result<()> {
-    let mut tls = acceptor.accept(link::prepare(stream)?).await?;
-    tls.get_mut().1.set_buffer_limit(Some(BUFFER_BYTES));
+    let stream = link::prepare(stream, &inner.upgrade().ok_or(io::ErrorKind::NotConnected)?.bulk)?;
+    let mut tls = acceptor.accept(stream).await?;
     let mut token = Secret::default();
     tls.read_exact(&mut token).await?;
     let offer = inner.upgrade().and_then(|inner| inner.bulk.offers.borrow_mut().remove(&token));

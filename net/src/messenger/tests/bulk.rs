@@ -7,7 +7,9 @@ use super::kit::*;
 use crate::messenger::MessengerEvent;
 use nacre_wire::{Packet, SessionId};
 use pair::{Fault, LARGE, Pair, sized, until};
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Semaphore;
 
 #[test]
 fn order_holds_while_a_lane_alternates_between_quic_and_tcp() {
@@ -61,6 +63,31 @@ fn a_full_inbox_pushes_back_and_loses_nothing() {
             assert!(pair.server.stats().inbox_bytes < (1 << 20) + 2 * LARGE);
             assert_eq!(received(&pair.server).await.1.request.seq, seq);
         }
+    });
+}
+
+#[test]
+fn connections_share_their_buffers_and_work_without_one() {
+    run(async {
+        let blocked = Pair::with(|config| config.inbox_bytes_max = 2 << 20).await;
+        let (other, buffers) = (Pair::new().await, Arc::new(Semaphore::new(1)));
+        for end in [&blocked.client, &other.client, &other.server] {
+            end.inner.bulk.buffers.replace(buffers.clone());
+        }
+        tokio::join!(blocked.warm_up(), other.warm_up());
+        assert_eq!(buffers.available_permits(), 1, "idle connections hold no buffer");
+
+        // More than the kernel's buffers take, on both sides of the relay.
+        let large = sized(1, 4 << 20);
+        (0..40).for_each(|_| blocked.client.send(osd(0, &blocked.server), large.clone()));
+        until(|| blocked.server.stats().inbox_bytes > 1 << 20).await;
+        let before = other.relay.bytes.get();
+        other.exchange().await;
+        assert!(other.relay.bytes.get() > before + 60 * LARGE, "they stay on TCP");
+        assert_eq!(buffers.available_permits(), 0, "a blocked sender counts");
+
+        blocked.client.close_session(SessionId(1));
+        until(|| buffers.available_permits() == 1).await;
     });
 }
 
