@@ -16,6 +16,8 @@ const VERSIONS_MAX: usize = 250;
 const NAME_BYTES_MAX: usize = 64;
 /// Gateways notice a rotation, or that a key was disabled, within this time.
 const CACHED_FOR: Duration = Duration::from_secs(2);
+/// The cache is emptied when it has more.
+const CACHED_KEYS_MAX: usize = 1024;
 const ATTEMPTS_MAX: usize = 100;
 
 /// Why a master key cannot be used or changed.
@@ -156,7 +158,11 @@ impl MasterKeys {
                     .master_key(name)
                     .await?
                     .ok_or_else(|| KeyError::Unknown(name.into()))?;
-                self.cache.borrow_mut().insert(name.into(), (asked, key.clone()));
+                let mut cache = self.cache.borrow_mut();
+                if cache.len() >= CACHED_KEYS_MAX {
+                    cache.clear();
+                }
+                cache.insert(name.into(), (asked, key.clone()));
                 key
             }
         };
