@@ -12,7 +12,8 @@ const GIB: u64 = 1 << 30;
 const TIB: u64 = 1 << 40;
 const NARROW: &str = "osd_until_enough_hosts";
 
-/// Each running OSD reports its PGs like `stat`, and the space that they take.
+/// Each running OSD reports its PGs like `stat`, and the space that they take. The objects of a
+/// pool named `thin` are sparse.
 fn report(world: &mut World, stat: &PgStat) {
     let map = world.mon(0).osdmap().clone();
     for (id, info) in map.osds().filter(|(_, info)| info.up) {
@@ -20,6 +21,7 @@ fn report(world: &mut World, stat: &PgStat) {
         let of = |pg: PgId| PgStat {
             pg: pg.as_u64(),
             reported_epoch: map.epoch().0,
+            bytes: stat.bytes * if map.pool(pg.pool).unwrap().name == "thin" { 100 } else { 1 },
             up: acting(pg),
             acting: acting(pg),
             ..stat.clone()
@@ -101,6 +103,23 @@ fn a_pool_widens_once_three_hosts_have_room_unless_its_rule_was_chosen() {
     converge(&mut world, 10 * GIB);
     assert_eq!([rule(&mut world, "p"), rule(&mut world, "q")], ["replicated_rule", "own"]);
     assert!(!check(&mut world, "POOL_SHARED_HOST").contains("pool 'p'"));
+}
+
+#[test]
+fn holes_need_no_room() {
+    let mut world = world(&["h1", "h1", "h1"]);
+    world.ok(json!({"prefix": "osd pool create", "pool": "thin", "pg_num": 16}));
+    converge(&mut world, 20 * GIB);
+    for host in ["h2", "h3"] {
+        world.add_osd(host);
+    }
+    converge(&mut world, 20 * GIB);
+    assert_eq!([rule(&mut world, "p"), rule(&mut world, "thin")], ["replicated_rule"; 2]);
+    converge(&mut world, 29 * GIB);
+    let drain = json!({"prefix": "osd drain", "ids": ["0", "1"]});
+    refuses(&mut world, &drain, "no room");
+    converge(&mut world, 25 * GIB);
+    world.ok(drain);
 }
 
 #[test]
