@@ -17,6 +17,11 @@ fn access() -> Result<()> {
 }
 
 #[test]
+fn movement() -> Result<()> {
+    run_module("test_movement")
+}
+
+#[test]
 fn browser() -> Result<()> {
     if !installed("chromium") || !installed("chromedriver") {
         return Ok(());

@@ -1,6 +1,6 @@
 //! The bytes that backfill, recovery and queued moves have yet to copy, and how fast they go.
 //!
-//! The rate is the decline of that figure. Bytes sent would mislead for sparse objects.
+//! The rate is the decline of that figure. So the time left holds even if PG sizes are estimates.
 
 use super::records::{Entry, State};
 use crate::balancer;
@@ -60,8 +60,9 @@ pub(super) fn paused_by(map: &OsdMap) -> Option<&'static str> {
     flags.into_iter().find(|&flag| map.flags().contains(flag)).map(|flag| flag.as_str())
 }
 
-/// The bytes that a PG's up set still lacks, if it lacks anything. `last` is the previous figure.
-fn under_way(map: &OsdMap, pg: PgId, stat: &PgStat, last: Option<u64>) -> Option<u64> {
+/// The bytes that a PG's up set still lacks, if it lacks anything. One replica has `bytes`, and
+/// `last` is the previous result.
+fn under_way(map: &OsdMap, pg: PgId, stat: &PgStat, bytes: u64, last: Option<u64>) -> Option<u64> {
     if !stat.state.starts_with("active") && !stat.state.starts_with("peered") {
         return last;
     }
@@ -72,27 +73,29 @@ fn under_way(map: &OsdMap, pg: PgId, stat: &PgStat, last: Option<u64>) -> Option
             |osd: OsdId| map.osd(osd).is_some_and(|info| info.up_from().0 <= stat.reported_epoch);
         let joining =
             up.iter().filter(|&&osd| !stat.acting.contains(&osd.0) && was_up(osd)).count();
-        return (joining > 0).then(|| stat.bytes.saturating_mul(joining as u64));
+        return (joining > 0).then(|| bytes.saturating_mul(joining as u64));
     }
     // `degraded` also counts all objects for each vacancy in the acting set.
     let vacant =
         u64::from(size).saturating_sub(stat.acting.len() as u64).saturating_mul(stat.objects);
     let objects = stat.degraded.saturating_sub(vacant).saturating_add(stat.misplaced);
     let is_copying = objects > 0 || up.iter().any(|osd| !stat.acting.contains(&osd.0));
-    is_copying.then(|| (stat.bytes as f64 * objects as f64 / stat.objects.max(1) as f64) as u64)
+    is_copying.then(|| (bytes as f64 * objects as f64 / stat.objects.max(1) as f64) as u64)
 }
 
 fn left(state: &Service, memory: &Memory) -> BTreeMap<PgId, u64> {
     let (map, mut left) = (&state.osdmap, BTreeMap::new());
     for (pg, target) in balancer::queued(state) {
         let joining = target.iter().filter(|osd| !map.pg_members(pg).contains(osd)).count();
-        let bytes = memory.pgs.get(&pg).map_or(0, |report| report.stat.bytes);
+        let bytes =
+            memory.pgs.get(&pg).map_or(0, |report| memory.allocated(pg.pool, report.stat.bytes));
         left.insert(pg, bytes.saturating_mul(joining as u64));
     }
     for (&pg, report) in &memory.pgs {
         let queued = left.get(&pg).copied().unwrap_or(0);
         let last = memory.progress.left.get(&pg).map(|bytes| bytes.saturating_sub(queued));
-        if let Some(bytes) = under_way(map, pg, &report.stat, last) {
+        let replica_bytes = memory.allocated(pg.pool, report.stat.bytes);
+        if let Some(bytes) = under_way(map, pg, &report.stat, replica_bytes, last) {
             left.insert(pg, bytes.saturating_add(queued));
         }
     }

@@ -294,3 +294,18 @@ fn status_shows_progress_and_time_left() {
     let back = fleet.plan(&revert(None));
     assert!(back.seconds.abs_diff(20 + seconds) <= 10, "{back:?}, {seconds} s");
 }
+
+#[test]
+fn a_sparse_pool_beside_a_dense_one_counts_with_its_allocated_bytes() {
+    let mut fleet = Fleet::new(6, 1, &[(64, 4 << 30), (64, 1 << 30)]);
+    fleet.world.ok(json!({"prefix": "balancer off"}));
+    fleet.sparseness.insert(2, 100);
+    (0..30).for_each(|_| fleet.step());
+    let plan = fleet.plan(&osd("drain", 5));
+    fleet.world.ok(apply(plan.id));
+    assert_eq!(fleet.progress().unwrap().bytes_left, plan.bytes);
+    let moved: u64 = fleet.settle().values().sum();
+    assert!(moved.abs_diff(plan.bytes) * 50 <= moved, "{moved}, {plan:?}");
+    let fullest = (0..5).map(|osd| fleet.stored(osd)).max().unwrap() as f64 / (1_u64 << 40) as f64;
+    assert!((plan.peak_ratio / fullest - 1.0).abs() <= 0.02, "{fullest}, {plan:?}");
+}

@@ -9,6 +9,7 @@ mod machines;
 mod messages;
 mod monitors;
 mod osd_commands;
+mod plans;
 mod pools;
 mod progress;
 mod recovery;

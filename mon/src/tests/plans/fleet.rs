@@ -17,6 +17,8 @@ pub struct Fleet {
     pub placement: Placement,
     /// The mean size of a PG of each pool, by ID from 1. Each PG is within 20 % of it.
     pub pg_bytes: Vec<u64>,
+    /// By pool ID: how many times larger its objects are than their data. The default is 1.
+    pub sparseness: BTreeMap<u32, u64>,
     /// By OSD, since `settle` last returned.
     received: BTreeMap<u32, u64>,
     sessions: BTreeMap<OsdId, SessionId>,
@@ -34,9 +36,9 @@ impl Fleet {
                 json!({"prefix": "osd pool create", "pool": format!("p{id}"), "pg_num": pg_num}),
             );
         }
-        let (placement, received, sessions) = Default::default();
+        let (placement, sparseness, received, sessions) = Default::default();
         let pg_bytes = pools.iter().map(|(_, bytes)| *bytes).collect();
-        let mut fleet = Fleet { world, placement, pg_bytes, received, sessions };
+        let mut fleet = Fleet { world, placement, pg_bytes, sparseness, received, sessions };
         fleet.configure("mon_balancer_interval", "3");
         fleet.configure("mon_balancer_max_moves_per_osd", "64");
         fleet.configure("mon_balancer_max_moving_ratio", "1");
@@ -81,7 +83,7 @@ impl Fleet {
                 reported_epoch: map.epoch().0,
                 acting: up.clone(),
                 up,
-                bytes,
+                bytes: bytes * self.sparseness.get(&pg.pool.0).unwrap_or(&1),
                 objects: 100,
                 ..PgStat::default()
             });
