@@ -20,6 +20,8 @@ use std::time::Duration;
 const OSDS: usize = 12;
 const TASKS: usize = 32;
 const OBJECTS_PER_TASK: usize = 4;
+/// Too large for the journal, from whose memory reads would be served.
+const OBJECT_BYTES: usize = 64 << 10;
 const PAUSE_MS_MAX: u64 = 1200;
 const DISK_LATENCY: Duration = Duration::from_millis(1);
 
@@ -277,9 +279,9 @@ async fn work(
         let (object, start) = (pool.object(name.clone()), handle.now());
         load.borrow_mut().in_flight += 1;
         if is_write {
-            *content = rng.next_u64().to_le_bytes().repeat(512);
+            *content = rng.next_u64().to_le_bytes().repeat(OBJECT_BYTES / 8);
             object.write_full(content.clone()).await?;
-        } else if object.read(0, 4096).await? != *content {
+        } else if object.read(0, 4096).await? != content[..4096] {
             load.borrow_mut().failure = Some(format!("object {name} lacks its last write"));
         }
         let mut load = load.borrow_mut();

@@ -57,6 +57,8 @@ impl Nemesis {
             .world
             .trace
             .note(now, format_args!("the disk of osd.{at} is {slowness} times slower"));
+        // Long enough for the monitors to isolate it.
+        let outage = if slowness == 50 { outage + Duration::from_secs(20) } else { outage };
         self.ends.push((now + outage, End::Quicken(at)));
     }
 

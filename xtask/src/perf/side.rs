@@ -61,7 +61,16 @@ impl Nacre {
         osd_size: &str,
         settings: &[(String, String)],
     ) -> anyhow::Result<Nacre> {
-        let nacre = Nacre(Cluster::of(program, &["--osds", "3", "--size", osd_size])?);
+        Nacre::on(Cluster::of(program, &["--osds", "3", "--size", osd_size])?, size, settings)
+    }
+
+    /// Creates and fills the image on a new cluster.
+    pub fn on(
+        cluster: Cluster,
+        size: &str,
+        settings: &[(String, String)],
+    ) -> anyhow::Result<Nacre> {
+        let nacre = Nacre(cluster);
         for (key, value) in settings {
             nacre.0.nacre(&["config", "set", "osd", key, value])?;
         }
