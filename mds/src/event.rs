@@ -134,7 +134,7 @@ pub enum Task {
     Snapshot(SnapshotTask),
     /// Lists or measures data objects for a scrub.
     QueryData(DataQuery),
-    /// Reads the size stamps that an evicted writer may have left in a file.
+    /// Reads the size stamps that a lost writer may have left in a file.
     ReadStamps {
         ino: u64,
         generation: u64,
@@ -181,5 +181,6 @@ pub enum Answer {
     Changes(Batch),
     Data(DataReply),
     Refused(OpError),
-    Stamps(Vec<SizeStamp>),
+    /// With the error of an object before them, if one cannot be read.
+    Stamps(Vec<SizeStamp>, Option<String>),
 }

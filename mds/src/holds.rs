@@ -6,7 +6,7 @@
 //! one counts.
 
 use nacre_types::Instant;
-use nacre_wire::messages::{FsGrowing, FsHold};
+use nacre_wire::messages::{FsGrowing, FsHold, FsOp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -23,6 +23,8 @@ pub struct Held {
     pub grant: u64,
     /// What it was asked to keep at most.
     pub recalled: Option<FsHold>,
+    /// Its writer last reported it as closed. It may overwrite the file again without a request.
+    pub is_closed: bool,
 }
 
 /// Who holds which inodes of a file system, by inode and session. It lies in memory alone: clients
@@ -129,7 +131,8 @@ impl Holds {
             return (FsHold::Nothing, 0);
         }
         self.last_grant += 1;
-        let held = Held { level, grant: self.last_grant, recalled: None };
+        let is_closed = self.of(ino, session).is_some_and(|held| held.is_closed);
+        let held = Held { level, grant: self.last_grant, recalled: None, is_closed };
         if self.by_inode.entry(ino).or_default().insert(session, held).is_none() {
             *self.counts.entry(session).or_default() += 1;
         }
@@ -205,6 +208,19 @@ impl Holds {
     pub fn note_directory(&mut self, ino: u64, session: u64) {
         if self.level(ino, session) == FsHold::Exclusive {
             self.delegations.insert((ino, session));
+        }
+    }
+
+    /// Notes whether a request that has succeeded shows a file to be closed, or to be written.
+    pub fn note_use(&mut self, session: u64, op: &FsOp) {
+        let (ino, is_closed) = match op {
+            FsOp::Written(written) => (written.ino, written.clean),
+            FsOp::Extend(extend) => (extend.ino, false),
+            FsOp::Hold(want) => (want.ino, false),
+            _ => return,
+        };
+        if let Some(held) = self.by_inode.get_mut(&ino).and_then(|all| all.get_mut(&session)) {
+            held.is_closed = is_closed;
         }
     }
 

@@ -34,6 +34,7 @@ mod size_recovery;
 mod snapshots;
 mod start;
 mod takeover;
+mod unknown_sizes;
 mod write_behind;
 
 pub use problems::Problems;
@@ -97,6 +98,8 @@ enum Wait {
     Inode(u64),
     /// Data past a file's end goes.
     Cut(u64),
+    /// The size of an abandoned file is recovered.
+    Size(u64),
     /// Changes that are not in the journal, or not in place yet, become fewer.
     Room,
     /// All clients of the server before this one are back, or have lost what they kept.
@@ -204,6 +207,7 @@ pub struct Mds {
     former_writers: BTreeMap<u64, u64>,
     losses: losses::Losses,
     sizes: size_recovery::SizeRecovery,
+    unknown_sizes: unknown_sizes::UnknownSizes,
     /// Replies and log lines that wait for the paths of their files.
     naming: Vec<naming::Job>,
     inspections: Vec<inspect::Job>,
@@ -272,6 +276,7 @@ impl Mds {
             former_writers: BTreeMap::new(),
             losses: losses::Losses::default(),
             sizes: size_recovery::SizeRecovery::default(),
+            unknown_sizes: unknown_sizes::UnknownSizes::default(),
             naming: Vec::new(),
             inspections: Vec::new(),
             activity: activity::RequestCounts::default(),
@@ -533,7 +538,7 @@ impl Machine for Mds {
         self.step_began = self.table.clock();
         match event {
             Event::Tick { wall_ns, speaks_until, is_full } => {
-                self.is_full = is_full;
+                self.set_full(is_full, out);
                 (self.wall_base, self.speaks_until) = (wall_ns - now.0 as i64, speaks_until);
                 self.wall_ns = wall_ns;
                 if self.starting.as_mut().is_some_and(Starting::begins) {

@@ -142,6 +142,12 @@ pub struct StampFloor {
     pub size: u64,
     #[prost(uint64, tag = "2")]
     pub mtime: u64,
+    /// A copy of the inode's, so that `main` alone shows which files have lost their writer.
+    #[prost(uint64, tag = "3")]
+    pub writer: u64,
+    /// That writer has lost the file, and its size could not be recovered.
+    #[prost(bool, tag = "4")]
+    pub has_failed: bool,
 }
 
 /// What an unlinked file that is open is charged, and to which directory.

@@ -67,6 +67,8 @@ pub enum Work {
     ListData(DataCursor),
     /// Reads the sizes of [`Notes::suspects`].
     StatData,
+    /// Waits until each abandoned file is recovered or has failed, and checks the latter.
+    UnknownSizes,
     /// Reverts the newest repair.
     Revert,
     Check(Check),
@@ -87,6 +89,8 @@ pub enum Check {
     NextInode,
     Data(DataObject),
     DataSize(DataObject, u64),
+    /// A file whose size stamps cannot be read.
+    Size(u64),
     /// Schedules `Rebuild` for each lost file.
     LostFiles,
     Rebuild(u64),
@@ -109,6 +113,7 @@ impl Check {
             Check::NextInode => checker.check_next_inode(),
             Check::Data(object) => checker.check_data(*object),
             Check::DataSize(object, size) => checker.check_data_size(*object, *size),
+            Check::Size(ino) => checker.check_unknown_size(*ino),
             Check::LostFiles => {
                 checker.next.extend(checker.notes.lost.keys().map(|&ino| Check::Rebuild(ino)));
                 Ok(())
@@ -184,6 +189,7 @@ kinds! {
     OrphanData "orphan_data",
     LeakedData "leaked_data",
     DataPastEnd "data_past_end",
+    UnknownSize "unknown_size",
     StrayData "stray_data",
 }
 

@@ -55,6 +55,8 @@ pub struct Session {
     pub waiting: BTreeMap<u64, Asked>,
     /// Those of them that are queued changes.
     pub queue: BTreeSet<u64>,
+    /// Its queued creations that were accepted since the cluster became full.
+    pub created_while_full: usize,
     /// Requests whose answers are kept in case they are asked again.
     pub answered: BTreeSet<u64>,
     /// The last batch that an answer to it waits for. Later answers wait behind that one.
@@ -87,6 +89,7 @@ impl Session {
             heard: now,
             waiting: BTreeMap::new(),
             queue: BTreeSet::new(),
+            created_while_full: 0,
             answered: BTreeSet::new(),
             queued: 0,
             changed: 0,

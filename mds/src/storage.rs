@@ -185,7 +185,10 @@ impl Storage {
                 query.run(&self.data(), &self.data_naming).await.map(Answer::Data)
             }
             &Task::ReadStamps { ino, generation, size, limit } => {
-                self.content(ino, generation).stamps(size, limit).await.map(Answer::Stamps)
+                match self.content(ino, generation).stamps(size, limit).await {
+                    (_, Err(error)) if is_passing(error.code) => Err(error),
+                    (found, rest) => Ok(Answer::Stamps(found, rest.err().map(|one| one.message))),
+                }
             }
             Task::Snapshot(task) => self.snapshot_task(task).await,
         }

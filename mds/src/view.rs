@@ -37,6 +37,8 @@ pub enum Stop {
     RecallOwn(u64),
     /// Data past the end of a file has to go first.
     Cut(u64),
+    /// The size of an abandoned file has to be recovered first.
+    Size(u64),
     /// Unused reservations have to be taken back first.
     Quota(Shortage),
     /// Level 1 clients have to be excluded first. If they cannot be, it fails with this errno.
@@ -87,6 +89,8 @@ pub struct View<'a> {
     pub is_redo: bool,
     /// The cluster refuses what needs space.
     pub is_full: bool,
+    /// Files can have size stamps: this is the live tree, at level 2.
+    pub has_stamps: bool,
     pub accounting: Accounting,
 }
 
@@ -111,6 +115,7 @@ impl<'a> View<'a> {
             batch: 0,
             is_redo: false,
             is_full: false,
+            has_stamps: false,
             accounting: Accounting::default(),
         }
     }
@@ -284,7 +289,12 @@ impl<'a> View<'a> {
         if inode.writer != self.session && self.holds.is_absent(inode.writer) {
             return Err(Stop::Recall { ino, to });
         }
-        Ok(inode)
+        if self.is_abandoned(&inode) { Err(Stop::Size(ino)) } else { Ok(inode) }
+    }
+
+    /// Whether a file's size is unknown until its stamps have been read.
+    pub fn is_abandoned(&self, inode: &FsInode) -> bool {
+        self.has_stamps && crate::stamps::is_abandoned(self.holds, inode)
     }
 
     /// Where a name stands in listings.

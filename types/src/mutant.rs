@@ -226,6 +226,7 @@ mutants! {
     StampInSnapshot "stamp-in-snapshot" "fsync relies on a stamp while a snapshot is being taken",
     StampPunched "stamp-punched" "a hole punch removes the stamp of an unreported size",
     StampAbandoned "stamp-abandoned" "only an eviction reads the stamps of a file that has lost its writer",
+    FsmapNotSought "fsmap-not-sought" "a mount without a server waits for its lost monitor to send an fsmap",
     CloseOutlastsSync "close-outlasts-sync" "fsync of a directory does not wait for files closed with write-behind",
     // Clients.
     SnapshotUntold "snapshot-untold" "a snapshot is shown before the image's owner knows of it",

@@ -118,10 +118,7 @@ impl FileSystem {
         // it, and whose answer was lost, does not know this client any more.
         let leave = std::pin::pin!(mount.ask(FsOp::Leave(FsLeave {})));
         let patience = std::pin::pin!(mount.cluster.sleep(GOODBYE_MAX));
-        // Only an eviction recovers sizes whose reports have failed.
-        if !mount.has_unreported_stamps() {
-            select(leave, patience).await;
-        }
+        select(leave, patience).await;
         mount.unmounted.set(true);
         mount.start(Work::Forget(0));
         result

@@ -117,6 +117,7 @@ impl Mount {
         state.is_paused = message.quiesce() == FsQuiesce::Pause;
         let is_quiescing = message.quiesce() != FsQuiesce::Nothing && !mutant!(StampInSnapshot);
         self.stamps.borrow_mut().are_accepted = message.recovers_stamps && !is_quiescing;
+        self.write_behind.borrow_mut().is_full = message.is_full;
         let readable = message.snapshots.iter().filter(|one| one.number != 0);
         let ids = readable.map(|one| (one.number, one.id)).collect();
         let mut removed = std::mem::replace(&mut state.ids, ids);

@@ -2,7 +2,7 @@
 //!
 //! The write that reaches a file's new end also stores the size in an xattr of its object. `fsync`
 //! and `close` then need not wait for the size report, which follows within about a second. If this
-//! client is evicted before that, the server reads the stamp. Each report voids all earlier stamps.
+//! client loses the file before that, the server reads the stamp. Each report voids earlier stamps.
 
 use super::layout::DATA_OBJECT_BYTES;
 use super::nodes::Node;
@@ -40,6 +40,11 @@ pub struct SizeStamp {
 }
 
 impl SizeStamp {
+    /// The highest size that a stamp can give to a file with this reported size and limit.
+    pub fn size_max(size: u64, limit: u64) -> u64 {
+        limit.min(size.saturating_add(WINDOW_BYTES))
+    }
+
     pub(super) fn add_to(&self, request: ObjectRequest) -> ObjectRequest {
         request.set_xattr(XATTR, self.encode_to_vec())
     }
@@ -52,21 +57,26 @@ impl SizeStamp {
 }
 
 impl Content<'_> {
-    /// The stamps that a writer may have left between the size that it reported and its limit.
-    pub async fn stamps(&self, size: u64, limit: u64) -> Result<Vec<SizeStamp>> {
-        let end = limit.min(size.saturating_add(WINDOW_BYTES));
+    /// The stamps that a writer may have left between the size that it reported and its limit. The
+    /// search goes backwards, and ends at the first object that cannot be read, with its error.
+    pub async fn stamps(&self, size: u64, limit: u64) -> (Vec<SizeStamp>, Result<()>) {
+        let end = SizeStamp::size_max(size, limit);
         let mut stamps = Vec::new();
-        for index in size / DATA_OBJECT_BYTES..end.div_ceil(DATA_OBJECT_BYTES) {
-            let request = ObjectRequest::new().stat().get_xattr(XATTR);
-            let response = match self.object(index).run(request).await {
-                Err(error) if error.code == ErrorCode::NotFound => continue,
-                response => response?,
-            };
-            let start = index * DATA_OBJECT_BYTES;
-            let stored = start..start.saturating_add(response.stat(0)?.size);
-            stamps.extend(SizeStamp::parse(&response.data(1), stored));
+        for index in (size / DATA_OBJECT_BYTES..end.div_ceil(DATA_OBJECT_BYTES)).rev() {
+            match self.stamp(index).await {
+                Ok(stamp) => stamps.extend(stamp),
+                Err(error) if error.code == ErrorCode::NotFound => {}
+                Err(error) => return (stamps, Err(error)),
+            }
         }
-        Ok(stamps)
+        (stamps, Ok(()))
+    }
+
+    async fn stamp(&self, index: u64) -> Result<Option<SizeStamp>> {
+        let response = self.object(index).run(ObjectRequest::new().stat().get_xattr(XATTR)).await?;
+        let start = index * DATA_OBJECT_BYTES;
+        let stored = start..start.saturating_add(response.stat(0)?.size);
+        Ok(SizeStamp::parse(&response.data(1), stored))
     }
 }
 
@@ -74,7 +84,6 @@ impl Content<'_> {
 pub(super) struct Stamps {
     /// The server recovers stamps, and is not taking a snapshot.
     pub(super) are_accepted: bool,
-    /// The server reads no stamps of a client that leaves.
     pub(super) is_unmounting: bool,
     /// Files that have grown before an `fsync` or `close`, until their sizes are reported.
     pub(super) unreported: BTreeSet<u64>,
@@ -97,8 +106,7 @@ impl Node {
 
 impl Mount {
     fn uses_stamps(&self) -> bool {
-        let stamps = self.stamps.borrow();
-        stamps.are_accepted && !stamps.is_unmounting
+        self.stamps.borrow().are_accepted
     }
 
     /// The stamp for a write-back of a file's whole buffer, which ends at `end`.
@@ -106,7 +114,7 @@ impl Mount {
         let FsInode { ino, writer, change, size, mtime, ctime, .. } = node.inode;
         // Programs set the times just before `close`, and that starts the write-back.
         let is_awaited = self.stamps.borrow().unreported.contains(&ino)
-            || self.local_times.borrow().contains(&ino);
+            || self.local_times.borrow().contains(&ino) && !self.is_close_pending(ino);
         let appends =
             end == size && (1..=WINDOW_BYTES).contains(&size.checked_sub(node.told_size)?);
         let is_void = writer == 0 || node.telling > 0 || node.cutting;
@@ -120,7 +128,9 @@ impl Mount {
             let has_ctime = node.stamp.is_some_and(|stamp| stamp.ctime == node.inode.ctime);
             node.is_stamped() && (has_ctime || !needs_ctime)
         };
-        let relies = self.uses_stamps() && self.with_node(ino, suffices) == Some(true);
+        // The server reads the stamps of a client that has left, and does not fence it.
+        let stays = !self.stamps.borrow().is_unmounting;
+        let relies = stays && self.uses_stamps() && self.with_node(ino, suffices) == Some(true);
         if relies {
             self.save_stored_size(ino);
         }
@@ -155,14 +165,6 @@ impl Mount {
             self.stamps.borrow().unreported.iter().copied().filter(is_closed).collect();
         // A report that fails is repeated in the background.
         join_all(closed.into_iter().take(REPORTS_MAX).map(|ino| self.tell(ino))).await;
-    }
-
-    /// Whether a size that was synced may still be known only from its stamp.
-    pub(super) fn has_unreported_stamps(&self) -> bool {
-        let nodes = self.nodes.borrow();
-        let is_ahead = |n: &Node| n.hold == FsHold::Exclusive && n.safe_size > n.told_size;
-        let is_pending = |ino: &u64| nodes.get(*ino).is_some_and(is_ahead);
-        self.stamps.borrow().unreported.iter().any(is_pending)
     }
 
     pub(super) fn forget_reported_stamps(&self) {

@@ -138,7 +138,9 @@ fn note(view: &mut View<'_>, inode: &mut FsInode, written: &FsWritten) -> Step<(
 /// A client gives back a file it could write.
 pub fn give(view: &mut View<'_>, ino: u64, written: Option<&FsWritten>) -> Step<()> {
     let Some(mut inode) = view.find_inode(ino)? else { return Ok(()) };
-    if inode.writer != view.session && written.is_none() {
+    // Without a report, the writer stays recorded until its stamps have been read.
+    let may_be_stamped = view.has_stamps && inode.limit > inode.size;
+    if (inode.writer != view.session || may_be_stamped) && written.is_none() {
         return Ok(());
     }
     if let Some(written) = written {

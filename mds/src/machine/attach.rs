@@ -6,6 +6,7 @@ use crate::event::Rights;
 use crate::place::{Place, key};
 use crate::record::is_directory;
 use crate::sessions::{LEASE, LEASE_OVER, Session};
+use crate::stamps;
 use crate::view::{Outcome, Stop};
 use nacre_types::mutant;
 use nacre_types::{EntityName, Instant, Outbox};
@@ -182,7 +183,8 @@ impl Mds {
                 let has_kept =
                     !is_takeover || is_absent || view.holds.level(ino, id) == FsHold::Exclusive;
                 let exists = inode.nlink > 0 || is_absent || view.holds.is_held(ino);
-                if is_exclusive && has_kept && inode.writer == id && others == FsHold::Exclusive {
+                let is_writer = inode.writer == id && !stamps::has_failed(view, ino)?;
+                if is_exclusive && has_kept && is_writer && others == FsHold::Exclusive {
                     held.push((ino, FsHold::Exclusive));
                     directories.extend(is_directory(&inode).then_some(ino));
                 } else if exists && (is_takeover || !is_exclusive) {
@@ -208,6 +210,10 @@ impl Mds {
             self.holds.lower(ino, id, level);
             let grant = self.holds.renew(ino, id, level);
             answer.push(FsHeld { ino, grant });
+            if level == FsHold::Exclusive {
+                self.size_is_known(ino);
+                self.sessions.entry(id).and_modify(|session| session.was_writable = true);
+            }
             self.wake(Wait::Inode(ino));
         }
         directories.into_iter().for_each(|ino| self.holds.note_directory(ino, id));
@@ -244,7 +250,8 @@ impl Mds {
         self.answer(batch, id, seq, message.into());
     }
 
-    /// What a client claims there cannot be looked at: it is lost, and all else goes on.
+    /// What a client claims there cannot be looked at: those files are abandoned, and all else
+    /// goes on.
     pub(super) fn disclaim(&mut self, id: u64, place: Place, out: &mut Outbox<Effect>) {
         if let Some(Attaching { attach, .. }) = self.attaching.get_mut(&id) {
             if !attach.redo.is_empty() {
@@ -340,6 +347,7 @@ impl Mds {
         self.end_early_answers();
         self.look_at_delegations();
         self.continue_evictions(out);
+        self.sweep_abandoned();
         if !self.is_reclaiming() {
             self.wake(Wait::Reclaim);
         }

@@ -5,8 +5,8 @@ use crate::execute;
 use nacre_client::fs::locks::Refused;
 use nacre_types::Outbox;
 use nacre_wire::Message;
-use nacre_wire::errno::{EAGAIN, EDEADLK, EINVAL};
-use nacre_wire::messages::{FsGive, FsHold, FsLock, FsLocking, FsRecall, FsReply};
+use nacre_wire::errno::{EAGAIN, EDEADLK, EINVAL, EIO};
+use nacre_wire::messages::{FsGive, FsHold, FsLock, FsLocking, FsOp, FsRecall, FsReply};
 
 impl Mds {
     /// Asks everybody else for an inode that `requester` needs.
@@ -91,6 +91,21 @@ impl Mds {
         }
         self.release(give.ino, id, level);
         self.reply(request, FsReply::default(), durable);
+    }
+
+    /// Refuses a request that needs an unreadable object. A client takes a release for done even
+    /// then, and forgets the file's size.
+    pub(super) fn refuse_for_damage(&mut self, request: Request) {
+        let (id, seq) = request;
+        let asked =
+            self.sessions.get(&id).filter(|one| !one.evicted).and_then(|one| one.waiting.get(&seq));
+        if let Some(FsOp::Give(give)) = asked.map(|asked| asked.op.clone()) {
+            if self.holds.of(give.ino, id).is_some_and(|held| held.grant > give.grant) {
+                return self.refuse(request, EAGAIN, 0);
+            }
+            self.release(give.ino, id, give.hold());
+        }
+        self.refuse(request, EIO, 0);
     }
 
     pub(super) fn lock(&mut self, request: Request, locking: &FsLocking) {

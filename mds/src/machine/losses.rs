@@ -6,6 +6,7 @@
 use super::naming::Subject;
 use super::{Effect, Mds, Request, Wait};
 use crate::paths::Paths;
+use crate::place::{Place, key};
 use nacre_admin::fs_clients::LOSS_PREFIX;
 use nacre_types::{Instant, Outbox};
 use nacre_wire::errno::{EDQUOT, EIO, ENOSPC, EROFS};
@@ -20,6 +21,8 @@ const LINE_PERIOD: Duration = Duration::from_secs(10);
 const CLIENTS_MAX: usize = 1_000;
 /// Files that are named for one client at a time. Further ones are only counted.
 const FILES_MAX: usize = 100;
+/// Closed files among them. They have lost nothing, unless they were just being overwritten.
+const CLOSED_FILES_MAX: usize = 5;
 /// Bytes of file names in one line: with the rest it stays below the monitors' limit of 2,000.
 const NAMES_BYTES_MAX: usize = 1_200;
 
@@ -177,11 +180,26 @@ impl Mds {
         } else if files.is_empty() {
             return;
         }
-        let more = files.len().saturating_sub(FILES_MAX);
-        // The newest files are the most likely to have buffered data.
-        let files: Vec<u64> = files.into_iter().rev().take(FILES_MAX).collect();
+        let count = files.len();
+        let files = self.most_at_risk(id, files);
+        let more = count - files.len();
         let loss = Loss::Evicted { client: self.describe(id), files, more, is_complete };
         self.name_files(Subject::Loss(loss), out);
+    }
+
+    /// The files to name: those that may grow, then others that are open, then a few closed ones.
+    /// In each group, the last used comes first.
+    fn most_at_risk(&self, id: u64, files: BTreeSet<u64>) -> Vec<u64> {
+        let main = self.table.rows(Place::Main).expect("the main object is always there");
+        let rank = |ino: u64| {
+            let held = self.holds.of(ino, id);
+            let (is_open, grant) = held.map_or((true, 0), |held| (!held.is_closed, held.grant));
+            (is_open, main.contains_key(&key::reserving(ino)), grant, ino)
+        };
+        let ranked: BTreeSet<_> = files.into_iter().map(rank).collect();
+        let open = ranked.iter().filter(|(is_open, ..)| *is_open).count();
+        let named = FILES_MAX.min(open + CLOSED_FILES_MAX);
+        ranked.into_iter().rev().take(named).map(|(.., ino)| ino).collect()
     }
 }
 

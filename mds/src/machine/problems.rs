@@ -17,7 +17,7 @@ pub struct Problems {
     pub unfenced: Vec<String>,
     /// Clients that do not release a recalled capability.
     pub unreleased: Vec<String>,
-    /// Damage that a scrub has found and not repaired.
+    /// Damage that a scrub has found and not repaired, and files whose size cannot be recovered.
     pub damaged: Vec<String>,
 }
 
@@ -48,7 +48,7 @@ impl Mds {
         Problems {
             unfenced: refusals.take(CLIENTS_MAX).collect(),
             unreleased: late.iter().take(CLIENTS_MAX).map(sentence).collect(),
-            damaged: self.damage().into_iter().collect(),
+            damaged: self.damage().into_iter().chain(self.describe_unknown_sizes()).collect(),
         }
     }
 }

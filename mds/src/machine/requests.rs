@@ -2,6 +2,7 @@
 
 use super::quotas::{COMMAND, COUNT, RESERVATION, SHRINK};
 use super::size_recovery::RECOVERY;
+use super::unknown_sizes::Failure;
 use super::{Effect, Loading, Mds, Purpose, Request, Wait};
 use crate::event::{Rights, Task};
 use crate::execute::{Done, Want, execute, is_system, leaves_whiteout};
@@ -10,8 +11,8 @@ use crate::record::{AnswerRecord, is_directory};
 use crate::sessions::{Asked, HOLDS_MAX, REQUESTS_MAX};
 use crate::view::{Outcome, Step, Stop, View};
 use bytes::Bytes;
-use nacre_types::Outbox;
 use nacre_types::mutant;
+use nacre_types::{Level, Outbox};
 use nacre_wire::errno::{EAGAIN, EINVAL, EIO, ENOSPC, EROFS};
 use nacre_wire::messages::{
     FsEarly, FsEntry, FsHold, FsInode, FsLockKind, FsOp, FsReply, FsRequest, FsSeen, FsWritten,
@@ -105,7 +106,7 @@ impl Mds {
             return self.wait(Wait::Queue(id), request);
         }
         if session.answered.contains(&seq) && !mutant!(RepeatedAnew) {
-            return self.repeat(request, out);
+            return self.repeat(request, &op, out);
         }
         let (read_only, changed) = (session.read_only, session.changed);
         if read_only && writes(&op) {
@@ -142,7 +143,7 @@ impl Mds {
         if self.refuses_delegation(&op) {
             return self.refuse(request, EAGAIN, 0);
         }
-        if self.is_full && takes_space(&op) {
+        if self.is_full && (takes_space(&op) || self.exceeds_queue(id, &op)) {
             return self.refuse(request, ENOSPC, 0);
         }
         if changes(&op) && self.lacks_room() {
@@ -166,6 +167,8 @@ impl Mds {
                 if let FsOp::Written(written) = &op {
                     self.holds.end_growth(written.ino);
                 }
+                self.holds.note_use(id, &op);
+                self.count_queued(id, &op);
                 if let FsOp::Written(FsWritten { ino, emptied: true, .. }) = op {
                     self.quotas.reservations.limit_told(ino);
                 }
@@ -201,6 +204,7 @@ impl Mds {
     ) -> (Step<T>, Outcome, u64) {
         let mut view = View::new(&self.table, &self.holds, session, self.wall_ns, self.hash_key);
         view.is_full = self.is_full;
+        view.has_stamps = self.level > Level::FIRST;
         view.accounting = self.accounting();
         let result = what(&mut view);
         let View { outcome, batch, accounting, .. } = view;
@@ -235,6 +239,10 @@ impl Mds {
             Stop::Cut(ino) => {
                 self.wait(Wait::Cut(ino), request);
                 self.cut(ino, out);
+            }
+            Stop::Size(ino) => {
+                self.wait(Wait::Size(ino), request);
+                self.recover_abandoned(ino);
             }
             Stop::Quota(shortage) => self.relieve(request, &shortage, out),
             Stop::Level(errno) => self.require_level(request, errno, out),
@@ -274,10 +282,10 @@ impl Mds {
         for request in self.waits.remove(&Wait::Load(place)).into_iter().flatten() {
             match request {
                 (CUT, ino) => self.not_cut(ino),
-                (RECOVERY, job) => self.recovery_failed(job, "its metadata cannot be read", out),
+                (RECOVERY, job) => self.end_recovery(job, Err(Failure::Metadata), out),
                 (COUNT, _) => self.quotas.counting.skip(place),
                 (id, ATTACH) => self.disclaim(id, place, out),
-                request => self.refuse(request, EIO, 0),
+                request => self.refuse_for_damage(request),
             }
         }
     }
@@ -337,12 +345,16 @@ impl Mds {
                     && !self.holds.is_contended(ino, self.now)
                     && !self.waits.contains_key(&Wait::Inode(ino))
                     && (inode.writer == session || !self.holds.is_absent(inode.writer))
+                    && !self.is_abandoned(&inode)
                     && inode.nlink > 0
                     && self.holds.count(session) < HOLDS_MAX;
                 if free { FsHold::Shared } else { FsHold::Nothing }
             }
         };
         let (level, grant) = self.holds.grant(ino, session, level);
+        if want == Want::Level(FsHold::Exclusive) {
+            self.size_is_known(ino);
+        }
         if is_directory(&inode) {
             self.holds.note_directory(ino, session);
         }
@@ -370,7 +382,9 @@ impl Mds {
     }
 
     /// A request that was done before: its answer did not arrive.
-    fn repeat(&mut self, request: Request, out: &mut Outbox<Effect>) {
+    fn repeat(&mut self, request: Request, op: &FsOp, out: &mut Outbox<Effect>) {
+        // A client that has not received a new file cannot have stamped it.
+        let is_new = matches!(op, FsOp::Make(_) | FsOp::MakeUnnamed(_));
         let (id, seq) = request;
         let cutting = self.cutting.clone();
         let (result, _, batch) = self.try_out(id, |view| {
@@ -385,6 +399,7 @@ impl Mds {
                 let may_write = inode.writer == id
                     && !is_directory(&inode)
                     && !cutting.contains(&ino)
+                    && (is_new || !view.is_abandoned(&inode))
                     && view.holds.possible(ino, id) == FsHold::Exclusive;
                 let want = match may_write {
                     true => Want::Level(FsHold::Exclusive),

@@ -177,6 +177,10 @@ impl Mds {
             if !self.cutting.contains(&ino) {
                 self.reservation_settled(ino);
             }
+        } else if self.unknown_sizes.has_failed(ino) {
+            self.reservation_settled(ino);
+        } else if self.is_abandoned(&inode) {
+            self.recover_abandoned(ino);
         } else if self.cutting.len() < CUTS_MAX {
             self.quotas.reservations.files.insert(ino, State::Cutting);
             self.wait(Wait::Cut(ino), (RESERVATION, ino));
@@ -224,7 +228,8 @@ impl Mds {
         }
         let (result, outcome, _) = self.try_out(id, |view| {
             let mut inode = view.inode(ino)?;
-            if let Some(limit) = response.limit.filter(|_| inode.writer == id && !recall.is_void) {
+            let is_writer = inode.writer == id && !view.is_abandoned(&inode);
+            if let Some(limit) = response.limit.filter(|_| is_writer && !recall.is_void) {
                 inode.limit = inode.limit.min(limit).max(inode.size);
                 view.set_inode(&inode);
             }

@@ -60,15 +60,15 @@ impl Mds {
         self.scrub.pass.is_some() || self.durable < self.scrub.result_batch
     }
 
-    /// Whether a scrub has found damage that is not repaired.
+    /// Whether there is known damage that is not repaired.
     pub fn is_damaged(&self) -> bool {
-        self.scrub.record.unrepaired > 0
+        self.scrub.record.unrepaired > 0 || self.unknown_sizes.has_failures()
     }
 
     /// The sentence for the health check `FS_DAMAGED`.
     pub(super) fn damage(&self) -> Option<String> {
         let (name, count) = (&self.name, self.scrub.record.unrepaired);
-        self.is_damaged().then(|| {
+        (count > 0).then(|| {
             let arguments = name.replacen('/', " --subvolume ", 1);
             format!("'{name}' has {count} unrepaired findings: `nacre fs scrub status {arguments}`")
         })

@@ -1,23 +1,23 @@
-//! The last stage of an eviction: unreported sizes are read from the client's stamps.
+//! Reads unreported sizes from stamps: as the last stage of an eviction, and for an
+//! [abandoned file](super::unknown_sizes).
 //!
-//! The session lasts until that is done, and keeps each file until its size is known. So whatever
-//! waits for a writer also waits for this, and a successor of this server starts it again.
+//! An evicted session keeps each file until that is done, so whatever waits for a writer also waits
+//! for this. A file whose recovery fails is left abandoned.
 
-use super::losses::Loss;
-use super::naming::Subject;
+use super::unknown_sizes::Failure;
 use super::{Effect, Mds, Purpose, Wait};
 use crate::event::{Answer, Task};
-use crate::view::Stop;
+use crate::view::{Step, Stop, View};
 use crate::{stamps, usage};
 use nacre_client::fs::SizeStamp;
 use nacre_types::Outbox;
-use nacre_wire::messages::{FsGrowing, FsHold, FsInode, FsSeen, LogLevel};
+use nacre_wire::messages::{FsGrowing, FsHold, FsInode, FsSeen};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// In place of a session: the recovery of one file.
 pub(super) const RECOVERY: u64 = u64::MAX - 20;
 /// Files of one session that are recovered at once.
-const FILES_AT_ONCE: usize = 32;
+pub(super) const FILES_AT_ONCE: usize = 32;
 
 #[derive(Debug, Default)]
 pub(super) struct SizeRecovery {
@@ -31,12 +31,48 @@ pub(super) struct SizeRecovery {
     last_job: u64,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Job {
-    session: u64,
+    /// The session that is being evicted, or `None` for an abandoned file.
+    session: Option<u64>,
     ino: u64,
     /// `None` until they are read.
     stamps: Option<Vec<SizeStamp>>,
+    /// Why an object before them cannot be read.
+    error: Option<String>,
+}
+
+enum Progress {
+    Unread(Task),
+    Unreadable(String),
+    Done,
+}
+
+impl SizeRecovery {
+    pub(super) fn cancel(&mut self, job: u64) {
+        self.jobs.remove(&job);
+    }
+}
+
+impl Job {
+    fn run(self, view: &mut View<'_>) -> Step<Progress> {
+        let inode = view.find_inode(self.ino)?.filter(|inode| match self.session {
+            Some(session) => inode.writer == session && inode.limit > inode.size,
+            None => view.is_abandoned(inode),
+        });
+        match (inode, self.stamps) {
+            (None, _) if self.session.is_some() => Ok(Progress::Done),
+            (None, _) => stamps::unlist(view, self.ino).map(|()| Progress::Done),
+            (Some(FsInode { ino, generation, size, limit, .. }), None) => {
+                Ok(Progress::Unread(Task::ReadStamps { ino, generation, size, limit }))
+            }
+            (Some(inode), Some(found)) => {
+                // A stamp that counts is higher than any in an earlier object.
+                let counts = stamps::recover(view, inode, &found)?;
+                Ok(self.error.filter(|_| !counts).map_or(Progress::Done, Progress::Unreadable))
+            }
+        }
+    }
 }
 
 impl Mds {
@@ -88,12 +124,18 @@ impl Mds {
     }
 
     fn start_next_recovery(&mut self, session: u64) {
-        let sizes = &mut self.sizes;
-        if let Some(ino) = sizes.queued.get_mut(&session).and_then(BTreeSet::pop_first) {
-            sizes.last_job += 1;
-            sizes.jobs.insert(sizes.last_job, Job { session, ino, stamps: None });
-            self.ready.push_back((RECOVERY, sizes.last_job));
+        if let Some(ino) = self.sizes.queued.get_mut(&session).and_then(BTreeSet::pop_first) {
+            self.start_recovery(Some(session), ino);
         }
+    }
+
+    /// Returns the number of the job.
+    pub(super) fn start_recovery(&mut self, session: Option<u64>, ino: u64) -> u64 {
+        let sizes = &mut self.sizes;
+        sizes.last_job += 1;
+        sizes.jobs.insert(sizes.last_job, Job { session, ino, stamps: None, error: None });
+        self.ready.push_back((RECOVERY, sizes.last_job));
+        sizes.last_job
     }
 
     /// Takes the next step for one file.
@@ -101,26 +143,19 @@ impl Mds {
         if self.lacks_room() {
             return self.wait(Wait::Room, (RECOVERY, number));
         }
-        let Some(job) = self.sizes.jobs.get(&number) else { return };
-        let (session, ino, found) = (job.session, job.ino, job.stamps.clone());
-        let (result, outcome, _) = self.try_out(0, |view| {
-            let is_open = |inode: &FsInode| inode.writer == session && inode.limit > inode.size;
-            match (view.find_inode(ino)?.filter(is_open), found) {
-                (Some(inode), Some(found)) => stamps::recover(view, inode, &found).map(|()| None),
-                (unread, _) => Ok(unread),
-            }
-        });
+        let Some(job) = self.sizes.jobs.get(&number).cloned() else { return };
+        let (result, outcome, _) = self.try_out(0, |view| job.run(view));
         match result {
-            Ok(Some(FsInode { generation, size, limit, .. })) => {
-                let task = Task::ReadStamps { ino, generation, size, limit };
-                self.start_task(Purpose::ReadStamps(number), task, out);
+            Ok(Progress::Unread(task)) => self.start_task(Purpose::ReadStamps(number), task, out),
+            Ok(Progress::Unreadable(why)) => {
+                self.end_recovery(number, Err(Failure::Data(why)), out)
             }
-            Ok(None) => {
+            Ok(Progress::Done) => {
                 self.commit(outcome);
-                self.end_recovery(number, out);
+                self.end_recovery(number, Ok(()), out);
             }
             Err(load @ Stop::Load(_)) => self.stopped((RECOVERY, number), load, 0, out),
-            Err(_) => self.recovery_failed(number, "its metadata is damaged", out),
+            Err(_) => self.end_recovery(number, Err(Failure::Metadata), out),
         }
     }
 
@@ -130,32 +165,30 @@ impl Mds {
         result: Result<Answer, String>,
         out: &mut Outbox<Effect>,
     ) {
-        match result {
-            Ok(Answer::Stamps(found)) => {
-                self.sizes.jobs.entry(number).and_modify(|job| job.stamps = Some(found));
-                self.recover_size(number, out);
-            }
+        let Some(job) = self.sizes.jobs.get_mut(&number) else { return };
+        (job.stamps, job.error) = match result {
+            Ok(Answer::Stamps(found, error)) => (Some(found), error),
             Ok(answer) => unreachable!("a read of stamps is answered by {answer:?}"),
-            Err(why) => self.recovery_failed(number, &why, out),
-        }
+            Err(why) => (Some(Vec::new()), Some(why)),
+        };
+        self.recover_size(number, out);
     }
 
-    /// The file keeps the size that was last reported.
-    pub(super) fn recovery_failed(&mut self, number: u64, why: &str, out: &mut Outbox<Effect>) {
-        let Some(&Job { session, ino, .. }) = self.sizes.jobs.get(&number) else { return };
-        let text = format!("cannot recover the size of inode {ino} in '{}': {why}", self.name);
-        out.push(Effect::Log { level: LogLevel::Error, text });
-        let client = self.describe(session);
-        let loss = Loss::Evicted { client, files: vec![ino], more: 0, is_complete: true };
-        self.name_files(Subject::Loss(loss), out);
-        self.end_recovery(number, out);
-    }
-
-    fn end_recovery(&mut self, number: u64, out: &mut Outbox<Effect>) {
+    pub(super) fn end_recovery(
+        &mut self,
+        number: u64,
+        result: Result<(), Failure>,
+        out: &mut Outbox<Effect>,
+    ) {
         let Some(Job { session, ino, .. }) = self.sizes.jobs.remove(&number) else { return };
+        let session = match (session, result) {
+            (Some(session), _) => session,
+            (None, Ok(())) => return self.size_is_known(ino),
+            (None, Err(failure)) => return self.size_stays_unknown(ino, failure, out),
+        };
         self.release(ino, session, FsHold::Nothing);
         self.start_next_recovery(session);
-        if self.sizes.jobs.values().all(|job| job.session != session) {
+        if self.sizes.jobs.values().all(|job| job.session != Some(session)) {
             self.sizes.queued.remove(&session);
             self.end_eviction(session, out);
         }

@@ -193,6 +193,9 @@ impl Mds {
         if self.is_full {
             return Some(OpError::new(ErrorCode::NoSpace, "the cluster is full"));
         }
+        if let Some(text) = self.describe_unknown_sizes() {
+            return Some(OpError::new(ErrorCode::Io, text));
+        }
         let text = format!("{} is of an older release: upgrade or unmount it", self.old_client()?);
         Some(OpError::new(ErrorCode::Busy, text))
     }

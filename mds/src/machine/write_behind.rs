@@ -5,7 +5,11 @@
 
 use super::{Effect, Mds, Request, Wait};
 use nacre_types::{Level, Outbox, mutant};
-use nacre_wire::messages::{FsHold, FsOp};
+use nacre_wire::messages::{FS_QUEUED_MAX, FsHold, FsOp, FsQueued, FsQueuedOp};
+
+fn is_queued_creation(op: &FsOp) -> bool {
+    matches!(op, FsOp::Queued(FsQueued { op: Some(FsQueuedOp::Make(_)), .. }))
+}
 
 impl Mds {
     /// Whether a request must wait for an earlier queued change of its session.
@@ -43,6 +47,29 @@ impl Mds {
             || self.holds.is_contended(dir.ino, self.now)
             || self.waits.contains_key(&Wait::Inode(dir.ino))
             || self.waits.contains_key(&Wait::Delegations)
+    }
+
+    /// Clients receive the new state before any further reply. So a correct one has at most one
+    /// queue of creations left to send to a full cluster.
+    pub(super) fn set_full(&mut self, is_full: bool, out: &mut Outbox<Effect>) {
+        if std::mem::replace(&mut self.is_full, is_full) != is_full {
+            self.sessions.values_mut().for_each(|session| session.created_while_full = 0);
+            for to in self.sessions.values().filter_map(|session| session.connection) {
+                self.send_snapshots(to, out);
+            }
+        }
+    }
+
+    pub(super) fn count_queued(&mut self, id: u64, op: &FsOp) {
+        if self.is_full && is_queued_creation(op) {
+            self.sessions.entry(id).and_modify(|session| session.created_while_full += 1);
+        }
+    }
+
+    /// Whether the client must have known that the cluster is full when it queued this creation.
+    pub(super) fn exceeds_queue(&self, id: u64, op: &FsOp) -> bool {
+        let created = self.sessions.get(&id).map_or(0, |session| session.created_while_full);
+        is_queued_creation(op) && created >= FS_QUEUED_MAX
     }
 
     pub(super) fn recall_delegations(&mut self) {

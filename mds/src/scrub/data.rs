@@ -8,6 +8,7 @@ use super::{Checker, Kind};
 use crate::place::{Place, key};
 use crate::record::{DATA_OBJECT_BYTES, is_file};
 use crate::view::Step;
+use nacre_client::fs::SizeStamp;
 use nacre_wire::messages::FsHold;
 
 impl Checker<'_, '_> {
@@ -32,6 +33,18 @@ impl Checker<'_, '_> {
             self.notes.unchanged.insert(ino);
         }
         self.notes.suspects.insert(object);
+        Ok(())
+    }
+
+    /// The repair keeps every byte that may have been synced.
+    pub(super) fn check_unknown_size(&mut self, ino: u64) -> Step<()> {
+        if let Some(mut inode) = self.inode(ino)?.filter(|inode| self.view.is_abandoned(inode)) {
+            let (size, end) = (inode.size, SizeStamp::size_max(inode.size, inode.limit));
+            let detail = format!("the size is between {size} and {end}, and cannot be read");
+            self.report(Kind::UnknownSize, ino, detail);
+            (inode.size, inode.writer) = (end, 0);
+            self.view.set_inode(&inode);
+        }
         Ok(())
     }
 

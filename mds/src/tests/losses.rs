@@ -6,7 +6,7 @@ use super::world::World;
 use crate::record::{DIRECTORY, REGULAR, ROOT, Scope};
 use nacre_admin::fs_clients::LOSS_PREFIX;
 use nacre_wire::errno::{ENOSPC, EROFS};
-use nacre_wire::messages::{FsGive, FsHold, FsLook, FsLost, FsMake, FsName, FsOp};
+use nacre_wire::messages::{FsGive, FsHold, FsLook, FsLost, FsMake, FsName, FsOp, FsWritten};
 
 fn losses(world: &World) -> Vec<&str> {
     world.cluster_log.iter().filter_map(|line| line.strip_prefix(LOSS_PREFIX)).collect()
@@ -111,4 +111,19 @@ fn names_in_a_subvolume_stay_out_of_the_cluster_log_and_health() {
     assert_eq!(count(&public, &format!("inode {ino}")), 3, "{public:?}");
     assert_eq!(count(&public, "cannot take a snapshot"), 1, "{public:?}");
     assert_eq!(count(&world.server_log, "/secret"), 2, "{:?}", world.server_log);
+}
+
+#[test]
+fn closed_files_do_not_displace_an_open_one() {
+    let mut world = World::new(6, 1);
+    for name in std::iter::once("open".into()).chain((0..150).map(|at| format!("closed{at}"))) {
+        let clean = name != "open";
+        let ino = make(&mut world, 0, String::leak(name)).seen[1].inode.ino;
+        world.ask(0, FsOp::Written(FsWritten { ino, clean, ..FsWritten::default() }));
+    }
+    world.clients[0].silent = true;
+    run_for(&mut world, 40);
+    let [line] = losses(&world)[..] else { panic!("{:?}", world.cluster_log) };
+    // The test's cache is too small for the paths.
+    assert!(line.contains("to inode 2, inode 152,") && line.ends_with("145 more files"), "{line}");
 }

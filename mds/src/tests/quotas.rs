@@ -240,7 +240,7 @@ fn golden_bytes() {
     assert_eq!(QuotaRecord { max_bytes: 1, max_files: 2 }.encode_to_vec(), fields[..4]);
     let count = CountRecord { generation, next_ino: 2, after: 3, end_ino: 4 };
     assert_eq!(count.encode_to_vec(), fields[..8]);
-    let floor = Some(StampFloor { size: 1, mtime: 2 });
+    let floor = Some(StampFloor { size: 1, mtime: 2, writer: 3, has_failed: true });
     let unlinked = UnlinkedRecord { generation, home: 2, size: 3, reserved: 4, floor };
-    assert_eq!(unlinked.encode_to_vec(), [&fields[..8], &[42, 4], &fields[..4]].concat());
+    assert_eq!(unlinked.encode_to_vec(), [&fields[..8], &[42, 8], &fields[..6], &[32, 1]].concat());
 }

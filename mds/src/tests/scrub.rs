@@ -167,7 +167,7 @@ fn finish(world: &mut World) -> ScrubStatus {
     status
 }
 
-fn scrub(world: &mut World, mode: ScrubMode) -> ScrubStatus {
+pub(super) fn scrub(world: &mut World, mode: ScrubMode) -> ScrubStatus {
     start(world, mode);
     finish(world)
 }

@@ -1,12 +1,17 @@
-//! Which stamps an eviction believes, and what waits for them.
+//! Which stamps the server believes, and what waits for them.
 
+use super::evictions::run_for;
 use super::holding::{make, named};
+use super::scrub::scrub;
 use super::world::World;
-use crate::record::{FIRST_LIMIT, ROOT};
+use crate::place::Place;
+use crate::record::{DIRECTORY, FIRST_LIMIT, ROOT, Scope};
+use nacre_admin::fs_scrub::ScrubMode;
 use nacre_client::fs::SizeStamp;
+use nacre_wire::errno::EIO;
 use nacre_wire::messages::{
-    FsChange, FsGrowing, FsHold, FsInode, FsLock, FsLockKind, FsLocking, FsLook, FsOp, FsRemove,
-    FsSeen, FsWant,
+    FsChange, FsGive, FsGrowing, FsHold, FsInode, FsLeave, FsList, FsLock, FsLockKind, FsLocking,
+    FsLook, FsMake, FsName, FsOp, FsRemove, FsSeen, FsSetQuota, FsWant,
 };
 
 /// Client 0 has created a file, and stamped 10 bytes.
@@ -70,13 +75,110 @@ fn unreachable_data_blocks_only_the_lost_writers_files() {
     assert_eq!(world.wait_for(1, look).seen[0].inode.size, 10);
 }
 
-#[test]
-fn a_damaged_object_is_logged_and_ends_the_eviction() {
-    let (mut world, inode) = stamped();
-    world.objects.stuck.insert(inode.ino);
-    assert_eq!(after_eviction(&mut world, inode.ino), (0, inode.mtime));
-    assert!(world.server_log.iter().any(|line| line.contains("cannot recover the size")));
+fn write(ino: u64) -> FsOp {
+    FsOp::Hold(FsWant { ino, hold: FsHold::Exclusive as i32, limit: 0 })
+}
+
+fn snapshot() -> FsOp {
+    let at = FsName { parent: Scope::SnapDir.join(ROOT), name: "s".into() };
+    FsOp::Make(FsMake { at, mode: DIRECTORY, ..FsMake::default() })
+}
+
+/// The writer is evicted while its stamp cannot be read.
+fn damaged() -> (World, u64) {
+    let (mut world, FsInode { ino, .. }) = stamped();
+    world.objects.stuck.insert(ino);
+    world.clients[0].silent = true;
+    assert_eq!(world.ask(1, FsOp::Look(FsLook { ino })).errno, EIO);
     assert_eq!(world.mds.clients().len(), 1);
+    (world, ino)
+}
+
+#[test]
+fn a_file_fails_until_its_stamp_can_be_read() {
+    let (mut world, ino) = damaged();
+    // From here on, a removal of data would succeed.
+    world.objects.stuck.clear();
+    let stamps = std::mem::take(&mut world.objects.stamps);
+    world.objects.stamps_error = Some("unfound".into());
+    world.settle();
+    world.crash();
+    world.settle();
+    assert!(world.problems().damaged[0].contains("cannot recover the size of /a"));
+    for op in [FsOp::Lookup(named("a")), write(ino), snapshot()] {
+        assert_eq!(world.ask(1, op.clone()).errno, EIO, "{op:?}");
+    }
+    let listed = world.ask(1, FsOp::List(FsList { ino: ROOT, after: 0, entries_max: 9 }));
+    assert_eq!(listed.entries[0].seen.hold(), FsHold::Nothing);
+    let quota = FsSetQuota { ino: ROOT, max_bytes: Some(99), max_files: None };
+    assert_eq!(world.ask(1, FsOp::SetQuota(quota)).errno, 0);
+    assert_eq!(world.objects.removed, []);
+
+    (world.objects.stamps, world.objects.stamps_error) = (stamps, None);
+    run_for(&mut world, 10);
+    assert_eq!((world.mds.usage(), world.problems().damaged), (Some((10, 1)), vec![]));
+    assert_eq!(world.ask(1, snapshot()).errno, 0);
+}
+
+#[test]
+fn a_stamp_counts_although_an_earlier_object_is_damaged() {
+    let (mut world, inode) = stamped();
+    world.objects.stamps_error = Some("unfound".into());
+    assert_eq!(after_eviction(&mut world, inode.ino), (10, 5));
+}
+
+#[test]
+fn a_repair_keeps_all_that_an_unreadable_stamp_may_cover() {
+    let (mut world, ino) = damaged();
+    assert_eq!(scrub(&mut world, ScrubMode::Check).findings[0].kind, "unknown_size");
+    assert_eq!(world.ask(1, write(ino)).errno, EIO);
+    assert_eq!(scrub(&mut world, ScrubMode::Repair).unrepaired(), 0);
+    run_for(&mut world, 2);
+    assert_eq!((world.mds.usage(), world.problems().damaged), (Some((FIRST_LIMIT, 1)), vec![]));
+    assert_eq!(world.ask(1, write(ino)).seen[0].inode.size, FIRST_LIMIT);
+}
+
+#[test]
+fn a_stamp_outlasts_an_unreadable_inode() {
+    for is_evicted in [false, true] {
+        let (mut world, inode) = stamped();
+        let (ino, hold) = (inode.ino, FsHold::Exclusive as i32);
+        world.settle();
+        world.objects.unreadable.insert(Place::of_inode(ino));
+        let claims = vec![FsSeen { inode, hold, grant: 0 }];
+        world.clients[0].held = claims.clone();
+        world.clients[0].silent = is_evicted;
+        world.crash();
+        world.settle();
+        assert!(world.problems().damaged[0].contains("its metadata is damaged"));
+        world.objects.unreadable.clear();
+        // As a successor does that has the file open, and does not know its size.
+        world.clients[0].held = claims;
+        world.crash();
+        assert_eq!(world.ask(is_evicted.into(), write(ino)).seen[0].inode.size, 10);
+        assert_eq!(world.objects.removed, [(ino, 0, 10, FIRST_LIMIT)]);
+    }
+}
+
+#[test]
+fn a_stamp_outlasts_every_release_without_a_report() {
+    for way in ["give", "leave", "attach"] {
+        for takes_snapshot in [false, true] {
+            let (mut world, FsInode { ino, .. }) = stamped();
+            let give = FsGive { ino, grant: u64::MAX, ..FsGive::default() };
+            match way {
+                "give" => drop(world.ask(0, FsOp::Give(give))),
+                "leave" => drop(world.ask(0, FsOp::Leave(FsLeave {}))),
+                _ => world.attach(0),
+            }
+            let mut parent = ROOT;
+            if takes_snapshot {
+                parent = world.ask(1, snapshot()).seen[1].inode.ino;
+            }
+            let found = world.ask(1, FsOp::Lookup(FsName { parent, ..named("a") }));
+            assert_eq!(found.seen[1].inode.size, 10, "{way}, {takes_snapshot}");
+        }
+    }
 }
 
 #[test]

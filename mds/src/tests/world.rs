@@ -34,6 +34,7 @@ pub struct Objects {
     pub data: super::scrub::DataPool,
     /// What a read of any file's stamps returns.
     pub stamps: Vec<nacre_client::fs::SizeStamp>,
+    pub stamps_error: Option<String>,
     /// Such reads never end.
     pub stalls_stamps: bool,
     pub unreadable: BTreeSet<Place>,
@@ -45,7 +46,9 @@ impl Objects {
         self.data.apply(task);
         match task {
             Task::QueryData(query) => return Answer::Data(self.data.answer(query)),
-            Task::ReadStamps { .. } => return Answer::Stamps(self.stamps.clone()),
+            Task::ReadStamps { .. } => {
+                return Answer::Stamps(self.stamps.clone(), self.stamps_error.clone());
+            }
             Task::ReadHead => return Answer::Bytes(self.head.clone()),
             Task::WriteHead(bytes) => self.head = Some(bytes.clone()),
             Task::Load(place) => {

@@ -5,7 +5,7 @@ use super::world::World;
 use crate::record::{REGULAR, ROOT};
 use nacre_wire::errno::{EAGAIN, EBADF, ENOENT};
 use nacre_wire::messages::{
-    FsExtend, FsLook, FsMake, FsOp, FsQueued, FsQueuedOp, FsSetQuota, FsWritten,
+    FS_QUEUED_MAX, FsExtend, FsLook, FsMake, FsOp, FsQueued, FsQueuedOp, FsSetQuota, FsWritten,
 };
 
 const DELEGATE: FsOp = FsOp::Delegate(FsLook { ino: ROOT });
@@ -60,4 +60,21 @@ fn a_queued_change_that_fails_evicts_its_client_and_nothing_follows_it() {
         world.settle();
         assert_eq!(world.objects.evicted, [100]);
     }
+}
+
+#[test]
+fn a_full_cluster_accepts_one_queue_of_creations() {
+    let mut world = upgraded();
+    let first = make(&mut world, 0, "a").seen[1].inode.ino + 1;
+    assert_eq!(world.ask(0, DELEGATE).errno, 0);
+    world.is_full = true;
+    world.tick(std::time::Duration::from_millis(100));
+    assert!(world.clients[0].snapshots.is_full);
+    let end = first + FS_QUEUED_MAX as u64;
+    for ino in first..end {
+        assert_eq!(world.ask(0, create(ino.to_string().leak(), ino)).errno, 0);
+    }
+    world.begin(0, create("surplus", end));
+    assert_eq!(world.ask(1, FsOp::Lookup(named("surplus"))).errno, ENOENT);
+    assert_eq!(world.objects.evicted, [100]);
 }

@@ -16,6 +16,9 @@ pub struct FsSnapshots {
     /// them only while it is not being quiesced.
     #[prost(bool, tag = "4")]
     pub recovers_stamps: bool,
+    /// The server refuses new names for lack of space, so the client must not queue any.
+    #[prost(bool, tag = "5")]
+    pub is_full: bool,
 }
 
 /// One snapshot of a tree.

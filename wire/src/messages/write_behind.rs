@@ -4,6 +4,8 @@ use super::{FsChange, FsMake, FsOp, FsRemove};
 
 /// A session's inode numbers are consecutive up to the next multiple of this.
 pub const FS_CONSECUTIVE_INODES: u64 = 512;
+/// Queued changes of one client that have no reply. Beyond it, a change waits for the server.
+pub const FS_QUEUED_MAX: usize = 256;
 
 /// A change of inodes that the client holds `Exclusive`. The server runs it before any later
 /// request of the session, and evicts the client if it fails.

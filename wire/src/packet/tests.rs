@@ -120,8 +120,9 @@ fn golden_bytes_of_file_messages() {
         quiesce: FsQuiesce::Pause as i32,
         round: 4,
         recovers_stamps: true,
+        is_full: true,
     };
-    assert_eq!(hex(pause.into()), (120, "0a0408071003100218042001".into()));
+    assert_eq!(hex(pause.into()), (120, "0a04080710031002180420012801".into()));
     assert_eq!(hex(FsQuiesced { round: 4, errno: 28 }.into()), (121, "0804101c".into()));
 }
 

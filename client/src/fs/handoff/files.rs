@@ -68,7 +68,8 @@ impl Handoff {
         let unsynced = written.map(|node| {
             let FsInode { size, mtime, ctime, .. } = node.inode;
             let removal = file.removal.clone();
-            Unsynced { size, safe_size: node.safe_size, mtime, ctime, removal }
+            let is_stamped = node.is_stamped();
+            Unsynced { size, safe_size: node.safe_size, mtime, ctime, removal, is_stamped }
         });
         let row = FileRow { unsynced, error: node.map_or(0, |node| node.error) };
         let is_empty = row == FileRow::default();

@@ -121,6 +121,16 @@ impl Mds {
                 }
                 return 1;
             }
+            Work::UnknownSizes => {
+                if self.abandoned_files().into_iter().all(|ino| self.unknown_sizes.has_failed(ino))
+                {
+                    pass.push_checks(self.unknown_sizes.unreadable().map(Check::Size).collect());
+                } else {
+                    pass.push(work);
+                    pass.waiting = Some(Waiting::Until(self.now + POLL));
+                }
+                return 1;
+            }
             Work::Read(place) => Task::Load(*place),
             Work::ListData(at) if at.ancestor > 0 && !pass.notes.has_lost_files() => return 1,
             Work::ListData(at) => {
@@ -147,6 +157,7 @@ impl Mds {
                 pass.push_checks(vec![Check::Root, Check::Chunk(phase, 0), Check::NextInode]);
             }
             Phase::Data => {
+                pass.push(Work::UnknownSizes);
                 pass.push(Work::Check(Check::LostFiles));
                 pass.push(Work::ListData(DataCursor::default()));
             }

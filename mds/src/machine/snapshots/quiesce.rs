@@ -65,6 +65,7 @@ impl Mds {
             quiesce: quiesce as i32,
             round: self.snapshots.round,
             recovers_stamps: self.sizes.is_offered,
+            is_full: self.is_full,
         };
         out.push(Effect::Send { to, seq: 0, message: message.into() });
     }
@@ -116,6 +117,18 @@ impl Mds {
         while let Some(Phase::Quiescing(round)) = self.snapshots.phase() {
             let Round { quiesce, since, pause_max, deadline, .. } = *round;
             match (round.awaited.first(), quiesce) {
+                // A snapshot has only the sizes that are in the journal.
+                (None, _)
+                    if !self.unknown_sizes.has_failures() && !self.abandoned_files().is_empty() =>
+                {
+                    if self.now >= deadline {
+                        let text = "file sizes are still being recovered: see `nacre status`";
+                        self.end_snapshot_job(Err(OpError::new(ErrorCode::Busy, text)), out);
+                    } else if quiesce == FsQuiesce::Pause {
+                        self.start_round(FsQuiesce::Flush, pause_max, deadline, out);
+                    }
+                    break;
+                }
                 (None, FsQuiesce::Flush) => {
                     self.start_round(FsQuiesce::Pause, pause_max, deadline, out);
                 }

@@ -3,11 +3,15 @@
 use super::{A, B, Call, Lab, MDSS, OSDS, SECOND, Verdict, same, takeover};
 use crate::checkers::fs_scrub;
 use crate::network::NodeId;
+use crate::run::ask;
 use crate::workload::files::regular;
+use crate::world::entity;
 use bytes::Bytes;
+use nacre_admin::Word;
+use nacre_admin::auth::Caps;
 use nacre_client::fs::layout::{DATA_OBJECT_BYTES, DIRECTORY, ROOT, SNAP_DIR_NAME};
 use nacre_client::fs::{Answer, Changes, Errno, FileSystem, NewNode, When};
-use nacre_wire::errno::ENOENT;
+use nacre_wire::errno::{EIO, ENOENT};
 use std::time::Duration;
 
 /// Lets A open the file for writing, after the server has begun to accept stamps.
@@ -115,6 +119,32 @@ fn successor_keeps_stamped_size(print: bool) -> Verdict {
     lab.wait(&recovery)?;
     lab.call(A, async |files| files.sync_names().await)?;
     must_survive(&mut lab, 0, b"abc")
+}
+
+/// A successor whose key has become read-only keeps what was synced, and reports the rest.
+pub fn successor_is_read_only(print: bool) -> Verdict {
+    for expected in [Ok(()), Err(Errno(EIO))] {
+        let (lab, store) = takeover::lab(print)?;
+        let mut lab = prepare(lab)?;
+        let file = lab.file;
+        write_synced(&mut lab, 1, b"bc")?;
+        if expected.is_err() {
+            lab.call(A, async move |files| files.write(file, 3, b"d", false).await)?;
+        }
+        lab.cluster.world.kill(A, true);
+        let caps = ["mon", "osd"].map(|service| (service.into(), "allow r".into())).into();
+        ask(&mut lab.cluster, Caps { entity: Word(entity(A)), caps })?;
+        lab.cluster.run_for(SECOND);
+        let recovery = takeover::replace(&mut lab, &store, None)?;
+        lab.wait(&recovery)?;
+        same("whether the successor is read-only", lab.mounts[0].is_read_only(), true)?;
+        let own = lab.call(A, async move |files| files.read(file, 0, 9).await)?;
+        same("a synced file after a takeover", &own[..], b"abc")?;
+        let synced = lab.call(A, async move |files| Ok(files.sync(file, false).await))?;
+        same("the result of the next fsync", synced, expected)?;
+        must_survive(&mut lab, 0, b"abc")?;
+    }
+    Ok(())
 }
 
 /// A truncation that is in the journal holds, although the data and its stamp were not removed.
