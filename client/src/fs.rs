@@ -252,9 +252,10 @@ impl FileSystem {
 
     /// Inodes with changes that are not known to be durable, or with a loss that nobody was told.
     pub fn unsynced(&self) -> Vec<u64> {
+        let dirs = self.mount.directories_of_closes();
         let mut nodes = self.mount.nodes.borrow_mut();
         let files = nodes.iter_mut().filter(|(_, node)| !node.is_durable() || node.error != 0);
-        files.map(|(ino, _)| ino).chain(self.mount.early.borrow().inodes()).collect()
+        files.map(|(ino, _)| ino).chain(self.mount.early.borrow().inodes()).chain(dirs).collect()
     }
 
     /// Its number in the fsmap.

@@ -165,10 +165,10 @@ impl FileSystem {
     }
 
     /// What close(2) does before [`release`](Self::release): like [`sync`](Self::sync) if the file
-    /// has changes that are not durable, else nothing.
+    /// has changes that are not durable, else nothing. With write-behind, it usually does not wait.
     pub async fn sync_for_close(&self, ino: u64) -> Answer<()> {
         match self.mount.with_node(ino, |node| node.is_synced() && node.error == 0) {
-            Some(false) => self.mount.sync(ino, false, 1).await,
+            Some(false) if !self.mount.defer_close(ino) => self.mount.sync(ino, false, 1).await,
             _ => self.mount.dead.get().map_or(Ok(()), Err),
         }
     }

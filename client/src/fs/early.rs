@@ -101,11 +101,13 @@ impl FileSystem {
         self.mount.takes_early.set(false);
     }
 
-    /// Resolves when all earlier changes of names and attributes by this mount are durable.
+    /// Resolves when all earlier changes of names and attributes by this mount are durable, and
+    /// all files that it has closed.
     pub async fn sync_names(&self) -> Answer<()> {
         let count = self.early_answers();
+        let closed = self.mount.sync_closes().await;
         self.mount.sync_local_times().await?;
-        self.mount.until_durable(count).await
+        self.mount.until_durable(count).await.and(closed)
     }
 
     /// How many changes of this mount were answered before they were durable.

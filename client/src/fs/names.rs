@@ -209,6 +209,12 @@ impl FileSystem {
         // Programs replace a file by a new one without `fsync`, and expect one of the two after a
         // crash.
         let known = |(dir, name): (u64, &Bytes)| self.mount.nodes.borrow().get(dir)?.find(name);
+        if known(to) != Some(None)
+            && self.mount.has_pending_closes()
+            && let Some(new) = self.lookup_real(from.0, from.1).await?
+        {
+            self.mount.finish_close(new.ino).await?;
+        }
         if let Some(Some(new)) = known(from).filter(|_| known(to) != Some(None)) {
             self.mount.settle(new).await;
         }
@@ -435,6 +441,8 @@ impl Mount {
             let dir = nodes.get(parent).filter(|dir| dir.hold >= FsHold::Shared)?;
             dir.find(name)??
         };
+        // Another client may have it open, and must find what was closed. A failure stays pending.
+        let _ = self.finish_close(ino).await;
         let closing = {
             let mut nodes = self.nodes.borrow_mut();
             let node = nodes.get_mut(ino)?;

@@ -5,6 +5,7 @@
 //! other. Every later request is sent behind it, a release included, so no other client misses it.
 
 mod changes;
+mod closes;
 mod delegations;
 
 use super::layout::is_live;
@@ -15,19 +16,22 @@ use super::work::Work;
 use super::{Answer, FileSystem, Mount};
 use crate::{ErrorCode, OpError, Result};
 use nacre_types::{Level, mutant};
-use nacre_wire::messages::{FS_CONSECUTIVE_INODES, FsHold, FsOp, FsQueued, FsReply, LogLevel};
+use nacre_wire::messages::{
+    FS_CONSECUTIVE_INODES, FS_QUEUED_MAX, FsHold, FsOp, FsQueued, FsReply, LogLevel,
+};
 use std::rc::Rc;
 use std::task::Waker;
 use std::time::Duration;
 
-/// Queued changes without a reply. Beyond it, a change waits for the server.
-const QUEUED_MAX: usize = 256;
 /// How long changes gather before they are sent together.
 const SEND_DELAY: Duration = Duration::from_millis(4);
 
 #[derive(Default)]
 pub(super) struct WriteBehind {
     is_enabled: bool,
+    /// The server accepts only the creations that are queued already.
+    pub(super) is_full: bool,
+    closes: closes::Closes,
     /// The request numbers of the changes that are gathering.
     unsent: Vec<u64>,
     has_timer: bool,
@@ -59,8 +63,9 @@ impl Node {
 }
 
 impl FileSystem {
-    /// Lets creations, removals and changes of attributes return before the server has them. If
-    /// this process is killed, it loses the last of those since [`sync_names`](Self::sync_names).
+    /// Lets creations, removals, changes of attributes and `close` return before they are stored.
+    /// If this process is killed, it loses the last of those since
+    /// [`sync_names`](Self::sync_names).
     pub async fn enable_write_behind(&self) -> Result<()> {
         let mount = &self.mount;
         let reason = if mount.cluster.osdmap().await?.level() == Level::FIRST {
@@ -105,7 +110,7 @@ fn conflicts(op: &FsOp, inodes: &[u64], creates: bool) -> bool {
 }
 
 impl Mount {
-    fn writes_behind(&self) -> bool {
+    pub(super) fn writes_behind(&self) -> bool {
         let is_supported = self.takes_early.get() && self.handoff.get().is_none();
         let is_attached = self.link.borrow().is_some() && self.has_lease();
         self.write_behind.borrow().is_enabled && is_supported && is_attached
@@ -119,7 +124,7 @@ impl Mount {
     fn may_queue(&self, inodes: &[u64], creates: bool) -> bool {
         self.writes_behind()
             && !self.read_only.get()
-            && self.early.borrow().queued() < QUEUED_MAX
+            && self.early.borrow().queued() < FS_QUEUED_MAX
             && inodes.iter().all(|&ino| self.nodes.borrow().get(ino).is_some_and(Node::may_queue))
             && !self.has_conflict(inodes, creates)
     }

@@ -178,7 +178,7 @@ class Run:
     def close(self, handle: Handle) -> None:
         self.handles.remove(handle)
         handle.actor.call("close", handle.slot)
-        if handle.writable:
+        if handle.writable and not handle.actor.mount.write_behind:
             self.durability.synced(handle.actor.mount.name, handle.file.inode)
 
     def sync(self, handle: Handle, call: str = "fsync") -> None:

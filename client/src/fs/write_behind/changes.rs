@@ -53,7 +53,8 @@ impl Mount {
         self.prepare_directory(*parent, true).await;
         let has_room = is_opened || self.write_behind.borrow().delegations.has_room();
         let is_absent = self.nodes.borrow().get(*parent)?.find(name)?.is_none();
-        if !is_absent || !has_room || self.data.is_full() || !self.may_queue(&[*parent], true) {
+        let is_full = self.data.is_full() || self.write_behind.borrow().is_full;
+        if !is_absent || !has_room || is_full || !self.may_queue(&[*parent], true) {
             return None;
         }
         let ino = self.write_behind.borrow().next_inode?;

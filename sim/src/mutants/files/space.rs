@@ -6,7 +6,7 @@ use nacre_admin::pool::SetQuota;
 use nacre_client::fs::Errno;
 use nacre_wire::errno::ENOSPC;
 
-fn set_quota(lab: &mut Lab, val: u64) -> Verdict {
+pub(super) fn set_quota(lab: &mut Lab, val: u64) -> Verdict {
     let quota = SetQuota { pool: "files.data".into(), field: "max_bytes".into(), val };
     ask(&mut lab.cluster, quota)?;
     lab.cluster.run_for(10 * SECOND);

@@ -1,10 +1,11 @@
 //! Mount A queues changes while mount B looks at them, and the server or A fails.
 
-use super::{A, B, Lab, MDSS, OSDS, SECOND, Verdict, same};
+use super::space::set_quota;
+use super::{A, B, Lab, MDSS, MON, OSDS, SECOND, Verdict, same};
 use crate::workload::files::regular;
 use nacre_client::fs::layout::{DIRECTORY, ROOT};
 use nacre_client::fs::{Answer, Changes, Errno, FileSystem, NewNode, When};
-use nacre_wire::errno::{EDQUOT, EINVAL, EIO};
+use nacre_wire::errno::{EDQUOT, EINVAL, EIO, ENOSPC};
 use nacre_wire::messages::FsInode;
 
 const RENAME_WHITEOUT: u32 = 4;
@@ -147,4 +148,99 @@ pub fn quota_meets_queued_changes(print: bool) -> Verdict {
         lab.call(A, async |files| files.sync_all().await)?;
     }
     Ok(())
+}
+
+/// A creates, writes and closes a file.
+fn put(lab: &mut Lab, dir: u64, name: &'static str) -> Verdict<u64> {
+    lab.call(A, async move |files| {
+        let ino = files.create(dir, &name.into(), regular(), true).await?.ino;
+        write_and_close(&files, ino, name).await.map(|()| ino)
+    })
+}
+
+async fn write_and_close(files: &FileSystem, ino: u64, text: &str) -> Answer<()> {
+    files.write(ino, 0, text.as_bytes(), false).await?;
+    files.sync_for_close(ino).await.map(|()| files.release(ino))
+}
+
+fn must_hold(lab: &mut Lab, dir: u64, name: &'static str, text: &str) -> Verdict {
+    let found = lab.call(B, async move |files| {
+        files.read(files.lookup(dir, &name.into()).await?.ok_or(Errno(EIO))?.ino, 0, 99).await
+    })?;
+    same("a closed file", &found[..], text.as_bytes())
+}
+
+/// `close` returns without the OSDs. B still reads the file, and it is durable after an `fsync` of
+/// a directory, or once it has replaced another file.
+pub fn closes_do_not_wait(print: bool) -> Verdict {
+    let (mut lab, dir) = delegated(print)?;
+    put(&mut lab, dir, "kept")?;
+    lab.call(A, async |files| files.sync_names().await)?;
+    lab.cluster.world.kill(A, false);
+    must_hold(&mut lab, dir, "kept", "kept")?;
+
+    let (mut lab, dir) = delegated(print)?;
+    lab.cut(&[A], &OSDS);
+    let ino = put(&mut lab, dir, "seen")?;
+    lab.cluster.world.heal_network();
+    must_hold(&mut lab, dir, "seen", "seen")?;
+    lab.call(B, async move |files| files.open_node(ino).await)?;
+    lab.call(A, async move |files| {
+        files.open_node(ino).await?;
+        write_and_close(&files, ino, "removed").await?;
+        files.remove(dir, &"seen".into(), false).await
+    })?;
+    let removed = lab.call(B, async move |files| files.read(ino, 0, 99).await)?;
+    same("a removed file that is open elsewhere", &removed[..], b"removed")?;
+    put(&mut lab, dir, "new")?;
+    lab.call(A, async move |files| {
+        files.rename((dir, &"new".into()), (dir, &"synced".into()), 0).await
+    })?;
+    lab.cluster.world.kill(A, false);
+    must_hold(&mut lab, dir, "synced", "new")?;
+    closes_are_bounded(print)?;
+    refused_close_is_reported(print)
+}
+
+fn closes_are_bounded(print: bool) -> Verdict {
+    let (mut lab, dir) = delegated(print)?;
+    lab.cut(&[A], &OSDS);
+    let closed = std::rc::Rc::new(std::cell::Cell::new(0));
+    let count = closed.clone();
+    lab.begin(A, async move |files| {
+        for number in 1..300 {
+            let ino = files.create(dir, &number.to_string().into(), regular(), true).await?.ino;
+            write_and_close(&files, ino, "x").await?;
+            count.set(number);
+        }
+        Ok(())
+    });
+    lab.cluster.run_for(SECOND);
+    same("the number of closed files that are not stored", closed.get(), 256)
+}
+
+/// A closed file that finds no space fails each sync, replaces no file, and is stored later.
+fn refused_close_is_reported(print: bool) -> Verdict {
+    let (mut lab, dir) = delegated(print)?;
+    let ino = lab.call(A, async move |files| {
+        Ok(files.create(dir, &"late".into(), regular(), true).await?.ino)
+    })?;
+    // A does not learn that the pool is full.
+    lab.cut(&[A], &[MON]);
+    set_quota(&mut lab, 1)?;
+    lab.call(B, async |files| {
+        let ino = files.create(ROOT, &"filler".into(), regular(), true).await?.ino;
+        write_and_close(&files, ino, "filler").await
+    })?;
+    lab.cluster.run_for(10 * SECOND);
+    let results = lab.call(A, async move |files| {
+        write_and_close(&files, ino, "late").await?;
+        let renamed = files.rename((dir, &"late".into()), (dir, &"synced".into()), 0).await;
+        Ok([renamed, files.sync_names().await, files.sync_all().await])
+    })?;
+    same("the results on a full pool", results, [Err(Errno(ENOSPC)); 3])?;
+    lab.cluster.world.heal_network();
+    set_quota(&mut lab, 0)?;
+    lab.call(A, async |files| files.sync_names().await)?;
+    must_hold(&mut lab, dir, "late", "late")
 }

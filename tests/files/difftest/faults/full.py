@@ -28,8 +28,10 @@ def _copy(actor: Actor, path: str, data: bytes) -> bool:
     if actor.on_nacre("open", SLOT, path, os.O_WRONLY | os.O_CREAT, 0o666, may_fail=NO_SPACE).error:
         return False
     written = actor.on_nacre("pwrite", SLOT, [(0, data)], may_fail=NO_SPACE)
-    closed = actor.on_nacre("close", SLOT, may_fail=NO_SPACE)
-    return written.value == [len(data)] and not closed.error
+    # With write-behind, close promises nothing.
+    calls = ["fsync", "close"] if actor.mount.write_behind else ["close"]
+    errors = [actor.on_nacre(call, SLOT, may_fail=NO_SPACE).error for call in calls]
+    return written.value == [len(data)] and not any(errors)
 
 
 def _expect(actor: Actor, path: str, data: bytes) -> None:

@@ -13,6 +13,7 @@ from ..steps import Steps
 
 # The victim locks and writes this file. The survivor gets it once the victim's session is over.
 BATON = "_baton"
+FOLDER = "_folder"
 
 
 class Loss:
@@ -23,6 +24,7 @@ class Loss:
         run.trace.note(f"the victim is {self.mount.name}")
         steps.take(10)
         self._forget_unlinked_files()
+        self.victim.call("mkdir", FOLDER, 0o755)
         self.baton = run.must_open(self.victim, BATON)
         self.victim.call("flock", self.baton.slot, fcntl.LOCK_EX)
         self.files = self._write_durably(steps)
@@ -60,9 +62,19 @@ class Loss:
                 run.write(handle, pieces)
             if way == "close":
                 run.close(handle)
+                self._finish_closes()
             elif not flags:
                 run.sync(handle, way)
         return [f"_{way}" for way in ways]
+
+    def _finish_closes(self) -> None:
+        """With write-behind, closed files are durable after an fsync of any directory. That of the
+        root would sync open files too."""
+        if self.mount.write_behind:
+            slot = next(self.run.slots)
+            self.victim.on_nacre("open", slot, FOLDER, os.O_RDONLY, 0)
+            for call in ["fsync", "close"]:
+                self.victim.on_nacre(call, slot)
 
     def take_baton(self) -> None:
         """Waits until the metadata server has ended the victim's session, and overwrites it."""
@@ -79,6 +91,7 @@ class Loss:
             self.survivor.call("content", path)
             self.victim.call("content", path)
             self.survivor.call("unlink", path)
+        self.survivor.call("rmdir", FOLDER)
         for path in run.entries(stat.S_ISREG):
             inode = run.inode(path)
             if not run.durability.at_risk(name, inode):
@@ -92,6 +105,7 @@ class Loss:
             handle = run.must_open(self.survivor, path, os.O_RDWR)
             if ext4.value:
                 run.write(handle, [(0, ext4.value)])
+            run.sync(handle)
             run.close(handle)
             run.grew(self.survivor, inode)
             run.durability.synced(name, inode)
