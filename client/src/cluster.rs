@@ -203,6 +203,12 @@ impl Cluster {
         self.wake_driver();
     }
 
+    /// For a mount without a metadata server, which calls it repeatedly: the fsmap may be outdated.
+    pub(crate) fn search_fsmap(&self) {
+        self.shared.objecter.borrow_mut().search_fsmap();
+        self.wake_driver();
+    }
+
     /// Monitors as last heard, by name and address: at first those of the configuration.
     pub fn monitors(&self) -> Vec<(String, String)> {
         let objecter = self.shared.objecter.borrow();

@@ -123,6 +123,8 @@ pub struct Network {
     slow: BTreeMap<(NodeId, NodeId), Duration>,
     /// Nodes that ever had a link cut or slowed.
     pub disturbed: BTreeSet<NodeId>,
+    /// When `Trouble` has failed the connections of each client to monitors and metadata servers.
+    failed_dials: BTreeMap<NodeId, Vec<Instant>>,
     /// Current run of each node that is up.
     runs: BTreeMap<NodeId, u64>,
     /// Whose host is down too.
@@ -158,6 +160,7 @@ impl Network {
             cut: BTreeSet::new(),
             slow: BTreeMap::new(),
             disturbed: BTreeSet::new(),
+            failed_dials: BTreeMap::new(),
             runs: BTreeMap::new(),
             silent: BTreeSet::new(),
             queue: Vec::new(),
@@ -273,6 +276,14 @@ impl Network {
         }
     }
 
+    /// Whether a client ever had a link cut or slowed, or three of its connections in the last 12 s
+    /// did not come about. Each takes 3 s to fail, and a metadata server waits 10 s.
+    pub fn was_unreachable(&self, now: Instant, client: NodeId) -> bool {
+        let third_last = self.failed_dials.get(&client).and_then(|all| all.iter().nth_back(2));
+        self.disturbed.contains(&client)
+            || third_last.is_some_and(|&at| now.since(at) <= 4 * CONNECT_TIMEOUT)
+    }
+
     /// Whether the link is cut in this direction; the other one may be open.
     pub fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
         self.cut.contains(&(from, to))
@@ -310,6 +321,9 @@ impl Network {
                 }
                 if self.trouble_rng.chance(self.trouble.connect_fails_percent, 100) {
                     self.failed_connects += 1;
+                    if let (NodeId::Client(_), NodeId::Mon(_) | NodeId::Mds(_)) = (from, target) {
+                        self.failed_dials.entry(from).or_default().push(now);
+                    }
                     self.queue.push((
                         now + CONNECT_TIMEOUT,
                         NetworkEvent::Silent { node: from, run, target },

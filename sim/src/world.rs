@@ -535,7 +535,8 @@ impl<N: Node> World<N> {
             return self.fail(why);
         }
         if !self.is_hostile(from)
-            && let Err(why) = self.evictions.sends(from, &packet, &self.network.disturbed)
+            && let Err(why) =
+                self.evictions.sends(from, &packet, |node| self.network.was_unreachable(now, node))
         {
             return self.fail(why);
         }

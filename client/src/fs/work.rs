@@ -3,6 +3,7 @@
 use super::{Answer, Mount};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use nacre_types::mutant;
 use nacre_wire::messages::{FsHold, FsLost};
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -62,6 +63,9 @@ impl Mount {
                 let is_time = pause.as_mut().poll(cx).is_ready();
                 if is_time {
                     pause = Box::pin(self.cluster.sleep(LOOK_PERIOD));
+                    if !self.has_lease() && !mutant!(FsmapNotSought) {
+                        self.cluster.search_fsmap();
+                    }
                     self.expire_unleased_pages();
                     self.poll_sizes();
                     self.expire_pins();

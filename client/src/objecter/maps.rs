@@ -21,9 +21,14 @@ const CATCH_UP_PERIOD: Duration = Duration::from_millis(200);
 /// One monitor may not know yet a client that was made a moment ago; what is refused so often is
 /// meant.
 const REFUSALS_BELIEVED: u32 = 2;
+/// The requests of a search at which it leaves even a monitor that replies, which may be cut off
+/// from the quorum. Later, such a monitor closes its sessions itself.
+const SEARCH_TURNS: [u32; 3] = [3, 6, 9];
 
 #[derive(Debug, Default)]
 pub(super) struct Following {
+    /// When a search for a newer fsmap last sent a request, and how many it has sent.
+    search: Option<(Instant, u32)>,
     pub(super) osdmap: Option<Rc<OsdMap>>,
     pub(super) monmap: Option<MonMap>,
     pub(super) fsmap: Option<Rc<FsMap>>,
@@ -54,13 +59,17 @@ impl Following {
 
 impl Objecter {
     pub(super) fn subscribe(&mut self, now: Instant, out: &mut Outbox<ClientEffect>) {
+        // A monitor replies only if it has something new, and only one that has replied can be left.
+        let needs_reply = self.following.search.is_some_and(|(at, _)| now.since(at) < ASK_PERIOD)
+            || self.mon_session.is_none()
+                && self.calls.values().any(|call| matches!(call.ask, Ask::FsMap(_)));
         let following = &mut self.following;
         let settled = following.osdmap.is_some() && following.newest_seen <= following.epoch();
         following.next_subscribe = now + if settled { RENEW_PERIOD } else { ASK_PERIOD };
         let epoch = following.epoch();
         let message = Subscribe {
             osdmap: if following.need_full { 0 } else { epoch.0 },
-            monmap: following.monmap.as_ref().map_or(0, |map| map.epoch.0),
+            monmap: following.monmap.as_ref().filter(|_| !needs_reply).map_or(0, |map| map.epoch.0),
             fsmap: following.fsmap.as_ref().map_or(0, |map| map.epoch.0),
             authmap: following.authmap.as_ref().map_or(0, |map| map.epoch.0),
             version: env!("CARGO_PKG_VERSION").into(),
@@ -68,6 +77,21 @@ impl Objecter {
             ..Subscribe::default()
         };
         out.push(ClientEffect::Send { to: Address::AnyMon, packet: Packet::new(epoch, message) });
+    }
+
+    /// Renews the subscription each second while this is called, and leaves a silent monitor. A lost
+    /// subscription otherwise goes unnoticed for as long as a new metadata server waits for a mount.
+    pub(crate) fn search_fsmap(&mut self) {
+        let (now, following) = (self.now, &mut self.following);
+        let last = following.search.filter(|&(at, _)| now.since(at) < 3 * ASK_PERIOD);
+        if last.is_some_and(|(at, _)| now.since(at) < ASK_PERIOD) {
+            return;
+        }
+        let count = last.map_or(1, |(_, count)| count.saturating_add(1));
+        (following.search, following.next_subscribe) = (Some((now, count)), now);
+        let is_silent = last.is_some_and(|(at, _)| following.mon_heard < Some(at));
+        let has_others = following.monmap.as_ref().is_some_and(|map| map.mons.len() > 1);
+        self.leaves_monitor |= is_silent || has_others && SEARCH_TURNS.contains(&count);
     }
 
     /// Somebody's map is at `epoch`: gets it, from there if it is an OSD, and from the monitors.

@@ -26,12 +26,12 @@ impl Evictions {
         self.mounts.retain(|_, of| *of != node);
     }
 
-    /// A node sends a packet. `disturbed` holds the nodes that ever had a link cut or slowed.
+    /// A node sends a packet.
     pub fn sends(
         &mut self,
         from: NodeId,
         packet: &Packet,
-        disturbed: &BTreeSet<NodeId>,
+        was_unreachable: impl Fn(NodeId) -> bool,
     ) -> Result<(), String> {
         match (from, &packet.message) {
             (NodeId::Client(_), message) if message.fs_attachment().is_some() => {
@@ -41,7 +41,7 @@ impl Evictions {
                 if let Ok(Request::Change(Change::FenceAdd(add))) = Request::parse(&command.json)
                     && let Some(node) = add.client.0.run.and_then(|run| self.mounts.get(&run))
                     && !self.paused.contains(node)
-                    && !disturbed.contains(node)
+                    && !was_unreachable(*node)
                 {
                     return Err(format!("files: {from} evicts {node}, which was always reachable"));
                 }

@@ -14,7 +14,7 @@ pub use kernel_cache::{
 pub use pages::{mappings_on_two_mounts, sync_during_recall};
 pub use space::refused_write_is_kept;
 pub use takeover::{killed_in_every_call, predecessor_writes_late};
-pub use write_behind::{queued_changes_are_seen, quota_meets_queued_changes};
+pub use write_behind::{closes_do_not_wait, queued_changes_are_seen, quota_meets_queued_changes};
 
 use super::probes::cluster_with;
 use crate::cluster::{SERVERS, SimCluster};
@@ -345,4 +345,24 @@ pub fn lock_holder_comes_late(print: bool) -> Verdict {
     lab.restart_servers();
     let taken = lab.call(B, async move |files| Ok(files.lock(&second, false).await))?;
     same("the result of taking a held lock", taken, Err(Errno(EAGAIN)))
+}
+
+/// A finds the next server in time, although its monitor is frozen or cut off from the quorum.
+pub fn monitor_fails_with_server(print: bool) -> Verdict {
+    let mons = [0, 1, 2].map(NodeId::Mon);
+    for (mon, is_frozen) in mons.into_iter().flat_map(|mon| [(mon, true), (mon, false)]) {
+        let mut lab = Lab::with(print, |options| {
+            (options.clients, options.work.files, options.mons) = (2, true, 3);
+        })?;
+        lab.cut(&[mon], &MDSS);
+        match is_frozen {
+            true => lab.cluster.world.pause(mon, 60 * SECOND),
+            false => lab.cut(&[mon], &mons),
+        }
+        lab.restart_servers();
+        lab.cluster.run_for(45 * SECOND);
+        lab.cluster.world.failure.take().map_or(Ok(()), Err)?;
+        lab.call(A, async |files| files.sync_all().await)?;
+    }
+    Ok(())
 }
