@@ -4,8 +4,10 @@ use crate::kernel_cache::warm;
 use anyhow::{Context as _, Result, ensure};
 use nacre_tests::cluster::wait_for;
 use nacre_tests::files::{Mounted, TIMEOUT, with_files};
+use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
+use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::thread;
@@ -43,9 +45,13 @@ impl Program {
         Ok(())
     }
 
+    fn resume(&mut self) -> Result<()> {
+        Ok(self.0.stdin.as_mut().context("no input")?.write_all(b"\n")?)
+    }
+
     /// Lets it go on until it waits for a stopped mount.
     fn run_until_request(&mut self) -> Result<()> {
-        self.0.stdin.as_mut().context("no input")?.write_all(b"\n")?;
+        self.resume()?;
         wait_for("a request", TIMEOUT, || {
             let place = fs::read_to_string(format!("/proc/{}/wchan", self.0.id()))?;
             Ok(place.contains("request_wait") || place.contains("fuse"))
@@ -122,7 +128,7 @@ fn an_execve_does_not_block_the_mount(one: &Mounted<'_>, two: &Mounted<'_>) -> R
     let mut caller = Program::start(script, &[&two.path("closed/file"), &one.path("exec/new")])?;
     stop(two)?;
     let served = (|| {
-        caller.0.stdin.as_mut().context("no input")?.write_all(b"\n")?;
+        caller.resume()?;
         // Each mount checks its callers four times a second.
         thread::sleep(Duration::from_secs(1));
         let path = one.path("exec/other");
@@ -139,13 +145,28 @@ fn a_mount_killed_in_a_recall_exits(one: &Mounted<'_>, two: &Mounted<'_>) -> Res
     one.sh("mkdir killed")?;
     let process = one.process().context("no process serves the mount")?;
     let create = "try: os.open('new', os.O_CREAT)\nexcept OSError: pass";
+    // Some kernels let a waiting notification be killed. This keeps the device open on all.
+    let _device = copy_device(process)?;
+    let mut remover =
+        Program::start("step(); os.unlink(sys.argv[1])", &[&two.path("killed/cached")])?;
     let (mut caller, hog) = starve(one, "killed", create)?;
-    // It returns when the name has timed out. The notification still waits for the lock.
-    two.sh("rm killed/cached")?;
+    remover.resume()?;
+    // Leaves the recall time to reach the lock.
+    thread::sleep(Duration::from_millis(200));
     one.signal(libc::SIGKILL)?;
     drop(hog);
-    wait_for("the mount's threads to exit", TIMEOUT, || Ok(threads(process).len() <= 1))?;
-    caller.reach_step()
+    caller.resume()?;
+    wait_for("the call to end", TIMEOUT, || Ok(caller.0.try_wait()?.is_some()))?;
+    wait_for("the mount's threads to exit", TIMEOUT, || Ok(threads(process).len() <= 1))
+}
+
+/// A copy of a mount's open `/dev/fuse`.
+fn copy_device(process: i32) -> Result<OwnedFd> {
+    let mut open = fs::read_dir(format!("/proc/{process}/fd"))?.flatten();
+    let device = open.find(|one| one.path().read_link().is_ok_and(|to| to.ends_with("dev/fuse")));
+    let number = device.context("no device is open")?.file_name().to_string_lossy().parse()?;
+    let process = pidfd_open(Pid::from_raw(process).context("no process")?, PidfdFlags::empty())?;
+    Ok(pidfd_getfd(process, number, PidfdGetfdFlags::empty())?)
 }
 
 #[test]
