@@ -218,7 +218,11 @@ impl Pg {
             };
             let next = window.next_to_push(idle, |object| self.pipeline.is_written(object));
             let Some(object) = next else { break };
-            if !ctx.shared.throttle.may_start_object(ctx.now, self.id) {
+            let may_start = match self.members.acting.len() < self.members.up.len() {
+                true => ctx.shared.throttle.may_start_object(ctx.now, self.id),
+                false => ctx.shared.throttle.may_rebalance_object(ctx.now, self.id),
+            };
+            if !may_start {
                 return;
             }
             let head = self.log.head();

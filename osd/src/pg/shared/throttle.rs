@@ -32,6 +32,8 @@ const PAUSE_PERCENT_MAX: u32 = 400;
 const PAUSE_PERCENT_START: u32 = 100;
 /// However long the object took.
 const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// Backfill that restores no redundancy pauses this many times as long as recovery.
+const REBALANCE_PAUSE_TIMES: u32 = 8;
 
 /// Decides when the PGs of one OSD may start to recover or backfill another object.
 #[derive(Debug)]
@@ -48,6 +50,9 @@ pub struct Throttle {
     pause_percent: u32,
     /// Until when nothing starts.
     pause_until: Instant,
+    /// The end of the longer pause for rebalancing, and the PGs that wait for it.
+    rebalance_at: Instant,
+    rebalancing: BTreeSet<PgId>,
     adjusted: Instant,
     last_client_op: Instant,
     /// What all but a few operations took when nothing was being recovered.
@@ -68,6 +73,8 @@ impl Throttle {
             busy_since: Instant::ZERO,
             pause_percent: 0,
             pause_until: Instant::ZERO,
+            rebalance_at: Instant::ZERO,
+            rebalancing: BTreeSet::new(),
             adjusted: Instant::ZERO,
             last_client_op: Instant::ZERO,
             usual: USUAL_START,
@@ -93,6 +100,16 @@ impl Throttle {
         may
     }
 
+    /// The same for a PG that has all its replicas.
+    pub(crate) fn may_rebalance_object(&mut self, now: Instant, pg: PgId) -> bool {
+        self.forget(pg);
+        if now < self.rebalance_at {
+            self.rebalancing.insert(pg);
+            return false;
+        }
+        self.may_start_object(now, pg)
+    }
+
     /// Counts an object as on its way, until `object_finished`.
     pub fn object_started(&mut self, now: Instant) {
         if self.objects == 0 {
@@ -111,18 +128,28 @@ impl Throttle {
         }
         if self.objects == 0 {
             let took = now.since(self.busy_since);
-            self.pause_until = now + (took * self.pause_percent / 100).min(PAUSE_MAX);
+            let pause = (took * self.pause_percent / 100).min(PAUSE_MAX);
+            self.pause_until = now + pause;
+            self.rebalance_at = now + pause * REBALANCE_PAUSE_TIMES;
         }
     }
 
     /// When [`Throttle::turns`] has something to say.
     pub fn next_turn(&self) -> Option<Instant> {
-        (self.objects < self.limit && !self.starved.is_empty()).then_some(self.pause_until)
+        let at = if self.starved.is_empty() { self.rebalance_at } else { self.pause_until };
+        (self.objects < self.limit && self.has_waiters()).then_some(at)
+    }
+
+    fn has_waiters(&self) -> bool {
+        !self.starved.is_empty() || !self.rebalancing.is_empty()
     }
 
     /// The PGs whose turn it is now.
     #[must_use]
     pub fn turns(&mut self, now: Instant) -> BTreeSet<PgId> {
+        if self.rebalance_at <= now {
+            self.starved.append(&mut self.rebalancing);
+        }
         match self.next_turn().is_some_and(|at| at <= now) {
             true => std::mem::take(&mut self.starved),
             false => BTreeSet::new(),
@@ -132,11 +159,12 @@ impl Throttle {
     /// The PG has nothing to start any more.
     pub fn forget(&mut self, pg: PgId) {
         self.starved.remove(&pg);
+        self.rebalancing.remove(&pg);
     }
 
     /// Whether it keeps the PG from starting another object.
     pub fn holds(&self, pg: PgId) -> bool {
-        self.starved.contains(&pg)
+        self.starved.contains(&pg) || self.rebalancing.contains(&pg)
     }
 
     /// A client's operation took this long from arrival to answer. What an operation of many bytes
@@ -144,7 +172,7 @@ impl Throttle {
     pub fn client_op_took(&mut self, now: Instant, took: Duration, bytes: u64, is_filled: bool) {
         let units = 1 + bytes / UNIT_BYTES;
         let took = took / u32::try_from(units).unwrap_or(u32::MAX);
-        let recovers = is_filled || self.objects > 0 || !self.starved.is_empty();
+        let recovers = is_filled || self.objects > 0 || self.has_waiters();
         let were_idle = now.since(std::mem::replace(&mut self.last_client_op, now)) > CLIENTS_IDLE;
         if !recovers {
             self.learn(took);
@@ -295,6 +323,20 @@ mod tests {
         clients.throttle.object_finished(clients.now);
         clients.now = clients.now + PAUSE_MAX;
         assert_eq!(clients.room(), OBJECTS_MIN);
+    }
+
+    #[test]
+    fn rebalancing_pauses_longer_and_does_not_delay_recovery() {
+        let mut clients = Clients::new();
+        let pause = clients.pause();
+        let Clients { mut throttle, now } = clients;
+        assert!(!throttle.may_rebalance_object(now, pg(1)));
+        assert_eq!(throttle.turns(now + pause), [pg(3)].into());
+        assert!(throttle.may_start_object(now + pause, pg(3)));
+        assert!(!throttle.may_rebalance_object(now + pause, pg(1)));
+        assert_eq!(throttle.next_turn(), Some(now + pause * 8));
+        assert_eq!(throttle.turns(now + pause * 8), [pg(1)].into());
+        assert!(throttle.may_rebalance_object(now + pause * 8, pg(1)));
     }
 
     #[test]
