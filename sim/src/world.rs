@@ -93,7 +93,7 @@ pub struct Slot<N> {
     pub paused_until: Instant,
     inbox: Vec<Input>,
     /// Which monitor it talks to.
-    mon: usize,
+    pub(crate) mon: usize,
     mon_session: Option<SessionId>,
     /// Its entry among the timers.
     timer: Option<Instant>,

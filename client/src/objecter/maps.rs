@@ -92,6 +92,10 @@ impl Objecter {
         let is_silent = last.is_some_and(|(at, _)| following.mon_heard < Some(at));
         let has_others = following.monmap.as_ref().is_some_and(|map| map.mons.len() > 1);
         self.leaves_monitor |= is_silent || has_others && SEARCH_TURNS.contains(&count);
+        if self.leaves_monitor && self.mon_session.is_some() {
+            // The end of the session subscribes. An earlier request would dial the same monitor.
+            following.next_subscribe = now + ASK_PERIOD;
+        }
     }
 
     /// Somebody's map is at `epoch`: gets it, from there if it is an OSD, and from the monitors.

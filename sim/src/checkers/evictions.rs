@@ -12,6 +12,8 @@ pub struct Evictions {
     /// The node of each live client instance that has mounted, by the instance's number.
     mounts: BTreeMap<u64, NodeId>,
     paused: BTreeSet<NodeId>,
+    /// Only the first fence of an instance is judged: a successor may repeat it much later.
+    fenced: BTreeSet<u64>,
 }
 
 impl Evictions {
@@ -39,7 +41,10 @@ impl Evictions {
             }
             (NodeId::Mds(_), Message::Command(command)) if command.json.contains("blocklist") => {
                 if let Ok(Request::Change(Change::FenceAdd(add))) = Request::parse(&command.json)
-                    && let Some(node) = add.client.0.run.and_then(|run| self.mounts.get(&run))
+                    && let Some(node) =
+                        add.client.0.run.and_then(|run| {
+                            self.fenced.insert(run).then(|| self.mounts.get(&run))?
+                        })
                     && !self.paused.contains(node)
                     && !was_unreachable(*node)
                 {

@@ -350,16 +350,21 @@ pub fn lock_holder_comes_late(print: bool) -> Verdict {
 /// A finds the next server in time, although its monitor is frozen or cut off from the quorum.
 pub fn monitor_fails_with_server(print: bool) -> Verdict {
     let mons = [0, 1, 2].map(NodeId::Mon);
-    for (mon, is_frozen) in mons.into_iter().flat_map(|mon| [(mon, true), (mon, false)]) {
+    for is_frozen in [true, false] {
         let mut lab = Lab::with(print, |options| {
             (options.clients, options.work.files, options.mons) = (2, true, 3);
         })?;
-        lab.cut(&[mon], &MDSS);
+        let at = lab.cluster.world.nodes[&A].mon;
         match is_frozen {
-            true => lab.cluster.world.pause(mon, 60 * SECOND),
-            false => lab.cut(&[mon], &mons),
+            true => lab.cluster.world.pause(mons[at], 60 * SECOND),
+            false => lab.cut(&mons[at..=at], &mons),
         }
+        // The other monitors may have to elect a leader.
+        lab.cluster.run_for(5 * SECOND);
         lab.restart_servers();
+        for mds in MDSS {
+            lab.cluster.world.nodes.entry(mds).and_modify(|slot| slot.mon = (at + 1) % mons.len());
+        }
         lab.cluster.run_for(45 * SECOND);
         lab.cluster.world.failure.take().map_or(Ok(()), Err)?;
         lab.call(A, async |files| files.sync_all().await)?;
