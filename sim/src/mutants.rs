@@ -301,9 +301,23 @@ fn faults(names: &str) -> Faults {
     Faults::parse(names).expect("faults by their names")
 }
 
+/// The `nth` seed, counted from 1, in whose run a `buggify` site acts.
+fn nth_seed_arming(site: &'static str, nth: u64) -> u64 {
+    let acts = |&seed: &u64| {
+        nacre_types::arm(seed, true);
+        let acts = (0..100).any(|_| nacre_types::buggify(site));
+        nacre_types::disarm();
+        acts
+    };
+    (1..).filter(acts).nth(nth.saturating_sub(1) as usize).expect("seeds do not end")
+}
+
 /// Where a bug has a chance to show.
 fn options(bug: Mutant, seed: u64) -> Options {
     use Mutant::*;
+    // Only then can the power go between two transactions of one split.
+    let seed =
+        if bug == SplitParentFirst { nth_seed_arming("store: short record", seed) } else { seed };
     let busy = busy(seed);
     // Two copies, one of which is enough: whoever comes back alone decides what is true.
     let pair = Options { size: 2, min_size: 1, osds: 2, ..busy.clone() };
