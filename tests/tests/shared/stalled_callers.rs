@@ -145,8 +145,8 @@ fn a_mount_killed_in_a_recall_exits(one: &Mounted<'_>, two: &Mounted<'_>) -> Res
     one.sh("mkdir killed")?;
     let process = one.process().context("no process serves the mount")?;
     let create = "try: os.open('new', os.O_CREAT)\nexcept OSError: pass";
-    // Some kernels let a waiting notification be killed. This keeps the device open on all.
-    let _device = copy_device(process)?;
+    // Some kernels let a waiting notification be killed. This stands in for one that stays.
+    let _open = copy_descriptors(process)?;
     let mut remover =
         Program::start("step(); os.unlink(sys.argv[1])", &[&two.path("killed/cached")])?;
     let (mut caller, hog) = starve(one, "killed", create)?;
@@ -160,13 +160,16 @@ fn a_mount_killed_in_a_recall_exits(one: &Mounted<'_>, two: &Mounted<'_>) -> Res
     wait_for("the mount's threads to exit", TIMEOUT, || Ok(threads(process).len() <= 1))
 }
 
-/// A copy of a mount's open `/dev/fuse`.
-fn copy_device(process: i32) -> Result<OwnedFd> {
-    let mut open = fs::read_dir(format!("/proc/{process}/fd"))?.flatten();
-    let device = open.find(|one| one.path().read_link().is_ok_and(|to| to.ends_with("dev/fuse")));
-    let number = device.context("no device is open")?.file_name().to_string_lossy().parse()?;
+/// Copies of all descriptors of a process.
+fn copy_descriptors(process: i32) -> Result<Vec<OwnedFd>> {
+    let open = fs::read_dir(format!("/proc/{process}/fd"))?.flatten();
+    let numbers = open.filter_map(|one| one.file_name().to_str()?.parse().ok());
     let process = pidfd_open(Pid::from_raw(process).context("no process")?, PidfdFlags::empty())?;
-    Ok(pidfd_getfd(process, number, PidfdGetfdFlags::empty())?)
+    // One may have been closed meanwhile.
+    let copy = |number| pidfd_getfd(&process, number, PidfdGetfdFlags::empty()).ok();
+    let copies: Vec<OwnedFd> = numbers.filter_map(copy).collect();
+    ensure!(!copies.is_empty(), "cannot copy the mount's descriptors");
+    Ok(copies)
 }
 
 #[test]
