@@ -6,6 +6,7 @@ mod handle;
 mod mon_store;
 mod options;
 mod rocks;
+mod row_cache;
 #[cfg(test)]
 mod tests;
 mod wal;

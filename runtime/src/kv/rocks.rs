@@ -7,11 +7,12 @@
 use super::KvConfig;
 use super::flusher::{self, Flusher, KvFlushes};
 use super::handle::Handle;
+use super::row_cache::RowCache;
 use bytes::Bytes;
 use nacre_store::{Changes, Kv, KvError, KvOp};
 use rocksdb::{ReadOptions, WriteBatch, properties};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// What a batch keeps of a change besides its bytes, at most.
 const OP_BYTES: usize = 16;
@@ -21,6 +22,7 @@ pub struct RocksKv {
     // Before `db`: its thread ends before the database closes.
     flusher: Flusher,
     db: Arc<Handle>,
+    rows: Mutex<RowCache>,
 }
 
 impl RocksKv {
@@ -45,7 +47,11 @@ impl RocksKv {
         let db = Arc::new(Handle::open(path, config, create)?);
         let (flusher, flushes) = Flusher::start(db.clone())
             .map_err(|error| KvError(format!("{}: no thread: {error}", path.display())))?;
-        Ok((RocksKv { flusher, db }, flushes))
+        Ok((RocksKv { flusher, db, rows: Mutex::default() }, flushes))
+    }
+
+    fn rows(&self) -> MutexGuard<'_, RowCache> {
+        self.rows.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Memory of what has not been flushed. It grows until the store asks for a flush.
@@ -64,8 +70,9 @@ impl std::fmt::Debug for RocksKv {
 
 impl Kv for RocksKv {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        self.db
-            .with("get", |db| Ok(db.get_pinned(key)?.map(|value| Bytes::copy_from_slice(&value))))
+        self.rows().get_or_read(key, || {
+            self.db.with("get", |db| Ok(db.get_pinned(key)?.as_deref().map(Bytes::copy_from_slice)))
+        })
     }
 
     fn scan(
@@ -93,6 +100,7 @@ impl Kv for RocksKv {
     }
 
     fn write(&mut self, ops: Vec<KvOp>) -> Result<(), KvError> {
+        self.rows().clear();
         let bytes = |op: &KvOp| match op {
             KvOp::Put { key, value } => key.len() + value.len() + OP_BYTES,
             KvOp::Delete { key } => key.len() + OP_BYTES,
@@ -121,14 +129,18 @@ impl Kv for RocksKv {
     }
 
     fn start_flush(&mut self, token: u64, changes: Arc<Changes>) {
+        self.rows().set_flushing(true);
         self.flusher.flush(token, changes);
     }
 
     fn release(&mut self, changes: Arc<Changes>) {
+        self.rows().set_flushing(false);
         self.flusher.release(changes);
     }
 
     fn flush_sync(&mut self) -> Result<(), KvError> {
+        // A failed flush drops what was written.
+        self.rows().clear();
         self.flusher.sync()
     }
 }

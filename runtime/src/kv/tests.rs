@@ -82,6 +82,30 @@ fn random_batches_match_a_model() {
 }
 
 #[test]
+fn a_row_that_was_read_follows_writes_and_flushes() {
+    let dir = tempfile::tempdir().unwrap();
+    on_reactor(async || {
+        let (mut kv, mut flushes) = RocksKv::create(dir.path(), &KvConfig::default()).unwrap();
+        for value in ["1", "2"] {
+            kv.write(vec![put("a", value)]).unwrap();
+            assert_eq!(kv.get(b"a").unwrap().unwrap(), value);
+        }
+        for value in [Some(Bytes::from("3")), None] {
+            let mut changes = Changes::default();
+            changes.put(b"a".to_vec(), value.clone());
+            let changes = Arc::new(changes);
+            kv.start_flush(1, changes.clone());
+            // This may return the old value, which must not be kept.
+            kv.get(b"a").unwrap();
+            flushes.next_flushed().await.result.unwrap();
+            assert_eq!(kv.get(b"a").unwrap(), value);
+            kv.release(changes);
+            assert_eq!(kv.get(b"a").unwrap(), value);
+        }
+    });
+}
+
+#[test]
 fn a_scan_stops_where_it_is_told() {
     let dir = tempfile::tempdir().unwrap();
     let (mut kv, _flushes) = RocksKv::create(dir.path(), &KvConfig::default()).unwrap();
