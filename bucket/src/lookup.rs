@@ -31,8 +31,9 @@ impl Lookups {
         Lookups { reads: SharedReads::new(names), cache: RefCell::default() }
     }
 
-    async fn read(&self, name: &str) -> Result<(BucketRecord, u64)> {
-        let found = self.reads.get(name).await?.filter(|(record, _)| !record.id.is_empty());
+    async fn read(&self, name: &str, is_batched: bool) -> Result<(BucketRecord, u64)> {
+        let read = if is_batched { self.reads.get_batched(name) } else { self.reads.get(name) };
+        let found = read.await?.filter(|(record, _)| !record.id.is_empty());
         let mut cache = self.cache.borrow_mut();
         let Some((record, version)) = found else {
             cache.remove(name);
@@ -59,10 +60,10 @@ impl Store {
         let lookups = &self.shared.lookups;
         let cached = lookups.cache.borrow().get(name).cloned();
         let Some((get, (id, cached_version))) = get.zip(cached) else {
-            return Ok((Bucket::new(self.clone(), name, lookups.read(name).await?.0), None));
+            return Ok((Bucket::new(self.clone(), name, lookups.read(name, false).await?.0), None));
         };
         let (tree, key) = (self.bucket_tree(&id), get.key.clone());
-        let (record, object) = (pin!(lookups.read(name)), pin!(tree.ask(&key, get)));
+        let (record, object) = (pin!(lookups.read(name, true)), pin!(tree.ask(&key, get)));
         let ((record, version), object) = match select(record, object).await {
             Either::Left((record, object)) => (record?, Either::Left(object)),
             Either::Right((got, record)) => (record.await?, Either::Right(std::future::ready(got))),

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// With more names, all are forgotten. Reads in progress go on, but are no longer joined.
 const NAMES_MAX: usize = 4096;
-/// A read collects requests until the previous one returns, but no longer than this.
+/// A batched read collects requests until the previous one returns, but no longer than this.
 const COLLECT_MAX: Duration = Duration::from_millis(10);
 
 type Read<R> = LocalBoxFuture<'static, Result<Option<(R, u64)>>>;
@@ -23,7 +23,8 @@ type Read<R> = LocalBoxFuture<'static, Result<Option<(R, u64)>>>;
 struct Latest<R> {
     /// Weak, so that a read is cancelled with its last request.
     read: WeakShared<Read<R>>,
-    is_sent: Rc<Cell<bool>>,
+    /// The client's send round in which the read started. It is unsent until that round ends.
+    started: Rc<Cell<Option<u64>>>,
 }
 
 pub(crate) struct SharedReads<R> {
@@ -38,20 +39,32 @@ impl<R: Record + Clone + 'static> SharedReads<R> {
 
     /// As [`Records::get`].
     pub fn get(&self, name: &str) -> Shared<Read<R>> {
+        self.join_or_start(name, false)
+    }
+
+    /// The same, but a new read first waits for the previous one, and so serves more requests.
+    /// Puts do not use it: they would reach the OSDs in smaller groups, which need more commits.
+    pub fn get_batched(&self, name: &str) -> Shared<Read<R>> {
+        self.join_or_start(name, true)
+    }
+
+    fn join_or_start(&self, name: &str, collects: bool) -> Shared<Read<R>> {
+        let round = self.records.tree.pool().cluster().send_round();
+        let is_sent = |it: &Latest<R>| it.started.get().is_some_and(|started| started != round);
         let mut latest = self.latest.borrow_mut();
-        let found = latest.get(name).and_then(|it| Some((it.read.upgrade()?, it.is_sent.get())));
+        let found = latest.get(name).and_then(|it| Some((it.read.upgrade()?, is_sent(it))));
         let previous = match found {
             Some((read, is_sent)) if !is_sent || mutant!(SentReadJoined) => return read,
-            found => found.map(|(read, _)| read),
+            found => found.filter(|_| collects).map(|(read, _)| read),
         };
-        let is_sent = Rc::new(Cell::new(false));
+        let started = Rc::new(Cell::new(None));
         let read = {
-            let (records, name, is_sent) = (self.records.clone(), name.to_owned(), is_sent.clone());
+            let (records, name, started) = (self.records.clone(), name.to_owned(), started.clone());
             async move {
                 if let Some(previous) = previous {
                     select(previous, pin!(records.tree.pool().cluster().sleep(COLLECT_MAX))).await;
                 }
-                is_sent.set(true);
+                started.set(Some(records.tree.pool().cluster().send_round()));
                 records.get(&name).await
             }
         };
@@ -59,7 +72,7 @@ impl<R: Record + Clone + 'static> SharedReads<R> {
         if latest.len() >= NAMES_MAX {
             latest.clear();
         }
-        latest.extend(read.downgrade().map(|read| (name.into(), Latest { read, is_sent })));
+        latest.extend(read.downgrade().map(|read| (name.into(), Latest { read, started })));
         read
     }
 }

@@ -9,6 +9,7 @@ mod objects;
 mod quotas;
 mod random;
 mod removal;
+mod shared_reads;
 mod uploads;
 
 use crate::*;

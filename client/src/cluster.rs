@@ -34,6 +34,7 @@ pub struct Cluster {
 struct Shared {
     objecter: RefCell<Objecter>,
     effects: RefCell<Outbox<ClientEffect>>,
+    send_round: Cell<u64>,
     driver: RefCell<Option<Waker>>,
     /// Calls whose futures were dropped, and lingers whose handles were: forgotten at the next
     /// step.
@@ -61,6 +62,7 @@ impl Cluster {
         let shared = Shared {
             objecter: RefCell::new(Objecter::new(config)),
             effects: RefCell::default(),
+            send_round: Cell::new(0),
             driver: RefCell::default(),
             dropped_calls: RefCell::default(),
             dropped_lingers: RefCell::default(),
@@ -92,6 +94,7 @@ impl Cluster {
 
     /// What to do now, in order.
     pub fn take_effects(&self) -> Vec<ClientEffect> {
+        self.shared.send_round.update(|round| round + 1);
         self.shared.effects.borrow_mut().take()
     }
 
@@ -118,6 +121,12 @@ impl Cluster {
     }
 
     // What everybody uses.
+
+    /// Counts calls of [`take_effects`](Cluster::take_effects). A request that is started now does
+    /// not leave the client before this number has changed.
+    pub fn send_round(&self) -> u64 {
+        self.shared.send_round.get()
+    }
 
     /// The id of this run of the client, which all its requests carry.
     pub fn client_id(&self) -> ClientId {

@@ -179,7 +179,10 @@ pub fn published_during_lookup(print: bool) -> Verdict {
         look_up().await?;
         let is_prefetched = matches!(look_up().await?.1, Some(Ok(_)));
         // The second lookup reads the object now, and the record after the first one.
-        let mut both = pin!(join(look_up(), look_up()));
+        let mut first = pin!(look_up());
+        poll_immediate(&mut first).await;
+        gateway.pool().cluster().sleep(SECOND / 1_000_000).await;
+        let mut both = pin!(join(first, look_up()));
         let is_sent = poll_immediate(&mut both).await.is_none();
         gateway.pool().cluster().sleep(SECOND).await;
         other.delete_one(Target { key: KEY, ..Target::default() }, Delete::default()).await?;
