@@ -215,7 +215,7 @@ fn review_record(
     } else if now.since(probe.at) >= SILENCE_MAX {
         "it sends no probes".into()
     } else if age_ms >= UNREPAIRED_MS_MAX
-        && let Some(pg) = redundancy::unrepaired_pg(&draft.state.osdmap, memory)
+        && let Some(pg) = redundancy::unrepaired_pg(&draft.state.osdmap, memory, osd)
     {
         record.is_exempt = true;
         format!("the missing replica of pg {pg} is not being rebuilt")

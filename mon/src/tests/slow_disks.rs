@@ -131,3 +131,15 @@ fn it_stays_isolated_only_if_its_replicas_are_rebuilt() {
         assert_reported(&mut world, outcome);
     }
 }
+
+#[test]
+fn it_stays_isolated_while_another_osd_is_briefly_down() {
+    let mut world = world(&["h1", "h2", "h3", "h4"]);
+    world.ok(json!({"prefix": "config set", "who": "mon", "name": "mon_osd_down_out_interval", "value": 5}));
+    assert_eq!(run(&mut world, 25, &[200]), [0]);
+    world.wall_ahead_ms = 15 * 60_000;
+    world.ok(json!({"prefix": "osd down", "ids": ["osd.1"]}));
+    world.run(std::time::Duration::from_secs(2));
+    assert_eq!(run(&mut world, 5, &[200]), [0]);
+    assert_reported(&mut world, "isolated and out");
+}

@@ -24,14 +24,17 @@ pub(super) fn endangered_pg(map: &OsdMap, memory: &Memory) -> Option<PgId> {
     })
 }
 
-/// A PG whose missing replicas are not being rebuilt.
-pub(super) fn unrepaired_pg(map: &OsdMap, memory: &Memory) -> Option<PgId> {
+/// A PG whose missing replicas are not being rebuilt. One that only waits for a member other than
+/// `isolated`, as during a restart, does not count.
+pub(super) fn unrepaired_pg(map: &OsdMap, memory: &Memory, isolated: OsdId) -> Option<PgId> {
     let is_paused = map.flags().contains(NoBackfill) || map.flags().contains(NoRecover);
     map.pgs().find(|&pg| {
         let (Some(place), Some(pool)) = (map.pg(pg), map.pool(pg.pool)) else { return false };
         let is_full = memory.pgs.get(&pg).is_some_and(|one| one.stat.state.contains("toofull"));
-        let size = pool.size as usize;
-        place.acting.len() < size && (place.up.len() < size || is_full || is_paused)
+        let (size, members) = (pool.size as usize, map.pg_members(pg));
+        let lacks_target = members.len() < size || members.contains(&isolated);
+        let is_blocked = place.acting.len() < place.up.len() && (is_full || is_paused);
+        place.acting.len() < size && (lacks_target || is_blocked)
     })
 }
 
