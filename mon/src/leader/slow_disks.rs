@@ -14,6 +14,7 @@ mod detector;
 mod redundancy;
 
 use super::{Frame, Memory, osd_work};
+use crate::balancer::Drain;
 use crate::draft::Draft;
 use crate::options::mon_number;
 use crate::service::Service;
@@ -156,6 +157,9 @@ fn objection(
     let (map, osd) = (&draft.state.osdmap, suspect.osd);
     if draft.record::<Isolation>(osd.0.into()).is_some_and(|record| record.is_exempt) {
         return Some("its replicas were not rebuilt elsewhere when it was isolated".into());
+    }
+    if draft.record::<Drain>(osd.0.into()).is_some() {
+        return Some("it is being drained".into());
     }
     let others = || isolated(draft.state).filter(|(other, _)| !map.is_same_disk(*other, osd));
     if let Some((other, last)) = others().max_by_key(|(_, record)| record.since_ms) {

@@ -143,3 +143,16 @@ fn it_stays_isolated_while_another_osd_is_briefly_down() {
     assert_eq!(run(&mut world, 5, &[200]), [0]);
     assert_reported(&mut world, "isolated and out");
 }
+
+#[test]
+fn a_disk_that_is_being_drained_stays_in_service() {
+    let mut world = world(&HOSTS);
+    for _ in 0..3 {
+        let mut all = reports(&world, |_, _, _| {});
+        all.iter_mut().for_each(|stats| stats.total_bytes = 1 << 40);
+        deliver(&mut world, all);
+    }
+    world.ok(json!({"prefix": "osd drain", "ids": ["osd.0"]}));
+    assert!(run(&mut world, 20, &[200]).is_empty());
+    assert_reported(&mut world, "it is being drained");
+}
