@@ -105,6 +105,13 @@ fn room_for_pgs(draft: &Draft<'_>, context: &Context<'_>, id: PoolId, size: u32)
     (most.saturating_sub(copies) / u64::from(size.max(1))).clamp(1, u64::from(PG_NUM_MAX)) as u32
 }
 
+/// The PGs with which this pool alone reaches `mon_max_pg_per_osd` on the OSDs of its rule.
+fn room_in_rule(draft: &Draft<'_>, context: &Context<'_>, pool: &Pool) -> u32 {
+    let osds = autoscaler::rule_osds(&draft.state.osdmap, pool.rule).len().max(1) as u64;
+    let most = osds * mon_number(&draft.state.config, &mon_entity(context), "mon_max_pg_per_osd");
+    (most / u64::from(pool.size.max(1))).min(u64::from(PG_NUM_MAX)) as u32
+}
+
 fn check_pg_num(pg_num: u32, size: u32, room: u32) -> Result<(), Failure> {
     if !(1..=PG_NUM_MAX).contains(&pg_num) {
         return Err(Failure::invalid(format!("pg_num {pg_num} is not between 1 and {PG_NUM_MAX}")));
@@ -147,7 +154,8 @@ fn set_pg_num(
             );
             return Err(Failure::new(ErrorCode::NotSupported, text));
         }
-        check_pg_num(wanted, pool.size, room_for_pgs(draft, context, id, pool.size).max(count))?;
+        let room = room_for_pgs(draft, context, id, pool.size);
+        check_pg_num(wanted, pool.size, room.min(room_in_rule(draft, context, &pool)).max(count))?;
         pool.options.insert(OVERRIDE.into(), wanted.to_string());
         let state = match wanted == count {
             true => format!("has {count} PGs"),

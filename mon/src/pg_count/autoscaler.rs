@@ -171,7 +171,7 @@ fn goals(map: &OsdMap, memory: &Memory, limit_per_osd: f64) -> BTreeMap<PoolId, 
 }
 
 /// The OSDs on which a rule can place data.
-fn rule_osds(map: &OsdMap, rule: u32) -> BTreeSet<OsdId> {
+pub(crate) fn rule_osds(map: &OsdMap, rule: u32) -> BTreeSet<OsdId> {
     let crush = map.crush();
     let mut osds = BTreeSet::new();
     for step in crush.rule(rule).into_iter().flat_map(|rule| &rule.steps) {

@@ -218,3 +218,13 @@ fn a_pool_follows_three_disks_growing_to_thirty() {
     run(&mut world, 80, 1, 2000 * GIB);
     assert_eq!(counts(&world, 1), (1024, 1024));
 }
+
+#[test]
+fn a_count_is_limited_by_the_osds_of_the_rule() {
+    let mut world = world(&HOSTS);
+    world.ok(json!({"prefix": "osd crush set-device-class", "class": "fast", "ids": [0, 1, 2]}));
+    world.ok(json!({"prefix": "osd crush rule create-replicated", "name": "r", "class": "fast"}));
+    world.ok(set("rule", "r"));
+    let reply = world.command(set("pg_num", "1024"));
+    assert!(reply.message.contains("room for 1000"), "{}", reply.message);
+}
