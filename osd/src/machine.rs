@@ -175,8 +175,10 @@ impl<S: ObjectStore> Machine for Osd<S> {
             OsdEvent::SessionClosed(session) => self.session_closed(now, session, out),
             OsdEvent::PeerRefused { osd, address } => self.peer_refused(now, osd, &address, out),
             OsdEvent::Disk(done) => {
-                self.core.device.completed(now, done.token);
-                if done.token != device_latency::PROBE_TOKEN {
+                if done.token == device_latency::PROBE_TOKEN {
+                    self.core.device.probe_completed(now, done.result.is_err());
+                } else {
+                    self.core.device.completed(now, done.token);
                     self.core.store.disk_done(done);
                 }
                 self.core.stages.journal.look(now, &self.core.store.stats());

@@ -128,6 +128,18 @@ impl DeviceMeter {
         }
     }
 
+    /// Ends a probe's read. One that failed counts as endless, however soon it returned.
+    pub fn probe_completed(&mut self, now: Instant, has_failed: bool) {
+        let is_timed = self.samplers[0].timed.as_ref().is_some_and(|one| one.token == PROBE_TOKEN);
+        self.completed(now, PROBE_TOKEN);
+        if let Some((_, us)) = self.samplers[0].samples.back_mut()
+            && is_timed
+            && has_failed
+        {
+            *us = u64::MAX;
+        }
+    }
+
     fn latencies_us(&self, now: Instant) -> [u64; 3] {
         self.samplers.each_ref().map(|sampler| sampler.latency_us(now, self.unit_requests))
     }

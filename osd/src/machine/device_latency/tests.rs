@@ -40,3 +40,16 @@ fn a_stalled_request_counts_before_it_ends() {
     meter.submitted(at(0), &DiskRequest::Flush { token: 1 });
     assert_eq!(meter.report(at(5000)).flush_us, 5_000_000);
 }
+
+#[test]
+fn probes_that_fail_at_once_are_not_fast() {
+    let read = DiskRequest::Read { token: PROBE_TOKEN, offset: 0, length: BLOCK };
+    for (has_failed, read_us) in [(false, 1000), (true, u64::MAX)] {
+        let mut meter = DeviceMeter::new("ssd");
+        for start in [0, 1000, 2000] {
+            meter.submitted(at(start), &read);
+            meter.probe_completed(at(start + 1), has_failed);
+        }
+        assert_eq!(meter.report(at(3000)).read_us, read_us);
+    }
+}
