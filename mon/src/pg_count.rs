@@ -47,6 +47,9 @@ pub(crate) fn advance(draft: &mut Draft<'_>, memory: &mut Memory, frame: &Frame<
     for (id, pool) in map.pools() {
         // A command of this batch may have changed the override.
         let chosen = draft.pool(id).and_then(override_of);
+        if chosen.is_none() && map.flags().contains(Flag::NoRebalance) {
+            continue;
+        }
         let goal = || autoscaler::target(memory, id, pool).filter(|_| is_autoscaling);
         let target = chosen.or_else(goal).unwrap_or(pool.pg_num);
         // An OSD that has no copy of such a child would create it empty.

@@ -10,7 +10,7 @@ use crate::options::mon_number;
 use crate::placement::osds_below;
 use crate::service::Service;
 use nacre_crush::Step;
-use nacre_maps::{Flag, OsdMap, PG_NUM_MAX, Pool};
+use nacre_maps::{OsdMap, PG_NUM_MAX, Pool};
 use nacre_types::{EntityName, Instant, OsdId, PoolId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -69,7 +69,6 @@ struct RuleUse {
 
 pub(super) fn is_enabled(state: &Service, me: &EntityName) -> bool {
     mon_number(&state.config, me, "mon_pg_autoscale") == 1
-        && !state.osdmap.flags().contains(Flag::NoRebalance)
 }
 
 /// The count that an autoscaled pool is to reach. A doubling that has begun is completed, because

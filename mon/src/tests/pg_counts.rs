@@ -228,3 +228,23 @@ fn a_count_is_limited_by_the_osds_of_the_rule() {
     let reply = world.command(set("pg_num", "1024"));
     assert!(reply.message.contains("room for 1000"), "{}", reply.message);
 }
+
+#[test]
+fn norebalance_pauses_an_automatic_growth() {
+    let mut world = world(&HOSTS[..3]);
+    world.ok(set("pg_num", "auto"));
+    world.ok(set("bulk", "true"));
+    for _ in 0..15 {
+        if counts(&world, 1).0 == 16 {
+            run(&mut world, 1, 1, 0);
+        }
+    }
+    world.ok(json!({"prefix": "osd set", "key": "norebalance"}));
+    let (reached, _) = counts(&world, 1);
+    assert!(reached > 16);
+    run(&mut world, 5, 1, 0);
+    assert_eq!(counts(&world, 1), (reached, 16));
+    world.ok(json!({"prefix": "osd unset", "key": "norebalance"}));
+    run(&mut world, 15, 1, 0);
+    assert_eq!(counts(&world, 1), (64, 64));
+}
