@@ -124,7 +124,11 @@ pub(crate) fn widen(draft: &mut Draft<'_>, memory: &mut Memory, now: Instant) {
     let hosts = count_hosts(draft, |info, weight| info.up && info.is_in() && weight > 0)
         + u32::from(mutant!(WidenedEarly));
     let ready = draft.pools().filter(|(_, pool)| pool.rule == narrow && pool.size <= hosts);
-    let mut pools: Vec<PoolId> = ready.map(|(id, _)| id).collect();
+    // The replicas that leave may be the only good ones.
+    let is_sound = |id: &PoolId| {
+        !memory.pgs.iter().any(|(pg, report)| pg.pool == *id && report.stat.scrub_errors > 0)
+    };
+    let mut pools: Vec<PoolId> = ready.map(|(id, _)| id).filter(is_sound).collect();
     if pools.is_empty() {
         return;
     }

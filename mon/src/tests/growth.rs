@@ -237,3 +237,17 @@ fn the_first_level_behaves_as_its_release() {
         refuses(&mut world, &command, "upgrade finish");
     }
 }
+
+#[test]
+fn a_pool_with_scrub_errors_widens_after_their_repair() {
+    let mut world = world(&["h1", "h1", "h1"]);
+    let damaged = PgStat { bytes: GIB, scrub_errors: 1, ..state("active+clean+inconsistent") };
+    report(&mut world, &damaged);
+    for host in ["h2", "h3"] {
+        world.add_osd(host);
+    }
+    (0..15).for_each(|_| report(&mut world, &damaged));
+    assert_eq!(rule(&mut world, "p"), NARROW);
+    converge(&mut world, GIB);
+    assert_eq!(rule(&mut world, "p"), "replicated_rule");
+}
