@@ -10,7 +10,7 @@ use nacre_admin::Word;
 use nacre_admin::growth::{HostDrain, HostUndrain, OsdDrain, OsdUndrain};
 use nacre_types::{Level, OsdId, PgId, mutant};
 use nacre_wire::ErrorCode;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn require_level(draft: &Draft<'_>, what: &str) -> Result<(), Failure> {
     if draft.flags().level() > Level::FIRST {
@@ -136,14 +136,40 @@ fn check_room(draft: &Draft<'_>, context: &Context<'_>) -> Result<(), Failure> {
             "{count} replicas cannot move, such as {pg} on {osd}: {why}"
         )));
     }
-    if !outcome.overfull.is_empty() {
+    let mut overfull = overfull_while_down(draft, &usage, &outcome.targets);
+    overfull.extend(outcome.overfull);
+    if !overfull.is_empty() {
         return Err(refused(&format!(
             "there is no room: {} would pass the nearfull ratio of {} %. Add a disk, or delete data",
-            list(&outcome.overfull),
+            list(&Vec::from_iter(overfull)),
             f64::from(draft.ratios().nearfull_permille) / 10.0
         )));
     }
     Ok(())
+}
+
+/// The down OSDs that would receive data and pass the nearfull ratio. They report no usage, so it
+/// is estimated from their PGs.
+fn overfull_while_down(
+    draft: &Draft<'_>,
+    usage: &Usage<'_>,
+    targets: &BTreeMap<PgId, Vec<OsdId>>,
+) -> BTreeSet<OsdId> {
+    let map = &draft.state.osdmap;
+    let (mut used, mut receivers) = (BTreeMap::<OsdId, f64>::new(), BTreeSet::<OsdId>::new());
+    for (&pg, members) in targets {
+        for &osd in members.iter().filter(|&&osd| !map.is_up(osd)) {
+            *used.entry(osd).or_default() += usage.bytes(pg) as f64 * usage.density();
+            if !map.pg_members(pg).contains(&osd) {
+                receivers.insert(osd);
+            }
+        }
+    }
+    let ratio = f64::from(draft.ratios().nearfull_permille) / 1000.0;
+    receivers.retain(|osd| {
+        map.osd(*osd).is_some_and(|info| used[osd] > info.capacity_bytes as f64 * ratio)
+    });
+    receivers
 }
 
 fn why_stuck(draft: &Draft<'_>, pg: PgId) -> String {

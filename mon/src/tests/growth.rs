@@ -251,3 +251,15 @@ fn a_pool_with_scrub_errors_widens_after_their_repair() {
     converge(&mut world, GIB);
     assert_eq!(rule(&mut world, "p"), "replicated_rule");
 }
+
+#[test]
+fn a_drain_does_not_take_a_down_osd_for_empty() {
+    let mut world = world(&["h1", "h2", "h3", "h3"]);
+    converge(&mut world, 60 * GIB);
+    world.ok(json!({"prefix": "osd down", "ids": ["2"]}));
+    let drain = json!({"prefix": "osd drain", "ids": ["3"]});
+    report(&mut world, &PgStat { bytes: 60 * GIB, ..state("active") });
+    refuses(&mut world, &drain, "no room: osd.2");
+    report(&mut world, &PgStat { bytes: GIB, ..state("active") });
+    world.ok(drain);
+}
