@@ -553,6 +553,19 @@ pub(super) fn safe_to_destroy(
             format!("no: {note}{} PGs still use them: {}; {advice}", held.len(), some(&held));
         return Err(Failure::new(ErrorCode::Busy, text));
     }
+    let is_receiver = |id: &OsdId| gone.contains(id) && state.osdmap.is_up(*id);
+    let queued: Vec<String> = crate::balancer::queued(state)
+        .filter(|(_, target)| target.iter().any(is_receiver))
+        .map(|(pg, _)| pg.to_string())
+        .collect();
+    if !queued.is_empty() {
+        let text = format!(
+            "no: {note}{} PGs are queued to move to them: {}; mark them out first",
+            queued.len(),
+            some(&queued)
+        );
+        return Err(Failure::new(ErrorCode::Busy, text));
+    }
     let unclean: Vec<String> = state
         .osdmap
         .pgs()

@@ -309,3 +309,16 @@ fn a_sparse_pool_beside_a_dense_one_counts_with_its_allocated_bytes() {
     let fullest = (0..5).map(|osd| fleet.stored(osd)).max().unwrap() as f64 / (1_u64 << 40) as f64;
     assert!((plan.peak_ratio / fullest - 1.0).abs() <= 0.02, "{fullest}, {plan:?}");
 }
+
+#[test]
+fn an_empty_osd_with_queued_moves_is_not_safe_to_destroy() {
+    let mut fleet = fleet();
+    fleet.world.ok(json!({"prefix": "osd set", "key": "norebalance"}));
+    fleet.step();
+    fleet.world.add_osd("h5");
+    fleet.step();
+    fleet.refuses(osd("safe-to-destroy", 5), "queued to move to them");
+    fleet.world.ok(osd("out", 5));
+    fleet.step();
+    fleet.world.ok(osd("safe-to-destroy", 5));
+}
