@@ -47,6 +47,8 @@ pub(super) struct Osd {
     pub is_draining: bool,
     /// Bytes that it can still take below the nearfull ratio.
     pub room: f64,
+    /// Bytes between the nearfull and the backfillfull ratio.
+    pub reserve: f64,
     pub load: f64,
     pub goal: f64,
     /// No PG of it has less load.

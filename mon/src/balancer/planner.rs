@@ -139,6 +139,8 @@ impl<'a> Planner<'a> {
             let osd = &mut osds[id.0 as usize];
             let space = self.usage.space(id).unwrap_or((0, info.capacity_bytes));
             osd.room = self.usage.room_in(space, self.next.ratios().nearfull_permille);
+            osd.reserve =
+                self.usage.room_in(space, self.next.ratios().backfillfull_permille) - osd.room;
             (osd.is_up, osd.is_draining) = (info.up, self.draining.contains(&id));
         }
         for (&pg, members) in placed {

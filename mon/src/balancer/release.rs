@@ -114,8 +114,13 @@ pub(super) fn start_moves(draft: &mut Draft<'_>, usage: &Usage<'_>) -> usize {
         let (pg, target) = (PgId::from_u64(key), queued.target());
         let (members, bytes) = (map.pg_members(pg), usage.bytes(pg));
         let (leaving, joining) = (without(members, &target), without(&target, members));
+        let backfillfull = map.ratios().backfillfull_permille;
+        let is_backfillfull = |osd: &OsdId| {
+            usage.used_permille(*osd).is_some_and(|permille| permille >= backfillfull)
+        };
         let permille = match queued.reason() {
-            Reason::Drain => map.ratios().backfillfull_permille,
+            Reason::Drain => backfillfull,
+            _ if leaving.iter().any(is_backfillfull) => backfillfull,
             Reason::Change | Reason::Balance => map.ratios().nearfull_permille,
         };
         let can_receive = |&osd: &OsdId| {

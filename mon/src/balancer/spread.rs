@@ -148,10 +148,12 @@ impl Model<'_> {
             .max(destination.goal * (1.0 - tolerance) - destination.load);
         let harmless = (source.load - source.goal * (1.0 - tolerance))
             .min(destination.goal * (1.0 + tolerance) - destination.load);
+        let is_backfillfull = source.room + source.reserve < 0.0;
+        let room = destination.room + if is_backfillfull { destination.reserve } else { 0.0 };
         let rank = |at: usize| {
             let pg = &self.pgs[at];
             let is_possible = pg.load < load_max
-                && pg.bytes <= destination.room
+                && pg.bytes <= room
                 && is_in_scope(pg, scope)
                 && self.rules[pg.rule].admits(&pg.members, Some(from), to);
             if !is_possible {

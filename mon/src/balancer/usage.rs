@@ -93,6 +93,11 @@ impl<'a> Usage<'a> {
         (total as f64 * f64::from(permille) / 1000.0 - used as f64) / self.density.max(1e-6)
     }
 
+    /// How full an OSD's device or index is, whichever is fuller.
+    pub(super) fn used_permille(&self, osd: OsdId) -> Option<u32> {
+        self.memory.osds.get(&osd).map(|report| report.stats.used_permille())
+    }
+
     pub(super) fn mean_bytes(&self, pool: PoolId) -> u64 {
         self.mean_bytes.get(&pool).copied().unwrap_or(0)
     }

@@ -82,3 +82,14 @@ fn a_backfill_that_finds_no_space_is_redirected() {
     assert!(!cluster.pgs_on(full.0).contains(&pg));
     cluster.assert_on_hosts(3);
 }
+
+#[test]
+fn a_reweight_relieves_a_full_osd_although_all_others_are_nearly_full() {
+    let mut cluster = Cluster::standard();
+    let count = cluster.pgs_on(0).len();
+    for (id, report) in &mut cluster.mon.memory.osds {
+        report.stats.used_bytes = if id.0 == 0 { 980 * GIB } else { 880 * GIB };
+    }
+    cluster.set_weight(0, nacre_maps::WEIGHT_IN / 2);
+    assert_eq!(cluster.pgs_on(0).len(), count - 1);
+}
