@@ -142,6 +142,9 @@ impl<'a> Planner<'a> {
             osd.reserve =
                 self.usage.room_in(space, self.next.ratios().backfillfull_permille) - osd.room;
             (osd.is_up, osd.is_draining) = (info.up, self.draining.contains(&id));
+            if self.usage.is_index_full(self.next, id) {
+                osd.room = f64::NEG_INFINITY;
+            }
         }
         for (&pg, members) in placed {
             members.iter().for_each(|osd| osds[osd.0 as usize].load += self.usage.bytes(pg) as f64);

@@ -130,6 +130,7 @@ pub(super) fn start_moves(draft: &mut Draft<'_>, usage: &Usage<'_>) -> usize {
             let space = usage.space(osd).or(is_new.then_some((0, info.capacity_bytes)));
             let needed = traffic.osd(osd).incoming_bytes + bytes as f64;
             space.is_some_and(|space| usage.room_in(space, permille) >= needed)
+                && !usage.is_index_full(&map, osd)
         };
         let is_within_limits =
             joining.iter().all(|&osd| traffic.osd(osd).incoming + cost(bytes) <= cost_max)

@@ -89,6 +89,12 @@ impl<'a> Usage<'a> {
         self.space(osd).map(|space| self.room_in(space, permille))
     }
 
+    /// Whether an OSD refuses backfill because of its index, however empty its device is.
+    pub(super) fn is_index_full(&self, map: &OsdMap, osd: OsdId) -> bool {
+        let host = self.memory.osds.get(&osd).and_then(|report| report.stats.host.as_ref());
+        host.is_some_and(|host| host.index_permille() >= map.ratios().backfillfull_permille)
+    }
+
     pub(super) fn room_in(&self, (used, total): (u64, u64), permille: u32) -> f64 {
         (total as f64 * f64::from(permille) / 1000.0 - used as f64) / self.density.max(1e-6)
     }

@@ -93,3 +93,14 @@ fn a_reweight_relieves_a_full_osd_although_all_others_are_nearly_full() {
     cluster.set_weight(0, nacre_maps::WEIGHT_IN / 2);
     assert_eq!(cluster.pgs_on(0).len(), count - 1);
 }
+
+#[test]
+fn an_osd_with_a_full_index_gets_no_replica() {
+    let mut cluster = Cluster::standard();
+    let before = cluster.placement();
+    let host = nacre_wire::messages::HostState { dir_total_bytes: 20 * GIB, ..Default::default() };
+    cluster.mon.memory.osds.get_mut(&OsdId(1)).unwrap().stats.host = Some(host);
+    cluster.set_weight(0, 0);
+    cluster.assert_on_hosts(3);
+    assert!(cluster.gained_since(&before).iter().all(|(_, osd)| osd.0 != 1));
+}
