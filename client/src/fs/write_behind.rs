@@ -63,6 +63,11 @@ impl Node {
 }
 
 impl FileSystem {
+    /// Whether write-behind is [enabled](Self::enable_write_behind).
+    pub fn has_write_behind(&self) -> bool {
+        self.mount.write_behind.borrow().is_enabled
+    }
+
     /// Lets creations, removals, changes of attributes and `close` return before they are stored.
     /// If this process is killed, it loses the last of those since
     /// [`sync_names`](Self::sync_names).

@@ -371,10 +371,10 @@ impl FileSystem for Served {
             // the file back before it replaces another. The rename reports any error itself.
             let _ = self.files().lookup(parent, &name).await;
         }
-        self.files()
-            .rename((parent, &name), (new_parent, &new_name), flags)
-            .await
-            .map_err(errno)?;
+        // A session that begins during the check must not do the rename.
+        let (files, from, to) = (self.files(), (parent, &name), (new_parent, &new_name));
+        self.check_replacement(from, to).await?;
+        files.rename(from, to, flags).await.map_err(errno)?;
         if flags & RENAME_WHITEOUT != 0 {
             self.own_whiteout(caller, parent, &name).await.map_err(errno)?;
         }

@@ -107,6 +107,25 @@ impl Served {
         Err(Errno::IO)
     }
 
+    /// Fails once if a rename would replace a file by one that may have lost data with a former
+    /// session. Without write-behind, its `close` has failed instead.
+    pub(super) async fn check_replacement(
+        &self,
+        from: (u64, &bytes::Bytes),
+        to: (u64, &bytes::Bytes),
+    ) -> Answer<()> {
+        let files = self.files();
+        if !files.has_write_behind() || self.losses.borrow().is_empty() {
+            return Ok(());
+        }
+        let new = files.lookup(from.0, from.1).await.map_err(super::errno)?;
+        let Some(new) = new.filter(|new| self.losses.borrow().contains(&new.ino)) else {
+            return Ok(());
+        };
+        let old = files.lookup(to.0, to.1).await.map_err(super::errno)?;
+        if old.is_some() { self.report_loss(new.ino) } else { Ok(()) }
+    }
+
     pub(super) fn save(&self, change: impl FnOnce(&Rc<Saved>)) {
         if let Some(saved) = &self.saved {
             change(saved);
