@@ -10,7 +10,7 @@ use crate::fs::{Answer, Errno, Mount};
 use futures_util::future::join_all;
 use nacre_types::mutant;
 use nacre_wire::messages::FsHold;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -87,11 +87,17 @@ impl Mount {
         self.store_closes(&self.closes(|close| close.0 == ino)).await
     }
 
-    /// The directories of the closed files that are not durable.
+    /// All known directories above the closed files that are not durable.
     pub(in crate::fs) fn directories_of_closes(&self) -> Vec<u64> {
         let nodes = self.nodes.borrow();
-        let parent = |(ino, _): Close| Some(nodes.get(ino)?.last_name.as_ref()?.0);
-        self.closes(|_| true).into_iter().filter_map(parent).collect()
+        let parent = |ino: u64| Some(nodes.get(ino)?.last_name.as_ref()?.0);
+        let mut dirs = BTreeSet::new();
+        for (mut ino, _) in self.closes(|_| true) {
+            while let Some(dir) = parent(ino).filter(|&dir| dirs.insert(dir)) {
+                ino = dir;
+            }
+        }
+        dirs.into_iter().collect()
     }
 
     fn closes(&self, selects: impl Fn(Close) -> bool) -> Vec<Close> {

@@ -182,6 +182,7 @@ pub fn closes_do_not_wait(print: bool) -> Verdict {
     let (mut lab, dir) = delegated(print)?;
     lab.cut(&[A], &OSDS);
     let ino = put(&mut lab, dir, "seen")?;
+    same("whether an ancestor is unsynced", lab.mounts[0].unsynced().contains(&ROOT), true)?;
     lab.cluster.world.heal_network();
     must_hold(&mut lab, dir, "seen", "seen")?;
     lab.call(B, async move |files| files.open_node(ino).await)?;
