@@ -83,6 +83,9 @@ impl Mds {
         self.unknown_sizes.next_sweep = self.now + SWEEP_PERIOD;
         let files = self.abandoned_files();
         self.unknown_sizes.failures.retain(|ino, _| files.contains(ino));
+        // Untried files first, then the oldest failures.
+        let mut files = Vec::from_iter(files);
+        files.sort_by_key(|ino| self.unknown_sizes.failures.get(ino).map(|(_, at)| *at));
         for ino in files {
             let UnknownSizes { jobs, failures, .. } = &self.unknown_sizes;
             let is_due = failures.get(&ino).is_none_or(|(_, at)| self.now >= *at + RETRY_PERIOD);

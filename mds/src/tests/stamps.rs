@@ -194,3 +194,17 @@ fn totals_show_what_the_writer_announces_within_its_limit() {
     world.settle();
     assert_eq!(world.mds.usage(), Some((10, 1)));
 }
+
+#[test]
+fn retries_do_not_starve_other_abandoned_files() {
+    let (mut world, _) = stamped();
+    for number in 0..250 {
+        make(&mut world, 0, format!("file-{number}").leak());
+    }
+    (world.objects.stamps, world.objects.stamps_error) = (Vec::new(), Some("unfound".into()));
+    world.ask(0, FsOp::Leave(FsLeave {}));
+    world.clients[0].silent = true;
+    world.settle();
+    let damaged = world.problems().damaged;
+    assert!(damaged[0].contains("and 250 more files"), "{damaged:?}");
+}
