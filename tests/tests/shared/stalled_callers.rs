@@ -173,11 +173,19 @@ fn copy_descriptors(process: i32) -> Result<Vec<OwnedFd>> {
 }
 
 #[test]
-fn stalled_callers_cause_no_stale_name_and_no_hang() -> Result<()> {
+fn a_caller_stalled_in_execve_causes_no_hang() -> Result<()> {
     with_files(|cluster| {
         let (one, two) = (&Mounted::new(cluster, "one")?, &Mounted::new(cluster, "two")?);
         one.sh("mkdir closed")?;
-        an_execve_does_not_block_the_mount(one, two)?;
+        an_execve_does_not_block_the_mount(one, two)
+    })
+}
+
+#[test]
+#[ignore = "takes a CPU from all other programs: run `./x suites long-end-to-end`"]
+fn starved_callers_cause_no_stale_name_and_no_hang() -> Result<()> {
+    with_files(|cluster| {
+        let (one, two) = (&Mounted::new(cluster, "one")?, &Mounted::new(cluster, "two")?);
         let can_starve = "assert len(os.sched_getaffinity(0)) > 1; realtime(2); step()";
         if Program::start(can_starve, &[]).is_err() {
             eprintln!("skipped: starving a thread needs two CPUs and real-time scheduling");
