@@ -13,7 +13,7 @@ use crate::fs::{Answer, Errno, FileSystem, Mount};
 use bytes::Bytes;
 use futures_util::future::{Either, select};
 use nacre_types::Instant;
-use nacre_wire::errno::ESTALE;
+use nacre_wire::errno::{EIO, ESTALE};
 use nacre_wire::messages::{FsInode, FsName, FsRename, FsReply};
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -78,13 +78,15 @@ impl FileSystem {
             .cloned()
             .collect();
         for name in suspects {
-            let found = match self.lookup(dir, &Bytes::copy_from_slice(&name.name)).await {
+            let is_right = match self.lookup(dir, &Bytes::copy_from_slice(&name.name)).await {
                 // The directory is removed.
-                Err(Errno(ESTALE)) => None,
-                found => found?.map(|inode| inode.ino),
+                Err(Errno(ESTALE)) => name.target().is_none(),
+                // A damaged file must not fail its whole directory.
+                Err(Errno(EIO)) if mount.dead.get().is_none() => false,
+                found => found?.map(|inode| inode.ino) == name.target(),
             };
             let deadline = mount.cluster.now() + REMOVAL_WAIT_MAX;
-            while found != name.target() && mount.kernel.borrow().is_suspect(&name) {
+            while !is_right && mount.kernel.borrow().is_suspect(&name) {
                 // A lost session removes nothing. The next one serves the retry.
                 if mount.cluster.now() >= deadline || mount.dead.get().is_some() {
                     return Err(Errno(ESTALE));
