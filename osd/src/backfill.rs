@@ -218,7 +218,10 @@ impl Pg {
             };
             let next = window.next_to_push(idle, |object| self.pipeline.is_written(object));
             let Some(object) = next else { break };
-            let may_start = match self.members.acting.len() < self.members.up.len() {
+            let size = ctx.map.pool(self.id.pool).map_or(0, |pool| pool.size as usize);
+            // Reservations are not preempted, and a PG that waits for one may be degraded.
+            let is_urgent = self.members.acting.len() < size || ctx.shared.has_local_waiters();
+            let may_start = match is_urgent {
                 true => ctx.shared.throttle.may_start_object(ctx.now, self.id),
                 false => ctx.shared.throttle.may_rebalance_object(ctx.now, self.id),
             };

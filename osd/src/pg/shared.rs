@@ -104,6 +104,11 @@ impl OsdShared {
         self.grant_local()
     }
 
+    /// Whether a PG waits for a slot of this OSD's own.
+    pub(crate) fn has_local_waiters(&self) -> bool {
+        !self.local_waiting.is_empty()
+    }
+
     fn grant_local(&mut self) -> Vec<PgId> {
         let mut granted = Vec::new();
         while self.local.len() < self.pgs_max
