@@ -43,6 +43,9 @@ const TESTS: &[(&str, &str, Runs)] = &[
     ("operations/filesystem-clients.md", "tests/tests/manual.rs", Runs::Language("console")),
     ("operations/filesystem-diagnosis.md", "tests/tests/shared/diagnosis.rs", Runs::Plain),
     ("operations/filesystem-scrub.md", "tests/tests/shared/scrub.rs", Runs::Plain),
+    ("operations/growing.md", "tests/tests/growth/manual.rs", Runs::Plain),
+    ("operations/placement-groups.md", "tests/tests/growth/manual.rs", Runs::Plain),
+    ("operations/plans.md", "tests/tests/growth/manual.rs", Runs::Plain),
     ("operations/images.md", "tests/tests/manual.rs", Runs::Plain),
     ("operations/install-manual.md", "tests/tests/manual.rs", Runs::Plain),
     (

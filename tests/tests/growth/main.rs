@@ -3,3 +3,4 @@
 mod clients;
 mod disks;
 mod hosts;
+mod manual;
