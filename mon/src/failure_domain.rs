@@ -36,6 +36,11 @@ fn narrow_rule(draft: &Draft<'_>) -> Option<u32> {
     plain_rule(draft.crush(), NARROW_RULE, "osd")
 }
 
+/// Whether the monitors will widen this pool's failure domain once they can.
+pub(crate) fn awaits_hosts(crush: &CrushMap, pool: &Pool) -> bool {
+    plain_rule(crush, NARROW_RULE, "osd") == Some(pool.rule)
+}
+
 fn ensure_narrow_rule(draft: &mut Draft<'_>) -> Result<u32, Failure> {
     if let Some(rule) = narrow_rule(draft) {
         return Ok(rule);

@@ -222,9 +222,9 @@ codes! {
         "One failed disk can lose acknowledged writes"
         "run `nacre pool set POOL size 3` and `nacre pool set POOL min_size 2`";
     POOL_SHARED_HOST Warning "operations/maintenance.md#manage-pools"
-        "Some PGs have several replicas on one host, although there are enough hosts"
-        "They stop when that host fails"
-        "add disks to the smaller hosts if the pool has the rule `osd_until_enough_hosts`, or else run \
+        "Some PGs have several replicas on one host, although there are other hosts"
+        "They stop when that host fails, and are lost with it if it has all their replicas"
+        "add hosts, or disks to the smaller ones, if the pool has the rule `osd_until_enough_hosts`, or else run \
          `nacre crush create-rule hosts --type host` and `nacre pool set POOL rule hosts`";
     RECENT_CRASH Warning "operations/support.md#crash-reports"
         "A daemon or gateway reported a crash within the last 14 days, and the report is not archived"

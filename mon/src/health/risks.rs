@@ -40,7 +40,11 @@ pub(super) fn shared_hosts(state: &Service, found: &mut Found) {
     let members = map.osds().filter(|(_, info)| info.booted && info.is_in());
     let hosts: BTreeSet<&str> = members.map(|(_, info)| info.host.as_str()).collect();
     let mut items = Vec::new();
-    for (id, pool) in map.pools().filter(|(_, pool)| pool.size as usize <= hosts.len()) {
+    for (id, pool) in map.pools() {
+        let is_growing = hosts.len() > 1 && crate::failure_domain::awaits_hosts(map.crush(), pool);
+        if hosts.len() < pool.size as usize && !is_growing {
+            continue;
+        }
         let stops = |up: &[OsdId]| {
             let most = osd_hosts.replicas(up).map(|(_, count)| count).max().unwrap_or(0);
             most > 1 && up.len() - most < pool.min_size as usize

@@ -92,8 +92,11 @@ fn a_pool_widens_once_three_hosts_have_room_unless_its_rule_was_chosen() {
     assert!(placement(&world).iter().all(|members| members.len() == 3));
     world.ok(json!({"prefix": "osd crush rule create-replicated", "name": "own", "type": "osd"}));
     world.ok(json!({"prefix": "osd pool create", "pool": "q", "pg_num": 1, "rule": "own"}));
+    assert_eq!(check(&mut world, "POOL_SHARED_HOST"), "");
     world.add_osd("h2");
     converge(&mut world, 10 * GIB);
+    let warning = check(&mut world, "POOL_SHARED_HOST");
+    assert!(warning.contains("pool 'p'") && !warning.contains("pool 'q'"), "{warning}");
     world.add_osd("h3");
     boot_with(&mut world, 4, 100 * GIB);
     converge(&mut world, 10 * GIB);
