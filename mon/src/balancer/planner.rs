@@ -246,10 +246,10 @@ impl<'a> Planner<'a> {
             holders =
                 BTreeSet::from_iter(holders.iter().chain(&present).copied()).into_iter().collect();
         }
-        let is_known = !pool.started || self.usage.stat(id).is_some();
+        let is_sound = self.usage.stat(id).map_or(!pool.started, |stat| stat.scrub_errors == 0);
         let may_spread = match present.is_empty() {
             true => self.is_on,
-            false => self.spreads && is_known && !is_released && pool.pgp_num == pool.pg_num,
+            false => self.spreads && is_sound && !is_released && pool.pgp_num == pool.pg_num,
         };
         let bytes = self.usage.bytes(id) as f64;
         let members = if is_urgent { self.next.pg_members(id).to_vec() } else { present.clone() };

@@ -41,6 +41,8 @@ pub(super) fn without(osds: &[OsdId], others: &[OsdId]) -> Vec<OsdId> {
 pub(super) struct Traffic {
     pub pgs: u64,
     pub bytes: f64,
+    /// The part of `bytes` that counts against the limit.
+    flowing_bytes: f64,
     /// Of all replicas, moving or not.
     stored_bytes: f64,
     osds: BTreeMap<OsdId, OsdTraffic>,
@@ -69,7 +71,14 @@ impl Traffic {
             }
             let holders = usage.holders(map, pg);
             let joining = without(members, &holders);
-            if !joining.is_empty() {
+            if usage.is_in_state(pg, &["backfill_toofull"]) {
+                // It must not hold up the moves that make room for it.
+                traffic.pgs += 1;
+                traffic.bytes += bytes as f64 * joining.len() as f64;
+                for osd in joining {
+                    traffic.osds.entry(osd).or_default().incoming_bytes += bytes as f64;
+                }
+            } else if !joining.is_empty() {
                 traffic.add(&without(&holders, members), &joining, bytes, joining.len());
             } else if usage
                 .is_in_state(pg, &["peering", "activating", "recovering", "recovery_wait"])
@@ -84,6 +93,7 @@ impl Traffic {
     fn add(&mut self, leaving: &[OsdId], joining: &[OsdId], bytes: u64, copies: usize) {
         self.pgs += 1;
         self.bytes += bytes as f64 * copies as f64;
+        self.flowing_bytes += bytes as f64 * copies as f64;
         leaving.iter().for_each(|&osd| self.osds.entry(osd).or_default().outgoing += cost(bytes));
         for &osd in joining {
             let osd = self.osds.entry(osd).or_default();
@@ -135,8 +145,8 @@ pub(super) fn start_moves(draft: &mut Draft<'_>, usage: &Usage<'_>) -> usize {
         let is_within_limits =
             joining.iter().all(|&osd| traffic.osd(osd).incoming + cost(bytes) <= cost_max)
                 && leaving.iter().all(|&osd| traffic.osd(osd).outgoing + cost(bytes) <= cost_max)
-                && (traffic.bytes == 0.0
-                    || traffic.bytes + bytes as f64 * joining.len() as f64 <= bytes_max);
+                && (traffic.flowing_bytes == 0.0
+                    || traffic.flowing_bytes + bytes as f64 * joining.len() as f64 <= bytes_max);
         let is_healthy = || {
             members.iter().all(|&osd| map.is_up(osd))
                 && usage.is_at_rest(&map, pg)

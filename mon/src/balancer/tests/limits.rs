@@ -104,3 +104,27 @@ fn an_osd_with_a_full_index_gets_no_replica() {
     cluster.assert_on_hosts(3);
     assert!(cluster.gained_since(&before).iter().all(|(_, osd)| osd.0 != 1));
 }
+
+#[test]
+fn backfills_without_space_hold_up_no_other_move() {
+    let mut cluster = Cluster::standard();
+    let count = cluster.pgs_on(0).len();
+    for pg in cluster.pgs_on(1) {
+        let stat = &mut cluster.mon.memory.pgs.get_mut(&pg).unwrap().stat;
+        stat.acting.retain(|&osd| osd != 1);
+        stat.state = "active+undersized+degraded+remapped+backfill_toofull".into();
+    }
+    cluster.drain(0, true);
+    assert_eq!(cluster.pgs_on(0).len(), count - 1);
+}
+
+#[test]
+fn a_pg_with_scrub_errors_is_not_planned_for_balance() {
+    let mut cluster = Cluster::standard();
+    let before = cluster.placement();
+    cluster.mon.memory.pgs.values_mut().for_each(|report| report.stat.scrub_errors = 1);
+    cluster.add_disks("default", 5, "hdd", &[1]);
+    assert!(targets(&cluster.mon.state) == before);
+    cluster.converge();
+    cluster.assert_even(0..11);
+}
