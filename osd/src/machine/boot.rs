@@ -143,6 +143,7 @@ impl<S: ObjectStore> Osd<S> {
                 && now.since(since) < patience
             {
                 // The monitor it asked may not know yet that the number was given to this disk.
+                self.core.timers.boot = now + self.core.config.tunables.resend_interval;
                 return;
             }
             let text = format!(
