@@ -113,6 +113,16 @@ impl Walk<'_> {
             map.osds().filter(|(_, info)| info.up && !info.is_in()).map(|(id, _)| id).collect();
         let rule = map.crush().rules().find(|rule| rule.id == pool.rule);
         let rule = rule.map_or(String::new(), |rule| format!(" by rule '{}'", rule.name));
+        let members = map.pg_members(pg).len();
+        if map.pg_upmap().contains_key(&pg) && members < map.crush_mapper()(pg).len() {
+            self.leaf(
+                Cause::TooFewOsds,
+                format!("pool '{}'", pool.name),
+                format!("the upmap of {pg} names {members} OSDs, but the size is {}", pool.size),
+            );
+            self.step("remove the upmap", Some(format!("nacre pg rm-upmap {pg}")));
+            return;
+        }
         if let Some(needed) = tries_needed(&map, pg, pool.size) {
             let tries = map.crush().tunables().choose_total_tries;
             self.leaf(

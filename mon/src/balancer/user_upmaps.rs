@@ -1,8 +1,11 @@
 //! Keeps an administrator's upmaps apart from the planner's, which share a table in the osdmap.
 
 use super::records::UserUpmap;
+use super::rule::Rule;
 use crate::draft::Draft;
+use crate::service::Service;
 use nacre_types::{Level, OsdId, PgId};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Whether the PG's upmap, if it has one, is an administrator's.
 pub(crate) fn is_users(draft: &Draft<'_>, pg: PgId) -> bool {
@@ -46,4 +49,20 @@ pub(super) fn substitute(
             members.iter_mut().filter(|osd| **osd == from).for_each(|osd| *osd = to);
         }
     }
+}
+
+/// The PGs that an administrator has placed against their pool's rule or size.
+pub(crate) fn violations(state: &Service) -> BTreeSet<PgId> {
+    let map = &state.osdmap;
+    let is_users = |pg: &&PgId| {
+        map.level() == Level::FIRST || state.movement.get::<UserUpmap>(pg.as_u64()).is_some()
+    };
+    let mut rules = BTreeMap::new();
+    let violates = |pg: &PgId| {
+        let rule = rules.entry(pg.pool).or_insert_with(|| Rule::of(map, map.pool(pg.pool)?));
+        let members = map.pg_members(*pg);
+        rule.as_ref().is_some_and(|rule| members.len() < rule.width || !rule.allows(members))
+    };
+    let placed = map.pg_upmap().keys().filter(is_users).chain(map.pg_upmap_items().keys());
+    placed.copied().filter(violates).collect()
 }

@@ -205,6 +205,10 @@ codes! {
         "Damage to rarely read data goes unnoticed"
         "unset `noscrub` and `nodeep-scrub`, bring the PGs to `active+clean`, or run `nacre pg \
          deep-scrub PG`";
+    PG_UPMAP_BREAKS_RULE Warning "operations/balancer.md#your-own-upmaps"
+        "An upmap that you set does not fit its pool's CRUSH rule or size"
+        "The PG may survive fewer failures than the rest of its pool"
+        "run `nacre pg rm-upmap PG` or `nacre pg rm-upmap-items PG`";
     POOL_APP_NOT_ENABLED Warning ""
         "A pool has data but no application label"
         "None"

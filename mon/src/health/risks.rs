@@ -61,6 +61,19 @@ pub(super) fn shared_hosts(state: &Service, found: &mut Found) {
     }
 }
 
+pub(super) fn upmaps(state: &Service, found: &mut Found) {
+    let describe = |pg: PgId| {
+        let osds: Vec<u32> = state.osdmap.pg_members(pg).iter().map(|osd| osd.0).collect();
+        format!("pg {pg} is on {osds:?}")
+    };
+    let items: Vec<String> =
+        crate::balancer::user_upmaps::violations(state).into_iter().map(describe).collect();
+    if !items.is_empty() {
+        let count = plural(items.len(), "upmap breaks", "upmaps break");
+        found.add(&codes::PG_UPMAP_BREAKS_RULE, format!("{count} a pool's rule or size"), items);
+    }
+}
+
 pub(super) fn unscrubbed(state: &Service, context: &Context<'_>, found: &mut Found) {
     let map = &state.osdmap;
     let overdue = context.memory.pgs.iter().filter_map(|(pg, report)| {

@@ -138,3 +138,21 @@ fn status_says_what_the_next_failure_would_cost() {
     let said = margin(&mut world);
     assert!(said.contains("would stop 16 PGs") && said.contains("end the quorum"), "{said}");
 }
+
+#[test]
+fn an_upmap_against_the_rule_or_the_size_is_reported() {
+    let mut world = world(&["h1", "h2", "h3", "h4", "h4"]);
+    let upmap = |ids: [u32; 3]| json!({"prefix": "osd pg-upmap", "pgid": "1.0", "ids": ids});
+    let size = |val: u32| json!({"prefix": "osd pool set", "pool": "p", "var": "size", "val": val});
+    for (command, is_reported) in [
+        (upmap([0, 3, 4]), true),
+        (upmap([0, 1, 4]), false),
+        (size(4), true),
+        (size(2), true),
+        (json!({"prefix": "osd rm-pg-upmap", "pgid": "1.0"}), false),
+    ] {
+        world.ok(command.clone());
+        let found = check(&mut world, "PG_UPMAP_BREAKS_RULE");
+        assert_eq!(found.contains("pg 1.0 is on"), is_reported, "{command}: {found}");
+    }
+}
