@@ -360,9 +360,14 @@ pub(super) fn set(
                 return Err(Failure::new(
                     ErrorCode::NotPermitted,
                     format!(
-                        "with min_size {} of {} a write may exist only once, and be lost with that disk; \
+                        "with min_size {} of {} a write may exist {}; \
                          repeat with --yes-i-really-mean-it to confirm",
-                        new.min_size, new.size
+                        new.min_size,
+                        new.size,
+                        match new.min_size {
+                            1 => "only once, and be lost with that disk",
+                            _ => "on only that many disks, and be lost with them",
+                        }
                     ),
                 ));
             }

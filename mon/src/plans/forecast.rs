@@ -76,12 +76,13 @@ pub(super) fn of(
     };
     let mut flows: BTreeMap<OsdId, [u64; 2]> = BTreeMap::new();
     for pg in &pgs {
-        for (osd, side) in pg.joining().map(|osd| (osd, 0)).chain(pg.leaving().map(|osd| (osd, 1)))
-        {
+        let size = next.pool(pg.pg.pool).map_or(0, |pool| pool.size as usize);
+        // Replicas without a replacement stay in the acting set.
+        let leaving = pg.leaving().skip(size.saturating_sub(pg.target.len()));
+        for (osd, side) in pg.joining().map(|osd| (osd, 0)).chain(leaving.map(|osd| (osd, 1))) {
             let sum = &mut flows.entry(osd).or_default()[side];
             *sum = sum.saturating_add(pg.bytes);
         }
-        let size = next.pool(pg.pg.pool).map_or(0, |pool| pool.size as usize);
         let running = pg.holders.iter().filter(|&&osd| next.is_up(osd)).count();
         forecast.pgs += u64::from(pg.joining().chain(pg.leaving()).next().is_some());
         forecast.degraded_pgs += u64::from(running < size);
