@@ -609,6 +609,14 @@ fn check_ranges(cluster: &mut SimCluster, history: &Shared) -> Result<(), String
 
 /// A deep scrub of every PG, which finds nothing; with rot, after a repair, which may.
 fn scrub(cluster: &mut SimCluster) -> Result<(), String> {
+    if cluster.world.options.upgrade {
+        // An upgraded pool is autoscaled, and a PG created after the listing would get no order.
+        let (who, name) = ("mon".into(), "mon_pg_autoscale".into());
+        ask(cluster, nacre_admin::config::Set { who, name, value: "false".to_owned().into() })?;
+        wait_healthy(cluster, cluster.world.options.liveness, "the last split", |status, pgs| {
+            all_clean(pgs) && status.movement.is_none()
+        })?;
+    }
     let spoilt = cluster.world.options.faults.spoils();
     for order in if spoilt { &["repair", "deep-scrub"][..] } else { &["deep-scrub"] } {
         let began = cluster.world.wall_ms();
