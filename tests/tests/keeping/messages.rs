@@ -79,7 +79,12 @@ fn explain_names_the_crush_tries_that_uneven_hosts_need() -> Result<()> {
     let typed = |line: &str| cluster.nacre(&line.split(' ').collect::<Vec<_>>());
     typed("pool create rbd --pg-num 32")?;
     let map = typed("crush export")?.replace("choose_total_tries 200", "choose_total_tries 3");
-    fs::write(cluster.path("map"), map)?;
+    fs::write(cluster.path("map"), &map)?;
+    typed("crush import map --yes-i-really-mean-it")?;
+    // The balancer finds the OSDs that CRUSH misses, but it leaves a nested rule to CRUSH.
+    assert!(cluster.pgs()?.iter().all(|pg| pg.up.len() == 3));
+    let nested = "choose firstn 0 type host\nstep choose firstn 2 type osd";
+    fs::write(cluster.path("map"), map.replace("chooseleaf firstn 0 type host", nested))?;
     typed("crush import map --yes-i-really-mean-it")?;
     let mut said = String::new();
     wait_for("a PG that lacks a copy", TIMEOUT, || {
