@@ -97,8 +97,11 @@ fn a_pool_widens_once_three_hosts_have_room_unless_its_rule_was_chosen() {
     converge(&mut world, 10 * GIB);
     let warning = check(&mut world, "POOL_SHARED_HOST");
     assert!(warning.contains("pool 'p'") && !warning.contains("pool 'q'"), "{warning}");
+    // It first boots with a disk that has room.
+    world.ok(json!({"prefix": "osd set", "key": "norebalance"}));
     world.add_osd("h3");
     boot_with(&mut world, 4, 100 * GIB);
+    world.ok(json!({"prefix": "osd unset", "key": "norebalance"}));
     converge(&mut world, 10 * GIB);
     assert_eq!(rule(&mut world, "p"), NARROW);
     assert!(check(&mut world, "POOL_SHARED_HOST").contains("pool 'p'"));
