@@ -7,6 +7,7 @@ pub mod daemon;
 pub mod file_writer;
 pub mod files;
 pub mod fio;
+pub mod machine_mount;
 pub mod machines;
 pub mod mounts;
 pub mod nbd;

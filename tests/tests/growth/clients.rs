@@ -3,8 +3,9 @@
 use anyhow::{Context as _, Result, ensure};
 use nacre_tests::cluster::wait_for;
 use nacre_tests::file_writer::{FileWriter, verify_files};
+use nacre_tests::machine_mount::{CREDENTIALS, Mount};
 use nacre_tests::machines::Machines;
-use nacre_tests::node::{Process, unmount_below};
+use nacre_tests::node::Process;
 use nacre_tests::writer::{Writer, verify_sparse};
 use std::fs;
 use std::path::PathBuf;
@@ -15,7 +16,6 @@ pub const TIMEOUT: Duration = Duration::from_secs(180);
 const IMAGE: &str = "rbd/vm";
 const BLOCKS: u64 = (512 << 20) / 4096;
 const STRIDE: u64 = 128;
-const MOUNT: &str = "exec nacre --cluster files.nacre fs mount files mnt --foreground";
 
 const SETUP: &str = "
     nacre pool create rbd --pg-num 8
@@ -24,30 +24,7 @@ const SETUP: &str = "
     nacre pool create files.data --pg-num 8 --application cephfs
     nacre fs create files --metadata-pool files.meta --data-pool files.data
     nacre pool create s3 --pg-num 8 --application rgw
-    nacre s3 user create alice --json > account.json
-    nacre auth get client.block --cap 'mon=allow r' --cap 'osd=allow rwx pool=rbd' -o block.nacre
-    nacre auth get client.files --cap 'mon=allow r' --cap 'osd=allow rw pool=files.data' -o files.nacre
-    mkdir mnt";
-
-struct Mount {
-    dir: PathBuf,
-    _process: Process,
-}
-
-impl Mount {
-    fn start(machines: &mut Machines) -> Result<Mount> {
-        let process = Process::start(&mut machines.shell("1", MOUNT), &machines.path("mount.log"))?;
-        let mount = Mount { dir: machines.path("mnt"), _process: process };
-        wait_for("the mount", TIMEOUT, || machines.types("1", "mountpoint mnt").map(|_| true))?;
-        Ok(mount)
-    }
-}
-
-impl Drop for Mount {
-    fn drop(&mut self) {
-        unmount_below(&self.dir);
-    }
-}
+    nacre s3 user create alice --json > account.json";
 
 pub struct Clients {
     folder: PathBuf,
@@ -62,7 +39,8 @@ impl Clients {
     /// Creates the pools, with 8 PGs each. A metadata server must run.
     pub fn start(machines: &mut Machines) -> Result<Clients> {
         machines.types("1", SETUP)?;
-        let (mount, folder) = (Mount::start(machines)?, machines.path(""));
+        machines.types("1", CREDENTIALS)?;
+        let (mount, folder) = (Mount::start(machines, TIMEOUT)?, machines.path(""));
         let start = |line, log| Process::start(&mut machines.shell("1", line), &folder.join(log));
         let gateways = [
             start("exec nacre --cluster block.nacre nbd serve --unix nbd.sock", "nbd.log")?,
@@ -115,7 +93,7 @@ impl Clients {
         // A new mount has nothing cached.
         machines.types("1", "nacre fs umount mnt")?;
         drop(self.mount);
-        verify_files(&Mount::start(machines)?.dir, count)?;
+        verify_files(&Mount::start(machines, TIMEOUT)?.dir, count)?;
         println!("verified: {} block writes, {count} files, {}", known.writes, objects.trim());
         println!("slowest: block write {:?}, file {slowest:?}", known.stall_max);
         Ok(())

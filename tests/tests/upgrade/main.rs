@@ -1,5 +1,6 @@
 //! Upgrades from every commit in `tests/releases`, with the binaries that `tests/upgrade` builds.
 
+mod clients;
 mod files;
 mod load;
 mod mixed;

@@ -1,15 +1,14 @@
 //! Daemons of level 1 and of this release side by side, under the load of old clients.
 
-use crate::load::{FileWriter, Gateway, TIMEOUT, verify_files};
+use crate::clients::Clients;
+use crate::load::TIMEOUT;
 use anyhow::{Result, ensure};
 use nacre_tests::cluster::{Cluster, alone, fails, says, wait_for};
-use nacre_tests::files::Mounted;
 use nacre_tests::mounts::can_mount;
 use nacre_tests::node::{NodeDaemon, Process, is_root};
 use nacre_tests::releases;
 use nacre_tests::sample::noise;
 use nacre_tests::tool::{nacre, run};
-use nacre_tests::writer::{Writer, verify};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -59,44 +58,30 @@ fn old_clients_work_through(orders: &[[&str; 3]]) -> Result<()> {
     let Some(old) = releases::of_level(1).filter(|_| can_mount()) else { return Ok(()) };
     let new = nacre();
     let mut cluster = Cluster::of(old.program.clone(), &["--size", "1G", "--mons", "3", "--fs"])?;
-    cluster.nacre(&["pool", "create", "rbd", "--pg-num", "8"])?;
-    cluster.nacre(&["image", "create", "rbd/load", "--size", "8M"])?;
-    let socket = cluster.serve_nbd()?;
-    let (mount, gateway) = (Mounted::new(&cluster, "old")?, Gateway::start(&cluster)?);
-    let s3 = gateway.start_load()?;
-    let writer = Writer::start(socket.clone(), "rbd/load", 2048, 1, None);
-    let files = FileWriter::start(mount.dir.clone());
-    let progress = || writer.wait_writes(10, TIMEOUT).and_then(|()| files.wait_progress());
+    let clients = Clients::connect(&mut cluster, 8, 8)?;
+    let (cluster, load) = (clients.cluster(), clients.start_load()?);
+    let progress = || load.wait_progress();
     for &order in orders {
-        replace(&cluster, order, &new, &progress)?;
-        replace(&cluster, order, &old.program, &progress)?;
-        says(&fails(&mut command(&cluster, &new, "upgrade finish"))?, &["level 1", "install"])?;
+        replace(cluster, order, &new, &progress)?;
+        replace(cluster, order, &old.program, &progress)?;
+        says(&fails(&mut command(cluster, &new, "upgrade finish"))?, &["level 1", "install"])?;
     }
-    says(&fails(&mut command(&cluster, &new, "osd out 0 --plan"))?, &["too old"])?;
-    replace(&cluster, ["mon", "none", "none"], &new, &progress)?;
-    says(&fails(&mut command(&cluster, &new, "osd out 0 --plan"))?, &["upgrade finish"])?;
+    says(&fails(&mut command(cluster, &new, "osd out 0 --plan"))?, &["too old"])?;
+    replace(cluster, ["mon", "none", "none"], &new, &progress)?;
+    says(&fails(&mut command(cluster, &new, "osd out 0 --plan"))?, &["upgrade finish"])?;
     assert_eq!(cluster.json(&["osd", "dump"])?["osds"][0]["in"], 1);
-    let refused = fails(&mut command(&cluster, &new, "upgrade finish"))?;
+    let refused = fails(&mut command(cluster, &new, "upgrade finish"))?;
     says(&refused, &["osd.0 runs 0.1.0", "mds.a", "install Nacre 0.2.0"])?;
-    replace(&cluster, ["osd", "mds", "none"], &new, &progress)?;
-    says(&run(&mut command(&cluster, &new, "upgrade finish"))?, &["level 2"])?;
-    replace(&cluster, ORDERS[2], &new, &progress)?;
+    replace(cluster, ["osd", "mds", "none"], &new, &progress)?;
+    says(&run(&mut command(cluster, &new, "upgrade finish"))?, &["level 2"])?;
+    replace(cluster, ORDERS[2], &new, &progress)?;
     let mut refused = String::new();
     wait_for("the monitors to know their clients", TIMEOUT, || {
-        refused = fails(&mut command(&cluster, &new, "upgrade require-clients 2"))?;
+        refused = fails(&mut command(cluster, &new, "upgrade require-clients 2"))?;
         Ok(!refused.contains("has just started"))
     })?;
     says(&refused, &["older clients are connected", "client.old"])?;
-
-    let (known, (count, ended)) = (writer.stop(), files.stop());
-    ended?;
-    ensure!(known.errors.is_empty(), "{:?}", known.errors);
-    gateway.stop_load(s3)?;
-    verify(&socket, "rbd/load", &known)?;
-    mount.unmount()?;
-    let again = Mounted::new(&cluster, "again")?;
-    verify_files(&again.dir, count)?;
-    cluster.assert_alive()
+    load.verify()
 }
 
 #[test]

@@ -3,44 +3,20 @@
 use crate::load::{FileWriter, Gateway, TIMEOUT, verify_files};
 use anyhow::{Result, ensure};
 use nacre_tests::cluster::{alone, fails, says, wait_for};
+use nacre_tests::machine_mount::{CREDENTIALS, Mount};
 use nacre_tests::machines::{Machines, lines_of};
 use nacre_tests::mounts::can_mount;
-use nacre_tests::node::{Process, unmount_below};
+use nacre_tests::node::Process;
 use nacre_tests::releases;
 use nacre_tests::tool::{nacre, run};
 use nacre_tests::writer::{Writer, verify};
-use std::path::PathBuf;
 use std::time::Duration;
 
 const HOSTS: [&str; 3] = ["1", "2", "3"];
 
-const SERVERS_AND_CLIENTS: &str = "
+const SERVERS: &str = "
     nacre mds create a --dir h1/mds.a --address 127.0.1.1:6900
-    nacre mds create b --dir h2/mds.b --address 127.0.1.2:6900
-    nacre auth get client.block --cap 'mon=allow r' --cap 'osd=allow rwx pool=rbd' -o block.nacre
-    nacre auth get client.files --cap 'mon=allow r' --cap 'osd=allow rw pool=files.data' -o files.nacre";
-
-struct Mount {
-    dir: PathBuf,
-    _process: Process,
-}
-
-impl Mount {
-    fn start(machines: &mut Machines) -> Result<Mount> {
-        machines.types("1", "nacre fs create files; mkdir mnt")?;
-        let line = "exec nacre --cluster files.nacre fs mount files mnt --foreground";
-        let process = Process::start(&mut machines.shell("1", line), &machines.path("mount.log"))?;
-        let mount = Mount { dir: machines.path("mnt"), _process: process };
-        wait_for("the mount", TIMEOUT, || machines.types("1", "mountpoint mnt").map(|_| true))?;
-        Ok(mount)
-    }
-}
-
-impl Drop for Mount {
-    fn drop(&mut self) {
-        unmount_below(&self.dir);
-    }
-}
+    nacre mds create b --dir h2/mds.b --address 127.0.1.2:6900";
 
 /// Follows the install page with the old release, which has no `nacre check`.
 fn install(machines: &mut Machines) -> Result<()> {
@@ -48,7 +24,8 @@ fn install(machines: &mut Machines) -> Result<()> {
     for (host, line) in lines.filter(|(_, line)| !line.starts_with("nacre check")) {
         machines.types(host, line)?;
     }
-    machines.types("1", SERVERS_AND_CLIENTS)?;
+    machines.types("1", SERVERS)?;
+    machines.types("1", CREDENTIALS)?;
     for host in HOSTS {
         machines.types(
             host,
@@ -70,7 +47,8 @@ fn upgrade_under_load() -> Result<Option<Duration>> {
         machines.shell("1", "exec nacre --cluster block.nacre nbd serve --unix nbd.sock");
     let _gateway = Process::start(&mut serve, &machines.path("nbd.log"))?;
     wait_for("the gateway", TIMEOUT, || Ok(socket.exists()))?;
-    let mount = Mount::start(&mut machines)?;
+    machines.types("1", "nacre fs create files")?;
+    let mount = Mount::start(&mut machines, TIMEOUT)?;
     let nacre_on_h1 =
         |args: &[&str]| machines.shell("1", &format!("exec nacre {}", args.join(" ")));
     let s3 = Gateway::of(machines.path(""), nacre_on_h1)?;
