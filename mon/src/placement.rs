@@ -3,11 +3,12 @@
 use crate::commands::Failure;
 use crate::draft::Draft;
 use crate::shared_disks::siblings;
-use nacre_crush::{CrushMap, EditError, Location};
+use nacre_crush::{CrushMap, EditError, Location, Step};
 use nacre_maps::OsdMap;
 use nacre_types::{OsdId, PgId, PoolId};
 use nacre_wire::ErrorCode;
 use nacre_wire::messages::OsdBoot;
+use std::collections::BTreeSet;
 
 /// Bytes a weight of 1.0 stands for.
 const WEIGHT_UNIT_BYTES: f64 = (1_u64 << 40) as f64;
@@ -118,6 +119,20 @@ pub(crate) fn copies_found(draft: &Draft<'_>, pool: PoolId) -> Option<usize> {
 /// The bucket that holds an item.
 pub(crate) fn parent(crush: &CrushMap, id: i32) -> Option<&nacre_crush::Bucket> {
     crush.parents(id).into_iter().next()
+}
+
+/// The OSDs that a rule reaches, whether they are in or out.
+pub(crate) fn osds_of_rule(crush: &CrushMap, rule: u32) -> BTreeSet<OsdId> {
+    let mut osds = BTreeSet::new();
+    for step in crush.rule(rule).into_iter().flat_map(|rule| &rule.steps) {
+        let Step::Take { item, class } = step else { continue };
+        let is_of_class = |id: OsdId| {
+            class.is_none() || crush.device(id.0).is_some_and(|device| device.class == *class)
+        };
+        let below = osds_below(crush, *item).into_iter();
+        osds.extend(below.filter(|&id| is_of_class(id)));
+    }
+    osds
 }
 
 /// All OSDs below a bucket.

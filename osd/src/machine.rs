@@ -279,6 +279,8 @@ impl<S: ObjectStore> Osd<S> {
                     });
                 } else if purpose == Purpose::Birth {
                     self.core.birth.is_durable = true;
+                } else if purpose == Purpose::Probe {
+                    self.core.device.probe_committed();
                 }
             }
             StoreEvent::ReadDone { token, result } => {

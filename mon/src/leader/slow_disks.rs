@@ -28,9 +28,10 @@ use std::time::Duration;
 
 /// Just under two periods of the leader's upkeep.
 const ROUND: Duration = Duration::from_millis(950);
-/// How long probes must be fast. Each relapse doubles that, up to 32 minutes.
+/// How long probes must be fast. Each relapse doubles that.
 const PROBATION: Duration = Duration::from_secs(60);
-const DOUBLINGS_MAX: u32 = 5;
+/// After this many relapses, fast probes release it no more: it is slow only under load.
+const RECOVERIES_MAX: u32 = 3;
 /// An isolated OSD that sends no probes for this long is just down.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// After this long, an OSD stays isolated only if its replicas are being rebuilt elsewhere.
@@ -67,6 +68,7 @@ impl Record for Isolation {
 }
 
 /// The last probe of an isolated OSD.
+#[derive(Clone)]
 struct Probe {
     at: Instant,
     latencies: Option<Latencies>,
@@ -74,7 +76,7 @@ struct Probe {
 }
 
 /// What the leader knows of slow disks beyond the replicated records.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct SlowDisks {
     next_round: Instant,
     detector: Detector,
@@ -94,15 +96,16 @@ pub(super) fn review(draft: &mut Draft<'_>, memory: &mut Memory, frame: &Frame<'
     let baseline = disks.detector.compare(frame.now, &state.osdmap, &memory.osds, floor_us);
     disks.follow_probes(frame.now, state, &baseline);
     let suspects = disks.detector.suspects();
-    let is_quiet = suspects.is_empty() && disks.probes.is_empty();
-    let veto = if is_quiet { None } else { veto(draft, memory, frame) };
     for (osd, record) in records(state) {
+        let veto = record.is_isolated.then(|| veto(draft, memory, frame, osd)).flatten();
         review_record(draft, memory, frame.now, osd, record, veto.as_deref());
     }
     memory.slow_disks.in_service.clear();
     for suspect in suspects {
         let Suspect { osd, finding, .. } = &suspect;
-        match veto.clone().or_else(|| objection(draft, memory, frame.now, &suspect)) {
+        match veto(draft, memory, frame, *osd)
+            .or_else(|| objection(draft, memory, frame.now, &suspect))
+        {
             Some(why) => {
                 let text = format!("{finding}. It stays in service because {why}");
                 memory.slow_disks.in_service.push((*osd, text));
@@ -135,15 +138,15 @@ impl SlowDisks {
     }
 }
 
-/// Why no OSD at all may be isolated.
-fn veto(draft: &Draft<'_>, memory: &Memory, frame: &Frame<'_>) -> Option<String> {
+/// Why the OSD may neither be nor stay isolated.
+fn veto(draft: &Draft<'_>, memory: &Memory, frame: &Frame<'_>, osd: OsdId) -> Option<String> {
     if mon_number(&draft.state.config, frame.me, "mon_osd_slow_isolate") == 0 {
         return Some("mon_osd_slow_isolate is false".into());
     }
     if draft.flags().contains(Flag::NoDown) {
         return Some("the flag nodown is set".into());
     }
-    let pg = redundancy::endangered_pg(&draft.state.osdmap, memory)?;
+    let pg = redundancy::endangered_pg(&draft.state.osdmap, memory, osd)?;
     (!mutant!(SlowOsdKeptDown)).then(|| format!("pg {pg} has too few good replicas"))
 }
 
@@ -210,10 +213,10 @@ fn review_record(
         return draft.set_record::<Isolation>(osd.0.into(), None);
     }
     let Some(probe) = memory.slow_disks.probes.get(&osd) else { return };
-    let probation = PROBATION * (1 << record.recoveries.min(DOUBLINGS_MAX));
+    let probation = PROBATION * (1 << record.recoveries.min(RECOVERIES_MAX));
     let why = if let Some(veto) = veto {
         veto.into()
-    } else if now.since(probe.fast_since) >= probation {
+    } else if record.recoveries < RECOVERIES_MAX && now.since(probe.fast_since) >= probation {
         record.recoveries += 1;
         format!("its disk has been fast for {} s", probation.as_secs())
     } else if now.since(probe.at) >= SILENCE_MAX {
@@ -256,7 +259,11 @@ pub(crate) fn findings(state: &Service, memory: &Memory) -> Vec<String> {
     let map = &state.osdmap;
     let isolated = isolated(state).map(|(osd, record)| {
         let cost = if map.is_in(osd) { ", and its PGs have one replica fewer" } else { " and out" };
-        (osd, format!("{}. It is isolated{cost}", record.finding))
+        let advice = match record.recoveries {
+            ..RECOVERIES_MAX => "",
+            _ => ". It was slow again after each release: replace the disk, or restart the OSD",
+        };
+        (osd, format!("{}. It is isolated{cost}{advice}", record.finding))
     });
     let all = isolated.chain(memory.slow_disks.in_service.iter().cloned());
     all.filter_map(|(osd, text)| Some(format!("{osd} on {}: {text}", map.osd(osd)?.host))).collect()

@@ -5,11 +5,11 @@
 //! goals are rounded down to a power of two.
 
 use super::override_of;
+use crate::balancer::Drain;
 use crate::leader::{Frame, Memory};
 use crate::options::mon_number;
-use crate::placement::osds_below;
+use crate::placement::osds_of_rule;
 use crate::service::Service;
-use nacre_crush::Step;
 use nacre_maps::{OsdMap, PG_NUM_MAX, Pool};
 use nacre_types::{EntityName, Instant, OsdId, PoolId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +32,7 @@ const LIMIT_FOR_LOAD: f64 = 0.5;
 const LIMIT_FOR_DATA: f64 = 0.9;
 
 /// The leader's goals, and the load that they are based on.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Autoscaler {
     next_review: Instant,
     goals: BTreeMap<PoolId, u32>,
@@ -100,7 +100,7 @@ pub(super) fn review(state: &Service, memory: &mut Memory, frame: &Frame<'_>) {
         memory.pgs.contains_key(&pg) || map.pool(pg.pool).is_some_and(|pool| !pool.started)
     });
     let limit = mon_number(&state.config, frame.me, "mon_max_pg_per_osd") as f64;
-    memory.autoscaler.goals = if is_known { goals(map, memory, limit) } else { BTreeMap::new() };
+    memory.autoscaler.goals = if is_known { goals(state, memory, limit) } else { BTreeMap::new() };
 }
 
 fn measure_load(memory: &mut Memory, now: Instant) {
@@ -121,8 +121,13 @@ fn measure_load(memory: &mut Memory, now: Instant) {
 }
 
 /// The pools that should grow, each with its goal.
-fn goals(map: &OsdMap, memory: &Memory, limit_per_osd: f64) -> BTreeMap<PoolId, u32> {
-    let usage = memory.pool_use();
+fn goals(state: &Service, memory: &Memory, limit_per_osd: f64) -> BTreeMap<PoolId, u32> {
+    let (map, usage) = (&state.osdmap, memory.pool_use());
+    let staying = |rule| {
+        let mut osds = rule_osds(map, rule);
+        osds.retain(|osd| state.movement.get::<Drain>(osd.0.into()).is_none());
+        osds
+    };
     let demand = |id: PoolId, pool: &Pool| Demand {
         pools: 1.0,
         bulk_pools: f64::from(pool.has_option("bulk")),
@@ -132,7 +137,7 @@ fn goals(map: &OsdMap, memory: &Memory, limit_per_osd: f64) -> BTreeMap<PoolId, 
     };
     let mut rules: BTreeMap<u32, RuleUse> = BTreeMap::new();
     for (id, pool) in map.pools() {
-        let new = || RuleUse { osds: rule_osds(map, pool.rule), demand: Demand::default() };
+        let new = || RuleUse { osds: staying(pool.rule), demand: Demand::default() };
         rules.entry(pool.rule).or_insert_with(new).demand.add(&demand(id, pool), 1.0);
     }
     rules.retain(|_, rule| !rule.osds.is_empty());
@@ -171,15 +176,5 @@ fn goals(map: &OsdMap, memory: &Memory, limit_per_osd: f64) -> BTreeMap<PoolId, 
 
 /// The OSDs on which a rule can place data.
 pub(crate) fn rule_osds(map: &OsdMap, rule: u32) -> BTreeSet<OsdId> {
-    let crush = map.crush();
-    let mut osds = BTreeSet::new();
-    for step in crush.rule(rule).into_iter().flat_map(|rule| &rule.steps) {
-        let Step::Take { item, class } = step else { continue };
-        let is_of_class = |id: OsdId| {
-            class.is_none() || crush.device(id.0).is_some_and(|device| device.class == *class)
-        };
-        let below = osds_below(crush, *item).into_iter();
-        osds.extend(below.filter(|&id| map.is_in(id) && is_of_class(id)));
-    }
-    osds
+    osds_of_rule(map.crush(), rule).into_iter().filter(|&id| map.is_in(id)).collect()
 }

@@ -75,7 +75,7 @@ fn a_disk_is_compared_with_its_own_class() {
 }
 
 #[test]
-fn one_disk_is_isolated_at_a_time_and_a_relapse_doubles_its_probation() {
+fn one_disk_is_isolated_at_a_time_and_relapses_double_its_probation_and_then_end_it() {
     let mut world = world(&HOSTS);
     assert!(run(&mut world, 5, &[200, 1, 200]).is_empty());
     assert_eq!(run(&mut world, 90, &[200, 1, 200]), [0]);
@@ -89,6 +89,11 @@ fn one_disk_is_isolated_at_a_time_and_a_relapse_doubles_its_probation() {
     assert_eq!(run(&mut world, 15, &[200]), [0]);
     assert_eq!(run(&mut world, 110, &[]), [0]);
     assert!(run(&mut world, 15, &[]).is_empty());
+    assert_eq!(run(&mut world, 15, &[200]), [0]);
+    assert!(run(&mut world, 245, &[]).is_empty());
+    assert_eq!(run(&mut world, 15, &[200]), [0]);
+    assert_eq!(run(&mut world, 490, &[]), [0]);
+    assert_reported(&mut world, "slow again after each release");
 }
 
 #[test]
@@ -155,4 +160,19 @@ fn a_disk_that_is_being_drained_stays_in_service() {
     world.ok(json!({"prefix": "osd drain", "ids": ["osd.0"]}));
     assert!(run(&mut world, 20, &[200]).is_empty());
     assert_reported(&mut world, "it is being drained");
+}
+
+#[test]
+fn an_undersized_pool_on_other_disks_neither_prevents_nor_ends_an_isolation() {
+    let mut world = world(&["h1", "h2", "h3", "h4", "h5"]);
+    for command in [
+        json!({"prefix": "config set", "who": "mon", "name": "mon_osd_down_out_interval", "value": 5}),
+        json!({"prefix": "osd crush rule create-replicated", "name": "h5", "root": "h5", "type": "osd"}),
+        json!({"prefix": "osd pool create", "pool": "q", "pg_num": 1, "rule": "h5"}),
+    ] {
+        world.ok(command);
+    }
+    assert_eq!(run(&mut world, 25, &[200]), [0]);
+    world.wall_ahead_ms = 15 * 60_000;
+    assert_eq!(run(&mut world, 5, &[200]), [0]);
 }

@@ -82,6 +82,8 @@ pub(crate) struct DeviceMeter {
     samplers: [Sampler; 3],
     suspect_until: Instant,
     is_probing: bool,
+    /// A probe's write is not committed yet.
+    is_probe_writing: bool,
 }
 
 impl DeviceMeter {
@@ -92,6 +94,7 @@ impl DeviceMeter {
             samplers: Default::default(),
             suspect_until: Instant::ZERO,
             is_probing: false,
+            is_probe_writing: false,
         }
     }
 
@@ -126,6 +129,17 @@ impl DeviceMeter {
                 sampler.timed = None;
             }
         }
+    }
+
+    /// Starts a probe, unless the last one's read or write is outstanding.
+    fn begin_probe(&mut self) -> bool {
+        let is_idle = !self.is_probe_writing && !self.in_flight.contains_key(&PROBE_TOKEN);
+        self.is_probe_writing |= is_idle;
+        is_idle
+    }
+
+    pub fn probe_committed(&mut self) {
+        self.is_probe_writing = false;
     }
 
     /// Ends a probe's read. One that failed counts as endless, however soon it returned.
@@ -170,7 +184,7 @@ impl<S: ObjectStore> Core<S> {
         if !self.device.is_probing {
             return BTreeMap::new();
         }
-        if !self.device.in_flight.contains_key(&PROBE_TOKEN) {
+        if self.device.begin_probe() {
             // At random, to miss the device's cache.
             let block = self.rng.below((self.store.usage().total_bytes / BLOCK_U64).max(1));
             let read =
@@ -179,7 +193,7 @@ impl<S: ObjectStore> Core<S> {
             out.push(OsdEffect::Disk(read));
             let mut t = Transaction::new(OSD_META);
             t.meta_set(&b"probe"[..], Vec::new());
-            self.store.submit(self.tokens.issue(Purpose::Nothing), t);
+            self.store.submit(self.tokens.issue(Purpose::Probe), t);
         }
         let results = OsdBoot::DEVICE_LATENCY.into_iter().zip(self.device.latencies_us(now));
         results.map(|(key, us)| (key.into(), us.to_string())).collect()

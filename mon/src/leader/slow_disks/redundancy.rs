@@ -1,18 +1,33 @@
 //! Whether the cluster can do without a slow OSD. A slow replica is better than none.
 
 use crate::leader::Memory;
+use crate::placement::osds_of_rule;
 use nacre_maps::Flag::{NoBackfill, NoRecover};
 use nacre_maps::{OsdMap, Pool};
 use nacre_types::{Instant, OsdId, PgId, mutant};
+use std::collections::BTreeSet;
 
 /// The replicas that isolation must leave: never a single one, whatever `min_size` allows.
 fn replicas_min(pool: &Pool) -> usize {
     pool.min_size.max(2) as usize
 }
 
-/// A PG that may need any replica that it can get. The monitors do not know where old replicas
-/// are, so this concerns all isolated OSDs.
-pub(super) fn endangered_pg(map: &OsdMap, memory: &Memory) -> Option<PgId> {
+/// Whether a PG can have a replica on the OSD: by its rule, by an upmap, or from before a move.
+fn may_use(map: &OsdMap, osd: OsdId) -> impl Fn(PgId, &Pool) -> bool {
+    let mut rules: BTreeSet<u32> = map.pools().map(|(_, pool)| pool.rule).collect();
+    rules.retain(|&rule| osds_of_rule(map.crush(), rule).contains(&osd));
+    move |pg, pool| {
+        rules.contains(&pool.rule)
+            || map.pg_temp().contains_key(&pg)
+            || map.pg_upmap().get(&pg).is_some_and(|osds| osds.contains(&osd))
+            || map.pg_upmap_items().get(&pg).into_iter().flatten().any(|pair| pair.1 == osd)
+    }
+}
+
+/// A PG that may need the OSD's replica. The monitors do not know where old replicas are, so one
+/// that lacks data counts whatever its rule is.
+pub(super) fn endangered_pg(map: &OsdMap, memory: &Memory, osd: OsdId) -> Option<PgId> {
+    let may_use = may_use(map, osd);
     map.pgs().find(|&pg| {
         let (Some(place), Some(pool)) = (map.pg(pg), map.pool(pg.pool)) else { return false };
         let is_short = place.acting.len() < replicas_min(pool).min(pool.size as usize);
@@ -20,13 +35,14 @@ pub(super) fn endangered_pg(map: &OsdMap, memory: &Memory) -> Option<PgId> {
             let states = ["down", "incomplete", "inconsistent"];
             report.stat.unfound > 0 || states.iter().any(|state| report.has_state(state))
         });
-        is_short || is_stuck
+        (is_short && may_use(pg, pool)) || is_stuck
     })
 }
 
 /// A PG whose missing replicas are not being rebuilt. One that only waits for a member other than
 /// `isolated`, as during a restart, does not count.
 pub(super) fn unrepaired_pg(map: &OsdMap, memory: &Memory, isolated: OsdId) -> Option<PgId> {
+    let may_use = may_use(map, isolated);
     let is_paused = map.flags().contains(NoBackfill) || map.flags().contains(NoRecover);
     map.pgs().find(|&pg| {
         let (Some(place), Some(pool)) = (map.pg(pg), map.pool(pg.pool)) else { return false };
@@ -34,7 +50,7 @@ pub(super) fn unrepaired_pg(map: &OsdMap, memory: &Memory, isolated: OsdId) -> O
         let (size, members) = (pool.size as usize, map.pg_members(pg));
         let lacks_target = members.len() < size || members.contains(&isolated);
         let is_blocked = place.acting.len() < place.up.len() && (is_full || is_paused);
-        place.acting.len() < size && (lacks_target || is_blocked)
+        place.acting.len() < size && (lacks_target || is_blocked) && may_use(pg, pool)
     })
 }
 

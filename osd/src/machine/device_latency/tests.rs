@@ -53,3 +53,14 @@ fn probes_that_fail_at_once_are_not_fast() {
         assert_eq!(meter.report(at(3000)).read_us, read_us);
     }
 }
+
+#[test]
+fn a_stalled_write_holds_back_the_next_probe() {
+    let mut meter = DeviceMeter::new("ssd");
+    assert!(meter.begin_probe());
+    meter.submitted(at(0), &DiskRequest::Read { token: PROBE_TOKEN, offset: 0, length: BLOCK });
+    meter.probe_completed(at(1), false);
+    assert!(!meter.begin_probe());
+    meter.probe_committed();
+    assert!(meter.begin_probe());
+}
