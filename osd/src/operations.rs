@@ -6,3 +6,4 @@ mod listing;
 mod pipeline;
 mod snap_trim;
 mod sources;
+mod watchers;

@@ -167,13 +167,6 @@ impl Pg {
             self.pipeline.drop_idle(&head);
         }
     }
-
-    /// Has all watchers register again. Clients do so unasked only when the PG or the members of
-    /// their object change, and for the objects that stay in the parent neither does.
-    pub(crate) fn disconnect_watchers(&mut self, ctx: &mut PgContext<'_>) {
-        self.watch.disconnect_all();
-        self.deliver_watch(ctx);
-    }
 }
 
 #[cfg(test)]

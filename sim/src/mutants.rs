@@ -4,6 +4,7 @@
 
 mod buckets;
 mod files;
+mod open_image;
 mod probes;
 
 use crate::network::Conditions;
@@ -220,6 +221,7 @@ fn way(bug: Mutant) -> Way {
         }
         Mutant::SlowProbesIgnored => Way::Probe(|print| slow_disks::probe(Case::ReadOnly, print)),
         Mutant::LockNotChecked => Way::Probe(probes::locks),
+        Mutant::WatchersForgotten => Way::Probe(open_image::stays_in_use),
         Mutant::NotifyLost => Way::Probe(probes::watches),
         Mutant::SnapsetDropped => Way::Probe(probes::whiteouts),
         Mutant::OmapClearForgotten | Mutant::OmapLostInReplay => Way::Probe(probes::omaps),

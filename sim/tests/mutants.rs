@@ -38,6 +38,7 @@ const QUICK: &[&str] = &[
     "blocklist-ignored",
     "lock-not-checked",
     "notify-lost",
+    "watchers-forgotten",
     "repetition-unseen",
     "intent-kept",
     "last-notes-lost",

@@ -1,7 +1,7 @@
 //! PGs split under load: with faults, and what a client notices without any.
 
 use nacre_admin::pool;
-use nacre_client::{Cluster, ListCursor, Notice, OpError};
+use nacre_client::{Cluster, ListCursor, Notice, ObjectRequest, OpError};
 use nacre_sim::checkers::splits;
 use nacre_sim::cluster::SimCluster;
 use nacre_sim::network::NodeId;
@@ -118,6 +118,22 @@ fn watchers_in_the_parent_and_in_the_child_register_again() {
                 "{notices:?}"
             );
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn storing_its_watchers_changes_nothing_that_clients_see_of_an_object() {
+    as_admin(&mut calm("pg_num=1"), async |handle| {
+        let object = handle.pool(POOL).await?.object("o");
+        let version = ObjectRequest::new().write_full("x").run(&object).await?.version();
+        let stat = object.stat().await?;
+        let watch = object.watch().await?;
+        assert_eq!(object.stat().await?, stat);
+        watch.close().await?;
+        let write = || ObjectRequest::new().assert_version(version).write_full("y").run(&object);
+        write().await?;
+        assert!(write().await.is_err());
         Ok(())
     });
 }

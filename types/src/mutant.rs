@@ -94,6 +94,7 @@ mutants! {
     SnapsetDropped "snapset-dropped" "a head that is removed takes its snapshot set along",
     BlocklistIgnored "blocklist-ignored" "operations of a blocklisted client run",
     LockNotChecked "lock-not-checked" "a write that asserts a lost lock is not refused",
+    WatchersForgotten "watchers-forgotten" "a PG forgets its watchers when its interval changes",
     NotifyLost "notify-lost" "a notification is not sent, and nobody is said to have missed it",
     // Rows of an index.
     RepetitionUnseen "repetition-unseen" "a put that its sender repeats is judged as a new one",

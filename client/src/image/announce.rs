@@ -1,8 +1,8 @@
 //! Telling the openings of an image that its header has changed.
 //!
 //! A notification reaches those who watch the header just now. After a failover of the header's PG
-//! that may be nobody. So where it matters that writers know, they are counted by their locks,
-//! which are durable.
+//! at level 1, or once watches have expired, that may be nobody. So where it matters that writers
+//! know, they are counted by their locks.
 
 use super::layout::header_name;
 use super::{Image, owner, printable};

@@ -104,6 +104,7 @@ impl Pg {
             self.lease_tick(ctx);
             self.resend_tick(ctx);
             self.watch.tick(ctx.now);
+            self.watchers_tick(ctx);
             self.deliver_watch(ctx);
             self.snap_trim_tick(ctx);
         }
@@ -146,6 +147,7 @@ impl Pg {
             self.lease_deadline(),
             self.resend_deadline(resend),
             self.watch.next_deadline(),
+            self.watchers_deadline(now),
             self.recovery_next_deadline().filter(|_| works),
             self.trim_deadline(),
             prior,

@@ -174,9 +174,6 @@ impl<S: ObjectStore> Osd<S> {
         let Osd { core, pgs } = self;
         let mut ctx = core.ctx_at(now, out, new.clone());
         for pg in pgs.values_mut() {
-            if pg.splits_in(new) {
-                pg.disconnect_watchers(&mut ctx);
-            }
             if gap {
                 pg.skip_to_map(&mut ctx, new);
             } else {

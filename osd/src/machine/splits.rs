@@ -15,7 +15,7 @@ const RECOUNT_PAUSE: Duration = Duration::from_millis(4);
 
 impl Pg {
     /// Whether the copy has objects that `map` gives to other PGs.
-    pub(super) fn splits_in(&self, map: &OsdMap) -> bool {
+    fn splits_in(&self, map: &OsdMap) -> bool {
         let pool = map.pool(self.id.pool);
         pool.is_some_and(|pool| children(self.id, self.pg_num, pool.pg_num).next().is_some())
     }

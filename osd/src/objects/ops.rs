@@ -21,7 +21,7 @@ pub(crate) use executor::source_of;
 pub use info::{INFO_ATTR, LOCK_PREFIX, ObjectInfo, SNAPSET_ATTR, USER_PREFIX, wire_version};
 pub use limits::{ANSWER_BYTES_MAX, LOCK_HOLDERS_MAX, NOTIFY_BYTES_MAX, READ_BYTES_MAX};
 pub use locks::LeaseClock;
-pub(crate) use view::load_info;
+pub(crate) use view::{load_info, load_versioned};
 
 use crate::objects::snaps;
 use bytes::Bytes;

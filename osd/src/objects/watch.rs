@@ -1,9 +1,11 @@
-//! Who watches which object, and notifications under way: the soft state of one PG's primary.
+//! Who watches which object, and notifications under way, on one PG's primary.
 //!
-//! Nothing of it is durable. A new primary starts with an empty registry; clients register again
-//! when the PG's primary changes, and a notifier sends its request again. A watcher whose session
-//! closes stays until its timeout, and gets the notifications it may have missed when it registers
-//! again before.
+//! Each interval starts with an empty registry. From level 2 it restores the stored
+//! watchers, without their sessions. Clients register again, and a notifier sends its request
+//! again. A watcher without a session stays until its timeout, and gets the notifications it may
+//! have missed when it registers again before.
+
+mod stored;
 
 use bytes::Bytes;
 use nacre_types::{ClientId, EntityName, Instant, ObjectId, RequestId, Shares, mutant};
@@ -30,6 +32,7 @@ type WatcherId = (ClientId, u64);
 struct Watcher {
     entity: EntityName,
     session: Option<SessionId>,
+    timeout: Duration,
     expires: Instant,
 }
 
@@ -68,6 +71,9 @@ pub struct Registry {
     notify_shares: Shares<u64>,
     reply_shares: Shares<u64>,
     out: Vec<WatchOutput>,
+    /// When the PG became active.
+    pub(crate) active_since: Instant,
+    pub(crate) saves: stored::Saves,
 }
 
 impl Registry {
@@ -82,6 +88,8 @@ impl Registry {
             notify_shares: Shares::new(NOTIFIES_MAX),
             reply_shares: Shares::new(REPLY_BYTES_MAX),
             out: Vec::new(),
+            active_since: Instant::ZERO,
+            saves: stored::Saves::default(),
         }
     }
 
@@ -140,8 +148,12 @@ impl Registry {
         }
         let watchers = self.objects.entry(object.clone()).or_default();
         let timeout = Duration::from_millis(clamp(timeout_ms));
-        let watcher =
-            Watcher { entity: from.entity.clone(), session: Some(session), expires: now + timeout };
+        let watcher = Watcher {
+            entity: from.entity.clone(),
+            session: Some(session),
+            timeout,
+            expires: now + timeout,
+        };
         let before = watchers.insert(id, watcher);
         if before.is_none_or(|before| before.session != Some(session)) {
             for (&notify_id, notify) in &self.notifies {
@@ -233,7 +245,8 @@ impl Registry {
         }
     }
 
-    /// Disconnects every watcher. Notifications end without a reply: their requests run again.
+    /// Disconnects every watcher, before the registry is dropped. Notifications end without a reply:
+    /// their requests run again.
     pub(crate) fn disconnect_all(&mut self) {
         self.retain(|_, _, _| false);
         self.out.retain(|output| matches!(output, WatchOutput::Send { .. }));
@@ -276,6 +289,7 @@ impl Registry {
         for id in watchers {
             let Some(watcher) = of_object.remove(id) else { continue };
             self.watcher_shares.give_back(&id.0.entity, 1);
+            self.saves.mark(object);
             if let Some(session) = watcher.session
                 && tell
             {

@@ -216,7 +216,7 @@ impl Pg {
         }
     }
 
-    fn store_failed(&mut self, ctx: &mut PgContext<'_>, id: u64, error: StoreError) {
+    pub(super) fn store_failed(&mut self, ctx: &mut PgContext<'_>, id: u64, error: StoreError) {
         match &error {
             StoreError::Kv(_) => drop(ctx.requests.fatal.get_or_insert(error.to_string())),
             StoreError::Corrupt(why) => {
@@ -303,6 +303,9 @@ impl Pg {
             }
             self.answer(ctx, &op, *reply, data);
         }
+        if let Some(ops) = self.watch.saves.in_flight.remove(&write.version) {
+            self.answer_watchers(ctx, ops);
+        }
         if self.pipeline.is_awaited(&write.object) {
             self.kick(ctx);
         }
@@ -320,6 +323,14 @@ impl Pg {
         let Some(op) = self.pipeline.get(id) else { return };
         let (head, client, from, request) =
             (op.object.head(), op.request.client, op.from.clone(), op.request);
+        if !watch.is_empty()
+            && let Err(error) = self.restore_watchers(ctx, &head)
+        {
+            return self.store_failed(ctx, id, error);
+        }
+        let registers = watch.iter().any(|action| {
+            matches!(action, WatchAction::Watch { .. } | WatchAction::Unwatch { .. })
+        });
         let mut notifying = None;
         let mut refused = None;
         for action in watch {
@@ -353,8 +364,15 @@ impl Pg {
                 client.stopwatch = None;
                 client.stage = Stage::Notifying { reply: Box::new(reply), op };
             }
+        } else if registers && let Some(client) = self.pipeline.get_mut(id) {
+            client.stage = Stage::InFlight { reply: Box::new(reply), data };
+            self.watch.saves.mark(&head).ops.push(id);
         } else if let Some(op) = self.forget(ctx, id) {
             self.answer(ctx, &op, reply, data);
+        }
+        if registers {
+            self.watch.saves.mark(&head);
+            self.save_watchers(ctx, &head);
         }
         self.deliver_watch(ctx);
     }

@@ -100,6 +100,7 @@ impl Pg {
     }
 
     pub(crate) fn pump(&mut self, ctx: &mut PgContext<'_>, head: &ObjectId) {
+        self.save_watchers(ctx, head);
         while let Some(queue) = self.pipeline.queue(head) {
             let Some(&id) = queue.waiting.front() else { break };
             let (readers, writers, executing) = (queue.readers, queue.writers, queue.executing);
@@ -109,7 +110,8 @@ impl Pg {
             };
             let (write, no_wait) = (op.write, op.message.no_wait);
             let removes = write && self.only_removes(ctx, op);
-            let wait = if executing || (write && readers > 0) {
+            let drains_reads = write || self.watch.saves.unsaved.contains_key(head);
+            let wait = if executing || (drains_reads && readers > 0) {
                 Some(Needs::EarlierOperations)
             } else if !write
                 && writers > 0
@@ -192,6 +194,7 @@ impl Pg {
     pub(crate) fn reset_pipeline(&mut self, ctx: &mut PgContext<'_>) {
         self.writes.clear();
         self.measured.clear();
+        self.disconnect_watchers(ctx);
         self.watch = crate::objects::watch::Registry::new(ctx.epoch().0 << 24);
         self.pipeline.restart(ctx.now);
     }

@@ -129,6 +129,7 @@ impl Pg {
         self.renew_lease(ctx);
         self.share_history(ctx);
         self.watch = crate::objects::watch::Registry::new(ctx.epoch().0 << 24);
+        self.watch.active_since = ctx.now;
         self.recovery_on_activated(ctx);
         ctx.requests.kick.insert(self.id);
     }

@@ -178,7 +178,7 @@ impl Executor<'_> {
         let stored = self.view.stored.as_ref();
         let vanished = self.view.unsettled && !self.view.exists;
         let stored = stored.filter(|info| !info.whiteout && !vanished);
-        let before = stored.map_or(EVersion::ZERO, ObjectInfo::version);
+        let before = stored.map_or(EVersion::ZERO, |_| self.view.user_version);
         if let Err(Stop::Failed(error)) = outcome {
             if results.len() < request.ops.len() {
                 results.push(OpResult { code: error.code as i32, ..OpResult::default() });

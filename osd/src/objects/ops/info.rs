@@ -5,6 +5,7 @@
 //! | `_` | every object | [`ObjectInfo`] |
 //! | `ss` | heads that ever saw a snapshot | [`SnapSet`](crate::objects::snaps::SnapSet) |
 //! | `sc` | heads and clones that follow a clone | [`Common`](crate::objects::snaps::Common) |
+//! | `w` | heads that are watched, from level 2 | their watchers |
 //! | `lock.NAME` | heads | one advisory lock's holders |
 //! | `u.NAME` | heads, clones | a user's xattr NAME |
 
@@ -45,6 +46,21 @@ pub struct ObjectInfo {
     pub layout: u32,
 }
 
+/// A further field of the `_` xattr, which only a write of the watchers adds: the version that
+/// clients go on seeing. Any other write encodes the info without it.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct UserVersion {
+    #[prost(message, optional, tag = "8")]
+    version: Option<Version>,
+}
+
+impl UserVersion {
+    pub fn from_attr(value: &[u8]) -> Option<EVersion> {
+        let Version { epoch, seq } = UserVersion::decode(value).ok()?.version?;
+        Some(EVersion::new(Epoch(epoch), seq))
+    }
+}
+
 impl ObjectInfo {
     /// The version of the write that made the object what it is.
     pub fn version(&self) -> EVersion {
@@ -64,6 +80,12 @@ impl ObjectInfo {
     /// The value of the `_` xattr.
     pub fn to_attr(&self) -> Bytes {
         self.encode_to_vec().into()
+    }
+
+    /// The same, for an object that clients see at `user_version`.
+    pub(crate) fn to_attr_with(&self, user_version: EVersion) -> Bytes {
+        let user = UserVersion { version: Some(wire_version(user_version)) };
+        [self.encode_to_vec(), user.encode_to_vec()].concat().into()
     }
 }
 

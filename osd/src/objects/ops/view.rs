@@ -1,12 +1,12 @@
 //! One object as a request sees it: the store's state with the request's own changes over it.
 
-use super::info::{INFO_ATTR, LOCK_PREFIX, ObjectInfo, USER_PREFIX, prefixed};
+use super::info::{INFO_ATTR, LOCK_PREFIX, ObjectInfo, USER_PREFIX, UserVersion, prefixed};
 use super::limits::ANSWER_BYTES_MAX;
 use super::overlay::Overlay;
 use bytes::Bytes;
 use nacre_store::{ObjectStore, StoreError};
-use nacre_types::ObjectId;
 use nacre_types::buggify;
+use nacre_types::{EVersion, ObjectId};
 use nacre_wire::transaction::Pair;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -27,6 +27,8 @@ pub(crate) struct View<'a> {
     pub(crate) unsettled: bool,
     /// The stored info, whiteouts included.
     pub(crate) stored: Option<ObjectInfo>,
+    /// The version of `stored` that clients see.
+    pub(crate) user_version: EVersion,
     pub(crate) exists: bool,
     pub(crate) size: u64,
     /// Bytes of the stored data that still show through.
@@ -45,14 +47,25 @@ pub(crate) fn load_info(
     store: &dyn ObjectStore,
     object: &ObjectId,
 ) -> Result<Option<ObjectInfo>, StoreError> {
+    Ok(load_versioned(store, object)?.map(|(info, _)| info))
+}
+
+/// The same, with the version that clients see.
+pub(crate) fn load_versioned(
+    store: &dyn ObjectStore,
+    object: &ObjectId,
+) -> Result<Option<(ObjectInfo, EVersion)>, StoreError> {
     match store.attr(object, INFO_ATTR.as_bytes())? {
         Some(value) => match ObjectInfo::from_attr(&value) {
-            Some(info) => Ok(Some(info)),
+            Some(info) => {
+                let version = UserVersion::from_attr(&value).unwrap_or(info.version());
+                Ok(Some((info, version)))
+            }
             None => {
                 Err(StoreError::Corrupt(format!("the object info of {object} does not decode")))
             }
         },
-        None => Ok(store.stat(object)?.map(|_| ObjectInfo::default())),
+        None => Ok(store.stat(object)?.map(|_| (ObjectInfo::default(), EVersion::ZERO))),
     }
 }
 
@@ -61,7 +74,7 @@ impl<'a> View<'a> {
         store: &'a dyn ObjectStore,
         object: ObjectId,
     ) -> Result<View<'a>, StoreError> {
-        let stored = load_info(store, &object)?;
+        let (stored, user_version) = load_versioned(store, &object)?.unzip();
         let exists = stored.as_ref().is_some_and(|info| !info.whiteout);
         let size = if exists { store.stat(&object)?.map_or(0, |stat| stat.size) } else { 0 };
         Ok(View {
@@ -70,6 +83,7 @@ impl<'a> View<'a> {
             made_of: None,
             unsettled: false,
             stored,
+            user_version: user_version.unwrap_or_default(),
             exists,
             size,
             base_size: size,
@@ -89,6 +103,7 @@ impl<'a> View<'a> {
             made_of: None,
             unsettled: false,
             stored: None,
+            user_version: EVersion::ZERO,
             exists: false,
             size: 0,
             base_size: 0,

@@ -23,7 +23,7 @@ pub enum Stage {
         outstanding: usize,
         failed: Option<StoreError>,
     },
-    /// A write, submitted; its answer is ready.
+    /// A write that is submitted, or a watch that is being stored; its answer is ready.
     InFlight {
         reply: Box<OsdOpReply>,
         data: Data,

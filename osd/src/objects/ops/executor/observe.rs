@@ -1,7 +1,7 @@
 //! Operations that change nothing.
 
 use super::{Answer, Executor, Stop};
-use crate::objects::ops::info::{LOCK_PREFIX, ObjectInfo, prefixed, wire_version};
+use crate::objects::ops::info::{LOCK_PREFIX, prefixed, wire_version};
 use crate::objects::ops::limits::{
     ANSWER_BYTES_MAX, NOTIFY_BYTES_MAX, NOTIFY_REPLY_BYTES_MAX, READ_BYTES_MAX, check_key, fail,
 };
@@ -106,7 +106,7 @@ impl Executor<'_> {
         match &self.view.stored {
             _ if !self.view.exists => EVersion::ZERO,
             _ if !self.transaction.is_empty() => self.own_version(),
-            stored => stored.as_ref().map_or(EVersion::ZERO, ObjectInfo::version),
+            stored => stored.as_ref().map_or(EVersion::ZERO, |_| self.view.user_version),
         }
     }
 
