@@ -6,6 +6,7 @@ mod mon;
 mod osd;
 mod osd_dir;
 mod reactor;
+mod revocation;
 #[cfg(test)]
 mod tests;
 mod whole_disk;

@@ -16,6 +16,7 @@
 //! carries all that the sockets held when it began.
 
 use super::reactor::{Alarm, Ended, Rejections, TURNS_IN_A_ROW_MAX, log};
+use super::revocation::Revocation;
 use crate::clock::Clock;
 use crate::disk::DiskRing;
 use crate::kv::KvFlushes;
@@ -60,6 +61,7 @@ where
         effects: Outbox::new(),
         gathering: false,
         rejections: Rejections::default(),
+        revocation: Revocation::default(),
         ended: None,
     };
     driver.run(alarm, shutdown).await
@@ -72,6 +74,7 @@ struct Driver<'a, M> {
     /// The machine has asked for `Gathered`.
     gathering: bool,
     rejections: Rejections,
+    revocation: Revocation,
     ended: Option<Ended>,
 }
 
@@ -161,6 +164,9 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, M> {
     }
 
     fn messenger_event(&mut self, event: MessengerEvent) {
+        if let Some(reason) = self.revocation.note(&event, || self.parts.clock.now()) {
+            self.ended = Some(Ended::failed(reason));
+        }
         match event {
             MessengerEvent::Received { from, packet } => {
                 self.step(OsdEvent::Received { from, packet })

@@ -19,12 +19,14 @@ fn a_formatted_disk_takes_over_a_replaced_osd_and_grows() -> Result<()> {
     cluster.line_fails(&format!("{format} --size 1G"), &["awaits no disk"])?;
     cluster.dev("stop", "osd.2")?;
     cluster.line("osd replace osd.2")?;
+    cluster.line_fails("dev start osd.2 --dir cluster", &["this disk cannot rejoin"])?;
     fs::rename(cluster.path("cluster/osd.2"), cluster.path("old"))?;
     cluster.line_fails(&format!("{format} --size 1G --host other"), &["--host dev-2"])?;
     cluster.line_fails(&format!("{format} --size 1M --host dev-2"), &["too small"])?;
     cluster.line(&format!("{format} --size 256M --host dev-2"))?;
     cluster.dev("start", "osd.2")?;
     cluster.fails(&["--cluster", "old/keyring.nacre", "--timeout", "2", "osd", "tree"])?;
+    cluster.line_fails("daemon osd --dir old", &["this disk cannot rejoin"])?;
     cluster.line("--cluster cluster/osd.2/keyring.nacre osd tree")?;
     cluster.wait_clean(TIMEOUT)?;
 
