@@ -1,7 +1,7 @@
 //! Flags, limits, rights, and what is not there any more.
 
 use crate::lab::{Lab, PG, Plan, op, set_flag};
-use nacre_admin::{Word, auth, config, fence, osd, pool};
+use nacre_admin::{Word, auth, config, fence, osd, pg, pool};
 use nacre_explain::{Cause, Operation, Question};
 use nacre_sim::run::POOL;
 use nacre_types::{OsdId, PgId, PoolId};
@@ -234,6 +234,15 @@ fn there_are_fewer_hosts_than_copies() {
     set(&mut lab, "size", "4");
     lab.run(8);
     lab.expect(Question::Pg(PG), Cause::TooFewOsds, POOL, "osd tree");
+}
+
+#[test]
+fn an_upmap_names_fewer_osds_than_the_size() {
+    let mut lab = Lab::with(Plan { osds: 4, ..Plan::default() });
+    lab.command(pg::Upmap { pgid: PG.into(), ids: (0..3).map(|at| lab.id(at).into()).collect() });
+    set(&mut lab, "size", "4");
+    lab.run(8);
+    lab.expect(Question::Pg(PG), Cause::TooFewOsds, "names 3 OSDs", "pg rm-upmap");
 }
 
 #[test]
