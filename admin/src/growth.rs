@@ -35,4 +35,20 @@ pub struct HostUndrain {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OsdReplace {
     pub id: Word<OsdId>,
+    /// Even if some PGs have only one running replica.
+    #[serde(default)]
+    pub yes: bool,
+}
+
+/// The start of the UUID of each OSD that the Kubernetes operator has created.
+pub const OPERATOR_UUID_PREFIX: &str = "6b387330";
+
+/// Predicts what new disks would move. Nothing is changed or stored.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct HostPlan {
+    /// New or existing hosts.
+    pub names: Vec<String>,
+    /// The capacity of each OSD that each of these hosts gains.
+    pub disk_bytes: Vec<u64>,
+    pub device_class: String,
 }

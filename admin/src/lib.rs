@@ -21,6 +21,7 @@ pub mod fs_inspect;
 pub mod fs_quota;
 pub mod fs_scrub;
 pub mod fs_tree;
+pub mod full_status;
 pub mod growth;
 pub mod host;
 pub mod mon;

@@ -23,6 +23,7 @@ impl Plan {
 /// The reply to `plan`. All figures include the moves that were already pending.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Forecast {
+    /// 0 from `host plan`, which stores nothing to apply.
     pub id: u64,
     /// The command with its arguments, for people.
     pub command: String,
@@ -63,7 +64,11 @@ pub struct OsdForecast {
 impl Answer for Forecast {
     fn text(&self) -> String {
         let percent = |ratio: f64| format!("{:.1}%", ratio * 100.0);
-        let mut text = wrapped(&format!("Plan {}: {}", self.id, self.command), 0);
+        let (title, next) = match self.id {
+            0 => ("Plan".into(), "host add".into()),
+            id => (format!("Plan {id}"), format!("apply {id}")),
+        };
+        let mut text = wrapped(&format!("{title}: {}", self.command), 0);
         if !self.osds.is_empty() {
             let mut table = Table::new(&["OSD", "IN", "OUT", "USED", "PEAK", "AFTER"]);
             for osd in &self.osds {
@@ -88,7 +93,7 @@ impl Answer for Forecast {
         for warning in &self.warnings {
             text += &wrapped(&format!("warning: {warning}"), 0);
         }
-        text + &format!("Nothing has changed. To go ahead, run `nacre apply {}`.\n", self.id)
+        text + &format!("Nothing has changed. To go ahead, run `nacre {next}`.\n")
     }
 }
 

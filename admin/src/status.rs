@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
-/// What `nacre status` shows.
+/// What `nacre status` shows. [`FullStatus`](crate::full_status::FullStatus) returns more.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Status {}
 
@@ -29,12 +29,6 @@ pub struct Overview {
     pub osdmap: Osds,
     pub fsmap: Files,
     pub pgmap: Pgs,
-    /// What the failure of one more host would cost, for people. Empty from release 0.1.0.
-    #[serde(default)]
-    pub next_failure: String,
-    /// Absent while no data moves, and from release 0.1.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub movement: Option<crate::plan::Progress>,
 }
 
 /// The monmap as `status` sums it up.
@@ -119,6 +113,13 @@ pub struct InState {
 
 impl Answer for Overview {
     fn text(&self) -> String {
+        self.text_with("", "")
+    }
+}
+
+impl Overview {
+    /// `progress` has further lines about the data.
+    pub(crate) fn text_with(&self, margin: &str, progress: &str) -> String {
         let (osds, pgs) = (&self.osdmap, &self.pgmap);
         let health = self.health.text();
         let mut text = format!(
@@ -126,8 +127,8 @@ impl Answer for Overview {
             self.fsid,
             health.trim_end().replace('\n', "\n            ")
         );
-        if !self.next_failure.is_empty() {
-            text.push_str(&format!("    margin: {}\n", self.next_failure));
+        if !margin.is_empty() {
+            text.push_str(&format!("    margin: {margin}\n"));
         }
         text.push_str(&format!(
             "\n  services:\n    mon: {} monitors, quorum {}\n    osd: {} OSDs: {} up, {} in (epoch {})\n",
@@ -163,9 +164,7 @@ impl Answer for Overview {
                 text.push_str(&format!("             {count} object copies {what}\n"));
             }
         }
-        if let Some(movement) = &self.movement {
-            text.push_str(&format!("    moving:  {}\n", movement.summary()));
-        }
+        text.push_str(progress);
         let mut table = Table::new(&["", ""]);
         let mut any = false;
         for (bytes, ops, what) in [

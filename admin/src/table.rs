@@ -126,6 +126,7 @@ commands! {
         "osd blocklist ls"                 READ  MUM Blocklist(fence::Ls) -> fence::Blocklist;
         "osd pool ls"                      READ  MUM PoolLs(pool::Ls) -> pool::Pools;
         "osd pool get"                     READ  MUM PoolGet(pool::Get) -> pool::Settings;
+        "host plan"                        WRITE MUM HostPlan(growth::HostPlan) -> plan::Forecast;
         "plan ls"                          READ  MUM PlanLs(plan::Ls) -> plan::Entries;
         "pg ls"                            READ  MUM PgLs(pg::Ls) -> pg::Page;
         "pg dump"                          READ  MUM PgDump(pg::Dump) -> pg::Dumped;

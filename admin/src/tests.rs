@@ -96,3 +96,23 @@ fn the_audit_has_what_was_given() {
     let Ok(Request::Change(change)) = Request::parse(json) else { panic!("{json}") };
     assert_eq!(change.describe(), r#" pool="p" size=3"#);
 }
+
+/// The pattern has no `..`, so it stops compiling where a literal written for 0.1.0 would.
+#[test]
+fn the_overview_has_the_fields_of_the_first_release() {
+    use crate::status::{Overview, Status};
+    let _ = |Overview {
+                 fsid: _,
+                 health: _,
+                 election_epoch: _,
+                 quorum: _,
+                 quorum_names: _,
+                 quorum_leader_name: _,
+                 quorum_age: _,
+                 monmap: _,
+                 osdmap: _,
+                 fsmap: _,
+                 pgmap: _,
+             }| ();
+    assert_eq!(crate::full_status::FullStatus {}.to_json(), Status {}.to_json());
+}

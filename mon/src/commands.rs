@@ -109,7 +109,7 @@ pub(crate) fn look(
     let (map, view) = (&state.osdmap, &context.quorum);
     let draft = || Draft::new(state, context.wall_ms);
     match question {
-        Question::Status(asked) => told(asked, &status::status(state, context)),
+        Question::Status(_) => Reply::of(&status::status(state, context)),
         Question::Health(asked) => told(asked, &status::health(state, context, asked)),
         Question::Df(asked) => told(asked, &status::df(state, context)),
         Question::Fsid(asked) => told(asked, &ClusterId { fsid: state.fsid().into() }),
@@ -146,6 +146,7 @@ pub(crate) fn look(
         Question::Blocklist(asked) => told(asked, &fence::ls(map)),
         Question::PoolLs(asked) => told(asked, &pool::ls(state, asked)),
         Question::PoolGet(asked) => told(asked, &pool::get(state, asked)?),
+        Question::HostPlan(asked) => told(asked, &plans::join(draft(), context, asked)?),
         Question::PlanLs(asked) => told(asked, &plans::ls(&draft())),
         Question::PgLs(asked) => told(asked, &pg::ls(state, context, asked)?),
         Question::PgDump(asked) => told(asked, &pg::dump(state, context, asked)),

@@ -117,6 +117,37 @@ fn set_rule(draft: &mut Draft<'_>, pools: &[PoolId], rule: u32) -> Vec<String> {
     pools.iter().filter_map(set).collect()
 }
 
+/// The number of running hosts, and the narrow pools that can widen if there is room.
+fn ready_pools(draft: &Draft<'_>, memory: &Memory, narrow: u32) -> (u32, Vec<PoolId>) {
+    let hosts = count_hosts(draft, |info, weight| info.up && info.is_in() && weight > 0)
+        + u32::from(mutant!(WidenedEarly));
+    let ready = draft.pools().filter(|(_, pool)| pool.rule == narrow && pool.size <= hosts);
+    // The replicas that leave may be the only good ones.
+    let is_sound = |id: &PoolId| {
+        !memory.pgs.iter().any(|(pg, report)| pg.pool == *id && report.stat.scrub_errors > 0)
+    };
+    (hosts, ready.map(|(id, _)| id).filter(is_sound).collect())
+}
+
+fn have_room(draft: &Draft<'_>, usage: &Usage<'_>, pools: &[PoolId], wide: u32) -> bool {
+    let mut trial = draft.clone();
+    set_rule(&mut trial, pools, wide);
+    balancer::plan(&trial, usage).overfull.is_empty()
+}
+
+/// For a forecast: widens at once the pools that [`widen`] would in turn, and returns their names.
+pub(crate) fn widen_all(draft: &mut Draft<'_>, memory: &Memory, usage: &Usage<'_>) -> Vec<String> {
+    let (Some(narrow), Some(wide)) = (narrow_rule(draft), host_rule(draft)) else {
+        return Vec::new();
+    };
+    let ((_, mut pools), stored) = (ready_pools(draft, memory, narrow), memory.pool_use());
+    pools.sort_by_key(|id| stored.get(id).map_or(0, |pool| pool.bytes));
+    while !pools.is_empty() && !have_room(draft, usage, &pools, wide) {
+        pools.pop();
+    }
+    set_rule(draft, &pools, wide)
+}
+
 /// Widens the narrow pools that fit on the running hosts: all of them, or else the smallest.
 pub(crate) fn widen(draft: &mut Draft<'_>, memory: &mut Memory, now: Instant) {
     let (Some(narrow), Some(wide)) = (narrow_rule(draft), host_rule(draft)) else { return };
@@ -126,14 +157,7 @@ pub(crate) fn widen(draft: &mut Draft<'_>, memory: &mut Memory, now: Instant) {
     if is_held || draft.changes_osdmap() || now < memory.next_widening {
         return;
     }
-    let hosts = count_hosts(draft, |info, weight| info.up && info.is_in() && weight > 0)
-        + u32::from(mutant!(WidenedEarly));
-    let ready = draft.pools().filter(|(_, pool)| pool.rule == narrow && pool.size <= hosts);
-    // The replicas that leave may be the only good ones.
-    let is_sound = |id: &PoolId| {
-        !memory.pgs.iter().any(|(pg, report)| pg.pool == *id && report.stat.scrub_errors > 0)
-    };
-    let mut pools: Vec<PoolId> = ready.map(|(id, _)| id).filter(is_sound).collect();
+    let (hosts, mut pools) = ready_pools(draft, memory, narrow);
     if pools.is_empty() {
         return;
     }
@@ -143,11 +167,7 @@ pub(crate) fn widen(draft: &mut Draft<'_>, memory: &mut Memory, now: Instant) {
     }
     let stored = memory.pool_use();
     pools.sort_by_key(|id| stored.get(id).map_or(0, |pool| pool.bytes));
-    let fits = |pools: &&[PoolId]| {
-        let mut trial = draft.clone();
-        set_rule(&mut trial, pools, wide);
-        balancer::plan(&trial, &usage).overfull.is_empty()
-    };
+    let fits = |pools: &&[PoolId]| have_room(draft, &usage, pools, wide);
     let Some(chosen) = [&pools[..], &pools[..1]].into_iter().find(fits) else {
         memory.next_widening = now + RETRY_PERIOD;
         return;

@@ -10,22 +10,26 @@
 //! Everything here is memory of one leadership: a new leader starts empty and hears all of it
 //! again.
 
+mod background;
 mod failure;
 mod mds_reports;
 pub(crate) mod mds_work;
 mod memory;
-mod osd_work;
+pub(crate) mod osd_work;
 mod s3_reports;
 pub(crate) mod slow_disks;
 mod system_disks;
 mod upkeep;
 
+pub(crate) use background::Background;
+pub use background::PlanningJob;
 pub(crate) use memory::{BootAsked, Memory, PoolUse, STALE_AFTER};
 
 use crate::balancer::Balancer;
 use crate::commands::{self, Context, Failure};
 use crate::draft::Draft;
 use crate::service::{AUDIT, Batch, Service};
+use background::{Finished, Remainder, Running};
 use bytes::Bytes;
 use nacre_admin::fs::Beacon;
 use nacre_admin::{Change, Question};
@@ -114,6 +118,8 @@ impl Work {
 }
 
 struct InFlight {
+    /// The version of the state that it was written for.
+    base: u64,
     nonce: u64,
     /// Log index by which it is in, or lost.
     index: u64,
@@ -152,6 +158,11 @@ pub(crate) struct ReadWork {
 pub(crate) struct Leader {
     pub memory: Memory,
     balancer: Balancer,
+    pub background: Option<Background>,
+    /// The job that finishes the batch in flight, and then its result.
+    job: Option<Running<Finished>>,
+    finished: Option<Finished>,
+    long_read: Option<(ReadWork, Running<CommandReply>)>,
     queue: VecDeque<Work>,
     batch_at: Option<Instant>,
     in_flight: Option<InFlight>,
@@ -180,6 +191,10 @@ impl Leader {
         Leader {
             memory: Memory::new(now),
             balancer: Balancer::new(now),
+            background: None,
+            job: None,
+            finished: None,
+            long_read: None,
             queue: VecDeque::new(),
             batch_at: None,
             in_flight: None,
@@ -209,7 +224,7 @@ impl Leader {
     /// Whether `next_batch` would write one.
     pub fn batch_is_due(&self, now: Instant) -> bool {
         let due = self.batch_at.is_some_and(|at| at <= now) && !self.queue.is_empty();
-        self.in_flight.is_none() && (due || self.next_upkeep <= now)
+        self.finished.is_some() || (self.in_flight.is_none() && (due || self.next_upkeep <= now))
     }
 
     /// When the next batch is due.
@@ -243,8 +258,8 @@ impl Leader {
         let changes = queued.chain(self.signing.iter_mut().map(|(_, command)| command));
         let changes =
             changes.map(|command| (&command.entity, command.request, &mut command.origin));
-        let reads =
-            self.reads.iter_mut().map(|read| (&read.entity, read.request, &mut read.origin));
+        let reads = self.reads.iter_mut().chain(self.long_read.as_mut().map(|(read, _)| read));
+        let reads = reads.map(|read| (&read.entity, read.request, &mut read.origin));
         for (who, known, place) in changes.chain(reads) {
             if (who, known) == (entity, request) {
                 *place = origin.clone();
@@ -259,9 +274,13 @@ impl Leader {
         if !self.batch_is_due(context.now) {
             return None;
         }
+        if self.finished.is_some() {
+            return self.finish_job(state, context);
+        }
         let mut upkeep = self.next_upkeep <= context.now;
         let mut draft = Draft::new(state, context.wall_ms);
         let mut flight = InFlight {
+            base: state.version,
             nonce: self.nonce,
             index: u64::MAX,
             work: Vec::new(),
@@ -273,12 +292,19 @@ impl Leader {
         while let Some(work) = self.queue.pop_front() {
             input_bytes += work.input_bytes();
             let full = flight.work.len() >= BATCH_WORK_MAX || input_bytes > BATCH_INPUT_BYTES_MAX;
-            let runs_alone = matches!(&work, Work::Command(command) if crate::plans::runs_alone(state, &command.order));
+            let is_long = self.is_long_command(&draft, &work);
+            let runs_alone = is_long
+                || matches!(&work, Work::Command(command) if crate::plans::runs_alone(state, &command.order));
             let waits = (draft.change.is_some() && changes_members(&work))
                 || (runs_alone && (self.upkeep_is_deferred || !flight.work.is_empty()));
             if (full && !flight.work.is_empty()) || waits {
                 self.queue.push_front(work);
                 break;
+            }
+            if is_long && let Work::Command(command) = work {
+                self.upkeep_is_deferred = upkeep;
+                self.start_job(draft, context, flight, Remainder::Command(command));
+                return None;
             }
             self.carry_out(&mut draft, context, &work, &mut flight);
             flight.work.push(work);
@@ -299,7 +325,24 @@ impl Leader {
                 &context.context(&self.memory, context.me, None),
             );
         }
-        self.balancer.run(&mut draft, &mut self.memory, context.now, upkeep);
+        if let Some(task) = self.balancer.prepare(&mut draft, &mut self.memory, context.now, upkeep)
+        {
+            if self.is_large(&draft, 0) {
+                self.start_job(draft, context, flight, Remainder::Plan(task));
+                return None;
+            }
+            task.run(&mut draft, &self.memory, context.now);
+        }
+        self.seal(draft, context, flight)
+    }
+
+    /// Turns a complete draft into the batch in flight.
+    fn seal(
+        &mut self,
+        draft: Draft<'_>,
+        context: &Frame<'_>,
+        mut flight: InFlight,
+    ) -> Option<Proposal> {
         self.batch_at = (!self.queue.is_empty()).then_some(context.now);
         if draft.is_empty() {
             // Nothing to agree on: repeats of what is so already.
@@ -352,7 +395,10 @@ impl Leader {
         index: u64,
         nonce: Option<u64>,
     ) -> Vec<(Origin, CommandReply)> {
-        let Some(flight) = &mut self.in_flight else { return Vec::new() };
+        let is_proposed = self.job.is_none() && self.finished.is_none();
+        let Some(flight) = self.in_flight.as_mut().filter(|_| is_proposed) else {
+            return Vec::new();
+        };
         let done = match flight.settling {
             Settling::At(last) => index >= last,
             Settling::Applied => false,
@@ -437,7 +483,8 @@ impl Leader {
             Work::Command(command) => Some(command.origin),
             _ => None,
         });
-        let reads = self.reads.into_iter().map(|read| read.origin);
+        let reads = self.reads.into_iter().chain(self.long_read.map(|(read, _)| read));
+        let reads = reads.map(|read| read.origin);
         queued.chain(reads).chain(self.signing.into_iter().map(|(_, work)| work.origin)).collect()
     }
 
@@ -474,29 +521,7 @@ impl Leader {
             Work::Promote(raft_id) => osd_work::promote(draft, *raft_id),
             Work::Move(raft_id, address) => draft.move_monitor(*raft_id, address),
             Work::Command(command) => {
-                let cert_pem = command.cert_pem.as_deref();
-                let context = frame.context(&self.memory, &command.entity, cert_pem);
-                let mark = draft.mark();
-                draft.issue_number = command.issue_number.unwrap_or(draft.state.issue_number());
-                let sender = command.request.client;
-                let result = commands::fence::refuse_deposed(draft.state, &command.entity, sender)
-                    .and_then(|()| {
-                        commands::change(draft, &context, &command.order, &command.input)
-                    });
-                if result.is_err() {
-                    draft.back_to(mark);
-                } else if command.order.rules().audited {
-                    let text = command.audit();
-                    // What a client may do by itself, as often as it likes, pushes nothing out of
-                    // the audit.
-                    let caps = draft.state.auth.caps(&command.entity, "mon");
-                    let by_right =
-                        caps.is_some_and(|caps| caps.allow_anywhere(command.order.rules().access));
-                    let who = if by_right { AUDIT.into() } else { command.entity.to_string() };
-                    draft.log(nacre_wire::messages::LogLevel::Info, &who, text);
-                }
-                let reply = commands::reply_of(result);
-                draft.answer(&command.entity.to_string(), command.request, reply.clone());
+                let reply = run_command(draft, frame, &self.memory, command);
                 flight.answers.push((command.origin.clone(), reply));
             }
         }
@@ -510,6 +535,35 @@ impl Leader {
             assert_eq!(commands, flight.answers.len(), "every command has an answer");
         }
     }
+}
+
+fn run_command(
+    draft: &mut Draft<'_>,
+    frame: &Frame<'_>,
+    memory: &Memory,
+    command: &CommandWork,
+) -> CommandReply {
+    let cert_pem = command.cert_pem.as_deref();
+    let context = frame.context(memory, &command.entity, cert_pem);
+    let mark = draft.mark();
+    draft.issue_number = command.issue_number.unwrap_or(draft.state.issue_number());
+    let sender = command.request.client;
+    let result = commands::fence::refuse_deposed(draft.state, &command.entity, sender)
+        .and_then(|()| commands::change(draft, &context, &command.order, &command.input));
+    if result.is_err() {
+        draft.back_to(mark);
+    } else if command.order.rules().audited {
+        let text = command.audit();
+        // What a client may do by itself, as often as it likes, pushes nothing out of
+        // the audit.
+        let caps = draft.state.auth.caps(&command.entity, "mon");
+        let by_right = caps.is_some_and(|caps| caps.allow_anywhere(command.order.rules().access));
+        let who = if by_right { AUDIT.into() } else { command.entity.to_string() };
+        draft.log(nacre_wire::messages::LogLevel::Info, &who, text);
+    }
+    let reply = commands::reply_of(result);
+    draft.answer(&command.entity.to_string(), command.request, reply.clone());
+    reply
 }
 
 fn changes_members(work: &Work) -> bool {

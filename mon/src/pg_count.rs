@@ -11,6 +11,7 @@ pub(crate) mod autoscaler;
 
 use crate::draft::Draft;
 use crate::leader::{Frame, Memory};
+use nacre_admin::full_status::Split;
 use nacre_maps::{Flag, OsdMap, Pool};
 use nacre_types::{Level, PgId, PoolId};
 use nacre_wire::messages::LogLevel;
@@ -31,6 +32,21 @@ pub(crate) fn override_of(pool: &Pool) -> Option<u32> {
 pub(crate) fn parent(child: PgId) -> PgId {
     let highest_bit = child.seed.checked_ilog2().map_or(0, |bit| 1 << bit);
     PgId::new(child.pool, child.seed - highest_bit)
+}
+
+/// The pools that have begun to grow, or are below the user's count.
+pub(crate) fn splits(map: &OsdMap, memory: &Memory) -> Vec<Split> {
+    let split = |(id, pool): (PoolId, &Pool)| {
+        let (pg_num, has_begun) = (pool.pg_num, pool.pgp_num < pool.pg_num);
+        let goal = || autoscaler::target(memory, id, pool).filter(|_| has_begun);
+        let pg_num_target = override_of(pool).or_else(goal)?.max(pg_num);
+        (has_begun || pg_num_target > pg_num).then(|| Split {
+            pool: pool.name.clone(),
+            pg_num,
+            pg_num_target,
+        })
+    };
+    map.pools().filter_map(split).collect()
 }
 
 /// Takes the next step for one pool.

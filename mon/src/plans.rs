@@ -3,7 +3,9 @@
 //! A plan runs the command's own handler and the planner on a copy of the draft. Each of these
 //! commands has a batch to itself, so `draft.state` is exactly the state before it.
 
+mod command_line;
 mod forecast;
+mod join;
 mod layout;
 mod lower_bound;
 pub(crate) mod progress;
@@ -11,6 +13,7 @@ mod records;
 mod revert;
 mod split;
 
+pub(crate) use join::join;
 pub(crate) use revert::revert;
 
 use crate::balancer::{self, Usage};
@@ -18,6 +21,7 @@ use crate::commands::upgrade::require_finished;
 use crate::commands::{self, Context, Done, Failure, Reply};
 use crate::draft::Draft;
 use crate::service::{AUDIT, Service};
+use command_line::describe;
 use layout::{Settings, Targets};
 use nacre_admin::plan::{self, Apply, Entries, Forecast, Plan, Revert, Started};
 use nacre_admin::text::{human_bytes, printable};
@@ -30,7 +34,6 @@ use records::{Entry, Proposal, State, Undo};
 /// A plan is stale if it would now copy more than predicted by this much and by `DRIFT_BYTES`.
 const DRIFT_PERCENT: u64 = 2;
 const DRIFT_BYTES: u64 = 16 << 20;
-const COMMAND_BYTES_MAX: usize = 200;
 
 /// Whether the command can change where replicas or primaries are. The CLI has the same list.
 fn changes_placement(order: &Change) -> bool {
@@ -67,11 +70,6 @@ fn require_level(draft: &Draft<'_>, action: &str) -> Result<(), Failure> {
 
 fn usage<'a>(state: &Service, context: &Context<'a>) -> Usage<'a> {
     Usage::new(&state.osdmap, context.memory, context.now)
-}
-
-fn describe(order: &Change) -> String {
-    let text = format!("{}{}", order.rules().words, order.describe().replace('"', ""));
-    printable(&text, COMMAND_BYTES_MAX)
 }
 
 /// Parses a planned command, and checks that the sender may run it.
@@ -221,6 +219,7 @@ pub(crate) fn record(
     let before = Draft::new(draft.state, draft.at_ms);
     let has_effect = why_irreversible(order).is_some()
         || Settings::of(&before).difference(&Settings::of(draft)).is_some()
+        || before.record::<balancer::Off>(0) != draft.record(0)
         || layout::pins(&before) != layout::pins(draft)
         || targets != balancer::targets(draft.state);
     if has_effect {

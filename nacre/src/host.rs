@@ -38,7 +38,7 @@ use anyhow::{Context as _, ensure};
 use clap::{Args, Subcommand};
 use disks::Plan;
 use machine::{Disk, IndexPlace, Machine, fresh, members};
-use nacre_admin::growth::{HostDrain, HostUndrain};
+use nacre_admin::growth::{HostDrain, HostPlan, HostUndrain};
 use nacre_admin::host::{Add, Joined, Ls, Withdraw};
 use nacre_admin::status::Fsid;
 use nacre_admin::{auth, osd};
@@ -139,6 +139,19 @@ pub enum HostCommand {
         #[arg(long)]
         osds_only: bool,
     },
+    /// Show what new hosts or disks would move, before they join. Changes nothing.
+    #[command(after_help = examples!("nacre host plan h4 h5 --disk-size 4T --disk-size 4T"))]
+    Plan {
+        /// Names of new hosts, or of existing ones that gain disks.
+        #[arg(required = true)]
+        names: Vec<String>,
+        /// Size of a new disk on each of these hosts, such as 4T; repeat for more.
+        #[arg(long = "disk-size", value_name = "SIZE", required = true, value_parser = parse_size)]
+        disk_bytes: Vec<u64>,
+        /// Device class of the new disks. `nacre join` gives spinning disks the class hdd.
+        #[arg(long, value_name = "CLASS", default_value = "ssd")]
+        device_class: String,
+    },
     /// List join tokens and the hosts that used them.
     Ls,
     /// Revoke a join token.
@@ -213,6 +226,12 @@ impl HostCommand {
         match self {
             HostCommand::Add { minutes, uses, osds_only } => {
                 add(context, minutes, uses, !osds_only)
+            }
+            HostCommand::Plan { names, disk_bytes, device_class } => {
+                crate::support::run_new_command(
+                    context,
+                    &HostPlan { names, disk_bytes, device_class },
+                )
             }
             HostCommand::Ls => context.run(&Ls {}),
             HostCommand::Withdraw { id } => context.run(&Withdraw { id }),

@@ -48,7 +48,7 @@ fn main() -> ExitCode {
             matches!(error.kind(), ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument);
         let args: Vec<_> = std::env::args_os().collect();
         if let Some(hint) =
-            admin::plan::hint(&error).or_else(|| ceph::hint(&args)).filter(|_| unknown)
+            admin::plan::hint(&error, &args).or_else(|| ceph::hint(&args)).filter(|_| unknown)
         {
             let _ = writeln!(std::io::stderr(), "nacre: {hint}");
             std::process::exit(error.exit_code());

@@ -147,7 +147,7 @@ impl Growth<'_> {
         let members = map.pg_members(map.pgs().next().ok_or("no PG")?);
         members.iter().for_each(|osd| self.cluster.crash_osd(osd.0 as usize, true));
         self.insist(osd::Down { ids: members.iter().map(|&id| id.into()).collect() })?;
-        self.expect_refusal(OsdReplace { id: members[0].into() }, "last copy")?;
+        self.expect_refusal(OsdReplace { id: members[0].into(), yes: true }, "last copy")?;
         self.cluster.start_everything();
         self.resume_faults();
         Ok(())
@@ -164,7 +164,7 @@ impl Growth<'_> {
         self.cluster.crash_osd(osd, true);
         self.insist(osd::Down { ids: vec![id.into()] })?;
         let before = pgs_on(&self.map()?);
-        self.insist(OsdReplace { id: id.into() })?;
+        self.insist(OsdReplace { id: id.into(), yes: true })?;
         self.cluster.start_osd(osd);
         self.insist(osd::New { uuid: "spare".into(), id: Some(id.into()) })?;
         (0..10).try_for_each(|_| self.step())?;

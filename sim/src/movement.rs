@@ -8,8 +8,8 @@ use crate::cluster::SimCluster;
 use crate::options::{Faults, Options, Work};
 use crate::run::{POOL, admin, ask, command};
 use crate::workload::Worker;
+use nacre_admin::full_status::FullStatus;
 use nacre_admin::plan::{Apply, Plan, Revert};
-use nacre_admin::status::Status;
 use nacre_admin::{Command as _, balancer, crush, growth, osd, pool};
 use nacre_types::{ObjectId, OsdId, PoolId, Rng};
 use std::time::Duration;
@@ -195,11 +195,11 @@ fn settle(cluster: &mut SimCluster, objects: &Objects, replicas: u32) -> Result<
         if !cluster.is_clean() || now.has_strays() {
             busy_at = cluster.world.now;
         } else if cluster.world.now.since(busy_at) > QUIET
-            && ask(cluster, Status {})?.movement.is_none()
+            && ask(cluster, FullStatus {})?.movement.is_none()
         {
             return Ok(());
         }
     }
-    let progress = ask(cluster, Status {})?.movement;
+    let progress = ask(cluster, FullStatus {})?.movement;
     Err(format!("still moving after {LIMIT:?}: {progress:?}; {}", cluster.why_pgs().join("; ")))
 }

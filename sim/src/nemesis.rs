@@ -201,7 +201,7 @@ impl Nemesis {
             // Other faults can make the monitors refuse for long. The OSD is then removed.
             for _ in 0..if keeps_number { 10 } else { 0 } {
                 let _ = handle.ask(&down).await;
-                if handle.ask(&OsdReplace { id: word(at) }).await.is_ok() {
+                if handle.ask(&OsdReplace { id: word(at), yes: true }).await.is_ok() {
                     nacre_types::reached("operator: a disk replaced under its number");
                     (new.id, orders) = (Some(word(at)), Vec::new());
                     break;

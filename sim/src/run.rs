@@ -29,8 +29,8 @@ use crate::workload::{
 use crate::world::entity;
 use bytes::Bytes;
 use futures_util::future::{join, join_all, join3};
+use nacre_admin::full_status::{FullOverview, FullStatus};
 use nacre_admin::pg::Pg;
-use nacre_admin::status::{Overview, Status};
 use nacre_admin::{Answer as _, Command, auth, osd, pg, pool};
 use nacre_client::Cluster;
 use nacre_types::{Instant, Rng};
@@ -218,11 +218,11 @@ fn wait_healthy(
     cluster: &mut SimCluster,
     limit: Duration,
     what: &str,
-    healthy: impl Fn(&Overview, &[Pg]) -> bool,
+    healthy: impl Fn(&FullOverview, &[Pg]) -> bool,
 ) -> Result<(), String> {
     let until = cluster.world.now + limit;
     loop {
-        let status = ask(cluster, Status {})?;
+        let status = ask(cluster, FullStatus {})?;
         let pgs = ask(cluster, pg::Ls::default())?.pg_stats;
         // Reports lag behind: what the machines themselves say counts too.
         if healthy(&status, &pgs) && cluster.is_clean() && checkers::splits::are_done(cluster) {
@@ -485,7 +485,8 @@ fn liveness(cluster: &mut SimCluster) -> Result<(), String> {
     }
     if !answered && cluster.world.failure.is_none() {
         let waiting = cluster.waiting().join("; ");
-        let health = ask(cluster, Status {}).map_or_else(|why| why, |status| status.health.text());
+        let health =
+            ask(cluster, FullStatus {}).map_or_else(|why| why, |status| status.health.text());
         return Err(format!(
             "operations are still without an answer {limit:?} after healing: {waiting}; {health}"
         ));
@@ -509,7 +510,7 @@ fn liveness(cluster: &mut SimCluster) -> Result<(), String> {
 fn made_room(cluster: &mut SimCluster, warning: &str) -> Result<bool, String> {
     let is_short = cluster.world.options.work.buckets
         && cluster.world.failure.is_none()
-        && ask(cluster, Status {})?.health.checks.contains_key(warning);
+        && ask(cluster, FullStatus {})?.health.checks.contains_key(warning);
     if is_short {
         buckets::make_room(cluster)?;
     }

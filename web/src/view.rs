@@ -8,8 +8,8 @@ use crate::query::{Query, link};
 use crate::server::Dashboard;
 use crate::sessions::Session;
 use maud::{Markup, html};
+use nacre_admin::full_status::{FullOverview, FullStatus};
 use nacre_admin::stale::StaleRead;
-use nacre_admin::status::{Overview, Status};
 use nacre_admin::{Command, auth, osd_perf};
 use nacre_client::{Cluster, ErrorCode, OpError};
 use nacre_explain::{Explanation, Question, Top};
@@ -30,7 +30,7 @@ pub struct View<'a> {
     pub session: &'a Session,
     pub client: Rc<Client>,
     pub query: Query,
-    pub status: Data<Overview>,
+    pub status: Data<FullOverview>,
     pub latencies: Data<osd_perf::Latencies>,
     /// From any monitor, also one without a quorum.
     pub osdmap: Option<Rc<OsdMap>>,
@@ -61,7 +61,7 @@ impl<'a> View<'a> {
             cluster.ask(&auth::Get { entity: cluster.entity().into() }).await
         });
         let (status, latencies, own_entity) = tokio::join!(
-            ask(dashboard, &client, began, Status {}),
+            ask(dashboard, &client, began, FullStatus {}),
             ask(dashboard, &client, began, osd_perf::Perf {}),
             client.cache.get("own entity".into(), OSD_PERIOD, Some(began), own),
         );
@@ -90,7 +90,7 @@ impl<'a> View<'a> {
     }
 
     pub fn sample(&self) -> Sample {
-        Sample::of(self.status.fresh(), self.latencies.fresh())
+        Sample::of(self.status.fresh().map(|status| &status.overview), self.latencies.fresh())
     }
 
     /// Asks the monitors a question whose reply is the same for every entity with

@@ -33,7 +33,7 @@ pub(super) fn named(ids: &[Word<OsdId>]) -> Result<Vec<OsdId>, Failure> {
     }
 }
 
-pub(super) fn new(draft: &mut Draft<'_>, order: &New) -> Result<Done<Registered>, Failure> {
+pub(crate) fn new(draft: &mut Draft<'_>, order: &New) -> Result<Done<Registered>, Failure> {
     let uuid = &order.uuid;
     if uuid.is_empty()
         || uuid.len() > 64

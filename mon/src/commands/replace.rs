@@ -7,7 +7,7 @@
 use super::osd::{create_entity, no_osd};
 use super::{Context, Done, Failure, drain};
 use crate::draft::Draft;
-use nacre_admin::growth::OsdReplace;
+use nacre_admin::growth::{OPERATOR_UUID_PREFIX, OsdReplace};
 use nacre_maps::{OsdInfo, WEIGHT_OUT};
 use nacre_types::{EntityName, Epoch, OsdId, PgId, mutant};
 use nacre_wire::ErrorCode;
@@ -32,6 +32,13 @@ pub(super) fn replace(
     if awaits_disk(info) {
         return Ok(done);
     }
+    if info.uuid.starts_with(OPERATOR_UUID_PREFIX) {
+        return Err(Failure::invalid(format!(
+            "the Kubernetes operator manages {id}, and would not reuse its number. Nothing was \
+             changed. If the disk still works, run `nacre osd out {id}` and wait until all PGs are \
+             clean. Then remove it and add a blank disk to its node: the operator does the rest"
+        )));
+    }
     if info.host.is_empty() {
         return Err(Failure::invalid(format!("{id} has never started: use `nacre osd rm {id}`")));
     }
@@ -41,6 +48,9 @@ pub(super) fn replace(
     }
     if !mutant!(ReplaceUnchecked) {
         check_dispensable(draft, context, id)?;
+    }
+    if !order.yes {
+        check_redundant(draft, context, id)?;
     }
     reset(draft, id, &format!("replaced-{}-{}", id.0, draft.epoch().0));
     // A drained OSD takes no data until the new disk boots, which marks it in.
@@ -82,6 +92,23 @@ fn check_dispensable(draft: &Draft<'_>, context: &Context<'_>, id: OsdId) -> Res
         doubts.count() + 1
     );
     Err(Failure::new(ErrorCode::Busy, text))
+}
+
+/// Until recovery ends, the old disk is the only fallback for a PG with one running replica.
+fn check_redundant(draft: &Draft<'_>, context: &Context<'_>, id: OsdId) -> Result<(), Failure> {
+    let single = context.memory.pgs.iter().filter(|(pg, report)| {
+        report.stat.acting.len() == 1 && draft.pool(pg.pool).is_some_and(|pool| pool.size > 1)
+    });
+    match single.count() {
+        0 => Ok(()),
+        count => Err(Failure::new(
+            ErrorCode::NotPermitted,
+            format!(
+                "{count} PGs have only one running replica, and the disk of {id} cannot rejoin once \
+                 it is replaced. Nothing was changed. To confirm, repeat with --yes-i-really-mean-it"
+            ),
+        )),
+    }
 }
 
 /// Why the running OSDs are not known to have all of the PG.

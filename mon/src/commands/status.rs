@@ -6,6 +6,7 @@ use crate::health;
 use crate::leader::PoolUse;
 use crate::service::Service;
 use nacre_admin::follow::LogFrom;
+use nacre_admin::full_status::FullOverview;
 use nacre_admin::status::{
     Finding, Findings, Health, InState, Level, Line, Log, LogLast, LogLine, LogLines, Mons, Osds,
     Overview, Pgs, PoolSpace, PoolStats, Space, Summary, Totals,
@@ -36,7 +37,15 @@ pub(super) fn health(state: &Service, context: &Context<'_>, asked: &Health) -> 
     findings(health::checks(state, context), asked.detail)
 }
 
-pub(super) fn status(state: &Service, context: &Context<'_>) -> Overview {
+pub(super) fn status(state: &Service, context: &Context<'_>) -> FullOverview {
+    let mut full = FullOverview::from(overview(state, context));
+    full.next_failure = margin::next_failure(state, &context.quorum, &full.health);
+    full.movement = crate::plans::progress::report(state, context.memory);
+    full.splits = crate::pg_count::splits(&state.osdmap, context.memory);
+    full
+}
+
+fn overview(state: &Service, context: &Context<'_>) -> Overview {
     let (map, view) = (&state.osdmap, &context.quorum);
     let (num_osds, num_up_osds, num_in_osds) = osd::counts(map);
     let states = pg::states(context, map);
@@ -47,9 +56,7 @@ pub(super) fn status(state: &Service, context: &Context<'_>) -> Overview {
     let health = findings(health::checks(state, context), false);
     Overview {
         fsid: state.fsid().into(),
-        next_failure: margin::next_failure(state, view, &health),
         health,
-        movement: crate::plans::progress::report(state, context.memory),
         election_epoch: view.term,
         quorum: mon::ranks(state, view),
         quorum_names: view.in_quorum.clone(),

@@ -41,8 +41,13 @@ pub(super) fn shared_hosts(state: &Service, found: &mut Found) {
     let hosts: BTreeSet<&str> = members.map(|(_, info)| info.host.as_str()).collect();
     let mut items = Vec::new();
     for (id, pool) in map.pools() {
-        let is_growing = hosts.len() > 1 && crate::failure_domain::awaits_hosts(map.crush(), pool);
-        if hosts.len() < pool.size as usize && !is_growing {
+        let is_on_one_host = |seed: &u32| {
+            let members = map.pg_members(PgId::new(id, *seed));
+            osd_hosts.replicas(members).any(|(_, count)| count > 1 && count == members.len())
+        };
+        let exposed = (0..pool.pg_num).filter(is_on_one_host).count();
+        let is_growing = crate::failure_domain::awaits_hosts(map.crush(), pool);
+        if hosts.len() < 2 || (hosts.len() < pool.size as usize && !is_growing && exposed == 0) {
             continue;
         }
         let stops = |up: &[OsdId]| {
@@ -51,8 +56,15 @@ pub(super) fn shared_hosts(state: &Service, found: &mut Found) {
         };
         let places = (0..pool.pg_num).filter_map(|seed| map.pg(PgId::new(id, seed)));
         let count = places.filter(|place| stops(&place.up)).count();
+        let loss = match exposed {
+            0 => String::new(),
+            _ => format!(", and {exposed} have all replicas on one host"),
+        };
         if count > 0 {
-            items.push(format!("{count} PGs of pool '{}' stop when one host fails", pool.name));
+            items.push(format!(
+                "{count} PGs of pool '{}' stop when one host fails{loss}",
+                pool.name
+            ));
         }
     }
     if !items.is_empty() {

@@ -95,8 +95,13 @@ fn a_pool_widens_once_three_hosts_have_room_unless_its_rule_was_chosen() {
     assert_eq!(check(&mut world, "POOL_SHARED_HOST"), "");
     world.add_osd("h2");
     converge(&mut world, 10 * GIB);
-    let warning = check(&mut world, "POOL_SHARED_HOST");
-    assert!(warning.contains("pool 'p'") && !warning.contains("pool 'q'"), "{warning}");
+    assert!(check(&mut world, "POOL_SHARED_HOST").contains("pool 'p'"));
+    for (ids, is_exposed) in [([0, 1, 2], true), ([0, 1, 3], false)] {
+        world.ok(json!({"prefix": "osd pg-upmap", "pgid": "2.0", "ids": ids}));
+        let warning = check(&mut world, "POOL_SHARED_HOST");
+        let loss = "'q' stop when one host fails, and 1 have all replicas on one host";
+        assert_eq!([warning.contains("'q'"), warning.contains(loss)], [is_exposed; 2], "{warning}");
+    }
     // It first boots with a disk that has room.
     world.ok(json!({"prefix": "osd set", "key": "norebalance"}));
     world.add_osd("h3");
@@ -238,6 +243,7 @@ fn the_first_level_behaves_as_its_release() {
     for command in [
         json!({"prefix": "osd drain", "ids": ["0"]}),
         json!({"prefix": "host undrain", "names": ["h1"]}),
+        json!({"prefix": "host plan", "names": ["h2"], "disk_bytes": [TIB], "device_class": "ssd"}),
         json!({"prefix": "osd replace", "id": "0"}),
     ] {
         refuses(&mut world, &command, "upgrade finish");
@@ -268,4 +274,27 @@ fn a_drain_does_not_take_a_down_osd_for_empty() {
     refuses(&mut world, &drain, "no room: osd.2");
     report(&mut world, &PgStat { bytes: GIB, ..state("active") });
     world.ok(drain);
+}
+
+#[test]
+fn replacing_a_disk_beside_one_running_replica_needs_confirmation() {
+    let mut world = world(&["h1", "h2", "h3"]);
+    world.ok(json!({"prefix": "osd down", "ids": ["1", "2"]}));
+    report(&mut world, &state("peered+undersized+degraded"));
+    let replace = |yes| json!({"prefix": "osd replace", "id": "2", "yes": yes});
+    refuses(&mut world, &replace(false), "16 PGs have only one running replica");
+    assert!(world.mon(0).authmap().contains(&EntityName::Osd(OsdId(2))));
+    world.ok(replace(true));
+}
+
+#[test]
+fn a_disk_of_the_operator_is_not_replaced() {
+    let mut world = world(&["h1", "h2", "h3"]);
+    let uuid = format!("{}-1", nacre_admin::growth::OPERATOR_UUID_PREFIX);
+    world.ok(json!({"prefix": "osd new", "uuid": uuid}));
+    world.boot(3, "h4", &uuid, 1);
+    world.ok(json!({"prefix": "osd down", "ids": ["3"]}));
+    report(&mut world, &state("active"));
+    let replace = json!({"prefix": "osd replace", "id": "3", "yes": true});
+    refuses(&mut world, &replace, "add a blank disk to its node");
 }

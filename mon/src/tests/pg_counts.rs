@@ -3,6 +3,8 @@
 use super::harness::World;
 use super::risks::{check, world};
 use crate::pg_count::parent;
+use nacre_admin::full_status::FullStatus;
+use nacre_admin::{Answer as _, Command as _};
 use nacre_types::{Epoch, Level, PgId, PoolId};
 use nacre_wire::Packet;
 use nacre_wire::messages::{OsdStats, PgStat};
@@ -247,4 +249,36 @@ fn norebalance_pauses_an_automatic_growth() {
     world.ok(json!({"prefix": "osd unset", "key": "norebalance"}));
     run(&mut world, 15, 1, 0);
     assert_eq!(counts(&world, 1), (64, 64));
+}
+
+#[test]
+fn draining_osds_add_nothing_to_the_budget() {
+    let mut world = world(&["h1", "h2", "h3", "h4", "h5", "h6"]);
+    run(&mut world, 3, 1, 0);
+    let command = |prefix| json!({"prefix": prefix, "names": ["h1", "h2", "h3"]});
+    world.ok(command("host drain"));
+    world.ok(set("pg_num", "auto"));
+    run(&mut world, 30, 1, 0);
+    assert_eq!(counts(&world, 1), (16, 16));
+    world.ok(command("host undrain"));
+    run(&mut world, 30, 1, 0);
+    assert_eq!(counts(&world, 1), (32, 32));
+}
+
+#[test]
+fn status_shows_a_split_until_its_children_are_placed() {
+    for (pg_num, bytes) in [("32", 0), ("auto", 40 * GIB)] {
+        let mut world = world(&HOSTS[..3]);
+        world.ok(set("pg_num", pg_num));
+        let mut has_shown = false;
+        for _ in 0..15 {
+            run(&mut world, 1, 1, bytes);
+            let status = world.ok(json!({"prefix": "status"})).to_string();
+            let text = FullStatus::answer(&status).unwrap().text();
+            has_shown |= text.contains("split:   pool 'p' has 24 of 32 PGs");
+            let (pg_num, pgp_num) = counts(&world, 1);
+            assert!(pg_num == 16 || text.contains("split:") == (pgp_num < 32), "{text}");
+        }
+        assert!(has_shown && counts(&world, 1) == (32, 32));
+    }
 }

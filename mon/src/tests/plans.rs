@@ -1,6 +1,8 @@
 //! Plans, apply and revert: figures, refusals, rights, bounds and progress.
 
+mod background;
 mod fleet;
+mod join;
 mod random;
 
 use super::harness::World;
@@ -166,7 +168,18 @@ fn changes_that_arrive_together_are_reverted_one_by_one() {
     fleet.world.ok(osd("out", 1));
     fleet.settle();
     assert_eq!(states(&mut fleet), ["applied"; 9]);
-    fleet.refuses(revert(3), "change 9 (osd rm-pg-upmap-items pgid=1.1) came after it");
+    fleet.refuses(revert(3), "change 9 (pg rm-upmap-items 1.1) came after it");
+    let entries = fleet.world.ok(json!({"prefix": "plan ls"}));
+    for (at, typed) in [
+        (0, "pg upmap 1.0 osd.2 osd.1 osd.0"),
+        (2, "osd out osd.1"),
+        (3, "crush move h0 rack=r root=default"),
+        (4, "crush set-device-class hdd osd.2"),
+        (5, "osd primary-affinity osd.3 0"),
+        (6, "pool set p1 size 2"),
+    ] {
+        assert_eq!(entries[at]["command"], typed);
+    }
     for _ in &changes {
         fleet.world.ok(revert(None));
     }
@@ -180,7 +193,7 @@ fn changes_that_arrive_together_are_reverted_one_by_one() {
 #[test]
 fn the_balancer_leaves_a_restored_placement_alone() {
     let mut fleet = fleet();
-    fleet.world.ok(json!({"prefix": "balancer off"}));
+    fleet.configure("mon_balancer_interval", "3600");
     for seed in 0..16 {
         fleet
             .world
@@ -188,9 +201,10 @@ fn the_balancer_leaves_a_restored_placement_alone() {
     }
     fleet.settle();
     let uneven = fleet.placement.clone();
-    fleet.world.ok(json!({"prefix": "balancer on"}));
+    fleet.world.ok(reweight(0, 1.1));
     assert!(!fleet.settle().is_empty());
     fleet.world.ok(revert(None));
+    fleet.configure("mon_balancer_interval", "3");
     fleet.restart_monitor();
     (0..20).for_each(|_| fleet.step());
     assert_eq!(fleet.placement, uneven);
@@ -200,6 +214,17 @@ fn the_balancer_leaves_a_restored_placement_alone() {
     fleet.world.ok(apply(plan.id));
     assert_eq!(fleet.settle().values().sum::<u64>(), plan.bytes);
     assert_ne!(fleet.placement, uneven);
+
+    // Reverting `balancer on` restores the switch, whichever way it was.
+    for was_on in [true, false] {
+        fleet.world.ok(revert(None));
+        fleet.settle();
+        assert_eq!(fleet.placement, uneven);
+        assert_eq!(fleet.world.ok(json!({"prefix": "balancer status"}))["active"], was_on);
+        fleet.world.ok(json!({"prefix": "balancer off"}));
+        fleet.world.ok(json!({"prefix": "balancer on"}));
+        assert!(!fleet.settle().is_empty());
+    }
 }
 
 #[test]

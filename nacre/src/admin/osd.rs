@@ -2,11 +2,12 @@
 
 use super::{Context, osd_local, osd_removal, osd_replacement};
 use crate::cli::examples;
+use crate::output::{self, Format};
 use clap::Subcommand;
 use nacre_admin::osd_daemon::perf::Perf;
 use nacre_admin::osd_daemon::status::{ClearErrors, Status};
 use nacre_admin::text::outline;
-use nacre_admin::{Word, fence, growth, osd, osd_perf, pg};
+use nacre_admin::{Answer as _, Word, balancer, fence, growth, osd, osd_perf, pg};
 use nacre_client::{ErrorCode, OpError};
 use nacre_maps::Fence;
 use nacre_types::OsdId;
@@ -65,6 +66,9 @@ pub enum OsdCommand {
     Replace {
         /// OSD name or number, such as osd.3 or 3.
         osd: OsdId,
+        /// Replace it although some PGs have only one running replica.
+        #[arg(long)]
+        yes_i_really_mean_it: bool,
     },
     /// Mark OSDs down. An OSD that is still running comes up again automatically.
     Down {
@@ -188,19 +192,43 @@ pub enum OsdCommand {
     Fsck(osd_local::FsckArgs),
 }
 
+/// The table also shows drains. In JSON, `status` stays `up` or `down`.
+fn df(context: &Context) -> anyhow::Result<()> {
+    if matches!(context.format, Format::Json) {
+        return context.run(&osd::Df {});
+    }
+    let (mut df, drains) = context.with_cluster(async |cluster: nacre_client::Cluster| {
+        let drains = match cluster.ask(&balancer::Status {}).await {
+            // Release 0.1.0 has neither this command nor drains.
+            Err(error) if error.code == ErrorCode::InvalidArgument => Vec::new(),
+            report => report?.draining,
+        };
+        Ok((cluster.ask(&osd::Df {}).await?, drains))
+    })?;
+    for osd in &mut df.nodes {
+        if let Some(drain) = drains.iter().find(|drain| drain.id == osd.id) {
+            osd.status += if drain.pgs == 0 { ",drained" } else { ",draining" };
+        }
+    }
+    output::say(&df.text());
+    Ok(())
+}
+
 impl OsdCommand {
     pub fn run(self, context: &Context) -> anyhow::Result<ExitCode> {
         let ids = |osds: Vec<OsdId>| osds.into_iter().map(Word).collect();
         match self {
             OsdCommand::Tree => context.run(&osd::Tree {})?,
-            OsdCommand::Df => context.run(&osd::Df {})?,
+            OsdCommand::Df => df(context)?,
             OsdCommand::Perf { osd: Some(osd) } => counters(context, osd)?,
             OsdCommand::Perf { osd: None } => context.run(&osd_perf::Perf {})?,
             OsdCommand::In { osds } => context.run(&osd::In { ids: ids(osds) })?,
             OsdCommand::Out { osds } => context.run(&osd::Out { ids: ids(osds) })?,
             OsdCommand::Drain { osds } => context.run(&growth::OsdDrain { ids: ids(osds) })?,
             OsdCommand::Undrain { osds } => context.run(&growth::OsdUndrain { ids: ids(osds) })?,
-            OsdCommand::Replace { osd } => osd_replacement::replace(context, osd)?,
+            OsdCommand::Replace { osd, yes_i_really_mean_it } => {
+                osd_replacement::replace(context, osd, yes_i_really_mean_it)?
+            }
             OsdCommand::Down { osds } => context.run(&osd::Down { ids: ids(osds) })?,
             OsdCommand::Reweight { osd, weight } => {
                 context.run(&osd::Reweight { id: osd.into(), weight })?

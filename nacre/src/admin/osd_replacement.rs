@@ -13,12 +13,12 @@ use std::time::{Duration, Instant};
 const PEERING_TIME_MAX: Duration = Duration::from_secs(15);
 const POLL_PERIOD: Duration = Duration::from_millis(500);
 
-pub fn replace(context: &Context, id: OsdId) -> anyhow::Result<()> {
+pub fn replace(context: &Context, id: OsdId, yes: bool) -> anyhow::Result<()> {
     let osds = context.ask(&Dump::default())?.osds;
     let is_down = osds.iter().any(|osd| osd.osd == id.0 && osd.up == 0);
     let deadline = Instant::now() + PEERING_TIME_MAX;
     loop {
-        let Err(error) = context.run(&OsdReplace { id: id.into() }) else { return Ok(()) };
+        let Err(error) = context.run(&OsdReplace { id: id.into(), yes }) else { return Ok(()) };
         let is_busy = error.downcast_ref().is_some_and(|e: &OpError| e.code == ErrorCode::Busy);
         ensure!(is_busy && is_down && Instant::now() < deadline, error);
         std::thread::sleep(POLL_PERIOD);

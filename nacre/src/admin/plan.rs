@@ -79,9 +79,17 @@ pub(super) fn wrapped(command: &impl Command) -> Option<Plan> {
 }
 
 /// Explains the error if it is about a `--plan` that the command does not take.
-pub fn hint(error: &clap::Error) -> Option<String> {
+pub fn hint(error: &clap::Error, args: &[std::ffi::OsString]) -> Option<String> {
     let argument = error.get(clap::error::ContextKind::InvalidArg)?;
     (argument.to_string() == "--plan").then(|| {
+        let adds_disks = |pair: &[std::ffi::OsString]| {
+            pair[0] == "join" || pair == ["host", "add"] || pair == ["osd", "format"]
+        };
+        if args.windows(2).any(adds_disks) {
+            return "nothing was done, and no token was used. To see what new disks would move, run \
+                    `nacre host plan HOST --disk-size SIZE` with an administrator's credential"
+                .into();
+        }
         let commands = PLANNABLE.join(", ");
         format!("nothing was done: --plan must follow a command that changes placement: {commands}")
     })

@@ -6,8 +6,9 @@ use crate::output;
 use crate::support::{follow, run_new_command, times};
 use clap::{Args, Subcommand};
 use nacre_admin::Answer as _;
+use nacre_admin::full_status::FullStatus;
 use nacre_admin::mute::{Mute, Unmute};
-use nacre_admin::status::{Df, Health, Level, LogLast, Severity, Status, Versions};
+use nacre_admin::status::{Df, Health, Level, LogLast, Severity, Versions};
 use nacre_client::{ErrorCode, OpError};
 use serde_json::json;
 use std::process::ExitCode;
@@ -73,7 +74,7 @@ pub fn status_or_watch(context: &Context, args: &StatusArgs) -> anyhow::Result<(
     if args.watch {
         return follow::status(context, Duration::from_secs(args.interval));
     }
-    context.run(&Status {})
+    context.run(&FullStatus {})
 }
 
 pub fn health(context: &Context, args: &HealthArgs) -> anyhow::Result<ExitCode> {

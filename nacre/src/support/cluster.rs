@@ -115,7 +115,7 @@ impl Collector<'_> {
     }
 
     async fn maps(&self) {
-        self.save("status.txt", &status::Status {}).await;
+        self.save("status.txt", &nacre_admin::full_status::FullStatus {}).await;
         self.save("health.txt", &status::Health { detail: true }).await;
         self.save("versions.txt", &status::Versions {}).await;
         self.save("df.txt", &status::Df::default()).await;

@@ -5,7 +5,8 @@ use crate::admin::Context;
 use crate::output::{self, Format};
 use nacre_admin::Answer as _;
 use nacre_admin::follow::{Cursor, Event};
-use nacre_admin::status::{Level, LogLast, LogLine, LogLines, Status};
+use nacre_admin::full_status::FullStatus;
+use nacre_admin::status::{Level, LogLast, LogLine, LogLines};
 use nacre_admin::text::utc;
 use nacre_client::{Cluster, ErrorCode, OpError};
 use serde_json::json;
@@ -78,7 +79,7 @@ pub fn status(context: &Context, interval: Duration) -> anyhow::Result<()> {
     context.with_cluster(async |cluster: Cluster| {
         cluster.set_timeout(Some(context.timeout.min(REPLY_TIMEOUT)));
         loop {
-            let (json, text) = match cluster.ask(&Status {}).await {
+            let (json, text) = match cluster.ask(&FullStatus {}).await {
                 Ok(status) => (json!(status), status.text()),
                 Err(error) if error.code == ErrorCode::NotPermitted => return Err(error.into()),
                 Err(error) => {

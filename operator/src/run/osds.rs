@@ -18,7 +18,7 @@ use crate::planner::{Observed, Storage, Workload};
 use crate::render::{DISK_ANNOTATION, NODE_ANNOTATION, UUID_ANNOTATION};
 
 /// Marks the OSDs that the operator has created, even if it was killed before it recorded them.
-pub const UUID_PREFIX: &str = "6b387330";
+pub const UUID_PREFIX: &str = nacre_admin::growth::OPERATOR_UUID_PREFIX;
 /// On the administrator's Secret during a drain: who has set `noout`.
 pub const NOOUT_ANNOTATION: &str = "nacre.io/noout-set-by";
 /// On an OSD's Secret: the nodes that have a copy of its disk, separated by commas.

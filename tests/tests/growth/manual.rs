@@ -3,7 +3,7 @@
 use crate::clients::TIMEOUT;
 use anyhow::{Result, bail, ensure};
 use nacre_admin::pg::Pg;
-use nacre_tests::cluster::{alone, says, wait_for};
+use nacre_tests::cluster::{alone, fails, says, wait_for};
 use nacre_tests::machines::Machines;
 use nacre_tests::page::blocks;
 use nacre_tests::tool::{nacre, run};
@@ -25,7 +25,7 @@ fn the_pages_work_as_typed() -> Result<()> {
     let growing = include_str!("../../../docs/operations/growing.md");
     let plans = include_str!("../../../docs/operations/plans.md");
     let counts = include_str!("../../../docs/operations/placement-groups.md");
-    let [start, own_rule, drain, is_empty] = blocks(growing, "")[..] else {
+    let [start, forecast, own_rule, drain, is_empty] = blocks(growing, "")[..] else {
         bail!("the page has other blocks than this test expects");
     };
     let mut machines = Machines::with_hosts(&nacre(), "127.0.46", 4)?;
@@ -34,6 +34,10 @@ fn the_pages_work_as_typed() -> Result<()> {
     machines.types("1", "nacre object put rbd/o /etc/passwd")?;
     // Their periodic reviews would make a plan stale at a time that the test cannot know.
     machines.types("1", "nacre config set mon mon_pg_autoscale false; nacre balancer off")?;
+    wait_settled(&machines, 0)?;
+    says(&machines.types("1", forecast)?, &["osd.4", "one replica per host", "nacre host add"])?;
+    let mut join = machines.shell("2", "nacre join TOKEN --disk none --plan");
+    says(&fails(&mut join)?, &["no token was used", "nacre host plan"])?;
     for host in ["2", "3", "4"] {
         machines.types("1", "nacre host add")?;
         machines.types(host, "nacre join TOKEN --disk /dev/nvme1n1")?;
@@ -47,8 +51,11 @@ fn the_pages_work_as_typed() -> Result<()> {
     says(&printed, &["least possible", "is reverted"])?;
     wait_settled(&machines, 3)?;
 
+    machines.types("1", "nacre osd set norebalance")?;
     machines.types("1", drain)?;
+    says(&machines.types("1", "nacre osd df; nacre osd unset norebalance")?, &["up,draining"])?;
     wait_for("the drain", TIMEOUT, || machines.types("1", is_empty).map(|_| true))?;
+    says(&machines.types("1", "nacre osd df")?, &["up,drained"])?;
     machines.types("1", own_rule)?;
     says(&machines.types("1", "nacre pool get rbd rule")?, &["disks"])?;
     machines.types("1", &blocks(counts, "").concat())?;

@@ -12,7 +12,9 @@ fn a_replacement_keeps_the_number_and_its_store_grows_past_the_index() -> Result
     site.run("1", "nacre init --disk $a --disk $b")?;
     site.fill("--size 2 --min-size 1")?;
     site.wait_clean()?;
-    site.run("1", "nacre device eject osd.0 --dir h1; nacre osd replace osd.0")?;
+    site.run("1", "nacre device eject osd.0 --dir h1")?;
+    site.refuses("1", "nacre osd replace osd.0", &["only one running replica"])?;
+    site.run("1", "nacre osd replace osd.0 --yes-i-really-mean-it")?;
     // This leaves 447 MiB for data. The test later writes 456.
     says(&site.join("1", "--disk $c --index-size 512M")?, &["osd.0"])?;
     site.new_token()?;

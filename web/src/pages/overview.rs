@@ -7,7 +7,8 @@ use crate::layout::Page;
 use crate::view::View;
 use crate::widgets::{Tone, badge, bar, card, tabs, usage};
 use maud::{Markup, html};
-use nacre_admin::status::{Overview, Severity};
+use nacre_admin::full_status::FullOverview;
+use nacre_admin::status::Severity;
 use std::time::{Duration, Instant};
 
 const RANGES: [(&str, &str, u64); 3] =
@@ -57,7 +58,7 @@ pub async fn page(view: &View<'_>) -> Page {
     }
 }
 
-fn summary(status: &Overview) -> String {
+fn summary(status: &FullOverview) -> String {
     let checks = &status.health.checks;
     let muted = checks.values().filter(|finding| finding.muted).count();
     let state = match (status.health.status, muted) {
@@ -79,7 +80,7 @@ fn tile(page: &str, title: &str, value: &str, unit: &str, detail: Markup) -> Mar
     }
 }
 
-fn tiles(status: &Overview, unresponsive: u64) -> Markup {
+fn tiles(status: &FullOverview, unresponsive: u64) -> Markup {
     let (osds, data) = (&status.osdmap, &status.pgmap);
     let (in_quorum, mons) = (status.quorum_names.len(), status.monmap.num_mons);
     let quorum = match mons.saturating_sub(in_quorum) {

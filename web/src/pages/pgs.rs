@@ -7,8 +7,8 @@ use crate::query::link;
 use crate::view::View;
 use crate::widgets::{PAGE_ROWS, Tone, badge, bar, card, empty, explanation, paged, table};
 use maud::{Markup, html};
+use nacre_admin::full_status::FullOverview;
 use nacre_admin::pg::{self, Ls};
-use nacre_admin::status::Overview;
 use nacre_explain::Question;
 use nacre_types::{OsdId, PgId};
 
@@ -28,7 +28,7 @@ pub fn tone(state: &str) -> Tone {
     }
 }
 
-fn states(status: &Overview) -> Markup {
+fn states(status: &FullOverview) -> Markup {
     let mut states: Vec<_> = status.pgmap.pgs_by_state.iter().collect();
     states.sort_by_key(|state| tone(&state.state_name));
     let rows = states.into_iter().map(|state| {

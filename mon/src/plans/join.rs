@@ -1,0 +1,89 @@
+//! The forecast for new disks: their OSDs boot in a draft that is then dropped.
+
+use super::{forecast, require_level, require_reports, usage};
+use crate::commands::replace::awaits_disk;
+use crate::commands::{Context, Failure, osd};
+use crate::draft::Draft;
+use crate::leader::osd_work;
+use crate::{balancer, failure_domain, placement};
+use nacre_admin::growth::HostPlan;
+use nacre_admin::osd::New;
+use nacre_admin::plan::Forecast;
+use nacre_admin::text::printable;
+use nacre_maps::{Flag, OsdInfo};
+use nacre_types::{Level, OsdId};
+use nacre_wire::messages::OsdBoot;
+use std::ops::RangeInclusive;
+
+/// Each one copies the CRUSH map.
+const DISKS_MAX: usize = 256;
+const DISK_BYTES: RangeInclusive<u64> = 64 << 20..=1 << 50;
+
+pub(crate) fn join(
+    mut draft: Draft<'_>,
+    context: &Context<'_>,
+    asked: &HostPlan,
+) -> Result<Forecast, Failure> {
+    require_level(&draft, "planning a change")?;
+    let disks = asked.names.len().saturating_mul(asked.disk_bytes.len());
+    if !(1..=DISKS_MAX).contains(&disks) {
+        return Err(Failure::invalid(format!("a plan adds 1 to {DISKS_MAX} disks, not {disks}")));
+    }
+    if let Some(bytes) = asked.disk_bytes.iter().find(|bytes| !DISK_BYTES.contains(bytes)) {
+        let text = format!("a disk has 64 MiB to 1 PiB, not {bytes} bytes: give a size such as 4T");
+        return Err(Failure::invalid(text));
+    }
+    require_reports(draft.state, context)?;
+    let mut warnings = Vec::new();
+    for flag in [Flag::NoUp, Flag::NoIn] {
+        if draft.flags().contains(flag) {
+            draft.step.flags = Some(draft.flags().without(flag));
+            warnings.push(format!("new OSDs get no data while {} is set", flag.as_str()));
+        }
+    }
+    for host in &asked.names {
+        for &bytes in &asked.disk_bytes {
+            add_osd(&mut draft, host, &asked.device_class, bytes)?;
+        }
+    }
+    let usage = usage(draft.state, context);
+    for pool in failure_domain::widen_all(&mut draft, context.memory, &usage) {
+        warnings
+            .push(format!("pool '{pool}' then moves to one replica per host, which is included"));
+    }
+    let targets = balancer::plan(&draft, &usage).targets;
+    let mut forecast = forecast::of(&draft, &usage, &targets, context.memory.progress.last_rate())?;
+    forecast.command = format!("new disks on {}", asked.names.join(", "));
+    forecast.warnings.extend(warnings);
+    Ok(forecast)
+}
+
+fn add_osd(draft: &mut Draft<'_>, host: &str, class: &str, bytes: u64) -> Result<(), Failure> {
+    let is_vacant =
+        |info: &OsdInfo| awaits_disk(info) && info.host == host && info.device_class == class;
+    if let Some((OsdId(id), _)) = draft.osds().find(|(_, info)| is_vacant(info)) {
+        return Err(Failure::invalid(format!(
+            "the next disk on {host} replaces that of osd.{id}, and gets its data. Plan further \
+             disks once it has joined"
+        )));
+    }
+    let uuid = format!("planned-{}-{}", draft.epoch().0, draft.step.osds.len());
+    let boot = OsdBoot {
+        osd: osd::new(draft, &New { uuid: uuid.clone(), id: None })?.answer.osdid,
+        address: uuid.clone(),
+        uuid,
+        host: host.into(),
+        device_class: class.into(),
+        capacity_bytes: bytes,
+        version: Level::NEWEST.tag_version(""),
+        ..OsdBoot::default()
+    };
+    // A boot only logs this error.
+    placement::boot(draft, &boot).map_err(|error| {
+        Failure::invalid(format!("cannot add a disk to '{}': {error}", printable(host, 64)))
+    })?;
+    match osd_work::boot(draft, &boot) {
+        osd_work::Booted::Refused(why) => Err(Failure::invalid(why)),
+        _ => Ok(()),
+    }
+}
