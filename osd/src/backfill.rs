@@ -219,8 +219,8 @@ impl Pg {
             let next = window.next_to_push(idle, |object| self.pipeline.is_written(object));
             let Some(object) = next else { break };
             let size = ctx.map.pool(self.id.pool).map_or(0, |pool| pool.size as usize);
-            // Reservations are not preempted, and a PG that waits for one may be degraded.
-            let is_urgent = self.members.acting.len() < size || ctx.shared.has_local_waiters();
+            // Reservations are not preempted, so this PG must finish for a degraded one to start.
+            let is_urgent = self.members.acting.len() < size || ctx.shared.has_degraded_waiters();
             let may_start = match is_urgent {
                 true => ctx.shared.throttle.may_start_object(ctx.now, self.id),
                 false => ctx.shared.throttle.may_rebalance_object(ctx.now, self.id),

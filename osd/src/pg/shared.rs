@@ -29,6 +29,8 @@ pub struct OsdShared {
     local: BTreeSet<PgId>,
     /// By priority, then first come.
     local_waiting: BTreeSet<(Reverse<u32>, u64, PgId)>,
+    /// The PGs that have or want a slot only to move: they have all their replicas.
+    rebalancing: BTreeSet<PgId>,
     arrivals: u64,
     remote: BTreeMap<PgId, Instant>,
     remote_waiting: Vec<Claim>,
@@ -57,6 +59,7 @@ impl OsdShared {
             pgs_max: tunables.recovery_pgs_max,
             local: BTreeSet::new(),
             local_waiting: BTreeSet::new(),
+            rebalancing: BTreeSet::new(),
             arrivals: 0,
             remote: BTreeMap::new(),
             remote_waiting: Vec::new(),
@@ -99,14 +102,23 @@ impl OsdShared {
     #[must_use]
     pub fn release_local(&mut self, pg: PgId) -> Vec<PgId> {
         self.local.remove(&pg);
+        self.rebalancing.remove(&pg);
         self.local_waiting.retain(|&(_, _, waiting)| waiting != pg);
         self.throttle.forget(pg);
         self.grant_local()
     }
 
-    /// Whether a PG waits for a slot of this OSD's own.
-    pub(crate) fn has_local_waiters(&self) -> bool {
-        !self.local_waiting.is_empty()
+    /// Notes whether a PG that requests a slot has all its replicas, until it releases the slot.
+    pub(crate) fn set_rebalancing(&mut self, pg: PgId, is_rebalancing: bool) {
+        match is_rebalancing {
+            true => self.rebalancing.insert(pg),
+            false => self.rebalancing.remove(&pg),
+        };
+    }
+
+    /// Whether a PG that lacks redundancy waits for a slot of this OSD's own.
+    pub(crate) fn has_degraded_waiters(&self) -> bool {
+        self.local_waiting.iter().any(|(_, _, pg)| !self.rebalancing.contains(pg))
     }
 
     fn grant_local(&mut self) -> Vec<PgId> {
@@ -225,6 +237,18 @@ mod tests {
         assert_eq!(shared.release_remote(now, pg(2)), [claim(7)]);
         let later = now + REMOTE_SLOT_LIFE;
         assert!(shared.request_remote(later, claim(8)), "what was not renewed has expired");
+    }
+
+    #[test]
+    fn only_a_waiter_that_lacks_redundancy_is_urgent() {
+        let mut shared = OsdShared::new(&Tunables::default());
+        assert!((0..3).all(|seed| shared.request_local(pg(seed), 1)));
+        shared.set_rebalancing(pg(3), true);
+        assert!(!shared.request_local(pg(3), 1) && !shared.has_degraded_waiters());
+        shared.forget(pg(3));
+        assert!(!shared.request_local(pg(3), 1) && shared.has_degraded_waiters());
+        assert_eq!(shared.release_local(pg(0)), [pg(3)]);
+        assert!(!shared.has_degraded_waiters());
     }
 
     #[test]

@@ -154,6 +154,8 @@ impl Pg {
         let of_pool =
             ctx.map.pool(self.id.pool).and_then(|pool| pool.options.get("recovery_priority"));
         let of_pool = of_pool.and_then(|text| text.parse().ok()).unwrap_or(0_i32).clamp(-10, 10);
+        let size = ctx.map.pool(self.id.pool).map_or(0, |pool| pool.size as usize);
+        ctx.shared.set_rebalancing(self.id, backfill && self.members.acting.len() >= size);
         gate.set_own(
             ctx.shared.request_local(self.id, u32::saturating_add_signed(priority * 32, of_pool)),
         );
