@@ -9,6 +9,7 @@
 
 mod density;
 mod goals;
+mod memo;
 mod model;
 pub(crate) mod offline;
 mod planner;
@@ -22,12 +23,13 @@ pub(crate) mod status;
 #[cfg(test)]
 mod tests;
 mod trigger;
+mod trim;
 mod usage;
 pub(crate) mod user_upmaps;
 
 pub(crate) use density::Densities;
-pub(crate) use planner::plan;
-pub(crate) use records::{Drain, Hold, UserUpmap};
+pub(crate) use memo::{LastPlan, plan};
+pub(crate) use records::{Drain, Hold, Off, UserUpmap};
 pub(crate) use usage::Usage;
 
 use crate::draft::Draft;
@@ -63,9 +65,10 @@ pub(crate) fn targets(state: &Service) -> BTreeMap<PgId, Vec<OsdId>> {
 /// Makes a draft's required moves without any statistics.
 pub(crate) fn repair(draft: &mut Draft<'_>) {
     let memory = Memory::new(Instant::ZERO);
-    if Trigger::of(draft).is_some() {
+    if let Some(trigger) = Trigger::of(draft) {
         records::follow_map(draft);
-        plan(draft, &Usage::new(&draft.state.osdmap, &memory, Instant::ZERO)).write(draft);
+        let usage = Usage::new(&draft.state.osdmap, &memory, Instant::ZERO);
+        planner::plan_for(draft, &usage, trigger).write(draft);
     }
 }
 
@@ -82,7 +85,27 @@ fn setting(state: &Service, name: &str) -> u64 {
     mon_number(&state.config, &EntityName::Mon(String::new()), name)
 }
 
+/// Planning that a draft needs. It can take seconds.
+pub(crate) enum Task {
+    Change,
+    Review,
+}
+
+impl Task {
+    pub fn run(self, draft: &mut Draft<'_>, memory: &Memory, now: Instant) {
+        let usage = Usage::new(&draft.state.osdmap, memory, now);
+        match self {
+            Task::Change => {
+                plan(draft, &usage).write(draft);
+                release::start_moves(draft, &usage);
+            }
+            Task::Review => review(draft, &usage),
+        }
+    }
+}
+
 /// The balancer's timers during one leadership.
+#[derive(Clone)]
 pub(crate) struct Balancer {
     /// When it last planned or started a move.
     active_at: Instant,
@@ -96,12 +119,26 @@ impl Balancer {
 
     /// Completes a draft, after all its other changes. `is_tick`: periodic work is due.
     pub fn run(&mut self, draft: &mut Draft<'_>, memory: &mut Memory, now: Instant, is_tick: bool) {
+        if let Some(task) = self.prepare(draft, memory, now, is_tick) {
+            task.run(draft, memory, now);
+        }
+    }
+
+    /// The part of [`Self::run`] that needs no plan. Returns the rest.
+    pub fn prepare(
+        &mut self,
+        draft: &mut Draft<'_>,
+        memory: &mut Memory,
+        now: Instant,
+        is_tick: bool,
+    ) -> Option<Task> {
         if draft.flags().level() == Level::FIRST {
-            return;
+            return None;
         }
         let state = draft.state;
         if state.osdmap.level() == Level::FIRST {
-            return user_upmaps::adopt(draft);
+            user_upmaps::adopt(draft);
+            return None;
         }
         records::follow_map(draft);
         // Not beside a change, which must move what was predicted for it.
@@ -112,18 +149,17 @@ impl Balancer {
         let memory = &*memory;
         let usage = || Usage::new(&state.osdmap, memory, now);
         if Trigger::of(draft).is_some() {
-            let usage = usage();
-            plan(draft, &usage).write(draft);
-            release::start_moves(draft, &usage);
             self.active_at = now;
+            return Some(Task::Change);
         } else if is_tick && !trigger::splits(draft) {
             if queued(state).next().is_some() && release::start_moves(draft, &usage()) > 0 {
                 self.active_at = now;
             } else if self.is_review_due(state, now) {
                 self.active_at = now;
-                review(draft, &usage());
+                return Some(Task::Review);
             }
         }
+        None
     }
 
     fn is_review_due(&self, state: &Service, now: Instant) -> bool {

@@ -6,6 +6,9 @@ mod catalogue;
 mod movement;
 mod support;
 
+pub(crate) use movement::PlacementChanges;
+
+use crate::balancer::LastPlan;
 use crate::service::catalogue::{Catalogue, CatalogueChange};
 use crate::service::movement::MovementChange;
 use crate::service::support::SupportChange;
@@ -22,9 +25,12 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Longest line of the cluster log, in bytes.
 const LOG_LINE_BYTES_MAX: usize = 2_000;
 
+pub(crate) type Draft<'a> = DraftOn<&'a Service>;
+
+/// `S` is `()` while the changes pass between threads.
 #[derive(Clone)]
-pub(crate) struct Draft<'a> {
-    pub state: &'a Service,
+pub(crate) struct DraftOn<S> {
+    pub state: S,
     pub at_ms: u64,
     pub step: Incremental,
     auth: BTreeMap<EntityName, Option<AuthEntry>>,
@@ -46,6 +52,34 @@ pub(crate) struct Draft<'a> {
     /// The issue number from which the certificates of an entity that is created now are valid.
     pub issue_number: u64,
     first_issues: BTreeMap<EntityName, u64>,
+    pub last_plan: LastPlan,
+}
+
+impl<S> DraftOn<S> {
+    /// The same changes, over another copy of the same state.
+    pub fn on<T>(self, state: T) -> DraftOn<T> {
+        DraftOn {
+            state,
+            at_ms: self.at_ms,
+            step: self.step,
+            auth: self.auth,
+            config: self.config,
+            tokens: self.tokens,
+            log: self.log,
+            support: self.support,
+            movement: self.movement,
+            targets: self.targets,
+            catalogue_changes: self.catalogue_changes,
+            catalogue: self.catalogue,
+            monmap: self.monmap,
+            fsmap: self.fsmap,
+            change: self.change,
+            answers: self.answers,
+            issue_number: self.issue_number,
+            first_issues: self.first_issues,
+            last_plan: self.last_plan,
+        }
+    }
 }
 
 /// How far a draft had come, to take back what a failing command changed.
@@ -87,6 +121,7 @@ impl<'a> Draft<'a> {
             answers: Vec::new(),
             issue_number: state.issue_number(),
             first_issues: BTreeMap::new(),
+            last_plan: LastPlan::default(),
         }
     }
 

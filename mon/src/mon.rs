@@ -24,7 +24,7 @@ use crate::error::OpenError;
 use crate::event::{MonEffect, MonEvent, Write};
 use crate::explain::Signs;
 use crate::forward::Forward;
-use crate::leader::{Frame, Leader, Origin};
+use crate::leader::{Background, Frame, Leader, Origin, PlanningJob};
 use crate::quorum::{self, Quorum};
 use crate::records::{self, Identity};
 use crate::service::{Service, Unreadable};
@@ -61,6 +61,7 @@ pub struct Mon {
     service: Service,
     quorum: Quorum,
     leader: Option<Leader>,
+    background: Option<Background>,
     sessions: Sessions,
     forward: Forward,
     checkpoints: Checkpoints,
@@ -132,6 +133,7 @@ impl Mon {
             service,
             quorum,
             leader: None,
+            background: None,
             sessions: Sessions::default(),
             forward: Forward::default(),
             checkpoints: Checkpoints::default(),
@@ -199,6 +201,19 @@ impl Mon {
     /// Sets what the monitor reports of its machine.
     pub fn set_host_state(&mut self, host: HostState) {
         self.host = Some(host);
+    }
+
+    /// With `pgs_min` PGs or more, the monitor gives its planning to `spawn`, and takes the result
+    /// at a later tick. Otherwise it plans within a step.
+    pub fn plan_in_background(
+        &mut self,
+        pgs_min: u64,
+        spawn: impl Fn(PlanningJob) + Send + Sync + 'static,
+    ) {
+        self.background = Some(Background { pgs_min, spawn: Arc::new(spawn) });
+        if let Some(leader) = &mut self.leader {
+            leader.background.clone_from(&self.background);
+        }
     }
 
     /// The fsmap as this monitor has applied it.
@@ -325,6 +340,9 @@ impl Mon {
             if let Some(learner) = self.quorum.next_voter() {
                 leader.promote(now, learner);
             }
+        }
+        if let Some((origin, reply)) = self.leader.as_mut().and_then(Leader::poll_jobs) {
+            self.answer(origin, reply, out);
         }
         self.retry_reads(now);
         self.expire_commands(now, out);
@@ -484,6 +502,7 @@ impl Mon {
         let leads = self.quorum.leads_with_committed_term();
         if leads && self.leader.is_none() {
             let mut leader = Leader::new(now, self.quorum.term(), self.quorum.id());
+            leader.background.clone_from(&self.background);
             leader.memory.follow(now, &self.service);
             leader.log(
                 now,

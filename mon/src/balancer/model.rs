@@ -41,6 +41,18 @@ pub(super) struct Pg {
     pub is_blocked: bool,
 }
 
+impl Pg {
+    /// The planned members that need a copy.
+    pub fn joining(&self) -> impl Iterator<Item = OsdId> + Clone {
+        self.members.iter().copied().filter(|osd| !self.holders.contains(osd))
+    }
+
+    /// The OSDs that have a copy and are no planned members.
+    pub fn leaving(&self) -> impl Iterator<Item = OsdId> + Clone {
+        self.holders.iter().copied().filter(|osd| !self.members.contains(osd))
+    }
+}
+
 #[derive(Clone, Default)]
 pub(super) struct Osd {
     pub is_up: bool,

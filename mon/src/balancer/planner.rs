@@ -18,11 +18,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A pool that fills less of its OSDs is spread by PG count: its bytes say little about its future.
 const COUNTED_BELOW: f64 = 0.001;
 
-/// What the leader will do about a draft.
-pub(crate) fn plan(draft: &Draft<'_>, usage: &Usage<'_>) -> Outcome {
-    plan_for(draft, usage, Trigger::of(draft).unwrap_or(Trigger::Local))
-}
-
 pub(super) fn plan_for(draft: &Draft<'_>, usage: &Usage<'_>, trigger: Trigger) -> Outcome {
     let Ok(next) = draft.state.osdmap.apply(&draft.step) else { return Outcome::default() };
     Planner::new(draft, usage, &next, trigger).run()
@@ -55,6 +50,8 @@ struct Planner<'a> {
     draining: BTreeSet<OsdId>,
     /// The OSDs whose share has changed. They get it even if the balancer is off.
     reweighted: BTreeSet<OsdId>,
+    /// The OSDs that queued moves of an earlier change fill, and those that they empty.
+    unfinished: [BTreeSet<OsdId>; 2],
     /// Whether existing PGs may move for balance.
     spreads: bool,
     is_on: bool,
@@ -97,6 +94,7 @@ impl<'a> Planner<'a> {
             rules,
             rule_of,
             reweighted,
+            unfinished: outcome::unfinished(draft),
             draining: draft.records::<Drain>().into_keys().map(osd).collect(),
             spreads: may_spread && usage.is_complete() && !trigger::splits(draft),
             is_on: draft.record::<Off>(0).is_none(),
@@ -121,6 +119,12 @@ impl<'a> Planner<'a> {
             model.spread(if by_bytes { tolerance / 3.0 } else { tolerance }, Scope::Free);
             if self.spreads && self.is_on {
                 model.spread(tolerance, Scope::All);
+                // Not for uneven growth, which goes on: it leaves OSDs near the tolerance.
+                if by_bytes && (self.trigger == Trigger::Layout || !self.reweighted.is_empty()) {
+                    model.trim(tolerance);
+                    // An OSD that no move could help may have one now. A review would find it.
+                    model.spread(tolerance, Scope::All);
+                }
             } else if self.spreads && !self.reweighted.is_empty() {
                 model.spread(tolerance, Scope::Around(&self.reweighted));
             }
@@ -271,6 +275,12 @@ impl<'a> Planner<'a> {
     /// Starts from the PG's target, if it has one that this plan does not compute again.
     fn resume(&self, pg: &mut Pg) {
         let given = self.draft.targets.as_ref().and_then(|targets| targets.get(&pg.id)).cloned();
+        // Beside a required move, it would skip the queue's check for scrub errors.
+        let rule = &self.rules[pg.rule];
+        let is_risky = || {
+            self.usage.stat(pg.id).is_some_and(|stat| stat.scrub_errors > 0)
+                && (pg.present.len() != rule.width || !rule.allows(&pg.present))
+        };
         let is_kept = |queued: &Move| {
             let is_needed = match queued.reason() {
                 Reason::Drain => {
@@ -278,7 +288,7 @@ impl<'a> Planner<'a> {
                 }
                 Reason::Change | Reason::Balance => !(self.spreads && self.is_on),
             };
-            is_needed && !pg.is_urgent && self.rules[pg.rule].allows(&queued.target())
+            is_needed && !pg.is_urgent && !is_risky() && rule.allows(&queued.target())
         };
         let queued = || Some(self.draft.record::<Move>(pg.id.as_u64()).filter(is_kept)?.target());
         if let Some(target) = given.or_else(queued) {

@@ -103,7 +103,7 @@ impl Model<'_> {
             && self.rules.iter().any(|rule| rule.leaf(osd).and(rule.leaf(other)).is_some())
     }
 
-    fn takes_part(&self, osd: OsdId) -> bool {
+    pub fn takes_part(&self, osd: OsdId) -> bool {
         self.osd(osd).is_up && !self.osd(osd).is_draining
     }
 

@@ -1,15 +1,27 @@
 //! The records about data movement as a draft leaves them.
 
 use super::Draft;
-use crate::service::movement::Record;
+use crate::service::movement::{Record, Table};
 use bytes::Bytes;
-use nacre_types::Level;
+use nacre_maps::Incremental;
+use nacre_types::{Level, OsdId, PgId};
 use std::collections::BTreeMap;
 
 /// By table and key. `None` removes.
 pub(super) type Changes = BTreeMap<(u32, u64), Option<Bytes>>;
 
+/// The parts of a draft that the planner reads.
+#[derive(PartialEq)]
+pub(crate) struct PlacementChanges(Incremental, Changes, Option<BTreeMap<PgId, Vec<OsdId>>>);
+
 impl Draft<'_> {
+    pub fn placement_changes(&self) -> PlacementChanges {
+        let history = [Table::PlanEntries, Table::Proposals, Table::Undos].map(|one| one as u32);
+        let mut records = self.movement.clone();
+        records.retain(|(table, _), _| !history.contains(table));
+        PlacementChanges(self.step.clone(), records, self.targets.clone())
+    }
+
     pub fn record<R: Record>(&self, key: u64) -> Option<R> {
         match self.movement.get(&(R::TABLE as u32, key)) {
             Some(changed) => R::decode(changed.as_deref()?).ok(),

@@ -24,7 +24,7 @@ struct Report {
 
 /// Reports by whom they are about and from. Bounded by OSDs squared; in practice by heartbeat
 /// peers.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Reports {
     about: BTreeMap<OsdId, BTreeMap<OsdId, Report>>,
 }

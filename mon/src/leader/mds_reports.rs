@@ -17,7 +17,7 @@ const ITEMS_MAX: usize = 100;
 const ITEM_BYTES_MAX: usize = 2_000;
 
 /// The newest report of each server in the fsmap, by its name.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct MdsReports(BTreeMap<String, (Instant, Report)>);
 
 impl MdsReports {

@@ -58,6 +58,7 @@ struct Load {
 }
 
 /// What one leadership knows of the metadata servers.
+#[derive(Clone)]
 pub(crate) struct Servers {
     /// When this leadership began.
     leads: Instant,

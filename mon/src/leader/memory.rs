@@ -97,6 +97,7 @@ impl Io {
     }
 }
 
+#[derive(Clone)]
 pub(crate) struct Memory {
     /// When this leadership began.
     pub since: Instant,

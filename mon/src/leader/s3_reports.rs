@@ -14,7 +14,7 @@ const VALID_FOR: Duration = Duration::from_secs(20);
 const ITEMS_MAX: usize = 20;
 const ITEM_BYTES_MAX: usize = 500;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct S3Reports {
     /// By pool. All its gateways report the same state of garbage collection.
     pools: BTreeMap<String, (Instant, Report)>,

@@ -91,7 +91,6 @@ impl Mon {
         if let (Ok(()), Question::S3Report(report)) = (&permitted, &read.question) {
             leader.memory.s3_reports.receive(now, &self.service.osdmap, report);
         }
-        let Some(leader) = &self.leader else { return };
         let frame = Frame {
             now,
             wall_ms: self.wall_ms(now),
@@ -99,6 +98,14 @@ impl Mon {
             version: &self.config.version,
             me: &self.me,
         };
+        let Some(leader) = &mut self.leader else { return };
+        if permitted.is_ok() && leader.is_long_read(&self.service, &read) {
+            let origin = read.origin.clone();
+            if let Err(failure) = leader.start_read(&self.service, &frame, read) {
+                self.answer(origin, reply_of(Err(failure)), out);
+            }
+            return;
+        }
         let context = frame.context(&leader.memory, &read.entity, None);
         let result =
             permitted.and_then(|()| commands::look(&self.service, &context, &read.question));

@@ -19,7 +19,7 @@ pub(super) struct Settings {
     #[prost(btree_map = "uint32, message", tag = "3")]
     pub pools: BTreeMap<u32, PoolSettings>,
     #[prost(bool, tag = "4")]
-    is_balancing: bool,
+    pub is_balancing: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -81,7 +81,7 @@ impl Settings {
         });
         // An edited map reaches the state as text, so only its text is sure to stay the same.
         let crush_hash = fnv1a64(draft.crush().to_text().as_bytes());
-        let is_balancing = balancer::status::is_on(draft.state);
+        let is_balancing = draft.record::<balancer::Off>(0).is_none();
         Settings { crush_hash, osds: osds.collect(), pools: pools.collect(), is_balancing }
     }
 

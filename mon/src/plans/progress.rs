@@ -20,7 +20,7 @@ const MEASURED_TIME_MIN: Duration = Duration::from_secs(10);
 const MEASURED_BYTES_MIN: u64 = 256 << 20;
 
 /// What one leader has seen of the present movement.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Tracker {
     /// Bytes by PG at the last sample.
     left: BTreeMap<PgId, u64>,

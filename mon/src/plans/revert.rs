@@ -43,6 +43,9 @@ pub(crate) fn revert(
     };
     let undo = undo_of(draft, id, &entry).map_err(refused)?;
     restore_osds(draft, &undo);
+    if undo.after.is_balancing && !undo.before.is_balancing {
+        balancer::status::switch(draft, false);
+    }
     restore_rules(draft, context, &undo).map_err(refused)?;
     let wanted = restore_pgs(draft, &undo);
     draft.targets = Some(wanted).filter(|_| !mutant!(RevertReplans));

@@ -22,6 +22,8 @@ use std::time::Duration;
 
 /// How long a machine that joins waits for the monitors.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(8);
+/// With fewer PGs, a plan takes less time than the wait for the tick that collects it.
+const BACKGROUND_PGS_MIN: u64 = 2048;
 
 pub fn run(dir: &Path) -> anyhow::Result<()> {
     anyhow::ensure!(
@@ -56,6 +58,7 @@ async fn serve(
     let config = MonConfig::new(&name, &credentials.fsid, random_u64());
     let mut machine = Mon::open(config, records, clock.now())
         .with_context(|| format!("mon.{name} in {} cannot start", dir.display()))?;
+    machine.plan_in_background(BACKGROUND_PGS_MIN, |job| drop(std::thread::spawn(job)));
     let listed = credentials.monitors.iter().map(|mon| (mon.name.clone(), mon.address.clone()));
     let listed: BTreeMap<String, String> = listed.collect();
     // Only both files together move a monitor: behind NAT it listens on another address.

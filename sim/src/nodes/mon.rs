@@ -58,10 +58,15 @@ impl MonNode {
         latency_mean: Duration,
         mut rng: Rng,
     ) -> Option<MonNode> {
-        let mon = match Mon::open(MonConfig { seed: rng.next_u64(), ..config }, disk.scan(), now) {
+        let seed = rng.next_u64();
+        let mut mon = match Mon::open(MonConfig { seed, ..config }, disk.scan(), now) {
             Err(OpenError::Removed) => return None,
             mon => mon.expect("what a monitor wrote, a monitor opens"),
         };
+        if seed.is_multiple_of(4) {
+            // As in a large cluster, other events come between a plan and its proposal.
+            mon.plan_in_background(0, |job| job());
+        }
         Some(MonNode {
             mon,
             disk,

@@ -3,14 +3,14 @@
 use super::Planner;
 use crate::balancer::model::{Freedom, Model, Pg};
 use crate::balancer::records::{self, Displaced, Hold, Move, Reason, Reweighted};
-use crate::balancer::release::set_upmap;
+use crate::balancer::release::{set_upmap, without};
 use crate::balancer::trigger::Trigger;
 use crate::draft::Draft;
 use crate::service::movement::Record;
 use nacre_types::{OsdId, PgId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Outcome {
     /// The final members of every PG.
     pub targets: BTreeMap<PgId, Vec<OsdId>>,
@@ -40,6 +40,19 @@ impl Outcome {
 fn replace<R: Record>(draft: &mut Draft<'_>, table: BTreeMap<u64, R>) {
     records::retain::<R>(draft, |_, key, _| table.contains_key(&key));
     table.into_iter().for_each(|(key, record)| draft.set_record(key, Some(record)));
+}
+
+/// The destinations and the sources of the queued moves that a change has asked for.
+pub(super) fn unfinished(draft: &Draft<'_>) -> [BTreeSet<OsdId>; 2] {
+    let [mut filled, mut emptied] = [BTreeSet::new(), BTreeSet::new()];
+    for (key, queued) in draft.records::<Move>() {
+        if queued.reason() == Reason::Change {
+            let members = draft.state.osdmap.pg_members(PgId::from_u64(key));
+            filled.extend(without(&queued.target(), members));
+            emptied.extend(without(members, &queued.target()));
+        }
+    }
+    [filled, emptied]
 }
 
 impl Planner<'_> {
@@ -92,6 +105,13 @@ impl Planner<'_> {
         }
         let mut osds = pg.present.iter().chain(&pg.members);
         if self.trigger == Trigger::Restore || osds.any(|osd| self.reweighted.contains(osd)) {
+            return Reason::Change;
+        }
+        // A new plan may choose other PGs for the same change.
+        let [filled, emptied] = &self.unfinished;
+        if without(&pg.members, &pg.present).iter().any(|osd| filled.contains(osd))
+            || without(&pg.present, &pg.members).iter().any(|osd| emptied.contains(osd))
+        {
             return Reason::Change;
         }
         let old = self.draft.record::<Move>(pg.id.as_u64());

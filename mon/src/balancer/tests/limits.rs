@@ -128,3 +128,34 @@ fn a_pg_with_scrub_errors_is_not_planned_for_balance() {
     cluster.converge();
     cluster.assert_even(0..11);
 }
+
+#[test]
+fn a_required_move_of_a_pg_with_scrub_errors_keeps_its_other_replicas() {
+    for is_on in [true, false] {
+        let mut cluster = Cluster::standard();
+        cluster.mon.change(|map, step| step.flags = Some(map.flags().with(Flag::NoRebalance)));
+        cluster.switch(is_on);
+        (5..8).for_each(|host| cluster.add_disks("default", host, "hdd", &[4]));
+        let (before, count) = (cluster.placement(), cluster.pgs_on(0).len());
+        cluster.mon.memory.pgs.values_mut().for_each(|report| report.stat.scrub_errors = 1);
+        cluster.set_weight(0, 0);
+        assert_eq!(cluster.gained_since(&before).len(), count);
+    }
+}
+
+#[test]
+fn a_change_that_was_planned_again_is_completed_with_the_balancer_off() {
+    let mut cluster = Cluster::standard();
+    cluster.add_disks("default", 5, "hdd", &[1]);
+    for (pg, bytes) in &mut cluster.bytes {
+        *bytes += u64::from(pg.seed % 3) * GIB / 2;
+    }
+    cluster.report();
+    let planned = targets(&cluster.mon.state);
+    cluster.add_rule("default", "osd", None);
+    assert!(targets(&cluster.mon.state) != planned);
+    cluster.switch(false);
+    cluster.converge();
+    let mean = (0..11).map(|osd| cluster.bytes_on(osd)).sum::<f64>() / 11.0;
+    assert!(cluster.bytes_on(10) >= 0.97 * mean);
+}

@@ -25,7 +25,7 @@ const PEAK_ROUNDS: usize = 4;
 const DEVICES_MIN: usize = 3;
 pub(super) const FRESH_FOR: Duration = Duration::from_secs(5);
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Device {
     /// Newest first.
     recent: [Latencies; PEAK_ROUNDS],
@@ -36,6 +36,7 @@ struct Device {
 }
 
 /// A device that counts as slow.
+#[derive(Clone)]
 pub(super) struct Suspect {
     pub osd: OsdId,
     pub finding: String,
@@ -97,7 +98,7 @@ impl<'a> Baseline<'a> {
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Detector {
     devices: BTreeMap<OsdId, Device>,
 }
