@@ -54,7 +54,7 @@ fn transitions<'a>(
     targets.iter().map(transition).collect()
 }
 
-fn copied(pgs: &[Transition<'_>]) -> u64 {
+pub(super) fn copied(pgs: &[Transition<'_>]) -> u64 {
     pgs.iter().flat_map(|pg| pg.joining().map(|_| pg.bytes)).fold(0, u64::saturating_add)
 }
 
