@@ -11,6 +11,10 @@ use bytes::Bytes;
 use nacre_types::checksum::{BLOCK, BLOCK_U64};
 use nacre_types::mutant;
 
+/// With more index changes in memory, commits wait until a checkpoint takes them. Otherwise a slow
+/// index would let them grow to the size of the journal, and a checkpoint copies them twice.
+const SETTLED_BYTES_LIMIT: usize = 32 << 20;
+
 impl InFlight {
     /// The payload's block number `index`, where the disk returned it.
     fn payload_block(&self, index: usize) -> Option<Bytes> {
@@ -38,10 +42,12 @@ impl<K: Kv> Store<K> {
             return false;
         }
         let bytes = front.record_bytes();
+        let settled_max = SETTLED_BYTES_LIMIT.max(self.config.settled_bytes_max);
         // Otherwise back-pressure: `maintain` has started what frees room.
         bytes > self.journal.ring.bytes
             || bytes <= self.journal.room()
                 && self.deferred.kept_bytes() <= self.config.deferred_bytes_max
+                && self.overlay.settled.bytes() <= settled_max
     }
 
     /// Writes the oldest record that waits, if it can begin.

@@ -69,10 +69,10 @@ impl Default for StoreConfig {
             writeback_in_flight_max: 64,
             deferred_bytes_max: 96 << 20,
             record_bytes_max: 4 << 20,
-            settled_bytes_max: 32 << 20,
+            settled_bytes_max: 24 << 20,
             discard: true,
             discard_bytes_min: 64 << 10,
-            cache_objects: 32 << 10,
+            cache_objects: 16 << 10,
             cache_shards: 64 << 10,
             cache_references: 16 << 10,
         }

@@ -19,6 +19,7 @@ struct Bench {
     kv: SimKv,
     store: Store<SimKv>,
     committed: u64,
+    is_index_stalled: bool,
 }
 
 impl Bench {
@@ -31,7 +32,7 @@ impl Bench {
         let mut kv = SimKv::new(1);
         format(&mut disk, &mut kv, options(journal_bytes)).unwrap();
         let store = Store::mount(&mut disk, kv.clone(), config).unwrap();
-        Bench { disk, kv, store, committed: 0 }
+        Bench { disk, kv, store, committed: 0, is_index_stalled: false }
     }
 
     /// Carries out everything under way, in order.
@@ -44,7 +45,9 @@ impl Bench {
                 assert!(!matches!(event, StoreEvent::Failed(_)), "{event:?}");
                 self.committed += u64::from(matches!(event, StoreEvent::Committed { .. }));
             }
-            if let Some((token, result)) = self.kv.complete_flush() {
+            if !self.is_index_stalled
+                && let Some((token, result)) = self.kv.complete_flush()
+            {
                 self.store.kv_flushed(token, result);
             } else if let Some(token) = self.disk.completable().first().copied() {
                 let done = self.disk.complete(token).unwrap();
@@ -65,6 +68,22 @@ fn overwrite(id: &ObjectId, block: u64, data: Data, seq: u64) -> Transaction {
     t.meta_set(format!("log.{seq:016x}"), vec![1; 120]);
     t.meta_set("info", vec![2; 200]);
     t
+}
+
+#[test]
+fn a_stalled_index_holds_up_commits_before_their_changes_fill_the_memory() {
+    let mut bench = Bench::new(128 << 20);
+    bench.is_index_stalled = true;
+    for mib in 0..60 {
+        let mut t = Transaction::new(PG);
+        (0..32).for_each(|n| t.meta_set(format!("{mib}.{n}"), vec![1; 32 << 10]));
+        bench.store.submit(mib, t);
+        bench.run();
+    }
+    assert_eq!(bench.committed, 24 + 32, "one checkpoint, and the limit for the next");
+    bench.is_index_stalled = false;
+    bench.run();
+    assert_eq!(bench.committed, 60);
 }
 
 #[test]
