@@ -65,7 +65,8 @@ pub struct Trimmed {
 pub struct PgLog {
     tail: EVersion,
     head: EVersion,
-    entries: VecDeque<Entry>,
+    /// Boxed: a ring buffer keeps all of its capacity resident, up to that of its longest log.
+    entries: VecDeque<Box<Entry>>,
     /// Ascending versions, all at or below `tail`.
     dups: VecDeque<Dup>,
     /// Records that were found at or below the tail and are not kept: the next trim names them too.
@@ -108,12 +109,12 @@ impl PgLog {
 
     /// Oldest first.
     pub fn entries(&self) -> impl DoubleEndedIterator<Item = &Entry> + ExactSizeIterator {
-        self.entries.iter()
+        self.entries.iter().map(Box::as_ref)
     }
 
     /// The newest entry; `None` if there are no entries.
     pub fn last(&self) -> Option<&Entry> {
-        self.entries.back()
+        self.entries().next_back()
     }
 
     /// Adds an entry and remembers its request. Panics unless its version is past the head.
@@ -127,7 +128,7 @@ impl PgLog {
         self.head = entry.version;
         self.reverts += usize::from(entry.is_revert());
         self.remember(entry.request, entry.version);
-        self.entries.push_back(entry);
+        self.entries.push_back(Box::new(entry));
     }
 
     fn remember(&mut self, request: RequestId, version: EVersion) {
@@ -203,7 +204,7 @@ impl PgLog {
             return None;
         }
         let first = self.entries.partition_point(|entry| entry.version <= version);
-        Some(self.entries.range(first..))
+        Some(self.entries.range(first..).map(Box::as_ref))
     }
 
     /// The versions of all entries, newest first, then the tail: the points of history this log
@@ -234,7 +235,7 @@ impl PgLog {
     /// beyond `limit` (what all members have committed). `None` if there is not enough to trim, or
     /// a revert is under way: what it undoes must be there should it be discarded.
     pub fn trim_target(&self, keep: usize, batch: usize, limit: EVersion) -> Option<EVersion> {
-        let under_way = || self.entries.iter().rev().take_while(|entry| entry.version > limit);
+        let under_way = || self.entries().rev().take_while(|entry| entry.version > limit);
         if self.reverts > 0 && under_way().any(Entry::is_revert) {
             return None;
         }
@@ -255,7 +256,7 @@ impl PgLog {
             if undone || mutant!(DupsDroppedAtTrim) {
                 self.forget(entry.request, entry.version);
             }
-            let Entry { version, request, code, answer, answered_below, unanswered, .. } = entry;
+            let Entry { version, request, code, answer, answered_below, unanswered, .. } = *entry;
             self.requests.settle(request, answered_below, &unanswered);
             self.dups.push_back(Dup { version, request, code, answer, answered_below, unanswered });
         }
@@ -300,7 +301,7 @@ impl PgLog {
     pub(crate) fn void_foreign(&mut self, pg: PgId, pg_num: u32) {
         for entry in self.entries.iter_mut().filter(|entry| entry.object.pg(pg_num) != pg) {
             self.reverts -= usize::from(entry.is_revert());
-            *entry = Entry {
+            **entry = Entry {
                 answered_below: entry.answered_below,
                 unanswered: std::mem::take(&mut entry.unanswered),
                 ..Entry::answer(&entry.object, entry.version, entry.request)
@@ -320,7 +321,7 @@ impl PgLog {
         while let Some(entry) = self.entries.pop_back_if(|entry| entry.version > version) {
             self.reverts -= usize::from(entry.is_revert());
             self.forget(entry.request, entry.version);
-            undone.push(entry);
+            undone.push(*entry);
         }
         self.head = self.entries.back().map_or(self.tail, |entry| entry.version);
         undone
@@ -334,14 +335,14 @@ impl PgLog {
         }
         while self.dups.pop_back_if(|dup| dup.version > other.tail).is_some() {}
         let older: Vec<Entry> =
-            other.entries.iter().take_while(|entry| entry.version <= self.tail).cloned().collect();
+            other.entries().take_while(|entry| entry.version <= self.tail).cloned().collect();
         let count = older.len();
         for entry in older.into_iter().rev() {
             if self.requests.get(entry.request).is_none() {
                 self.remember(entry.request, entry.version);
             }
             self.reverts += usize::from(entry.is_revert());
-            self.entries.push_front(entry);
+            self.entries.push_front(Box::new(entry));
         }
         self.tail = other.tail;
         self.unkept.retain(|version| *version <= other.tail);
@@ -354,7 +355,7 @@ impl PgLog {
         let tail = since.map_or(self.tail, |since| self.point_at(since));
         let dups =
             self.dups.iter().filter(|_| since.is_none() && !mutant!(DupsNotSent)).map(Dup::encode);
-        let entries = self.entries.iter().filter(|entry| entry.version > tail).map(Entry::encode);
+        let entries = self.entries().filter(|entry| entry.version > tail).map(Entry::encode);
         (tail, dups.chain(entries).collect())
     }
 
