@@ -156,7 +156,9 @@ impl AsyncUdpSocket for EndpointSocket {
     }
 
     fn max_receive_segments(&self) -> usize {
-        self.state.gro_segments()
+        // quinn only sizes its buffers with this, in units of the largest datagram. The kernel merges
+        // more datagrams if they are smaller, but never more bytes than one UDP header can describe.
+        self.state.gro_segments().min(u16::MAX.div_ceil(MTU_BYTES).into())
     }
 }
 
