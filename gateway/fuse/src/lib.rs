@@ -19,6 +19,7 @@ mod metrics;
 mod mount;
 mod notifier;
 mod open_locks;
+mod polling;
 mod progress;
 pub mod protocol;
 mod root;

@@ -17,6 +17,7 @@ use crate::execute::execute;
 use crate::handoff::{Handoff, REQUESTS};
 use crate::metrics::Pending;
 use crate::open_locks::OpenLocks;
+use crate::polling::Polling;
 use crate::protocol::{
     ALLOW_IDMAP, ASYNC_DIO, ASYNC_READ, AUTO_INVAL_DATA, BIG_WRITES, DIRECT_IO_ALLOW_MMAP,
     DONT_MASK, EXPLICIT_INVAL_DATA, EXPORT_SUPPORT, Errno, FLOCK_LOCKS, HANDLE_KILLPRIV_V2,
@@ -127,7 +128,11 @@ async fn run<F: FileSystem>(
         locks: handoff.clone().map_or_else(OpenLocks::new, OpenLocks::with_handoff),
         handoff,
         under_way: RefCell::default(),
+        polling: Rc::default(),
     });
+    // In a set, so that it ends with this function.
+    let (mut poller, polling) = (JoinSet::new(), server.polling.clone());
+    poller.spawn_local(async move { polling.run().await });
     let memory = Arc::new(Semaphore::new(options.memory_bytes as usize));
     // One that asks for more than there is would wait for ever.
     let bytes = |request: &Request| memory_bytes(request).min(options.memory_bytes);
@@ -226,6 +231,7 @@ struct Server<F> {
     locks: OpenLocks,
     handoff: Option<Rc<Handoff>>,
     under_way: RefCell<HashMap<u64, UnderWay>>,
+    polling: Rc<Polling>,
 }
 
 impl<F: FileSystem> Server<F> {
@@ -273,6 +279,7 @@ impl<F: FileSystem> Server<F> {
         is_direct: bool,
         charge: OwnedSemaphorePermit,
     ) {
+        self.polling.request_arrived();
         let (unique, caller) = (request.unique, request.caller.pid);
         let kind = match request.operation {
             Operation::SetLock { wait: true, .. } => Kind::LockWait,
@@ -322,6 +329,7 @@ impl<F: FileSystem> Server<F> {
             handoff.remove((REQUESTS, unique, 0));
         }
         self.files.request_answered(unique);
+        self.polling.reply_sent(Instant::now());
     }
 
     /// The caller of a request has a signal. If the request is not known it was answered meanwhile.
