@@ -11,7 +11,7 @@ use std::net::{IpAddr, TcpListener, UdpSocket};
 use std::path::Path;
 
 /// What an OSD takes under load, with its queues full (docs/reference/hardware.md).
-const OSD_MEMORY_BYTES: u64 = 1536 << 20;
+const OSD_MEMORY_BYTES: u64 = (400 + 1280) << 20;
 /// With smaller socket buffers, bursts of large writes lose packets.
 const UDP_BUFFER_BYTES: u64 = 4 << 20;
 /// Room for a monitor's store and the logs.
