@@ -15,6 +15,8 @@ impl Pg {
     /// The pool is gone, or the primary says that nobody needs this copy.
     pub(crate) fn start_removal(&mut self, ctx: &mut PgContext<'_>) {
         self.drop_all_ops(ctx);
+        // The order to remove can overtake the reply to the last push.
+        ctx.shared.perf.recovery_sent(self.transfers.unfinished_bytes());
         self.recovery_reset(ctx);
         self.writes.clear();
         ctx.shared.forget(self.id);

@@ -93,6 +93,11 @@ impl Transfers {
         !self.outgoing.is_empty()
     }
 
+    /// The bytes sent of the objects that are on their way out.
+    pub(crate) fn unfinished_bytes(&self) -> u64 {
+        self.outgoing.values().map(|transfer| transfer.bytes_sent).sum()
+    }
+
     /// Keeps an outgoing transfer under a number from `next_number`.
     pub fn start(&mut self, number: u64, transfer: Transfer) {
         self.outgoing.insert(number, transfer);
