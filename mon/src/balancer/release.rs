@@ -15,6 +15,10 @@ const WHOLE_MOVE_BYTES: u64 = 128 << 20;
 const LEAST_MOVE_BYTES: u64 = WHOLE_MOVE_BYTES / 16;
 /// This much may be under way in any cluster.
 const MOVING_BYTES_MIN: f64 = (256 << 20) as f64;
+/// A small PG is copied before its OSDs can react to client latency. While clients are busy, small
+/// PGs therefore get only this part of the cluster's limit.
+const SMALL_MOVES_SHARE: f64 = 0.1;
+const BUSY_OPS_PER_SECOND: u64 = 100;
 
 /// The flag that keeps queued moves from starting.
 pub(super) fn paused_by(flags: Flags) -> Option<Flag> {
@@ -43,6 +47,8 @@ pub(super) struct Traffic {
     pub bytes: f64,
     /// The part of `bytes` that counts against the limit.
     flowing_bytes: f64,
+    /// The part of `flowing_bytes` in PGs that are less than a whole move.
+    small_bytes: f64,
     /// Of all replicas, moving or not.
     stored_bytes: f64,
     osds: BTreeMap<OsdId, OsdTraffic>,
@@ -94,6 +100,9 @@ impl Traffic {
         self.pgs += 1;
         self.bytes += bytes as f64 * copies as f64;
         self.flowing_bytes += bytes as f64 * copies as f64;
+        if bytes < WHOLE_MOVE_BYTES {
+            self.small_bytes += bytes as f64 * copies as f64;
+        }
         leaving.iter().for_each(|&osd| self.osds.entry(osd).or_default().outgoing += cost(bytes));
         for &osd in joining {
             let osd = self.osds.entry(osd).or_default();
@@ -119,6 +128,7 @@ pub(super) fn start_moves(draft: &mut Draft<'_>, usage: &Usage<'_>) -> usize {
     let cost_max = setting(draft.state, "mon_balancer_max_moves_per_osd") * WHOLE_MOVE_BYTES;
     let ratio = setting(draft.state, "mon_balancer_max_moving_ratio") as f64 / 1000.0;
     let bytes_max = (traffic.stored_bytes * ratio).max(MOVING_BYTES_MIN);
+    let are_clients_busy = usage.client_ops_per_second() >= BUSY_OPS_PER_SECOND;
     queue.sort_by_key(|(_, queued)| queued.reason());
     for (key, queued) in queue {
         let (pg, target) = (PgId::from_u64(key), queued.target());
@@ -146,7 +156,10 @@ pub(super) fn start_moves(draft: &mut Draft<'_>, usage: &Usage<'_>) -> usize {
             joining.iter().all(|&osd| traffic.osd(osd).incoming + cost(bytes) <= cost_max)
                 && leaving.iter().all(|&osd| traffic.osd(osd).outgoing + cost(bytes) <= cost_max)
                 && (traffic.flowing_bytes == 0.0
-                    || traffic.flowing_bytes + bytes as f64 * joining.len() as f64 <= bytes_max);
+                    || traffic.flowing_bytes + bytes as f64 * joining.len() as f64 <= bytes_max)
+                && (!are_clients_busy
+                    || bytes >= WHOLE_MOVE_BYTES
+                    || traffic.small_bytes < bytes_max * SMALL_MOVES_SHARE);
         let is_healthy = || {
             members.iter().all(|&osd| map.is_up(osd))
                 && usage.is_at_rest(&map, pg)

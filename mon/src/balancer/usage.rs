@@ -74,6 +74,11 @@ impl<'a> Usage<'a> {
         holders
     }
 
+    pub(super) fn client_ops_per_second(&self) -> u64 {
+        let rate = self.memory.rate(self.now);
+        rate.read_ops.saturating_add(rate.write_ops)
+    }
+
     pub fn density(&self) -> f64 {
         self.density
     }

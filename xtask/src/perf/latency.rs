@@ -3,7 +3,7 @@
 use super::Args;
 use super::delayed_disk::DelayedDisk;
 use super::side::{Load, Nacre, Sample, Side as _};
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use nacre_tests::cluster::{Cluster, data_file, wait_for};
 use std::time::{Duration, Instant};
 
@@ -39,11 +39,12 @@ pub fn movement(args: &Args) -> anyhow::Result<()> {
     let (nacre, idle) = start(args)?;
     for ((load, idle), command) in LOADS.iter().zip(&idle).zip(MOVES) {
         nacre.0.line(command)?;
-        let start = Instant::now();
+        let (start, queued) = (Instant::now(), queued_pgs(&nacre)?);
         let sample = typical(&nacre, load, |count| {
             Ok(count as f64 * SAMPLE_SECONDS <= args.seconds && !is_at_rest(&nacre)?)
         })?;
         report(command, load, &sample, idle);
+        println!("queued PGs: {queued}, and {} after {:.1?}", queued_pgs(&nacre)?, start.elapsed());
         wait_for("the moves", LIMIT, || is_at_rest(&nacre))?;
         println!("moved in {:.1?}", start.elapsed());
     }
@@ -84,7 +85,11 @@ fn measure_delayed(
 }
 
 fn is_at_rest(nacre: &Nacre) -> anyhow::Result<bool> {
-    Ok(nacre.is_clean()? && nacre.0.json(&["balancer", "status"])?["queued_pgs"] == 0)
+    Ok(nacre.is_clean()? && queued_pgs(nacre)? == 0)
+}
+
+fn queued_pgs(nacre: &Nacre) -> anyhow::Result<u64> {
+    nacre.0.json(&["balancer", "status"])?["queued_pgs"].as_u64().context("no queued_pgs")
 }
 
 /// The sample with the median p99, of those taken while `goes_on`, which gets their number so far.

@@ -37,6 +37,21 @@ fn at_most_a_twentieth_of_the_data_is_under_way() {
 }
 
 #[test]
+fn few_small_pgs_move_at_once_while_clients_are_busy() {
+    let started = |read_ops: u64| {
+        let mut cluster = Cluster::standard();
+        cluster.bytes.values_mut().for_each(|bytes| *bytes = 8 << 20);
+        cluster.converge();
+        cluster.mon.memory.osds.get_mut(&OsdId(1)).unwrap().rate.read_ops = read_ops;
+        let count = cluster.pgs_on(0).len();
+        cluster.drain(0, true);
+        count - cluster.pgs_on(0).len()
+    };
+    assert_eq!(started(0), 16);
+    assert!((1..=8).contains(&started(1000)));
+}
+
+#[test]
 fn moves_wait_for_flags_and_for_a_destination_that_is_down_or_nearly_full() {
     let mut cluster = Cluster::standard();
     let flags = cluster.mon.map().flags();
