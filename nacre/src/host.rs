@@ -346,8 +346,12 @@ fn finish_init(
             true => String::new(),
             false => format!("\n    export NACRE_CLUSTER={}", args.output.display()),
         };
+        let copies = match machine.osds_per_disk {
+            1 => "on three disks, and on three machines once there are three",
+            _ => "on three machines, because OSDs share disks",
+        };
         format!(
-            "Cluster {fsid} runs, with {said}.\nPools keep three copies: on three disks, and on three machines once there are three.\nFor the next machine:\n{file}\n    \
+            "Cluster {fsid} runs, with {said}.\nPools keep three copies: {copies}.\nFor the next machine:\n{file}\n    \
              nacre host add\n\nFor a login link to the dashboard:\n\n    nacre dashboard"
         )
     });
