@@ -231,7 +231,7 @@ pub struct Fullness {
 }
 
 /// One OSD's line in the answer to `osd df`. The `kb` fields are in KiB.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct OsdSpace {
     pub id: u32,
     pub name: String,

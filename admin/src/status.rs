@@ -372,7 +372,7 @@ impl Answer for Running {
 pub struct Versions {}
 
 /// The answer to `versions`. A leading monitor of 0.1.0 fills in only `leader` and `osd`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct AllRunning {
     pub leader: String,
     /// How many OSDs run a version.
