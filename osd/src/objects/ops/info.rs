@@ -5,7 +5,7 @@
 //! | `_` | every object | [`ObjectInfo`] |
 //! | `ss` | heads that ever saw a snapshot | [`SnapSet`](crate::objects::snaps::SnapSet) |
 //! | `sc` | heads and clones that follow a clone | [`Common`](crate::objects::snaps::Common) |
-//! | `w` | heads that are watched, from level 2 | their watchers |
+//! | `w` | heads that are watched, from level 2 | their watchers; ignored on a clone |
 //! | `lock.NAME` | heads | one advisory lock's holders |
 //! | `u.NAME` | heads, clones | a user's xattr NAME |
 
