@@ -87,7 +87,11 @@ impl Pg {
     }
 
     /// An OSD of this PG that has reached a limit.
-    fn full_member(&self, ctx: &PgContext<'_>, limit: u32) -> Option<(ErrorCode, String)> {
+    pub(super) fn full_member(
+        &self,
+        ctx: &PgContext<'_>,
+        limit: u32,
+    ) -> Option<(ErrorCode, String)> {
         let own = (self.me, ctx.shared.fullness.own(ctx.store.usage()));
         let others = self.replicas().into_iter().map(|osd| (osd, ctx.shared.fullness.of(osd)));
         let (osd, _) = others.chain([own]).find(|(_, permille)| *permille >= limit)?;

@@ -12,6 +12,9 @@ use std::time::Duration;
 
 /// While the object cannot be written.
 const RETRY_PERIOD: Duration = Duration::from_millis(100);
+/// A PG on a full OSD stores no more watchers. A watch needs no right to write, and must not use up
+/// the space that deletions need.
+const FULL_WATCHERS_MAX: usize = 64;
 
 impl Pg {
     pub(super) fn restore_watchers(
@@ -51,7 +54,9 @@ impl Pg {
     /// Writes the object's list if it has changed, or tries again later.
     pub(super) fn save_watchers(&mut self, ctx: &mut PgContext<'_>, head: &ObjectId) {
         let Some(mut unsaved) = self.watch.saves.unsaved.remove(head) else { return };
-        if ctx.map.level() == Level::FIRST || head.has_legacy_name() {
+        let lacks_space = self.watch.is_among_more_than(head, FULL_WATCHERS_MAX)
+            && self.full_member(ctx, ctx.map.ratios().full_permille).is_some();
+        if ctx.map.level() == Level::FIRST || head.has_legacy_name() || lacks_space {
             return self.answer_watchers(ctx, unsaved.ops);
         }
         match self.try_save(ctx, head, &mut unsaved.ops) {

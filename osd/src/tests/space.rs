@@ -4,7 +4,7 @@ use crate::testing::{Cluster, PG, object};
 use nacre_index::{Call, CreateRange, Delete, Put, Target, Versioning};
 use nacre_maps::Flag;
 use nacre_types::OsdId;
-use nacre_wire::op::{Empty, Extent, ObjectOpKind};
+use nacre_wire::op::{Empty, Extent, ObjectOpKind, Watch};
 use nacre_wire::{Data, ErrorCode};
 use std::time::Duration;
 
@@ -114,4 +114,23 @@ fn an_index_is_emptied_while_the_cluster_is_full() {
     let versioning = Versioning::Enabled as i32;
     let delete = Delete { targets, versioning, ..Delete::default() };
     assert_eq!(code(&mut c, delete.into()), ErrorCode::Ok as i32);
+}
+
+#[test]
+fn a_full_osd_stores_few_watchers_and_accepts_all() {
+    use nacre_store::ObjectStore as _;
+    let mut c = Cluster::new(3, 3, 1);
+    c.change(|map, step| step.flags = Some(map.flags().with_level(nacre_types::Level::NEWEST)));
+    c.settle();
+    let full = replica(&c);
+    c.write(&object("a"), 0, vec![1; 96_000]);
+    c.disk(full).total_bytes = 100_000;
+    c.write(&object("b"), 0, vec![1; 10]);
+    let stored = Vec::from_iter((1..=70).map(|cookie| {
+        let watch = Watch { cookie, unwatch: false, timeout_ms: 600_000 };
+        c.op(&object("b"), vec![ObjectOpKind::Watch(watch)], Data::default());
+        c.osds[&full].store().attr(&object("b"), b"w").unwrap().unwrap().len()
+    }));
+    assert!(stored[62] < stored[63]);
+    assert_eq!(stored[63], stored[69]);
 }

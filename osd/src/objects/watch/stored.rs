@@ -89,6 +89,11 @@ impl Registry {
         Ok(())
     }
 
+    /// Whether the object is watched, and its PG has more watchers than `count`.
+    pub(crate) fn is_among_more_than(&self, object: &ObjectId, count: usize) -> bool {
+        self.objects.contains_key(object) && self.objects.values().flatten().nth(count).is_some()
+    }
+
     /// The write that brings the stored list up to date, if it is not. Clients see neither a new
     /// version nor a new modification time.
     pub(crate) fn list_update(
