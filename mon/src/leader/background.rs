@@ -158,8 +158,16 @@ impl Leader {
         }
         if let Some(reply) = reply {
             flight.answers[0].1 = reply;
+            // Only once per job, so that commands cannot starve.
+            self.queue.make_contiguous().sort_by_key(|work| !blocks_clients(work));
         }
         self.balancer = balancer;
         self.seal(draft.on(state), frame, flight)
     }
+}
+
+/// Whether client I/O may be waiting for this change.
+fn blocks_clients(work: &Work) -> bool {
+    use Work::*;
+    matches!(work, Boot(_) | Alive(_) | Stopping(_) | PgTemp(_) | Failed { .. } | Servers)
 }

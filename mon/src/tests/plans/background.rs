@@ -3,7 +3,9 @@
 use super::osd;
 use crate::PlanningJob;
 use crate::tests::harness::World;
-use nacre_types::OsdId;
+use nacre_types::{Epoch, OsdId};
+use nacre_wire::Packet;
+use nacre_wire::messages::OsdStopping;
 use serde_json::json;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
@@ -80,4 +82,22 @@ fn a_plan_is_the_same_in_the_background() {
     });
     assert!(!inline.1.is_empty());
     assert_eq!(inline, background);
+}
+
+#[test]
+fn an_osd_goes_down_before_the_next_queued_command_plans() {
+    let (mut world, leader, jobs) = world();
+    let session = world.connect("client.admin", leader);
+    for id in [4, 3] {
+        let request = world.request(session);
+        world.ask(session, request, &osd("out", id), b"");
+    }
+    world.run(Duration::from_millis(200));
+    let session = world.connect("osd.0", leader);
+    let stopping = OsdStopping { osd: 0, instance: 1, reason: String::new() };
+    world.send(session, Packet::new(Epoch(0), stopping));
+    world.run(Duration::from_millis(200));
+    jobs.try_recv().unwrap()();
+    world.run(Duration::from_millis(500));
+    assert!(!world.mon(leader).osdmap().is_up(OsdId(0)));
 }
