@@ -95,13 +95,15 @@ fn predict(
     draft: &Draft<'_>,
     context: &Context<'_>,
     order: &Change,
+    with_bound: bool,
 ) -> Result<(Forecast, Targets), Failure> {
     if let Some(forecast) = split::forecast(draft, context, order)? {
         return Ok((forecast, balancer::targets(draft.state)));
     }
     let usage = usage(draft.state, context);
     let targets = balancer::plan(draft, &usage).targets;
-    Ok((forecast::of(draft, &usage, &targets, context.memory.progress.last_rate())?, targets))
+    let figures = if with_bound { forecast::of } else { forecast::without_bound };
+    Ok((figures(draft, &usage, &targets, context.memory.progress.last_rate())?, targets))
 }
 
 fn damaged_pgs(context: &Context<'_>) -> u64 {
@@ -135,7 +137,7 @@ pub(crate) fn plan(
     let mut trial = draft.clone();
     commands::execute(&mut trial, context, &order, input)?;
     require_reports(draft.state, context)?;
-    let (mut forecast, _) = predict(&trial, context, &order)?;
+    let (mut forecast, _) = predict(&trial, context, &order, true)?;
     (forecast.id, forecast.command) = (records::next_id(draft), describe(&order));
     forecast
         .warnings
@@ -188,7 +190,7 @@ pub(crate) fn apply(
         return Err(stale("more PGs have unfound objects or scrub errors".into()));
     }
     let Reply { message, .. } = commands::execute(draft, context, &order, &proposal.input)?;
-    let (Forecast { bytes, peak_ratio, .. }, _) = predict(draft, context, &order)?;
+    let (Forecast { bytes, peak_ratio, .. }, _) = predict(draft, context, &order, false)?;
     if bytes.saturating_sub(entry.bytes) > DRIFT_BYTES.max(entry.bytes / 100 * DRIFT_PERCENT) {
         let [now, then] = [bytes, entry.bytes].map(human_bytes);
         return Err(stale(format!("it would now copy {now} instead of {then}")));
@@ -215,7 +217,7 @@ pub(crate) fn record(
     if draft.state.osdmap.level() == Level::FIRST || !changes_placement(order) || draft.is_empty() {
         return Ok(());
     }
-    let (forecast, targets) = predict(draft, context, order)?;
+    let (forecast, targets) = predict(draft, context, order, false)?;
     let before = Draft::new(draft.state, draft.at_ms);
     let has_effect = why_irreversible(order).is_some()
         || Settings::of(&before).difference(&Settings::of(draft)).is_some()

@@ -65,12 +65,24 @@ pub(super) fn of(
     targets: &Targets,
     rate: Option<u64>,
 ) -> Result<Forecast, Failure> {
+    let next = next_map(draft)?;
+    let pgs = transitions(&draft.state.osdmap, &next, usage, targets);
+    let least_bytes = lower_bound::bytes(draft, &pgs);
+    Ok(Forecast { least_bytes, ..without_bound(draft, usage, targets, rate)? })
+}
+
+/// Like [`of`], but without the costly lower bound.
+pub(super) fn without_bound(
+    draft: &Draft<'_>,
+    usage: &Usage<'_>,
+    targets: &Targets,
+    rate: Option<u64>,
+) -> Result<Forecast, Failure> {
     let (map, next) = (&draft.state.osdmap, next_map(draft)?);
     let pgs = transitions(map, &next, usage, targets);
     let mut forecast = Forecast {
         bytes: copied(&pgs),
         pending_bytes: copied(&transitions(map, map, usage, &balancer::targets(draft.state))),
-        least_bytes: lower_bound::bytes(draft, &pgs),
         measured_bytes_per_sec: rate,
         ..Forecast::default()
     };

@@ -52,7 +52,7 @@ pub(crate) fn revert(
     placement::keep_writable(draft, order.yes)?;
     let usage = super::usage(draft.state, context);
     let targets = reachable_targets(draft, &usage).map_err(refused)?;
-    let bytes = forecast::of(draft, &usage, &targets, None)?.bytes;
+    let bytes = forecast::without_bound(draft, &usage, &targets, None)?.bytes;
     draft.set_record::<Undo>(id, None);
     records::store(draft, context, id, entry, State::Reverted);
     let text = format!("{name} is reverted: {} to copy", human_bytes(bytes));
