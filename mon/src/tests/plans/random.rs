@@ -94,6 +94,7 @@ fn run(seed: u64, changes: usize) {
         ratios[changes - 1],
         ratios.iter().filter(|&&ratio| ratio > 1.05).count()
     );
+    assert!(total <= 1.05);
 }
 
 #[test]
