@@ -324,6 +324,23 @@ impl Pg {
         self.recovery_changed(ctx);
     }
 
+    /// A former primary passes a requested or interrupted scrub to the present one.
+    pub(crate) fn hand_over_scrub(&mut self, ctx: &mut PgContext<'_>, primary: OsdId) {
+        if ctx.map.level() > Level::FIRST
+            && let Some(deep) = self.scrub.take_wanted()
+        {
+            let interval = self.interval().0;
+            self.send(ctx, primary, ScrubRequest { interval, deep, ..ScrubRequest::default() });
+        }
+    }
+
+    pub(crate) fn take_over_scrub(&mut self, ctx: &mut PgContext<'_>, deep: bool) {
+        self.scrub.want(ctx.now, deep, false);
+        if self.is_active() {
+            self.recovery_advance(ctx);
+        }
+    }
+
     /// `pg scrub|deep-scrub|repair`, on the active primary.
     pub(crate) fn request_scrub(&mut self, ctx: &mut PgContext<'_>, kind: ScrubKind) -> Scheduled {
         self.scrub.want(ctx.now, kind != ScrubKind::Scrub, kind == ScrubKind::Repair);

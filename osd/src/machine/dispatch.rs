@@ -48,6 +48,9 @@ impl Pg {
             Message::PgActivated(m) => self.on_activated(ctx, from, &m),
             Message::PgRemove(m) => self.on_remove(ctx, from, m),
             Message::RepOp(m) => self.on_rep_op(ctx, from, m, packet.data),
+            Message::ScrubRequest(m) if self.is_primary() && from != self.me => {
+                self.take_over_scrub(ctx, m.deep);
+            }
             _ => self.recovery_on_message(ctx, from, packet),
         }
         self.settle(ctx);
@@ -56,6 +59,7 @@ impl Pg {
     fn on_remove(&mut self, ctx: &mut PgContext<'_>, from: OsdId, _message: PgRemove) {
         let is_stray = *self.state() == State::Stray && !self.members.is_member(self.me);
         if self.members.primary() == Some(from) && is_stray {
+            self.hand_over_scrub(ctx, from);
             self.start_removal(ctx);
         }
     }

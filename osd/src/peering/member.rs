@@ -161,6 +161,7 @@ impl Pg {
         let Some(primary) = self.members.primary() else { return };
         let activated_in = self.info.last_epoch_started.0;
         self.send(ctx, primary, PgActivated { interval: self.interval().0, activated_in });
+        self.hand_over_scrub(ctx, primary);
     }
 }
 

@@ -474,3 +474,25 @@ fn nothing_is_brought_that_a_write_under_way_changes() {
         c.assert_copies_agree();
     }
 }
+
+#[test]
+fn a_requested_scrub_follows_the_pg_to_its_next_primary() {
+    for stays in [true, false] {
+        let mut c = Cluster::new(4, 3, 1);
+        c.change(|map, step| step.flags = Some(map.flags().with_level(nacre_types::Level::NEWEST)));
+        c.settle();
+        for n in 0..300 {
+            c.write(&object(&format!("o{n}")), 0, bytes(n, 100));
+        }
+        let mut members = c.map.pg_members(PG).to_vec();
+        if !stays {
+            members[0] = *c.osds.keys().find(|osd| !members.contains(osd)).unwrap();
+        }
+        members.rotate_left(1);
+        c.admin(PG, "pg deep-scrub");
+        c.change(|_, step| drop(step.pg_upmap.insert(PG, members)));
+        let is_done = |c: &Cluster| c.log.iter().any(|line| line.contains("deep-scrub ok"));
+        assert!(!is_done(&c));
+        c.run_until("it is scrubbed", is_done);
+    }
+}

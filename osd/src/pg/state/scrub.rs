@@ -200,6 +200,12 @@ impl Scrub {
         (self.builder, self.due_ms) = (None, None);
     }
 
+    /// Takes a waiting scrub, and returns whether it is deep. A repair stays: its result can depend
+    /// on which OSD is the primary.
+    pub(crate) fn take_wanted(&mut self) -> Option<bool> {
+        self.wanted.take_if(|(_, repair)| !*repair).map(|(deep, _)| deep)
+    }
+
     /// What a child inherits: a scrub that was requested covers its objects too.
     pub fn for_child(&self) -> Scrub {
         Scrub { run: None, builder: None, inconsistent: self.inconsistent.clone(), ..*self }
