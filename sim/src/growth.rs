@@ -161,6 +161,8 @@ impl Growth<'_> {
         let pgs_on = |map: &OsdMap| -> Vec<PgId> {
             map.pgs().filter(|&pg| map.pg_members(pg).contains(&id)).collect()
         };
+        // An OSD that has never started cannot be replaced.
+        self.wait("the OSD's first start", |growth| Ok(growth.map()?.is_up(id)))?;
         self.cluster.crash_osd(osd, true);
         self.insist(osd::Down { ids: vec![id.into()] })?;
         let before = pgs_on(&self.map()?);
