@@ -336,9 +336,7 @@ impl Pg {
 
     pub(crate) fn take_over_scrub(&mut self, ctx: &mut PgContext<'_>, deep: bool) {
         self.scrub.want(ctx.now, deep, false);
-        if self.is_active() {
-            self.recovery_advance(ctx);
-        }
+        self.recovery_advance(ctx);
     }
 
     /// `pg scrub|deep-scrub|repair`, on the active primary.

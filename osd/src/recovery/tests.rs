@@ -490,6 +490,7 @@ fn a_requested_scrub_follows_the_pg_to_its_next_primary() {
         }
         members.rotate_left(1);
         c.admin(PG, "pg deep-scrub");
+        c.run_until("the scrub begins", |c| c.delivered.contains_key("ScrubRequest"));
         c.change(|_, step| drop(step.pg_upmap.insert(PG, members)));
         let is_done = |c: &Cluster| c.log.iter().any(|line| line.contains("deep-scrub ok"));
         assert!(!is_done(&c));
