@@ -166,7 +166,7 @@ impl Cluster {
         }
     }
 
-    fn maps_after(&self, epoch: u64) -> Maps {
+    pub(crate) fn maps_after(&self, epoch: u64) -> Maps {
         let after = self.incrementals.iter().skip(epoch as usize);
         Maps {
             fsid: FSID.into(),

@@ -236,8 +236,10 @@ impl<S: ObjectStore> Osd<S> {
         let is_unknown =
             map.pg(id).and_then(|place| place.primary()) == Some(me) && !self.pgs.contains_key(&id);
         if is_unknown {
-            let since = self.interval_start(id, &map);
-            self.pgs.insert(id, Pg::phantom(id, &map, since, me, now));
+            let (since, sure) = self.interval_start(id, &map);
+            let mut pg = Pg::phantom(id, &map, since, me, now);
+            pg.members.sure = sure;
+            self.pgs.insert(id, pg);
             self.core.touch(id);
         }
         is_unknown
@@ -251,17 +253,18 @@ impl<S: ObjectStore> Osd<S> {
         }
     }
 
-    /// The first epoch of the PG's current interval, as far back as recent maps tell.
-    fn interval_start(&self, id: PgId, map: &Arc<OsdMap>) -> Epoch {
+    /// The first epoch of the PG's current interval, as far back as recent maps tell, and whether
+    /// they reach its start. If not, the other OSDs' notifications correct it.
+    fn interval_start(&self, id: PgId, map: &Arc<OsdMap>) -> (Epoch, bool) {
         let mut newer = map;
         for _ in 0..ROUNDS_MAX {
             let Some(older) = self.core.maps.recent(newer.epoch().prev()) else { break };
             if older.epoch() == newer.epoch() || is_new_interval(id, older, newer) {
-                break;
+                return (newer.epoch(), true);
             }
             newer = older;
         }
-        newer.epoch()
+        (newer.epoch(), false)
     }
 
     pub(crate) fn watch_peers(&mut self, now: Instant) {

@@ -497,3 +497,23 @@ fn a_requested_scrub_follows_the_pg_to_its_next_primary() {
         c.run_until("it is scrubbed", is_done);
     }
 }
+
+#[test]
+fn a_new_primary_peers_although_its_interval_began_before_its_recent_maps() {
+    let mut c = Cluster::new(4, 3, 1);
+    c.write(&object("a"), 0, bytes(1, 100));
+    c.settle();
+    let (known, mut members) = (c.map.epoch().0, c.map.pg_members(PG).to_vec());
+    let new = *c.osds.keys().find(|osd| !members.contains(osd)).unwrap();
+    members[0] = new;
+    c.change(|_, step| drop(step.pg_upmap.insert(PG, members)));
+    (0..60).for_each(|_| c.change(|_, _| {}));
+    let all = c.maps_after(known);
+    for (_, _, packet) in &mut c.network {
+        if let nacre_wire::Message::Maps(maps) = &mut packet.message {
+            maps.incrementals.clone_from(&all.incrementals);
+        }
+    }
+    c.settle();
+    assert!(c.disk(new).stat(&object("a")).unwrap().is_some());
+}
