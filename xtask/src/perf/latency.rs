@@ -38,6 +38,8 @@ fn start(args: &Args) -> anyhow::Result<(Nacre, Vec<Sample>)> {
 pub fn movement(args: &Args) -> anyhow::Result<()> {
     let (nacre, idle) = start(args)?;
     for ((load, idle), command) in LOADS.iter().zip(&idle).zip(MOVES) {
+        // The monitors start more moves at once if they find the clients idle.
+        nacre.load(load, args.seconds)?;
         nacre.0.line(command)?;
         let (start, queued) = (Instant::now(), queued_pgs(&nacre)?);
         let sample = typical(&nacre, load, |count| {
