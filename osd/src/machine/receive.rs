@@ -187,7 +187,8 @@ impl<S: ObjectStore> Osd<S> {
         if self.core.phase == Phase::Stopped {
             return;
         }
-        let lasts = self.core.maps.interval_lasts(id, packet.epoch);
+        let lasts =
+            self.core.maps.interval_lasts(id, packet.epoch).filter(|_| !is_echo(&packet.message));
         match self.pgs.get_mut(&id) {
             Some(pg) if *pg.state() == State::Removing => {
                 if matches!(packet.message, Message::PgQuery(_)) {
@@ -293,12 +294,21 @@ impl<S: ObjectStore> Osd<S> {
     }
 }
 
-/// Whether what was said of that interval is for the PG as it is. Maps may have been missed here:
-/// then the sender knows when the interval began that `lasts` since.
+/// An OSD without a copy repeats the query's interval, even one that has ended by its own map.
+fn is_echo(message: &Message) -> bool {
+    let Message::PgNotify(notify) = message else { return false };
+    !notify.info.as_ref().is_some_and(|info| Info::decode(info).is_ok_and(|info| info.exists))
+}
+
+/// Whether what was said of that interval is for the PG as it is. If maps were missed here, an
+/// earlier start of the interval that `lasts` is adopted. That may be a guess too, so it stays open
+/// to correction until activation, from when members and store requests depend on it.
 fn is_of_interval(pg: &mut Pg, interval: Epoch, lasts: Option<bool>) -> bool {
-    if interval < pg.interval() && !pg.members.sure && lasts == Some(true) {
+    let is_fixed = pg.members.sure
+        || pg.peering.activation_submitted
+        || matches!(pg.state(), State::Activating { .. } | State::Active);
+    if interval < pg.interval() && !is_fixed && lasts == Some(true) {
         pg.members.since = interval;
-        pg.members.sure = true;
     }
     pg.interval() == interval || mutant!(IntervalUnchecked)
 }

@@ -500,6 +500,8 @@ fn a_requested_scrub_follows_the_pg_to_its_next_primary() {
 
 #[test]
 fn a_new_primary_peers_although_its_interval_began_before_its_recent_maps() {
+    use nacre_wire::Packet;
+    use nacre_wire::messages::{PgNotify, PgQuery};
     let mut c = Cluster::new(4, 3, 1);
     c.write(&object("a"), 0, bytes(1, 100));
     c.settle();
@@ -513,6 +515,17 @@ fn a_new_primary_peers_although_its_interval_began_before_its_recent_maps() {
         if let nacre_wire::Message::Maps(maps) = &mut packet.message {
             maps.incrementals.clone_from(&all.incrementals);
         }
+    }
+    c.dropped = Some("PgNotify");
+    c.wait(1);
+    c.dropped = None;
+    // Neither a late reply from an earlier interval nor another OSD's guess settles the start.
+    let (from, epoch) = (c.map.pg_members(PG)[1], c.map.epoch());
+    let info = Some(crate::log::Info::absent(PG).encode());
+    let echo = PgNotify { interval: known, info, ..PgNotify::default() };
+    let guess = PgQuery { interval: known + 5, history: None };
+    for packet in [Packet::new(epoch, echo), Packet::new(epoch, guess)] {
+        c.deliver(from.0.into(), new.0.into(), packet.on(PG));
     }
     c.settle();
     assert!(c.disk(new).stat(&object("a")).unwrap().is_some());
