@@ -94,7 +94,7 @@ pub const OPTIONS: &[ConfigOption] = options! {
          PG below 128 MiB counts in proportion to its size, at least as a sixteenth.";
     mon_balancer_max_moving_ratio ["mon"] Kind::Fraction { min: 0.001, max: 1.0 }, "0.05",
         "Maximum fraction of all data that the balancer has under way. One PG, or 256 MiB, is \
-         always allowed.";
+         always allowed. While clients are busy, small PGs get a tenth of the limit.";
     mon_balancer_interval ["mon"] number(1, DAY), "60",
         "Seconds between the balancer's checks for uneven growth. Changes to the cluster are \
          planned at once.";
