@@ -31,7 +31,10 @@ class Devices:
         (self.path / "shm").mkdir(parents=True)
         for name in ("null", "zero", "random", "urandom", "loop-control"):
             os.mknod(self.path / name, stat.S_IFCHR | 0o666, os.stat(f"/dev/{name}").st_rdev)
-        for name in {f"loop{number}" for number in range(LOOP_DEVICES)} - _owners.keys():
+        # The kernel hands out an unused device, whatever its number, before it creates one.
+        loops = {path.name for path in Path("/sys/block").glob("loop*")}
+        loops.update(f"loop{number}" for number in range(LOOP_DEVICES))
+        for name in loops - _owners.keys():
             _add_loop_node(self.path, name)
 
     def _others(self) -> list[Path]:
