@@ -133,7 +133,7 @@ impl Pg {
         t
     }
 
-    /// Each part is removed by a copy of its own, which takes no backfill until it is gone.
+    /// Each part is removed by a copy of its own.
     fn split_removal(&mut self, ctx: &mut PgContext<'_>, children: &[PgId]) -> Vec<Pg> {
         if ctx.requests.removed.contains(&self.id) {
             return Vec::new();

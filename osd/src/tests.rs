@@ -7,6 +7,7 @@ mod faults;
 mod mem_store;
 mod mon;
 mod peering;
+mod removal;
 mod requests;
 mod rows;
 mod service;

@@ -6,6 +6,7 @@ mod buckets;
 mod files;
 mod open_image;
 mod probes;
+mod returning_pg;
 
 use crate::network::Conditions;
 use crate::options::{Faults, Options, Work};
@@ -222,6 +223,9 @@ fn way(bug: Mutant) -> Way {
         Mutant::SlowProbesIgnored => Way::Probe(|print| slow_disks::probe(Case::ReadOnly, print)),
         Mutant::LockNotChecked => Way::Probe(probes::locks),
         Mutant::WatchersForgotten => Way::Probe(open_image::stays_in_use),
+        Mutant::RemovalAwaited | Mutant::RemovedCopyComplete => {
+            Way::Probe(returning_pg::serves_at_once)
+        }
         Mutant::NotifyLost => Way::Probe(probes::watches),
         Mutant::SnapsetDropped => Way::Probe(probes::whiteouts),
         Mutant::OmapClearForgotten | Mutant::OmapLostInReplay => Way::Probe(probes::omaps),

@@ -22,6 +22,8 @@ const QUICK: &[&str] = &[
     "prior-lease-ignored",
     "lease-forgotten-at-restart",
     "series-not-entered",
+    "removal-awaited",
+    "removed-copy-complete",
     "split-drops-dups",
     "split-completes-backfill",
     "split-drops-lease",

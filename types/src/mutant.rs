@@ -78,6 +78,8 @@ mutants! {
     SlotsRenewedAtOnce "slots-renewed-at-once" "slots for recovery are renewed as soon as they are granted",
     ScrubTakesBadCopy "scrub-takes-bad-copy" "a scrub does not see that a copy cannot be read",
     SeriesNotEntered "series-not-entered" "recovery does not enter what it brings into the index of series",
+    RemovalAwaited "removal-awaited" "a PG that returns to an OSD waits until its old copy is removed",
+    RemovedCopyComplete "removed-copy-complete" "a partly removed copy returns with its old log, as complete",
     // PG splitting.
     SplitDropsDups "split-drops-dups" "a child PG does not get its parent's dup table",
     SplitCompletesBackfill "split-completes-backfill" "a split marks a copy in backfill as complete",

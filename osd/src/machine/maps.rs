@@ -4,12 +4,12 @@ use super::boot::Phase;
 use super::maps_keeper::Step;
 use super::{Osd, ROUNDS_MAX};
 use crate::log::is_new_interval;
-use crate::pg::Pg;
+use crate::pg::{Pg, State};
 use crate::token::Purpose;
 use crate::{OsdEffect, Tunables};
 use nacre_maps::{AuthMap, ConfigMap, MonMap, OsdMap};
 use nacre_store::{OSD_META, ObjectStore};
-use nacre_types::{EntityName, Epoch, Instant, Level, OsdId, Outbox, PgId, PoolId};
+use nacre_types::{EntityName, Epoch, Instant, Level, OsdId, Outbox, PgId, PoolId, mutant};
 use nacre_wire::messages::{LogLevel, MapRequest, Maps};
 use nacre_wire::{Address, Peer, Transaction};
 use std::collections::BTreeSet;
@@ -211,6 +211,7 @@ impl<S: ObjectStore> Osd<S> {
             return;
         }
         if self.core.phase == Phase::Up {
+            self.cancel_removals(now, out);
             self.meet_unknown_pgs(now);
             for id in self.pgs.keys().copied().collect::<Vec<_>>() {
                 self.with_pg(now, out, id, |pg, ctx| pg.activate_map(ctx));
@@ -221,6 +222,23 @@ impl<S: ObjectStore> Osd<S> {
         self.watch_peers(now);
         self.trim_maps(now, out);
         self.release_held(now, out);
+    }
+
+    /// Stops removing the PGs that are placed here again. This must precede all messages of their
+    /// interval: a primary takes a copy that was reported as absent to be empty.
+    fn cancel_removals(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
+        let (map, me) = (self.core.maps.current().clone(), self.core.config.id);
+        let has_returned = |pg: &&Pg| {
+            *pg.state() == State::Removing
+                && !self.core.requests.removed.contains(&pg.id)
+                && map.pg(pg.id).is_some_and(|at| at.up.contains(&me) || at.acting.contains(&me))
+                && !mutant!(RemovalAwaited)
+        };
+        for id in self.pgs.values().filter(has_returned).map(|pg| pg.id).collect::<Vec<_>>() {
+            let (since, sure) = self.interval_start(id, &map);
+            self.with_pg(now, out, id, |pg, ctx| pg.cancel_removal(ctx, since, sure));
+            self.core.timers.recount.get_or_insert(now);
+        }
     }
 
     /// PGs that this OSD is primary of without having them.

@@ -154,10 +154,14 @@ impl Pg {
             }
         } else {
             // Every OSD that could know more has said that it does not.
-            if !self.info.exists {
+            if !self.info.exists || self.has_only_remnants() {
                 let Some(pool) = ctx.map.pool(self.id.pool) else { return };
                 if !pool.may_begin(self.id.seed) {
                     return self.enter(ctx, State::Incomplete { needs: Needs::AnyCopy });
+                }
+                if self.info.exists {
+                    // The PG must begin empty.
+                    return self.start_removal(ctx);
                 }
                 self.info = Info::created(self.id, pool.created());
             }

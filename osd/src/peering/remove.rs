@@ -1,13 +1,13 @@
 //! Removing a PG's copy: first a mark that it means nothing, then its objects in small
 //! transactions, then its metadata.
 
-use crate::log::persist;
-use crate::objects::stored::remove_object;
+use crate::log::{BackfillMark, persist};
+use crate::objects::stored::{remove_object, stored_version};
 use crate::pg::lifecycle::REMOVING;
 use crate::pg::{Pg, PgContext, State};
 use crate::token::PgPurpose;
 use nacre_store::StoreError;
-use nacre_types::ObjectId;
+use nacre_types::{EVersion, Epoch, ObjectId, mutant, reached};
 use nacre_wire::Transaction;
 use nacre_wire::messages::LogLevel;
 
@@ -31,6 +31,17 @@ impl Pg {
         t.meta_set(REMOVING, &b"1"[..]);
         self.members.since = ctx.epoch();
         ctx.submit(self.id, self.interval(), PgPurpose::Removal, t);
+        // Damaged objects go first. They have the right version, so a backfill would keep them.
+        let damaged = self.missing.iter().filter(|(object, missing)| {
+            stored_version(&*ctx.store, object).is_ok_and(|version| version == missing.need)
+        });
+        let damaged: Vec<ObjectId> = damaged.map(|(object, _)| object.clone()).collect();
+        for objects in damaged.chunks(ctx.config.tunables.remove_objects_batch.max(1)) {
+            match self.removal_of(ctx, objects) {
+                Ok(t) => ctx.submit_unwatched(t),
+                Err(error) => return Pg::store_error(ctx, &error),
+            }
+        }
     }
 
     /// A removal that a restart cut short.
@@ -38,29 +49,68 @@ impl Pg {
         self.continue_removal(ctx);
     }
 
+    /// Turns the remaining objects into a copy at the start of backfill, in the interval that began
+    /// at `since`. It has no log and no history, so it can neither serve nor vouch for anything.
+    pub(crate) fn cancel_removal(&mut self, ctx: &mut PgContext<'_>, since: Epoch, sure: bool) {
+        reached("removal: cancelled");
+        ctx.log(LogLevel::Info, format!("PG {}: placed here again, removal cancelled", self.id));
+        let old = std::mem::replace(self, Pg::phantom(self.id, &ctx.map, since, ctx.me(), ctx.now));
+        self.members.sure = sure;
+        (self.info.exists, self.info.last_backfill) = (true, BackfillMark::START);
+        if mutant!(RemovedCopyComplete) {
+            (self.info, self.log) = (old.info, old.log);
+        }
+        let mut t = Transaction::new(self.id);
+        persist::remove_all(&mut t);
+        self.begin_recount(&mut t);
+        self.write_info(&mut t);
+        ctx.submit_unwatched(t);
+    }
+
+    /// Whether this copy is what a cancelled removal left, and no peer has a complete one.
+    pub(super) fn has_only_remnants(&self) -> bool {
+        self.info.last_backfill == BackfillMark::START
+            && self.log.head() == EVersion::ZERO
+            && !self.peers.values().any(|peer| peer.info.exists && peer.info.is_complete())
+    }
+
     /// A batch is gone: the next one.
     pub(crate) fn continue_removal(&mut self, ctx: &mut PgContext<'_>) {
+        if *self.state() != State::Removing {
+            return;
+        }
         let (first, end) = ObjectId::pg_key_range(self.id, self.pg_num);
         let batch = ctx.config.tunables.remove_objects_batch.max(1);
         let objects = match ctx.store.list(&first, true, &end, batch) {
             Ok(objects) => objects,
             Err(error) => return Pg::store_error(ctx, &error),
         };
-        let mut t = Transaction::new(self.id);
         if objects.is_empty() {
+            let mut t = Transaction::new(self.id);
             persist::remove_all(&mut t);
             ctx.submit_unwatched(t);
             ctx.requests.removed.insert(self.id);
             return;
         }
-        for object in &objects {
+        match self.removal_of(ctx, &objects) {
+            Ok(t) => ctx.submit(self.id, self.interval(), PgPurpose::Removal, t),
+            Err(error) => Pg::store_error(ctx, &error),
+        }
+    }
+
+    fn removal_of(
+        &self,
+        ctx: &PgContext<'_>,
+        objects: &[ObjectId],
+    ) -> Result<Transaction, StoreError> {
+        let mut t = Transaction::new(self.id);
+        for object in objects {
             match remove_object(&*ctx.store, &mut t, object) {
                 // Then its place in the index is not known: trimming finds it without its clone.
                 Err(StoreError::Corrupt(_)) => t.remove(object),
-                Err(error) => return Pg::store_error(ctx, &error),
-                Ok(()) => {}
+                result => result?,
             }
         }
-        ctx.submit(self.id, self.interval(), PgPurpose::Removal, t);
+        Ok(t)
     }
 }

@@ -1,4 +1,4 @@
-//! How many objects and bytes a copy has, and the recount that replaces the estimate of a split.
+//! How many objects and bytes a copy has, and the recount after a split or a cancelled removal.
 //!
 //! A recount walks the copy in key order while writes go on. It is kept in memory: the key `e` says
 //! that the stored counts are estimates, and a restart begins the recount again.
@@ -36,7 +36,7 @@ impl Pg {
         }
     }
 
-    /// Whether the counts in `info` are the estimate of a split.
+    /// Whether the counts in `info` are estimates.
     pub fn has_estimated_counts(&self) -> bool {
         self.recount.is_some() && *self.state() != State::Removing
     }

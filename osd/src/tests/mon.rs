@@ -108,6 +108,15 @@ impl FakeMon {
         }
     }
 
+    pub fn mark_lost(&mut self, osd: OsdId) {
+        self.mark_down(osd);
+        let epoch = self.step.epoch;
+        if let Some(info) = self.step.osd_mut(&self.map, osd) {
+            info.weight = WEIGHT_OUT;
+            info.mark_lost(epoch);
+        }
+    }
+
     pub fn mark_down(&mut self, osd: OsdId) {
         let epoch = self.step.epoch;
         if self.map.is_up(osd) {

@@ -9,7 +9,7 @@ use crate::{Osd, Tunables};
 use nacre_store::ObjectStore;
 use nacre_types::{OsdId, PgId, PoolId, Rng};
 
-const PG: PgId = PgId::new(PoolId(1), 0);
+pub(super) const PG: PgId = PgId::new(PoolId(1), 0);
 
 /// With `moves`, the children are placed on their own in the same epoch.
 fn split(world: &mut World, more: u32, moves: bool) {
@@ -22,7 +22,7 @@ fn split(world: &mut World, more: u32, moves: bool) {
     world.publish();
 }
 
-fn step_until(world: &mut World, osd: usize, holds: impl Fn(&Osd<MemStore>) -> bool) {
+pub(super) fn step_until(world: &mut World, osd: usize, holds: impl Fn(&Osd<MemStore>) -> bool) {
     let end = world.now + std::time::Duration::from_secs(60);
     while !world.slots[osd].osd.as_ref().is_some_and(&holds) {
         assert!(world.next(end), "{}", world.explain());
@@ -30,7 +30,7 @@ fn step_until(world: &mut World, osd: usize, holds: impl Fn(&Osd<MemStore>) -> b
 }
 
 /// Every object on a disk belongs to a copy on that OSD.
-fn check_no_orphans(world: &World) {
+pub(super) fn check_no_orphans(world: &World) {
     for osd in world.slots.iter().filter_map(|slot| slot.osd.as_ref()) {
         for object in osd.store().live.objects.keys().filter(|object| object.pool == PG.pool) {
             let copy = osd.map().object_pg(object).and_then(|pg| osd.pg(pg));
@@ -51,7 +51,7 @@ fn restart_after(world: &mut World, osd: usize, records: usize) -> bool {
     has_more
 }
 
-fn filled(osds: u32, tunables: Tunables) -> (World, Shared) {
+pub(super) fn filled(osds: u32, tunables: Tunables) -> (World, Shared) {
     let (mut world, truth) = cluster(osds, 1, 1, 1, 0, 1, tunables);
     world.add_client(Client::new(1, 1, 12, truth.clone()));
     world.run(1500);
@@ -74,10 +74,10 @@ fn the_only_copy_survives_a_crash_at_each_record() {
 
 #[test]
 fn a_removal_that_a_split_and_a_crash_interrupt_leaves_nothing_and_takes_nothing() {
-    for records in 0..8 {
+    for (records, comes_back) in (0..12).flat_map(|records| [(records, false), (records, true)]) {
         let (mut world, truth) = filled(2, Tunables { remove_objects_batch: 1, ..short_logs() });
         let stray = world.mon.map.pg(PG).unwrap().acting[0];
-        let (at, comes_back) = (stray.0 as usize, records % 2 == 1);
+        let at = stray.0 as usize;
         world.disk_ms_max = 50;
         world.mon.set_in(stray, false);
         world.publish();
@@ -87,9 +87,11 @@ fn a_removal_that_a_split_and_a_crash_interrupt_leaves_nothing_and_takes_nothing
         });
         world.mon.set_in(stray, comes_back);
         split(&mut world, 3, false);
-        step_until(&mut world, at, |osd| {
-            osd.pgs().filter(|pg| *pg.state() == State::Removing).count() == 4
-        });
+        step_until(&mut world, at, |osd| osd.pgs().count() == 4);
+        for pg in world.slots[at].osd.as_ref().unwrap().pgs() {
+            let is_cancelled = *pg.state() != State::Removing && !pg.info.is_complete();
+            assert_eq!(is_cancelled, comes_back);
+        }
         restart_after(&mut world, at, records);
         if !comes_back {
             world.run(5000);
