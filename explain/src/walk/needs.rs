@@ -53,7 +53,7 @@ impl Walk<'_> {
                     self.leaf(
                         Cause::Incomplete,
                         format!("PG {pg}"),
-                        format!("no OSD that is up has a whole copy of what PG {pg} served up to epoch {started}, and none that had one is down"),
+                        format!("no OSD that is up has a whole copy of what PG {pg} served up to epoch {started}, and none that had one is down, unless it is marked lost"),
                     );
                     self.step(
                         "show the state of each replica",
