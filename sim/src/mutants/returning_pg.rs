@@ -14,7 +14,7 @@ use std::time::Duration;
 const OBJECTS: u32 = 1800;
 const LIMIT: Duration = Duration::from_secs(300);
 const FAST_DISK: Duration = Duration::from_micros(100);
-/// Makes the removal take several times as long as a client may wait.
+/// Makes the removal take about twice as long as a client may wait.
 const SLOW_DISK: Duration = Duration::from_millis(100);
 const WAIT_MAX: Duration = Duration::from_secs(3);
 
