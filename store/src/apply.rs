@@ -29,6 +29,8 @@ pub(crate) struct Change {
     pub tight: bool,
     /// Data bytes this transaction has put into the journal.
     pub payload_bytes: usize,
+    /// Blocks allocated less blocks freed, until an object is charged for them.
+    pub blocks: i64,
 }
 
 impl<K: Kv> Store<K> {
@@ -86,7 +88,15 @@ impl<K: Kv> Store<K> {
                 let mut source = self.open(transaction, objects, from)?;
                 let mut target = self.open(transaction, objects, to)?;
                 if !matches!(op, Op::OmapMove(_)) {
-                    self.remove(change, &mut target)?;
+                    let (from, to) = (transaction.object(o.from), transaction.object(o.to));
+                    self.remove(change, to, &mut target)?;
+                    match (&source.onode, op) {
+                        (None, _) => {}
+                        (Some(onode), Op::Rename(_)) => {
+                            self.block_usage.renamed(from, to, onode.blocks as i64)
+                        }
+                        (Some(_), _) => self.block_usage.cloned(from, to),
+                    }
                 }
                 match op {
                     Op::Clone(_) => {
@@ -139,7 +149,7 @@ impl<K: Kv> Store<K> {
             Op::Truncate(to) => {
                 self.truncate(change, transaction.object(index), &mut object, to.size)?
             }
-            Op::Remove(_) => self.remove(change, &mut object)?,
+            Op::Remove(_) => self.remove(change, transaction.object(index), &mut object)?,
             Op::SetAttrs(set) => {
                 self.ensure(&mut object);
                 for Pair { key, value } in &set.pairs {
@@ -169,6 +179,7 @@ impl<K: Kv> Store<K> {
             Op::OmapClear(_) => self.omap_clear(&mut object)?,
             _ => {}
         }
+        self.block_usage.charge(transaction.object(index), std::mem::take(&mut change.blocks));
         objects[slot] = Some(object);
         Ok(())
     }
@@ -257,7 +268,12 @@ impl<K: Kv> Store<K> {
         }
     }
 
-    fn remove(&mut self, change: &mut Change, object: &mut Object) -> Result<(), StoreError> {
+    fn remove(
+        &mut self,
+        change: &mut Change,
+        id: &ObjectId,
+        object: &mut Object,
+    ) -> Result<(), StoreError> {
         let Some(Onode { number, size, .. }) = object.onode else { return Ok(()) };
         for index in 0..shard_count(size) {
             let shard = self.shard(object, index)?.clone();
@@ -275,6 +291,7 @@ impl<K: Kv> Store<K> {
             self.overlay.top().put(keys::shard(number, index), None);
         }
         self.omap_clear(object)?;
+        self.block_usage.removed(id, std::mem::take(&mut change.blocks));
         *object = Object { dirty: true, ..Object::default() };
         Ok(())
     }
@@ -402,6 +419,7 @@ impl<K: Kv> Store<K> {
                 return Ok(());
             }
         }
+        change.blocks -= 1;
         let freed = &mut self.overlay.top().freed;
         match freed.last_mut() {
             Some((first, count)) if *first + *count == block => *count += 1,

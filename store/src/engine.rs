@@ -239,6 +239,10 @@ impl<K: Kv> ObjectStore for Store<K> {
         }
     }
 
+    fn allocated_bytes(&self, pg: PgId, pg_num: u32) -> Option<u64> {
+        Some(self.block_usage.bytes(pg, pg_num))
+    }
+
     fn omap_bytes(&self, pg: PgId, pg_num: u32) -> u64 {
         self.omap_usage.of(pg, pg_num)
     }

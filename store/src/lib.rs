@@ -7,6 +7,7 @@
 
 mod allocator;
 mod apply;
+mod block_usage;
 mod changes;
 mod checkpoint;
 mod codec;

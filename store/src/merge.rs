@@ -124,6 +124,7 @@ impl<K: Kv> Store<K> {
                 let crc = if good { crc } else { !crc };
                 let mut change = Change { tight: true, ..Change::default() };
                 self.write_blocks(&mut change, &mut object, merge.block, content.into(), &[crc])?;
+                self.block_usage.charge(&merge.id, change.blocks);
                 self.finish(change);
                 self.overlay.top().transactions += 1;
             }

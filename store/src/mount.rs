@@ -5,6 +5,7 @@
 //! count again.
 
 use crate::allocator::Allocator;
+use crate::block_usage::BlockUsage;
 use crate::checkpoint::CheckpointState;
 use crate::deferred::Deferred;
 use crate::discard::Discards;
@@ -49,7 +50,11 @@ impl<K: Kv> Store<K> {
         let applied: Applied = read_state(&kv, keys::APPLIED, "applied position")?;
         let checkpointed: Checkpointed = read_state(&kv, keys::CHECKPOINTED, "checkpoint")?;
         let space = scan_space(&kv, &superblock)?;
-        let omap_usage = OmapUsage::load(&mut kv, superblock.level())?;
+        let mut block_usage = BlockUsage::default();
+        let omap_usage = OmapUsage::load(&mut kv, superblock.level(), |slice, onode| {
+            let repeated = space.repeated.get(&onode.number).copied().unwrap_or(0);
+            block_usage.add(slice, onode.blocks.saturating_sub(repeated) as i64);
+        })?;
         let mut merges = Merges::default();
         for (id, number, block) in patched_blocks(&kv, &space.patched)? {
             merges.add(&id, number, block);
@@ -74,6 +79,7 @@ impl<K: Kv> Store<K> {
             references: ReferenceCache::new(config.cache_references),
             allocator: Allocator::new(space.free, space.total),
             omap_usage,
+            block_usage,
             deferred: Deferred::default(),
             checkpoint: CheckpointState::Idle,
             reclaiming: false,
@@ -268,6 +274,8 @@ struct Space {
     total: u64,
     /// (object number, block) of patched blocks.
     patched: BTreeSet<(u64, u64)>,
+    /// By object number, the blocks that an object with a lower number maps too.
+    repeated: BTreeMap<u64, u64>,
 }
 
 /// What the extent maps leave free.
@@ -276,6 +284,7 @@ fn scan_space<K: Kv>(kv: &K, superblock: &Superblock) -> Result<Space, OpenError
     let reserved = read_identity(kv, superblock)?.reserved();
     let mut used = vec![0_u64; superblock.data_blocks.div_ceil(64) as usize];
     let mut patched = BTreeSet::new();
+    let mut repeated: BTreeMap<u64, u64> = BTreeMap::new();
     let mut bad = None;
     kv.scan(keys::SHARDS.0, keys::SHARDS.1, &mut |key, value| {
         let shard = Shard::decode(Bytes::copy_from_slice(value));
@@ -283,6 +292,7 @@ fn scan_space<K: Kv>(kv: &K, superblock: &Superblock) -> Result<Space, OpenError
             bad = Some(format!("shard {key:02x?} does not decode"));
             return false;
         };
+        let mut seen = 0;
         for &block in shard.blocks.iter().filter(|&&b| b != 0) {
             let at = block.wrapping_sub(first);
             if at >= superblock.data_blocks || reserved.contains(&block) {
@@ -291,7 +301,11 @@ fn scan_space<K: Kv>(kv: &K, superblock: &Superblock) -> Result<Space, OpenError
                 ));
                 return false;
             }
+            seen += used[(at / 64) as usize] >> (at % 64) & 1;
             used[(at / 64) as usize] |= 1 << (at % 64);
+        }
+        if seen > 0 {
+            *repeated.entry(number).or_default() += seen;
         }
         let blocks = shard.patches.iter().map(|p| u64::from(p.block));
         patched.extend(blocks.map(|at| (number, u64::from(index) * SHARD_BLOCKS as u64 + at)));
@@ -305,7 +319,7 @@ fn scan_space<K: Kv>(kv: &K, superblock: &Superblock) -> Result<Space, OpenError
     if !reserved.is_empty() {
         free.remove(reserved.start, reserved.end);
     }
-    Ok(Space { total: used + free.total(), free, patched })
+    Ok(Space { total: used + free.total(), free, patched, repeated })
 }
 
 /// The zero bits of a map of `count` blocks from `first` on.

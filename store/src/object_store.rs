@@ -149,6 +149,10 @@ pub trait ObjectStore {
     fn meta_pgs(&self) -> Result<Vec<PgId>, StoreError>;
 
     fn usage(&self) -> Usage;
+    /// Bytes of the disk blocks of a PG's objects, shared ones counted once, if the store knows.
+    fn allocated_bytes(&self, _pg: PgId, _pg_num: u32) -> Option<u64> {
+        None
+    }
     /// Bytes of omap keys and values in a PG of a pool with `pg_num` PGs; 0 at level 1.
     fn omap_bytes(&self, _pg: PgId, _pg_num: u32) -> u64 {
         0

@@ -16,8 +16,13 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub(crate) struct OmapUsage(BTreeMap<u64, u64>);
 
-fn slice_of(object_key: &[u8]) -> u64 {
+pub(crate) fn slice_of(object_key: &[u8]) -> u64 {
     object_key.first_chunk().map_or(0, |head| u64::from_be_bytes(*head) >> 16)
+}
+
+pub(crate) fn slices_of(pg: PgId, pg_num: u32) -> std::ops::Range<u64> {
+    let (first, end) = ObjectId::pg_key_range(pg, pg_num);
+    slice_of(&first)..slice_of(&end)
 }
 
 fn counted(object: &Object) -> Option<u64> {
@@ -29,15 +34,19 @@ pub(crate) fn pair_bytes(key: &[u8], value: &[u8]) -> u64 {
 }
 
 impl OmapUsage {
-    /// Sums the onodes, after counting the omaps of level 1.
-    pub fn load<K: Kv>(kv: &mut K, level: Level) -> Result<OmapUsage, KvError> {
+    /// Sums the onodes, after counting the omaps of level 1. `visit` gets each onode with its
+    /// slice, so that a mount scans them only once.
+    pub fn load<K: Kv>(
+        kv: &mut K,
+        level: Level,
+        mut visit: impl FnMut(u64, &Onode),
+    ) -> Result<OmapUsage, KvError> {
         let (mut usage, mut uncounted) = (OmapUsage::default(), Vec::new());
-        if level == Level::FIRST {
-            return Ok(usage);
-        }
         kv.scan(keys::ONODES.0, keys::ONODES.1, &mut |key, value| {
             // A damaged onode is reported by whoever uses its object.
-            if let Some(onode) = Onode::load(value).filter(|onode| onode.omap != 0) {
+            let Some(onode) = Onode::load(value) else { return true };
+            visit(slice_of(&key[1..]), &onode);
+            if onode.omap != 0 && level > Level::FIRST {
                 match onode.omap_bytes {
                     Some(bytes) => usage.add(&key[1..], bytes),
                     None => uncounted.push((key.to_vec(), onode)),
@@ -86,8 +95,7 @@ impl OmapUsage {
     }
 
     pub fn of(&self, pg: PgId, pg_num: u32) -> u64 {
-        let (first, end) = ObjectId::pg_key_range(pg, pg_num);
-        let slices = self.0.range(slice_of(&first)..slice_of(&end));
+        let slices = self.0.range(slices_of(pg, pg_num));
         slices.fold(0, |sum, (_, &bytes)| sum.saturating_add(bytes))
     }
 }

@@ -16,6 +16,7 @@
 //! ```
 
 use crate::allocator::Allocator;
+use crate::block_usage::BlockUsage;
 use crate::checkpoint::CheckpointState;
 use crate::deferred::Deferred;
 use crate::discard::Discards;
@@ -168,6 +169,7 @@ pub struct Store<K> {
     pub(crate) references: ReferenceCache,
     pub(crate) allocator: Allocator,
     pub(crate) omap_usage: OmapUsage,
+    pub(crate) block_usage: BlockUsage,
     pub(crate) deferred: Deferred,
     pub(crate) checkpoint: CheckpointState,
     /// A checkpoint was asked for, to free what waits for one.

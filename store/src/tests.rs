@@ -1,5 +1,6 @@
 //! The store as a whole, over the crash-faulting models.
 
+mod block_usage;
 mod costs;
 mod crashes;
 mod discards;

@@ -154,6 +154,7 @@ impl<K: Kv> Store<K> {
         object: &mut Object,
         old: Option<(u64, bool)>,
     ) -> Result<(), StoreError> {
+        change.blocks += i64::from(old.is_some());
         match old {
             None => Ok(()),
             Some((0, _)) => count_blocks(object, 1),

@@ -1,0 +1,62 @@
+//! How many disk blocks the objects of each PG occupy. A shared block counts once.
+//!
+//! Blocks are charged when they are allocated or freed. Objects that share blocks have the same
+//! hash, so it does not matter which of them is charged. The sums are kept in memory, and rebuilt
+//! at mount.
+
+use crate::omap_usage::{slice_of, slices_of};
+use nacre_types::checksum::BLOCK_U64;
+use nacre_types::{ObjectId, PgId};
+use std::collections::BTreeMap;
+
+#[derive(Debug, Default)]
+pub(crate) struct BlockUsage {
+    /// By slice of the key space.
+    blocks: BTreeMap<u64, i64>,
+    /// Temporary objects that recovery has cloned from another slice, which is charged for them.
+    guests: BTreeMap<ObjectId, u64>,
+}
+
+impl BlockUsage {
+    pub fn add(&mut self, slice: u64, blocks: i64) {
+        let sum = self.blocks.entry(slice).or_default();
+        *sum = sum.saturating_add(blocks);
+        if *sum == 0 {
+            self.blocks.remove(&slice);
+        }
+    }
+
+    fn account(&self, id: &ObjectId) -> u64 {
+        self.guests.get(id).copied().unwrap_or_else(|| slice_of(&id.key()))
+    }
+
+    /// A change of the object has allocated `blocks` more than it has freed.
+    pub fn charge(&mut self, id: &ObjectId, blocks: i64) {
+        if blocks != 0 {
+            self.add(self.account(id), blocks);
+        }
+    }
+
+    pub fn removed(&mut self, id: &ObjectId, blocks: i64) {
+        self.charge(id, blocks);
+        self.guests.remove(id);
+    }
+
+    pub fn cloned(&mut self, from: &ObjectId, to: &ObjectId) {
+        let account = self.account(from);
+        if account != self.account(to) {
+            self.guests.insert(to.clone(), account);
+        }
+    }
+
+    pub fn renamed(&mut self, from: &ObjectId, to: &ObjectId, blocks: i64) {
+        self.removed(from, blocks.saturating_neg());
+        self.charge(to, blocks);
+    }
+
+    pub fn bytes(&self, pg: PgId, pg_num: u32) -> u64 {
+        let slices = self.blocks.range(slices_of(pg, pg_num));
+        let blocks = slices.fold(0_i64, |sum, (_, &blocks)| sum.saturating_add(blocks));
+        u64::try_from(blocks).unwrap_or(0).saturating_mul(BLOCK_U64)
+    }
+}
