@@ -7,7 +7,6 @@
 //!
 //! [`plan`] is pure, and serves both prediction and execution.
 
-mod density;
 mod goals;
 mod memo;
 mod model;
@@ -27,7 +26,6 @@ mod trim;
 mod usage;
 pub(crate) mod user_upmaps;
 
-pub(crate) use density::Densities;
 pub(crate) use memo::{LastPlan, plan};
 pub(crate) use records::{Drain, Hold, Off, UserUpmap};
 pub(crate) use usage::Usage;
@@ -43,8 +41,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use trigger::Trigger;
 
-/// How often the densities of pools are compared with the reports.
-const DENSITY_PERIOD: Duration = Duration::from_secs(5);
 /// How often a review is tried while a weight change waits for statistics.
 const RETRY_PERIOD: Duration = Duration::from_secs(2);
 
@@ -109,16 +105,15 @@ impl Task {
 pub(crate) struct Balancer {
     /// When it last planned or started a move.
     active_at: Instant,
-    densities_at: Instant,
 }
 
 impl Balancer {
     pub fn new(now: Instant) -> Balancer {
-        Balancer { active_at: now, densities_at: now }
+        Balancer { active_at: now }
     }
 
     /// Completes a draft, after all its other changes. `is_tick`: periodic work is due.
-    pub fn run(&mut self, draft: &mut Draft<'_>, memory: &mut Memory, now: Instant, is_tick: bool) {
+    pub fn run(&mut self, draft: &mut Draft<'_>, memory: &Memory, now: Instant, is_tick: bool) {
         if let Some(task) = self.prepare(draft, memory, now, is_tick) {
             task.run(draft, memory, now);
         }
@@ -128,7 +123,7 @@ impl Balancer {
     pub fn prepare(
         &mut self,
         draft: &mut Draft<'_>,
-        memory: &mut Memory,
+        memory: &Memory,
         now: Instant,
         is_tick: bool,
     ) -> Option<Task> {
@@ -141,12 +136,6 @@ impl Balancer {
             return None;
         }
         records::follow_map(draft);
-        // Not beside a change, which must move what was predicted for it.
-        if is_tick && draft.is_empty() && now.since(self.densities_at) >= DENSITY_PERIOD {
-            self.densities_at = now;
-            density::update(&state.osdmap, memory, now);
-        }
-        let memory = &*memory;
         let usage = || Usage::new(&state.osdmap, memory, now);
         if Trigger::of(draft).is_some() {
             self.active_at = now;

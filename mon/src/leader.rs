@@ -325,8 +325,7 @@ impl Leader {
                 &context.context(&self.memory, context.me, None),
             );
         }
-        if let Some(task) = self.balancer.prepare(&mut draft, &mut self.memory, context.now, upkeep)
-        {
+        if let Some(task) = self.balancer.prepare(&mut draft, &self.memory, context.now, upkeep) {
             if self.is_large(&draft, 0) {
                 self.start_job(draft, context, flight, Remainder::Plan(task));
                 return None;

@@ -43,10 +43,11 @@ impl OfflineBalancer {
         let mut reports: BTreeMap<OsdId, OsdStats> = BTreeMap::new();
         for pg in map.pgs() {
             let Some(place) = map.pg(pg).filter(|place| !place.up.is_empty()) else { continue };
-            place
-                .up
-                .iter()
-                .for_each(|&osd| reports.entry(osd).or_default().used_bytes += bytes(pg));
+            for &osd in &place.up {
+                let report = reports.entry(osd).or_default();
+                report.used_bytes += bytes(pg);
+                report.replica_bytes.insert(pg.as_u64(), bytes(pg));
+            }
             reports.entry(place.up[0]).or_default().pgs.push(PgStat {
                 pg: pg.as_u64(),
                 state: "active+clean".into(),
@@ -77,7 +78,7 @@ impl OfflineBalancer {
     pub(super) fn commit(&mut self, change: impl FnOnce(&mut Draft<'_>)) {
         let mut draft = Draft::new(&self.state, self.now.since(Instant::ZERO).as_millis() as u64);
         change(&mut draft);
-        self.balancer.run(&mut draft, &mut self.memory, self.now, true);
+        self.balancer.run(&mut draft, &self.memory, self.now, true);
         if !draft.is_empty() {
             let batch = draft.finish(0).encode_to_vec();
             self.state.apply(&batch).expect("the batch was made for this state");

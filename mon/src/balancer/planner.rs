@@ -142,9 +142,9 @@ impl<'a> Planner<'a> {
         for (id, info) in self.next.osds() {
             let osd = &mut osds[id.0 as usize];
             let space = self.usage.space(id).unwrap_or((0, info.capacity_bytes));
-            osd.room = self.usage.room_in(space, self.next.ratios().nearfull_permille);
+            osd.room = Usage::room_in(space, self.next.ratios().nearfull_permille);
             osd.reserve =
-                self.usage.room_in(space, self.next.ratios().backfillfull_permille) - osd.room;
+                Usage::room_in(space, self.next.ratios().backfillfull_permille) - osd.room;
             (osd.is_up, osd.is_draining) = (info.up, self.draining.contains(&id));
             if self.usage.is_index_full(self.next, id) {
                 osd.room = f64::NEG_INFINITY;

@@ -70,7 +70,8 @@ impl Traffic {
     pub fn of(map: &OsdMap, usage: &Usage<'_>) -> Traffic {
         let mut traffic = Traffic::default();
         for pg in map.pgs() {
-            let (members, bytes) = (map.pg_members(pg), usage.bytes(pg));
+            let members = map.pg_members(pg);
+            let bytes = usage.bytes(pg).saturating_add(usage.omap_bytes(pg));
             traffic.stored_bytes += bytes as f64 * members.len() as f64;
             if usage.is_at_rest(map, pg) {
                 continue;
@@ -149,7 +150,7 @@ pub(super) fn start_moves(draft: &mut Draft<'_>, usage: &Usage<'_>) -> usize {
             let is_new = draft.state.osdmap.osd(osd).is_none_or(|old| !old.booted);
             let space = usage.space(osd).or(is_new.then_some((0, info.capacity_bytes)));
             let needed = traffic.osd(osd).incoming_bytes + bytes as f64;
-            space.is_some_and(|space| usage.room_in(space, permille) >= needed)
+            space.is_some_and(|space| Usage::room_in(space, permille) >= needed)
                 && !usage.is_index_full(&map, osd)
         };
         let is_within_limits =

@@ -18,22 +18,18 @@ pub(crate) struct Usage<'a> {
     now: Instant,
     mean_bytes: BTreeMap<PoolId, u64>,
     is_complete: bool,
-    /// Bytes on disk for each byte of a replica, at most 1. Near 1 once pools' densities are known.
-    density: f64,
 }
 
 impl<'a> Usage<'a> {
     pub fn new(map: &OsdMap, memory: &'a Memory, now: Instant) -> Usage<'a> {
         let mut mean_bytes = BTreeMap::new();
-        let (mut expected, mut missing, mut stored) = (0, 0, 0.0);
+        let (mut expected, mut missing) = (0, 0);
         for (id, pool) in map.pools() {
             let (mut count, mut fresh, mut bytes) = (0, 0, 0_u64);
             for (_, report) in memory.pgs.range(PgId::new(id, 0)..PgId::new(id, pool.pg_num)) {
                 count += 1;
                 fresh += u32::from(now.since(report.at) <= STALE_AFTER);
-                let own = memory.allocated(id, report.bytes());
-                bytes = bytes.saturating_add(own);
-                stored += own as f64 * report.stat.acting.len() as f64;
+                bytes = bytes.saturating_add(report.bytes());
             }
             mean_bytes.insert(id, bytes / count.max(1));
             if pool.started {
@@ -44,8 +40,7 @@ impl<'a> Usage<'a> {
         let has_waited = now.since(memory.since) >= REPORTS_WAIT;
         let is_complete =
             missing == 0 || (has_waited && missing * 100 <= expected * UNREPORTED_PERCENT_MAX);
-        let density = if stored > 0.0 { (memory.space().0 as f64 / stored).min(1.0) } else { 1.0 };
-        Usage { memory, now, mean_bytes, is_complete, density }
+        Usage { memory, now, mean_bytes, is_complete }
     }
 
     /// Whether enough PGs have a recent report to balance by.
@@ -55,10 +50,11 @@ impl<'a> Usage<'a> {
 
     /// The allocated bytes of one replica. Without a report, the mean of the pool.
     pub fn bytes(&self, pg: PgId) -> u64 {
-        self.memory.pgs.get(&pg).map_or_else(
-            || self.mean_bytes(pg.pool),
-            |one| self.memory.allocated(pg.pool, one.bytes()),
-        )
+        self.memory.pgs.get(&pg).map_or_else(|| self.mean_bytes(pg.pool), |one| one.bytes())
+    }
+
+    pub fn omap_bytes(&self, pg: PgId) -> u64 {
+        self.memory.pgs.get(&pg).map_or(0, |report| report.omap_bytes)
     }
 
     /// The OSDs that have the PG's data, including members that are down. For a moment after a
@@ -89,8 +85,10 @@ impl<'a> Usage<'a> {
         rate.read_ops.saturating_add(rate.write_ops)
     }
 
-    pub fn density(&self) -> f64 {
-        self.density
+    /// The bytes that an OSD has of each PG, also of those that it is receiving or deleting.
+    pub fn replicas(&self, osd: OsdId) -> impl Iterator<Item = (PgId, u64)> {
+        let replicas = self.memory.osds.get(&osd).map(|report| &report.stats.replica_bytes);
+        replicas.into_iter().flatten().map(|(&pg, &bytes)| (PgId::from_u64(pg), bytes))
     }
 
     /// An OSD's used and total bytes.
@@ -101,7 +99,7 @@ impl<'a> Usage<'a> {
 
     /// The bytes of replicas that an OSD can take until it is that full. Negative if it is fuller.
     pub(super) fn room(&self, osd: OsdId, permille: u32) -> Option<f64> {
-        self.space(osd).map(|space| self.room_in(space, permille))
+        self.space(osd).map(|space| Usage::room_in(space, permille))
     }
 
     /// Whether an OSD refuses backfill because of its index, however empty its device is.
@@ -110,8 +108,8 @@ impl<'a> Usage<'a> {
         host.is_some_and(|host| host.index_permille() >= map.ratios().backfillfull_permille)
     }
 
-    pub(super) fn room_in(&self, (used, total): (u64, u64), permille: u32) -> f64 {
-        (total as f64 * f64::from(permille) / 1000.0 - used as f64) / self.density.max(1e-6)
+    pub(super) fn room_in((used, total): (u64, u64), permille: u32) -> f64 {
+        total as f64 * f64::from(permille) / 1000.0 - used as f64
     }
 
     /// How full an OSD's device or index is, whichever is fuller.

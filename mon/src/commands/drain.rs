@@ -159,7 +159,7 @@ fn overfull_while_down(
     let (mut used, mut receivers) = (BTreeMap::<OsdId, f64>::new(), BTreeSet::<OsdId>::new());
     for (&pg, members) in targets {
         for &osd in members.iter().filter(|&&osd| !map.is_up(osd)) {
-            *used.entry(osd).or_default() += usage.bytes(pg) as f64 * usage.density();
+            *used.entry(osd).or_default() += usage.bytes(pg) as f64;
             if !map.pg_members(pg).contains(&osd) {
                 receivers.insert(osd);
             }

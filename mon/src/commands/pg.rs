@@ -163,6 +163,11 @@ pub(super) fn force_create(
     // A mark covers only what the PG had until its epoch, so a stuck PG is marked again.
     let is_marked = pool.begun_anew.contains_key(&pg.seed);
     if (pool.may_begin(pg.seed) && !is_stuck) || (is_marked && !order.yes) {
+        if !is_marked {
+            return Ok(Done::new(format!(
+                "PG {pg} is {state}, and its pool is still being created: nothing was changed"
+            )));
+        }
         return Ok(Done::new(format!("PG {pg} is already marked for re-creation")));
     }
     if !is_stuck {

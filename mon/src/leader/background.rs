@@ -125,16 +125,16 @@ impl Leader {
         &self,
         state: &Service,
         frame: &Frame<'_>,
-        job: impl FnOnce(&Service, &mut Memory, &Frame<'_>) -> T + Send + 'static,
+        job: impl FnOnce(&Service, &Memory, &Frame<'_>) -> T + Send + 'static,
     ) -> Running<T> {
-        let (state, mut memory) = (state.clone(), self.memory.clone());
+        let (state, memory) = (state.clone(), self.memory.clone());
         let (now, wall_ms, quorum) = (frame.now, frame.wall_ms, frame.quorum.clone());
         let (version, me) = (frame.version.to_string(), frame.me.clone());
         let (sender, receiver) = channel();
         (self.background.as_ref().expect("the cluster is large").spawn)(Box::new(move || {
             let frame = Frame { now, wall_ms, quorum, version: &version, me: &me };
             // The leadership may have ended.
-            let _ = sender.send(job(&state, &mut memory, &frame));
+            let _ = sender.send(job(&state, &memory, &frame));
         }));
         Running(receiver.into())
     }

@@ -36,6 +36,10 @@ pub(crate) struct PgReport {
     pub stat: PgStat,
     pub from: OsdId,
     pub at: Instant,
+    /// The space that the primary's replica takes, if its OSD reports that.
+    allocated: Option<u64>,
+    /// Copied with a replica, but not stored on the device.
+    pub omap_bytes: u64,
     inferred: moves::Inferred,
 }
 
@@ -109,7 +113,6 @@ pub(crate) struct Memory {
     pub pgs: BTreeMap<PgId, PgReport>,
     /// Cumulative since this leadership began.
     pub pool_io: BTreeMap<PoolId, Io>,
-    pub densities: crate::balancer::Densities,
     pub reports: Reports,
     /// OSDs that asked to be marked up and are not.
     pub boots: BTreeMap<OsdId, BootAsked>,
@@ -148,7 +151,6 @@ impl Memory {
             osds: BTreeMap::new(),
             pgs: BTreeMap::new(),
             pool_io: BTreeMap::new(),
-            densities: BTreeMap::new(),
             reports: Reports::default(),
             boots: BTreeMap::new(),
             down_since: BTreeMap::new(),
@@ -172,6 +174,8 @@ impl Memory {
         if !map.osd(osd).is_some_and(|info| info.up && info.instance == stats.instance) {
             return;
         }
+        stats.replica_bytes.retain(|&pg, _| map.pg_exists(PgId::from_u64(pg)));
+        let omaps = std::mem::take(&mut stats.omap_bytes);
         let mut moved = Io::default();
         for mut stat in std::mem::take(&mut stats.pgs).into_iter().take(REPORT_PGS_MAX) {
             let pg = PgId::from_u64(stat.pg);
@@ -196,8 +200,23 @@ impl Memory {
             }
             truncate(&mut stat.state);
             truncate(&mut stat.waiting_for);
-            let inferred = self.pgs.get(&pg).map(|old| old.inferred_for(&stat)).unwrap_or_default();
-            self.pgs.insert(pg, PgReport { stat, from: osd, at: now, inferred });
+            let allocated = stats.replica_bytes.get(&stat.pg).copied();
+            let omap_bytes = omaps.get(&stat.pg).copied().unwrap_or(0);
+            let mut report = PgReport {
+                stat,
+                from: osd,
+                at: now,
+                allocated,
+                omap_bytes,
+                inferred: Default::default(),
+            };
+            if let Some(old) = self.pgs.get(&pg) {
+                report.inferred = old.inferred_for(&report);
+                if moves::is_peering(&report.stat) {
+                    report.omap_bytes = omap_bytes.max(old.omap_bytes);
+                }
+            }
+            self.pgs.insert(pg, report);
         }
         let known = self.osds.get(&osd).map(|report| (report.rate, report.counted));
         let (mut rate, (since, before)) = known.unwrap_or((Io::default(), (now, Io::default())));
@@ -301,11 +320,6 @@ impl Memory {
     pub fn rate(&self, now: Instant) -> Io {
         let lately = self.osds.values().filter(|report| now.since(report.at) < RATE_OVER * 5);
         lately.fold(Io::default(), |sum, report| sum.with(report.rate, u64::saturating_add))
-    }
-
-    /// An estimate of the space that objects of that size take in a pool.
-    pub fn allocated(&self, pool: PoolId, bytes: u64) -> u64 {
-        self.densities.get(&pool).map_or(bytes, |density| (bytes as f64 * density) as u64)
     }
 
     /// Used and total bytes of all OSDs.

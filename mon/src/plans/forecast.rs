@@ -18,7 +18,9 @@ const START_SECONDS: u64 = 3;
 /// One PG before and after.
 pub(super) struct Transition<'a> {
     pub pg: PgId,
+    /// On the device.
     pub bytes: u64,
+    omap_bytes: u64,
     /// The OSDs that have its data.
     pub holders: Vec<OsdId>,
     pub target: &'a [OsdId],
@@ -49,13 +51,31 @@ fn transitions<'a>(
         let mut holders = usage.holders(map, pg);
         // A disk that is removed, replaced or lost has nothing.
         holders.retain(|&osd| next.osd(osd).is_some_and(|info| info.up || info.may_return()));
-        Transition { pg, bytes: usage.bytes(pg), holders, target }
+        Transition { pg, bytes: usage.bytes(pg), omap_bytes: usage.omap_bytes(pg), holders, target }
     };
     targets.iter().map(transition).collect()
 }
 
+/// The bytes that an OSD has of PGs that it does not serve: those that it keeps because it is to
+/// receive them, and those that it will delete. `pgs` are in order.
+fn partial_copies(usage: &Usage<'_>, pgs: &[Transition<'_>], osd: OsdId) -> (f64, f64) {
+    let (mut received, mut stray) = (0.0, 0.0);
+    for (id, bytes) in usage.replicas(osd) {
+        let pg = pgs.binary_search_by_key(&id, |pg| pg.pg).ok().map(|at| &pgs[at]);
+        let Some(pg) = pg.filter(|pg| !pg.holders.contains(&osd)) else { continue };
+        let kept = if pg.target.contains(&osd) { bytes.min(pg.bytes) } else { 0 };
+        received += kept as f64;
+        stray += (bytes - kept) as f64;
+    }
+    (received, stray)
+}
+
 pub(super) fn copied(pgs: &[Transition<'_>]) -> u64 {
     pgs.iter().flat_map(|pg| pg.joining().map(|_| pg.bytes)).fold(0, u64::saturating_add)
+}
+
+fn copied_omaps(pgs: &[Transition<'_>]) -> u64 {
+    pgs.iter().flat_map(|pg| pg.joining().map(|_| pg.omap_bytes)).fold(0, u64::saturating_add)
 }
 
 /// All but the ID and the command. `rate` is that of the whole cluster, in bytes a second.
@@ -67,7 +87,7 @@ pub(super) fn of(
 ) -> Result<Forecast, Failure> {
     let next = next_map(draft)?;
     let pgs = transitions(&draft.state.osdmap, &next, usage, targets);
-    let least_bytes = lower_bound::bytes(draft, &pgs);
+    let least_bytes = lower_bound::bytes(draft, &pgs).saturating_add(copied_omaps(&pgs));
     Ok(Forecast { least_bytes, ..without_bound(draft, usage, targets, rate)? })
 }
 
@@ -80,20 +100,23 @@ pub(super) fn without_bound(
 ) -> Result<Forecast, Failure> {
     let (map, next) = (&draft.state.osdmap, next_map(draft)?);
     let pgs = transitions(map, &next, usage, targets);
+    let all = |pgs: &[Transition<'_>]| copied(pgs).saturating_add(copied_omaps(pgs));
     let mut forecast = Forecast {
-        bytes: copied(&pgs),
-        pending_bytes: copied(&transitions(map, map, usage, &balancer::targets(draft.state))),
+        bytes: all(&pgs),
+        pending_bytes: all(&transitions(map, map, usage, &balancer::targets(draft.state))),
         measured_bytes_per_sec: rate,
         ..Forecast::default()
     };
     let mut flows: BTreeMap<OsdId, [u64; 2]> = BTreeMap::new();
+    let mut device_flows: BTreeMap<OsdId, [f64; 2]> = BTreeMap::new();
     for pg in &pgs {
         let size = next.pool(pg.pg.pool).map_or(0, |pool| pool.size as usize);
         // Replicas without a replacement stay in the acting set.
         let leaving = pg.leaving().skip(size.saturating_sub(pg.target.len()));
         for (osd, side) in pg.joining().map(|osd| (osd, 0)).chain(leaving.map(|osd| (osd, 1))) {
             let sum = &mut flows.entry(osd).or_default()[side];
-            *sum = sum.saturating_add(pg.bytes);
+            *sum = sum.saturating_add(pg.bytes).saturating_add(pg.omap_bytes);
+            device_flows.entry(osd).or_default()[side] += pg.bytes as f64;
         }
         let running = pg.holders.iter().filter(|&&osd| next.is_up(osd)).count();
         forecast.pgs += u64::from(pg.joining().chain(pg.leaving()).next().is_some());
@@ -103,10 +126,12 @@ pub(super) fn without_bound(
     for (id, info) in next.osds() {
         let [bytes_in, bytes_out] = flows.get(&id).copied().unwrap_or_default();
         let (used, total) = usage.space(id).unwrap_or((0, info.capacity_bytes));
-        let ratio =
-            |more: f64| (used as f64 + more * usage.density()).max(0.0) / total.max(1) as f64;
+        let ratio = |more: f64| (used as f64 + more).max(0.0) / total.max(1) as f64;
+        let (received, stray) = partial_copies(usage, &pgs, id);
+        let [added, freed] = device_flows.get(&id).copied().unwrap_or_default();
+        let growth = added - received;
         let [used_ratio, peak_ratio, final_ratio] =
-            [0.0, bytes_in as f64, bytes_in as f64 - bytes_out as f64].map(ratio);
+            [0.0, growth, growth - freed - stray].map(ratio);
         forecast.peak_ratio = forecast.peak_ratio.max(peak_ratio);
         if flows.contains_key(&id) {
             forecast.osds.push(OsdForecast {

@@ -87,14 +87,16 @@ fn left(state: &Service, memory: &Memory) -> BTreeMap<PgId, u64> {
     let (map, mut left) = (&state.osdmap, BTreeMap::new());
     for (pg, target) in balancer::queued(state) {
         let joining = target.iter().filter(|osd| !map.pg_members(pg).contains(osd)).count();
-        let bytes =
-            memory.pgs.get(&pg).map_or(0, |report| memory.allocated(pg.pool, report.bytes()));
+        let bytes = memory
+            .pgs
+            .get(&pg)
+            .map_or(0, |report| report.bytes().saturating_add(report.omap_bytes));
         left.insert(pg, bytes.saturating_mul(joining as u64));
     }
     for (&pg, report) in &memory.pgs {
         let queued = left.get(&pg).copied().unwrap_or(0);
         let last = memory.progress.left.get(&pg).map(|bytes| bytes.saturating_sub(queued));
-        let replica_bytes = memory.allocated(pg.pool, report.stat.bytes);
+        let replica_bytes = report.primary_bytes().saturating_add(report.omap_bytes);
         if let Some(bytes) = under_way(map, pg, &report.stat, replica_bytes, last) {
             left.insert(pg, bytes.saturating_add(queued));
         }

@@ -74,7 +74,6 @@ pub(super) fn forecast(
 /// The reports as they will be once the pool has these new seeds.
 fn divided(memory: &Memory, pool: PoolId, seeds: Range<u32>) -> Memory {
     let mut divided = Memory::new(memory.since);
-    divided.densities = memory.densities.clone();
     (divided.osds, divided.pgs) = (memory.osds.clone(), memory.pgs.clone());
     for pg in (0..seeds.end).map(|seed| PgId::new(pool, seed)) {
         let parent = ancestor(pg, seeds.start);

@@ -32,6 +32,7 @@ fn report(world: &mut World, stat: &PgStat) {
             instance: info.instance,
             total_bytes: info.capacity_bytes,
             used_bytes: stat.bytes * pgs.len() as u64,
+            replica_bytes: pgs.iter().map(|pg| (pg.pg, stat.bytes)).collect(),
             pgs,
             ..OsdStats::default()
         };

@@ -326,7 +326,7 @@ fn a_sparse_pool_beside_a_dense_one_counts_with_its_allocated_bytes() {
     let mut fleet = Fleet::new(6, 1, &[(64, 4 << 30), (64, 1 << 30)]);
     fleet.world.ok(json!({"prefix": "balancer off"}));
     fleet.sparseness.insert(2, 100);
-    (0..30).for_each(|_| fleet.step());
+    fleet.step();
     let plan = fleet.plan(&osd("drain", 5));
     fleet.world.ok(apply(plan.id));
     assert_eq!(fleet.progress().unwrap().bytes_left, plan.bytes);

@@ -6,7 +6,7 @@ use crate::pg::{Pg, PgContext, State};
 use nacre_admin::osd_daemon::OsdCommand;
 use nacre_admin::osd_daemon::explain::Wait;
 use nacre_admin::osd_daemon::pg::{Detail, Interval, Peer, Query};
-use nacre_wire::messages::PgStat;
+use nacre_wire::messages::{OsdStats, PgStat};
 use std::time::Duration;
 
 impl Pg {
@@ -92,6 +92,20 @@ impl Pg {
             write_bytes: counters.write_bytes,
             recovered_objects: recovery.recovered_objects,
             recovered_bytes: recovery.recovered_bytes,
+        }
+    }
+
+    /// Adds the space that this replica takes, if the store counts it.
+    pub(super) fn report_space(&self, ctx: &PgContext<'_>, stats: &mut OsdStats) {
+        if let Some(pool) = ctx.map.pool(self.id.pool).filter(|pool| self.id.seed < pool.pg_num)
+            && let Some(allocated) = ctx.store.allocated_bytes(self.id, pool.pg_num)
+        {
+            stats.replica_bytes.insert(self.id.as_u64(), allocated);
+            if self.is_primary()
+                && let omap @ 1.. = ctx.store.omap_bytes(self.id, pool.pg_num)
+            {
+                stats.omap_bytes.insert(self.id.as_u64(), omap);
+            }
         }
     }
 

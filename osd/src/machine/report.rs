@@ -257,6 +257,7 @@ impl<S: ObjectStore> Osd<S> {
             stats.slow_ops += pg.slow_ops(now, slow_op);
             stats.commit_latency_us =
                 stats.commit_latency_us.max(pg.writes.latency().as_micros() as u64);
+            pg.report_space(&ctx, &mut stats);
             if pg.is_primary() {
                 // Monitors drop a lower number, and a PG can be recreated within one epoch.
                 pg.report_seq = sent;

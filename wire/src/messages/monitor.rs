@@ -238,6 +238,13 @@ pub struct OsdStats {
     /// Absent at level 1.
     #[prost(message, optional, tag = "15")]
     pub device: Option<DeviceLatency>,
+    /// By PG, primary or not: the allocated bytes of this OSD's replica. Empty if the OSD, or a
+    /// monitor that forwards its report, is of release 0.1.0.
+    #[prost(btree_map = "uint64, uint64", tag = "16")]
+    pub replica_bytes: std::collections::BTreeMap<u64, u64>,
+    /// The omap bytes of those `pgs` that have any. They are in the index, not on the device.
+    #[prost(btree_map = "uint64, uint64", tag = "17")]
+    pub omap_bytes: std::collections::BTreeMap<u64, u64>,
 }
 
 /// Client reads, client writes and local commits since an OSD started, each with their total time.

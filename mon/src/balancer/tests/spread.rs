@@ -143,7 +143,7 @@ fn few_large_pgs_are_swapped() {
 #[test]
 fn sparse_and_omap_pools_beside_a_dense_one_count_as_what_they_allocate() {
     let mut cluster = Cluster::new(&[&[1_u64, 2][..]; 5]);
-    let [dense, thin, omap] =
+    let [_, thin, omap] =
         [(128, 8 * GIB), (256, 2 * GIB), (32, 0)].map(|(pgs, mean)| cluster.add_pool(0, pgs, mean));
     for (&pg, &bytes) in &cluster.bytes {
         if pg.pool == thin {
@@ -154,9 +154,6 @@ fn sparse_and_omap_pools_beside_a_dense_one_count_as_what_they_allocate() {
     }
     cluster.converge();
     cluster.assert_even(0..10);
-    let densities = &cluster.mon.memory.densities;
-    assert!((0.9..1.1).contains(&densities[&dense]), "{densities:?}");
-    assert!((0.008..0.012).contains(&densities[&thin]), "{densities:?}");
     // By their sizes, the thin PGs would not fit.
     cluster.drain(9, true);
     cluster.converge();

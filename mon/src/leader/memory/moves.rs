@@ -12,7 +12,7 @@ use nacre_wire::messages::PgStat;
 pub(crate) struct Inferred {
     /// The OSDs that had the data in that epoch.
     holders: Option<(Epoch, Vec<OsdId>)>,
-    pub(super) bytes: u64,
+    bytes: u64,
 }
 
 pub(crate) fn has_peered(stat: &PgStat) -> bool {
@@ -24,9 +24,14 @@ pub(super) fn is_peering(stat: &PgStat) -> bool {
 }
 
 impl PgReport {
-    /// The size of a complete replica.
+    /// The space that the primary's replica takes. Of an older OSD, only object sizes are known.
+    pub fn primary_bytes(&self) -> u64 {
+        self.allocated.unwrap_or(self.stat.bytes)
+    }
+
+    /// The space that a complete replica takes.
     pub fn bytes(&self) -> u64 {
-        self.stat.bytes.max(self.inferred.bytes)
+        self.primary_bytes().max(self.inferred.bytes)
     }
 
     /// The copies of objects that are missing. A primary counts a vacancy that is being filled
@@ -38,9 +43,10 @@ impl PgReport {
         stat.degraded.saturating_sub(stat.objects.saturating_mul(filled as u64))
     }
 
-    /// Makes this the report of one of `parts` equal pieces.
+    /// Reduces the space to that of one of `parts` equal pieces.
     pub fn divide_bytes(&mut self, parts: u64) {
-        self.stat.bytes /= parts;
+        self.allocated = Some(self.primary_bytes() / parts);
+        self.omap_bytes /= parts;
         self.inferred.bytes /= parts;
     }
 
@@ -52,12 +58,14 @@ impl PgReport {
     }
 
     /// What still holds when `next` replaces this report.
-    pub(super) fn inferred_for(&self, next: &PgStat) -> Inferred {
+    pub(super) fn inferred_for(&self, next: &PgReport) -> Inferred {
+        let (next_bytes, next) = (next.primary_bytes(), &next.stat);
         if is_peering(next) {
             return Inferred { holders: self.holders(), bytes: self.bytes() };
         }
         let is_same_primary = self.stat.acting.first() == next.acting.first();
-        let deleted = if is_same_primary { self.stat.bytes.saturating_sub(next.bytes) } else { 0 };
+        let deleted =
+            if is_same_primary { self.primary_bytes().saturating_sub(next_bytes) } else { 0 };
         let is_recovering = next.state.contains("recover");
         Inferred {
             holders: self.inferred.holders.clone().filter(|(at, _)| at.0 > next.reported_epoch),

@@ -25,8 +25,8 @@ impl Memory {
             let before = self.pg_counts.insert(id, pool.pg_num).unwrap_or(pool.pg_num);
             for child in (before..pool.pg_num).map(|seed| PgId::new(id, seed)) {
                 let Some(report) = self.pgs.get_mut(&parent(child)) else { continue };
+                report.divide_bytes(2);
                 let stat = split_off(&mut report.stat, child, map.epoch());
-                report.inferred.bytes /= 2;
                 let report = PgReport { stat, inferred: report.inferred.clone(), ..*report };
                 self.pgs.entry(child).or_insert(report);
             }

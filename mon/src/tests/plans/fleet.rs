@@ -71,7 +71,9 @@ impl Fleet {
             let (members, bytes) = (map.pg_members(pg), self.bytes(pg));
             let old = self.placement.insert(pg, members.to_vec());
             for osd in members {
-                reports.entry(*osd).or_default().used_bytes += bytes;
+                let report = reports.entry(*osd).or_default();
+                report.used_bytes += bytes;
+                report.replica_bytes.insert(pg.as_u64(), bytes);
                 if old.as_ref().is_some_and(|old| !old.contains(osd)) {
                     *self.received.entry(osd.0).or_default() += bytes;
                 }

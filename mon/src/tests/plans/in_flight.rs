@@ -109,3 +109,31 @@ fn a_replica_that_is_being_rebuilt_is_missing_once() {
     let health = fleet.world.ok(json!({"prefix": "health"})).to_string();
     assert!(health.contains(" 40 copies of 100 objects"), "{health}");
 }
+
+#[test]
+fn a_plan_counts_omaps_as_traffic_and_a_partial_copy_as_space() {
+    const TIB: f64 = (1_u64 << 40) as f64;
+    let fleet = &mut Fleet::new(4, 1, &[(1, 4 << 30)]);
+    let (mut osds, bytes) = (ids(&fleet.placement[&PG]), fleet.bytes(PG));
+    let osd = (0..4).find(|osd| !osds.contains(osd)).unwrap();
+    osds[2] = osd;
+    let mut stats = report(fleet, "active+clean", 100 * bytes);
+    stats.used_bytes = 3 * bytes;
+    stats.replica_bytes.insert(PG.as_u64(), bytes);
+    stats.omap_bytes.insert(PG.as_u64(), 1 << 30);
+    let partial = OsdStats {
+        osd,
+        instance: fleet.map().osd(OsdId(osd)).unwrap().instance,
+        used_bytes: bytes / 2,
+        total_bytes: 1 << 40,
+        replica_bytes: [(PG.as_u64(), bytes / 2)].into(),
+        ..OsdStats::default()
+    };
+    fleet.send(OsdId(osd), partial);
+    from_primary(fleet, stats);
+    let plan = fleet.plan(&json!({"prefix": "osd pg-upmap", "pgid": "1.0", "ids": osds}));
+    let target = plan.osds.iter().find(|one| one.osd == osd).unwrap();
+    assert_eq!([plan.bytes, target.bytes_in], [bytes + (1 << 30); 2]);
+    let after = [target.peak_ratio, target.final_ratio].map(|ratio| (ratio * TIB).round() as u64);
+    assert_eq!(after, [bytes; 2]);
+}
