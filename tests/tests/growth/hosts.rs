@@ -152,7 +152,7 @@ fn one_host_becomes_three_five_and_one_again_while_8_pgs_become_256() -> Result<
     if !can_mount() {
         return Ok(());
     }
-    let mut site = Site::start("127.0.45", Duration::from_secs(25))?;
+    let mut site = Site::start("127.0.57", Duration::from_secs(25))?;
     site.split(&["rbd", "files.meta", "files.data", "s3"], 16)?;
     site.stage("split on one host", |site| site.check(4 * 16))?;
     site.split(&["rbd"], 64)?;
