@@ -20,6 +20,7 @@ use crate::objects::stored::{family, usable_version};
 use crate::pg::state::backfill::{Backfill, Question, Window};
 use crate::pg::state::transfers::PushPurpose;
 use crate::pg::{Pg, PgContext};
+use crate::recovery::siblings;
 use bytes::Bytes;
 use nacre_store::StoreError;
 use nacre_types::buggify;
@@ -74,6 +75,26 @@ impl Pg {
         let reach = family_end(last);
         let mut rest = ctx.store.list(&last.key(), false, &after(&reach), usize::MAX)?;
         objects.append(&mut rest);
+        Ok((objects, reach))
+    }
+
+    /// Like [`Pg::list_families`], and with the last object's siblings, which may have to go first.
+    fn list_window(
+        &self,
+        ctx: &PgContext<'_>,
+        mark: &[u8],
+        end: &[u8],
+    ) -> Result<(Vec<ObjectId>, Bytes), StoreError> {
+        let (mut objects, mut reach) = self.list_families(ctx, mark, end, WINDOW_OBJECTS)?;
+        if let Some(last) = objects.last().filter(|last| siblings::may_share(last, ctx.map.level()))
+            && reach != end
+        {
+            let limit = siblings::end_key(last);
+            let limit = if end.is_empty() { &limit } else { end.min(&limit) };
+            let (more, _) = self.list_families(ctx, &reach, limit, siblings::LISTED_MAX)?;
+            reach = more.last().map_or(reach, family_end);
+            objects.extend(more);
+        }
         Ok((objects, reach))
     }
 
@@ -169,8 +190,10 @@ impl Pg {
         end: &[u8],
         mut theirs: BTreeMap<ObjectId, EVersion>,
     ) -> Result<Window, StoreError> {
-        let most = if buggify("osd: small backfill window") { 2 } else { WINDOW_OBJECTS };
-        let (ours, end) = self.list_families(ctx, mark, end, most)?;
+        let (ours, end) = match buggify("osd: small backfill window") {
+            true => self.list_families(ctx, mark, end, 2)?,
+            false => self.list_window(ctx, mark, end)?,
+        };
         let mut window = Window::new(end, ours.len() as u64);
         theirs.retain(|object, _| window.reaches(object));
         for object in ours {
@@ -227,6 +250,12 @@ impl Pg {
             };
             if !may_start {
                 return;
+            }
+            let relatives = siblings::relatives(&object, ctx.map.level());
+            if window.defer_to_sibling(&object, |pending| {
+                siblings::first_to_send(ctx, &object, pending.range(relatives))
+            }) {
+                continue;
             }
             let head = self.log.head();
             let started =

@@ -29,8 +29,9 @@ mod gate;
 mod hooks;
 mod lacking;
 mod origin;
+mod parents;
 mod revert;
-mod siblings;
+pub(crate) mod siblings;
 mod sink;
 mod unfound;
 

@@ -239,7 +239,9 @@ fn way(bug: Mutant) -> Way {
         Mutant::LateSpareIgnored => {
             Way::Scenario(include_str!("../../tests/scenarios/f19-out-copy-returns.txt"))
         }
-        Mutant::ClonesSentInFull => Way::Probe(moved_clones::stay_shared),
+        Mutant::ClonesSentInFull | Mutant::ClonesBeforeParent | Mutant::OriginNotHeld => {
+            Way::Probe(moved_clones::stay_shared)
+        }
         Mutant::RemovalAwaited | Mutant::RemovedCopyComplete => {
             Way::Probe(returning_pg::serves_at_once)
         }

@@ -30,6 +30,8 @@ const QUICK: &[&str] = &[
     "spare-replaced-early",
     "late-spare-ignored",
     "clones-sent-in-full",
+    "clones-before-parent",
+    "origin-not-held",
     "split-drops-dups",
     "split-completes-backfill",
     "split-drops-lease",

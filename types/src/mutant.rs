@@ -86,6 +86,8 @@ mutants! {
     SpareReplacedEarly "spare-replaced-early" "a small PG that moves gives up a complete replica for an empty one",
     LateSpareIgnored "late-spare-ignored" "a PG below min_size ignores a complete copy that returns outside its up set",
     ClonesSentInFull "clones-sent-in-full" "a move gives each cloned image its own copy of the blocks that they shared",
+    ClonesBeforeParent "clones-before-parent" "a move sends cloned images before their parent, so they share less",
+    OriginNotHeld "origin-not-held" "writes change the image that a moving clone is made of, so the clone is sent in full",
     // PG splitting.
     SplitDropsDups "split-drops-dups" "a child PG does not get its parent's dup table",
     SplitCompletesBackfill "split-completes-backfill" "a split marks a copy in backfill as complete",

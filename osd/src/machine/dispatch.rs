@@ -128,6 +128,9 @@ impl Pg {
     /// A turn that was asked for: look at everything that waits.
     pub(crate) fn turn(&mut self, ctx: &mut PgContext<'_>) {
         if self.is_active() && self.is_primary() {
+            if std::mem::take(&mut self.transfers.has_released) {
+                self.pump_all(ctx);
+            }
             self.recovery_advance(ctx);
             self.pump_all(ctx);
         }

@@ -192,7 +192,7 @@ impl Pg {
             let (have, need) = (missing.have, missing.need);
             match self.start_transfer(ctx, osd, object, have, need, PushPurpose::Recovery) {
                 Some(transfer) => drop(transfers.insert(osd, transfer)),
-                None => return,
+                None => return transfers.values().for_each(|one| drop(self.transfers.end(*one))),
             }
         }
         let active = Active {
@@ -221,7 +221,7 @@ impl Pg {
             Transfer::plan(ctx.store, &self.log, object, base, origin, to, purpose as u32, ctx.now)
         });
         let number = self.transfers.next_number();
-        let transfer = match planned {
+        let mut transfer = match planned {
             Ok(Some(transfer)) => transfer,
             Ok(None) => {
                 let push = Push {
@@ -254,6 +254,7 @@ impl Pg {
                 return None;
             }
         };
+        transfer.pin_origin(|&at| self.writes.committed_to() < at && at <= self.log.head());
         self.transfers.start(number, transfer);
         Some(number)
     }
@@ -371,6 +372,7 @@ impl Pg {
             active.progress = ctx.now;
         }
         if !transfer.is_done() {
+            self.transfers.release_origin(number);
             return self.pump_transfer(ctx, number);
         }
         let Some(transfer) = self.transfers.end(number) else { return };
@@ -528,6 +530,10 @@ impl Pg {
             // It does not hold what the changes were based on: all of it, then.
             peer.missing.add(object.clone(), missing.without_base());
         }
+        if code == ErrorCode::NoSpace && self.is_optional(ctx, &object) {
+            self.gate_too_full(ctx, to);
+            return self.cancel_object(ctx, &object);
+        }
         if code == ErrorCode::NoSpace || code == ErrorCode::InvalidArgument {
             ctx.log(
                 LogLevel::Warning,
@@ -665,6 +671,7 @@ impl Pg {
                 && !self.older_is_active(object)
                 && !self.recovery.active.keys().any(|other| are_siblings(object, other))
                 && is_wanted(object)
+                && !self.follows_sibling(object)
         };
         let own = self.missing.by_need().map(|(_, object)| object).find(idle);
         let theirs = || {

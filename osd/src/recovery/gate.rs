@@ -4,6 +4,7 @@
 //! A PG first gets its own OSD's slot, then those of the OSDs it fills, one after the other in
 //! order of their ids: so no two PGs wait for each other.
 
+use crate::objects::stored::family;
 use crate::pg::shared::Claim;
 use crate::pg::state::gate::Work;
 use crate::pg::state::recovery::Stage;
@@ -40,6 +41,11 @@ impl Pg {
         if !self.is_primary() || !self.is_active() {
             return;
         }
+        if self.transfers.has_released {
+            // The writes go first: the next transfer would hold them again.
+            return self.kick(ctx);
+        }
+        self.push_parents(ctx);
         let work = self.work();
         if work != self.recovery.gate.work() {
             self.close_gate(ctx);
@@ -93,6 +99,12 @@ impl Pg {
             && !self.filled(work).into_iter().any(|osd| self.members.is_acting(osd))
     }
 
+    /// Whether a push by log can be given up, because neither a client nor redundancy needs it.
+    pub(super) fn is_optional(&mut self, ctx: &PgContext<'_>, object: &ObjectId) -> bool {
+        let size = ctx.map.pool(self.id.pool).map_or(0, |pool| pool.size as usize);
+        self.only_moves(Work::Recovery, size) && self.unseen_lacking(object).is_empty()
+    }
+
     fn pump_recovery(&mut self, ctx: &mut PgContext<'_>) {
         let draining = self.recovery.draining.take();
         self.start_objects(ctx);
@@ -121,6 +133,9 @@ impl Pg {
             && let Some(object) = self.next_to_recover()
             && ctx.shared.throttle.may_start_object(ctx.now, self.id)
         {
+            if self.defer_to_sibling(ctx, &object) {
+                continue;
+            }
             let before = self.missing.len();
             self.recover_object(ctx, &object);
             match self.recovery.active.get_mut(&object) {
@@ -288,6 +303,7 @@ impl Pg {
             self.release_remote(ctx);
         }
         self.recovery.filled_to = (reserve.backfill && !too_full).then_some(reserve.bytes);
+        self.recovery.is_backfill_full = too_full && grows;
         let claim = Claim { pg: self.id, primary: from, interval: self.interval() };
         let granted = !too_full && ctx.shared.request_remote(ctx.now, claim);
         // Whoever has to wait hears of it when its turn comes.
@@ -299,16 +315,26 @@ impl Pg {
 
     /// Takes the slot back as soon as this OSD is too full. A small disk fills between renewals.
     pub(super) fn revoke_if_full(&mut self, ctx: &mut PgContext<'_>, primary: OsdId) {
-        if self
-            .recovery
-            .filled_to
-            .is_some_and(|bytes| ctx.is_backfill_full(bytes > self.info.bytes))
+        if let Some(grows) = self.recovery.filled_to.map(|bytes| bytes > self.info.bytes)
+            && ctx.is_backfill_full(grows)
         {
+            self.recovery.is_backfill_full = grows;
             self.release_remote(ctx);
             let reply =
                 ReserveReply { interval: self.interval().0, granted: false, too_full: true };
             self.send(ctx, primary, reply);
         }
+    }
+
+    /// Whether the objects that were under way at the backfillfull ratio must be dropped, because
+    /// they would soon stop the clients' writes. Clients wait for an unseen version, so that is taken.
+    pub(super) fn overshoots(&self, ctx: &PgContext<'_>, object: &ObjectId) -> bool {
+        let is_unseen = |one| self.missing.get(one).is_some_and(|missing| missing.is_unseen());
+        let ratios = ctx.map.ratios();
+        let limit = u32::midpoint(ratios.backfillfull_permille, ratios.full_permille);
+        self.recovery.is_backfill_full
+            && ctx.shared.fullness.own(ctx.store.usage()) >= limit
+            && !self.missing.family(family(object)).any(is_unseen)
     }
 
     /// Gives back the slot another primary held here for this PG, and tells whose turn it is.

@@ -102,6 +102,7 @@ impl Pg {
         self.scrub_retry(ctx);
         if ctx.now >= self.recovery.next_tick {
             self.recovery.next_tick = ctx.now + ctx.config.tunables.resend_interval;
+            self.transfers.release_overdue(ctx.now, ctx.config.tunables.resend_interval);
             self.restart_stalled(ctx);
             if self.is_primary() && self.is_active() {
                 self.look_for_unfound(ctx);
@@ -155,6 +156,10 @@ impl Pg {
     ) -> Readiness {
         let mut waits = false;
         for one in missing {
+            if self.awaits_parent(ctx, &one) {
+                waits = true;
+                continue;
+            }
             self.recover_object(ctx, &one);
             if self.recovery.unfound.contains(&one) {
                 return match self.is_damaged(ctx, &one) && !self.reverts_unseen(&one) {
@@ -218,6 +223,9 @@ impl Pg {
         if self.backfill_holds(object) {
             return Readiness::Wait(Needs::ObjectBackfill);
         }
+        if self.transfers.holds(object) || self.is_awaited_parent(object) {
+            return Readiness::Wait(Needs::ObjectRecovery);
+        }
         if self.scrub_holds(object) {
             return Readiness::Wait(Needs::ObjectScrub);
         }
@@ -252,7 +260,11 @@ impl Pg {
 
     /// Writes are on all members: what is to be brought to somebody may wait for that.
     pub(crate) fn recovery_on_commit(&mut self, ctx: &mut PgContext<'_>) {
-        if self.recovery.draining.is_some() || self.backfills.values().any(Backfill::is_pushing) {
+        self.resume_after_origins(ctx);
+        if self.recovery.draining.is_some()
+            || !self.recovery.parents.is_empty()
+            || self.backfills.values().any(Backfill::is_pushing)
+        {
             self.recovery_advance(ctx);
         }
     }

@@ -37,6 +37,7 @@ impl Pg {
         if given >= WAYS_GIVEN_MAX && !self.recovery.gate.too_full()
             || self.missing.family(family(object)).next().is_some()
             || self.members.acting.iter().any(|osd| self.peer_lacks(*osd, object))
+            || self.is_awaited_parent(object)
             || !self.unseen_lacking(object).is_empty()
         {
             return;

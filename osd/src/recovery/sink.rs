@@ -64,7 +64,7 @@ impl Pg {
             }
         };
         match self.take_piece(ctx, from, &object, push, data) {
-            Ok(()) if push.last && !push.delete => self.revoke_if_full(ctx, from),
+            Ok(()) if !push.delete => self.revoke_if_full(ctx, from),
             Ok(()) | Err(Refusal::Stale) => {}
             Err(Refusal::Store(error)) => self.recovery_store_failed(ctx, &error),
             Err(Refusal::Answer(code)) => {
@@ -129,7 +129,8 @@ impl Pg {
                 return Err(Refusal::Stale);
             }
         }
-        if !push.delete && ctx.lacks_room(data.bytes.len() as u64) {
+        if !push.delete && (ctx.lacks_room(data.bytes.len() as u64) || self.overshoots(ctx, object))
+        {
             return Err(Refusal::Answer(ErrorCode::NoSpace));
         }
         let origin = if push.first { self.origin(ctx, object, push)? } else { None };

@@ -169,6 +169,35 @@ fn a_move_stops_at_the_backfillfull_ratio_and_resumes_with_room() {
 }
 
 #[test]
+fn the_objects_under_way_in_a_move_do_not_reach_the_full_ratio() {
+    for rounds in [1, 3] {
+        let mut c = Cluster::new(4, 3, 1);
+        for n in 0..50 * rounds {
+            c.write(&object(&format!("o{}", n % 50)), 0, vec![1; 1000]);
+        }
+        c.settle();
+        let target = *c.osds.keys().find(|&&osd| used(&c, osd) == 0).unwrap();
+        let leaving = c.primary(PG);
+        c.disk(target).total_bytes = 100_000;
+        c.change(|map, step| {
+            step.ratios = Some(nacre_maps::Ratios {
+                nearfull_permille: 10,
+                backfillfull_permille: 20,
+                full_permille: 60,
+            });
+            step.osd_mut(map, leaving).unwrap().weight = 0;
+        });
+        c.wait(50);
+        assert!((2000..=4000).contains(&used(&c, target)), "{}", used(&c, target));
+        assert!(!c.osds[&c.primary(PG)].pg(PG).unwrap().recovery.moves(), "no push is retried");
+        (0..50).for_each(|n| c.write(&object(&format!("o{n}")), 0, vec![2; 10]));
+        c.disk(target).total_bytes = 10_000_000;
+        c.wait(60);
+        assert!(c.is_clean() && used(&c, target) == 50_000);
+    }
+}
+
+#[test]
 fn a_target_that_refuses_a_move_still_gets_its_deletions() {
     let mut c = Cluster::new(4, 3, 1);
     let old = Vec::from_iter((0..20).map(|n| object(&format!("old{n}"))));

@@ -75,6 +75,8 @@ pub struct Window {
     /// The head of one to be pushed that is always being written: further writes of it wait, so
     /// that its turn comes.
     draining: Option<ObjectId>,
+    /// By hash: the head of the family that is pushed before its siblings.
+    next_siblings: BTreeMap<u32, ObjectId>,
     /// The target has them and should not.
     remove: BTreeMap<ObjectId, EVersion>,
     objects: u64,
@@ -91,8 +93,8 @@ pub enum Question<'a> {
 impl Window {
     /// Up to `end`, with so many objects here.
     pub fn new(end: Bytes, objects: u64) -> Window {
-        let (pending, in_flight, remove) = Default::default();
-        Window { end, pending, in_flight, draining: None, remove, objects }
+        let (pending, in_flight, next_siblings, remove) = Default::default();
+        Window { end, pending, in_flight, draining: None, next_siblings, remove, objects }
     }
 
     /// Nothing lies behind it.
@@ -147,6 +149,9 @@ impl Window {
         let waits = |object: &ObjectId| {
             self.in_flight.range(older(object)).next().is_some()
                 || self.in_flight.keys().any(|other| are_siblings(object, other))
+                || self.next_sibling(object).is_some_and(|next| {
+                    *next != object.head() && self.pending.range(family(next)).any(&idle)
+                })
         };
         let settled = |object: &&ObjectId| idle(object) && !is_written(object) && !waits(object);
         let next = self.pending.iter().find(settled).cloned();
@@ -158,6 +163,25 @@ impl Window {
                 .map(ObjectId::head);
         }
         next
+    }
+
+    fn next_sibling(&self, object: &ObjectId) -> Option<&ObjectId> {
+        let next = self.next_siblings.get(&object.hash)?;
+        self.pending.range(family(next)).next().map(|_| next)
+    }
+
+    /// Lets `choose` name a pending sibling to push before `object`. False if it is `object`'s turn.
+    pub(crate) fn defer_to_sibling(
+        &mut self,
+        object: &ObjectId,
+        choose: impl FnOnce(&BTreeSet<ObjectId>) -> Option<ObjectId>,
+    ) -> bool {
+        if self.next_sibling(object).is_some() {
+            return false;
+        }
+        let Some(first) = choose(&self.pending) else { return false };
+        self.next_siblings.insert(object.hash, first);
+        true
     }
 
     /// The push of an object has begun, as the transfer of that number.

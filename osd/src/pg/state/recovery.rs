@@ -32,6 +32,10 @@ pub struct Recovery {
     pub draining: Option<ObjectId>,
     /// Heads that have started over for the sake of writes, and how often.
     pub ways_given: BTreeMap<ObjectId, u32>,
+    /// By hash: the head of the family that is pushed before its siblings.
+    pub next_siblings: BTreeMap<u32, ObjectId>,
+    /// Objects that are pushed at once, because clients wait for their clones.
+    pub parents: BTreeSet<ObjectId>,
     pub gate: Gate,
     pub next_tick: Instant,
     pub recovered_objects: u64,
@@ -39,6 +43,8 @@ pub struct Recovery {
     pub was_done: bool,
     /// Target: the size of the PG, while its primary has a slot here that backfillfull ends.
     pub filled_to: Option<u64>,
+    /// Target: it has refused or revoked the slot of a PG that would grow here.
+    pub is_backfill_full: bool,
 }
 
 /// One object the primary brings where it is missed.

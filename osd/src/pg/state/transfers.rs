@@ -28,6 +28,8 @@ pub struct Transfers {
     /// Store requests under way, by the number in their token.
     waiting: BTreeMap<u64, Waiting>,
     last_number: u64,
+    /// A transfer has stopped holding the writes of its origin, and they have not run yet.
+    pub(crate) has_released: bool,
 }
 
 /// An object on its way in.
@@ -116,7 +118,35 @@ impl Transfers {
 
     /// Takes an outgoing transfer out, done or not; `None` if it has ended already.
     pub fn end(&mut self, number: u64) -> Option<Transfer> {
+        self.release_origin(number);
         self.outgoing.remove(&number)
+    }
+
+    /// Whether writes of `head` wait because another object is being made of it.
+    pub(crate) fn holds(&self, head: &ObjectId) -> bool {
+        let holding = self.outgoing.values().filter(|transfer| transfer.holds_origin);
+        holding.flat_map(|transfer| &transfer.origin).any(|(origin, _)| origin == head)
+    }
+
+    pub(crate) fn release_origin(&mut self, number: u64) {
+        if let Some(transfer) = self.outgoing.get_mut(&number) {
+            self.has_released |= std::mem::take(&mut transfer.holds_origin);
+        }
+    }
+
+    /// A lost message must not keep clients waiting. The receiver refuses an origin that has changed.
+    pub(crate) fn release_overdue(&mut self, now: Instant, limit: Duration) {
+        for transfer in self.outgoing.values_mut().filter(|one| now.since(one.progress) >= limit) {
+            self.has_released |= std::mem::take(&mut transfer.holds_origin);
+        }
+    }
+
+    /// Ends the waits for writes up to that version, and returns the transfers that can go on.
+    pub(crate) fn origins_committed(&mut self, version: EVersion) -> Vec<u64> {
+        let resume = |(&number, transfer): (&u64, &mut Transfer)| {
+            transfer.awaited.take_if(|awaited| *awaited <= version).map(|_| number)
+        };
+        self.outgoing.iter_mut().filter_map(resume).collect()
     }
 
     /// Ends a transfer that stands still. True if there is none now.

@@ -8,7 +8,7 @@ use crate::objects::ops::{INFO_ATTR, ObjectInfo};
 use crate::objects::stored::stored_version;
 use bytes::Bytes;
 use nacre_store::{ObjectStore, StoreError};
-use nacre_types::{BLOCK_U64, buggify};
+use nacre_types::{BLOCK_U64, buggify, mutant};
 use nacre_types::{EVersion, Epoch, Instant, ObjectId, OsdId, RangeSet};
 use nacre_wire::messages::Push;
 use nacre_wire::op::Extent;
@@ -73,6 +73,10 @@ pub struct Transfer {
     base: Option<EVersion>,
     /// What it is made of at the receiver, and in which version.
     pub origin: Option<(ObjectId, EVersion)>,
+    /// Writes of the origin wait until the receiver has taken the first piece.
+    pub(super) holds_origin: bool,
+    /// Nothing is sent until the receiver has committed this write of the origin.
+    pub(super) awaited: Option<EVersion>,
     attrs: Vec<Pair>,
     zeroes: Vec<Extent>,
     /// Ranges not yet read, ascending.
@@ -143,6 +147,8 @@ impl Transfer {
             size,
             base: None,
             origin: None,
+            holds_origin: false,
+            awaited: None,
             attrs,
             zeroes: Vec::new(),
             ranges: VecDeque::new(),
@@ -171,6 +177,17 @@ impl Transfer {
             None => {}
         }
         Ok(Some(transfer))
+    }
+
+    /// Primary: makes sure that the first piece finds an origin of another family as planned.
+    pub(crate) fn pin_origin(&mut self, is_uncommitted: impl Fn(&EVersion) -> bool) {
+        if let Some((origin, version)) = &self.origin
+            && origin.head() != self.object.head()
+            && !mutant!(OriginNotHeld)
+        {
+            self.holds_origin = origin.snap.is_head();
+            self.awaited = Some(*version).filter(is_uncommitted);
+        }
     }
 
     /// The same under another number, if it is the version that is expected.
@@ -219,6 +236,8 @@ impl Transfer {
             size: 0,
             base: None,
             origin: None,
+            holds_origin: false,
+            awaited: None,
             attrs: Vec::new(),
             zeroes: Vec::new(),
             ranges: VecDeque::new(),
@@ -259,7 +278,7 @@ impl Transfer {
     /// Moves the transfer on by one step. A piece that is returned counts as sent; an error is the
     /// store's, in listing the omap.
     pub fn next(&mut self, store: &dyn ObjectStore, interval: Epoch) -> Result<Next, StoreError> {
-        if self.last_sent || self.in_flight >= PIECES_IN_FLIGHT_MAX {
+        if self.last_sent || self.awaited.is_some() || self.in_flight >= PIECES_IN_FLIGHT_MAX {
             return Ok(Next::Wait);
         }
         if self.reading.is_none() {
