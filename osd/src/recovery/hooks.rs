@@ -169,7 +169,9 @@ impl Pg {
                     false => Readiness::Unfound,
                 };
             }
-            waits |= self.missing.contains(&one) || self.recovery.active.contains_key(&one);
+            waits |= self.missing.contains(&one)
+                || self.recovery.active.contains_key(&one)
+                || self.older_is_active(&one);
         }
         if waits { Readiness::Wait(Needs::ObjectRecovery) } else { Readiness::Ready }
     }

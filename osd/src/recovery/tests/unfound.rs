@@ -130,7 +130,23 @@ fn what_may_have_been_seen_is_reverted_only_on_demand() {
 /// Until it is on all members: it might be given up.
 #[test]
 fn what_nobody_has_seen_is_not_read_before_it_is_everywhere() {
-    let mut c = Cluster::new(3, 3, 1);
+    unseen_version_is_not_read(Cluster::new(3, 3, 1));
+}
+
+#[test]
+fn an_unseen_head_is_not_read_while_its_snapshot_is_pushed() {
+    let (mut c, x) = (Cluster::new(3, 3, 1), object("x"));
+    c.write(&x, 0, bytes(1, 5000));
+    c.settle();
+    let away = other_than(&c, c.primary(PG));
+    c.kill(away);
+    let op = ObjectOpKind::Write(Extent { offset: 0, length: 300 });
+    let write = c.request_under(&x, &[4], vec![op], Data::checksummed(0, bytes(3, 300).into()));
+    assert_eq!(c.answer(write).0.code, ErrorCode::Ok as i32);
+    unseen_version_is_not_read(c);
+}
+
+fn unseen_version_is_not_read(mut c: Cluster) {
     let x = object("x");
     let (primary, _) = on_the_primary_alone(&mut c);
     let until = c.now + std::time::Duration::from_millis(100);
@@ -139,7 +155,7 @@ fn what_nobody_has_seen_is_not_read_before_it_is_everywhere() {
     let all: Vec<OsdId> = c.osds.keys().copied().collect();
     all.iter().for_each(|&osd| c.kill(osd));
     c.dropped = Some("Push");
-    all.iter().for_each(|&osd| c.start(osd));
+    (0..3).for_each(|osd| c.start(OsdId(osd)));
     let is_up = |c: &Cluster| c.osds.values().all(crate::Osd::is_up);
     c.run_until("it is active", |c| {
         is_up(c) && c.osds[&primary].pg(PG).is_some_and(|pg| pg.is_active())
