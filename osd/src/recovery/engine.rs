@@ -407,6 +407,9 @@ impl Pg {
         if transfers.is_empty() {
             self.count_recovered(ctx);
             self.end_object(ctx, object);
+        } else {
+            // A write may not need to wait for the other receivers.
+            self.kick(ctx);
         }
     }
 
@@ -509,7 +512,9 @@ impl Pg {
         let Some(transfer) = self.transfers.end(number) else { return };
         let (to, object) = (transfer.to, transfer.object);
         let made_of_another = transfer.origin.is_some();
-        if code == ErrorCode::Canceled && made_of_another {
+        if code == ErrorCode::Canceled
+            && transfer.origin.is_some_and(|origin| !self.plans_again(ctx, &object, &origin))
+        {
             // It does not have what it was to be made of.
             self.recovery.in_full.insert((to, object.clone()));
         }

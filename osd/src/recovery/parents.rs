@@ -38,14 +38,16 @@ impl Pg {
         self.awaits_push(object) && missed.any(|one| one.have == EVersion::ZERO && !one.is_delete)
     }
 
-    /// The older sibling that shares most with `object`, if that has yet to be pushed.
+    /// The older sibling that shares most with `object`, if a receiver lacks that too.
     fn lacking_parent(&self, ctx: &PgContext<'_>, object: &ObjectId) -> Option<ObjectId> {
         let age = (modified_ms(ctx, object), object);
         let is_older = |other: &ObjectId| {
             other.head() != object.head() && (modified_ms(ctx, other), other) < age
         };
         let origin = self.sibling_origin(ctx, object, &is_older).ok()??;
-        Some(origin.object).filter(|parent| self.awaits_push(parent))
+        let receivers = self.lacking(object);
+        let is_lacked = self.lacking(&origin.object).iter().any(|osd| receivers.contains(osd));
+        Some(origin.object).filter(|parent| is_lacked && self.awaits_push(parent))
     }
 
     /// Whether writes of `head` wait so that its family can be pushed as a parent.

@@ -20,6 +20,8 @@ const KEY_PREFIX_BYTES: usize = 8;
 pub(crate) const LISTED_MAX: usize = 1024;
 const OLDEST_COMPARED: usize = 16;
 const OTHERS_COMPARED: usize = 16;
+/// After this many restarts of an object, a changed origin means a full copy.
+const RESTARTS_MAX: u32 = 8;
 
 /// A receiver of level 1 refuses an origin with another name.
 pub(crate) fn may_share(object: &ObjectId, level: Level) -> bool {
@@ -74,13 +76,8 @@ impl Pg {
         }
         let first = &object.key()[..KEY_PREFIX_BYTES];
         let mut siblings = ctx.store.list(first, true, &end_key(object), LISTED_MAX)?;
-        siblings.retain(|other| {
-            other != object
-                && !self.missing.contains(other)
-                // It is too late to hold back a write that is reading.
-                && !self.pipeline.queue(other).is_some_and(|queue| queue.executing)
-                && is_whole(other)
-        });
+        siblings
+            .retain(|other| other != object && !self.missing.contains(other) && is_whole(other));
         siblings.sort_by_cached_key(|other| modified_ms(ctx, other));
         let (oldest, others) = siblings.split_at(siblings.len().min(OLDEST_COMPARED));
         let sample = others.iter().rev().step_by(others.len().div_ceil(OTHERS_COMPARED).max(1));
@@ -99,6 +96,22 @@ impl Pg {
             }
         }
         Ok(best)
+    }
+
+    /// Whether a refused transfer gets another try, because a write of its origin slipped through:
+    /// one that had already begun, or that had waited too long.
+    pub(super) fn plans_again(
+        &mut self,
+        ctx: &PgContext<'_>,
+        object: &ObjectId,
+        (origin, planned): &(ObjectId, EVersion),
+    ) -> bool {
+        if origin.head() == object.head() || stored_version(ctx.store, origin) == Ok(*planned) {
+            return false;
+        }
+        let restarts = self.recovery.ways_given.entry(object.head()).or_default();
+        *restarts += 1;
+        *restarts <= RESTARTS_MAX
     }
 
     /// Continues the transfers whose origin the receiver has now committed.
