@@ -70,21 +70,18 @@ impl Traffic {
     pub fn of(map: &OsdMap, usage: &Usage<'_>) -> Traffic {
         let mut traffic = Traffic::default();
         for pg in map.pgs() {
-            let members = map.pg_members(pg);
-            let bytes = usage.bytes(pg).saturating_add(usage.omap_bytes(pg));
+            let (members, bytes) = (map.pg_members(pg), usage.copied_bytes(pg));
             traffic.stored_bytes += bytes as f64 * members.len() as f64;
             if usage.is_at_rest(map, pg) {
                 continue;
             }
             let holders = usage.holders(map, pg);
             let joining = without(members, &holders);
+            traffic.reserve(&joining, usage.bytes(pg));
             if usage.is_in_state(pg, super::usage::TOO_FULL) {
                 // It must not hold up the moves that make room for it.
                 traffic.pgs += 1;
                 traffic.bytes += bytes as f64 * joining.len() as f64;
-                for osd in joining {
-                    traffic.osds.entry(osd).or_default().incoming_bytes += bytes as f64;
-                }
             } else if !joining.is_empty() {
                 traffic.add(&without(&holders, members), &joining, bytes, joining.len());
             } else if usage
@@ -92,6 +89,7 @@ impl Traffic {
             {
                 // The report does not say which member lacks data.
                 traffic.add(members, members, bytes, 1);
+                traffic.reserve(members, usage.bytes(pg));
             }
         }
         traffic
@@ -105,10 +103,13 @@ impl Traffic {
             self.small_bytes += bytes as f64 * copies as f64;
         }
         leaving.iter().for_each(|&osd| self.osds.entry(osd).or_default().outgoing += cost(bytes));
+        joining.iter().for_each(|&osd| self.osds.entry(osd).or_default().incoming += cost(bytes));
+    }
+
+    /// Counts the space that a PG will take on these devices.
+    fn reserve(&mut self, joining: &[OsdId], bytes: u64) {
         for &osd in joining {
-            let osd = self.osds.entry(osd).or_default();
-            osd.incoming += cost(bytes);
-            osd.incoming_bytes += bytes as f64;
+            self.osds.entry(osd).or_default().incoming_bytes += bytes as f64;
         }
     }
 
@@ -133,7 +134,7 @@ pub(super) fn start_moves(draft: &mut Draft<'_>, usage: &Usage<'_>) -> usize {
     queue.sort_by_key(|(_, queued)| queued.reason());
     for (key, queued) in queue {
         let (pg, target) = (PgId::from_u64(key), queued.target());
-        let (members, bytes) = (map.pg_members(pg), usage.bytes(pg));
+        let (members, bytes) = (map.pg_members(pg), usage.copied_bytes(pg));
         let (leaving, joining) = (without(members, &target), without(&target, members));
         let backfillfull = map.ratios().backfillfull_permille;
         let is_backfillfull = |osd: &OsdId| {
@@ -149,7 +150,7 @@ pub(super) fn start_moves(draft: &mut Draft<'_>, usage: &Usage<'_>) -> usize {
             // An OSD that boots for the first time has not reported, and is empty.
             let is_new = draft.state.osdmap.osd(osd).is_none_or(|old| !old.booted);
             let space = usage.space(osd).or(is_new.then_some((0, info.capacity_bytes)));
-            let needed = traffic.osd(osd).incoming_bytes + bytes as f64;
+            let needed = traffic.osd(osd).incoming_bytes + usage.bytes(pg) as f64;
             space.is_some_and(|space| Usage::room_in(space, permille) >= needed)
                 && !usage.is_index_full(&map, osd)
         };
@@ -173,6 +174,7 @@ pub(super) fn start_moves(draft: &mut Draft<'_>, usage: &Usage<'_>) -> usize {
             && joining.iter().all(can_receive)
         {
             traffic.add(&leaving, &joining, bytes, joining.len());
+            traffic.reserve(&joining, usage.bytes(pg));
             set_upmap(draft, pg, if target == crush(pg) { Vec::new() } else { target });
             draft.set_record::<Move>(key, None);
             started += 1;

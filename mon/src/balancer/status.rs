@@ -28,8 +28,7 @@ pub(crate) fn is_on(state: &Service) -> bool {
 pub(crate) fn backlog(state: &Service, usage: &Usage<'_>) -> (u64, u64) {
     queued(state).fold((0, 0), |(pgs, bytes), (pg, target)| {
         let copies = without(&target, state.osdmap.pg_members(pg)).len() as u64;
-        let each = usage.bytes(pg).saturating_add(usage.omap_bytes(pg));
-        (pgs + 1, bytes.saturating_add(each.saturating_mul(copies)))
+        (pgs + 1, bytes.saturating_add(usage.copied_bytes(pg).saturating_mul(copies)))
     })
 }
 

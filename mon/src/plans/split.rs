@@ -78,7 +78,17 @@ fn divided(memory: &Memory, pool: PoolId, seeds: Range<u32>) -> Memory {
     for pg in (0..seeds.end).map(|seed| PgId::new(pool, seed)) {
         let parent = ancestor(pg, seeds.start);
         if let Some(mut report) = memory.pgs.get(&parent).cloned() {
-            report.divide_bytes(divisor(pg.seed, seeds.end) / divisor(parent.seed, seeds.start));
+            let parts = divisor(pg.seed, seeds.end) / divisor(parent.seed, seeds.start);
+            for osd in report.stat.up.iter().copied().map(nacre_types::OsdId) {
+                let whole = memory
+                    .osds
+                    .get(&osd)
+                    .and_then(|one| one.stats.replica_bytes.get(&parent.as_u64()));
+                if let Some((whole, one)) = whole.zip(divided.osds.get_mut(&osd)) {
+                    one.stats.replica_bytes.insert(pg.as_u64(), whole / parts);
+                }
+            }
+            report.divide_bytes(parts);
             divided.pgs.insert(pg, report);
         }
     }
