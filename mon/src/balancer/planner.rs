@@ -17,6 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A pool that fills less of its OSDs is spread by PG count: its bytes say little about its future.
 const COUNTED_BELOW: f64 = 0.001;
+/// So is a PG with less of its pool's mean. By bytes, all such PGs could end up on one OSD.
+const EMPTY_BELOW: f64 = 0.01;
 
 pub(super) fn plan_for(draft: &Draft<'_>, usage: &Usage<'_>, trigger: Trigger) -> Outcome {
     let Ok(next) = draft.state.osdmap.apply(&draft.step) else { return Outcome::default() };
@@ -168,6 +170,8 @@ impl<'a> Planner<'a> {
                     outcome.targets.insert(id, fixed.unwrap_or_default());
                     continue;
                 };
+                let least = self.usage.mean_bytes(id.pool) as f64 * EMPTY_BELOW;
+                let by_bytes = by_bytes && self.usage.bytes(id) as f64 >= least;
                 let mut pg = self.pg(id, pool, rule, by_bytes);
                 match fixed {
                     Some(members) => {

@@ -160,3 +160,19 @@ fn sparse_and_omap_pools_beside_a_dense_one_count_as_what_they_allocate() {
     assert_eq!(cluster.pgs_on(9), []);
     cluster.assert_even(0..9);
 }
+
+#[test]
+fn the_empty_pgs_of_a_pool_with_data_are_spread_by_count() {
+    let mut cluster = Cluster::new(&[&[1_u64][..]; 6]);
+    cluster.add_pool(0, 128, 32 * GIB);
+    cluster.bytes.iter_mut().filter(|(pg, _)| pg.seed >= 8).for_each(|(_, bytes)| *bytes = 0);
+    cluster.converge();
+    for (is_draining, osds) in [(true, 5), (false, 6)] {
+        cluster.drain(5, is_draining);
+        cluster.converge();
+        for osd in 0..osds {
+            let empty = cluster.pgs_on(osd).iter().filter(|pg| pg.seed >= 8).count();
+            assert!(empty.abs_diff(360 / osds as usize) <= 2, "osd.{osd} has {empty}");
+        }
+    }
+}
