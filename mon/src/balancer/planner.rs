@@ -112,9 +112,11 @@ impl<'a> Planner<'a> {
             false => self.next.pg_members(pg).to_vec(),
         };
         let [counted, weighed] = self.pgs(&mut outcome);
+        let (mut rooms, mut receivers) = (Vec::<f64>::new(), BTreeSet::<OsdId>::new());
         for (pgs, by_bytes) in [(counted, false), (weighed, true)] {
-            let osds =
+            let mut osds =
                 if by_bytes { self.osds(&outcome.targets) } else { self.osds(&BTreeMap::new()) };
+            osds.iter_mut().zip(&rooms).for_each(|(osd, &room)| osd.room = room);
             let mut model = Model::new(&self.rules, pgs, osds);
             model.repair(&mut crush);
             // Redirecting costs nothing, so it aims closer, and leaves room for the next change.
@@ -131,8 +133,12 @@ impl<'a> Planner<'a> {
                 model.spread(tolerance, Scope::Around(&self.reweighted));
             }
             primaries::order(&mut model.pgs, &mut crush);
+            rooms = model.osds.iter().map(|osd| osd.room).collect();
+            receivers.extend(model.pgs.iter().flat_map(Pg::joining));
             self.record_model(&mut outcome, model, &mut crush);
         }
+        outcome.overfull =
+            receivers.into_iter().filter(|osd| rooms[osd.0 as usize] < 0.0).collect();
         self.conclude(&mut outcome);
         outcome
     }

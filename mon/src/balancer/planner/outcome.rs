@@ -63,8 +63,6 @@ impl Planner<'_> {
         crush: &mut impl FnMut(PgId) -> Vec<OsdId>,
     ) {
         for pg in model.pgs {
-            let receivers = pg.members.iter().filter(|osd| !pg.holders.contains(osd));
-            outcome.overfull.extend(receivers.filter(|osd| model.osds[osd.0 as usize].room < 0.0));
             if pg.freedom != Freedom::None {
                 let waits = pg.members != pg.present && !self.is_immediate(&pg);
                 if waits {
@@ -119,8 +117,6 @@ impl Planner<'_> {
     }
 
     pub(super) fn conclude(&self, outcome: &mut Outcome) {
-        outcome.overfull.sort();
-        outcome.overfull.dedup();
         for (&pg, members) in &outcome.targets {
             let draining = members.iter().filter(|osd| self.draining.contains(osd));
             outcome.stuck.extend(draining.map(|&osd| (pg, osd)));
