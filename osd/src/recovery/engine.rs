@@ -177,7 +177,7 @@ impl Pg {
         if lacking.is_empty() {
             return;
         }
-        if self.older_is_active(object) {
+        if self.older_is_due_at(object, &lacking) {
             return;
         }
         if let Some(clone) = self.clone_before_head(object, &lacking) {

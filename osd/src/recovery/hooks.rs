@@ -160,7 +160,13 @@ impl Pg {
                 waits = true;
                 continue;
             }
+            let missed = self.missing.len();
             self.recover_object(ctx, &one);
+            if self.missing.len() > missed {
+                // A damaged snapshot has kept the push from starting. The next turn recovers it.
+                self.kick(ctx);
+                waits = true;
+            }
             if self.recovery.unfound.contains(&one) {
                 return match self.is_damaged(ctx, &one) && !self.reverts_unseen(&one) {
                     true => {

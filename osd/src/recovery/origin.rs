@@ -18,6 +18,7 @@
 use crate::log::{Entry, MissingSet};
 use crate::objects::snaps;
 use crate::objects::stored::{family, older, stored_version};
+use crate::pg::state::recovery::Stage;
 use crate::pg::state::transfers::Origin;
 use crate::pg::{Pg, PgContext};
 use nacre_store::StoreError;
@@ -136,6 +137,14 @@ impl Pg {
     /// Whether something is under way that the object may be made of: it waits for that.
     pub(super) fn older_is_active(&self, object: &ObjectId) -> bool {
         self.recovery.active.range(older(object)).next().is_some()
+    }
+
+    /// The same, without pushes to others than `receivers`, which may be full.
+    pub(super) fn older_is_due_at(&self, object: &ObjectId, receivers: &[OsdId]) -> bool {
+        self.recovery.active.range(older(object)).any(|(_, active)| match &active.stage {
+            Stage::Pull { .. } => true,
+            Stage::Push { transfers } => receivers.iter().any(|osd| transfers.contains_key(osd)),
+        })
     }
 
     /// A clone that has to be made at a receiver before its head is brought there.
