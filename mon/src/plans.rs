@@ -102,6 +102,11 @@ fn predict(
     }
     let usage = usage(draft.state, context);
     let targets = balancer::plan(draft, &usage).targets;
+    if let Change::OsdReplace(replace) = order
+        && let Some(forecast) = join::refill(draft.clone(), context, replace.id.0)?
+    {
+        return Ok((forecast, targets));
+    }
     let figures = if with_bound { forecast::of } else { forecast::without_bound };
     Ok((figures(draft, &usage, &targets, context.memory.progress.last_rate())?, targets))
 }

@@ -46,14 +46,38 @@ pub(crate) fn join(
             add_osd(&mut draft, host, &asked.device_class, bytes)?;
         }
     }
-    let usage = usage(draft.state, context);
+    let mut forecast = after_boots(draft, context)?;
+    forecast.command = format!("new disks on {}", asked.names.join(", "));
+    forecast.warnings.extend(warnings);
+    Ok(forecast)
+}
+
+/// The forecast for a replaced OSD that is out or drained: the first boot of its new disk marks it in.
+pub(super) fn refill(
+    mut draft: Draft<'_>,
+    context: &Context<'_>,
+    id: OsdId,
+) -> Result<Option<Forecast>, Failure> {
+    let Some(info) = draft.osd(id).filter(|info| !info.is_in()) else { return Ok(None) };
+    let boot = first_boot(id.0, &info.uuid, &info.host, &info.device_class, info.capacity_bytes);
+    draft.step.flags = Some(draft.flags().without(Flag::NoUp).without(Flag::NoIn));
+    // A refused boot must not prevent the replacement.
+    if start(&mut draft, &boot).is_err() {
+        return Ok(None);
+    }
+    let mut forecast = after_boots(draft, context)?;
+    forecast.warnings.push(format!("{id} gets data again once its new disk starts, which is included for a disk of the same size"));
+    Ok(Some(forecast))
+}
+
+fn after_boots(mut draft: Draft<'_>, context: &Context<'_>) -> Result<Forecast, Failure> {
+    let (usage, mut warnings) = (usage(draft.state, context), Vec::new());
     for pool in failure_domain::widen_all(&mut draft, context.memory, &usage) {
         warnings
             .push(format!("pool '{pool}' then moves to one replica per host, which is included"));
     }
     let targets = balancer::plan(&draft, &usage).targets;
     let mut forecast = forecast::of(&draft, &usage, &targets, context.memory.progress.last_rate())?;
-    forecast.command = format!("new disks on {}", asked.names.join(", "));
     forecast.warnings.extend(warnings);
     Ok(forecast)
 }
@@ -68,21 +92,30 @@ fn add_osd(draft: &mut Draft<'_>, host: &str, class: &str, bytes: u64) -> Result
         )));
     }
     let uuid = format!("planned-{}-{}", draft.epoch().0, draft.step.osds.len());
-    let boot = OsdBoot {
-        osd: osd::new(draft, &New { uuid: uuid.clone(), id: None })?.answer.osdid,
-        address: uuid.clone(),
-        uuid,
+    let id = osd::new(draft, &New { uuid: uuid.clone(), id: None })?.answer.osdid;
+    let boot = first_boot(id, &uuid, host, class, bytes);
+    // A boot only logs this error.
+    placement::boot(draft, &boot).map_err(|error| {
+        Failure::invalid(format!("cannot add a disk to '{}': {error}", printable(host, 64)))
+    })?;
+    start(draft, &boot)
+}
+
+fn first_boot(osd: u32, uuid: &str, host: &str, class: &str, bytes: u64) -> OsdBoot {
+    OsdBoot {
+        osd,
+        address: uuid.into(),
+        uuid: uuid.into(),
         host: host.into(),
         device_class: class.into(),
         capacity_bytes: bytes,
         version: Level::NEWEST.tag_version(""),
         ..OsdBoot::default()
-    };
-    // A boot only logs this error.
-    placement::boot(draft, &boot).map_err(|error| {
-        Failure::invalid(format!("cannot add a disk to '{}': {error}", printable(host, 64)))
-    })?;
-    match osd_work::boot(draft, &boot) {
+    }
+}
+
+fn start(draft: &mut Draft<'_>, boot: &OsdBoot) -> Result<(), Failure> {
+    match osd_work::boot(draft, boot) {
         osd_work::Booted::Refused(why) => Err(Failure::invalid(why)),
         _ => Ok(()),
     }

@@ -354,3 +354,18 @@ fn replicas_that_have_nowhere_to_go_are_predicted_to_stay() {
     let plan = fleet().plan(&json!({"prefix": "osd out", "ids": [0, 1, 2, 3, 4]}));
     assert!(plan.undersized_pgs > 0 && plan.osds.is_empty(), "{plan:?}");
 }
+
+#[test]
+fn the_plan_to_replace_a_drained_osd_includes_its_refill() {
+    let mut fleet = fleet();
+    let share = fleet.stored(4);
+    fleet.world.ok(osd("drain", 4));
+    fleet.settle();
+    fleet.world.ok(osd("down", 4));
+    fleet.step();
+    let plan = fleet.plan(&json!({"prefix": "osd replace", "id": 4}));
+    let refill = plan.osds.iter().find(|one| one.osd == 4).unwrap().bytes_in;
+    assert!(refill.abs_diff(share) * 10 <= share, "{share}, {plan:?}");
+    fleet.world.ok(apply(plan.id));
+    assert!(!fleet.map().is_up(nacre_types::OsdId(4)) && fleet.settle().is_empty());
+}
