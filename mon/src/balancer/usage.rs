@@ -53,13 +53,9 @@ impl<'a> Usage<'a> {
         self.memory.pgs.get(&pg).map_or_else(|| self.mean_bytes(pg.pool), |one| one.bytes())
     }
 
-    /// What a new replica receives: the allocated bytes and the omaps.
-    pub(super) fn copied_bytes(&self, pg: PgId) -> u64 {
-        self.bytes(pg).saturating_add(self.omap_bytes(pg))
-    }
-
-    pub fn omap_bytes(&self, pg: PgId) -> u64 {
-        self.memory.pgs.get(&pg).map_or(0, |report| report.omap_bytes)
+    /// What a new replica receives.
+    pub fn copied_bytes(&self, pg: PgId) -> u64 {
+        self.memory.pgs.get(&pg).map_or_else(|| self.mean_bytes(pg.pool), |one| one.copied_bytes())
     }
 
     /// The OSDs that have the PG's data, including members that are down. For a moment after a

@@ -36,10 +36,8 @@ pub(crate) struct PgReport {
     pub stat: PgStat,
     pub from: OsdId,
     pub at: Instant,
-    /// The space that the primary's replica takes, if its OSD reports that.
-    allocated: Option<u64>,
-    /// Copied with a replica, but not stored on the device.
-    pub omap_bytes: u64,
+    /// Of the primary's replica.
+    size: moves::Size,
     inferred: moves::Inferred,
 }
 
@@ -201,22 +199,11 @@ impl Memory {
             truncate(&mut stat.state);
             truncate(&mut stat.waiting_for);
             let allocated = stats.replica_bytes.get(&stat.pg).copied();
-            let omap_bytes = omaps.get(&stat.pg).copied().unwrap_or(0);
-            let mut report = PgReport {
-                stat,
-                from: osd,
-                at: now,
-                allocated,
-                omap_bytes,
-                inferred: Default::default(),
-            };
-            if let Some(old) = self.pgs.get(&pg) {
-                report.inferred = old.inferred_for(&report);
-                if moves::is_peering(&report.stat) {
-                    report.omap_bytes = omap_bytes.max(old.omap_bytes);
-                }
-            }
-            self.pgs.insert(pg, report);
+            let size =
+                moves::Size::new(&stat, allocated, omaps.get(&stat.pg).copied().unwrap_or(0));
+            let inferred =
+                self.pgs.get(&pg).map(|old| old.inferred_for(&stat, size)).unwrap_or_default();
+            self.pgs.insert(pg, PgReport { stat, from: osd, at: now, size, inferred });
         }
         let known = self.osds.get(&osd).map(|report| (report.rate, report.counted));
         let (mut rate, (since, before)) = known.unwrap_or((Io::default(), (now, Io::default())));

@@ -20,7 +20,8 @@ pub(super) struct Transition<'a> {
     pub pg: PgId,
     /// On the device.
     pub bytes: u64,
-    omap_bytes: u64,
+    /// What a new replica receives.
+    sent_bytes: u64,
     /// The OSDs that have its data.
     pub holders: Vec<OsdId>,
     pub target: &'a [OsdId],
@@ -51,7 +52,13 @@ fn transitions<'a>(
         let mut holders = usage.holders(map, pg);
         // A disk that is removed, replaced or lost has nothing.
         holders.retain(|&osd| next.osd(osd).is_some_and(|info| info.up || info.may_return()));
-        Transition { pg, bytes: usage.bytes(pg), omap_bytes: usage.omap_bytes(pg), holders, target }
+        Transition {
+            pg,
+            bytes: usage.bytes(pg),
+            sent_bytes: usage.copied_bytes(pg),
+            holders,
+            target,
+        }
     };
     targets.iter().map(transition).collect()
 }
@@ -74,8 +81,8 @@ pub(super) fn copied(pgs: &[Transition<'_>]) -> u64 {
     pgs.iter().flat_map(|pg| pg.joining().map(|_| pg.bytes)).fold(0, u64::saturating_add)
 }
 
-fn copied_omaps(pgs: &[Transition<'_>]) -> u64 {
-    pgs.iter().flat_map(|pg| pg.joining().map(|_| pg.omap_bytes)).fold(0, u64::saturating_add)
+fn sent(pgs: &[Transition<'_>]) -> u64 {
+    pgs.iter().flat_map(|pg| pg.joining().map(|_| pg.sent_bytes)).fold(0, u64::saturating_add)
 }
 
 /// All but the ID and the command. `rate` is that of the whole cluster, in bytes a second.
@@ -87,7 +94,10 @@ pub(super) fn of(
 ) -> Result<Forecast, Failure> {
     let next = next_map(draft)?;
     let pgs = transitions(&draft.state.osdmap, &next, usage, targets);
-    let least_bytes = lower_bound::bytes(draft, &pgs).saturating_add(copied_omaps(&pgs));
+    // The bound is in allocated bytes. It keeps its ratio to the plan.
+    let scaled = u128::from(lower_bound::bytes(draft, &pgs)) * u128::from(sent(&pgs));
+    let least_bytes =
+        scaled.checked_div(copied(&pgs).into()).map_or(sent(&pgs), |bytes| bytes as u64);
     Ok(Forecast { least_bytes, ..without_bound(draft, usage, targets, rate)? })
 }
 
@@ -100,10 +110,9 @@ pub(super) fn without_bound(
 ) -> Result<Forecast, Failure> {
     let (map, next) = (&draft.state.osdmap, next_map(draft)?);
     let pgs = transitions(map, &next, usage, targets);
-    let all = |pgs: &[Transition<'_>]| copied(pgs).saturating_add(copied_omaps(pgs));
     let mut forecast = Forecast {
-        bytes: all(&pgs),
-        pending_bytes: all(&transitions(map, map, usage, &balancer::targets(draft.state))),
+        bytes: sent(&pgs),
+        pending_bytes: sent(&transitions(map, map, usage, &balancer::targets(draft.state))),
         measured_bytes_per_sec: rate,
         ..Forecast::default()
     };
@@ -115,7 +124,7 @@ pub(super) fn without_bound(
         let leaving = pg.leaving().skip(size.saturating_sub(pg.target.len()));
         for (osd, side) in pg.joining().map(|osd| (osd, 0)).chain(leaving.map(|osd| (osd, 1))) {
             let sum = &mut flows.entry(osd).or_default()[side];
-            *sum = sum.saturating_add(pg.bytes).saturating_add(pg.omap_bytes);
+            *sum = sum.saturating_add(pg.sent_bytes);
             device_flows.entry(osd).or_default()[side] += pg.bytes as f64;
         }
         let running = pg.holders.iter().filter(|&&osd| next.is_up(osd)).count();

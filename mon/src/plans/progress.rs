@@ -8,7 +8,7 @@ use crate::leader::Memory;
 use crate::service::Service;
 use nacre_admin::plan::Progress;
 use nacre_maps::{Flag, OsdMap};
-use nacre_types::{Instant, OsdId, PgId};
+use nacre_types::{Instant, Level, OsdId, PgId};
 use nacre_wire::messages::PgStat;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -83,21 +83,35 @@ fn under_way(map: &OsdMap, pg: PgId, stat: &PgStat, bytes: u64, last: Option<u64
     is_copying.then(|| (bytes as f64 * objects as f64 / stat.objects.max(1) as f64) as u64)
 }
 
+/// What the up set lacks at least and at most, by the sizes of its replicas. Object counts mislead:
+/// they include deletions, and a new primary counts only what it has.
+fn bounds(map: &OsdMap, memory: &Memory, pg: PgId) -> Option<(u64, u64)> {
+    let report = memory.pgs.get(&pg).filter(|_| map.level() > Level::FIRST)?;
+    let replicas = |osd: &OsdId| memory.osds.get(osd).map(|one| &one.stats.replica_bytes);
+    let whole = report.bytes().max(*replicas(&report.from)?.get(&pg.as_u64())?);
+    let (mut least, mut copies) = (0_u64, 0);
+    for osd in &map.pg(pg)?.up {
+        let has = replicas(osd)?.get(&pg.as_u64()).copied().unwrap_or(0);
+        least = least.saturating_add(whole.saturating_sub(has));
+        copies += u64::from(has < whole || !report.stat.acting.contains(&osd.0));
+    }
+    let most = report.copied_bytes().saturating_mul(copies.max(1));
+    Some((least.min(most), most))
+}
+
 fn left(state: &Service, memory: &Memory) -> BTreeMap<PgId, u64> {
     let (map, mut left) = (&state.osdmap, BTreeMap::new());
     for (pg, target) in balancer::queued(state) {
         let joining = target.iter().filter(|osd| !map.pg_members(pg).contains(osd)).count();
-        let bytes = memory
-            .pgs
-            .get(&pg)
-            .map_or(0, |report| report.bytes().saturating_add(report.omap_bytes));
+        let bytes = memory.pgs.get(&pg).map_or(0, |report| report.copied_bytes());
         left.insert(pg, bytes.saturating_mul(joining as u64));
     }
     for (&pg, report) in &memory.pgs {
         let queued = left.get(&pg).copied().unwrap_or(0);
         let last = memory.progress.left.get(&pg).map(|bytes| bytes.saturating_sub(queued));
-        let replica_bytes = report.primary_bytes().saturating_add(report.omap_bytes);
-        if let Some(bytes) = under_way(map, pg, &report.stat, replica_bytes, last) {
+        if let Some(bytes) = under_way(map, pg, &report.stat, report.counted_bytes(), last) {
+            let bytes =
+                bounds(map, memory, pg).map_or(bytes, |(least, most)| bytes.clamp(least, most));
             left.insert(pg, bytes.saturating_add(queued));
         }
     }

@@ -12,7 +12,31 @@ use nacre_wire::messages::PgStat;
 pub(crate) struct Inferred {
     /// The OSDs that had the data in that epoch.
     holders: Option<(Epoch, Vec<OsdId>)>,
-    bytes: u64,
+    size: Size,
+}
+
+/// The bytes of one replica.
+#[derive(Clone, Copy, Default, Debug)]
+pub(super) struct Size {
+    /// On the device.
+    allocated: u64,
+    /// What a move sends: with omaps, and without the unused rest of each object's last block.
+    copied: u64,
+}
+
+impl Size {
+    /// Of an older OSD, only object sizes are known.
+    pub fn new(stat: &PgStat, allocated: Option<u64>, omap_bytes: u64) -> Size {
+        let allocated = allocated.unwrap_or(stat.bytes);
+        Size { allocated, copied: allocated.saturating_add(omap_bytes).min(stat.bytes) }
+    }
+
+    fn with(self, other: Size, each: impl Fn(u64, u64) -> u64) -> Size {
+        Size {
+            allocated: each(self.allocated, other.allocated),
+            copied: each(self.copied, other.copied),
+        }
+    }
 }
 
 pub(crate) fn has_peered(stat: &PgStat) -> bool {
@@ -24,14 +48,23 @@ pub(super) fn is_peering(stat: &PgStat) -> bool {
 }
 
 impl PgReport {
-    /// The space that the primary's replica takes. Of an older OSD, only object sizes are known.
-    pub fn primary_bytes(&self) -> u64 {
-        self.allocated.unwrap_or(self.stat.bytes)
+    fn complete(&self) -> Size {
+        self.size.with(self.inferred.size, u64::max)
     }
 
     /// The space that a complete replica takes.
     pub fn bytes(&self) -> u64 {
-        self.primary_bytes().max(self.inferred.bytes)
+        self.complete().allocated
+    }
+
+    /// What a new replica receives.
+    pub fn copied_bytes(&self) -> u64 {
+        self.complete().copied
+    }
+
+    /// The same for only the objects that the primary has and counts.
+    pub fn counted_bytes(&self) -> u64 {
+        self.size.copied
     }
 
     /// The copies of objects that are missing. A primary counts a vacancy that is being filled
@@ -45,9 +78,10 @@ impl PgReport {
 
     /// Reduces the space to that of one of `parts` equal pieces.
     pub fn divide_bytes(&mut self, parts: u64) {
-        self.allocated = Some(self.primary_bytes() / parts);
-        self.omap_bytes /= parts;
-        self.inferred.bytes /= parts;
+        for size in [&mut self.size, &mut self.inferred.size] {
+            size.allocated /= parts;
+            size.copied /= parts;
+        }
     }
 
     /// The OSDs that have the data, and the epoch as of which that is known.
@@ -58,18 +92,21 @@ impl PgReport {
     }
 
     /// What still holds when `next` replaces this report.
-    pub(super) fn inferred_for(&self, next: &PgReport) -> Inferred {
-        let (next_bytes, next) = (next.primary_bytes(), &next.stat);
+    pub(super) fn inferred_for(&self, next: &PgStat, size: Size) -> Inferred {
         if is_peering(next) {
-            return Inferred { holders: self.holders(), bytes: self.bytes() };
+            return Inferred { holders: self.holders(), size: self.complete() };
         }
         let is_same_primary = self.stat.acting.first() == next.acting.first();
-        let deleted =
-            if is_same_primary { self.primary_bytes().saturating_sub(next_bytes) } else { 0 };
+        let deleted = if is_same_primary {
+            self.size.with(size, u64::saturating_sub)
+        } else {
+            Size::default()
+        };
+        let left = self.complete().with(deleted, u64::saturating_sub);
         let is_recovering = next.state.contains("recover");
         Inferred {
             holders: self.inferred.holders.clone().filter(|(at, _)| at.0 > next.reported_epoch),
-            bytes: if is_recovering { self.bytes() - deleted } else { 0 },
+            size: if is_recovering { left } else { Size::default() },
         }
     }
 }

@@ -137,3 +137,23 @@ fn a_plan_counts_omaps_as_traffic_and_a_partial_copy_as_space() {
     let after = [target.peak_ratio, target.final_ratio].map(|ratio| (ratio * TIB).round() as u64);
     assert_eq!(after, [bytes; 2]);
 }
+
+#[test]
+fn progress_does_not_count_deleted_objects_as_data() {
+    let fleet = &mut Fleet::new(4, 1, &[(1, 4 << 30)]);
+    let bytes = fleet.bytes(PG);
+    let osds = other_primary(fleet);
+    fleet.world.ok(json!({"prefix": "osd pg-upmap", "pgid": "1.0", "ids": osds}));
+    let mut stats = report(fleet, "active+degraded+recovering", bytes / 2);
+    (stats.pgs[0].objects, stats.pgs[0].degraded) = (1, 50);
+    stats.replica_bytes.insert(PG.as_u64(), bytes / 2);
+    from_primary(fleet, stats);
+    let left = fleet.progress().unwrap().bytes_left;
+    assert!((bytes / 2..=bytes).contains(&left), "{left} of {bytes}");
+}
+
+fn other_primary(fleet: &Fleet) -> Vec<u32> {
+    let mut osds = ids(&fleet.placement[&PG]);
+    osds[0] = (0..4).find(|osd| !osds.contains(osd)).unwrap();
+    osds
+}
