@@ -51,7 +51,10 @@ fn transitions<'a>(
     let transition = |(&pg, target): (&PgId, &'a Vec<OsdId>)| {
         let mut holders = usage.holders(map, pg);
         // A disk that is removed, replaced or lost has nothing.
-        holders.retain(|&osd| next.osd(osd).is_some_and(|info| info.up || info.may_return()));
+        holders.retain(|&osd| {
+            let entries = map.osd(osd).zip(next.osd(osd));
+            entries.is_some_and(|(old, new)| old.uuid == new.uuid && (new.up || new.may_return()))
+        });
         Transition {
             pg,
             bytes: usage.bytes(pg),

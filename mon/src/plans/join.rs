@@ -58,9 +58,12 @@ pub(super) fn refill(
     context: &Context<'_>,
     id: OsdId,
 ) -> Result<Option<Forecast>, Failure> {
-    let Some(info) = draft.osd(id).filter(|info| !info.is_in()) else { return Ok(None) };
+    let stays_out = draft.flags().contains(Flag::NoIn);
+    let Some(info) = draft.osd(id).filter(|info| !info.is_in() && !stays_out) else {
+        return Ok(None);
+    };
     let boot = first_boot(id.0, &info.uuid, &info.host, &info.device_class, info.capacity_bytes);
-    draft.step.flags = Some(draft.flags().without(Flag::NoUp).without(Flag::NoIn));
+    draft.step.flags = Some(draft.flags().without(Flag::NoUp));
     // A refused boot must not prevent the replacement.
     if start(&mut draft, &boot).is_err() {
         return Ok(None);

@@ -95,6 +95,12 @@ fn bounds(map: &OsdMap, memory: &Memory, pg: PgId) -> Option<(u64, u64)> {
         least = least.saturating_add(whole.saturating_sub(has));
         copies += u64::from(has < whole || !report.stat.acting.contains(&osd.0));
     }
+    if copies == 0 {
+        // Overwrites do not show in the sizes.
+        copies = report.stat.up.len().saturating_sub(1) as u64;
+    }
+    let least =
+        (least as f64 * (report.copied_bytes() as f64 / whole.max(1) as f64).min(1.0)) as u64;
     let most = report.copied_bytes().saturating_mul(copies.max(1));
     Some((least.min(most), most))
 }
