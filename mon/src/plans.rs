@@ -11,6 +11,7 @@ mod lower_bound;
 pub(crate) mod progress;
 mod records;
 mod revert;
+mod side_effects;
 mod split;
 
 pub(crate) use join::join;
@@ -108,7 +109,11 @@ fn predict(
         return Ok((forecast, targets));
     }
     let figures = if with_bound { forecast::of } else { forecast::without_bound };
-    Ok((figures(draft, &usage, &targets, context.memory.progress.last_rate())?, targets))
+    let mut forecast = figures(draft, &usage, &targets, context.memory.progress.last_rate())?;
+    if with_bound {
+        forecast.warnings.extend(side_effects::warnings(draft, context.memory)?);
+    }
+    Ok((forecast, targets))
 }
 
 fn damaged_pgs(context: &Context<'_>) -> u64 {

@@ -6,6 +6,7 @@
 
 use super::override_of;
 use crate::balancer::Drain;
+use crate::draft::Draft;
 use crate::leader::{Frame, Memory};
 use crate::options::mon_number;
 use crate::placement::osds_of_rule;
@@ -100,7 +101,23 @@ pub(super) fn review(state: &Service, memory: &mut Memory, frame: &Frame<'_>) {
         memory.pgs.contains_key(&pg) || map.pool(pg.pool).is_some_and(|pool| !pool.started)
     });
     let limit = mon_number(&state.config, frame.me, "mon_max_pg_per_osd") as f64;
-    memory.autoscaler.goals = if is_known { goals(state, memory, limit) } else { BTreeMap::new() };
+    let is_draining = |osd: OsdId| state.movement.get::<Drain>(osd.0.into()).is_some();
+    memory.autoscaler.goals =
+        if is_known { goals(map, is_draining, memory, limit) } else { BTreeMap::new() };
+}
+
+/// The goals that the next review will set once a draft has become the osdmap `next`.
+pub(crate) fn goals_after(
+    draft: &Draft<'_>,
+    next: &OsdMap,
+    memory: &Memory,
+) -> BTreeMap<PoolId, u32> {
+    let any = EntityName::Mon(String::new());
+    if !is_enabled(draft.state, &any) {
+        return BTreeMap::new();
+    }
+    let limit = mon_number(&draft.state.config, &any, "mon_max_pg_per_osd") as f64;
+    goals(next, |osd| draft.record::<Drain>(osd.0.into()).is_some(), memory, limit)
 }
 
 fn measure_load(memory: &mut Memory, now: Instant) {
@@ -121,11 +138,16 @@ fn measure_load(memory: &mut Memory, now: Instant) {
 }
 
 /// The pools that should grow, each with its goal.
-fn goals(state: &Service, memory: &Memory, limit_per_osd: f64) -> BTreeMap<PoolId, u32> {
-    let (map, usage) = (&state.osdmap, memory.pool_use());
+fn goals(
+    map: &OsdMap,
+    is_draining: impl Fn(OsdId) -> bool,
+    memory: &Memory,
+    limit_per_osd: f64,
+) -> BTreeMap<PoolId, u32> {
+    let usage = memory.pool_use();
     let staying = |rule| {
         let mut osds = rule_osds(map, rule);
-        osds.retain(|osd| state.movement.get::<Drain>(osd.0.into()).is_none());
+        osds.retain(|&osd| !is_draining(osd));
         osds
     };
     let demand = |id: PoolId, pool: &Pool| Demand {

@@ -42,8 +42,11 @@ pub(super) fn forecast(
     let Some((id, pool)) = pool_of(order).and_then(|name| draft.pool_by_name(name)) else {
         return Ok(None);
     };
-    let count = pg_count::override_of(pool)
-        .or_else(|| pg_count::autoscaler::target(context.memory, id, pool));
+    let next = super::forecast::next_map(draft)?;
+    let count = pg_count::override_of(pool).or_else(|| {
+        let goal = pg_count::autoscaler::goals_after(draft, &next, context.memory).remove(&id);
+        goal.max(pg_count::autoscaler::target(context.memory, id, pool))
+    });
     let Some(count) = count.filter(|&count| count > pool.pg_num) else { return Ok(None) };
     let children = (pool.pg_num..count).map(|seed| PgId::new(id, seed));
     let children = children.map(|child| (child, ancestor(child, pool.pg_num)));

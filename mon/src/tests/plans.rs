@@ -369,3 +369,19 @@ fn the_plan_to_replace_a_drained_osd_includes_its_refill() {
     fleet.world.ok(apply(plan.id));
     assert!(!fleet.map().is_up(nacre_types::OsdId(4)) && fleet.settle().is_empty());
 }
+
+#[test]
+fn a_plan_tells_of_the_split_that_the_autoscaler_will_make() {
+    let mut fleet = Fleet::new(3, 1, &[(64, 4 << 30)]);
+    let set = |var, val| json!({"prefix": "osd pool set", "pool": "p1", "var": var, "val": val});
+    let warnings = |fleet: &mut Fleet, var, val| fleet.plan(&set(var, val)).warnings.join("\n");
+    let fixed = warnings(&mut fleet, "size", "2");
+    assert!(fixed.contains("stops I/O") && !fixed.contains("autoscaler"), "{fixed}");
+    assert!(!warnings(&mut fleet, "pg_num", "auto").contains("splits into"));
+    fleet.world.ok(set("pg_num", "auto"));
+    assert!(warnings(&mut fleet, "size", "2").contains("splits pool 'p1' into 128 PGs"));
+    fleet.world.ok(set("pg_num", "64"));
+    fleet.world.ok(set("size", "2"));
+    fleet.step();
+    assert!(warnings(&mut fleet, "pg_num", "auto").contains("splits into"));
+}
