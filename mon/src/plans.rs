@@ -111,7 +111,7 @@ fn predict(
     let figures = if with_bound { forecast::of } else { forecast::without_bound };
     let mut forecast = figures(draft, &usage, &targets, context.memory.progress.last_rate())?;
     if with_bound {
-        forecast.warnings.extend(side_effects::warnings(draft, context.memory)?);
+        forecast.warnings.extend(side_effects::warnings(draft, context)?);
     }
     Ok((forecast, targets))
 }

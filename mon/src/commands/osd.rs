@@ -547,7 +547,7 @@ pub(super) fn safe_to_destroy(
             true => "mark them out and wait",
             false => {
                 "wait for their data to move. If it does not, and no flag in `nacre status` pauses it, \
-                 it has nowhere to go: add a disk"
+                 it has nowhere to go: add a disk or a host, or start the OSDs that are down"
             }
         };
         let text =

@@ -6,6 +6,7 @@
 
 use super::override_of;
 use crate::balancer::Drain;
+use crate::commands::Context;
 use crate::draft::Draft;
 use crate::leader::{Frame, Memory};
 use crate::options::mon_number;
@@ -95,29 +96,22 @@ pub(super) fn review(state: &Service, memory: &mut Memory, frame: &Frame<'_>) {
     }
     memory.autoscaler.next_review = frame.now + REVIEW_PERIOD;
     measure_load(memory, frame.now);
-    let map = &state.osdmap;
-    // A pool that has not reported would look empty, and the others would take its share.
-    let is_known = map.pgs().all(|pg| {
-        memory.pgs.contains_key(&pg) || map.pool(pg.pool).is_some_and(|pool| !pool.started)
-    });
     let limit = mon_number(&state.config, frame.me, "mon_max_pg_per_osd") as f64;
     let is_draining = |osd: OsdId| state.movement.get::<Drain>(osd.0.into()).is_some();
-    memory.autoscaler.goals =
-        if is_known { goals(map, is_draining, memory, limit) } else { BTreeMap::new() };
+    memory.autoscaler.goals = goals(&state.osdmap, is_draining, memory, limit);
 }
 
-/// The goals that the next review will set once a draft has become the osdmap `next`.
+/// The goals that the next review will set once a draft has become the osdmap `next`. `None` if the
+/// autoscaler is off.
 pub(crate) fn goals_after(
     draft: &Draft<'_>,
     next: &OsdMap,
-    memory: &Memory,
-) -> BTreeMap<PoolId, u32> {
-    let any = EntityName::Mon(String::new());
-    if !is_enabled(draft.state, &any) {
-        return BTreeMap::new();
-    }
-    let limit = mon_number(&draft.state.config, &any, "mon_max_pg_per_osd") as f64;
-    goals(next, |osd| draft.record::<Drain>(osd.0.into()).is_some(), memory, limit)
+    context: &Context<'_>,
+) -> Option<BTreeMap<PoolId, u32>> {
+    let me = EntityName::Mon(context.quorum.me.clone());
+    let limit = mon_number(&draft.state.config, &me, "mon_max_pg_per_osd") as f64;
+    let is_draining = |osd: OsdId| draft.record::<Drain>(osd.0.into()).is_some();
+    is_enabled(draft.state, &me).then(|| goals(next, is_draining, context.memory, limit))
 }
 
 fn measure_load(memory: &mut Memory, now: Instant) {
@@ -144,6 +138,13 @@ fn goals(
     memory: &Memory,
     limit_per_osd: f64,
 ) -> BTreeMap<PoolId, u32> {
+    // A pool that has not reported would look empty, and the others would take its share.
+    let is_known = map.pgs().all(|pg| {
+        memory.pgs.contains_key(&pg) || map.pool(pg.pool).is_some_and(|pool| !pool.started)
+    });
+    if !is_known {
+        return BTreeMap::new();
+    }
     let usage = memory.pool_use();
     let staying = |rule| {
         let mut osds = rule_osds(map, rule);

@@ -3,7 +3,7 @@
 use super::layout::Targets;
 use super::{lower_bound, progress};
 use crate::balancer::{self, Usage};
-use crate::commands::Failure;
+use crate::commands::{Failure, drain};
 use crate::draft::Draft;
 use nacre_admin::plan::{Forecast, OsdForecast};
 use nacre_maps::OsdMap;
@@ -163,6 +163,12 @@ pub(super) fn without_bound(
             measured.unwrap_or(busiest / ASSUMED_BYTES_PER_SEC).saturating_add(START_SECONDS);
     }
     forecast.warnings = warnings(&next, &forecast);
+    let mut receivers = pgs.iter().flat_map(Transition::joining);
+    if let Some(osd) = receivers.find(|&osd| drain::is_marked(draft, osd)) {
+        forecast.warnings.push(format!(
+            "{osd} receives data although it is draining, so its drain may not finish"
+        ));
+    }
     let stuck: Vec<PgId> = map.pgs().filter(|&pg| usage.lacks_source(map, pg)).collect();
     if let Some(first) = stuck.first() {
         let removes = map.osds().any(|(id, _)| next.osd(id).is_none());

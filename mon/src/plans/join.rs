@@ -79,7 +79,7 @@ fn after_boots(mut draft: Draft<'_>, context: &Context<'_>) -> Result<Forecast, 
         warnings
             .push(format!("pool '{pool}' then moves to one replica per host, which is included"));
     }
-    warnings.extend(super::side_effects::warnings(&draft, context.memory)?);
+    warnings.extend(super::side_effects::warnings(&draft, context)?);
     let targets = balancer::plan(&draft, &usage).targets;
     let mut forecast = forecast::of(&draft, &usage, &targets, context.memory.progress.last_rate())?;
     forecast.warnings.extend(warnings);

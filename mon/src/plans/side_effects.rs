@@ -1,14 +1,14 @@
 //! Warnings about what a change does to pools, besides moving their data.
 
 use super::forecast::next_map;
-use crate::commands::Failure;
+use crate::commands::{Context, Failure};
 use crate::draft::Draft;
-use crate::leader::Memory;
+use crate::failure_domain::is_narrow;
 use crate::pg_count::autoscaler;
 
-pub(super) fn warnings(draft: &Draft<'_>, memory: &Memory) -> Result<Vec<String>, Failure> {
+pub(super) fn warnings(draft: &Draft<'_>, context: &Context<'_>) -> Result<Vec<String>, Failure> {
     let (next, mut warnings) = (next_map(draft)?, Vec::new());
-    let goals = autoscaler::goals_after(draft, &next, memory);
+    let goals = autoscaler::goals_after(draft, &next, context).unwrap_or_default();
     for (id, pool) in next.pools() {
         let name = &pool.name;
         if let Some(goal) = goals.get(&id) {
@@ -17,8 +17,11 @@ pub(super) fn warnings(draft: &Draft<'_>, memory: &Memory) -> Result<Vec<String>
                  and cannot be reverted"
             ));
         }
-        let is_resized = draft.state.osdmap.pool(id).is_some_and(|old| old.size != pool.size);
-        if is_resized && pool.size == pool.min_size {
+        let Some(old) = draft.state.osdmap.pool(id) else { continue };
+        if old.rule != pool.rule && is_narrow(draft, pool.rule) {
+            warnings.push(format!("pool '{name}' may then not survive a host failure"));
+        }
+        if old.size != pool.size && pool.size == pool.min_size {
             warnings.push(format!("one failed OSD then stops I/O to pool '{name}'"));
         }
     }

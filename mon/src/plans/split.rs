@@ -44,7 +44,7 @@ pub(super) fn forecast(
     };
     let next = super::forecast::next_map(draft)?;
     let count = pg_count::override_of(pool).or_else(|| {
-        let goal = pg_count::autoscaler::goals_after(draft, &next, context.memory).remove(&id);
+        let goal = pg_count::autoscaler::goals_after(draft, &next, context)?.remove(&id);
         goal.max(pg_count::autoscaler::target(context.memory, id, pool))
     });
     let Some(count) = count.filter(|&count| count > pool.pg_num) else { return Ok(None) };

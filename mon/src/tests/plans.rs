@@ -385,3 +385,16 @@ fn a_plan_tells_of_the_split_that_the_autoscaler_will_make() {
     fleet.step();
     assert!(warnings(&mut fleet, "pg_num", "auto").contains("splits into"));
 }
+
+#[test]
+fn a_plan_warns_of_a_refilled_drain_and_of_shared_hosts() {
+    let mut fleet = Fleet::new(4, 2, &[(16, 1 << 30)]);
+    fleet.world.ok(json!({"prefix": "host drain", "names": ["h3"]}));
+    fleet.settle();
+    let grow = json!({"prefix": "osd pool set", "pool": "p1", "var": "size", "val": "4"});
+    let shrink = json!({"prefix": "host drain", "names": ["h2"], "allow_shared_hosts": true});
+    for (command, text) in [(grow, "although it is draining"), (shrink, "a host failure")] {
+        let warnings = fleet.plan(&command).warnings;
+        assert!(warnings.iter().any(|one| one.contains(text)), "{warnings:?}");
+    }
+}

@@ -40,8 +40,8 @@ pub enum PoolCommand {
         /// takes a size such as 50G. 0 removes a quota.
         #[arg(allow_negative_numbers = true)]
         value: String,
-        /// Allow a min_size below a majority of the replicas, which risks data loss, or a rule that
-        /// maps PGs to fewer than min_size OSDs.
+        /// Allow lowering min_size below a majority of the replicas, which risks data loss, or a
+        /// rule that maps PGs to fewer than min_size OSDs.
         #[arg(long)]
         yes_i_really_mean_it: bool,
     },
