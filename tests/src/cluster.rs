@@ -156,7 +156,9 @@ impl Cluster {
         let mut command = self.command(&["--cluster", credentials, "nbd", "serve", "--unix"]);
         command.arg(&socket).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         self.gateway = Some(command.spawn()?);
-        wait_for("the NBD socket", Duration::from_secs(10), || Ok(socket.exists()))?;
+        // The socket's file exists a moment before it listens.
+        let is_listening = || Ok(std::os::unix::net::UnixStream::connect(&socket).is_ok());
+        wait_for("the NBD socket", Duration::from_secs(10), is_listening)?;
         Ok(socket)
     }
 

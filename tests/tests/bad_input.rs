@@ -550,7 +550,9 @@ fn a_full_cluster_says_so_and_recovers() -> anyhow::Result<()> {
     let log = fs::File::create(at("nbd.log"))?;
     let mut gateway = command(&["nbd", "serve", "--unix", "nbd.sock"]).stderr(log).spawn()?;
     let result = (|| {
-        wait_for("the socket", 10 * SECOND, || Ok(socket.exists()))?;
+        wait_for("the socket", 10 * SECOND, || {
+            Ok(std::os::unix::net::UnixStream::connect(&socket).is_ok())
+        })?;
         let mut kept = NbdClient::connect(&socket, "rbd/kept", 60 * SECOND)?;
         kept.write(0, &noise(1, 1 << 20))?;
         let mut filler = NbdClient::connect(&socket, "rbd/filler", 60 * SECOND)?;

@@ -28,9 +28,6 @@ fn with_image(options: &[&str]) -> anyhow::Result<(Cluster, std::path::PathBuf)>
     cluster.nacre(&["pool", "create", "rbd"])?;
     cluster.nacre(&["image", "create", IMAGE, "--size", "256M"])?;
     let socket = cluster.serve_nbd()?;
-    // The socket's file exists a moment before it listens.
-    let is_listening = || Ok(std::os::unix::net::UnixStream::connect(&socket).is_ok());
-    wait_for("the gateway to listen", 10 * SECOND, is_listening)?;
     Ok((cluster, socket))
 }
 

@@ -135,7 +135,9 @@ impl Nodes {
         let mut command = self.command(&["nbd", "serve", "--unix"]);
         command.arg(socket).stdout(log.try_clone()?).stderr(log);
         self.running.insert("nbd".into(), command.spawn()?);
-        self.wait("the NBD socket", Duration::from_secs(20), |_| Ok(socket.exists()))
+        self.wait("the NBD socket", Duration::from_secs(20), |_| {
+            Ok(std::os::unix::net::UnixStream::connect(socket).is_ok())
+        })
     }
 
     pub fn signal(&self, daemon: &str, signal: i32) -> anyhow::Result<()> {

@@ -46,7 +46,9 @@ fn upgrade_under_load() -> Result<Option<Duration>> {
     let mut serve =
         machines.shell("1", "exec nacre --cluster block.nacre nbd serve --unix nbd.sock");
     let _gateway = Process::start(&mut serve, &machines.path("nbd.log"))?;
-    wait_for("the gateway", TIMEOUT, || Ok(socket.exists()))?;
+    wait_for("the gateway", TIMEOUT, || {
+        Ok(std::os::unix::net::UnixStream::connect(&socket).is_ok())
+    })?;
     machines.types("1", "nacre fs create files")?;
     let mount = Mount::start(&mut machines, TIMEOUT)?;
     let nacre_on_h1 =
