@@ -2,6 +2,7 @@
 
 mod clients;
 mod files;
+mod full;
 mod load;
 mod mixed;
 mod rolling;
