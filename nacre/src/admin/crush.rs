@@ -42,6 +42,7 @@ pub enum CrushCommand {
         /// OSD name, such as osd.3.
         name: String,
         /// New weight, by convention the capacity in TiB.
+        #[arg(value_parser = crate::units::parse_finite)]
         weight: f64,
         /// Proceed even if PGs then map to fewer OSDs than their pool's min_size, and stop serving
         /// I/O.

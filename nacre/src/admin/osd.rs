@@ -81,6 +81,7 @@ pub enum OsdCommand {
         /// OSD name or number, such as osd.3 or 3.
         osd: OsdId,
         /// Fraction of its CRUSH weight that the OSD keeps, from 0 to 1.
+        #[arg(value_parser = crate::units::parse_finite)]
         weight: f64,
     },
     /// Remove a stopped OSD from the osdmap and the CRUSH map, and revoke its credential.
@@ -104,21 +105,25 @@ pub enum OsdCommand {
         /// OSD name or number, such as osd.3 or 3.
         osd: OsdId,
         /// From 0 (only if no other OSD can) to 1.
+        #[arg(value_parser = crate::units::parse_finite)]
         weight: f64,
     },
     /// Set the usage from which health warns about an OSD.
     SetNearfullRatio {
         /// Fraction of its capacity, such as 0.9. The nearfull, backfillfull and full ratios must ascend.
+        #[arg(value_parser = crate::units::parse_finite)]
         ratio: f64,
     },
     /// Set the usage from which an OSD accepts no backfill.
     SetBackfillfullRatio {
         /// Fraction of its capacity, such as 0.9. The nearfull, backfillfull and full ratios must ascend.
+        #[arg(value_parser = crate::units::parse_finite)]
         ratio: f64,
     },
     /// Set the usage of any one OSD from which writes are refused. At most 0.985.
     SetFullRatio {
         /// Fraction of its capacity, such as 0.9. The nearfull, backfillfull and full ratios must ascend.
+        #[arg(value_parser = crate::units::parse_finite)]
         ratio: f64,
     },
     /// Show an OSD's address, host and CRUSH location.

@@ -18,6 +18,7 @@ fn commands_name_what_stands_in_the_way() -> Result<()> {
     says(&typed("image ls")?, &["vm"])?;
     cluster.fails_saying(&words("object stat rbd/1/absent"), &[" rbd/1/absent: "])?;
     cluster.fails_saying(&words("object bench rbd --seconds nan"), &["number of seconds"])?;
+    cluster.fails_saying(&words("osd set-full-ratio nan"), &["give a number"])?;
     typed("pool set rbd quota_max_bytes 50M")?;
     cluster.fails_saying(&words("pool set rbd quota_max_bytes 50X"), &["not a size"])?;
     cluster.fails_saying(&words("pool set rbd quota_max_bytes 0.1"), &["less than one byte"])?;
