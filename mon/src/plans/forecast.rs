@@ -14,6 +14,8 @@ use std::collections::BTreeMap;
 const ASSUMED_BYTES_PER_SEC: u64 = 50 << 20;
 /// For peering and the first reports.
 const START_SECONDS: u64 = 3;
+/// OSDs that one warning names.
+const NAMES_MAX: usize = 10;
 
 /// One PG before and after.
 pub(super) struct Transition<'a> {
@@ -121,7 +123,12 @@ pub(super) fn without_bound(
     };
     let mut flows: BTreeMap<OsdId, [u64; 2]> = BTreeMap::new();
     let mut device_flows: BTreeMap<OsdId, [f64; 2]> = BTreeMap::new();
+    let mut unreported: BTreeMap<OsdId, u64> = BTreeMap::new();
     for pg in &pgs {
+        for &osd in pg.holders.iter().filter(|&&osd| usage.space(osd).is_none()) {
+            let sum = unreported.entry(osd).or_default();
+            *sum = sum.saturating_add(pg.bytes);
+        }
         let size = next.pool(pg.pg.pool).map_or(0, |pool| pool.size as usize);
         // Replicas without a replacement stay in the acting set.
         let leaving = pg.leaving().skip(size.saturating_sub(pg.target.len()));
@@ -137,7 +144,8 @@ pub(super) fn without_bound(
     }
     for (id, info) in next.osds() {
         let [bytes_in, bytes_out] = flows.get(&id).copied().unwrap_or_default();
-        let (used, total) = usage.space(id).unwrap_or((0, info.capacity_bytes));
+        let estimate = (unreported.get(&id).copied().unwrap_or(0), info.capacity_bytes);
+        let (used, total) = usage.space(id).unwrap_or(estimate);
         let ratio = |more: f64| (used as f64 + more).max(0.0) / total.max(1) as f64;
         let (received, stray) = partial_copies(usage, &pgs, id);
         let [added, freed] = device_flows.get(&id).copied().unwrap_or_default();
@@ -181,23 +189,31 @@ pub(super) fn without_bound(
     Ok(forecast)
 }
 
+/// `None` if there are none.
+fn names<'a>(mut osds: impl Iterator<Item = &'a OsdForecast>) -> Option<String> {
+    let first = osds.by_ref().take(NAMES_MAX).map(|osd| OsdId(osd.osd).to_string());
+    let names = Vec::from_iter(first).join(", ");
+    match osds.count() {
+        0 => Some(names).filter(|names| !names.is_empty()),
+        more => Some(format!("{names} and {more} more")),
+    }
+}
+
 fn warnings(map: &OsdMap, forecast: &Forecast) -> Vec<String> {
     let mut warnings = Vec::new();
     let receivers = || forecast.osds.iter().filter(|osd| osd.bytes_in > 0);
-    if let Some(fullest) = receivers().max_by(|a, b| a.peak_ratio.total_cmp(&b.peak_ratio)) {
-        let limits = [
-            (map.ratios().backfillfull_permille, "backfillfull ratio, at which its backfills stop"),
-            (map.ratios().nearfull_permille, "nearfull ratio"),
-        ];
-        let passed =
-            limits.iter().find(|(permille, _)| fullest.peak_ratio * 1000.0 > f64::from(*permille));
-        warnings
-            .extend(passed.map(|(_, limit)| format!("osd.{} may pass the {limit}", fullest.osd)));
+    let [nearfull, backfillfull] =
+        [map.ratios().nearfull_permille, map.ratios().backfillfull_permille]
+            .map(|permille| f64::from(permille) / 1000.0);
+    for (above, up_to, limit) in [
+        (backfillfull, f64::INFINITY, "backfillfull ratio, at which backfills stop"),
+        (nearfull, backfillfull, "nearfull ratio"),
+    ] {
+        let osds = receivers().filter(|osd| osd.peak_ratio > above && osd.peak_ratio <= up_to);
+        warnings.extend(names(osds).map(|osds| format!("{osds} may pass the {limit}")));
     }
-    if let Some(down) = receivers().find(|osd| !map.is_up(OsdId(osd.osd))) {
-        warnings
-            .push(format!("osd.{} is down, and receives its data only once it is up", down.osd));
-    }
+    let down = names(receivers().filter(|osd| !map.is_up(OsdId(osd.osd))));
+    warnings.extend(down.map(|osds| format!("moves to an OSD wait while it is down: {osds}")));
     if forecast.undersized_pgs > 0 {
         warnings.push(format!(
             "{} PGs would map to fewer OSDs than their pool's size",

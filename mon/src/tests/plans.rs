@@ -398,3 +398,16 @@ fn a_plan_warns_of_a_refilled_drain_and_of_shared_hosts() {
         assert!(warnings.iter().any(|one| one.contains(text)), "{warnings:?}");
     }
 }
+
+#[test]
+fn a_plan_estimates_a_down_osd_and_names_all_that_fill_up() {
+    let mut fleet = Fleet::new(4, 1, &[(64, 15 << 30)]);
+    fleet.world.ok(osd("down", 0));
+    fleet.step();
+    let plan = fleet.plan(&osd("out", 3));
+    let capacity = fleet.map().osd(OsdId(0)).unwrap().capacity_bytes;
+    assert_eq!(plan.osds[0].used_ratio, fleet.stored(0) as f64 / capacity as f64);
+    let warnings = plan.warnings.join("\n");
+    assert!(warnings.contains("osd.0, osd.1, osd.2 may pass the backfillfull"), "{plan:?}");
+    assert!(warnings.contains("down: osd.0"), "{warnings}");
+}
