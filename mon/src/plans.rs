@@ -53,7 +53,9 @@ fn changes_placement(order: &Change) -> bool {
 fn why_irreversible(order: &Change) -> Option<&'static str> {
     match order {
         Change::OsdRm(_) | Change::OsdReplace(_) => Some("the old disk cannot rejoin"),
-        _ if split::pool_of(order).is_some() => Some("PGs cannot be merged"),
+        _ if split::pool_of(order).is_some() => Some(
+            "it lets PGs split, and PGs cannot be merged. Earlier changes can be reverted by ID",
+        ),
         _ => None,
     }
 }

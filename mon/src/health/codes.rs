@@ -136,7 +136,8 @@ codes! {
         "An OSD is down but still `in`"
         "Its PGs have one replica fewer"
         "run `nacre explain osd N`. If its disk has failed or was pulled, run `nacre device \
-         eject osd.N` on its host, and for a failed one `nacre osd rm osd.N`. Add a new \
+         eject osd.N` on its host, and for a failed one `nacre osd replace osd.N`, or `nacre osd \
+         rm osd.N` to rebuild its data elsewhere. Add a new \
          disk, or one that was moved, with `nacre host add` and `nacre join TOKEN --disk DEVICE`";
     OSD_FULL Error ""
         "An OSD's device or index is 95 % full"
@@ -229,7 +230,8 @@ codes! {
         "Some PGs have several replicas on one host, although there are other hosts"
         "They stop when that host fails, and are lost with it if it has all their replicas"
         "add hosts, or disks to the smaller ones, if the pool has the rule `osd_until_enough_hosts`, or else run \
-         `nacre crush create-rule hosts --type host` and `nacre pool set POOL rule hosts`";
+         `nacre crush create-rule hosts --type host` and `nacre pool set POOL rule hosts`. If `nacre osd \
+         tree` shows an OSD under the wrong host, use `nacre crush move`";
     RECENT_CRASH Warning "operations/support.md#crash-reports"
         "A daemon or gateway reported a crash within the last 14 days, and the report is not archived"
         "It can crash again"
