@@ -1,7 +1,7 @@
 //! The balancer's commands.
 
 use crate::Answer;
-use crate::text::human_bytes;
+use crate::text::{human_bytes, wrapped};
 use serde::{Deserialize, Serialize};
 
 /// `balancer status`.
@@ -45,6 +45,7 @@ pub struct Report {
     pub queued_bytes: u64,
     pub upmaps: u64,
     pub draining: Vec<Draining>,
+    pub blocked: Vec<Blocked>,
     /// Pools that CRUSH alone places, because of their rules.
     pub unmanaged_pools: Vec<String>,
     /// The OSDs of the pools that are spread by bytes, the fullest first.
@@ -57,6 +58,17 @@ pub struct Draining {
     pub id: u32,
     /// The PGs that have not left it yet.
     pub pgs: u64,
+    /// No PG is left, and none of which it may still have data lacks a replica.
+    pub done: bool,
+}
+
+/// PGs that cannot move, for the same reason.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Blocked {
+    pub pgs: u64,
+    pub first_pg: String,
+    /// The cause and its fix, for people.
+    pub reason: String,
 }
 
 /// An OSD's data once the moves under way are done.
@@ -75,7 +87,8 @@ impl Answer for Report {
         let state = match self.state {
             State::Idle => "idle",
             State::Moving => "moving data",
-            State::Waiting => "waiting for clean PGs, or for OSDs that are down or nearly full",
+            State::Waiting if self.blocked.is_empty() => "waiting for clean PGs",
+            State::Waiting => "waiting for blocked PGs",
             State::Paused => "paused by the flag norebalance, nobackfill or norecover",
             State::Held => "keeping a reverted placement: `nacre balancer on` resumes",
             State::NoStatistics => "waiting for PG statistics",
@@ -94,7 +107,15 @@ impl Answer for Report {
             }));
         }
         for osd in &self.draining {
-            lines.push(format!("draining: osd.{}, {} PGs left", osd.id, osd.pgs));
+            let left = match (osd.pgs, osd.done) {
+                (0, false) => "may still be needed: see `nacre osd safe-to-destroy`".into(),
+                (pgs, _) => format!("{pgs} PGs left"),
+            };
+            lines.push(format!("draining: osd.{}, {left}", osd.id));
+        }
+        for Blocked { pgs, first_pg, reason } in &self.blocked {
+            lines.push(format!("blocked:  {pgs} PGs, such as {first_pg}"));
+            lines.push(wrapped(reason, 10).trim_end().into());
         }
         for pool in &self.unmanaged_pools {
             lines.push(format!("Pool '{pool}' is not balanced: its CRUSH rule is not supported."));

@@ -164,7 +164,9 @@ pub struct Progress {
     pub bytes_total: u64,
     /// Over the last minute.
     pub bytes_per_sec: u64,
-    /// Absent while nothing advances.
+    /// PGs that cannot move. `balancer status` has the reasons.
+    pub pgs_blocked: u64,
+    /// Absent while nothing advances, or any PG is blocked.
     pub seconds_left: Option<u64>,
     /// A cluster flag that suspends movement, such as `nobackfill`.
     pub paused_by: Option<String>,
@@ -181,6 +183,9 @@ impl Progress {
         let time = match (self.seconds_left, &self.paused_by) {
             (_, Some(flag)) => format!("{flag} is set"),
             (Some(seconds), _) => format!("about {}", duration(seconds)),
+            _ if self.pgs_blocked > 0 => {
+                format!("{} blocked: see `nacre balancer status`", self.pgs_blocked)
+            }
             _ => "time unknown".into(),
         };
         let (percent, left) = ((self.done_ratio() * 100.0).floor(), human_bytes(self.bytes_left));

@@ -10,6 +10,7 @@
 mod goals;
 mod memo;
 mod model;
+pub(crate) mod obstacles;
 pub(crate) mod offline;
 mod planner;
 mod primaries;

@@ -44,6 +44,8 @@ pub(super) fn without(osds: &[OsdId], others: &[OsdId]) -> Vec<OsdId> {
 #[derive(Default)]
 pub(super) struct Traffic {
     pub pgs: u64,
+    /// The part of `pgs` whose destinations are too full.
+    pub refused_pgs: u64,
     pub bytes: f64,
     /// The part of `bytes` that counts against the limit.
     flowing_bytes: f64,
@@ -81,6 +83,7 @@ impl Traffic {
             if usage.is_in_state(pg, super::usage::TOO_FULL) {
                 // It must not hold up the moves that make room for it.
                 traffic.pgs += 1;
+                traffic.refused_pgs += 1;
                 traffic.bytes += bytes as f64 * joining.len() as f64;
             } else if !joining.is_empty() {
                 traffic.add(&without(&holders, members), &joining, bytes, joining.len());
@@ -118,6 +121,39 @@ impl Traffic {
     }
 }
 
+/// How full a move may make its destinations, in permille.
+pub(super) fn room_limit(
+    map: &OsdMap,
+    usage: &Usage<'_>,
+    reason: Reason,
+    leaving: &[OsdId],
+) -> u32 {
+    let backfillfull = map.ratios().backfillfull_permille;
+    let is_backfillfull =
+        |osd: &OsdId| usage.used_permille(*osd).is_some_and(|permille| permille >= backfillfull);
+    match reason {
+        Reason::Drain => backfillfull,
+        _ if leaving.iter().any(is_backfillfull) => backfillfull,
+        Reason::Change | Reason::Balance => map.ratios().nearfull_permille,
+    }
+}
+
+/// `None` if the OSD has not reported.
+pub(super) fn has_room(
+    map: &OsdMap,
+    usage: &Usage<'_>,
+    osd: OsdId,
+    permille: u32,
+    bytes: f64,
+) -> Option<bool> {
+    Some(!usage.is_index_full(map, osd) && usage.room(osd, permille)? >= bytes)
+}
+
+/// Such a move waits neither for its turn nor for a healthy PG.
+pub(super) fn restores_redundancy(map: &OsdMap, reason: Reason, leaving: &[OsdId]) -> bool {
+    reason == Reason::Drain && leaving.iter().any(|&osd| !map.is_up(osd))
+}
+
 /// Writes the upmaps of the queued moves that may start, and returns their number.
 pub(super) fn start_moves(draft: &mut Draft<'_>, usage: &Usage<'_>) -> usize {
     let mut queue = Vec::from_iter(draft.records::<Move>());
@@ -136,23 +172,14 @@ pub(super) fn start_moves(draft: &mut Draft<'_>, usage: &Usage<'_>) -> usize {
         let (pg, target) = (PgId::from_u64(key), queued.target());
         let (members, bytes) = (map.pg_members(pg), usage.copied_bytes(pg));
         let (leaving, joining) = (without(members, &target), without(&target, members));
-        let backfillfull = map.ratios().backfillfull_permille;
-        let is_backfillfull = |osd: &OsdId| {
-            usage.used_permille(*osd).is_some_and(|permille| permille >= backfillfull)
-        };
-        let permille = match queued.reason() {
-            Reason::Drain => backfillfull,
-            _ if leaving.iter().any(is_backfillfull) => backfillfull,
-            Reason::Change | Reason::Balance => map.ratios().nearfull_permille,
-        };
+        let permille = room_limit(&map, usage, queued.reason(), &leaving);
         let can_receive = |&osd: &OsdId| {
             let Some(info) = map.osd(osd).filter(|info| info.up) else { return false };
             // An OSD that boots for the first time has not reported, and is empty.
             let is_new = draft.state.osdmap.osd(osd).is_none_or(|old| !old.booted);
-            let space = usage.space(osd).or(is_new.then_some((0, info.capacity_bytes)));
             let needed = traffic.osd(osd).incoming_bytes + usage.bytes(pg) as f64;
-            space.is_some_and(|space| Usage::room_in(space, permille) >= needed)
-                && !usage.is_index_full(&map, osd)
+            has_room(&map, usage, osd, permille, needed)
+                .unwrap_or(is_new && Usage::room_in((0, info.capacity_bytes), permille) >= needed)
         };
         let is_within_limits =
             joining.iter().all(|&osd| traffic.osd(osd).incoming + cost(bytes) <= cost_max)
@@ -168,9 +195,8 @@ pub(super) fn start_moves(draft: &mut Draft<'_>, usage: &Usage<'_>) -> usize {
                 // The replica that leaves may be the only good one.
                 && usage.stat(pg).is_some_and(|stat| stat.scrub_errors == 0)
         };
-        let restores_redundancy =
-            queued.reason() == Reason::Drain && leaving.iter().any(|&osd| !map.is_up(osd));
-        if (restores_redundancy || (is_within_limits && is_healthy()))
+        if (restores_redundancy(&map, queued.reason(), &leaving)
+            || (is_within_limits && is_healthy()))
             && joining.iter().all(can_receive)
         {
             traffic.add(&leaving, &joining, bytes, joining.len());

@@ -3,11 +3,12 @@
 use super::records::{self, Drain, Hold, Move, Off, Reason};
 use super::release::{Traffic, paused_by, without};
 use super::rule::Rule;
-use super::{Usage, planner, queued, setting};
+use super::{Usage, obstacles, planner, queued, setting};
 use crate::draft::Draft;
+use crate::leader::has_peered;
 use crate::service::Service;
 use nacre_admin::balancer::{Draining, OsdBalance, Report, State};
-use nacre_types::Level;
+use nacre_types::{Level, OsdId, PgId};
 use std::collections::BTreeMap;
 
 /// Turning it off drops the queued moves that no change has asked for.
@@ -42,18 +43,33 @@ fn draining(state: &Service, usage: &Usage<'_>) -> Vec<Draining> {
             left.entry(osd.0).and_modify(|pgs| *pgs += 1);
         }
     }
-    left.into_iter().map(|(id, pgs)| Draining { id, pgs }).collect()
+    // A failed OSD leaves its PGs before their data is copied, and may have the last copy.
+    let may_lack_data = |pg: PgId| {
+        usage.stat(pg).is_none_or(|stat| !has_peered(stat))
+            || usage.lacks_source(map, pg)
+            || usage.is_in_state(pg, &["degraded", "undersized"])
+    };
+    let may_be_needed = |id: OsdId| match map.is_up(id) {
+        true => {
+            usage.space(id).is_none()
+                || usage.replicas(id).any(|(pg, _)| map.pg_exists(pg) && may_lack_data(pg))
+        }
+        false => map.pgs().any(may_lack_data),
+    };
+    let entry = |(id, pgs)| Draining { id, pgs, done: pgs == 0 && !may_be_needed(OsdId(id)) };
+    left.into_iter().map(entry).collect()
 }
 
 pub(crate) fn report(draft: &Draft<'_>, usage: &Usage<'_>) -> Report {
     let (service, map) = (draft.state, &draft.state.osdmap);
     let (traffic, (queued_pgs, queued_bytes)) = (Traffic::of(map, usage), backlog(service, usage));
+    let blocked = obstacles::blocked(service, usage, map.pgs());
     let states = [
         (map.level() == Level::FIRST, State::NeedsUpgrade),
         (paused_by(map.flags()).is_some(), State::Paused),
         (!usage.is_complete(), State::NoStatistics),
-        (traffic.pgs > 0, State::Moving),
-        (queued_pgs > 0, State::Waiting),
+        (traffic.pgs > traffic.refused_pgs, State::Moving),
+        (queued_pgs > 0 || !blocked.is_empty(), State::Waiting),
         (draft.record::<Hold>(0).is_some(), State::Held),
     ];
     let osds = planner::loads(draft, usage).into_iter().map(|(osd, load, goal)| OsdBalance {
@@ -73,6 +89,7 @@ pub(crate) fn report(draft: &Draft<'_>, usage: &Usage<'_>) -> Report {
         queued_bytes,
         upmaps: map.pg_upmap().len() as u64,
         draining: draining(service, usage),
+        blocked,
         unmanaged_pools: unmanaged.map(|(_, pool)| pool.name.clone()).collect(),
         osds: osds.collect(),
     }

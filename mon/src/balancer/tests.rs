@@ -2,5 +2,6 @@
 
 mod cluster;
 mod limits;
+mod obstacles;
 mod required;
 mod spread;

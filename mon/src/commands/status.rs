@@ -40,7 +40,7 @@ pub(super) fn health(state: &Service, context: &Context<'_>, asked: &Health) -> 
 pub(super) fn status(state: &Service, context: &Context<'_>) -> FullOverview {
     let mut full = FullOverview::from(overview(state, context));
     full.next_failure = margin::next_failure(state, &context.quorum, &full.health);
-    full.movement = crate::plans::progress::report(state, context.memory);
+    full.movement = crate::plans::progress::report(state, context.memory, context.now);
     full.splits = crate::pg_count::splits(&state.osdmap, context.memory);
     full
 }

@@ -138,7 +138,7 @@ fn totals(state: &Service, context: &Context<'_>, samples: &mut Samples) {
         samples.add(table::ceph_num_objects_degraded, &[], degraded);
         samples.add(table::ceph_num_objects_misplaced, &[], misplaced);
         samples.add(table::ceph_num_objects_unfound, &[], unfound);
-        let progress = crate::plans::progress::report(state, memory);
+        let progress = crate::plans::progress::report(state, memory, context.now);
         let bytes = progress.as_ref().map_or(0, |progress| progress.bytes_left);
         samples.add_u64(table::nacre_movement_remaining_bytes, &[], bytes);
         if let Some(progress) = progress {

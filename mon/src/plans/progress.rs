@@ -3,7 +3,7 @@
 //! The rate is the decline of that figure. So the time left holds even if PG sizes are estimates.
 
 use super::records::{Entry, State};
-use crate::balancer;
+use crate::balancer::{self, Usage, obstacles};
 use crate::leader::Memory;
 use crate::service::Service;
 use nacre_admin::plan::Progress;
@@ -119,6 +119,8 @@ fn left(state: &Service, memory: &Memory) -> BTreeMap<PgId, u64> {
             let bytes =
                 bounds(map, memory, pg).map_or(bytes, |(least, most)| bytes.clamp(least, most));
             left.insert(pg, bytes.saturating_add(queued));
+        } else if obstacles::down_destination(map, pg).is_some() {
+            left.insert(pg, last.unwrap_or(report.copied_bytes()).saturating_add(queued));
         }
     }
     left
@@ -151,16 +153,22 @@ pub(crate) fn sample(state: &Service, memory: &mut Memory, now: Instant) {
 }
 
 /// `None` if nothing moves or waits to.
-pub(crate) fn report(state: &Service, memory: &Memory) -> Option<Progress> {
+pub(crate) fn report(state: &Service, memory: &Memory, now: Instant) -> Option<Progress> {
     let (left, tracker) = (left(state, memory), &memory.progress);
+    if left.is_empty() {
+        return None;
+    }
     let (bytes_left, rate) = (sum(left.values()), tracker.rate());
-    let is_blocked = memory.pgs.values().any(|report| report.stat.state.contains("toofull"));
-    (!left.is_empty()).then(|| Progress {
+    let usage = Usage::new(&state.osdmap, memory, now);
+    let blocked = obstacles::blocked(state, &usage, left.keys().copied());
+    let pgs_blocked = sum(blocked.iter().map(|group| &group.pgs));
+    Some(Progress {
+        pgs_blocked,
         pgs_left: left.len() as u64,
         bytes_left,
         bytes_total: tracker.total.max(bytes_left),
         bytes_per_sec: rate,
-        seconds_left: (rate > 0 && !is_blocked).then(|| bytes_left.div_ceil(rate)),
+        seconds_left: (rate > 0 && pgs_blocked == 0).then(|| bytes_left.div_ceil(rate)),
         paused_by: paused_by(&state.osdmap).map(String::from),
     })
 }

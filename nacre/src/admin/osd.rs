@@ -212,7 +212,7 @@ fn df(context: &Context) -> anyhow::Result<()> {
     })?;
     for osd in &mut df.nodes {
         if let Some(drain) = drains.iter().find(|drain| drain.id == osd.id) {
-            osd.status += if drain.pgs == 0 { ",drained" } else { ",draining" };
+            osd.status += if drain.done { ",drained" } else { ",draining" };
         }
     }
     output::say(&df.text());

@@ -157,3 +157,18 @@ fn other_primary(fleet: &Fleet) -> Vec<u32> {
     osds[0] = (0..4).find(|osd| !osds.contains(osd)).unwrap();
     osds
 }
+
+#[test]
+fn a_move_whose_destination_fails_is_blocked_and_not_done() {
+    let fleet = &mut Fleet::new(4, 1, &[(1, 4 << 30)]);
+    let (old, new, bytes) = (ids(&fleet.placement[&PG]), other_primary(fleet), fleet.bytes(PG));
+    fleet.world.ok(json!({"prefix": "osd pg-upmap", "pgid": "1.0", "ids": new}));
+    want_acting(fleet, old);
+    fleet.world.ok(json!({"prefix": "osd down", "ids": [new[0]]}));
+    send_report(fleet, "active+remapped", bytes);
+    let progress = fleet.progress().unwrap();
+    assert_eq!((progress.pgs_blocked, progress.bytes_left), (1, bytes));
+    let status = fleet.world.ok(json!({"prefix": "balancer status"}));
+    assert_eq!(status["state"], "waiting");
+    assert!(status["blocked"].to_string().contains(&format!("osd.{} is down", new[0])));
+}
