@@ -81,6 +81,7 @@ impl Plan {
                     plan.format.push(disk);
                 }
                 _ => {
+                    check_not_member(&machine.folder, &disk, &osds)?;
                     disk.check()?;
                     plan.format.push(disk);
                 }
@@ -125,7 +126,7 @@ impl Plan {
         disk: &Disk,
     ) -> anyhow::Result<DaemonName> {
         let new = fresh(&machine.folder, "new")?;
-        let osds = context.ask(&osd::Dump::default())?.osds;
+        let mut osds = context.ask(&osd::Dump::default())?.osds;
         let port = free_port(&machine.folder, machine.address, &osds, None)?;
         let listen = SocketAddr::new(machine.address, port);
         let settings = Settings { host: Some(machine.name.clone()), ..Settings::new(listen) };
@@ -136,6 +137,8 @@ impl Plan {
             settings: Settings { device_class: Some(disk.class().into()), ..settings },
         };
         mount_points_of(&disk.device).iter().try_for_each(|dir| unmount_osd(dir))?;
+        // Until a replacement boots, the osdmap shows its number as vacant.
+        osds.retain(|osd| !is_known(&machine.folder, osd.osd, &osd.uuid));
         let replaced = osd_replacement::vacancy(&osds, &spec.settings);
         let index_bytes = machine.index.bytes_on(disk)?;
         let (osd, index) = match index_bytes.filter(|_| self.allows_whole_disks) {
@@ -192,6 +195,33 @@ fn registration(disk: &Disk) -> anyhow::Result<osd::New> {
         None => begun.unwrap_or_else(|| uuid::Uuid::new_v4().to_string()),
     };
     Ok(osd::New { uuid, id: None })
+}
+
+/// Refuses the data disk of a member whose index is elsewhere. Release 0.1.0 overwrote such a disk
+/// if it was named, so that is refused only after `device eject` on this machine.
+fn check_not_member(folder: &Folder, disk: &Disk, osds: &[osd::Osd]) -> anyhow::Result<()> {
+    let store = disk.store().map(|store| store.osd_uuid);
+    let mut booted = osds.iter().filter(|osd| osd.up_from > 0);
+    let Some(member) = booted.find(|osd| store.as_ref() == Some(&osd.uuid)) else { return Ok(()) };
+    let osd = DaemonName::Osd(member.osd);
+    let mut dirs = std::fs::read_dir(&folder.0)?.flatten().map(|entry| entry.path());
+    let way_back = match dirs.find(|dir| osd_identity(dir).is_ok_and(|own| own.uuid == member.uuid))
+    {
+        Some(kept) => format!("To start it again, run: {}", restore_command(folder, &osd, &kept)),
+        None if disk.is_to_be_wiped() => return Ok(()),
+        None => format!("It can only start with its directory, which was on {}", member.host),
+    };
+    bail!(
+        "{} holds {osd}, which is a member of this cluster and may have the last copy of data. It is \
+         not a whole disk. Nothing was changed. To overwrite it, run `nacre osd rm {osd}` first. {way_back}",
+        shell_word(&disk.device)
+    )
+}
+
+/// The shell command that starts an OSD whose directory was moved to `kept`.
+pub fn restore_command(folder: &Folder, osd: &DaemonName, kept: &Path) -> String {
+    let [kept, dir, folder] = [kept, &folder.dir(osd), &folder.0].map(shell_word);
+    format!("mv {kept} {dir} && nacre host start {osd} --dir {folder}")
 }
 
 fn check_takeover(context: &Context, disk: &Disk, label: &Label, fsid: &str) -> anyhow::Result<()> {

@@ -78,11 +78,13 @@ impl Disk {
         self.holds.is_some() && Contents::of(&self.device).ok().map(|all| all.name()) == self.holds
     }
 
+    pub fn store(&self) -> Option<nacre_store::Superblock> {
+        nacre_store::inspect(&mut FileDisk::look(&self.device).ok()?).ok()
+    }
+
     /// The OSD in the folder whose store is on this disk.
     pub fn user_in(&self, folder: &Folder) -> anyhow::Result<Option<OsdIdentity>> {
-        let store = FileDisk::look(&self.device).ok();
-        let store = store.and_then(|mut disk| nacre_store::inspect(&mut disk).ok());
-        let own = store.filter(|store| is_known(folder, store.osd, &store.osd_uuid));
+        let own = self.store().filter(|store| is_known(folder, store.osd, &store.osd_uuid));
         Ok(own.map(|store| osd_identity(&folder.dir(&DaemonName::Osd(store.osd)))).transpose()?)
     }
 
@@ -305,6 +307,9 @@ impl Machine {
             match (disk.user_in(&machine.folder)?, Label::of_ready(&disk.device)) {
                 (Some(_), _) => {}
                 (None, Some(_)) => disk.check_unused()?,
+                (None, None) if disk.holds.is_none() && disk.store().is_some() => {
+                    disk.check_unused()?
+                }
                 (None, None) => {
                     disk.check()?;
                     sharing::check_disk(disk, osds_per_disk, index)?;

@@ -264,10 +264,9 @@ pub fn eject(context: &Context, args: &EjectArgs) -> anyhow::Result<()> {
             None => "To start it on any host, run there: nacre join TOKEN --disk DEVICE".into(),
             Some(kept) => format!(
                 "It is not a whole disk, so its data cannot move with the disk: its index is in {0}. \
-                 To start it here again, run: mv {0} {1} && nacre host start {osd} --dir {2}",
+                 To start it here again, run: {1}",
                 shell_word(kept),
-                shell_word(&dir),
-                shell_word(&folder.0)
+                super::disks::restore_command(&folder, &osd, kept)
             ),
         };
         format!("{osd} is stopped, and its disk can be unplugged. {next}")

@@ -28,6 +28,16 @@ fn an_osd_is_converted_without_risk_and_through_kills() -> Result<()> {
     site.fill("")?;
     let said = site.run("1", "nacre device eject $a --dir h1")?;
     says(&said, &["not a whole disk"])?;
+    site.new_token()?;
+    for disk in ["$a", "$a=nacre:osd.0"] {
+        site.refuses(
+            "1",
+            &format!("nacre join TOKEN --disk {disk}"),
+            &["is a member", "ejected-"],
+        )?;
+    }
+    site.new_token()?;
+    site.refuses("2", "nacre join TOKEN --disk $a", &["is a member", "was on h1"])?;
     site.run("1", said.split_once("run: ").context("no way back")?.1)?;
     site.refuses("1", "nacre device convert $b --dir h1", &["no OSD", "uses"])?;
     site.refuses(

@@ -38,3 +38,30 @@ fn a_replacement_keeps_the_number_and_its_store_grows_past_the_index() -> Result
     site.run("1", "nacre object get p/large19 - | cmp - large")?;
     site.verify()
 }
+
+#[test]
+fn a_replacement_that_has_not_booted_keeps_its_number() -> Result<()> {
+    let _alone = alone();
+    let Some(mut site) = Site::new("127.0.46", &["a", "b", "c", "d"])? else { return Ok(()) };
+    site.run("1", "nacre init --disk $a --disk $b")?;
+    site.run(
+        "1",
+        "nacre device eject osd.0 --dir h1; nacre osd replace osd.0; nacre osd set noup",
+    )?;
+    site.new_token()?;
+    let join = "nacre join TOKEN --disk $c --disk $d";
+    for osd in ["osd.0", "osd.2"] {
+        let mut waiting = site.shell("1", &format!("exec {join}")).spawn()?;
+        let pid = site.path(&format!("h1/pids/{osd}"));
+        let started = wait_for(osd, TIMEOUT, || Ok(!std::fs::read(&pid)?.is_empty()));
+        waiting.kill()?;
+        waiting.wait()?;
+        started?;
+    }
+    site.run("1", "nacre osd unset noup")?;
+    site.run("1", join)?;
+    wait_for("three OSDs", TIMEOUT, || {
+        let df: Fullness = serde_json::from_str(&site.run("1", "nacre osd df --json")?)?;
+        Ok(df.nodes.len() == 3 && df.nodes.iter().all(|osd| osd.status == "up"))
+    })
+}
