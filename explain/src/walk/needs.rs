@@ -127,7 +127,7 @@ impl Walk<'_> {
                 self.leaf(
                     Cause::BackfillFull,
                     osds.first().map_or("the target".into(), ToString::to_string),
-                    format!("{} are too full for backfill", names(osds)),
+                    format!("there is no room on {}", names(osds)),
                 );
                 self.step("see how full the OSDs are", Some("nacre osd df".into()));
                 self.step(

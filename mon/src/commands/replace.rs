@@ -87,7 +87,8 @@ fn check_dispensable(draft: &Draft<'_>, context: &Context<'_>, id: OsdId) -> Res
     let Some((pg, why)) = doubts.next() else { return Ok(()) };
     let text = format!(
         "{id} may have the last copy of data in {} PGs: {pg} {why}. Nothing was changed. Wait for \
-         recovery, or see `nacre explain pg {pg}`. If that data is gone for good, use `nacre osd rm \
+         recovery, or see `nacre explain pg {pg}`. If recovery lacks room, add the new disk as a new \
+         OSD instead. If that data is gone for good, use `nacre osd rm \
          {id}`",
         doubts.count() + 1
     );

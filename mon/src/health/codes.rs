@@ -114,7 +114,7 @@ codes! {
     OBJECT_MISPLACED Warning ""
         "Data is moving to other OSDs"
         "Client I/O can be slower"
-        "none needed: data is moving to its place";
+        "none needed while data moves. `nacre balancer status` lists moves that are blocked";
     OBJECT_UNFOUND Warning "operations/troubleshooting.md#lost-data"
         "No reachable OSD has the newest version of some objects"
         "I/O to those objects is blocked"

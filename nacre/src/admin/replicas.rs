@@ -102,7 +102,7 @@ pub fn check_stoppable(context: &Context, osds: &[OsdId]) -> anyhow::Result<()> 
     let at_risk = incomplete_without(context, &pgs, &gone)?;
     let Some(first) = at_risk.first() else { return Ok(()) };
     bail!(
-        "no: no other OSD has all objects of {} PGs, such as {}. Wait for their recovery",
+        "no: no other OSD is known to have all objects of {} PGs, such as {}. Try again once they have peered and recovered",
         at_risk.len(),
         first.pgid
     )

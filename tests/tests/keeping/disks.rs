@@ -94,7 +94,7 @@ fn the_last_copy_is_recognized_while_recovery_waits() -> Result<()> {
     wait_for("the PGs to peer again", TIMEOUT, || {
         typed(&cluster, "osd ok-to-stop osd.1 osd.2")?;
         let both = ["osd", "ok-to-stop", "osd.0", "osd.2"];
-        cluster.fails_saying(&both, &["no other OSD has all objects"]).map(|()| true)
+        cluster.fails_saying(&both, &["no other OSD is known to have all objects"]).map(|()| true)
     })?;
     cluster.dev("stop", "osd.2")?;
     typed(&cluster, "osd rm osd.2 --yes-i-really-mean-it")?;
