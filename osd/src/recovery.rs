@@ -28,6 +28,7 @@ mod engine;
 mod gate;
 mod hooks;
 mod lacking;
+mod no_room;
 mod origin;
 mod parents;
 mod revert;

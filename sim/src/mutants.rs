@@ -4,6 +4,7 @@
 
 mod buckets;
 mod files;
+mod full_cluster;
 mod moved_clones;
 mod open_image;
 mod probes;
@@ -238,6 +239,9 @@ fn way(bug: Mutant) -> Way {
         }
         Mutant::LateSpareIgnored => {
             Way::Scenario(include_str!("../../tests/scenarios/f19-out-copy-returns.txt"))
+        }
+        Mutant::FullRecoveryKeepsSlots | Mutant::FullMemberActs => {
+            Way::Probe(full_cluster::recovers_with_new_disks)
         }
         Mutant::ClonesSentInFull | Mutant::ClonesBeforeParent | Mutant::OriginNotHeld => {
             Way::Probe(moved_clones::stay_shared)

@@ -29,6 +29,8 @@ const QUICK: &[&str] = &[
     "diverged-copy-acting",
     "spare-replaced-early",
     "late-spare-ignored",
+    "full-recovery-keeps-slots",
+    "full-member-acts",
     "clones-sent-in-full",
     "clones-before-parent",
     "origin-not-held",

@@ -76,7 +76,9 @@ fn choose_on_disks(
     let lags = |osd: OsdId| {
         let (info, best) = (infos[&osd], infos[&best.osd]);
         let behind = best.last_update.seq.saturating_sub(info.last_update.seq);
-        behind.max(info.missing_count) > lag_max && best.missing_count == 0
+        // A full OSD that has left the acting set returns only with all its objects.
+        let lacks_room = info.missing_count > 0 && !acting.contains(&osd) && is_full(osd);
+        (behind.max(info.missing_count) > lag_max || lacks_room) && best.missing_count == 0
     };
     let is_ready = |osd: &OsdId| !deferred.contains(osd);
     let may_lead = |osd: &OsdId| !lags(*osd) && is_ready(osd);

@@ -545,7 +545,7 @@ impl Pg {
                 format!("PG {}: {to} does not take {object}: {code}", self.id),
             );
             if code == ErrorCode::NoSpace {
-                self.gate_too_full(ctx, to);
+                self.on_push_without_room(ctx, to);
             }
             // The stall timer tries again. Until then it keeps nobody else from going.
             return self.give_place_back(ctx, &object);

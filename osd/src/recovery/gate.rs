@@ -14,7 +14,7 @@ use nacre_types::{Epoch, Instant, Needs, ObjectId, OsdId};
 use nacre_wire::messages::{Reserve, ReserveReply};
 
 /// Objects of one PG recovered at once, besides what clients wait for.
-const PG_OBJECTS_MAX: usize = 8;
+pub(super) const PG_OBJECTS_MAX: usize = 8;
 
 impl Pg {
     fn work(&self) -> Option<Work> {
@@ -176,10 +176,11 @@ impl Pg {
         let size = ctx.map.pool(self.id.pool).map_or(0, |pool| pool.size as usize);
         // A move by log obeys the backfillfull ratio too. It pushes to all targets or to none.
         let moves_by_log = !backfill && self.only_moves(work, size);
+        let awaits_room = self.only_awaits_room();
         let gate = &mut self.recovery.gate;
         let is_refused = moves_by_log && filled.iter().any(|osd| gate.is_too_full(*osd));
         filled.retain(|osd| !gate.is_too_full(*osd));
-        if is_refused || (filled.is_empty() && backfill) {
+        if is_refused || awaits_room || (filled.is_empty() && backfill) {
             let since = gate.since();
             self.close_gate(ctx);
             self.recovery.gate.turn_to(Some(work), since);
