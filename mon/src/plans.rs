@@ -8,6 +8,7 @@ mod forecast;
 mod join;
 mod layout;
 mod lower_bound;
+mod overhead;
 pub(crate) mod progress;
 mod records;
 mod revert;

@@ -1,6 +1,7 @@
 //! A plan's figures: the difference between where the data is and the planner's targets.
 
 use super::layout::Targets;
+use super::overhead::Overhead;
 use super::{lower_bound, progress};
 use crate::balancer::{self, Usage};
 use crate::commands::{Failure, drain};
@@ -142,10 +143,13 @@ pub(super) fn without_bound(
         forecast.degraded_pgs += u64::from(running < size || usage.lacks_source(map, pg.pg));
         forecast.undersized_pgs += u64::from(pg.target.len() < size);
     }
+    let overhead = Overhead::of(map, usage);
     for (id, info) in next.osds() {
         let [bytes_in, bytes_out] = flows.get(&id).copied().unwrap_or_default();
-        let estimate = (unreported.get(&id).copied().unwrap_or(0), info.capacity_bytes);
-        let (used, total) = usage.space(id).unwrap_or(estimate);
+        let estimate = || {
+            (unreported.get(&id).copied().unwrap_or(0), overhead.usable_bytes(info.capacity_bytes))
+        };
+        let (used, total) = usage.space(id).unwrap_or_else(estimate);
         let ratio = |more: f64| (used as f64 + more).max(0.0) / total.max(1) as f64;
         let (received, stray) = partial_copies(usage, &pgs, id);
         let [added, freed] = device_flows.get(&id).copied().unwrap_or_default();
@@ -212,6 +216,10 @@ fn warnings(map: &OsdMap, forecast: &Forecast) -> Vec<String> {
         let osds = receivers().filter(|osd| osd.peak_ratio > above && osd.peak_ratio <= up_to);
         warnings.extend(names(osds).map(|osds| format!("{osds} may pass the {limit}")));
     }
+    let full = f64::from(map.ratios().full_permille) / 1000.0;
+    warnings.extend(names(receivers().filter(|osd| osd.final_ratio > full)).map(|osds| {
+        format!("the data does not fit on {osds}: the copying cannot finish, and recovery may stop all writes. Add a disk first")
+    }));
     let down = names(receivers().filter(|osd| !map.is_up(OsdId(osd.osd))));
     warnings.extend(down.map(|osds| format!("moves to an OSD wait while it is down: {osds}")));
     if forecast.undersized_pgs > 0 {

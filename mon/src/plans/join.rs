@@ -1,5 +1,6 @@
 //! The forecast for new disks: their OSDs boot in a draft that is then dropped.
 
+use super::overhead::Overhead;
 use super::{forecast, require_level, require_reports, usage};
 use crate::commands::replace::awaits_disk;
 use crate::commands::{Context, Failure, osd};
@@ -41,9 +42,10 @@ pub(crate) fn join(
             warnings.push(format!("new OSDs get no data while {} is set", flag.as_str()));
         }
     }
+    let overhead = Overhead::of(&draft.state.osdmap, &usage(draft.state, context));
     for host in &asked.names {
         for &bytes in &asked.disk_bytes {
-            add_osd(&mut draft, host, &asked.device_class, bytes)?;
+            add_osd(&mut draft, host, &asked.device_class, overhead.device_bytes(bytes))?;
         }
     }
     let mut forecast = after_boots(draft, context)?;

@@ -409,5 +409,9 @@ fn a_plan_estimates_a_down_osd_and_names_all_that_fill_up() {
     assert_eq!(plan.osds[0].used_ratio, fleet.stored(0) as f64 / capacity as f64);
     let warnings = plan.warnings.join("\n");
     assert!(warnings.contains("osd.0, osd.1, osd.2 may pass the backfillfull"), "{plan:?}");
-    assert!(warnings.contains("down: osd.0"), "{warnings}");
+    assert!(warnings.contains("down: osd.0") && !warnings.contains("not fit"), "{warnings}");
+    fleet.usable_bytes = 900 << 30;
+    fleet.step();
+    let warnings = fleet.plan(&osd("out", 3)).warnings.join("\n");
+    assert!(warnings.contains("does not fit on osd.0, osd.1, osd.2"), "{warnings}");
 }

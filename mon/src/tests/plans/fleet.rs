@@ -19,6 +19,8 @@ pub struct Fleet {
     pub pg_bytes: Vec<u64>,
     /// By pool ID: how many times larger its objects are than their data. The default is 1.
     pub sparseness: BTreeMap<u32, u64>,
+    /// What each OSD reports of its device of 1 TiB.
+    pub usable_bytes: u64,
     /// By OSD, since `settle` last returned.
     received: BTreeMap<u32, u64>,
     sessions: BTreeMap<OsdId, SessionId>,
@@ -38,7 +40,15 @@ impl Fleet {
         }
         let (placement, sparseness, received, sessions) = Default::default();
         let pg_bytes = pools.iter().map(|(_, bytes)| *bytes).collect();
-        let mut fleet = Fleet { world, placement, pg_bytes, sparseness, received, sessions };
+        let mut fleet = Fleet {
+            world,
+            placement,
+            pg_bytes,
+            sparseness,
+            usable_bytes: 1 << 40,
+            received,
+            sessions,
+        };
         fleet.configure("mon_balancer_interval", "3");
         fleet.configure("mon_balancer_max_moves_per_osd", "64");
         fleet.configure("mon_balancer_max_moving_ratio", "1");
@@ -92,8 +102,12 @@ impl Fleet {
         }
         for (id, info) in map.osds().filter(|(_, info)| info.up) {
             let report = reports.remove(&id).unwrap_or_default();
-            let report =
-                OsdStats { osd: id.0, instance: info.instance, total_bytes: 1 << 40, ..report };
+            let report = OsdStats {
+                osd: id.0,
+                instance: info.instance,
+                total_bytes: self.usable_bytes,
+                ..report
+            };
             self.send(id, report);
         }
         self.world.run(Duration::from_secs(1));

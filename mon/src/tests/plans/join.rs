@@ -16,8 +16,10 @@ fn new_hosts_and_disks_move_what_was_predicted() {
         [(5, 1, &["new"], 1), (4, 2, &["new"], 2), (3, 2, &["h0"], 1), (1, 3, &["h1", "h2"], 1)];
     for (hosts, osds, names, disks) in cases {
         let mut fleet = Fleet::new(hosts, osds, &[(128, 2 << 30)]);
+        fleet.usable_bytes = TIB / 10 * 9;
+        fleet.step();
         let before = fleet.world.mon(0).state_bytes();
-        let reply = fleet.world.ok(host_plan(names, &vec![TIB; disks]));
+        let reply = fleet.world.ok(host_plan(names, &vec![fleet.usable_bytes; disks]));
         let plan: Forecast = serde_json::from_value(reply).unwrap();
         assert!(fleet.world.mon(0).state_bytes() == before);
         assert_eq!(plan.warnings.concat().contains("one replica per host"), hosts == 1);
