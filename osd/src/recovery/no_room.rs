@@ -31,6 +31,8 @@ impl Pg {
     fn drop_full_member(&mut self, ctx: &mut PgContext<'_>, full: OsdId) {
         // Under these conditions, `choose_acting` does not take it back.
         if ctx.map.level() > Level::FIRST
+            // In a clean PG this is a repair, which peering would forget.
+            && !self.clean
             && self.members.is_acting(full)
             && self.members.acting.len() > self.min_size(&ctx.map)
             && self.missing.is_empty()

@@ -217,3 +217,22 @@ fn a_target_that_refuses_a_move_still_gets_its_deletions() {
     c.wait(10);
     assert_eq!(used(&c, target), 0);
 }
+
+#[test]
+fn a_repair_waits_for_room_without_peering() {
+    let mut c = Cluster::new(3, 3, 1);
+    c.change(|map, step| step.flags = Some(map.flags().with_level(nacre_types::Level::NEWEST)));
+    c.write(&object("a"), 0, vec![1; 10_000]);
+    c.settle();
+    let (full, epoch) = (replica(&c), c.map.epoch());
+    c.disk(full).total_bytes = 10_100;
+    c.disk(full).bad.insert(object("a"));
+    c.admin(PG, "pg repair");
+    c.wait(60);
+    let pg = c.osds[&c.primary(PG)].pg(PG).unwrap();
+    assert_eq!(pg.recovery_wait().unwrap().1, nacre_types::Needs::Space(vec![full]));
+    assert_eq!(c.map.epoch(), epoch);
+    c.disk(full).total_bytes = 100_000;
+    c.wait(60);
+    assert!(c.disk(full).bad.is_empty());
+}
