@@ -252,8 +252,10 @@ impl Pg {
         }
         op.watch = watch;
         let (head, request, bytes) = (op.object.head(), op.request, op.data.bytes.len() as u64);
-        self.pipeline.counters.write_ops += 1;
-        self.pipeline.counters.write_bytes += bytes;
+        if !matches!(code, ErrorCode::NoSpace | ErrorCode::QuotaExceeded) {
+            self.pipeline.counters.write_ops += 1;
+            self.pipeline.counters.write_bytes += bytes;
+        }
         let (transaction, mut entries) = match mutation {
             Some(mutation) => (mutation.transaction, mutation.entries),
             // It changed nothing, and saw what may not be committed yet: its answer takes its place

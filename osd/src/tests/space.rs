@@ -32,6 +32,8 @@ fn a_primary_refuses_what_a_member_has_no_space_for() {
     let reply = write(&mut c, "c");
     assert_eq!(reply.code, ErrorCode::NoSpace as i32);
     assert!(reply.message.starts_with(&format!("{full} is full")), "{}", reply.message);
+    let counters = &c.osds[&c.primary(PG)].pg(PG).unwrap().pipeline.counters;
+    assert_eq!((counters.write_ops, counters.write_bytes), (2, 96_010));
     // What frees space runs, and the next promise says that there is some.
     c.op(&object("a"), vec![ObjectOpKind::Remove(Empty {})], Data::default());
     assert_eq!(write(&mut c, "d").code, ErrorCode::Ok as i32);
