@@ -17,6 +17,7 @@ mod open;
 mod pg_stats;
 mod receive;
 mod report;
+mod seal;
 mod splits;
 mod status;
 
@@ -66,6 +67,7 @@ pub(crate) struct Core<S> {
     pub stages: StageLog,
     pub phase: Phase,
     pub birth: Birth,
+    pub seal: seal::Seal,
     /// Came up in this step: PGs have to act on the map they have.
     pub just_up: bool,
     pub heartbeat: Heartbeat,
@@ -155,7 +157,7 @@ impl<S: ObjectStore> Machine for Osd<S> {
 
     fn step(&mut self, now: Instant, event: OsdEvent, out: &mut Outbox<OsdEffect>) {
         if self.core.phase == Phase::Stopped {
-            return;
+            return self.step_stopped(now, event, out);
         }
         for effect in self.core.pending.drain(..) {
             out.push(effect);
@@ -174,6 +176,46 @@ impl<S: ObjectStore> Machine for Osd<S> {
             OsdEvent::Received { from, packet } => self.receive(now, from, packet, out),
             OsdEvent::SessionClosed(session) => self.session_closed(now, session, out),
             OsdEvent::PeerRefused { osd, address } => self.peer_refused(now, osd, &address, out),
+            OsdEvent::Disk(_) | OsdEvent::KvFlushed { .. } | OsdEvent::Gathered => {
+                self.drive_store(now, event, out);
+            }
+            OsdEvent::Stop => self.begin_stop(now, out),
+        }
+        self.work(now, out);
+        self.send_acks(now, out);
+        self.send_leases(now, out);
+        self.serve_requests(now, out);
+        if self.core.phase_since.0 != self.core.phase {
+            self.core.phase_since = (self.core.phase.clone(), now);
+        }
+        self.retime();
+        self.advance_stop(now, out);
+        if self.core.store.wants_disk() {
+            out.push(OsdEffect::Gather);
+        }
+    }
+
+    fn next_deadline(&self) -> Option<Instant> {
+        if self.core.phase == Phase::Stopped {
+            return self.core.seal.stop_deadline();
+        }
+        let pgs = self.core.pg_timers.first().map(|(at, _)| *at);
+        pgs.into_iter().chain([self.own_deadline()]).min()
+    }
+
+    /// What the last step left behind: PGs it did not touch are as they were.
+    fn check(&self) {
+        for pg in self.core.touched_last.iter().filter_map(|id| self.pgs.get(id)) {
+            pg.check();
+        }
+        self.core.stages.check();
+    }
+}
+
+impl<S: ObjectStore> Osd<S> {
+    /// Passes the store its events, and ignores all others.
+    fn drive_store(&mut self, now: Instant, event: OsdEvent, out: &mut Outbox<OsdEffect>) {
+        match event {
             OsdEvent::Disk(done) => {
                 if done.token == device_latency::PROBE_TOKEN {
                     self.core.device.probe_completed(now, done.result.is_err());
@@ -191,39 +233,10 @@ impl<S: ObjectStore> Machine for Osd<S> {
                 }
                 self.core.stages.journal.look(now, &self.core.store.stats());
             }
-            OsdEvent::Stop => self.begin_stop(now, out),
-        }
-        self.work(now, out);
-        self.send_acks(now, out);
-        self.send_leases(now, out);
-        self.serve_requests(now, out);
-        if self.core.phase_since.0 != self.core.phase {
-            self.core.phase_since = (self.core.phase.clone(), now);
-        }
-        self.retime();
-        if self.core.store.wants_disk() {
-            out.push(OsdEffect::Gather);
+            _ => {}
         }
     }
 
-    fn next_deadline(&self) -> Option<Instant> {
-        if self.core.phase == Phase::Stopped {
-            return None;
-        }
-        let pgs = self.core.pg_timers.first().map(|(at, _)| *at);
-        pgs.into_iter().chain([self.own_deadline()]).min()
-    }
-
-    /// What the last step left behind: PGs it did not touch are as they were.
-    fn check(&self) {
-        for pg in self.core.touched_last.iter().filter_map(|id| self.pgs.get(id)) {
-            pg.check();
-        }
-        self.core.stages.check();
-    }
-}
-
-impl<S: ObjectStore> Osd<S> {
     /// Runs a PG's part of an event.
     pub(crate) fn with_pg(
         &mut self,

@@ -5,6 +5,7 @@
 mod buckets;
 mod files;
 mod full_cluster;
+mod last_write;
 mod moved_clones;
 mod open_image;
 mod probes;
@@ -240,6 +241,8 @@ fn way(bug: Mutant) -> Way {
         Mutant::LateSpareIgnored => {
             Way::Scenario(include_str!("../../tests/scenarios/f19-out-copy-returns.txt"))
         }
+        Mutant::IdleJournalUnsealed => Way::Probe(last_write::survives_a_later_crash),
+        Mutant::StoppedJournalUnsealed => Way::Probe(last_write::survives_a_stop),
         Mutant::FullRecoveryKeepsSlots | Mutant::FullMemberActs => {
             Way::Probe(full_cluster::recovers_with_new_disks)
         }

@@ -31,6 +31,8 @@ const QUICK: &[&str] = &[
     "late-spare-ignored",
     "full-recovery-keeps-slots",
     "full-member-acts",
+    "idle-journal-unsealed",
+    "stopped-journal-unsealed",
     "clones-sent-in-full",
     "clones-before-parent",
     "origin-not-held",

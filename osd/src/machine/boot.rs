@@ -228,9 +228,12 @@ impl<S: ObjectStore> Osd<S> {
             self.core.log(out, LogLevel::Error, reason.clone());
             self.send_stopping(&reason, out);
             self.leave_word(&reason, out);
+            out.push(OsdEffect::Stopped { reason, failed });
+        } else {
+            let deadline = self.core.last_step + self.core.config.tunables.stop_wait;
+            self.core.seal.begin_stop(reason, deadline);
         }
         self.core.phase = Phase::Stopped;
-        out.push(OsdEffect::Stopped { reason, failed });
     }
 
     pub(crate) fn session_closed(

@@ -94,6 +94,7 @@ impl<S: ObjectStore> Osd<S> {
             auth: None,
             monmap_epoch: 0,
             disk_errors,
+            seal: super::seal::Seal::default(),
             host: None,
             started_with,
             config_epoch: Epoch::ZERO,
