@@ -12,7 +12,7 @@ use super::lost_copies::Infos;
 use super::spares::has_everything;
 use crate::log::{Best, Info, find_best};
 use crate::pg::{Membership, Pg, PgContext, State};
-use nacre_types::{Needs, OsdId, mutant};
+use nacre_types::{Level, Needs, OsdId, mutant};
 use nacre_wire::messages::LogLevel;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,16 +50,26 @@ pub fn choose_acting(
     is_up: impl Fn(OsdId) -> bool,
     is_full: impl Fn(OsdId) -> bool,
 ) -> Choice {
-    choose_on_disks(me, infos, (up, acting, &[]), sizes, is_up, is_full, |a, b| a == b)
+    let sets = OsdSets { up, acting, deferred: &[], without_room: &[] };
+    choose_on_disks(me, infos, sets, sizes, is_up, is_full, |a, b| a == b)
+}
+
+#[derive(Clone, Copy)]
+struct OsdSets<'a> {
+    up: &'a [OsdId],
+    acting: &'a [OsdId],
+    /// These come after the copies that have everything.
+    deferred: &'a [OsdId],
+    /// Full OSDs outside the acting set. They return only with all their objects.
+    without_room: &'a [OsdId],
 }
 
 /// As [`choose_acting`], with at most one member on each disk. While a PG moves between two OSDs of
-/// a disk, both have a copy, and only one may count towards `size` and `min_size`. The `deferred`
-/// OSDs come after the copies that have everything.
+/// a disk, both have a copy, and only one may count towards `size` and `min_size`.
 fn choose_on_disks(
     me: OsdId,
     infos: &BTreeMap<OsdId, &Info>,
-    (up, acting, deferred): (&[OsdId], &[OsdId], &[OsdId]),
+    OsdSets { up, acting, deferred, without_room }: OsdSets<'_>,
     sizes: Sizes,
     is_up: impl Fn(OsdId) -> bool,
     is_full: impl Fn(OsdId) -> bool,
@@ -76,8 +86,7 @@ fn choose_on_disks(
     let lags = |osd: OsdId| {
         let (info, best) = (infos[&osd], infos[&best.osd]);
         let behind = best.last_update.seq.saturating_sub(info.last_update.seq);
-        // A full OSD that has left the acting set returns only with all its objects.
-        let lacks_room = info.missing_count > 0 && !acting.contains(&osd) && is_full(osd);
+        let lacks_room = info.missing_count > 0 && without_room.contains(&osd);
         (behind.max(info.missing_count) > lag_max || lacks_room) && best.missing_count == 0
     };
     let is_ready = |osd: &OsdId| !deferred.contains(osd);
@@ -137,16 +146,11 @@ impl Pg {
         let is_full = |osd| osd != self.me && ctx.is_too_full_to_lead(Some(osd));
         let is_up = |osd| map.is_up(osd);
         let is_same_disk = |a, b| a == b || (map.is_same_disk(a, b) && !mutant!(SiblingsActing));
-
-        choose_on_disks(
-            self.me,
-            &infos,
-            (up, acting, &deferred),
-            sizes,
-            is_up,
-            is_full,
-            is_same_disk,
-        )
+        let lacks_room =
+            |osd: &OsdId| map.level() > Level::FIRST && !acting.contains(osd) && is_full(*osd);
+        let without_room: Vec<OsdId> = infos.keys().copied().filter(lacks_room).collect();
+        let sets = OsdSets { up, acting, deferred: &deferred, without_room: &without_room };
+        choose_on_disks(self.me, &infos, sets, sizes, is_up, is_full, is_same_disk)
     }
 
     pub(crate) fn choose(&mut self, ctx: &mut PgContext<'_>) {
