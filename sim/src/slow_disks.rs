@@ -7,10 +7,11 @@
 use crate::cluster::SimCluster;
 use crate::network::{Conditions, NodeId};
 use crate::options::{Faults, Options};
-use crate::run::{POOL, ask, command, start};
+use crate::run::{POOL, admin, ask, command, start};
 use crate::trace::Trace;
 use nacre_admin::status::Status;
 use nacre_client::{Cluster, OpError};
+use nacre_explain::{Cause, Question, explain};
 use nacre_maps::OsdMap;
 use nacre_types::{OsdId, PgId, PoolId, Rng};
 use std::cell::RefCell;
@@ -179,6 +180,10 @@ impl Lab {
     fn stay_isolated_then_recover(&mut self) -> Result<(), String> {
         let slow = self.acting[0];
         self.drain_clients()?;
+        admin(&mut self.cluster, Duration::from_secs(20), "explain", async move |handle| {
+            let answer = explain(&handle, &Question::Osd(slow)).await;
+            require(answer.cause == Cause::DiskSlow, &answer.to_string())
+        })?;
         self.cluster.crash_mon(0);
         self.cluster.start_mon(0);
         for _ in 0..70 {

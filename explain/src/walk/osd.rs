@@ -163,6 +163,13 @@ impl<'a> Walk<'a> {
                     Some(format!("nacre osd safe-to-destroy {id}")),
                 );
             }
+            "disk_slow" => {
+                let text = format!(
+                    "{place} was isolated (cluster log: {text}){ago}, and no longer responds"
+                );
+                self.slow_disk(id, text);
+                self.start_step(id);
+            }
             "ended" => {
                 self.leaf(
                     Cause::OsdEnded,
@@ -235,10 +242,28 @@ impl<'a> Walk<'a> {
         if self.map().is_some_and(|map| map.flags().contains(Flag::NoUp)) {
             return self.flag("noup", "no OSD is marked up");
         }
-        self.leaf(Cause::OsdRefused, id, format!("the monitors refuse to mark it up: {why}"));
+        let text = format!("the monitors refuse to mark it up: {why}");
+        if why.contains("its disk is slow") {
+            return self.slow_disk(id, text);
+        }
+        self.leaf(Cause::OsdRefused, id, text);
+        if !why.contains("wants to boot") {
+            return self.step("fix the reported problem: the OSD keeps asking", None);
+        }
         self.step(
             "attach the OSD's original disk; a new disk must be formatted, and gets a new ID",
             Some("nacre osd tree".into()),
+        );
+    }
+
+    /// The monitors have isolated the OSD.
+    fn slow_disk(&mut self, id: OsdId, text: String) {
+        self.leaf(Cause::DiskSlow, id, text);
+        let text = format!("check the disk's SMART data and cable on {}", self.host(id));
+        self.step(text, Some("dmesg --level=err | tail -50".into()));
+        self.step(
+            "if the disk stays slow, rebuild its replicas elsewhere, and replace it",
+            Some(format!("nacre osd out {id}")),
         );
     }
 
