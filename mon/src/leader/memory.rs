@@ -114,7 +114,7 @@ pub(crate) struct Memory {
     pub reports: Reports,
     /// OSDs that asked to be marked up and are not.
     pub boots: BTreeMap<OsdId, BootAsked>,
-    /// When this leader saw each down OSD down first.
+    /// When this leader first saw each OSD both down and in.
     pub down_since: BTreeMap<OsdId, Instant>,
     /// When it saw each up OSD up first.
     pub up_since: BTreeMap<OsdId, Instant>,
@@ -235,12 +235,12 @@ impl Memory {
         self.pool_io.retain(|&pool, _| map.pool(pool).is_some());
         self.reports.retain(map);
         self.boots.retain(|&osd, boot| !map.is_up(osd) && now.since(boot.at) < STALE_AFTER);
-        self.down_since.retain(|&osd, _| map.osd(osd).is_some_and(|info| !info.up));
         self.up_since.retain(|&osd, _| map.is_up(osd));
         for (osd, info) in map.osds() {
             let since = if info.up { &mut self.up_since } else { &mut self.down_since };
             since.entry(osd).or_insert(now);
         }
+        self.down_since.retain(|&osd, _| map.is_in(osd) && !map.is_up(osd));
     }
 
     /// The OSDs that are up and have missed their reports to this leader for `grace`.

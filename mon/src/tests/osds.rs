@@ -159,6 +159,20 @@ fn stopping_is_at_once_and_out_comes_later_and_in_again_with_the_boot() {
 }
 
 #[test]
+fn a_down_osd_that_is_marked_in_gets_a_new_interval() {
+    let mut world = world(&["h1", "h2", "h3"]);
+    world.ok(json!({"prefix": "config set", "who": "mon", "name": "mon_osd_down_out_interval", "value": 10}));
+    say(&mut world, 1, OsdStopping { osd: 1, instance: 1, reason: String::new() });
+    for _ in 0..2 {
+        world.run(Duration::from_secs(5));
+        assert!(world.mon(0).osdmap().is_in(OsdId(1)));
+        world.run(Duration::from_secs(10));
+        assert!(!world.mon(0).osdmap().is_in(OsdId(1)));
+        world.ok(json!({"prefix": "osd in", "ids": [1]}));
+    }
+}
+
+#[test]
 fn a_whole_rack_is_not_marked_out() {
     let mut world = world(&["h1", "h2", "h3", "h4"]);
     for (rack, hosts) in [("r1", ["h1", "h2"]), ("r2", ["h3", "h4"])] {
