@@ -69,8 +69,9 @@ pub(crate) fn report(draft: &Draft<'_>, usage: &Usage<'_>) -> Report {
         (paused_by(map.flags()).is_some(), State::Paused),
         (!usage.is_complete(), State::NoStatistics),
         (traffic.pgs > traffic.refused_pgs, State::Moving),
-        (queued_pgs > 0 || !blocked.is_empty(), State::Waiting),
+        (queued_pgs > 0, State::Waiting),
         (draft.record::<Hold>(0).is_some(), State::Held),
+        (!blocked.is_empty(), State::Waiting),
     ];
     let osds = planner::loads(draft, usage).into_iter().map(|(osd, load, goal)| OsdBalance {
         id: osd.0,
