@@ -271,15 +271,18 @@ impl Answer for Fullness {
             "OSD", "CLASS", "SIZE", "USED", "FREE", "USE%", "INDEX%", "PGS", "STATUS",
         ]);
         for osd in &self.nodes {
+            // A down OSD reports nothing, and must not look empty.
+            let is_unknown = osd.status.starts_with("down") && osd.kb_used == 0;
+            let reported = |value: String| if is_unknown { "-".into() } else { value };
             table.row([
                 osd.name.clone(),
                 osd.device_class.clone(),
                 human_bytes(osd.kb * 1024),
-                human_bytes(osd.kb_used * 1024),
-                human_bytes(osd.kb_avail * 1024),
-                format!("{:.1}", osd.utilization),
-                format!("{:.1}", osd.index_utilization),
-                osd.pgs.to_string(),
+                reported(human_bytes(osd.kb_used * 1024)),
+                reported(human_bytes(osd.kb_avail * 1024)),
+                reported(format!("{:.1}", osd.utilization)),
+                reported(format!("{:.1}", osd.index_utilization)),
+                reported(osd.pgs.to_string()),
                 osd.status.clone(),
             ]);
         }

@@ -116,3 +116,14 @@ fn the_overview_has_the_fields_of_the_first_release() {
              }| ();
     assert_eq!(crate::full_status::FullStatus {}.to_json(), Status {}.to_json());
 }
+
+#[test]
+fn a_down_osd_does_not_look_empty() {
+    use crate::osd::{Fullness, OsdSpace, Space};
+    let osd = |status: &str| OsdSpace { status: status.into(), ..OsdSpace::default() };
+    let summary =
+        Space { total_kb: 0, total_kb_used: 0, total_kb_avail: 0, average_utilization: 0.0 };
+    let text = crate::Answer::text(&Fullness { nodes: vec![osd("up"), osd("down")], summary });
+    let unknown: Vec<usize> = text.lines().map(|line| line.matches('-').count()).collect();
+    assert_eq!(unknown, [0, 0, 5], "{text}");
+}
