@@ -221,7 +221,7 @@ impl<S: ObjectStore> Osd<S> {
     }
 
     pub(crate) fn stop_now(&mut self, reason: String, failed: bool, out: &mut Outbox<OsdEffect>) {
-        if self.core.phase == Phase::Stopped {
+        if self.core.phase == Phase::Stopped && !(failed && self.core.seal.cancel_stop()) {
             return;
         }
         if failed {

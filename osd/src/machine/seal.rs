@@ -9,6 +9,7 @@ use crate::{OsdEffect, OsdEvent};
 use nacre_store::{OSD_META, ObjectStore, StoreEvent};
 use nacre_types::{Instant, Outbox, mutant};
 use nacre_wire::Transaction;
+use nacre_wire::messages::LogLevel;
 use std::time::Duration;
 
 const IDLE_AFTER: Duration = Duration::from_secs(1);
@@ -32,6 +33,11 @@ struct Stop {
 impl Seal {
     pub(super) fn begin_stop(&mut self, reason: String, deadline: Instant) {
         self.stop = Some(Stop { reason, deadline, token: None });
+    }
+
+    /// Returns whether a clean stop was waiting.
+    pub(super) fn cancel_stop(&mut self) -> bool {
+        self.stop.take().is_some()
     }
 
     pub(super) fn stop_deadline(&self) -> Option<Instant> {
@@ -83,24 +89,25 @@ impl<S: ObjectStore> Osd<S> {
             return out.push(OsdEffect::Stopped { reason: stop.reason, failed: false });
         }
         let seal = *stop.token.get_or_insert_with(|| self.submit_seal());
-        let (reason, failed) = loop {
+        loop {
             match self.core.store.poll_event() {
-                Some(StoreEvent::Committed { token }) if token == seal => {
-                    break (stop.reason, false);
-                }
+                Some(StoreEvent::Committed { token }) if token == seal => break,
                 Some(StoreEvent::Failed(error)) => {
-                    break (format!("the store has failed: {error}"), true);
+                    self.core.seal.stop = Some(stop);
+                    return self.store_failed(&error, out);
                 }
                 Some(_) => {}
                 None if now >= stop.deadline => {
-                    break (
-                        format!("{}; the last journal write did not finish", stop.reason),
-                        false,
-                    );
+                    let text = "the last journal write has not finished: the next start recovers as after a crash";
+                    self.core.log(out, LogLevel::Warning, text);
+                    break;
                 }
-                None => return self.core.seal.stop = Some(stop),
+                None => {
+                    self.core.seal.stop = Some(stop);
+                    return;
+                }
             }
-        };
-        out.push(OsdEffect::Stopped { reason, failed });
+        }
+        out.push(OsdEffect::Stopped { reason: stop.reason, failed: false });
     }
 }

@@ -178,6 +178,19 @@ fn a_disk_fails_while_writing() {
 }
 
 #[test]
+fn a_stop_ends_on_a_stalled_disk_and_reports_a_failed_one() {
+    let mut lab = Lab::new();
+    lab.with_osd(1, |osd| osd.set_disk_latency(Duration::from_secs(60)));
+    lab.with_osd(2, |osd| osd.disk_mut().fail_flushes(true));
+    for (member, fails) in [(2, true), (1, false)] {
+        lab.stop(member);
+        lab.run(5);
+        let ended = std::mem::take(&mut lab.cluster.world.ended);
+        assert!(matches!(ended[..], [(_, _, failed)] if failed == fails), "{ended:?}");
+    }
+}
+
+#[test]
 fn a_failed_disk_stops_a_pg() {
     let mut lab = Lab::with(Plan { min_size: 3, ..Plan::default() });
     lab.with_osd(1, |osd| osd.disk_mut().fail_flushes(true));
