@@ -186,7 +186,6 @@ fn down_kind(text: &str) -> Option<&'static str> {
     Some(match reason {
         reason if reason.contains("refuses connections") => "refused",
         reason if reason.starts_with("no report") => "no_report",
-        reason if reason.starts_with("its disk is slow") => "disk_slow",
         _ => "silent",
     })
 }
@@ -277,7 +276,6 @@ mod tests {
             ("is marked down: osd.2 refuses connections, say osd.0, osd.1", "refused"),
             ("is marked down: osd.2 does not answer, say osd.0, osd.1", "silent"),
             ("is marked down: no report from it for 900 s", "no_report"),
-            ("is marked down: its disk is slow: writes take 201 ms", "disk_slow"),
         ] {
             assert_eq!(down_kind(text), Some(kind));
         }

@@ -9,6 +9,8 @@ use nacre_types::{Level, Needs, OsdId};
 
 /// A request to be marked up that is older than this was the last sign of a run that has ended.
 const BOOT_RECENT_MS: u64 = 10_000;
+/// The monitors' reason for isolating an OSD.
+const SLOW_DISK: &str = "its disk is slow";
 
 impl<'a> Walk<'a> {
     pub(super) fn osd(&mut self, id: OsdId) {
@@ -127,6 +129,13 @@ impl<'a> Walk<'a> {
                 self.start_step(id);
                 self.step("its log shows why it exited", None);
             }
+            "silent" if text.contains(SLOW_DISK) => {
+                let text = format!(
+                    "{place} was isolated (cluster log: {text}){ago}, and no longer responds"
+                );
+                self.slow_disk(id, text);
+                self.start_step(id);
+            }
             "silent" | "no_report" => {
                 self.leaf(
                     Cause::OsdUnreachable,
@@ -162,13 +171,6 @@ impl<'a> Walk<'a> {
                     "if the disk is dead, first check that it has no last copies",
                     Some(format!("nacre osd safe-to-destroy {id}")),
                 );
-            }
-            "disk_slow" => {
-                let text = format!(
-                    "{place} was isolated (cluster log: {text}){ago}, and no longer responds"
-                );
-                self.slow_disk(id, text);
-                self.start_step(id);
             }
             "ended" => {
                 self.leaf(
@@ -243,7 +245,7 @@ impl<'a> Walk<'a> {
             return self.flag("noup", "no OSD is marked up");
         }
         let text = format!("the monitors refuse to mark it up: {why}");
-        if why.contains("its disk is slow") {
+        if why.contains(SLOW_DISK) {
             return self.slow_disk(id, text);
         }
         self.leaf(Cause::OsdRefused, id, text);

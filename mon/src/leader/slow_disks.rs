@@ -220,7 +220,7 @@ fn review_record(
         record.recoveries += 1;
         format!("its disk has been fast for {} s", probation.as_secs())
     } else if now.since(probe.at) >= SILENCE_MAX {
-        "it has stopped responding, and stays down".into()
+        "it has stopped responding".into()
     } else if age_ms >= UNREPAIRED_MS_MAX
         && let Some(pg) = redundancy::unrepaired_pg(&draft.state.osdmap, memory, osd)
     {
