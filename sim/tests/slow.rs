@@ -83,8 +83,10 @@ impl Lab {
                     for at in (task..objects).step_by(TASKS) {
                         let name = format!("o{client}-{at}");
                         let object = pool.object(name.clone());
+                        // Small objects are read from the journal's memory, and not from the disk.
+                        let bytes = if at % 10 == 0 { 64 << 10 } else { 8192 };
                         let began = handle.now();
-                        object.write_full(vec![7; 8192]).await.expect("written");
+                        object.write_full(vec![7; bytes]).await.expect("written");
                         let written = handle.now();
                         object.read(0, 8192).await.expect("read");
                         let mut seen = seen.borrow_mut();
