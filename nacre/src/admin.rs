@@ -22,6 +22,7 @@ mod image_trash;
 pub mod map;
 pub mod mds;
 pub mod mon;
+mod mon_removal;
 pub mod monitor_host;
 pub mod nbd;
 pub mod object;

@@ -497,7 +497,8 @@ fn add_monitor(
         let silent = context.ask(&nacre_admin::mon::QuorumStatus {})?.outside_quorum;
         ensure!(
             silent.contains(&machine.name),
-            "{mon} is running, but not from {}: give its --dir, or another --name",
+            "{mon} is running, but not from {}: give its --dir, or another --name. If it has \
+             just stopped, try again",
             machine.folder.0.display()
         );
     }

@@ -1,12 +1,12 @@
 //! `nacre mon`: the monitors of a running cluster, and the directories of a new one's.
 
-use super::{Context, auth, force_quorum};
+use super::{Context, auth, force_quorum, mon_removal};
 use crate::cli::examples;
 use crate::daemon::Settings;
 use crate::output;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use nacre_admin::mon::{Add, Added, Dump, Rm, Stat};
+use nacre_admin::mon::{Add, Added, Dump, Stat};
 use nacre_mon::{Bootstrap, Mon};
 use nacre_runtime::kv::MonStore;
 use nacre_runtime::tls::{ClusterCa, Credentials, MonAddress, Validity};
@@ -91,8 +91,10 @@ impl MonCommand {
             MonCommand::Stat => context.run(&Stat {}),
             MonCommand::Dump => context.run(&Dump {}),
             MonCommand::Add { mon: (name, address), dir } => add(context, &name, address, &dir),
-            MonCommand::Rm { name, second: None } => context.run(&Rm { name }),
-            MonCommand::Rm { name, second: Some(second) } => remove_pair(context, [name, second]),
+            MonCommand::Rm { name, second: None } => mon_removal::remove(context, name),
+            MonCommand::Rm { name, second: Some(second) } => {
+                mon_removal::remove_pair(context, [name, second])
+            }
             MonCommand::ForceQuorum(args) => force_quorum::run(context, &args),
             MonCommand::Bootstrap(args) => {
                 let count = args.mons.len();
@@ -175,34 +177,6 @@ pub fn first_state(ca: &ClusterCa, mons: &BTreeMap<String, String>, created_ms: 
         failure_domain: "host".into(),
         created_ms,
     }
-}
-
-fn remove_pair(context: &Context, mut names: [String; 2]) -> anyhow::Result<()> {
-    let quorum = context.ask(&nacre_admin::mon::QuorumStatus {})?;
-    for name in &names {
-        anyhow::ensure!(
-            quorum.monmap.mons.iter().any(|mon| mon.name == *name),
-            "there is no mon.{name}: `nacre mon dump` lists them"
-        );
-    }
-    anyhow::ensure!(names[0] != names[1], "name two different monitors");
-    let staying = quorum.monmap.mons.len() - 2;
-    let silent = quorum.outside_quorum.iter().filter(|name| !names.contains(name)).count();
-    anyhow::ensure!(
-        2 * silent < staying,
-        "the other monitors would have no quorum, so none was removed: see `nacre mon stat`"
-    );
-    // One that is down goes first, and otherwise the leader, while three can still elect another.
-    names.sort_by_key(|name| {
-        (quorum.quorum_names.contains(name), quorum.quorum_leader_name.as_ref() != Some(name))
-    });
-    for name in &names {
-        context.ask(&Rm { name: name.clone() }).with_context(|| format!("mon.{name} remains"))?;
-    }
-    output::print(context.format, &serde_json::json!({"removed": names}), |_| {
-        format!("mon.{} are removed: stop them", names.join(" and mon."))
-    });
-    Ok(())
 }
 
 fn add(context: &Context, name: &str, address: SocketAddr, dir: &Path) -> anyhow::Result<()> {

@@ -342,7 +342,9 @@ impl Machine {
             remove_recovery_key(&dir);
         }
         if osd_identity(&dir).is_ok_and(|identity| identity.is_whole_disk()) {
-            eprintln!("{daemon} was removed from the cluster: this machine no longer starts it");
+            eprintln!(
+                "{daemon} was removed from the cluster: this machine no longer starts its old disk"
+            );
             return Ok(remove_mount_point(&dir)?);
         }
         let aside = move_aside(&self.folder, daemon, "removed")?;

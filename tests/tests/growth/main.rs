@@ -4,3 +4,4 @@ mod clients;
 mod disks;
 mod hosts;
 mod manual;
+mod monitors;
