@@ -31,7 +31,6 @@ const QUICK: &[&str] = &[
     "late-spare-ignored",
     "full-recovery-keeps-slots",
     "full-member-acts",
-    "idle-journal-unsealed",
     "stopped-journal-unsealed",
     "clones-sent-in-full",
     "clones-before-parent",
