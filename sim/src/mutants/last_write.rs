@@ -1,7 +1,6 @@
 //! Each OSD's disk damages its last write, and the OSDs restart. The write must not be undone.
 
 use super::probes;
-use crate::cluster::SimCluster;
 use crate::network::NodeId;
 use crate::run::{POOL, admin};
 use nacre_client::{ErrorCode, OpError};
