@@ -241,6 +241,7 @@ fn way(bug: Mutant) -> Way {
         Mutant::LateSpareIgnored => {
             Way::Scenario(include_str!("../../tests/scenarios/f19-out-copy-returns.txt"))
         }
+        Mutant::IdleJournalUnsealed => Way::Probe(last_write::survives_a_later_crash),
         Mutant::StoppedJournalUnsealed => Way::Probe(last_write::survives_a_stop),
         Mutant::FullRecoveryKeepsSlots | Mutant::FullMemberActs => {
             Way::Probe(full_cluster::recovers_with_new_disks)

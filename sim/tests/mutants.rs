@@ -31,6 +31,7 @@ const QUICK: &[&str] = &[
     "late-spare-ignored",
     "full-recovery-keeps-slots",
     "full-member-acts",
+    "idle-journal-unsealed",
     "stopped-journal-unsealed",
     "clones-sent-in-full",
     "clones-before-parent",

@@ -85,6 +85,7 @@ mutants! {
     DivergedCopyActing "diverged-copy-acting" "a lost OSD that returns is chosen to act, though its log cannot be merged",
     SpareReplacedEarly "spare-replaced-early" "a small PG that moves gives up a complete replica for an empty one",
     LateSpareIgnored "late-spare-ignored" "a PG below min_size ignores a complete copy that returns outside its up set",
+    IdleJournalUnsealed "idle-journal-unsealed" "damage to an idle OSD's last write undoes it after a crash",
     StoppedJournalUnsealed "stopped-journal-unsealed" "damage to an OSD's last write undoes it after a clean stop",
     FullRecoveryKeepsSlots "full-recovery-keeps-slots" "a recovery that waits for room keeps the slots that other PGs need",
     FullMemberActs "full-member-acts" "a member without room for its missing objects stays in the acting set, and blocks them",

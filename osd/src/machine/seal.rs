@@ -1,4 +1,4 @@
-//! Seals the journal with an empty record when the OSD stops.
+//! Seals the journal with an empty record when the OSD is idle, and when it stops.
 //!
 //! Replay takes damage to the last record for a torn write, and drops it. A later record proves that
 //! it was committed, so the damage gives an error instead of older data.
@@ -10,9 +10,16 @@ use nacre_store::{OSD_META, ObjectStore, StoreEvent};
 use nacre_types::{Instant, Outbox, mutant};
 use nacre_wire::Transaction;
 use nacre_wire::messages::LogLevel;
+use std::time::Duration;
+
+const IDLE_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct Seal {
+    /// The store's count of transactions, and the tick that first saw it.
+    seen: (u64, Instant),
+    /// That count after the last seal.
+    sealed: u64,
     stop: Option<Stop>,
 }
 
@@ -42,7 +49,22 @@ impl<S: ObjectStore> Osd<S> {
     fn submit_seal(&mut self) -> u64 {
         let token = self.core.tokens.issue(Purpose::Nothing);
         self.core.store.submit(token, Transaction::new(OSD_META));
+        self.core.seal.sealed = self.core.store.stats().transactions;
         token
+    }
+
+    pub(super) fn seal_if_idle(&mut self, now: Instant) {
+        let (seal, count) = (&mut self.core.seal, self.core.store.stats().transactions);
+        if count != seal.seen.0 {
+            seal.seen = (count, now);
+        } else if count != seal.sealed
+            && now.since(seal.seen.1) >= IDLE_AFTER
+            // Otherwise the seal would share a record with the last writes.
+            && self.core.store.backlog_bytes() == 0
+            && !mutant!(IdleJournalUnsealed)
+        {
+            self.submit_seal();
+        }
     }
 
     /// A step of a stopped OSD: only the store runs, until the seal is durable.

@@ -1,6 +1,7 @@
 //! Each OSD's disk damages its last write, and the OSDs restart. The write must not be undone.
 
 use super::probes;
+use crate::cluster::SimCluster;
 use crate::network::NodeId;
 use crate::run::{POOL, admin};
 use nacre_client::{ErrorCode, OpError};
@@ -15,8 +16,7 @@ fn text(error: OpError) -> String {
     format!("last write: {error}")
 }
 
-/// After a clean stop, a read gives an error and not the older data.
-pub fn survives_a_stop(print: bool) -> Result<(), String> {
+fn damage_and_restart(print: bool, end: fn(&mut SimCluster)) -> Result<(), String> {
     let cluster = &mut probes::cluster_with(print, |options| options.osds = OSDS)?;
     cluster.run_for(Duration::from_secs(10));
     admin(cluster, LIMIT, "last write: writing", async |handle| {
@@ -29,12 +29,7 @@ pub fn survives_a_stop(print: bool) -> Result<(), String> {
             .world
             .with_node(NodeId::Osd(at), |node, _, _, _| node.osd().map(|osd| osd.rot_everything()));
     }
-    for at in 0..OSDS {
-        cluster.world.with_node(NodeId::Osd(at), |node, now, _, out| {
-            node.osd().map(|osd| osd.stop(now, out))
-        });
-    }
-    cluster.run_for(Duration::from_secs(5));
+    end(cluster);
     cluster.start_everything();
     admin(cluster, LIMIT, "last write: reading", async |handle| {
         match handle.pool(POOL).await.map_err(text)?.object("o").read(0, BYTES as u64).await {
@@ -44,5 +39,25 @@ pub fn survives_a_stop(print: bool) -> Result<(), String> {
                 Err(format!("last write: a read returns {} bytes, not an error", data.len()))
             }
         }
+    })
+}
+
+/// They are stopped at once.
+pub fn survives_a_stop(print: bool) -> Result<(), String> {
+    damage_and_restart(print, |cluster| {
+        for at in 0..OSDS {
+            cluster.world.with_node(NodeId::Osd(at), |node, now, _, out| {
+                node.osd().map(|osd| osd.stop(now, out))
+            });
+        }
+        cluster.run_for(Duration::from_secs(5));
+    })
+}
+
+/// They are idle for a while, and then lose power.
+pub fn survives_a_later_crash(print: bool) -> Result<(), String> {
+    damage_and_restart(print, |cluster| {
+        cluster.run_for(Duration::from_secs(5));
+        (0..OSDS).for_each(|at| cluster.crash_osd(at, true));
     })
 }
