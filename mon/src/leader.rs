@@ -23,7 +23,7 @@ mod upkeep;
 
 pub(crate) use background::Background;
 pub use background::PlanningJob;
-pub(crate) use memory::{BootAsked, Memory, PoolUse, STALE_AFTER, has_peered};
+pub(crate) use memory::{BootAsked, Memory, PgReport, PoolUse, STALE_AFTER, has_peered};
 
 use crate::balancer::Balancer;
 use crate::commands::{self, Context, Failure};
@@ -177,6 +177,8 @@ pub(crate) struct Leader {
     pub read_rounds: u64,
     /// Commands waiting for a certificate.
     pub signing: Vec<(u64, CommandWork)>,
+    /// `mon rm` commands that wait for news of the other monitors, with their arrival times.
+    pub removals: Vec<(Instant, CommandWork)>,
 }
 
 /// A batch to propose.
@@ -207,12 +209,15 @@ impl Leader {
             proof: None,
             read_rounds: 0,
             signing: Vec::new(),
+            removals: Vec::new(),
         }
     }
 
     /// How many changes wait, those of the batch in flight included.
     pub fn queued(&self) -> usize {
-        self.queue.len() + self.in_flight.as_ref().map_or(0, |flight| flight.work.len())
+        self.queue.len()
+            + self.removals.len()
+            + self.in_flight.as_ref().map_or(0, |flight| flight.work.len())
     }
 
     /// Queues a change. The next batch is due after `wait`, unless its time is set already.
@@ -256,6 +261,7 @@ impl Leader {
             _ => None,
         });
         let changes = queued.chain(self.signing.iter_mut().map(|(_, command)| command));
+        let changes = changes.chain(self.removals.iter_mut().map(|(_, command)| command));
         let changes =
             changes.map(|command| (&command.entity, command.request, &mut command.origin));
         let reads = self.reads.iter_mut().chain(self.long_read.as_mut().map(|(read, _)| read));
@@ -484,6 +490,7 @@ impl Leader {
         });
         let reads = self.reads.into_iter().chain(self.long_read.map(|(read, _)| read));
         let reads = reads.map(|read| read.origin);
+        let queued = queued.chain(self.removals.into_iter().map(|(_, work)| work.origin));
         queued.chain(reads).chain(self.signing.into_iter().map(|(_, work)| work.origin)).collect()
     }
 

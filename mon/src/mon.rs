@@ -10,6 +10,7 @@
 mod addresses;
 mod commands_flow;
 mod levels;
+mod liveness;
 mod metrics;
 mod reads;
 mod receive;
@@ -381,6 +382,7 @@ impl Mon {
             self.serve_reads(now, out);
             // The first new proof goes out in this step, or a read would wait for the next tick.
             moved |= before != next_round && read_rounds(self) == next_round;
+            self.release_removals(now);
             moved |= self.propose(now, out);
             let limits = &self.config.checkpoint;
             let early = if buggify("mon: early checkpoint") { 2 } else { u64::MAX };

@@ -182,21 +182,6 @@ impl Mon {
             }
             Request::Change(order) => order,
         };
-        if matches!(&order, Change::MonRm(order) if order.name == self.config.name) {
-            // A leader cannot take itself out of the group; whoever leads next can.
-            let successor = self.quorum.ready_learners().first().copied();
-            let is_sole_voter = self.quorum.members().voters.len() == 1;
-            let successor = successor.filter(|_| is_sole_voter);
-            if let Some(learner) = successor {
-                leader.promote(now, learner);
-            }
-            if successor.is_some() || self.quorum.transfer_leadership() {
-                if let Origin::Local(id) = origin {
-                    self.forward.not_handed(id);
-                }
-                return;
-            }
-        }
         // Not as the batch's answer, which a repeated command would get again.
         if matches!(order, Change::UpgradeFinish(_))
             && let Err(failure) = self.prepare_finish(now, out)
@@ -225,6 +210,7 @@ impl Mon {
         };
         match to_sign {
             Some((entity, csr)) => self.sign(work, entity, csr, out),
+            None if matches!(work.order, Change::MonRm(_)) => leader.removals.push((now, work)),
             None => {
                 // A mount or a snapshot waits for several of these in a row.
                 let is_urgent = ["fs subvolume ", "fs tree ", "audit report"]

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// A packet that arrives within this time after a command may have been sent before it.
-const IN_FLIGHT: Duration = Duration::from_millis(100);
+pub(super) const IN_FLIGHT: Duration = Duration::from_millis(100);
 
 impl Mon {
     /// The level that is durable in this monitor's store. An older release refuses the store.

@@ -293,10 +293,18 @@ impl Quorum {
 
     /// Hands leadership to another voter that keeps up. False if there is none.
     pub fn transfer_leadership(&mut self) -> bool {
+        let peers = self.node.raft.prs().iter();
+        let active: Vec<u64> =
+            peers.filter(|peer| peer.1.recent_active).map(|peer| *peer.0).collect();
+        self.transfer_leadership_among(&active)
+    }
+
+    /// The same, for a caller that knows which monitors run.
+    pub fn transfer_leadership_among(&mut self, running: &[u64]) -> bool {
         let (me, last) = (self.id(), self.last_index());
         let best = self.members.voters.iter().copied().filter(|&id| id != me).filter_map(|id| {
             let progress = self.node.raft.prs().get(id)?;
-            (progress.recent_active && progress.matched + 1_000 >= last)
+            (running.contains(&id) && progress.matched + 1_000 >= last)
                 .then_some((progress.matched, id))
         });
         let Some((_, to)) = best.max() else { return false };

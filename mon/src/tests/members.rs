@@ -38,6 +38,37 @@ fn the_only_voter_can_be_replaced() {
 }
 
 #[test]
+fn a_removal_right_after_any_failure_keeps_the_quorum() {
+    for (failed, removed) in (0..3).flat_map(|failed| (0..3).map(move |other| (failed, other))) {
+        let mut world = World::new(3, 4);
+        world.elect();
+        world.run(2 * SECOND);
+        world.crash(failed);
+        let staying = (0..3).find(|at| ![failed, removed].contains(at)).unwrap();
+        let reply = world.command_at(staying, json!({"prefix": "mon rm", "name": letter(removed)}));
+        let expected = if failed == removed { "is removed" } else { "there would be no quorum" };
+        assert!(reply.message.contains(expected), "{failed}, {removed}: {}", reply.message);
+        world.run(5 * SECOND);
+        let reply = world.command_at(staying, json!({"prefix": "osd pool create", "pool": "p"}));
+        assert_eq!(reply.code, 0, "{failed}, {removed}: {}", reply.message);
+    }
+}
+
+#[test]
+fn the_leader_of_five_is_removed_right_after_any_follower_has_failed() {
+    for offset in 1..5 {
+        let mut world = World::new(5, 4);
+        let leader = world.elect();
+        world.run(2 * SECOND);
+        world.crash((leader + offset) % 5);
+        let reply = world.command_at(leader, json!({"prefix": "mon rm", "name": letter(leader)}));
+        // A removed monitor gets no reply to pass on. A real client asks another one.
+        let mons = &world.mon((leader + offset % 4 + 1) % 5).monmap().mons;
+        assert!(!mons.contains_key(&letter(leader)), "{offset}: {}", reply.message);
+    }
+}
+
+#[test]
 fn monitors_that_restart_at_new_addresses_record_them_whichever_of_them_crashes() {
     for (count, seed) in (1..=3).flat_map(|count| (0..12).map(move |seed| (count, seed))) {
         let mut world = World::new(3, seed);

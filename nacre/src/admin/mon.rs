@@ -6,7 +6,7 @@ use crate::daemon::Settings;
 use crate::output;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use nacre_admin::mon::{Add, Added, Dump, Stat};
+use nacre_admin::mon::{Add, Added, Dump, Rm, Stat};
 use nacre_mon::{Bootstrap, Mon};
 use nacre_runtime::kv::MonStore;
 use nacre_runtime::tls::{ClusterCa, Credentials, MonAddress, Validity};
@@ -91,7 +91,7 @@ impl MonCommand {
             MonCommand::Stat => context.run(&Stat {}),
             MonCommand::Dump => context.run(&Dump {}),
             MonCommand::Add { mon: (name, address), dir } => add(context, &name, address, &dir),
-            MonCommand::Rm { name, second: None } => mon_removal::remove(context, name),
+            MonCommand::Rm { name, second: None } => context.run(&Rm { name }),
             MonCommand::Rm { name, second: Some(second) } => {
                 mon_removal::remove_pair(context, [name, second])
             }

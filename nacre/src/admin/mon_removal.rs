@@ -1,31 +1,11 @@
-//! `nacre mon rm`: removes monitors without losing the quorum.
+//! `nacre mon rm A B`: removes two monitors in the order that keeps the quorum.
 
 use super::Context;
 use crate::output;
 use anyhow::Context as _;
 use nacre_admin::mon::{Quorum, QuorumStatus, Rm};
-use std::time::Duration;
 
-/// Longer than the leader takes to notice that a monitor is silent.
-const FAILURE_DETECTION: Duration = Duration::from_millis(3500);
-
-/// If a running monitor is to go, waits until the leader knows of all earlier failures.
-fn settled_quorum(context: &Context, names: &[String]) -> anyhow::Result<Quorum> {
-    let quorum = context.ask(&QuorumStatus {})?;
-    if !names.iter().any(|name| quorum.quorum_names.contains(name)) {
-        return Ok(quorum);
-    }
-    std::thread::sleep(FAILURE_DETECTION);
-    context.ask(&QuorumStatus {})
-}
-
-pub(super) fn remove(context: &Context, name: String) -> anyhow::Result<()> {
-    settled_quorum(context, std::slice::from_ref(&name))?;
-    context.run(&Rm { name })
-}
-
-pub(super) fn remove_pair(context: &Context, mut names: [String; 2]) -> anyhow::Result<()> {
-    let quorum = settled_quorum(context, &names)?;
+fn safe_order(quorum: &Quorum, mut names: [String; 2]) -> anyhow::Result<[String; 2]> {
     for name in &names {
         anyhow::ensure!(
             quorum.monmap.mons.iter().any(|mon| mon.name == *name),
@@ -43,9 +23,31 @@ pub(super) fn remove_pair(context: &Context, mut names: [String; 2]) -> anyhow::
     names.sort_by_key(|name| {
         (quorum.quorum_names.contains(name), quorum.quorum_leader_name.as_ref() != Some(name))
     });
-    for name in &names {
-        context.ask(&Rm { name: name.clone() }).with_context(|| format!("the removal of mon.{name} is not confirmed (keep both running, and see `nacre mon dump`)"))?;
+    Ok(names)
+}
+
+fn remove(context: &Context, name: &str) -> anyhow::Result<()> {
+    context.ask(&Rm { name: name.into() }).with_context(|| {
+        format!(
+            "the removal of mon.{name} is not confirmed (keep both running, and see \
+             `nacre mon dump`)"
+        )
+    })
+}
+
+pub(super) fn remove_pair(context: &Context, names: [String; 2]) -> anyhow::Result<()> {
+    let before = context.ask(&QuorumStatus {})?;
+    let mut names = safe_order(&before, names)?;
+    if let Err(error) = remove(context, &names[0]) {
+        // The leader may have noticed only now that one of them has failed.
+        let has_new_failure = |now: &Quorum| {
+            now.monmap.epoch == before.monmap.epoch && now.outside_quorum != before.outside_quorum
+        };
+        let now = context.ask(&QuorumStatus {}).ok().filter(has_new_failure).ok_or(error)?;
+        names = safe_order(&now, names)?;
+        remove(context, &names[0])?;
     }
+    remove(context, &names[1])?;
     output::print(context.format, &serde_json::json!({"removed": names}), |_| {
         format!("mon.{} are removed: stop them", names.join(" and mon."))
     });

@@ -1,0 +1,54 @@
+//! Delays `mon rm` until the leader knows which of the remaining voters run.
+//!
+//! A monitor that has just failed is in the quorum view until it counts as silent. A removal that
+//! relied on it would cost the quorum.
+
+use super::Mon;
+use super::levels::IN_FLIGHT;
+use crate::leader::{Origin, Work};
+use nacre_admin::Change;
+use nacre_types::Instant;
+use std::time::Duration;
+
+impl Mon {
+    /// Queues each removal whose remaining voters have been heard since it came, or are silent.
+    pub(super) fn release_removals(&mut self, now: Instant) {
+        if self.leader.as_ref().is_none_or(|leader| leader.removals.is_empty()) {
+            return;
+        }
+        let view = self.quorum_view(now);
+        let Some(leader) = &mut self.leader else { return };
+        for (asked, work) in std::mem::take(&mut leader.removals) {
+            let removes =
+                |name: &String| matches!(&work.order, Change::MonRm(rm) if rm.name == *name);
+            let is_known = |name: &String| {
+                *name == view.me
+                    || removes(name)
+                    || self.heard.get(name).is_some_and(|&at| at > asked + IN_FLIGHT)
+            };
+            if !view.in_quorum.iter().all(is_known) {
+                leader.removals.push((asked, work));
+                continue;
+            }
+            if removes(&view.me) {
+                // A leader cannot remove itself. The command is sent again, to its successor.
+                let is_sole_voter = self.quorum.members().voters.len() == 1;
+                let learner =
+                    self.quorum.ready_learners().first().copied().filter(|_| is_sole_voter);
+                if let Some(learner) = learner {
+                    leader.promote(now, learner);
+                }
+                let mons = &self.service.monmap.mons;
+                let running: Vec<u64> =
+                    view.in_quorum.iter().map(|name| mons[name].raft_id).collect();
+                if learner.is_some() || self.quorum.transfer_leadership_among(&running) {
+                    if let Origin::Local(id) = work.origin {
+                        self.forward.not_handed(id);
+                    }
+                    continue;
+                }
+            }
+            leader.push(now, Work::Command(Box::new(work)), Duration::ZERO);
+        }
+    }
+}
