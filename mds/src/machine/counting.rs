@@ -23,6 +23,10 @@ pub(super) struct Counting {
 }
 
 impl Counting {
+    pub(super) fn is_unreadable(&self, place: Place) -> bool {
+        self.unreadable.contains(&place)
+    }
+
     pub(super) fn skip(&mut self, place: Place) {
         self.unreadable.insert(place);
         self.is_waiting = false;

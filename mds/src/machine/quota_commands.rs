@@ -99,7 +99,7 @@ impl Mds {
         if self.is_reclaiming() {
             return self.wait(Wait::Reclaim, request);
         }
-        let reclaimed = self.quotas.reservations.reclaimed(request);
+        let Some(reclaimed) = self.finish_rounds(request, out) else { return };
         let (result, outcome, batch) = self.try_out(0, |view| {
             view.accounting.reclaimed = reclaimed;
             command.execute(view)

@@ -157,7 +157,7 @@ impl Mds {
             self.wait(Wait::Inode(rename.from.parent), request);
             return self.recall(rename.from.parent, 0, FsHold::Open);
         }
-        let reclaimed = self.quotas.reservations.reclaimed(request);
+        let Some(reclaimed) = self.finish_rounds(request, out) else { return };
         let (result, outcome, batch) = self.try_out(id, |view| {
             view.accounting.reclaimed = reclaimed;
             execute(view, &op)

@@ -65,7 +65,7 @@ impl Reservations {
     }
 
     /// The directories whose round for this request is finished.
-    pub(super) fn reclaimed(&self, request: Request) -> Vec<u64> {
+    fn reclaimed(&self, request: Request) -> Vec<u64> {
         let own = self.rounds.range((request, 0)..=(request, u64::MAX));
         own.filter(|(_, round)| round.open.is_empty()).map(|((_, dir), _)| *dir).collect()
     }
@@ -95,7 +95,11 @@ impl Reservations {
 impl Mds {
     /// Starts to take back all unused reservations. Returns true once that is done.
     pub fn take_back_reservations(&mut self) -> bool {
-        let is_done = !self.quotas.reservations.reclaimed((SHRINK, 0)).is_empty();
+        let is_done = !self.quotas.reservations.reclaimed((SHRINK, 0)).is_empty()
+            && match self.try_out(0, usage::release_closed).0 {
+                Err(Stop::Load(places)) => self.quotas.counting.is_unreadable(places[0]),
+                released => !matches!(released, Ok(true)),
+            };
         if !is_done {
             self.ready.push_back((SHRINK, 0));
         }
@@ -103,7 +107,34 @@ impl Mds {
     }
 
     pub(super) fn prepare_shrink(&mut self, out: &mut Outbox<Effect>) {
-        self.relieve((SHRINK, 0), &Shortage { dir: ROOT, moved: Vec::new() }, out);
+        if self.finish_rounds((SHRINK, 0), out).is_some() {
+            self.relieve((SHRINK, 0), &Shortage { dir: ROOT, moved: Vec::new() }, out);
+        }
+    }
+
+    /// Frees the space of removed files before a request runs again. Returns the directories whose
+    /// round is finished, or `None` if the request now waits.
+    pub(super) fn finish_rounds(
+        &mut self,
+        request: Request,
+        out: &mut Outbox<Effect>,
+    ) -> Option<Vec<u64>> {
+        let reclaimed = self.quotas.reservations.reclaimed(request);
+        if reclaimed.is_empty() {
+            return Some(reclaimed);
+        }
+        while !self.is_batch_full() {
+            match self.try_out(0, usage::release_closed) {
+                (Ok(true), outcome, _) => _ = self.commit(outcome),
+                (Err(Stop::Load(places)), ..) if !self.quotas.counting.is_unreadable(places[0]) => {
+                    self.stopped(request, Stop::Load(places), 0, out);
+                    return None;
+                }
+                _ => return Some(reclaimed),
+            }
+        }
+        self.wait(Wait::Room, request);
+        None
     }
 
     /// Starts a round for a request, which runs again when that is finished.
@@ -124,21 +155,11 @@ impl Mds {
         let round = Round { open: files.iter().copied().collect(), until };
         self.quotas.reservations.rounds.insert((request, shortage.dir), round);
         if files.is_empty() {
-            self.release_closed();
             self.ready.push_back(request);
         }
         for ino in files {
             self.quotas.reservations.files.entry(ino).or_insert(State::Wanted);
             self.pursue_reservation(ino, out);
-        }
-    }
-
-    /// If an object has to be read first, the background count does this soon.
-    fn release_closed(&mut self) {
-        while !self.is_batch_full()
-            && let (Ok(true), outcome, _) = self.try_out(0, usage::release_closed)
-        {
-            self.commit(outcome);
         }
     }
 
@@ -252,15 +273,11 @@ impl Mds {
 
     fn reservation_settled(&mut self, ino: u64) {
         self.quotas.reservations.files.remove(&ino);
-        let mut has_finished = false;
         for ((request, _), round) in &mut self.quotas.reservations.rounds {
             if round.open.remove(&ino) && round.open.is_empty() {
-                (round.until, has_finished) = (self.now + ROUND_LIFETIME, true);
+                round.until = self.now + ROUND_LIFETIME;
                 self.ready.push_back(*request);
             }
-        }
-        if has_finished {
-            self.release_closed();
         }
     }
 }
