@@ -5,6 +5,7 @@ use crate::cluster::SimCluster;
 use crate::network::NodeId;
 use crate::options::Options;
 use crate::run::{POOL, admin, ask};
+use futures_util::future::try_join_all;
 use nacre_admin::osd;
 use nacre_client::image::CreateOptions;
 use nacre_client::{Cluster, OpError, OpenOptions};
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 const SIZE: usize = 1 << 20;
 const CLONES: usize = 8;
+const WRITES_IN_FLIGHT: usize = 3;
 const LIMIT: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -68,10 +70,13 @@ async fn create(handle: Cluster, load: Load) -> Result<(), OpError> {
 async fn rewrite(handle: Cluster, clone: Option<usize>, stop: &Cell<bool>) -> Result<(), OpError> {
     let image = handle.pool(POOL).await?.open_image(&name(clone), OpenOptions::default()).await?;
     let block = content(clone).split_off(SIZE - BLOCK);
-    while !stop.get() {
-        image.write((SIZE - BLOCK) as u64, block.clone()).await?;
-    }
-    Ok(())
+    let writer = async || -> Result<(), OpError> {
+        while !stop.get() {
+            image.write((SIZE - BLOCK) as u64, block.clone()).await?;
+        }
+        Ok(())
+    };
+    try_join_all((0..WRITES_IN_FLIGHT).map(|_| writer())).await.map(drop)
 }
 
 async fn are_intact(handle: Cluster) -> Result<bool, OpError> {
@@ -94,7 +99,7 @@ fn two_copies<const LOG_ENTRIES: usize>(options: &mut Options) {
     options.log_entries = LOG_ENTRIES;
 }
 
-fn move_images(cluster: &mut SimCluster, load: Load) -> Result<(), String> {
+fn move_images(cluster: &mut SimCluster, load: Load, delay_ms: u64) -> Result<(), String> {
     admin(cluster, LIMIT, "clones", async move |handle| {
         create(handle, load).await.map_err(|e| e.to_string())
     })?;
@@ -109,7 +114,7 @@ fn move_images(cluster: &mut SimCluster, load: Load) -> Result<(), String> {
             }
         });
     }
-    cluster.run_for(Duration::from_millis(500));
+    cluster.run_for(Duration::from_millis(delay_ms));
     let map = cluster.newest_map().ok_or("no osdmap")?;
     let sources = map.pg_members(map.pgs().next().ok_or("no PG")?);
     let target = (0..4).map(OsdId).find(|osd| !sources.contains(osd)).ok_or("no target")?;
@@ -136,9 +141,11 @@ fn move_images(cluster: &mut SimCluster, load: Load) -> Result<(), String> {
 
 /// They take the same space and read the same afterwards, by backfill and by log recovery.
 pub fn stay_shared(print: bool) -> Result<(), String> {
-    for load in [Load::Idle, Load::Busy, Load::BusyFlattened] {
+    // Whether a write overtakes a push depends on when the move starts.
+    let races = (1..=10).map(|step| (Load::BusyFlattened, step * 101));
+    for (load, delay_ms) in [(Load::Idle, 500), (Load::Busy, 500)].into_iter().chain(races) {
         for adjust in [two_copies::<12>, two_copies::<100_000>] {
-            move_images(&mut probes::cluster_with(print, adjust)?, load)?;
+            move_images(&mut probes::cluster_with(print, adjust)?, load, delay_ms)?;
         }
     }
     Ok(())
