@@ -330,7 +330,7 @@ fn pgs(state: &Service, context: &Context<'_>, found: &mut Found) {
             misplaced = misplaced.saturating_add(stat.misplaced);
             scrub_errors = scrub_errors.saturating_add(stat.scrub_errors);
             degraded_objects = degraded_objects.saturating_add(memory.pgs[&pg].degraded());
-            objects = objects.saturating_add(stat.objects);
+            objects = objects.saturating_add(memory.pgs[&pg].objects());
         }
         if is == "active+clean" {
             continue;

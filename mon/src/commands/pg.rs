@@ -29,7 +29,8 @@ fn number(osd: Option<OsdId>) -> i64 {
 
 fn details(context: &Context<'_>, map: &OsdMap, pg: PgId) -> Pg {
     let place = map.pg(pg).cloned().unwrap_or_default();
-    let stat = context.memory.pgs.get(&pg).map(|report| report.stat.clone()).unwrap_or_default();
+    let report = context.memory.pgs.get(&pg);
+    let stat = report.map(|report| report.stat.clone()).unwrap_or_default();
     Pg {
         pgid: pg.into(),
         state: context.memory.pg_state(context.now, map, pg),
@@ -45,9 +46,9 @@ fn details(context: &Context<'_>, map: &OsdMap, pg: PgId) -> Pg {
         last_deep_scrub_ms: stat.last_deep_scrub_ms,
         waiting_for: stat.waiting_for,
         stat_sum: Sums {
-            num_objects: stat.objects,
-            num_bytes: stat.bytes,
-            num_objects_degraded: context.memory.pgs.get(&pg).map_or(0, |report| report.degraded()),
+            num_objects: report.map_or(0, |report| report.objects()),
+            num_bytes: report.map_or(0, |report| report.stored_bytes()),
+            num_objects_degraded: report.map_or(0, |report| report.degraded()),
             num_objects_misplaced: stat.misplaced,
             num_objects_unfound: stat.unfound,
             num_scrub_errors: stat.scrub_errors,

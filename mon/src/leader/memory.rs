@@ -294,8 +294,8 @@ impl Memory {
         let mut pools: BTreeMap<PoolId, PoolUse> = BTreeMap::new();
         for (pg, report) in &self.pgs {
             let (pool, stat) = (pools.entry(pg.pool).or_default(), &report.stat);
-            pool.objects = pool.objects.saturating_add(stat.objects);
-            pool.bytes = pool.bytes.saturating_add(stat.bytes);
+            pool.objects = pool.objects.saturating_add(report.objects());
+            pool.bytes = pool.bytes.saturating_add(report.stored_bytes());
             pool.degraded = pool.degraded.saturating_add(report.degraded());
             pool.misplaced = pool.misplaced.saturating_add(stat.misplaced);
             pool.unfound = pool.unfound.saturating_add(stat.unfound);

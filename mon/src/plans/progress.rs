@@ -4,12 +4,11 @@
 
 use super::records::{Entry, State};
 use crate::balancer::{self, Usage, obstacles};
-use crate::leader::Memory;
+use crate::leader::{Memory, PgReport, has_peered};
 use crate::service::Service;
 use nacre_admin::plan::Progress;
 use nacre_maps::{Flag, OsdMap};
 use nacre_types::{Instant, Level, OsdId, PgId};
-use nacre_wire::messages::PgStat;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -60,20 +59,26 @@ pub(super) fn paused_by(map: &OsdMap) -> Option<&'static str> {
     flags.into_iter().find(|&flag| map.flags().contains(flag)).map(|flag| flag.as_str())
 }
 
-/// The bytes that a PG's up set still lacks, if it lacks anything. One replica has `bytes`, and
-/// `last` is the previous result.
-fn under_way(map: &OsdMap, pg: PgId, stat: &PgStat, bytes: u64, last: Option<u64>) -> Option<u64> {
-    if !stat.state.starts_with("active") && !stat.state.starts_with("peered") {
-        return last;
+/// Full copies for the OSDs of the up set that did not have the PG when it last served.
+fn new_replicas(map: &OsdMap, pg: PgId, report: &PgReport) -> Option<u64> {
+    let (epoch, holders) = report.holders()?;
+    // An OSD that has just restarted has most of the data.
+    let was_up = |osd: OsdId| map.osd(osd).is_some_and(|info| info.up_from() <= epoch);
+    let up = map.pg(pg)?.up.iter();
+    let joining = up.filter(|&&osd| !holders.contains(&osd) && was_up(osd)).count();
+    (joining > 0).then(|| report.copied_bytes().saturating_mul(joining as u64))
+}
+
+/// The bytes that a PG's up set still lacks, if it lacks anything. `last` is the previous result.
+fn under_way(map: &OsdMap, pg: PgId, report: &PgReport, last: Option<u64>) -> Option<u64> {
+    let (stat, bytes) = (&report.stat, report.counted_bytes());
+    if !has_peered(stat) {
+        return last.filter(|&bytes| bytes > 0).or_else(|| new_replicas(map, pg, report)).or(last);
     }
     let (up, size) = (&map.pg(pg)?.up, map.pool(pg.pool)?.size);
     if up.len() != stat.up.len() || up.iter().any(|osd| !stat.up.contains(&osd.0)) {
-        // The report is older than the mapping. An OSD that has just restarted has most of the data.
-        let was_up =
-            |osd: OsdId| map.osd(osd).is_some_and(|info| info.up_from().0 <= stat.reported_epoch);
-        let joining =
-            up.iter().filter(|&&osd| !stat.acting.contains(&osd.0) && was_up(osd)).count();
-        return (joining > 0).then(|| bytes.saturating_mul(joining as u64));
+        // The report is older than the mapping.
+        return new_replicas(map, pg, report);
     }
     // `degraded` also counts all objects for each vacancy in the acting set.
     let vacant =
@@ -115,7 +120,7 @@ fn left(state: &Service, memory: &Memory) -> BTreeMap<PgId, u64> {
     for (&pg, report) in &memory.pgs {
         let queued = left.get(&pg).copied().unwrap_or(0);
         let last = memory.progress.left.get(&pg).map(|bytes| bytes.saturating_sub(queued));
-        if let Some(bytes) = under_way(map, pg, &report.stat, report.counted_bytes(), last) {
+        if let Some(bytes) = under_way(map, pg, report, last) {
             let bytes =
                 bounds(map, memory, pg).map_or(bytes, |(least, most)| bytes.clamp(least, most));
             left.insert(pg, bytes.saturating_add(queued));

@@ -15,26 +15,32 @@ pub(crate) struct Inferred {
     size: Size,
 }
 
-/// The bytes of one replica.
+/// The size of one replica.
 #[derive(Clone, Copy, Default, Debug)]
 pub(super) struct Size {
     /// On the device.
     allocated: u64,
     /// What a move sends: with omaps, and without the unused rest of each object's last block.
     copied: u64,
+    /// As clients see it.
+    stored: u64,
+    objects: u64,
 }
 
 impl Size {
     /// Of an older OSD, only object sizes are known.
     pub fn new(stat: &PgStat, allocated: Option<u64>, omap_bytes: u64) -> Size {
         let allocated = allocated.unwrap_or(stat.bytes);
-        Size { allocated, copied: allocated.saturating_add(omap_bytes).min(stat.bytes) }
+        let copied = allocated.saturating_add(omap_bytes).min(stat.bytes);
+        Size { allocated, copied, stored: stat.bytes, objects: stat.objects }
     }
 
     fn with(self, other: Size, each: impl Fn(u64, u64) -> u64) -> Size {
         Size {
             allocated: each(self.allocated, other.allocated),
             copied: each(self.copied, other.copied),
+            stored: each(self.stored, other.stored),
+            objects: each(self.objects, other.objects),
         }
     }
 }
@@ -67,6 +73,16 @@ impl PgReport {
         self.size.copied
     }
 
+    /// The PG's objects, including those that a new primary has yet to receive.
+    pub fn objects(&self) -> u64 {
+        self.stat.objects.max(self.inferred.size.objects)
+    }
+
+    /// The bytes of those objects.
+    pub fn stored_bytes(&self) -> u64 {
+        self.stat.bytes.max(self.inferred.size.stored)
+    }
+
     /// The copies of objects that are missing. A primary counts a vacancy that is being filled
     /// twice: in full, and by what its target still lacks.
     pub fn degraded(&self) -> u64 {
@@ -79,8 +95,7 @@ impl PgReport {
     /// Reduces the space to that of one of `parts` equal pieces.
     pub fn divide_bytes(&mut self, parts: u64) {
         for size in [&mut self.size, &mut self.inferred.size] {
-            size.allocated /= parts;
-            size.copied /= parts;
+            *size = size.with(Size::default(), |count, _| count / parts);
         }
     }
 

@@ -85,6 +85,26 @@ fn a_plan_knows_where_the_data_is_at_each_step_of_a_move() {
 }
 
 #[test]
+fn totals_and_progress_hold_while_a_new_primary_has_nothing() {
+    let fleet = &mut Fleet::new(4, 1, &[(1, 4 << 30)]);
+    let (mut new, bytes) = (ids(&fleet.placement[&PG]), fleet.bytes(PG));
+    let totals_after = |fleet: &mut Fleet, state: &str, objects: u64| {
+        let mut stats = report(fleet, state, bytes * objects / 8);
+        (stats.pgs[0].objects, stats.pgs[0].reported_seq) = (objects, u64::MAX);
+        fleet.send(OsdId(stats.osd), stats);
+        let pgmap = fleet.world.ok(json!({"prefix": "status"}))["pgmap"].take();
+        ["num_objects", "data_bytes"].map(|field| pgmap[field].as_u64().unwrap())
+    };
+    assert_eq!(totals_after(fleet, "active+clean", 8), [8, bytes]);
+    new[0] = (0..4).find(|osd| !new.contains(osd)).unwrap();
+    fleet.world.ok(json!({"prefix": "osd pg-upmap", "pgid": "1.0", "ids": new}));
+    assert_eq!(totals_after(fleet, "peering", 0), [8, bytes]);
+    assert_eq!(fleet.progress().map(|progress| progress.bytes_left), Some(bytes));
+    assert_eq!(totals_after(fleet, "active+degraded+recovering", 2), [8, bytes]);
+    assert_eq!(totals_after(fleet, "active+clean", 4), [4, bytes / 2]);
+}
+
+#[test]
 fn a_plan_warns_of_pgs_that_no_running_osd_has() {
     let fleet = &mut Fleet::new(4, 1, &[(1, 4 << 30)]);
     let other = (0..4).find(|&osd| !fleet.placement[&PG].contains(&OsdId(osd)));
