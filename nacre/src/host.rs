@@ -228,6 +228,10 @@ impl HostCommand {
                 add(context, minutes, uses, !osds_only)
             }
             HostCommand::Plan { names, disk_bytes, device_class } => {
+                if disk_bytes.iter().any(|&bytes| bytes < machine::BYTES_MIN) {
+                    let least = nacre_admin::text::human_bytes(machine::BYTES_MIN);
+                    eprintln!("warning: `nacre join` refuses a disk of less than {least}");
+                }
                 crate::support::run_new_command(
                     context,
                     &HostPlan { names, disk_bytes, device_class },

@@ -36,6 +36,8 @@ fn the_pages_work_as_typed() -> Result<()> {
     machines.types("1", "nacre config set mon mon_pg_autoscale false; nacre balancer off")?;
     wait_settled(&machines, 0)?;
     says(&machines.types("1", forecast)?, &["osd.4", "one replica per host", "nacre host add"])?;
+    let small = machines.shell("1", "nacre host plan h2 --disk-size 330M").output()?;
+    says(&String::from_utf8(small.stderr)?, &["refuses a disk of less than 1 GiB"])?;
     let mut join = machines.shell("2", "nacre join TOKEN --disk none --plan");
     says(&fails(&mut join)?, &["no token was used", "nacre host plan"])?;
     for host in ["2", "3", "4"] {
