@@ -1,4 +1,4 @@
-//! Delays `mon rm` until the leader knows which of the remaining voters run.
+//! Delays `mon rm` until the leader knows which of the remaining monitors run.
 //!
 //! A monitor that has just failed is in the quorum view until it counts as silent. A removal that
 //! relied on it would cost the quorum.
@@ -11,7 +11,7 @@ use nacre_types::Instant;
 use std::time::Duration;
 
 impl Mon {
-    /// Queues each removal whose remaining voters have been heard since it came, or are silent.
+    /// Queues each removal whose remaining monitors have been heard since it came, or are silent.
     pub(super) fn release_removals(&mut self, now: Instant) {
         if self.leader.as_ref().is_none_or(|leader| leader.removals.is_empty()) {
             return;
@@ -24,9 +24,10 @@ impl Mon {
             let is_known = |name: &String| {
                 *name == view.me
                     || removes(name)
+                    || view.silent.contains(name)
                     || self.heard.get(name).is_some_and(|&at| at > asked + IN_FLIGHT)
             };
-            if !view.in_quorum.iter().all(is_known) {
+            if !self.service.monmap.mons.keys().all(is_known) {
                 leader.removals.push((asked, work));
                 continue;
             }
@@ -41,7 +42,11 @@ impl Mon {
                 let mons = &self.service.monmap.mons;
                 let running: Vec<u64> =
                     view.in_quorum.iter().map(|name| mons[name].raft_id).collect();
-                if learner.is_some() || self.quorum.transfer_leadership_among(&running) {
+                // Raft knows best who responds, but forgets it at each election timeout.
+                if learner.is_some()
+                    || self.quorum.transfer_leadership()
+                    || self.quorum.transfer_leadership_among(&running)
+                {
                     if let Origin::Local(id) = work.origin {
                         self.forward.not_handed(id);
                     }

@@ -38,6 +38,18 @@ fn the_only_voter_can_be_replaced() {
 }
 
 #[test]
+fn the_only_voter_stays_if_its_successor_has_just_failed() {
+    for tenths in 0..10 {
+        let mut world = with_second_monitor();
+        world.run(SECOND * tenths / 10);
+        world.crash(1);
+        let reply = world.command_at(0, json!({"prefix": "mon rm", "name": "a"}));
+        assert!(reply.message.contains("start the others first"), "{}", reply.message);
+        world.ok(json!({"prefix": "osd pool create", "pool": "p"}));
+    }
+}
+
+#[test]
 fn a_removal_right_after_any_failure_keeps_the_quorum() {
     for (failed, removed) in (0..3).flat_map(|failed| (0..3).map(move |other| (failed, other))) {
         let mut world = World::new(3, 4);
