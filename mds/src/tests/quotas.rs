@@ -192,27 +192,25 @@ fn the_space_of_a_removed_file_is_reused_although_a_client_has_not_reconnected()
 
 #[test]
 fn the_space_of_a_removed_file_is_reused_although_its_directory_is_not_cached() {
-    let mut world = upgraded(2);
-    world.ask(0, quota(8000, 0));
-    let mut at = named("d");
-    for _ in 0..2 {
-        let dir = FsMake { at: at.clone(), mode: DIRECTORY, ..FsMake::default() };
-        at.parent = world.ask(0, FsOp::Make(dir)).seen[1].inode.ino;
-    }
+    // Each client's inodes are in an object of its own. Only the first always stays cached.
+    let mut world = upgraded(3);
+    world.ask(2, quota(8000, 0));
+    let other = unnamed(&mut world, 1);
+    let dir = FsMake { at: named("d"), mode: DIRECTORY, ..FsMake::default() };
+    let at = FsName { parent: world.ask(2, FsOp::Make(dir)).seen[1].inode.ino, ..named("") };
     let file = FsMake { at, mode: REGULAR, ..FsMake::default() };
     let made = world.ask(0, FsOp::MakeUnnamed(file)).seen.remove(0);
     let ino = made.inode.ino;
-    assert_eq!(world.ask(0, extend(ino, 8000)).errno, 0);
-    let written = Some(FsWritten { ino, size: 8000, clean: true, ..FsWritten::default() });
+    assert_eq!(world.ask(0, extend(ino, 7000)).errno, 0);
+    let written = Some(FsWritten { ino, size: 7000, clean: true, ..FsWritten::default() });
     let give = FsGive { ino, hold: FsHold::Open as i32, written, grant: made.grant };
     assert_eq!(world.ask(0, FsOp::Give(give)).errno, 0);
-    let other = unnamed(&mut world, 1);
     world.mds.set_cache_limit(0);
     world.settle();
 
     let growth = world.begin(1, extend(other, 8000));
     respond(&mut world, 1, 0);
-    let response = response(&mut world, 0, 8000);
+    let response = response(&mut world, 0, 7000);
     let close = FsGive { hold: FsHold::Nothing as i32, written: None, ..give };
     assert_eq!(world.ask(0, FsOp::Give(close)).errno, 0);
     world.ask(0, response);
