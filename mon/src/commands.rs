@@ -76,6 +76,8 @@ pub(crate) struct QuorumView {
     pub term: u64,
     pub in_quorum: Vec<String>,
     pub silent: Vec<String>,
+    /// On the leader: the silent monitors, and those that run but do not respond to heartbeats.
+    pub unresponsive: Vec<String>,
     pub learners: Vec<String>,
     /// Milliseconds this leader has led.
     pub leading_ms: u64,

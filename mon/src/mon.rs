@@ -68,6 +68,8 @@ pub struct Mon {
     checkpoints: Checkpoints,
     /// When each monitor last said anything, by name.
     heard: BTreeMap<String, Instant>,
+    /// When each monitor last responded to a Raft heartbeat of this one.
+    responded: BTreeMap<String, Instant>,
     /// Wall milliseconds at instant zero.
     wall_offset_ms: u64,
     opened: Instant,
@@ -139,6 +141,7 @@ impl Mon {
             forward: Forward::default(),
             checkpoints: Checkpoints::default(),
             heard: BTreeMap::new(),
+            responded: BTreeMap::new(),
             wall_offset_ms: 0,
             opened: now,
             next_tick: now,
@@ -281,6 +284,9 @@ impl Mon {
             let voter = self.quorum.members().voters.contains(&info.raft_id);
             if !voter {
                 view.learners.push(name.clone());
+            }
+            if !here && self.responded.get(name).is_none_or(|&at| now.since(at) >= SILENT_AFTER) {
+                view.unresponsive.push(name.clone());
             }
             if !(here || heard) {
                 view.silent.push(name.clone());

@@ -13,5 +13,7 @@ mod guard;
 mod node;
 mod storage;
 
-pub(crate) use node::{Output, Quorum, decode_change, is_append_response, is_checkpoint};
+pub(crate) use node::{
+    Output, Quorum, decode_change, is_append_response, is_checkpoint, is_heartbeat_response,
+};
 pub(crate) use storage::{Checkpoint, Storage};

@@ -155,10 +155,17 @@ pub(super) fn rm(
         .keys()
         .filter(|known| *known != name && !context.quorum.learners.contains(known))
         .count();
-    let there = context.quorum.in_quorum.iter().filter(|known| *known != name).count();
-    if there < voters / 2 + 1 {
-        let silent = context.quorum.silent.join(", ");
-        let text = format!("without mon.{name} there would be no quorum: start {silent} first");
+    let staying = context.quorum.in_quorum.iter().filter(|known| *known != name);
+    let (stuck, there): (Vec<&String>, Vec<&String>) =
+        staying.partition(|known| context.quorum.unresponsive.contains(known));
+    if there.len() < voters / 2 + 1 {
+        let advice = match stuck.first() {
+            Some(stuck) => format!(
+                "mon.{stuck} runs but does not respond to the leader; check its disk, network and log"
+            ),
+            None => format!("start {} first", context.quorum.silent.join(", ")),
+        };
+        let text = format!("without mon.{name} there would be no quorum: {advice}");
         return Err(Failure::new(ErrorCode::Busy, text));
     }
     let mut monmap = monmap.clone();

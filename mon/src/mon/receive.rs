@@ -248,6 +248,9 @@ impl Mon {
                 self.quorum.receive(raft_id, message)
             }
         } else {
+            if quorum::is_heartbeat_response(&message) && message.from == raft_id {
+                self.responded.insert(name.into(), now);
+            }
             if quorum::is_append_response(&message) {
                 self.checkpoints.answered(raft_id);
             }

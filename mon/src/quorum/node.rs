@@ -293,13 +293,16 @@ impl Quorum {
 
     /// Hands leadership to another voter that keeps up. False if there is none.
     pub fn transfer_leadership(&mut self) -> bool {
-        let peers = self.node.raft.prs().iter();
-        let active: Vec<u64> =
-            peers.filter(|peer| peer.1.recent_active).map(|peer| *peer.0).collect();
-        self.transfer_leadership_among(&active)
+        self.transfer_leadership_among(&self.recently_active())
     }
 
-    /// The same, for a caller that knows which monitors run.
+    /// Raft empties this list at each election timeout, and puts a new member on it unheard.
+    fn recently_active(&self) -> Vec<u64> {
+        let peers = self.node.raft.prs().iter();
+        peers.filter(|peer| peer.1.recent_active).map(|peer| *peer.0).collect()
+    }
+
+    /// Hands leadership to one of the `running` voters that keeps up. False if there is none.
     pub fn transfer_leadership_among(&mut self, running: &[u64]) -> bool {
         let (me, last) = (self.id(), self.last_index());
         let best = self.members.voters.iter().copied().filter(|&id| id != me).filter_map(|id| {
@@ -318,11 +321,12 @@ impl Quorum {
     }
 
     /// Learners that have nearly everything and could vote.
-    pub fn ready_learners(&self) -> Vec<u64> {
+    pub fn ready_learners(&self, running: &[u64]) -> Vec<u64> {
         let committed = self.node.raft.raft_log.committed;
         let caught_up = |id: &&u64| {
             let progress = self.node.raft.prs().get(**id);
-            progress.is_some_and(|p| p.recent_active && p.matched + 10 >= committed)
+            running.contains(id)
+                && progress.is_some_and(|p| p.matched > 0 && p.matched + 10 >= committed)
         };
         self.members.learners.iter().filter(caught_up).copied().collect()
     }
@@ -330,7 +334,7 @@ impl Quorum {
     /// The learner that is to vote next. A sole voter waits for two: with two voters, the failure
     /// of either would stop the cluster.
     pub fn next_voter(&self) -> Option<u64> {
-        let ready = self.ready_learners();
+        let ready = self.ready_learners(&self.recently_active());
         let is_enough = self.members.voters.len() > 1
             || ready.len() > 1
             || nacre_types::mutant!(LearnerVotesAlone);
@@ -559,4 +563,8 @@ pub(crate) fn is_checkpoint(message: &Message) -> bool {
 /// Whether a message says how far its sender's log is.
 pub(crate) fn is_append_response(message: &Message) -> bool {
     message.msg_type == MessageType::MsgAppendResponse as i32
+}
+
+pub(crate) fn is_heartbeat_response(message: &Message) -> bool {
+    message.msg_type == MessageType::MsgHeartbeatResponse as i32
 }

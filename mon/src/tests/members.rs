@@ -67,6 +67,38 @@ fn a_removal_right_after_any_failure_keeps_the_quorum() {
 }
 
 #[test]
+fn a_removal_does_not_rely_on_a_monitor_that_runs_but_cannot_vote() {
+    for has_hung_disk in [true, false] {
+        let mut world = World::new(3, 4);
+        let leader = world.elect();
+        let (stuck, healthy) = ((leader + 1) % 3, (leader + 2) % 3);
+        world.run(2 * SECOND);
+        if has_hung_disk {
+            world.hang_disk(stuck, 600 * SECOND);
+        } else {
+            world.cut.extend([(leader, stuck), (healthy, stuck)]);
+        }
+        let mut command = |json| world.command_at(leader, json);
+        assert_eq!(command(json!({"prefix": "osd pool create", "pool": "p"})).code, 0);
+        let reply = command(json!({"prefix": "mon rm", "name": letter(healthy)}));
+        let expected = format!("mon.{} runs but does not respond", letter(stuck));
+        assert!(reply.message.contains(&expected), "{has_hung_disk}: {}", reply.message);
+        assert_eq!(command(json!({"prefix": "mon rm", "name": letter(stuck)})).code, 0);
+        assert_eq!(command(json!({"prefix": "osd pool create", "pool": "q"})).code, 0);
+    }
+}
+
+#[test]
+fn a_monitor_that_never_started_does_not_replace_the_only_voter() {
+    let mut world = World::new(1, 9);
+    world.elect();
+    world.ok(json!({"prefix": "mon add", "name": "b", "address": "10.0.0.2:6789"}));
+    let reply = world.command_at(0, json!({"prefix": "mon rm", "name": "a"}));
+    assert!(reply.message.contains("start the others first"), "{}", reply.message);
+    world.ok(json!({"prefix": "osd pool create", "pool": "p"}));
+}
+
+#[test]
 fn the_leader_of_five_is_removed_right_after_any_follower_has_failed() {
     for offset in 1..5 {
         let mut world = World::new(5, 4);
