@@ -75,6 +75,7 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
         [out, "--name", name] => (out, *name),
         _ => anyhow::bail!(USAGE),
     };
+    ensure!(!out.starts_with('-'), USAGE);
     let binary = release::nacre()?;
     let work = tempfile::tempdir()?;
     eprintln!("downloading packages of Debian {RELEASE}");
