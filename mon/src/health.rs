@@ -139,6 +139,12 @@ fn monitors(state: &Service, context: &Context<'_>, found: &mut Found) {
         let summary = format!("{down}/{all} mons down, quorum {}", view.in_quorum.join(","));
         found.add(&codes::MON_DOWN, summary, items.collect());
     }
+    let ahead = &context.memory.daemons_ahead;
+    if !ahead.is_empty() {
+        let items = ahead.iter().map(|name| format!("{name} has changes that the leader lacks"));
+        let summary = "the monitors have lost committed changes".into();
+        found.add(&codes::MON_ROLLED_BACK, summary, items.collect());
+    }
 }
 
 fn osds(state: &Service, context: &Context<'_>, found: &mut Found) {

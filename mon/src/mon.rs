@@ -15,6 +15,7 @@ mod metrics;
 mod reads;
 mod receive;
 mod removal;
+mod rollback;
 mod schedules;
 
 use crate::census::{Census, Reports};

@@ -19,6 +19,7 @@ mod plans;
 mod quorum;
 mod recovery;
 mod risks;
+mod rollback;
 mod s3;
 mod schedules;
 mod servers;

@@ -212,6 +212,11 @@ pub(super) fn create(
         let known = Created { pool_id: id.0, pg_num: None, size: None };
         return Ok(Done::new(format!("pool '{name}' already exists")).with(known));
     }
+    if !context.memory.daemons_ahead.is_empty() {
+        let text = "the monitors have lost committed changes, so a new pool could get the ID and \
+                    the data of a lost one: see MON_ROLLED_BACK in `nacre health detail`";
+        return Err(Failure::new(ErrorCode::Busy, text));
+    }
     if draft.pools().count() >= POOLS_MAX {
         return Err(Failure::invalid(format!(
             "there are {POOLS_MAX} pools already: use namespaces within a pool"

@@ -16,7 +16,7 @@ use crate::pg_count::{SPLITTING, autoscaler::Autoscaler};
 use crate::service::Service;
 use latency::LatencyWindow;
 use nacre_maps::{OsdMap, PgPlacement};
-use nacre_types::{Instant, OsdId, PgId, PoolId};
+use nacre_types::{EntityName, Instant, OsdId, PgId, PoolId};
 use nacre_wire::messages::{LatencySums, OsdStats, PgStat};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -112,6 +112,8 @@ pub(crate) struct Memory {
     /// Cumulative since this leadership began.
     pub pool_io: BTreeMap<PoolId, Io>,
     pub reports: Reports,
+    /// Daemons that have shown committed changes which this leader lacks.
+    pub daemons_ahead: BTreeSet<EntityName>,
     /// OSDs that asked to be marked up and are not.
     pub boots: BTreeMap<OsdId, BootAsked>,
     /// When this leader first saw each OSD both down and in.
@@ -150,6 +152,7 @@ impl Memory {
             pgs: BTreeMap::new(),
             pool_io: BTreeMap::new(),
             reports: Reports::default(),
+            daemons_ahead: BTreeSet::new(),
             boots: BTreeMap::new(),
             down_since: BTreeMap::new(),
             up_since: BTreeMap::new(),

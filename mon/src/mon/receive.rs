@@ -233,6 +233,7 @@ impl Mon {
                 return self.log_sometimes(now, out, "raft", text);
             }
         };
+        self.note_monitor_ahead(name, &message);
         let result = if quorum::is_checkpoint(&message) {
             let index =
                 message.snapshot.as_ref().and_then(|s| s.metadata.as_ref()).map_or(0, |m| m.index);
@@ -439,6 +440,7 @@ impl Mon {
             Message::OsdStats(stats) => {
                 is(stats.osd)?;
                 leader.memory.stats(now, &self.service.osdmap, stats.clone());
+                self.note_osd_ahead(stats);
                 return Ok(());
             }
             Message::OsdFailure(failure) => {

@@ -266,6 +266,7 @@ fn every_code_is_named_by_a_test_that_raises_it() {
         include_str!("osds.rs"),
         include_str!("quorum.rs"),
         include_str!("risks.rs"),
+        include_str!("rollback.rs"),
         include_str!("s3.rs"),
         include_str!("schedules.rs"),
         include_str!("servers.rs"),

@@ -66,6 +66,8 @@ pub(crate) struct World {
     /// State hash by log index: all monitors, all times.
     hashes: BTreeMap<u64, u64>,
     epochs: BTreeMap<u64, u64>,
+    /// For a test that makes the quorum lose committed entries, so that the monitors disagree.
+    pub is_forked: bool,
     pub logs: Vec<String>,
     pub tune: fn(&mut MonConfig),
 }
@@ -130,6 +132,7 @@ impl World {
             next_seq: 1,
             hashes: BTreeMap::new(),
             epochs: BTreeMap::new(),
+            is_forked: false,
             logs: Vec::new(),
             tune: |_| {},
         };
@@ -249,6 +252,10 @@ impl World {
         let Some(mon) = self.nodes[at].mon.as_mut() else { return };
         mon.step(now, event, &mut out);
         mon.check();
+        if self.is_forked {
+            self.hashes.clear();
+            self.epochs.clear();
+        }
         let (index, hash) = mon.applied();
         let known = *self.hashes.entry(index).or_insert(hash);
         assert_eq!(known, hash, "mon.{} differs at log index {index}", letter(at));
