@@ -421,7 +421,8 @@ pub fn join(context: &Context, args: &JoinArgs) -> anyhow::Result<()> {
     let json = json!({"fsid": credentials.fsid, "mon": mon, "osds": osds});
     output::print(context.format, &json, |_| {
         let mut parts = mon.iter().cloned().collect::<Vec<_>>();
-        parts.extend((!osds.is_empty() || mon.is_none()).then(|| describe("", &osds)));
+        let disks = if osds.is_empty() { "no new disk".into() } else { osds.join(", ") };
+        parts.extend((!osds.is_empty() || mon.is_none()).then_some(disks));
         format!(
             "This machine is part of cluster {}, with {}.",
             credentials.fsid,
@@ -521,5 +522,5 @@ fn add_monitor(
 
 fn describe(mon: &str, osds: &[String]) -> String {
     let osds = if osds.is_empty() { "no disk yet".into() } else { osds.join(", ") };
-    if mon.is_empty() { osds } else { format!("{mon} and {osds}") }
+    format!("{mon} and {osds}")
 }
