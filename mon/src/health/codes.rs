@@ -108,11 +108,12 @@ codes! {
          its store is gone, run `nacre mon rm NAME`, then add another with `nacre host add` and \
          `nacre join TOKEN`";
     MON_ROLLED_BACK Error "operations/maintenance.md#recover-from-a-restored-monitor"
-        "A daemon has changes that the quorum lacks, because a monitor's store was restored from \
-         an older copy"
+        "A daemon has changes that the quorum lacks, usually because a monitor's store was \
+         restored from an older copy"
         "Recent pools, revocations and settings are undone, and no pool can be created"
         "change nothing, stop all monitors, and run `nacre mon force-quorum` on the one with the \
-         newest store";
+         newest store. If all were restored, move their directories away and run \
+         `nacre recover --from-osds`";
     MON_TOO_FEW Warning "operations/maintenance.md#replace-a-monitor"
         "The cluster has or has lost several monitors, and fewer than three vote"
         "It does not survive the failure of a voting monitor"

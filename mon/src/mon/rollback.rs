@@ -13,10 +13,9 @@ use raft::eraftpb::Message;
 impl Mon {
     pub(super) fn note_monitor_ahead(&mut self, name: &str, message: &Message) {
         if let Some(leader) = &mut self.leader
-            && quorum::is_append_response(message)
-            && !message.reject
+            && quorum::is_heartbeat_response(message)
             && message.term == self.quorum.term()
-            && message.index > self.quorum.last_index()
+            && message.commit > self.quorum.last_index()
         {
             leader.memory.daemons_ahead.insert(EntityName::Mon(name.into()));
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 const CODE: &str = "MON_ROLLED_BACK";
 const SETTLE: Duration = Duration::from_secs(3);
 
-/// Monitor c is down, and alone knows the last pools. Also returns the lost osdmap epoch.
+/// Monitor c is cut off, and alone knows the last pools. Also returns the lost osdmap epoch.
 fn rolled_back() -> (World, u64) {
     let mut world = World::new(3, 17);
     world.elect();
@@ -23,14 +23,13 @@ fn rolled_back() -> (World, u64) {
     }
     world.run(SETTLE);
     let epoch = world.mon(2).osdmap().epoch().0;
-    world.crash(2);
+    world.isolate(2);
     world.crash(0);
     world.put_back(0, old);
     world.is_forked = true;
     world.start(0);
     world.start(1);
-    world.elect();
-    world.run(SETTLE);
+    world.run(2 * SETTLE);
     assert!(world.mon(0).osdmap().pool_by_name("v").is_none());
     (world, epoch)
 }
@@ -55,7 +54,7 @@ fn an_osd_with_a_lost_map_raises_an_error_and_no_pool_id_is_reused() {
 #[test]
 fn a_monitor_with_lost_entries_raises_an_error() {
     let (mut world, _) = rolled_back();
-    world.start(2);
+    world.heal();
     world.run(SETTLE);
     assert!(check(&mut world, CODE).contains("mon.c"));
 }
