@@ -70,6 +70,10 @@ impl<S: ObjectStore> Osd<S> {
         out: &mut Outbox<OsdEffect>,
     ) -> Result<String, Refusal> {
         let me = self.core.config.id;
+        // The sender's map makes this OSD the primary. Either side may be a map behind.
+        if let Some(pg) = addressed.filter(|pg| !self.pgs.contains_key(pg)) {
+            return Err((ErrorCode::TryAgain, format!("{me} does not hold PG {pg} now")));
+        }
         let target = |named| target_pg(addressed, named);
         Ok(match request {
             OsdRequest::Status(asked) => asked.reply(&self.status(now, out)),

@@ -369,6 +369,23 @@ fn administrators_can_look() {
 }
 
 #[test]
+fn a_command_for_a_pg_that_has_not_arrived_is_to_be_repeated() {
+    let mut hand = Hand::new(3);
+    let message = PgAdmin { command: "deep-scrub".into(), json: "{}".into() };
+    let packet = Packet::new(hand.world.mon.map.epoch().next(), message);
+    let packet = packet.on(PgId::new(PoolId(2), 0)).request(hand.next_request());
+    let to = hand.world.run_of(Node::Osd(0));
+    hand.world.send((Node::Client(0), 1), to, packet);
+    hand.world.run(500);
+    let mut answers = hand.world.collect.as_mut().unwrap().drain(..);
+    let code = answers.find_map(|packet| match packet.message {
+        Message::PgAdminReply(reply) => Some(reply.code),
+        _ => None,
+    });
+    assert_eq!(code, Some(ErrorCode::TryAgain as i32));
+}
+
+#[test]
 fn a_write_counts_once_for_clients_and_as_a_commit_on_every_replica() {
     let mut hand = Hand::new(3);
     for _ in 0..4 {
