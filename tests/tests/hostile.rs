@@ -1,5 +1,5 @@
 //! Real daemons, and a client with a valid certificate and rights on nothing that sends what the
-//! wire can carry. The simulator has the whole of it (`sim/src/nodes/hostile.rs`); this is what
+//! wire can carry. The simulator has the whole of it (`tests/sim/src/nodes/hostile.rs`); this is what
 //! only real connections and real memory show.
 
 use anyhow::{Context as _, ensure};

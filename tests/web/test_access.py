@@ -92,7 +92,7 @@ class Access(ClusterTest):
         self.assertNotIn("forged", self.nacre("pool", "ls"))
 
     def test_every_action_fails_for_a_reader_and_works_for_an_operator(self):
-        table = (ROOT / "web/src/actions/table.rs").read_text()
+        table = (ROOT / "mgr/web/src/actions/table.rs").read_text()
         self.assertCountEqual(re.findall(r'^    [A-Z0-9_]+ "([\w-]+)"', table, re.M),
                               [name for name, _ in ACTIONS + WITHOUT_SUBJECT])
         self.nacre("image", "create", "rbd/base", "--size", "8M")

@@ -1,9 +1,9 @@
-//! `cargo xtask fuzz`: libFuzzer over every target of `fuzz/`, with coverage on the stable
+//! `cargo xtask fuzz`: libFuzzer over every target of `tests/fuzz/`, with coverage on the stable
 //! compiler.
 //!
 //! The instrumentation is LLVM's, asked for by code generation flags; libFuzzer is built from
 //! `libfuzzer-sys`. Inputs found on earlier runs of this machine lie in the target directory and
-//! are where the next run goes on; `--keep` merges those that add coverage into `fuzz/corpus`,
+//! are where the next run goes on; `--keep` merges those that add coverage into `tests/fuzz/corpus`,
 //! which every test run replays.
 
 use crate::tidy;
@@ -141,7 +141,7 @@ fn build() -> anyhow::Result<Fuzzer> {
     Ok(Fuzzer {
         binary: target.join(&triple).join("fuzz").join("nacre-fuzz"),
         work: target.join("inputs"),
-        kept: root.join("fuzz").join("corpus"),
+        kept: root.join("tests/fuzz/corpus"),
     })
 }
 

@@ -122,7 +122,7 @@ fn shrink(seed: u64, args: &Args) -> anyhow::Result<ExitCode> {
     let settings = args.settings.iter().chain(&shrunk.settings).cloned().collect();
     let args = Args { settings, ..parse(&[])? };
     println!("replay: {}", args.replay(seed));
-    println!("for sim/tests/seeds.txt: {seed} {}", args.settings.join(" "));
+    println!("for tests/sim/tests/seeds.txt: {seed} {}", args.settings.join(" "));
     Ok(ExitCode::SUCCESS)
 }
 

@@ -20,21 +20,21 @@ const AT_A_TIME: [(Lane, usize); 2] = [(Lane::RealTime, 3), (Lane::Background, 2
 const SECONDS_MAX: u32 = 3000;
 /// Folders of the crates whose tests use no real clock.
 const DETERMINISTIC: [&str; 16] = [
-    "sim",
+    "tests/sim",
     "osd",
     "mon",
     "mds",
     "client",
-    "store",
-    "bucket",
-    "index",
+    "osd/store",
+    "client/bucket",
+    "protocol/index",
     "crush",
-    "maps",
-    "wire",
-    "types",
-    "admin",
-    "explain",
-    "fuzz",
+    "protocol/maps",
+    "protocol/wire",
+    "common/types",
+    "protocol/admin",
+    "mgr/explain",
+    "tests/fuzz",
     "tests/models",
 ];
 /// Names of the shell commands that run a real cluster.

@@ -8,8 +8,20 @@ use std::process::{Command, ExitCode};
 
 /// Crates behind the purity line: no threads, sockets, files, clocks, unseeded randomness.
 pub const PURE: &[&str] = &[
-    "types", "crush", "maps", "index", "wire", "store", "admin", "mon", "osd", "client", "mds",
-    "bucket", "explain", "metrics",
+    "common/types",
+    "crush",
+    "protocol/maps",
+    "protocol/index",
+    "protocol/wire",
+    "osd/store",
+    "protocol/admin",
+    "mon",
+    "osd",
+    "client",
+    "mds",
+    "client/bucket",
+    "mgr/explain",
+    "common/metrics",
 ];
 /// What none of them may depend on, directly or through another crate of ours.
 const FORBIDDEN_CRATES: &[&str] = &[
@@ -160,7 +172,10 @@ fn tracked_sources() -> anyhow::Result<Vec<PathBuf>> {
 }
 
 fn is_test(path: &Path) -> bool {
-    path.components().any(|part| {
+    // The simulator and the fuzz targets are programs of their own, and held to the same rules.
+    let path = path.strip_prefix(root()).unwrap_or(path);
+    let own = ["tests/sim", "tests/fuzz"].iter().find_map(|folder| path.strip_prefix(folder).ok());
+    own.unwrap_or(path).components().any(|part| {
         let part = part.as_os_str().to_string_lossy();
         matches!(
             part.as_ref(),

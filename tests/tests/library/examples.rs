@@ -3,13 +3,13 @@
 //! `connect()` reads the environment, so each program runs in a child process: this test program
 //! again, with `$NACRE_TEST_PROGRAM` set.
 
-#[path = "../../../library/examples/admin.rs"]
+#[path = "../../../client/sdk/examples/admin.rs"]
 mod admin;
-#[path = "../../../library/examples/files.rs"]
+#[path = "../../../client/sdk/examples/files.rs"]
 mod files;
-#[path = "../../../library/examples/images.rs"]
+#[path = "../../../client/sdk/examples/images.rs"]
 mod images;
-#[path = "../../../library/examples/objects.rs"]
+#[path = "../../../client/sdk/examples/objects.rs"]
 mod objects;
 
 use crate::setup::{ADMIN, FILES, IMAGES, MIB, OBJECTS, connect, credential, with_cluster};
@@ -32,10 +32,10 @@ fn blocks(language: &str) -> Vec<&'static str> {
 #[test]
 fn the_programs_of_the_guide_are_the_examples() {
     let examples = [
-        include_str!("../../../library/examples/objects.rs"),
-        include_str!("../../../library/examples/images.rs"),
-        include_str!("../../../library/examples/files.rs"),
-        include_str!("../../../library/examples/admin.rs"),
+        include_str!("../../../client/sdk/examples/objects.rs"),
+        include_str!("../../../client/sdk/examples/images.rs"),
+        include_str!("../../../client/sdk/examples/files.rs"),
+        include_str!("../../../client/sdk/examples/admin.rs"),
     ];
     assert_eq!(blocks("rust"), examples);
     for cap in [OBJECTS, IMAGES, FILES, ADMIN].concat() {

@@ -6,7 +6,7 @@ use nacre_tests::tool::run;
 use std::collections::BTreeSet;
 use std::process::Command;
 
-/// Encoded by hand, with golden bytes in `maps/src/encode/blocked.rs`.
+/// Encoded by hand, with golden bytes in `protocol/maps/src/encode/blocked.rs`.
 const BY_HAND: &str = "maps Blocked ";
 
 /// `CRATE TYPE FIELD ATTRIBUTE` for each field, of a commit or of the checkout.
@@ -19,7 +19,8 @@ fn fields(commit: Option<&str>) -> Result<BTreeSet<String>> {
         .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/..")))?;
     let (mut fields, mut owner, mut attribute) = (BTreeSet::new(), "", None);
     for (path, code) in found.lines().filter_map(|line| line.split_once('\0')) {
-        let package = path.rsplit(':').next().and_then(|path| path.split('/').next()).unwrap_or("");
+        let package = path.split("/src/").next().and_then(|path| path.rsplit([':', '/']).next());
+        let package = package.unwrap_or("");
         let words = code.split(|c: char| !c.is_alphanumeric() && c != '_');
         let mut words = words.filter(|word| !["", "pub", "crate", "super"].contains(word));
         let first = words.next().unwrap_or("");

@@ -1,0 +1,618 @@
+//! The mutation suite: each bug of [`Mutant`] runs under options that give it a chance, seed after
+//! seed, until a checker catches it. One that no checker catches stands for a real bug that none
+//! would catch either.
+
+mod buckets;
+mod files;
+mod full_cluster;
+mod last_write;
+mod moved_clones;
+mod open_image;
+mod probes;
+mod returning_pg;
+
+use crate::network::Conditions;
+use crate::options::{Faults, Options, Work};
+use crate::run::run;
+use crate::scenario;
+use crate::slow_disks::{self, Case};
+use nacre_types::mutant::{self, Mutant};
+use std::cell::RefCell;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
+
+/// How one seed ended.
+#[derive(Clone, Debug)]
+pub struct Trial {
+    /// What failed and who says so; `None` if nobody noticed anything.
+    pub caught: Option<Caught>,
+    pub operations: u64,
+}
+
+/// How a bug showed: which checker failed, and what it said.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Caught {
+    /// In a word or two: `linearizability`, `scrub`.
+    pub checker: &'static str,
+    pub failure: String,
+}
+
+/// Runs one seed with a bug switched on; `settings` (`KEY=VALUE`) change its options.
+pub fn trial(bug: Mutant, seed: u64, settings: &[String], print: bool) -> Trial {
+    run_with(Some(bug), bug, seed, settings, print)
+}
+
+/// The same seed and options without the bug: what fails here says nothing about the bug.
+pub fn control(bug: Mutant, seed: u64, settings: &[String], print: bool) -> Trial {
+    run_with(None, bug, seed, settings, print)
+}
+
+fn run_with(
+    active: Option<Mutant>,
+    bug: Mutant,
+    seed: u64,
+    settings: &[String],
+    print: bool,
+) -> Trial {
+    mutant::set(active);
+    let result = quietly(|| match way(bug) {
+        Way::Scenario(text) => {
+            (scenario::run(text, print).err().map(|why| format!("scenario {why}")), 0)
+        }
+        Way::Probe(probe) => (probe(print).err(), 0),
+        Way::Sweep => {
+            let mut options = options(bug, seed);
+            for setting in settings {
+                if let Err(why) = options.set(setting) {
+                    panic!("{why}");
+                }
+            }
+            let outcome = run(options, print);
+            (outcome.failure, outcome.operations)
+        }
+    });
+    mutant::set(None);
+    let (failure, operations) = match result {
+        Ok((failure, operations)) => {
+            (failure.map(|failure| (checker_of(&failure), failure)), operations)
+        }
+        Err(panic) => (Some(("machine invariant", panic)), 0),
+    };
+    let caught = failure.map(|(checker, failure)| Caught { checker, failure });
+    Trial { caught, operations }
+}
+
+thread_local! {
+    static PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
+}
+
+/// Runs something that may panic; the error is what it said.
+fn quietly<T>(work: impl FnOnce() -> T) -> Result<T, String> {
+    PANIC.set(Some(String::new()));
+    let before = std::panic::take_hook();
+    std::panic::set_hook(Box::new(|info| {
+        PANIC.with_borrow_mut(|panic| {
+            if let Some(text) = panic {
+                *text = info.to_string().replace('\n', " ");
+            }
+        });
+    }));
+    let result = catch_unwind(AssertUnwindSafe(work));
+    std::panic::set_hook(before);
+    let text = PANIC.take().unwrap_or_default();
+    result.map_err(|_| text)
+}
+
+/// Whether a failure says something about the bug. A bug changes what happens next, too, so
+/// whatever fails now and then without any would seem to catch all of them. Known to: the members'
+/// counts, which therefore count only for bugs that leave or bring objects behind the log's back,
+/// and a cluster that is not as it should be though no PG is at fault.
+pub fn is_evidence(bug: Mutant, caught: &Caught) -> bool {
+    match caught.checker {
+        "space accounting" => matches!(bug, Mutant::DivergentKept | Mutant::MissingNotNoted),
+        "liveness: clean" => !caught.failure.contains("PGs: ; "),
+        _ => true,
+    }
+}
+
+/// Who speaks, by how they say it.
+fn checker_of(failure: &str) -> &'static str {
+    let signs = [
+        ("growth: ", "growth"),
+        ("slow disks: ", "slow disks"),
+        ("shared disks: ", "shared disks"),
+        ("movement: ", "movement"),
+        ("subvolumes: ", "subvolumes"),
+        ("support: ", "support model"),
+        ("lifecycle: ", "lifecycle"),
+        ("quotas: ", "quotas"),
+        ("levels: ", "levels"),
+        ("splits: ", "splits"),
+        ("listing of client", "listings"),
+        ("files: ", "files"),
+        ("series: ", "series index"),
+        ("lease safety: ", "lease safety"),
+        ("doors: ", "doors"),
+        ("bounds: ", "bounds"),
+        ("chatter: ", "chatter"),
+        ("accounts: ", "space accounting"),
+        ("log prefixes: ", "log prefixes"),
+        ("scenario ", "scenario"),
+        ("bucket: ", "buckets"),
+        ("rows of key-", "buckets"),
+        ("locks: ", "locks"),
+        ("watches: ", "watches"),
+        ("snapshots: ", "snapshots"),
+        ("omaps: ", "omaps"),
+        ("rows of range-", "index rows"),
+        ("acknowledges a write of", "one writer"),
+        ("inconsistent", "scrub"),
+        ("no order of its", "linearizability"),
+        ("fsck:", "fsck"),
+        ("the last deep scrub found", "scrub"),
+        ("does not come back", "restart"),
+        ("without an answer", "liveness: answers"),
+        ("waited", "liveness: clean"),
+        ("osdmap ", "map hash"),
+        ("no answer within", "liveness: answers"),
+        ("image ", "images"),
+        ("snapshot", "snapshots"),
+        ("acknowledged as", "one writer"),
+    ];
+    signs.iter().find(|(sign, _)| failure.contains(sign)).map_or("other", |(_, checker)| checker)
+}
+
+/// How a bug is looked for.
+enum Way {
+    /// By luck: seeds under [`options`].
+    Sweep,
+    /// It needs a certain sequence.
+    Scenario(&'static str),
+    /// It needs somebody who looks.
+    Probe(fn(bool) -> Result<(), String>),
+}
+
+fn way(bug: Mutant) -> Way {
+    match bug {
+        Mutant::LeaseIgnored => Way::Scenario(include_str!("../../scenarios/f20-stale-read.txt")),
+        Mutant::UnseenShown => {
+            Way::Scenario(include_str!("../../scenarios/f20-shown-before-it-is-everywhere.txt"))
+        }
+        Mutant::OldVersionPushed => {
+            Way::Scenario(include_str!("../../scenarios/f17-whole-copy-goes-before-resync.txt"))
+        }
+        Mutant::SurvivorBehind => {
+            Way::Scenario(include_str!("../../scenarios/f10-forced-quorum-behind.txt"))
+        }
+        Mutant::RemovalForgotten => {
+            Way::Scenario(include_str!("../../scenarios/f10-removed-monitors-stay-down.txt"))
+        }
+        Mutant::MonmapIgnored => {
+            Way::Scenario(include_str!("../../scenarios/f10-rival-quorum.txt"))
+        }
+        Mutant::PriorLeaseIgnored => Way::Scenario(include_str!("mutants/prior-lease.txt")),
+        Mutant::LeaseForgottenAtRestart => {
+            Way::Scenario(include_str!("mutants/lease-forgotten.txt"))
+        }
+        Mutant::BlocklistIgnored => Way::Scenario(include_str!("mutants/fenced.txt")),
+        Mutant::CommitOfChangeUnwritten => {
+            Way::Scenario(include_str!("../../scenarios/f05-power-cut-after-reconfiguration.txt"))
+        }
+        Mutant::ScrubErrorsUnstored => {
+            Way::Scenario(include_str!("../../scenarios/scrub-errors-outlast-restarts.txt"))
+        }
+        Mutant::SiblingsActing => Way::Scenario(include_str!("mutants/siblings.txt")),
+        Mutant::SiblingsUnchecked => Way::Scenario(include_str!("mutants/siblings-pinned.txt")),
+        Mutant::OneReporter => Way::Scenario(include_str!("mutants/one-reporter.txt")),
+        Mutant::CrashReposted | Mutant::WorseStaysMuted => {
+            Way::Probe(|print| crate::support::run(1, print))
+        }
+        Mutant::SplitDropsDups => {
+            Way::Scenario(include_str!("../../scenarios/f27-split-resend.txt"))
+        }
+        Mutant::SplitDropsLease => {
+            Way::Scenario(include_str!("../../scenarios/f27-split-lease.txt"))
+        }
+        Mutant::SplitCompletesBackfill => {
+            Way::Scenario(include_str!("../../scenarios/f27-split-in-backfill.txt"))
+        }
+        Mutant::SlowPeersIgnored => Way::Probe(|print| slow_disks::probe(Case::AllSlow, print)),
+        Mutant::SlowOsdNotSpared => Way::Probe(|print| slow_disks::probe(Case::NoSpare, print)),
+        Mutant::SlowOsdKeptDown => {
+            Way::Probe(|print| slow_disks::probe(Case::SecondFailure, print))
+        }
+        Mutant::SlowProbesIgnored => Way::Probe(|print| slow_disks::probe(Case::ReadOnly, print)),
+        Mutant::LockNotChecked => Way::Probe(probes::locks),
+        Mutant::WatchersForgotten => Way::Probe(open_image::stays_in_use),
+        Mutant::RecreatedUnheard => {
+            Way::Scenario(include_str!("../../scenarios/f37-older-copy-before-force-create.txt"))
+        }
+        Mutant::DivergedCopyActing => {
+            Way::Scenario(include_str!("../../scenarios/f37-lost-replica-returns.txt"))
+        }
+        Mutant::RecreatedWithObjects => {
+            Way::Scenario(include_str!("../../scenarios/f37-source-lost-in-backfill.txt"))
+        }
+        Mutant::SpareReplacedEarly => {
+            Way::Scenario(include_str!("../../scenarios/f19-small-pg-moves.txt"))
+        }
+        Mutant::LateSpareIgnored => {
+            Way::Scenario(include_str!("../../scenarios/f19-out-copy-returns.txt"))
+        }
+        Mutant::IdleJournalUnsealed => Way::Probe(last_write::survives_a_later_crash),
+        Mutant::StoppedJournalUnsealed => Way::Probe(last_write::survives_a_stop),
+        Mutant::FullRecoveryKeepsSlots | Mutant::FullMemberActs => {
+            Way::Probe(full_cluster::recovers_with_new_disks)
+        }
+        Mutant::ClonesSentInFull | Mutant::ClonesBeforeParent | Mutant::OriginNotHeld => {
+            Way::Probe(moved_clones::stay_shared)
+        }
+        Mutant::RemovalAwaited | Mutant::RemovedCopyComplete => {
+            Way::Probe(returning_pg::serves_at_once)
+        }
+        Mutant::NotifyLost => Way::Probe(probes::watches),
+        Mutant::SnapsetDropped => Way::Probe(probes::whiteouts),
+        Mutant::OmapClearForgotten | Mutant::OmapLostInReplay => Way::Probe(probes::omaps),
+        Mutant::UndurableShown => Way::Probe(files::server_and_maker_lost),
+        Mutant::AnsweredEarly | Mutant::RedoReversed | Mutant::RedoNotAwaited => {
+            Way::Probe(files::maker_comes_late)
+        }
+        Mutant::QueueLeftBehind
+        | Mutant::QueueOvertaken
+        | Mutant::DelegationIgnored
+        | Mutant::WhiteoutNumberReused => Way::Probe(files::queued_changes_are_seen),
+        Mutant::QuotaOverDelegation => Way::Probe(files::quota_meets_queued_changes),
+        Mutant::LeaseOverrun => Way::Probe(files::reader_cut_off),
+        Mutant::ReclaimSkipped => Way::Probe(files::reader_misses_failover),
+        Mutant::JournalCutEarly => Way::Probe(files::failover_after_settling),
+        Mutant::ClosedInUse => Way::Probe(files::opened_beside_removal),
+        Mutant::GrownUncut => Way::Probe(files::writer_lost),
+        Mutant::WriterUnnoted => Way::Probe(files::server_and_writer_lost),
+        Mutant::HoldWithoutEpoch => Way::Probe(files::evicted_writer_goes_on),
+        Mutant::RefusedDropped => Way::Probe(files::refused_write_is_kept),
+        Mutant::SyncSkipsRecall => Way::Probe(files::sync_during_recall),
+        Mutant::CachedNamesKept
+        | Mutant::CachedAttributesKept
+        | Mutant::LookupNotAwaited
+        | Mutant::RenameNotFollowed => Way::Probe(files::cached_names_follow_changes),
+        Mutant::CachedPastLease | Mutant::AttachedUnrevoked => {
+            Way::Probe(files::cached_names_end_with_the_session)
+        }
+        Mutant::TakeoverIgnoresCache => Way::Probe(files::cached_names_end_before_a_takeover),
+        Mutant::MappedShared | Mutant::RefillIgnored => Way::Probe(files::mappings_on_two_mounts),
+        Mutant::OutageCounted => Way::Probe(files::cluster_outages),
+        Mutant::ReclaimExpired => Way::Probe(files::lock_holder_comes_late),
+        Mutant::TakeoverRepeats | Mutant::TakeoverDropsWrites => {
+            Way::Probe(files::killed_in_every_call)
+        }
+        Mutant::TakeoverUnfenced => Way::Probe(files::predecessor_writes_late),
+        Mutant::StampIgnored => Way::Probe(files::stamps::synced_sizes_survive),
+        Mutant::StampOutlivesTruncation => Way::Probe(files::stamps::truncation_voids_stamps),
+        Mutant::StampBeforeData => Way::Probe(files::stamps::half_an_append_is_not_shown),
+        Mutant::StampCrossesReport => Way::Probe(files::stamps::report_crosses_stamp),
+        Mutant::StampInSnapshot => Way::Probe(files::stamps::sync_during_snapshot),
+        Mutant::StampAbandoned => Way::Probe(files::stamps::successor_is_read_only),
+        Mutant::FsmapNotSought => Way::Probe(files::monitor_fails_with_server),
+        Mutant::CloseOutlastsSync => Way::Probe(files::closes_do_not_wait),
+        Mutant::StampPunched => Way::Probe(files::stamps::punch_keeps_synced_size),
+        Mutant::ReaderOverlooked => Way::Probe(buckets::long_download),
+        Mutant::SplitThrottles | Mutant::BacklogTruncated => Way::Probe(buckets::puts_during_split),
+        Mutant::SentReadJoined => Way::Probe(buckets::revoked_during_read),
+        Mutant::PrefetchUnvalidated => Way::Probe(buckets::published_during_lookup),
+        Mutant::ConditionJudgedEarly => Way::Probe(buckets::overtaken_put),
+        Mutant::PartsDroppedEarly | Mutant::UploadsOverlooked => {
+            Way::Probe(buckets::upload_goes_on)
+        }
+        Mutant::QuotaEpochsNotMoved => Way::Probe(buckets::stale_grant_after_split),
+        _ => Way::Sweep,
+    }
+}
+
+/// Whether one run tells everything: others would be the same.
+pub fn is_certain(bug: Mutant) -> bool {
+    !matches!(way(bug), Way::Sweep)
+}
+
+/// A small busy cluster, in which things happen often.
+fn busy(seed: u64) -> Options {
+    let options = Options::draw(seed);
+    Options {
+        images: false,
+        think: Duration::from_millis(5),
+        clients: 2,
+        tasks: 3,
+        fault_interval: Duration::from_secs(2),
+        safety: Duration::from_secs(20),
+        ..options
+    }
+}
+
+fn faults(names: &str) -> Faults {
+    Faults::parse(names).expect("faults by their names")
+}
+
+/// The `nth` seed, counted from 1, in whose run a `buggify` site acts.
+fn nth_seed_arming(site: &'static str, nth: u64) -> u64 {
+    let acts = |&seed: &u64| {
+        nacre_types::arm(seed, true);
+        let acts = (0..100).any(|_| nacre_types::buggify(site));
+        nacre_types::disarm();
+        acts
+    };
+    (1..).filter(acts).nth(nth.saturating_sub(1) as usize).expect("seeds do not end")
+}
+
+/// Where a bug has a chance to show.
+fn options(bug: Mutant, seed: u64) -> Options {
+    use Mutant::*;
+    // Only then can the power go between two transactions of one split.
+    let seed =
+        if bug == SplitParentFirst { nth_seed_arming("store: short record", seed) } else { seed };
+    let busy = busy(seed);
+    // Two copies, one of which is enough: whoever comes back alone decides what is true.
+    let pair = Options { size: 2, min_size: 1, osds: 2, ..busy.clone() };
+    let crashing = Options { faults: faults("crash,power"), ..busy.clone() };
+    let short_log = Options { log_entries: 12, ..busy.clone() };
+    let refilling = Options { size: 2, min_size: 1, osds: 4, ..short_log.clone() };
+    let slow_network = Conditions { latency_mean: Duration::from_millis(5), ..busy.conditions };
+    let resets = Conditions { reset_per_100k: 500, ..busy.conditions };
+    let subvolumes = |seconds| Options {
+        faults: faults("none"),
+        mons: 1,
+        pg_num: 1,
+        safety: Duration::from_secs(seconds),
+        work: Work { registers: false, subvolumes: true, ..Work::REGISTERS },
+        ..pair.clone()
+    };
+    match bug {
+        LearnerVotesAlone | WidenedEarly | DrainUnchecked | ReplaceUnchecked => {
+            Options { growth: true, ..busy }
+        }
+        AckBeforeAll
+        | DivergentKept
+        | RewoundLogKept
+        | ActivatedBeforeDurable
+        | MissingNotNoted => crashing,
+        ReadsUncommitted => Options {
+            faults: faults("partition"),
+            clients: 3,
+            tasks: 6,
+            objects: 12,
+            pg_num: 1,
+            conditions: slow_network,
+            ..busy
+        },
+        PrimaryAckBeforeCommit | ReplicaAckBeforeCommit => Options {
+            faults: faults("blackout"),
+            disk_latency_mean: Duration::from_millis(10),
+            fault_interval: Duration::from_secs(5),
+            tasks: 8,
+            objects: 24,
+            ..pair
+        },
+        DupsDroppedAtTrim | ResentAsNew => {
+            Options { faults: faults("crash,partition,pause"), pg_num: 1, ..short_log }
+        }
+        DupsNotSent => Options {
+            faults: faults("partition,reweight"),
+            pg_num: 1,
+            objects: 4,
+            fault_interval: Duration::from_secs(1),
+            ..refilling
+        },
+        GapAccepted | AnsweredTooFar => {
+            Options { faults: faults("pause"), conditions: resets, ..busy }
+        }
+        PieceMissed => Options {
+            faults: faults("crash,partition,buggify"),
+            conditions: resets,
+            pg_num: 1,
+            fault_interval: Duration::from_secs(1),
+            ..busy
+        },
+        UpThruSkipped | PastIntervalForgotten | DownIgnored => {
+            Options { faults: faults("crash,power"), ..pair }
+        }
+        MinSizeIgnored => Options { size: 3, min_size: 2, osds: 3, ..crashing },
+        IntervalUnchecked => Options {
+            faults: faults("crash,power,partition"),
+            conditions: slow_network,
+            fault_interval: Duration::from_secs(1),
+            ..busy
+        },
+        // To two at once: each answer makes two more.
+        SlotsRenewedAtOnce => {
+            Options { faults: faults("crash"), size: 3, log_entries: 1000, ..refilling }
+        }
+        PgTempKept | MapSkipped => Options { faults: faults("crash,reweight"), ..refilling },
+        CommonKept => Options {
+            faults: faults("crash"),
+            size: 3,
+            min_size: 1,
+            osds: 3,
+            pg_num: 1,
+            images: true,
+            fault_interval: Duration::from_secs(1),
+            ..busy
+        },
+        // What is at the mark matters only while the next window is listed: often among few
+        // objects, for long in a slow network.
+        BackfillMarkOff => Options {
+            faults: faults("crash,reweight,buggify"),
+            objects: 24,
+            pg_num: 1,
+            think: Duration::from_millis(1),
+            tasks: 6,
+            conditions: slow_network,
+            ..refilling
+        },
+        IncompleteLeads | BelowMarkNotShipped => Options {
+            faults: faults("crash,reweight,buggify"),
+            objects: 150,
+            pg_num: 1,
+            think: Duration::from_millis(1),
+            tasks: 6,
+            ..refilling
+        },
+        MapsBelieved | EpochsBelieved | RightsUnchecked | FloodTaken | NumbersShared => Options {
+            faults: faults("crash,hostile"),
+            conditions: slow_network,
+            // The one that may do something, in its own namespace.
+            seed: seed * 3 + 2,
+            ..busy
+        },
+        // Two pieces, the second of which a write overtakes that began to read before the first was
+        // read.
+        ExecutingNotWritten => Options {
+            faults: faults("crash,reweight,buggify"),
+            pg_num: 1,
+            unit: 300_000,
+            objects: 24,
+            think: Duration::from_millis(1),
+            tasks: 3,
+            disk_latency_mean: Duration::from_millis(10),
+            conditions: Conditions { latency_mean: Duration::from_millis(20), ..busy.conditions },
+            fault_interval: Duration::from_secs(1),
+            work: Work { registers: false, compound: true, ..Work::REGISTERS },
+            ..refilling
+        },
+        LackingNotNoted | LackingShipped => Options {
+            faults: faults("crash"),
+            size: 3,
+            min_size: 2,
+            osds: 3,
+            pg_num: 1,
+            log_entries: 1000,
+            lag_max: 0,
+            ..busy
+        },
+        ScrubTakesBadCopy | ReadUnchecked => Options {
+            faults: faults("rot,crash"),
+            size: 3,
+            min_size: 2,
+            osds: 3,
+            unit: 520,
+            ..busy
+        },
+        CloneNotMade | TrimTakesClone | CloneUncounted => {
+            Options { faults: faults("crash"), images: true, ..busy }
+        }
+        SourceNotAwaited => Options {
+            faults: faults("crash,reweight,buggify"),
+            fault_interval: Duration::from_secs(1),
+            ..options(RollbackIgnored, seed)
+        },
+        RollbackIgnored | DiscardedRemoved | SeriesNotEntered => Options {
+            faults: faults("crash"),
+            images: true,
+            work: Work { registers: false, clones: true, discards: true, ..Work::REGISTERS },
+            ..refilling
+        },
+        FamilyBaseEmpty => Options {
+            faults: faults("crash,buggify"),
+            images: true,
+            work: Work { registers: false, clones: true, ..Work::REGISTERS },
+            ..busy
+        },
+        CommitBeforeFlush | CheckpointUnflushed | ReplayStopsEarly | ReplayUnchecked => Options {
+            faults: faults("power,blackout"),
+            unit: 20_480,
+            disk_latency_mean: Duration::from_millis(3),
+            fault_interval: Duration::from_millis(1500),
+            ..busy
+        },
+        FreedReused | DiscardedInUse => Options {
+            faults: faults("crash,blackout,buggify"),
+            // Some of each write goes straight to fresh blocks, some through the journal.
+            unit: 40_000,
+            objects: 6,
+            disk_bytes: 16 << 20,
+            disk_latency_mean: Duration::from_millis(3),
+            ..busy
+        },
+        CheckpointEarly => Options {
+            faults: faults("crash,blackout"),
+            unit: 20_480,
+            disk_latency_mean: Duration::from_millis(3),
+            ..busy
+        },
+        PatchDropped => Options { faults: faults("crash"), unit: 8, ..busy },
+        VoteUnpersisted => Options {
+            faults: faults("crash,blackout"),
+            mons: 3,
+            disk_latency_mean: Duration::from_millis(20),
+            fault_interval: Duration::from_millis(500),
+            ..busy
+        },
+        RepetitionUnseen => {
+            Options { work: Work { registers: false, index: true, ..Work::REGISTERS }, ..busy }
+        }
+        IntentKept | LastNotesLost | EndIgnored | ReceiptForgotten | SharedRemoved => Options {
+            faults: faults("none"),
+            work: Work { registers: false, buckets: true, ..Work::REGISTERS },
+            ..busy
+        },
+        // One gateway: a second would expire the version while the first one stalls.
+        ReplacedExpired | CurrentExpired | LockedExpired | LiveMarkerExpired => Options {
+            faults: faults("none"),
+            clients: 1,
+            work: Work { registers: false, lifecycle: true, ..Work::REGISTERS },
+            ..busy
+        },
+        StaleGrantSpent | GrowthUnchecked | PartsUncounted => Options {
+            faults: faults("none"),
+            safety: Duration::from_secs(10),
+            work: Work { registers: false, quotas: true, ..Work::REGISTERS },
+            ..busy
+        },
+        RepeatedAnew | GivenUnflushed => Options {
+            faults: faults("crash,partition,partial,clog"),
+            clients: 3,
+            objects: 3,
+            tasks: 3,
+            think: Duration::from_millis(2),
+            conditions: slow_network,
+            work: Work { registers: false, files: true, ..Work::REGISTERS },
+            ..busy
+        },
+        ExchangeUncounted
+        | QuotaUnreserved
+        | DefaultAclIgnored
+        | SnapshotCutLate
+        | SnapshotUnflushed
+        | SnapshotJournalSkipped
+        | SnapshotsForgotten
+        | MountedSubvolumeClosed
+        | ShrinkUnchecked => subvolumes(30),
+        SnapshotUnpaused | InheritedShowsThrough | ClonedSnapshotTrimmed => subvolumes(90),
+        HoldIgnored | SnapshotUntold => Options {
+            faults: faults("none"),
+            think: Duration::from_micros(100),
+            safety: Duration::from_secs(5),
+            work: Work { registers: false, groups: true, ..Work::REGISTERS },
+            ..busy
+        },
+        LevelUnchecked | SuperblockUnmarked | MonitorUnmarked => {
+            Options { upgrade: true, faults: faults("none"), ..busy }
+        }
+        SplitParentFirst => Options {
+            faults: faults("split,power,buggify"),
+            pg_num: 1,
+            objects: 100,
+            think: Duration::from_millis(50),
+            fault_interval: Duration::from_secs(600),
+            ..pair
+        },
+        SplitListingRewinds => Options {
+            faults: faults("split"),
+            pg_num: 1,
+            think: Duration::from_micros(100),
+            conditions: slow_network,
+            work: Work { registers: false, listings: true, ..Work::REGISTERS },
+            ..busy
+        },
+        UpmapDroppedWhole | RevertReplans | StalePlanApplied => Options { movement: true, ..busy },
+        DroppedAtMapChange => Options { images: true, ..crashing },
+        _ => busy,
+    }
+}
