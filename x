@@ -217,7 +217,7 @@ run_tests() {
     say "1/3 formatting and lints"
     .ci/lint || lints=false
     say "2/3 building the earlier releases and the tests (after $SECONDS s)"
-    tests/upgrade --build
+    tests/upgrade/run --build
     cargo build "${TEST_BUILD[@]}" --bins --tests --message-format json-render-diagnostics >"$artifacts"
     say "3/3 running the tests (after $SECONDS s)"
     "$xtask" test "$artifacts" "lints=$lints" \

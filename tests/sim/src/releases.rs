@@ -1,7 +1,7 @@
 //! Which nodes run the release of the first level.
 //!
 //! They run today's code, but their packets lack what that release does not send, and they do not
-//! see what it does not understand. `tests/upgrade` runs the real binaries.
+//! see what it does not understand. `tests/upgrade/run` runs the real binaries.
 
 use crate::cluster::SERVERS;
 use crate::network::NodeId;

@@ -1,0 +1,8 @@
+//! Block images, through the command line, NBD and the kernel.
+
+mod clients;
+mod devices;
+mod namespaces;
+mod owners;
+mod trash;
+mod volumes;

@@ -1,0 +1,17 @@
+//! Clusters of real processes: install, faults, maintenance, growth and the command line.
+
+mod bad_input;
+mod daemons;
+mod dashboard;
+mod diagnostics;
+mod disks;
+mod growth;
+mod host_checks;
+mod hostile;
+mod hosts;
+mod maintenance;
+mod manual;
+mod quickstart;
+mod survival;
+mod whole_disks;
+mod year;

@@ -1,0 +1,144 @@
+//! An index file system without free space.
+
+use crate::whole_disks::{Site, TIMEOUT};
+use anyhow::{Context as _, Result, ensure};
+use nacre_tests::cluster::{alone, says, wait_for};
+use nacre_tests::mounts::Mount;
+use nacre_tests::sample::noise;
+
+const FILL: &str = "cat /dev/zero >>h1/osd.0/filler || sync -f h1/osd.0";
+
+fn one_osd(subnet: &str) -> Result<Option<Site>> {
+    let Some(site) = Site::new(subnet, &["a"])? else { return Ok(None) };
+    site.run("1", "nacre init --disk $a")?;
+    site.fill("--size 1 --min-size 1")?;
+    Ok(Some(site))
+}
+
+#[test]
+fn an_osd_starts_and_deletes_on_a_full_file_system() -> Result<()> {
+    let _alone = alone();
+    let Some(site) = one_osd("127.0.45")? else { return Ok(()) };
+    let reserve = site.path("h1/osd.0/reserve");
+    site.run("1", "nacre object put p/spare sample")?;
+    ensure!(reserve.exists());
+    site.cut_power("1")?;
+    site.run("1", &format!("nacre device mount $a --dir h1; {FILL}; nacre host start --dir h1"))?;
+    ensure!(!reserve.exists());
+    site.run("1", "nacre object rm p/spare")?;
+    site.verify()?;
+    site.run("1", "rm h1/osd.0/filler")?;
+    wait_for("the reserve", TIMEOUT, || Ok(reserve.exists()))?;
+
+    // A running OSD takes its reserve as well.
+    let pid = site.run("1", "cat h1/pids/osd.0")?;
+    site.run("1", FILL)?;
+    site.run("1", "nacre object omap rm p/o key")?;
+    wait_for("a checkpoint", TIMEOUT, || Ok(!reserve.exists()))?;
+    site.run("1", &format!("nacre object get p/o - | cmp - sample && kill -0 {pid}")).map(drop)
+}
+
+#[test]
+fn an_osd_outlasts_a_full_file_system_without_its_reserve_and_starts_there() -> Result<()> {
+    let _alone = alone();
+    let Some(site) = one_osd("127.0.48")? else { return Ok(()) };
+    let pid = site.run("1", "cat h1/pids/osd.0")?;
+    let log = || std::fs::read_to_string(site.path("h1/log/osd.0.log"));
+    // Each deletion makes the next checkpoint write. The filler takes what the reserve releases.
+    let starve = |waits: usize| {
+        wait_for("a checkpoint to fail", TIMEOUT, || {
+            site.run("1", &format!("{FILL}; nacre object omap rm p/o absent"))?;
+            Ok(log()?.matches("repeated when there is space").count() == waits)
+        })
+        .with_context(|| log().unwrap_or_default())
+    };
+    starve(1)?;
+    // Longer than all retries for other errors take.
+    std::thread::sleep(std::time::Duration::from_secs(8));
+    site.verify()?;
+    site.run("1", "rm h1/osd.0/filler")?;
+    wait_for("space", TIMEOUT, || site.run("1", "nacre object put p/new sample").map(|_| true))?;
+    // The journal takes writes before that, and the OSD looks for space only once a second.
+    wait_for("the checkpoint", TIMEOUT, || Ok(log()?.contains("flush has succeeded")))?;
+    site.run("1", &format!("kill -0 {pid}"))?;
+
+    starve(2)?;
+    for _ in 0..2 {
+        site.cut_power("1")?;
+        site.run(
+            "1",
+            &format!("nacre device mount $a --dir h1; {FILL}; nacre host start --dir h1"),
+        )?;
+        site.verify()?;
+    }
+    Ok(())
+}
+
+#[test]
+fn compaction_does_not_make_a_small_index_report_full() -> Result<()> {
+    let _alone = alone();
+    let Some(site) = one_osd("127.0.49")? else { return Ok(()) };
+    // A fifth of the index, rewritten once. Each compaction takes as much again for a moment.
+    for write in 0..2 * 50 {
+        // Writes that outrun compaction do fill the index.
+        if write % 8 == 0 {
+            wait_for("compaction", TIMEOUT, || {
+                let stat = rustix::fs::statvfs(site.path("h1/osd.0"))?;
+                Ok(stat.f_bavail * stat.f_frsize > 150 << 20)
+            })?;
+        }
+        std::fs::write(site.path("value"), noise(write + 1, 1 << 20))?;
+        site.run("1", &format!("nacre object omap set p/{} key --file value", write % 50))?;
+    }
+    let log = site.run("1", "nacre log")?;
+    ensure!(!log.contains("is full"), "{log}");
+    Ok(())
+}
+
+#[test]
+fn an_index_that_omap_has_filled_takes_writes_again_after_deletions() -> Result<()> {
+    let _alone = alone();
+    let Some(site) = one_osd("127.0.46")? else { return Ok(()) };
+    let pid = site.run("1", "cat h1/pids/osd.0")?;
+    let set = |number: u32| {
+        std::fs::write(site.path("value"), noise(number.into(), 1 << 20))?;
+        Ok::<_, anyhow::Error>(format!("nacre object omap set p/{number} key --file value"))
+    };
+    let mut count = 0;
+    let refusal = loop {
+        match site.run("1", &set(count)?) {
+            Ok(_) => count += 1,
+            Err(refusal) => break refusal,
+        }
+        ensure!(count < 256, "an index of 256 MiB has taken as much");
+    };
+    says(&refusal.to_string(), &["is full"])?;
+    site.run("1", &format!("for n in $(seq 0 {}); do nacre object rm p/$n; done", count - 1))?;
+    wait_for("space", TIMEOUT, || site.run("1", &set(0)?).map(|_| true))?;
+    wait_for("compaction", TIMEOUT, || {
+        let stat = rustix::fs::statvfs(site.path("h1/osd.0"))?;
+        Ok(stat.f_bavail * 2 > stat.f_blocks)
+    })?;
+    site.run("1", &format!("kill -0 {pid}"))?;
+    site.verify()
+}
+
+#[test]
+fn a_machine_starts_with_a_full_system_disk() -> Result<()> {
+    let _alone = alone();
+    let Some(site) = Site::new("127.0.47", &["a"])? else { return Ok(()) };
+    let _system_disk = Mount::tmpfs(&site.path("h1"), 256)?;
+    let checked = || {
+        site.run("1", "nacre init --disk $a")?;
+        site.fill("--size 1 --min-size 1")?;
+        site.cut_power("1")?;
+        site.run("1", "rm -f h1/pids/* h1/log/*; cat /dev/zero >>h1/filler || true")?;
+        // Without space for a log or a process ID, and without a monitor at first.
+        site.run("1", "nacre device mount $a --start --dir h1")?;
+        site.run("1", "nacre host start --dir h1 && nacre object put p/new sample")?;
+        site.verify()
+    };
+    let result = checked();
+    site.run("1", "nacre host stop --dir h1 && test ! -e h1/osd.0/kv")?;
+    result
+}

@@ -1,0 +1,19 @@
+//! Shared file systems through the real binary and the kernel: ACLs, quotas, subvolumes, snapshots
+//! and scrub. The fixtures are in `nacre_tests::files`.
+
+mod acls;
+mod clients;
+mod data;
+mod diagnosis;
+mod differential;
+mod kernel_cache;
+mod killed_calls;
+mod mounts;
+mod quotas;
+mod schedules;
+mod scrub;
+mod snapshots;
+mod stalled_callers;
+mod subvolumes;
+mod two_mounts;
+mod write_behind;

@@ -1,0 +1,12 @@
+//! Upgrades from every commit in `tests/releases`, with the binaries that `tests/upgrade/run` builds.
+
+mod clients;
+mod files;
+mod full;
+mod load;
+mod mixed;
+mod rolling;
+mod schema;
+mod split;
+mod stored;
+mod surface;
