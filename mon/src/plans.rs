@@ -1,4 +1,4 @@
-//! Plans, applies and reverts changes of placement, from level 2. See `docs/internals/plans.md`.
+//! Plans, applies and reverts changes of placement, from level 2. See `docs/internals/movement.md`.
 //!
 //! A plan runs the command's own handler and the planner on a copy of the draft. Each of these
 //! commands has a batch to itself, so `draft.state` is exactly the state before it.

@@ -1,4 +1,4 @@
-//! Splitting one copy of a PG when its pool's `pg_num` rises. See `docs/internals/splitting.md`.
+//! Splitting one copy of a PG when its pool's `pg_num` rises. See `docs/internals/movement.md`.
 //!
 //! A split writes only PG metadata, and needs no other OSD: every copy splits the same way whenever
 //! it learns of the map. Each child is what the parent was for the child's objects.

@@ -1,4 +1,4 @@
-"""The differential test of the file system. docs/internals/filesystem-tests.md describes it."""
+"""The differential test of the file system. docs/internals/testing.md describes it."""
 
 
 class Failure(Exception):
