@@ -5,20 +5,14 @@ mod doc_blocks;
 mod fuzz;
 mod image;
 mod links;
-mod mutants;
-mod perf;
-mod plot;
 mod release;
-mod sim;
 mod test_run;
-mod thrash;
 mod tidy;
 
-use std::process::ExitCode;
-
-/// The simulator allocates all the time.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use anyhow::Context as _;
+use std::os::unix::process::CommandExt as _;
+use std::process::{Command, ExitCode};
+use tidy::root;
 
 const USAGE: &str = "\
 usage:
@@ -39,12 +33,10 @@ fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = args.iter().map(String::as_str).collect();
     let result = match words.split_first() {
-        Some((&"sim", rest)) => sim::main(rest),
+        Some((&"sim", rest)) => simulate(rest),
         Some((&"fuzz", rest)) => fuzz::main(rest),
-        Some((&"perf", rest)) => perf::main(rest),
-        Some((&"plot", rest)) => plot::main(rest),
+        Some((&("perf" | "plot" | "thrash"), _)) => measure(&words),
         Some((&"test", rest)) => test_run::main(rest),
-        Some((&"thrash", rest)) => thrash::main(rest),
         Some((&"image", rest)) => image::main(rest),
         Some((&"doc-blocks", [])) => doc_blocks::main(),
         Some((&"tidy", [])) => tidy::main(),
@@ -57,4 +49,21 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Builds `nacre-sim` and replaces this process with it.
+fn simulate(words: &[&str]) -> anyhow::Result<ExitCode> {
+    let mut cargo = release::cargo();
+    cargo.args(["run", "--quiet", "--profile", "test", "--package", "nacre-sim"]);
+    if words.iter().any(|word| word.starts_with("--mutant")) {
+        cargo.args(["--features", "mutants"]);
+    }
+    Err(cargo.arg("--").args(words).current_dir(root()).exec()).context("cannot run cargo")
+}
+
+/// Builds `nacre-perf` and replaces this process with it.
+fn measure(words: &[&str]) -> anyhow::Result<ExitCode> {
+    let program = release::build("nacre-perf", "nacre-perf")?;
+    Err(Command::new(&program).args(words).exec())
+        .with_context(|| format!("cannot run {}", program.display()))
 }

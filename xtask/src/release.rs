@@ -1,6 +1,6 @@
-//! The programs of this workspace as users get them.
+//! The programs of this workspace as users get them. `nacre-perf` includes this file too.
 
-use crate::tidy;
+use crate::root;
 use anyhow::{Context as _, ensure};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -20,7 +20,8 @@ fn rocksdb() -> anyhow::Result<Vec<(&'static str, String)>> {
     if std::env::var_os("ROCKSDB_LIB_DIR").is_some() {
         return Ok(Vec::new());
     }
-    let output = Command::new(tidy::root().join("runtime/rocksdb/build"))
+    let output = Command::new(root().join("runtime/rocksdb/build"))
+        .arg("--release")
         .stderr(Stdio::inherit())
         .output()?;
     ensure!(output.status.success(), "RocksDB does not compile");
@@ -28,16 +29,28 @@ fn rocksdb() -> anyhow::Result<Vec<(&'static str, String)>> {
     Ok(vec![("ROCKSDB_LIB_DIR", folder), ("ROCKSDB_STATIC", "1".into())])
 }
 
+/// Cargo, without the variables that `cargo run` has set for this program. The build script of
+/// `ring` watches them, so they would recompile it and everything that depends on it.
+pub fn cargo() -> Command {
+    let mut cargo = Command::new(env!("CARGO"));
+    for (name, _) in std::env::vars_os() {
+        let name = name.to_string_lossy();
+        if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") {
+            cargo.env_remove(&*name);
+        }
+    }
+    cargo
+}
+
 /// Builds a program; its path.
 pub fn build(package: &str, name: &str) -> anyhow::Result<PathBuf> {
-    let target =
-        std::env::var_os("CARGO_TARGET_DIR").map_or(tidy::root().join("target"), PathBuf::from);
-    let built = Command::new(env!("CARGO"))
+    let target = std::env::var_os("CARGO_TARGET_DIR").map_or(root().join("target"), PathBuf::from);
+    let built = cargo()
         .envs(rocksdb()?)
         .args(["build", "--quiet", "--release", "--package", package, "--bin", name])
         // With the binary's features, so that what it depends on is compiled once.
         .args(["--package", "nacre"])
-        .current_dir(tidy::root())
+        .current_dir(root())
         .stdin(Stdio::null())
         .status()?;
     ensure!(built.success(), "{name} does not build");

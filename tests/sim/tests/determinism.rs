@@ -3,8 +3,8 @@
 //!
 //! ```text
 //! for seed in 900 901 902 903; do
-//!     cargo run -q -p nacre-xtask -- sim --seed $seed --hash
-//!     cargo run -q --release -p nacre-xtask -- sim --seed $seed --hash
+//!     cargo xtask sim --seed $seed --hash
+//!     cargo run -q --release -p nacre-sim -- --seed $seed --hash
 //! done
 //! ```
 

@@ -26,7 +26,7 @@ pub fn save(results: &Results, dir: &Path) -> anyhow::Result<()> {
 }
 
 pub fn publish(dir: &Path) -> anyhow::Result<()> {
-    let (results, root) = (Results::open(Some(dir))?, crate::tidy::root());
+    let (results, root) = (Results::open(Some(dir))?, crate::root());
     ensure!(!results.mtus().is_empty(), "{} has no results: measure with --out", dir.display());
     let page = fs::read_to_string(root.join(PAGE))?;
     let parts = page.split_once(BEGIN).zip(page.split_once(END));

@@ -3,19 +3,9 @@
 #[cfg(feature = "mutants")]
 pub use suite::main;
 
-/// Only a build with the feature has the bugs: makes one and runs that.
 #[cfg(not(feature = "mutants"))]
-pub fn main(words: &[&str]) -> anyhow::Result<std::process::ExitCode> {
-    let status = std::process::Command::new(env!("CARGO"))
-        .args(["run", "--quiet", "--package", "nacre-xtask", "--features", "mutants", "--", "sim"])
-        .args(words)
-        .current_dir(crate::tidy::root())
-        .status()?;
-    Ok(if status.success() {
-        std::process::ExitCode::SUCCESS
-    } else {
-        std::process::ExitCode::FAILURE
-    })
+pub fn main(_: &[&str]) -> anyhow::Result<std::process::ExitCode> {
+    anyhow::bail!("this build lacks the feature 'mutants': run 'cargo xtask sim --mutants'")
 }
 
 #[cfg(feature = "mutants")]

@@ -1,4 +1,4 @@
-//! The systems that are compared, and a running cluster of one. `xtask/peers/` starts them.
+//! The systems that are compared, and a running cluster of one. `benches/peers/` starts them.
 
 use super::objects::Bucket;
 use super::options::Options;
@@ -85,7 +85,7 @@ impl System {
         };
         let mut command = Command::new("timeout");
         command.arg("--verbose").arg((START_TIMEOUT_SECONDS * options.scale).to_string());
-        command.arg(crate::tidy::root().join("xtask/peers").join(script));
+        command.arg(crate::root().join("benches/peers").join(script));
         command.args(self.nacre_program(options)).args(args);
         command.env("SERVICES", options.services(self).join(" "));
         command.env("PORT", (2000 + 100 * self as u32).to_string());
