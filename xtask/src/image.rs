@@ -121,6 +121,18 @@ fn stripped(binary: &Path, work: &Path) -> anyhow::Result<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
+    use super::archive::{ENTRYPOINT, ENVIRONMENT};
+
+    #[test]
+    fn the_dockerfile_has_the_settings_of_this_image() {
+        let (build, image) = include_str!("../../Dockerfile").split_once("FROM scratch\n").unwrap();
+        let settings: Vec<&str> = image.lines().filter(|line| !line.starts_with("COPY ")).collect();
+        let expected = [format!("ENV {ENVIRONMENT}"), format!("ENTRYPOINT [{ENTRYPOINT:?}]")];
+        assert_eq!(settings, expected);
+        let builder = format!("rust:{}-{} ", env!("CARGO_PKG_RUST_VERSION"), super::RELEASE);
+        assert!(build.contains(&builder), "the Dockerfile must build on {builder}");
+    }
+
     #[test]
     fn the_manifest_names_this_version_and_real_sidecar_images() {
         let manifest: &str = include_str!("../../deploy/kubernetes/driver.yaml");

@@ -8,6 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::path::Path;
 
+pub const ENTRYPOINT: &str = "nacre";
+pub const ENVIRONMENT: &str = "PATH=/usr/sbin:/usr/bin:/sbin:/bin";
+
 /// What is in one place of an image.
 #[derive(Clone)]
 pub enum File {
@@ -41,8 +44,8 @@ pub fn write(
             "architecture": architecture,
             "os": "linux",
             "config": {
-                "Entrypoint": ["nacre"],
-                "Env": ["PATH=/usr/sbin:/usr/bin:/sbin:/bin"],
+                "Entrypoint": [ENTRYPOINT],
+                "Env": [ENVIRONMENT],
             },
             "rootfs": {"type": "layers", "diff_ids": unpacked},
         }),
