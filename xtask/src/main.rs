@@ -1,6 +1,7 @@
 //! Development chores: `cargo xtask sim` runs seeds, `cargo xtask tidy` checks what the compiler
 //! does not.
 
+mod build_times;
 mod doc_blocks;
 mod fuzz;
 mod image;
@@ -23,6 +24,7 @@ usage:
   cargo xtask fuzz [TARGET] [--seconds N] [--keep]       coverage-guided fuzzing of every decoder, N seconds in all
   cargo xtask thrash [--minutes M] [--seed S] [--netns]  faults on real processes under fio and an object workload
   cargo xtask perf peers|ageing|clones|recovery|...      what takes a cluster and minutes to measure
+  cargo xtask perf build [--base COMMIT] [--only head] [--ci]   times of ./x up, an edit and ./x test
   cargo xtask plot FILE... [--out DIR]                   pictures and a table of what `perf images` measured
   cargo xtask image OUT.tar [--name NAME:TAG]            the container image, made without Docker
   cargo xtask test ARTIFACTS [NAME=COMMAND]...           run test programs side by side, as ./x test does
@@ -35,6 +37,7 @@ fn main() -> ExitCode {
     let result = match words.split_first() {
         Some((&"sim", rest)) => simulate(rest),
         Some((&"fuzz", rest)) => fuzz::main(rest),
+        Some((&"perf", ["build", rest @ ..])) => build_times::main(rest),
         Some((&("perf" | "plot" | "thrash"), _)) => measure(&words),
         Some((&"test", rest)) => test_run::main(rest),
         Some((&"image", rest)) => image::main(rest),

@@ -39,6 +39,8 @@ usage:
       the same loads on a fresh image, after overwriting it twice at random, and with N snapshots
   cargo xtask perf balancer
       planning time and map size at 10,000 OSDs, and evenness beside `osdmaptool --upmap`
+  cargo xtask perf build    [--base COMMIT] [--only head] [--ci]
+      times of `./x up`, an edit and `./x test` from empty caches, beside an earlier commit
   cargo xtask perf clones
       how long a clone of 100 GiB takes, and the first write to each of its objects
   cargo xtask perf recovery [--seconds S] [--size 1G] [--peer DIR/ceph.conf]
