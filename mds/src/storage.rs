@@ -11,7 +11,7 @@ use nacre_admin::fs_tree::{RequireLevel, Tree};
 use nacre_client::fs::{Content, Naming};
 use nacre_client::{Cluster, ErrorCode, Object, ObjectRequest, OpError, Pool};
 use nacre_maps::{Access, Fence};
-use nacre_types::{EntityName, Epoch, Level, PoolId, mutant};
+use nacre_types::{EntityName, Epoch, Feature, Level, PoolId, mutant};
 use std::cell::RefCell;
 use std::time::Duration;
 
@@ -103,8 +103,8 @@ impl Storage {
     /// Why a client that knows the level `known` may not mount. A file system's client level is
     /// that of its data pool.
     pub fn refuses_level(&self, client: &EntityName, known: Level) -> Option<String> {
-        if self.is_subvolume && known == Level::FIRST {
-            return Some(Level::new(2).refusal(client, known, "a subvolume"));
+        if self.is_subvolume && !known.has(Feature::Subvolumes) {
+            return Some(Feature::Subvolumes.level().refusal(client, known, "a subvolume"));
         }
         let map = self.cluster.current_osdmap()?;
         let of_pool = || map.pool(self.data.id())?.refuses_level(client, known);

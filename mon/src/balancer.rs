@@ -36,7 +36,7 @@ use crate::leader::Memory;
 use crate::options::mon_number;
 use crate::service::Service;
 use nacre_maps::{MapError, OsdMap};
-use nacre_types::{EntityName, Instant, Level, OsdId, PgId};
+use nacre_types::{EntityName, Feature, Instant, OsdId, PgId};
 use records::{Move, Reweighted};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -128,11 +128,11 @@ impl Balancer {
         now: Instant,
         is_tick: bool,
     ) -> Option<Task> {
-        if draft.flags().level() == Level::FIRST {
+        if !draft.has(Feature::Balancer) {
             return None;
         }
         let state = draft.state;
-        if state.osdmap.level() == Level::FIRST {
+        if !state.osdmap.has(Feature::Balancer) {
             user_upmaps::adopt(draft);
             return None;
         }

@@ -10,7 +10,7 @@ use crate::service::Service;
 use bytes::Bytes;
 use nacre_crush::CrushMap;
 use nacre_maps::{AuthEntry, AuthMap, Incremental, MonMap, OsdMap};
-use nacre_types::{Epoch, Level};
+use nacre_types::{Epoch, Feature, Level};
 use raft::eraftpb::{ConfState, HardState};
 use std::collections::BTreeMap;
 
@@ -41,7 +41,7 @@ pub(crate) fn first(
     }
     let empty = OsdMap::initial(&bootstrap.fsid, crush, bootstrap.created_ms).map_err(bad)?;
     let mut step = Incremental::after(&empty, bootstrap.created_ms);
-    step.flags = (level > Level::FIRST).then(|| empty.flags().with_level(level));
+    step.flags = level.has(Feature::Levels).then(|| empty.flags().with_level(level));
     let osdmap = empty.apply(&step).map_err(bad)?;
     let mut auth = AuthMap { epoch: Epoch(1), ..AuthMap::default() };
     for (entity, texts) in &bootstrap.entities {

@@ -3,7 +3,7 @@
 //! Each monitor sees only its own connections, and reports them to the others in its hello.
 
 use nacre_maps::MonMap;
-use nacre_types::{EntityName, Instant, Level};
+use nacre_types::{EntityName, Feature, Instant, Level};
 use nacre_wire::messages::{HostState, MonHello, PeerRelease};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -58,7 +58,7 @@ impl Census {
 
 /// The version to show for a process that said `version`.
 pub(crate) fn shown_version(version: &str, level: Level) -> String {
-    let is_first = version.is_empty() && level == Level::FIRST;
+    let is_first = version.is_empty() && !level.has(Feature::Levels);
     nacre_admin::text::printable(if is_first { FIRST_VERSION } else { version }, VERSION_BYTES_MAX)
 }
 

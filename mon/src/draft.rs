@@ -17,7 +17,7 @@ use crate::service::{
 };
 use nacre_crush::CrushMap;
 use nacre_maps::{AuthEntry, Fence, Flags, FsMap, Incremental, MonMap, OsdInfo, Pool, Ratios};
-use nacre_types::{EntityName, Epoch, OsdId, PgId, PoolId, RequestId};
+use nacre_types::{EntityName, Epoch, Feature, OsdId, PgId, PoolId, RequestId};
 use nacre_wire::messages::{CommandReply, LogLevel, LogLine};
 use raft::eraftpb::ConfChangeType;
 use std::collections::{BTreeMap, BTreeSet};
@@ -235,6 +235,11 @@ impl<'a> Draft<'a> {
     /// The cluster's flags as the draft leaves them.
     pub fn flags(&self) -> Flags {
         self.step.flags.unwrap_or_else(|| self.state.osdmap.flags())
+    }
+
+    /// Whether the level allows the feature once this batch is applied.
+    pub fn has(&self, feature: Feature) -> bool {
+        self.flags().level().has(feature)
     }
 
     /// The thresholds of fullness as the draft leaves them.

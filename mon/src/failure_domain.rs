@@ -10,7 +10,7 @@ use crate::leader::Memory;
 use crate::placement;
 use nacre_crush::{CrushMap, Mode, Step};
 use nacre_maps::{Flag, OsdInfo, Pool, shared_disk};
-use nacre_types::{Instant, Level, OsdId, PoolId, mutant};
+use nacre_types::{Feature, Instant, OsdId, PoolId, mutant};
 use nacre_wire::messages::LogLevel;
 use std::time::Duration;
 
@@ -73,7 +73,7 @@ fn count_hosts(draft: &Draft<'_>, counts: impl Fn(&OsdInfo, u32) -> bool) -> u32
 
 /// The rule for a new pool whose creator named none, and which would otherwise get `first`.
 pub(crate) fn initial_rule(draft: &mut Draft<'_>, first: u32, size: u32) -> u32 {
-    if draft.flags().level() == Level::FIRST || host_rule(draft) != Some(first) {
+    if !draft.has(Feature::FailureDomainWidening) || host_rule(draft) != Some(first) {
         return first;
     }
     // Hosts that are down or out count: a failure must not weaken new pools.
@@ -153,7 +153,8 @@ pub(crate) fn widen(draft: &mut Draft<'_>, memory: &mut Memory, now: Instant) {
     let (Some(narrow), Some(wide)) = (narrow_rule(draft), host_rule(draft)) else { return };
     let flags = draft.flags();
     let holds = [Flag::NoRebalance, Flag::NoBackfill, Flag::NoRecover];
-    let is_held = flags.level() == Level::FIRST || holds.iter().any(|&flag| flags.contains(flag));
+    let is_held = !draft.has(Feature::FailureDomainWidening)
+        || holds.iter().any(|&flag| flags.contains(flag));
     if is_held || draft.changes_osdmap() || now < memory.next_widening {
         return;
     }

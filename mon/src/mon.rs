@@ -33,8 +33,8 @@ use crate::service::{Service, Unreadable};
 use crate::session::Sessions;
 use bytes::Bytes;
 use nacre_maps::{AuthMap, FsMap, MonMap, OsdMap};
-use nacre_types::buggify;
 use nacre_types::{EntityName, Instant, Level, Machine, Outbox};
+use nacre_types::{Feature, buggify};
 use nacre_wire::messages::{CommandReply, HostState, LogLevel, MonRaft, PeerRelease};
 use nacre_wire::{Address, Packet, SessionId};
 use prost::Message as _;
@@ -446,7 +446,7 @@ impl Mon {
             Ok(batch) => batch,
             Err(Unreadable { reason, level }) => {
                 let text = format!("log entry {} cannot be applied: {reason}", entry.index);
-                if level > Level::FIRST {
+                if level.has(Feature::StrictMonitorLog) {
                     self.is_stopped = true;
                     let reason = format!("{text}; install the release that the other monitors run");
                     return out.push(MonEffect::Stop { reason });

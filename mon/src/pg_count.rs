@@ -13,7 +13,7 @@ use crate::draft::Draft;
 use crate::leader::{Frame, Memory};
 use nacre_admin::full_status::Split;
 use nacre_maps::{Flag, OsdMap, Pool};
-use nacre_types::{Level, PgId, PoolId};
+use nacre_types::{Feature, PgId, PoolId};
 use nacre_wire::messages::LogLevel;
 
 /// The pool option with the count that the user chose. Without it, the pool is autoscaled.
@@ -52,7 +52,7 @@ pub(crate) fn splits(map: &OsdMap, memory: &Memory) -> Vec<Split> {
 /// Takes the next step for one pool.
 pub(crate) fn advance(draft: &mut Draft<'_>, memory: &mut Memory, frame: &Frame<'_>) {
     let map = &draft.state.osdmap;
-    if map.level() == Level::FIRST {
+    if !map.has(Feature::PgSplit) {
         return;
     }
     autoscaler::review(draft.state, memory, frame);

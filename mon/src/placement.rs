@@ -5,7 +5,7 @@ use crate::draft::Draft;
 use crate::shared_disks::siblings;
 use nacre_crush::{CrushMap, EditError, Location, Step};
 use nacre_maps::OsdMap;
-use nacre_types::{OsdId, PgId, PoolId};
+use nacre_types::{Feature, OsdId, PgId, PoolId};
 use nacre_wire::ErrorCode;
 use nacre_wire::messages::OsdBoot;
 use std::collections::BTreeSet;
@@ -63,7 +63,7 @@ fn follow_capacity(draft: &mut Draft<'_>, boot: &OsdBoot) -> Result<(), EditErro
     let id = OsdId(boot.osd);
     let before = draft.osd(id).map_or(0, |info| info.capacity_bytes);
     if [0, boot.capacity_bytes].contains(&before)
-        || draft.flags().level() == nacre_types::Level::FIRST
+        || !draft.has(Feature::DiskGrowth)
         || (weight(draft.crush(), id) - weight_of(before)).abs() > WEIGHT_ROUNDING
     {
         return Ok(());

@@ -28,7 +28,7 @@ use layout::{Settings, Targets};
 use nacre_admin::plan::{self, Apply, Entries, Forecast, Plan, Revert, Started};
 use nacre_admin::text::{human_bytes, printable};
 use nacre_admin::{Change, Command as _, Request};
-use nacre_types::{Level, mutant};
+use nacre_types::{Feature, mutant};
 use nacre_wire::ErrorCode;
 use nacre_wire::messages::LogLevel;
 use records::{Entry, Proposal, State, Undo};
@@ -64,12 +64,12 @@ fn why_irreversible(order: &Change) -> Option<&'static str> {
 /// Whether the command must be the only work of its batch.
 pub(crate) fn runs_alone(state: &Service, order: &Change) -> bool {
     let is_own = matches!(order, Change::Plan(_) | Change::PlanApply(_) | Change::PlanRevert(_));
-    state.osdmap.level() > Level::FIRST && (is_own || changes_placement(order))
+    state.osdmap.has(Feature::Plans) && (is_own || changes_placement(order))
 }
 
 /// The batch that finishes an upgrade has other work too, and does not count.
 fn require_level(draft: &Draft<'_>, action: &str) -> Result<(), Failure> {
-    require_finished(&Draft::new(draft.state, draft.at_ms), action)
+    require_finished(&Draft::new(draft.state, draft.at_ms), Feature::Plans, action)
 }
 
 fn usage<'a>(state: &Service, context: &Context<'a>) -> Usage<'a> {
@@ -227,7 +227,7 @@ pub(crate) fn record(
     context: &Context<'_>,
     order: &Change,
 ) -> Result<(), Failure> {
-    if draft.state.osdmap.level() == Level::FIRST || !changes_placement(order) || draft.is_empty() {
+    if !draft.state.osdmap.has(Feature::Plans) || !changes_placement(order) || draft.is_empty() {
         return Ok(());
     }
     let (forecast, targets) = predict(draft, context, order, false)?;

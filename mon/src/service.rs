@@ -19,7 +19,7 @@ pub(crate) use parse::Unreadable;
 
 use bytes::Bytes;
 use nacre_maps::{AuthMap, ConfigMap, FsMap, MonMap, OsdMap};
-use nacre_types::{Epoch, Level, RequestId, fnv1a64};
+use nacre_types::{Epoch, Feature, RequestId, fnv1a64};
 use nacre_wire::messages::{CommandReply, LogLine};
 use parse::Parsed;
 use prost::Message as _;
@@ -117,7 +117,7 @@ impl Service {
     /// The issue number of a certificate that is signed now; 0 at level 1. The certificate is handed
     /// out by a batch, so all that are signed after that batch have a higher number.
     pub fn issue_number(&self) -> u64 {
-        if self.osdmap.level() > Level::FIRST { self.version + 1 } else { 0 }
+        if self.osdmap.has(Feature::IssueNumbers) { self.version + 1 } else { 0 }
     }
 
     /// What a change was answered before, if it is among the last `ANSWERS_MAX`.

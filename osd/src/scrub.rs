@@ -22,8 +22,8 @@ use crate::pg::{Pg, PgContext};
 use compare::{Copies, Verdict};
 use nacre_admin::osd_daemon::pg::{Scheduled, ScrubKind};
 use nacre_maps::Flag;
-use nacre_types::buggify;
-use nacre_types::{EVersion, Instant, Level, Needs, ObjectId, OsdId, mutant};
+use nacre_types::{EVersion, Instant, Needs, ObjectId, OsdId, mutant};
+use nacre_types::{Feature, buggify};
 use nacre_wire::messages::{LogLevel, ScrubMap, ScrubRequest};
 use nacre_wire::{ObjectName, Transaction};
 use std::collections::{BTreeMap, BTreeSet};
@@ -311,7 +311,7 @@ impl Pg {
         // The copies keep the counts of the latest scrub, also if this clock is behind.
         history.last_scrub_ms = ctx.wall_ms.max(history.last_scrub_ms + 1);
         let errors = self.scrub.stamp_errors(history.last_scrub_ms);
-        if ctx.map.level() > Level::FIRST && !mutant!(ScrubErrorsUnstored) {
+        if ctx.map.has(Feature::StoredScrubErrors) && !mutant!(ScrubErrorsUnstored) {
             (history.scrub_errors, history.deep_scrub_errors) = errors;
         }
         if run.deep {
@@ -326,7 +326,7 @@ impl Pg {
 
     /// A former primary passes a requested or interrupted scrub to the present one.
     pub(crate) fn hand_over_scrub(&mut self, ctx: &mut PgContext<'_>, primary: OsdId) {
-        if ctx.map.level() > Level::FIRST
+        if ctx.map.has(Feature::ScrubHandover)
             && let Some(deep) = self.scrub.take_wanted()
         {
             let interval = self.interval().0;

@@ -5,7 +5,7 @@
 
 use super::nodes::Node;
 use super::{Answer, Errno, FileSystem, Mount};
-use nacre_types::Level;
+use nacre_types::Feature;
 use nacre_wire::errno::{EIO, EOPNOTSUPP};
 use nacre_wire::messages::{FsHold, FsLook, FsOp, FsSetQuota, FsUnreserve, FsUsage};
 use prost::Message as _;
@@ -14,7 +14,7 @@ use std::rc::Rc;
 impl FileSystem {
     /// Whether the cluster's level allows ACLs and quotas.
     pub fn has_acls_and_quotas(&self) -> bool {
-        self.mount.cluster.current_osdmap().is_some_and(|map| map.level() > Level::FIRST)
+        self.mount.cluster.current_osdmap().is_some_and(|map| map.has(Feature::FsQuotas))
     }
 
     /// Whether the metadata server has replied within the last few seconds.

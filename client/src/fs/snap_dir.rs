@@ -3,7 +3,7 @@
 use super::layout::{SNAP_DIR_NAME, Scope, is_live};
 use super::{Answer, Errno, FileSystem};
 use bytes::Bytes;
-use nacre_types::Level;
+use nacre_types::Feature;
 use nacre_wire::errno::ENOENT;
 use nacre_wire::messages::{FsInode, FsName, FsOp, FsRemove};
 
@@ -16,7 +16,7 @@ impl FileSystem {
     fn is_reserved(&self, parent: u64, name: &Bytes) -> bool {
         name == SNAP_DIR_NAME
             && is_live(parent)
-            && self.cluster().current_osdmap().is_some_and(|map| map.level() > Level::FIRST)
+            && self.cluster().current_osdmap().is_some_and(|map| map.has(Feature::FsSnapshots))
     }
 
     /// What a name stands for that has no real entry.

@@ -9,7 +9,7 @@ use super::nodes::Node;
 use super::{Answer, Content, Mount};
 use crate::{ErrorCode, ObjectRequest, Result};
 use futures_util::future::{join, join_all};
-use nacre_types::{Level, mutant};
+use nacre_types::{Feature, mutant};
 use nacre_wire::messages::{FsGrowing, FsHold, FsInode, FsOp, FsWritten};
 use prost::Message as _;
 use std::collections::BTreeSet;
@@ -176,9 +176,9 @@ impl Mount {
     /// Reports how much of a file is stored, before a hole punch can remove its stamp.
     pub(super) async fn report_before_punch(self: &Rc<Mount>, ino: u64) -> Answer<()> {
         // The stamp may be a predecessor's, or from before a snapshot began.
-        let is_first_level =
-            self.cluster.current_osdmap().is_some_and(|map| map.level() == Level::FIRST);
-        let may_exist = !is_first_level || self.stamps.borrow().unreported.contains(&ino);
+        let lacks_stamps =
+            self.cluster.current_osdmap().is_some_and(|map| !map.has(Feature::SizeStamps));
+        let may_exist = !lacks_stamps || self.stamps.borrow().unreported.contains(&ino);
         let report = |node: &mut Node| {
             let (size, mtime, ctime) = (node.safe_size, Some(node.inode.mtime), node.inode.ctime);
             let written = FsWritten { ino, size, mtime, ctime, clean: false, emptied: false };

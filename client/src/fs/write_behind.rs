@@ -15,7 +15,7 @@ use super::session::Pending;
 use super::work::Work;
 use super::{Answer, FileSystem, Mount};
 use crate::{ErrorCode, OpError, Result};
-use nacre_types::{Level, mutant};
+use nacre_types::{Feature, mutant};
 use nacre_wire::messages::{
     FS_CONSECUTIVE_INODES, FS_QUEUED_MAX, FsHold, FsOp, FsQueued, FsReply, LogLevel,
 };
@@ -73,7 +73,7 @@ impl FileSystem {
     /// [`sync_names`](Self::sync_names).
     pub async fn enable_write_behind(&self) -> Result<()> {
         let mount = &self.mount;
-        let reason = if mount.cluster.osdmap().await?.level() == Level::FIRST {
+        let reason = if !mount.cluster.osdmap().await?.has(Feature::WriteBehind) {
             "needs cluster level 2: upgrade all daemons and run `nacre upgrade finish`"
         } else if mount.naming.is_subvolume() || mount.handoff.get().is_some() {
             "is not supported for subvolumes and shared volumes: mount without it"

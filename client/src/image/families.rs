@@ -13,7 +13,7 @@ use super::header::{Fields, Header, Parent, SnapshotRecord};
 use super::{CreateOptions, Image, ImageInfo, Metadata, OpenOptions};
 use crate::{ErrorCode, OpError, Pool, Result, concurrent};
 use nacre_admin::status::Df;
-use nacre_types::{Level, buggify, mutant};
+use nacre_types::{Feature, buggify, mutant};
 use prost::Message;
 use std::time::Duration;
 
@@ -112,7 +112,7 @@ async fn take_place(pool: &Pool, snapshot: &Parent) -> Result<Option<Spread>> {
 
 /// Decides where the clone `name` of `origin` goes. Waits while another client makes a copy.
 pub(super) async fn place(pool: &Pool, origin: &Parent, name: &str) -> Result<Placement> {
-    if pool.cluster().osdmap().await?.level() == Level::FIRST {
+    if !pool.cluster().osdmap().await?.has(Feature::CloneFamilies) {
         return Ok(Placement::Share(origin.clone()));
     }
     if buggify("client: small family of clones") {

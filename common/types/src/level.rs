@@ -1,5 +1,9 @@
 //! Levels: which stored formats and messages a release knows, and which a cluster uses.
 
+mod feature;
+
+pub use feature::Feature;
+
 use crate::EntityName;
 use std::fmt;
 
@@ -19,6 +23,11 @@ impl Level {
     /// Reads a number that was stored or sent. An absent one, which is 0, means the first level.
     pub fn new(number: u64) -> Level {
         Level(number.clamp(1, u8::MAX.into()) as u8)
+    }
+
+    /// Whether this level allows the feature, or a process that knows this level supports it.
+    pub fn has(self, feature: Feature) -> bool {
+        self >= feature.level()
     }
 
     /// The number that people see.

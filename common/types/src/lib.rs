@@ -28,7 +28,7 @@ pub use checksum::{BLOCK, BLOCK_U64};
 pub use entity::{EntityKind, EntityName, EntityNameError};
 pub use hash::{TAG_END, fnv1a64, object_hash, stable_mod};
 pub use id::{ClientId, IdParseError, OsdId, PgId, PoolId, RequestId, SnapId};
-pub use level::Level;
+pub use level::{Feature, Level};
 pub use machine::{Machine, Outbox};
 pub use object::{NAME_BYTES_MAX, NAMESPACE_BYTES_MAX, ObjectId, ObjectIdError};
 pub use range_set::RangeSet;

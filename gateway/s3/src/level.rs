@@ -4,10 +4,10 @@
 use crate::gateway::Inner;
 use nacre_admin::s3::RequireLevel;
 use nacre_client::{ErrorCode, Pool};
+use nacre_types::Feature;
 use s3s::{S3Result, s3_error};
 use std::time::Duration;
 
-const LEVEL: u32 = 2;
 /// Monitors that have just started need 30 s to know their clients.
 const ATTEMPTS_MAX: u32 = 35;
 
@@ -19,7 +19,7 @@ pub async fn require_level(pool: &Pool) -> nacre_client::Result<()> {
         .osdmap()
         .await?
         .pool(pool.id())
-        .is_some_and(|pool| pool.client_level().get() >= LEVEL)
+        .is_some_and(|pool| pool.client_level().has(Feature::S3Controls))
     {
         return Ok(());
     }
@@ -56,6 +56,6 @@ impl Inner {
 
     /// Whether fields that release 0.1.0 does not know may be stored.
     pub fn may_store_new_fields(&self) -> bool {
-        self.store.pool().cluster().current_osdmap().is_some_and(|map| map.level().get() >= LEVEL)
+        self.store.pool().cluster().current_osdmap().is_some_and(|map| map.has(Feature::S3Controls))
     }
 }

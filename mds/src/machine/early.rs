@@ -10,7 +10,7 @@ use crate::execute::execute;
 use crate::place::{Place, key};
 use crate::record::SessionRecord;
 use crate::view::{Outcome, Stop};
-use nacre_types::{Level, Outbox, mutant};
+use nacre_types::{Feature, Outbox, mutant};
 use nacre_wire::messages::FsRedo;
 use prost::Message as _;
 use std::time::Duration;
@@ -55,7 +55,7 @@ impl Mds {
             client: session.client,
             place: session.place.clone(),
             early: session.early.is_some(),
-            suspended: session.is_suspended && self.head_level > Level::FIRST,
+            suspended: session.is_suspended && self.head_level.has(Feature::SuspendedSessions),
         };
         let row = (key::session(id), Some(record.encode_to_vec().into()));
         self.commit(Outcome { rows: [(Place::Main, [row].into())].into(), ..Outcome::default() });

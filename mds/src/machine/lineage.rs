@@ -5,7 +5,7 @@ use crate::place::{Place, key};
 use crate::view::Outcome;
 use bytes::Bytes;
 use nacre_admin::fs_tree::Tree;
-use nacre_types::Level;
+use nacre_types::Feature;
 
 /// The row of a clone's `main` with the ID of the tree that the stored sessions belong to.
 const SESSIONS_OWNER: &[u8] = b"t";
@@ -13,8 +13,11 @@ const SESSIONS_OWNER: &[u8] = b"t";
 impl Mds {
     /// Takes the tree's layout and snapshots. Call it before the first step.
     pub(crate) fn with_tree(mut self, tree: &Tree) -> Mds {
-        if tree.subvolume.is_some() || !tree.snapshots.is_empty() {
-            self.raise_level(Level::new(2));
+        if tree.subvolume.is_some() {
+            self.raise_level(Feature::Subvolumes.level());
+        }
+        if !tree.snapshots.is_empty() {
+            self.raise_level(Feature::FsSnapshots.level());
         }
         self.snapshots.set_table(tree.snapshots.clone());
         Mds { layout: tree.subvolume.clone(), ..self }

@@ -10,7 +10,7 @@ use crate::view::{Step, Stop, View};
 use nacre_admin::fs_clients::encode_reply;
 use nacre_admin::fs_quota::Quota;
 use nacre_admin::text::printable;
-use nacre_types::{Level, Outbox};
+use nacre_types::{Feature, Outbox};
 use nacre_wire::ErrorCode;
 use nacre_wire::errno::{EAGAIN, EBUSY, ENOENT, ENOTDIR, EPERM};
 use nacre_wire::messages::FsSetQuota;
@@ -76,7 +76,7 @@ impl Mds {
         max_files: Option<u64>,
         out: &mut Outbox<Effect>,
     ) {
-        if self.level == Level::FIRST {
+        if !self.level.has(Feature::FsQuotas) {
             let text = "quotas need cluster level 2: run `nacre upgrade finish` first";
             return caller.refuse(ErrorCode::NotSupported, text, out);
         }

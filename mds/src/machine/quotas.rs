@@ -10,7 +10,7 @@ use crate::place::Place;
 use crate::record::{ROOT, TotalsRecord};
 use crate::usage::{self, Accounting, Amount};
 use crate::view::View;
-use nacre_types::{Instant, Level, Outbox};
+use nacre_types::{Feature, Instant, Outbox};
 use nacre_wire::messages::LogLevel;
 use std::collections::BTreeMap;
 
@@ -85,7 +85,7 @@ impl Mds {
     pub(super) fn look_at_quotas(&mut self, out: &mut Outbox<Effect>) {
         self.answer_quota_commands(out);
         let is_due = self.quotas.next_look.is_none_or(|at| at <= self.now);
-        if !is_due || self.head_level == Level::FIRST {
+        if !is_due || !self.head_level.has(Feature::FsQuotas) {
             return;
         }
         let root = Place::of_inode(ROOT);

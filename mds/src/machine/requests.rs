@@ -11,8 +11,7 @@ use crate::record::{AnswerRecord, is_directory};
 use crate::sessions::{Asked, HOLDS_MAX, REQUESTS_MAX};
 use crate::view::{Outcome, Step, Stop, View};
 use bytes::Bytes;
-use nacre_types::mutant;
-use nacre_types::{Level, Outbox};
+use nacre_types::{Feature, Outbox, mutant};
 use nacre_wire::errno::{EAGAIN, EINVAL, EIO, ENOSPC, EROFS};
 use nacre_wire::messages::{
     FsEarly, FsEntry, FsHold, FsInode, FsLockKind, FsOp, FsReply, FsRequest, FsSeen, FsWritten,
@@ -204,7 +203,7 @@ impl Mds {
     ) -> (Step<T>, Outcome, u64) {
         let mut view = View::new(&self.table, &self.holds, session, self.wall_ns, self.hash_key);
         view.is_full = self.is_full;
-        view.has_stamps = self.level > Level::FIRST;
+        view.has_stamps = self.level.has(Feature::SizeStamps);
         view.accounting = self.accounting();
         let result = what(&mut view);
         let View { outcome, batch, accounting, .. } = view;

@@ -13,7 +13,7 @@ use crate::scrub::undo::UndoLog;
 use crate::view::Outcome;
 use nacre_admin::fs_clients::{decode_reply, encode_reply};
 use nacre_admin::fs_scrub::{ScrubMode, ScrubState, ScrubStatus};
-use nacre_types::{Instant, Level, Outbox};
+use nacre_types::{Feature, Instant, Outbox};
 use nacre_wire::ErrorCode;
 use nacre_wire::messages::{FsInode, LogLevel};
 use pass::Pass;
@@ -90,11 +90,11 @@ impl Mds {
                 ErrorCode::Canceled,
                 format!("another scrub of '{name}' has started since: see `nacre fs scrub status`"),
             ),
-            _ if self.level == Level::FIRST => (
+            _ if !self.level.has(Feature::FsScrub) => (
                 ErrorCode::NotSupported,
                 "a scrub needs cluster level 2: run `nacre upgrade finish`".into(),
             ),
-            _ if self.head_level == Level::FIRST => {
+            _ if !self.head_level.has(Feature::FsScrub) => {
                 (ErrorCode::TryAgain, format!("'{name}' is being upgraded"))
             }
             _ if self.is_scrubbing() => (

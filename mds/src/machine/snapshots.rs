@@ -22,7 +22,7 @@ use crate::record::ROOT;
 use nacre_admin::fs_tree::TreeCommand;
 use nacre_admin::subvolume::{Snapshot, SnapshotState};
 use nacre_admin::text::printable;
-use nacre_types::{Level, Outbox};
+use nacre_types::{Feature, Outbox};
 use nacre_wire::errno::EMLINK;
 use nacre_wire::messages::LogLevel;
 use nacre_wire::{ErrorCode, OpError};
@@ -222,7 +222,7 @@ impl Mds {
                 }
                 self.snapshots.newest_id = job.snapshot.id;
                 // The osdmap may not have arrived yet.
-                self.raise_level(Level::new(2));
+                self.raise_level(Feature::FsSnapshots.level());
                 self.start_quiescing(out);
             }
             (Phase::Switching, _) => {

@@ -9,7 +9,7 @@ use super::{Effect, Mds, Wait};
 use crate::paths::Paths;
 use crate::stamps;
 use nacre_admin::text::printable;
-use nacre_types::{Instant, Level, Outbox};
+use nacre_types::{Feature, Instant, Outbox};
 use nacre_wire::errno::EIO;
 use nacre_wire::messages::{FsInode, LogLevel};
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,7 +60,7 @@ impl UnknownSizes {
 
 impl Mds {
     pub(super) fn is_abandoned(&self, inode: &FsInode) -> bool {
-        self.level > Level::FIRST && stamps::is_abandoned(&self.holds, inode)
+        self.level.has(Feature::SizeStamps) && stamps::is_abandoned(&self.holds, inode)
     }
 
     /// The abandoned files that have a name.

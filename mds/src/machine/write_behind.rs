@@ -4,7 +4,7 @@
 //! change never waits for another client. The rules are checked in `tests/models/src/queued.rs`.
 
 use super::{Effect, Mds, Request, Wait};
-use nacre_types::{Level, Outbox, mutant};
+use nacre_types::{Feature, Outbox, mutant};
 use nacre_wire::messages::{FS_QUEUED_MAX, FsHold, FsOp, FsQueued, FsQueuedOp};
 
 fn is_queued_creation(op: &FsOp) -> bool {
@@ -42,7 +42,7 @@ impl Mds {
     /// Whether this is a request for a delegation that cannot be granted now.
     pub(super) fn refuses_delegation(&self, op: &FsOp) -> bool {
         let FsOp::Delegate(dir) = op else { return false };
-        self.head_level == Level::FIRST
+        !self.head_level.has(Feature::WriteBehind)
             || self.is_full
             || self.holds.is_contended(dir.ino, self.now)
             || self.waits.contains_key(&Wait::Inode(dir.ino))

@@ -12,7 +12,7 @@ use super::trigger::{self, Trigger};
 use super::{Usage, primaries, setting, user_upmaps};
 use crate::draft::Draft;
 use nacre_maps::{OsdMap, Pool};
-use nacre_types::{Level, OsdId, PgId, PoolId, mutant};
+use nacre_types::{Feature, OsdId, PgId, PoolId, mutant};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A pool that fills less of its OSDs is spread by PG count: its bytes say little about its future.
@@ -67,7 +67,7 @@ impl<'a> Planner<'a> {
             draft.records::<Reweighted>().into_keys().map(osd).collect();
         reweighted.extend(draft.changed_records::<Drain>().map(osd));
         let (mut rules, mut rule_of, mut known) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
-        for (id, pool) in next.pools().filter(|_| before.level() > Level::FIRST) {
+        for (id, pool) in next.pools().filter(|_| before.has(Feature::Balancer)) {
             let index = known.entry((pool.rule, pool.size)).or_insert_with(|| {
                 rules.push(Rule::of(next, pool)?);
                 Some(rules.len() - 1)

@@ -8,7 +8,7 @@ use crate::draft::Draft;
 use crate::leader::has_peered;
 use crate::service::Service;
 use nacre_admin::balancer::{Draining, OsdBalance, Report, State};
-use nacre_types::{Level, OsdId, PgId};
+use nacre_types::{Feature, OsdId, PgId};
 use std::collections::BTreeMap;
 
 /// Turning it off drops the queued moves that no change has asked for.
@@ -22,7 +22,7 @@ pub(crate) fn switch(draft: &mut Draft<'_>, is_on: bool) {
 }
 
 pub(crate) fn is_on(state: &Service) -> bool {
-    state.osdmap.level() > Level::FIRST && state.movement.get::<Off>(0).is_none()
+    state.osdmap.has(Feature::Balancer) && state.movement.get::<Off>(0).is_none()
 }
 
 /// The number of queued moves, and the bytes that they will copy.
@@ -65,7 +65,7 @@ pub(crate) fn report(draft: &Draft<'_>, usage: &Usage<'_>) -> Report {
     let (traffic, (queued_pgs, queued_bytes)) = (Traffic::of(map, usage), backlog(service, usage));
     let blocked = obstacles::blocked(service, usage, map.pgs());
     let states = [
-        (map.level() == Level::FIRST, State::NeedsUpgrade),
+        (!map.has(Feature::Balancer), State::NeedsUpgrade),
         (paused_by(map.flags()).is_some(), State::Paused),
         (!usage.is_complete(), State::NoStatistics),
         (traffic.pgs > traffic.refused_pgs, State::Moving),

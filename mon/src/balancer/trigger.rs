@@ -3,7 +3,7 @@
 use super::records::{Displaced, Drain, Hold, Off, Reweighted};
 use crate::draft::Draft;
 use nacre_maps::{OsdInfo, Pool};
-use nacre_types::{Level, OsdId};
+use nacre_types::{Feature, OsdId};
 
 /// Why the planner runs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -21,7 +21,7 @@ pub(super) enum Trigger {
 impl Trigger {
     pub fn of(draft: &Draft<'_>) -> Option<Trigger> {
         let (map, step) = (&draft.state.osdmap, &draft.step);
-        if map.level() == Level::FIRST {
+        if !map.has(Feature::Balancer) {
             return None;
         }
         if draft.targets.is_some() {

@@ -4,17 +4,17 @@ use super::records::UserUpmap;
 use super::rule::Rule;
 use crate::draft::Draft;
 use crate::service::Service;
-use nacre_types::{Level, OsdId, PgId};
+use nacre_types::{Feature, OsdId, PgId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Whether the PG's upmap, if it has one, is an administrator's.
 pub(crate) fn is_users(draft: &Draft<'_>, pg: PgId) -> bool {
-    draft.state.osdmap.level() == Level::FIRST || draft.record::<UserUpmap>(pg.as_u64()).is_some()
+    !draft.state.osdmap.has(Feature::Balancer) || draft.record::<UserUpmap>(pg.as_u64()).is_some()
 }
 
 /// Records that an administrator sets or removes the PG's upmap.
 pub(crate) fn mark(draft: &mut Draft<'_>, pg: PgId, is_set: bool) {
-    if draft.flags().level() > Level::FIRST {
+    if draft.has(Feature::Balancer) {
         draft.set_record(pg.as_u64(), is_set.then_some(UserUpmap {}));
     }
 }
@@ -55,7 +55,7 @@ pub(super) fn substitute(
 pub(crate) fn violations(state: &Service) -> BTreeSet<PgId> {
     let map = &state.osdmap;
     let is_users = |pg: &&PgId| {
-        map.level() == Level::FIRST || state.movement.get::<UserUpmap>(pg.as_u64()).is_some()
+        !map.has(Feature::Balancer) || state.movement.get::<UserUpmap>(pg.as_u64()).is_some()
     };
     let mut rules = BTreeMap::new();
     let violates = |pg: &PgId| {

@@ -7,7 +7,7 @@ use crate::service::{AUDIT, Service};
 use nacre_admin::audit::{ENTRIES_MAX, Entries, Entry, Ls, Report};
 use nacre_admin::text::printable;
 use nacre_maps::Access;
-use nacre_types::EntityName;
+use nacre_types::{EntityName, Feature};
 
 const ENTRIES_DEFAULT: u64 = 50;
 const COMMAND_BYTES_MAX: usize = 40;
@@ -35,7 +35,7 @@ pub(super) fn report(
     context: &Context<'_>,
     report: &Report,
 ) -> Result<Done, Failure> {
-    upgrade::require_finished(draft, "recording a client's change")?;
+    upgrade::require_finished(draft, Feature::ClientAudit, "recording a client's change")?;
     let claim = Claim {
         entity: context.entity.to_string(),
         at_ms: draft.at_ms,

@@ -5,7 +5,7 @@ use crate::draft::Draft;
 use crate::service::Service;
 use nacre_admin::auth::{Caps as SetCaps, Entities, Entity, Get, GetOrCreate, Issued, Mon, Rm};
 use nacre_maps::{Access, AuthEntry, Caps, MonMap};
-use nacre_types::{EntityName, Level};
+use nacre_types::{EntityName, Feature};
 use nacre_wire::ErrorCode;
 use std::collections::BTreeMap;
 
@@ -55,7 +55,7 @@ fn read_caps(
             text.parse().map_err(|e: nacre_maps::CapsError| Failure::invalid(e.to_string()))?;
         caps.insert(service.clone(), cap);
     }
-    if draft.flags().level() == Level::FIRST && caps.values().any(Caps::has_snapshots) {
+    if !draft.has(Feature::FsSnapshots) && caps.values().any(Caps::has_snapshots) {
         let text = "snap= in a cap needs a finished upgrade: run `nacre upgrade finish`";
         return Err(Failure::new(ErrorCode::NotSupported, text));
     }

@@ -5,7 +5,7 @@ use crate::draft::Draft;
 use crate::options::{self, ConfigOption, Kind, OPTIONS};
 use crate::service::Service;
 use nacre_admin::config::{Explained, Get, Help, Options, Range, Rm, Set, Setting, Settings};
-use nacre_types::EntityName;
+use nacre_types::{EntityName, Feature};
 
 const KINDS: [&str; 4] = ["mon", "osd", "mds", "client"];
 
@@ -39,7 +39,7 @@ pub(super) fn set(draft: &mut Draft<'_>, order: &Set) -> Result<Done, Failure> {
         )));
     }
     if option.name.starts_with("mon_balancer_") {
-        super::upgrade::require_finished(draft, "the balancer")?;
+        super::upgrade::require_finished(draft, Feature::Balancer, "the balancer")?;
         if who != kind {
             let text = format!("{} must be equal on all monitors: set it for mon", option.name);
             return Err(Failure::invalid(text));

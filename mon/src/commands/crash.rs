@@ -7,7 +7,7 @@ use crate::service::Service;
 use crate::service::support::{Effect, StoredCrash};
 use nacre_admin::crash::{Archive, Crash, Crashes, Info, Ls, Report};
 use nacre_admin::text::printable;
-use nacre_types::mutant;
+use nacre_types::{Feature, mutant};
 use nacre_wire::ErrorCode;
 use nacre_wire::messages::LogLevel;
 
@@ -68,7 +68,7 @@ pub(super) fn post(
     context: &Context<'_>,
     report: &Report,
 ) -> Result<Done, Failure> {
-    upgrade::require_finished(draft, "storing a crash report")?;
+    upgrade::require_finished(draft, Feature::CrashReports, "storing a crash report")?;
     if !report.has_valid_id() {
         return Err(Failure::invalid("a crash ID has 1 to 64 letters, digits and inner '-'"));
     }
@@ -122,7 +122,7 @@ fn make_room(draft: &mut Draft<'_>, limit: usize, counts: impl Fn(&str) -> bool)
 }
 
 pub(super) fn archive(draft: &mut Draft<'_>, Archive { id }: &Archive) -> Result<Done, Failure> {
-    upgrade::require_finished(draft, "archiving a crash report")?;
+    upgrade::require_finished(draft, Feature::CrashReports, "archiving a crash report")?;
     if !draft.crashes().contains_key(id.as_str()) {
         return Err(unknown(id));
     }
@@ -131,7 +131,7 @@ pub(super) fn archive(draft: &mut Draft<'_>, Archive { id }: &Archive) -> Result
 }
 
 pub(super) fn archive_all(draft: &mut Draft<'_>) -> Result<Done, Failure> {
-    upgrade::require_finished(draft, "archiving a crash report")?;
+    upgrade::require_finished(draft, Feature::CrashReports, "archiving a crash report")?;
     let new = draft.crashes().into_iter().filter(|(_, (_, archived))| !archived);
     let ids: Vec<String> = new.map(|(id, _)| id.into()).collect();
     ids.iter().for_each(|id| draft.change_support(id, Effect::ArchiveCrash(())));

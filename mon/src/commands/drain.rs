@@ -8,12 +8,12 @@ use crate::draft::Draft;
 use crate::{failure_domain, placement, shared_disks};
 use nacre_admin::Word;
 use nacre_admin::growth::{HostDrain, HostUndrain, OsdDrain, OsdUndrain};
-use nacre_types::{Level, OsdId, PgId, mutant};
+use nacre_types::{Feature, OsdId, PgId, mutant};
 use nacre_wire::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn require_level(draft: &Draft<'_>, what: &str) -> Result<(), Failure> {
-    if draft.flags().level() > Level::FIRST {
+    if draft.has(Feature::Drain) {
         return Ok(());
     }
     let text = format!("{what} needs cluster level 2: run `nacre upgrade finish` first");

@@ -6,6 +6,7 @@ use crate::health::{self, codes};
 use crate::service::support::{Effect, StoredMute};
 use nacre_admin::mute::{Mute, Unmute};
 use nacre_admin::text::{printable, utc};
+use nacre_types::Feature;
 
 const DAYS_MAX: u64 = 365;
 
@@ -25,7 +26,7 @@ pub(super) fn mute(
     order: &Mute,
 ) -> Result<Done, Failure> {
     let code = known(&order.code)?;
-    upgrade::require_finished(draft, "muting a health check")?;
+    upgrade::require_finished(draft, Feature::HealthMutes, "muting a health check")?;
     if !(1..=DAYS_MAX * 86_400).contains(&order.seconds) {
         return Err(Failure::invalid(format!("a mute lasts from 1 second to {DAYS_MAX} days")));
     }

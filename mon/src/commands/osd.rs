@@ -15,7 +15,7 @@ use nacre_maps::{
     AFFINITY_ONE, AuthEntry, Caps, Flag, OsdInfo, OsdMap, Ratios, WEIGHT_IN, WEIGHT_OUT,
     shared_disk,
 };
-use nacre_types::{EntityName, Epoch, Level, OsdId, PgId};
+use nacre_types::{EntityName, Epoch, Feature, OsdId, PgId};
 use nacre_wire::ErrorCode;
 use std::collections::BTreeSet;
 
@@ -41,7 +41,7 @@ pub(crate) fn new(draft: &mut Draft<'_>, order: &New) -> Result<Done<Registered>
     {
         return Err(Failure::invalid("a uuid has 1 to 64 letters, digits and '-'"));
     }
-    if shared_disk(uuid).is_some() && draft.flags().level() == Level::FIRST {
+    if shared_disk(uuid).is_some() && !draft.has(Feature::SharedDisks) {
         return Err(Failure::invalid(
             "release 0.1.0 could put two replicas on a disk with several OSDs: run `nacre upgrade \
              finish` first",

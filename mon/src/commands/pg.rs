@@ -10,7 +10,7 @@ use nacre_admin::pg::{
     RmUpmap, RmUpmapItems, States, Sums, Upmap, UpmapItems,
 };
 use nacre_maps::OsdMap;
-use nacre_types::{ObjectId, OsdId, PgId};
+use nacre_types::{Feature, ObjectId, OsdId, PgId};
 use nacre_wire::ErrorCode;
 use nacre_wire::messages::LogLevel;
 use std::collections::BTreeMap;
@@ -209,7 +209,7 @@ pub(super) fn force_create(
             awaited.join(", ")
         );
     }
-    if draft.state.osdmap.level() == nacre_types::Level::FIRST {
+    if !draft.state.osdmap.has(Feature::PartialPgRecreation) {
         text += "\nIf an OSD has a partial copy, it also waits until the PG's OSDs are upgraded";
     }
     Ok(Done::new(text))

@@ -15,7 +15,7 @@ use nacre_admin::pool::{
 use nacre_maps::{
     FileSystem, LISTED_SNAPS_MAX, OWNED_SNAPS_MAX, OsdMap, PG_NUM_MAX, Pool, SNAP_OWNERS_MAX,
 };
-use nacre_types::{EntityName, Level, NAMESPACE_BYTES_MAX, PoolId, SnapId};
+use nacre_types::{EntityName, Feature, NAMESPACE_BYTES_MAX, PoolId, SnapId};
 use nacre_wire::ErrorCode;
 
 const NAME_BYTES_MAX: usize = 128;
@@ -83,7 +83,7 @@ fn default_pg_num(draft: &Draft<'_>, size: u32) -> u32 {
     let osds = draft.osds().filter(|(_, info)| info.is_in()).count() as u64;
     let wanted = osds * PGS_PER_OSD / (u64::from(size) * 2);
     let count = wanted.next_power_of_two().clamp(PG_NUM_DEFAULT_MIN, PG_NUM_DEFAULT_MAX) as u32;
-    if draft.flags().level() == Level::FIRST {
+    if !draft.has(Feature::PgSplit) {
         return count;
     }
     // A cluster with fewer OSDs than replicas is still being installed.
@@ -135,7 +135,7 @@ fn set_pg_num(
     value: &str,
 ) -> Result<Done, Failure> {
     let (name, count) = (&pool.name, pool.pg_num);
-    if draft.flags().level() == Level::FIRST && value.parse() == Ok(count) {
+    if !draft.has(Feature::PgSplit) && value.parse() == Ok(count) {
         return Ok(Done::new(format!("pool '{name}' has {count} PGs")));
     }
     let message = if value == "auto" {
@@ -167,7 +167,7 @@ fn set_pg_num(
             "pool '{name}' {state}; `nacre pool set {name} pg_num auto` returns it to the autoscaler"
         )
     };
-    require_finished(draft, "changing a pool's PG count")?;
+    require_finished(draft, Feature::PgSplit, "changing a pool's PG count")?;
     if draft.pool(id) != Some(&pool) {
         draft.step.pools.insert(id, Some(pool));
     }
@@ -249,7 +249,7 @@ pub(super) fn create(
     check_pg_num(pg_num, size, room)?;
     let mut pool = Pool::new(name, size, min_size, pg_num, rule, draft.epoch());
     pool.created_ms = draft.at_ms;
-    if given.is_some() && draft.flags().level() > Level::FIRST {
+    if given.is_some() && draft.has(Feature::PgSplit) {
         pool.options.insert(OVERRIDE.into(), pg_num.to_string());
     }
     pool.applications = order.application.iter().cloned().collect();
@@ -426,7 +426,7 @@ pub(super) fn set(
                 }
             };
             if other == "bulk" && value == "true" {
-                require_finished(draft, "the autoscaler")?;
+                require_finished(draft, Feature::PgSplit, "the autoscaler")?;
             }
             new.options.insert(other.into(), value);
         }

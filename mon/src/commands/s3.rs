@@ -6,11 +6,10 @@ use crate::draft::Draft;
 use crate::service::Service;
 use nacre_admin::s3::{Certified, Certify, GetRootKey, RequireLevel, RootKey};
 use nacre_maps::Access;
-use nacre_types::{EntityName, Level};
+use nacre_types::{EntityName, Feature};
 use nacre_wire::ErrorCode;
 use ring::hmac;
 
-const LEVEL: u32 = 2;
 const NAMES_MAX: usize = 100;
 
 /// Whether an entity has the rights of a gateway of that pool. Daemons do not, so that the key on a
@@ -39,7 +38,7 @@ pub(super) fn require_level(
     order: &RequireLevel,
 ) -> Result<Done, Failure> {
     let (id, pool) = draft.pool_by_name(&order.pool).ok_or_else(|| no_pool(&order.pool))?;
-    let level = Level::new(LEVEL.into());
+    let level = Feature::S3Controls.level();
     if pool.client_level() >= level {
         return Ok(Done::new(String::new()));
     }
@@ -57,7 +56,7 @@ pub(super) fn require_level(
             "the monitors have just started and do not know all clients yet: try again in 30 s";
         return Err(Failure::new(ErrorCode::TryAgain, text));
     }
-    upgrade::refuse_older_clients(draft, census, LEVEL, Some(&order.pool))?;
+    upgrade::refuse_older_clients(draft, census, level.get(), Some(&order.pool))?;
     if let Some(pool) = draft.pool_mut(id) {
         pool.set_client_level(level);
     }

@@ -10,7 +10,7 @@ use nacre_admin::schedule::{
     Add, KEPT_MAX, MINUTES_MAX, Report, Rm, SCHEDULES_MAX, Schedule, Schedules,
 };
 use nacre_admin::text::printable;
-use nacre_types::EntityName;
+use nacre_types::{EntityName, Feature};
 
 const NAME_BYTES_MAX: usize = 400;
 const ERROR_BYTES_MAX: usize = 300;
@@ -22,7 +22,7 @@ pub(super) fn add(
     context: &Context<'_>,
     order: &Add,
 ) -> Result<Done, Failure> {
-    upgrade::require_finished(draft, "a snapshot schedule")?;
+    upgrade::require_finished(draft, Feature::SnapshotSchedules, "a snapshot schedule")?;
     let Add { every_minutes, keep, keep_daily, keep_weekly, keep_monthly, .. } = *order;
     if !matches!(context.entity, EntityName::Client(_)) {
         return Err(Failure::invalid("only a client can own a schedule"));

@@ -18,7 +18,7 @@ use nacre_admin::subvolume::{
 };
 use nacre_admin::text::printable;
 use nacre_maps::FileSystem;
-use nacre_types::{Level, mutant};
+use nacre_types::{Feature, mutant};
 use nacre_wire::ErrorCode;
 
 /// Entries of one listing. With the largest metadata they fit a reply.
@@ -32,7 +32,7 @@ fn namespace(tree: u32) -> String {
 }
 
 fn check_level(draft: &Draft<'_>) -> Result<(), Failure> {
-    if draft.flags().level() > Level::FIRST {
+    if draft.has(Feature::Subvolumes) {
         return Ok(());
     }
     let text = "subvolumes, snapshots, quotas and ACLs need a finished upgrade: an administrator \

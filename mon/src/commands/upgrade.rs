@@ -8,7 +8,7 @@ use nacre_admin::status::AllRunning;
 use nacre_admin::upgrade::{
     BEGUN_NOTE, Finished, Readiness, Release, RequireClients, outdated_note,
 };
-use nacre_types::{EntityName, Level};
+use nacre_types::{EntityName, Feature, Level};
 use nacre_wire::ErrorCode;
 use nacre_wire::messages::PeerRelease;
 use std::collections::BTreeMap;
@@ -92,9 +92,13 @@ fn listed(mut items: Vec<String>, separator: &str) -> String {
     items.join(separator)
 }
 
-/// `Busy` at the first level, whose monitors would drop what `action` stores.
-pub(crate) fn require_finished(draft: &Draft<'_>, action: &str) -> Result<(), Failure> {
-    if draft.flags().level() > Level::FIRST {
+/// `Busy` below the feature's level, where monitors would drop what `action` stores.
+pub(crate) fn require_finished(
+    draft: &Draft<'_>,
+    feature: Feature,
+    action: &str,
+) -> Result<(), Failure> {
+    if draft.has(feature) {
         return Ok(());
     }
     let text = format!("{action} needs a finished upgrade: run `nacre upgrade finish` first");
@@ -158,7 +162,7 @@ pub(super) fn require_clients(
     let mons = &draft.monmap().mons;
     let knows_its_clients =
         |raft_id: u64| census.mons.get(&raft_id).is_some_and(|mon| mon.is_settled);
-    if level > Level::FIRST
+    if level.has(Feature::Levels)
         && let Some((name, _)) = mons.iter().find(|(_, mon)| !knows_its_clients(mon.raft_id))
     {
         let text = format!(
@@ -172,7 +176,7 @@ pub(super) fn require_clients(
     let needs_level = |(id, fs): (u32, &nacre_maps::FileSystem)| {
         Some(fs.data_pool) == pool && draft.catalogue().trees().any(|tree| tree == id)
     };
-    if level == Level::FIRST && draft.fsmap().without_subvolumes().any(needs_level) {
+    if !level.has(Feature::FsSnapshots) && draft.fsmap().without_subvolumes().any(needs_level) {
         return Err(Failure::invalid(
             "the level of this pool cannot be lowered: its file system has used snapshots, quotas or \
              ACLs, which older clients would break",

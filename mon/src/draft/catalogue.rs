@@ -2,7 +2,7 @@
 
 use super::Draft;
 use crate::service::catalogue::{Catalogue, CatalogueChange, Edit, StoredSubvolume};
-use nacre_types::Level;
+use nacre_types::Feature;
 
 impl Draft<'_> {
     pub fn catalogue(&self) -> &Catalogue {
@@ -11,7 +11,7 @@ impl Draft<'_> {
 
     /// The caller has checked the level.
     pub fn edit_catalogue(&mut self, tree: u32, edit: Edit) {
-        assert!(self.flags().level() > Level::FIRST, "older monitors would drop the change");
+        assert!(self.has(Feature::Subvolumes), "older monitors would drop the change");
         let change = CatalogueChange { tree, edit: Some(edit) };
         self.catalogue.get_or_insert_with(|| self.state.catalogue.clone()).apply(change.clone());
         self.catalogue_changes.push(change);

@@ -4,7 +4,7 @@ use super::Draft;
 use crate::service::movement::{Record, Table};
 use bytes::Bytes;
 use nacre_maps::Incremental;
-use nacre_types::{Level, OsdId, PgId};
+use nacre_types::{Feature, OsdId, PgId};
 use std::collections::BTreeMap;
 
 /// By table and key. `None` removes.
@@ -52,7 +52,7 @@ impl Draft<'_> {
         if value.as_ref() == self.state.movement.encoded(R::TABLE, key) {
             self.movement.remove(&(R::TABLE as u32, key));
         } else {
-            assert!(self.flags().level() > Level::FIRST, "older monitors would drop the change");
+            assert!(self.has(Feature::Balancer), "older monitors would drop the change");
             self.movement.insert((R::TABLE as u32, key), value);
         }
     }

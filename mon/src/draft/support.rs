@@ -3,13 +3,13 @@
 use super::Draft;
 use crate::service::schedule::StoredSchedule;
 use crate::service::support::{Effect, StoredCrash, StoredMute, SupportChange};
-use nacre_types::Level;
+use nacre_types::Feature;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Draft<'_> {
     /// The caller has checked the level.
     pub fn change_support(&mut self, key: &str, effect: Effect) {
-        assert!(self.flags().level() > Level::FIRST, "older monitors would drop the change");
+        assert!(self.has(Feature::CrashReports), "older monitors would drop the change");
         self.support.push(SupportChange { key: key.into(), effect: Some(effect) });
     }
 

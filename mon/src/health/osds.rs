@@ -5,7 +5,7 @@ use crate::commands::Context;
 use crate::options::mon_number;
 use crate::service::Service;
 use nacre_admin::text::printable;
-use nacre_types::{EntityName, Level};
+use nacre_types::{EntityName, Feature};
 use std::time::Duration;
 
 const ERROR_BYTES_MAX: usize = 300;
@@ -45,7 +45,7 @@ pub(super) fn slow_disks(state: &Service, context: &Context<'_>, found: &mut Fou
 
 pub(super) fn recovery_copies(state: &Service, context: &Context<'_>, found: &mut Found) {
     // Monitors of 0.1.0 have no copy to give.
-    if context.quorum.census.mons.values().any(|mon| mon.level == Level::FIRST) {
+    if context.quorum.census.mons.values().any(|mon| !mon.level.has(Feature::RecoveryCopies)) {
         return;
     }
     let failed = context.memory.osds.iter().filter_map(|(&id, report)| {

@@ -12,7 +12,7 @@ use crate::commands::{Failure, look, reply_of};
 use crate::draft::{Draft, DraftOn};
 use crate::service::Service;
 use nacre_admin::{Change, Question};
-use nacre_types::Level;
+use nacre_types::Feature;
 use nacre_wire::ErrorCode;
 use nacre_wire::messages::CommandReply;
 use std::sync::Arc;
@@ -58,7 +58,7 @@ impl Leader {
     /// Whether plans are made in the background, with `more` PGs than the draft has.
     pub(super) fn is_large(&self, draft: &Draft<'_>, more: u64) -> bool {
         let pgs = || draft.pools().map(|(_, pool)| u64::from(pool.pg_num)).sum::<u64>();
-        draft.state.osdmap.level() > Level::FIRST
+        draft.state.osdmap.has(Feature::Balancer)
             && self.background.as_ref().is_some_and(|one| pgs().saturating_add(more) >= one.pgs_min)
     }
 

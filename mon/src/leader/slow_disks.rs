@@ -21,7 +21,7 @@ use crate::service::Service;
 use crate::service::movement::{Record, Table};
 use detector::{Baseline, Detector, FRESH_FOR, Latencies, Suspect};
 use nacre_maps::{Flag, shared_disk};
-use nacre_types::{Instant, Level, OsdId, mutant};
+use nacre_types::{Feature, Instant, OsdId, mutant};
 use nacre_wire::messages::{LogLevel, OsdBoot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -88,7 +88,7 @@ pub(crate) struct SlowDisks {
 /// Runs a round, if one is due.
 pub(super) fn review(draft: &mut Draft<'_>, memory: &mut Memory, frame: &Frame<'_>) {
     let (state, disks) = (draft.state, &mut memory.slow_disks);
-    if state.osdmap.level() == Level::FIRST || frame.now < disks.next_round {
+    if !state.osdmap.has(Feature::SlowDisks) || frame.now < disks.next_round {
         return;
     }
     disks.next_round = frame.now + ROUND;

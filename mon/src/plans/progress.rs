@@ -8,7 +8,7 @@ use crate::leader::{Memory, PgReport, has_peered};
 use crate::service::Service;
 use nacre_admin::plan::Progress;
 use nacre_maps::{Flag, OsdMap};
-use nacre_types::{Instant, Level, OsdId, PgId};
+use nacre_types::{Feature, Instant, OsdId, PgId};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -91,7 +91,7 @@ fn under_way(map: &OsdMap, pg: PgId, report: &PgReport, last: Option<u64>) -> Op
 /// What the up set lacks at least and at most, by the sizes of its replicas. Object counts mislead:
 /// they include deletions, and a new primary counts only what it has.
 fn bounds(map: &OsdMap, memory: &Memory, pg: PgId) -> Option<(u64, u64)> {
-    let report = memory.pgs.get(&pg).filter(|_| map.level() > Level::FIRST)?;
+    let report = memory.pgs.get(&pg).filter(|_| map.has(Feature::Plans))?;
     let replicas = |osd: &OsdId| memory.osds.get(osd).map(|one| &one.stats.replica_bytes);
     let whole = report.bytes().max(*replicas(&report.from)?.get(&pg.as_u64())?);
     let (mut least, mut copies) = (0_u64, 0);

@@ -9,7 +9,7 @@ use crate::pg::state::pipeline::{ClientOp, Stage};
 use crate::stages::Stopwatch;
 use nacre_store::ObjectStore;
 use nacre_types::{
-    ClientId, Epoch, Instant, Level, Needs, ObjectId, Outbox, PgId, RequestId, mutant,
+    ClientId, Epoch, Feature, Instant, Needs, ObjectId, Outbox, PgId, RequestId, mutant,
 };
 use nacre_wire::op::{
     KEYS_MAX, OBJECT_OPS_MAX, ObjectOpKind, OsdOp, OsdOpReply, ROLLBACKS_MAX, SOURCES_MAX,
@@ -152,7 +152,7 @@ impl<S: ObjectStore> Osd<S> {
                 // Release 0.1.0 could not decode the log entry.
                 if object.has_legacy_name()
                     && is_mutation(&message.ops)
-                    && map.level() == Level::FIRST
+                    && !map.has(Feature::LegacyNameRemoval)
                 {
                     let text =
                         "an object of this name can be removed only after `nacre upgrade finish`";

@@ -3,7 +3,7 @@
 use super::Osd;
 use crate::token::Purpose;
 use nacre_store::{OSD_META, ObjectStore, StoreError};
-use nacre_types::Level;
+use nacre_types::Feature;
 use nacre_wire::Transaction;
 
 const KEY: &[u8] = b"checksum-errors";
@@ -42,7 +42,7 @@ impl<S: ObjectStore> Osd<S> {
     fn set_disk_errors(&mut self, count: u64) {
         let core = &mut self.core;
         let is_new = std::mem::replace(&mut core.disk_errors.count, count) != count;
-        if is_new && core.maps.current().level() > Level::FIRST {
+        if is_new && core.maps.current().has(Feature::StoredDiskErrors) {
             let mut t = Transaction::new(OSD_META);
             t.meta_set(KEY, count.to_be_bytes().to_vec());
             core.store.submit(core.tokens.issue(Purpose::Nothing), t);

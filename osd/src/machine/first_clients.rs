@@ -4,14 +4,14 @@
 //! image's name from the directory if it is not there. Any other error leaves the name alone. They
 //! connect like clients of 0.1.0, so only this request tells them apart.
 
-use nacre_types::{Level, ObjectId};
+use nacre_types::{Feature, Level, ObjectId};
 use nacre_wire::op::{ObjectOp, ObjectOpKind};
 
 const ID_DIGITS: usize = 16;
 
 /// The refusal of a request with which such a client reads or creates an image's header.
 pub(super) fn refusal(known: Level, object: &ObjectId, ops: &[ObjectOp]) -> Option<String> {
-    let id = object.name.strip_prefix("header.").filter(|_| known == Level::FIRST)?;
+    let id = object.name.strip_prefix("header.").filter(|_| !known.has(Feature::Levels))?;
     let is_of_an_image = match ops {
         [ObjectOp { kind: Some(first), .. }, ObjectOp { kind: Some(second), .. }] => {
             match (first, second) {
@@ -26,7 +26,7 @@ pub(super) fn refusal(known: Level, object: &ObjectId, ops: &[ObjectOp]) -> Opti
     };
     let is_id = id.len() == ID_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit());
     (is_of_an_image && is_id).then(|| {
-        let release = Level::new(2).release();
+        let release = Feature::Levels.level().release();
         format!("this client cannot read the cluster's images: upgrade it to {release}")
     })
 }

@@ -6,7 +6,7 @@ use super::boot::Phase;
 use crate::OsdEffect;
 use crate::log::encode_version;
 use nacre_store::ObjectStore;
-use nacre_types::{EVersion, Epoch, Instant, Level, OsdId, Outbox, PgId};
+use nacre_types::{EVersion, Epoch, Feature, Instant, OsdId, Outbox, PgId};
 use nacre_wire::Address;
 use nacre_wire::messages::{
     HostState, Lease, LeaseAck, MapRequest, OsdAlive, OsdPgTemp, OsdStats, PgTempWant, RepAck,
@@ -247,7 +247,7 @@ impl<S: ObjectStore> Osd<S> {
             checksum_errors,
             host: core.host.clone(),
             latency: Some(core.shared.perf.latency_sums()),
-            device: (core.maps.current().level() > Level::FIRST).then(|| core.device.report(now)),
+            device: core.maps.current().has(Feature::SlowDisks).then(|| core.device.report(now)),
             ..OsdStats::default()
         };
         let sent = core.timers.stats_sent;

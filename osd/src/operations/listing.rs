@@ -2,7 +2,7 @@
 
 use crate::objects::listing;
 use crate::pg::{Pg, PgContext};
-use nacre_types::{Level, ObjectId, mutant};
+use nacre_types::{Feature, ObjectId, mutant};
 use nacre_wire::op::OsdOpReply;
 use nacre_wire::{Data, ErrorCode};
 
@@ -14,7 +14,7 @@ impl Pg {
             Ok(mut page) => {
                 // Without a cursor, a client goes on from the PG's end by its own map. Across a
                 // split, that lies before objects which it has already listed.
-                let may_split = ctx.map.level() > Level::FIRST;
+                let may_split = ctx.map.has(Feature::PgSplit);
                 if page.next.is_empty() && may_split && !mutant!(SplitListingRewinds) {
                     page.next = list.after.max(keys.1.into());
                 }

@@ -7,7 +7,7 @@ use crate::objects::rights;
 use crate::pg::state::pipeline::Stage;
 use crate::pg::{Pg, PgContext, Readiness};
 use nacre_store::StoreError;
-use nacre_types::{Instant, Level, ObjectId, mutant};
+use nacre_types::{Feature, Instant, ObjectId, mutant};
 use std::time::Duration;
 
 /// While the object cannot be written.
@@ -35,7 +35,7 @@ impl Pg {
     /// Has all watchers register again. Clients do so unasked only when they see the PG or its
     /// members change, which the parent of a split does not show.
     pub(super) fn disconnect_watchers(&mut self, ctx: &mut PgContext<'_>) {
-        if ctx.map.level() > Level::FIRST {
+        if ctx.map.has(Feature::PgSplit) {
             self.watch.disconnect_all();
             self.deliver_watch(ctx);
         }
@@ -56,7 +56,7 @@ impl Pg {
         let Some(mut unsaved) = self.watch.saves.unsaved.remove(head) else { return };
         let lacks_space = self.watch.is_among_more_than(head, FULL_WATCHERS_MAX)
             && self.full_member(ctx, ctx.map.ratios().full_permille).is_some();
-        if ctx.map.level() == Level::FIRST || head.has_legacy_name() || lacks_space {
+        if !ctx.map.has(Feature::StoredWatchers) || head.has_legacy_name() || lacks_space {
             return self.answer_watchers(ctx, unsaved.ops);
         }
         match self.try_save(ctx, head, &mut unsaved.ops) {

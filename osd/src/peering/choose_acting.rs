@@ -12,7 +12,7 @@ use super::lost_copies::Infos;
 use super::spares::has_everything;
 use crate::log::{Best, Info, find_best};
 use crate::pg::{Membership, Pg, PgContext, State};
-use nacre_types::{Level, Needs, OsdId, mutant};
+use nacre_types::{Feature, Needs, OsdId, mutant};
 use nacre_wire::messages::LogLevel;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -146,8 +146,9 @@ impl Pg {
         let is_full = |osd| osd != self.me && ctx.is_too_full_to_lead(Some(osd));
         let is_up = |osd| map.is_up(osd);
         let is_same_disk = |a, b| a == b || (map.is_same_disk(a, b) && !mutant!(SiblingsActing));
-        let lacks_room =
-            |osd: &OsdId| map.level() > Level::FIRST && !acting.contains(osd) && is_full(*osd);
+        let lacks_room = |osd: &OsdId| {
+            map.has(Feature::FullReplicaBypass) && !acting.contains(osd) && is_full(*osd)
+        };
         let without_room: Vec<OsdId> = infos.keys().copied().filter(lacks_room).collect();
         let sets = OsdSets { up, acting, deferred: &deferred, without_room: &without_room };
         choose_on_disks(self.me, &infos, sets, sizes, is_up, is_full, is_same_disk)

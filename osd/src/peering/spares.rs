@@ -5,7 +5,7 @@ use super::lost_copies::{Infos, best_of};
 use crate::log::{Best, Info};
 use crate::pg::{Pg, PgContext};
 use nacre_maps::OsdMap;
-use nacre_types::{EVersion, Level, OsdId, mutant};
+use nacre_types::{EVersion, Feature, OsdId, mutant};
 
 /// Whether the copy has every acknowledged write.
 pub(super) fn has_everything(info: &Info, best: Best) -> bool {
@@ -18,7 +18,7 @@ impl Pg {
     /// spares do not fill the acting set.
     pub(super) fn deferred_members(&self, infos: &Infos, map: &OsdMap) -> Vec<OsdId> {
         // A primary of level 1 would choose differently, and the two would alternate forever.
-        if map.level() == Level::FIRST || mutant!(SpareReplacedEarly) {
+        if !map.has(Feature::SpareReplicas) || mutant!(SpareReplacedEarly) {
             return Vec::new();
         }
         let Some(best) = best_of(infos) else { return Vec::new() };

@@ -2,7 +2,7 @@
 
 use super::gate::PG_OBJECTS_MAX;
 use crate::pg::{Pg, PgContext};
-use nacre_types::{Level, OsdId, mutant};
+use nacre_types::{Feature, OsdId, mutant};
 use nacre_wire::messages::Reserve;
 
 impl Pg {
@@ -30,7 +30,7 @@ impl Pg {
     /// object that an acting member lacks, and so does a move away from that member.
     fn drop_full_member(&mut self, ctx: &mut PgContext<'_>, full: OsdId) {
         // Under these conditions, `choose_acting` does not take it back.
-        if ctx.map.level() > Level::FIRST
+        if ctx.map.has(Feature::FullReplicaBypass)
             // In a clean PG this is a repair, which peering would forget.
             && !self.clean
             && self.members.is_acting(full)

@@ -11,7 +11,7 @@ use crate::objects::stored::{family, stored_version};
 use crate::pg::state::transfers::Origin;
 use crate::pg::{Pg, PgContext};
 use nacre_store::StoreError;
-use nacre_types::{EVersion, Level, ObjectId, mutant, reached};
+use nacre_types::{EVersion, Feature, Level, ObjectId, mutant, reached};
 use std::ops::RangeInclusive;
 
 /// The pool and the hash, with which an object's key begins.
@@ -25,7 +25,7 @@ const RESTARTS_MAX: u32 = 8;
 
 /// A receiver of level 1 refuses an origin with another name.
 pub(crate) fn may_share(object: &ObjectId, level: Level) -> bool {
-    object.series().is_some() && level > Level::FIRST
+    object.series().is_some() && level.has(Feature::SiblingRecovery)
 }
 
 /// A key that follows those of all siblings.

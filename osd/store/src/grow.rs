@@ -7,7 +7,7 @@ use crate::index::keys;
 use crate::index::state::{self, Identity};
 use crate::mount::read_identity;
 use crate::{DiskSync, Kv, KvOp, OpenError, Store, Superblock, inspect};
-use nacre_types::Level;
+use nacre_types::Feature;
 use nacre_types::checksum::BLOCK_U64;
 use std::ops::Range;
 
@@ -24,7 +24,7 @@ pub fn grow<K: Kv>(
     let old_end = first + old.data_blocks;
     let reserved = reserved.map(|bytes| bytes.start / BLOCK_U64..bytes.end.div_ceil(BLOCK_U64));
     let taken_to = reserved.as_ref().map_or(0, |blocks| blocks.end).max(old_end);
-    if old.level() == Level::FIRST || end <= taken_to {
+    if !old.level().has(Feature::DiskGrowth) || end <= taken_to {
         return Ok(false);
     }
     let identity = read_identity(kv, &old)?;

@@ -9,7 +9,7 @@ use crate::index::keys;
 use crate::index::onode::Onode;
 use crate::store::Store;
 use crate::{Kv, KvError, KvOp, StoreError};
-use nacre_types::{Level, ObjectId, PgId};
+use nacre_types::{Feature, Level, ObjectId, PgId};
 use std::collections::BTreeMap;
 
 /// Bytes by pool and by the 16 bits of the hash that select among the most PGs a pool can have.
@@ -46,7 +46,7 @@ impl OmapUsage {
             // A damaged onode is reported by whoever uses its object.
             let Some(onode) = Onode::load(value) else { return true };
             visit(slice_of(&key[1..]), &onode);
-            if onode.omap != 0 && level > Level::FIRST {
+            if onode.omap != 0 && level.has(Feature::OmapUsage) {
                 match onode.omap_bytes {
                     Some(bytes) => usage.add(&key[1..], bytes),
                     None => uncounted.push((key.to_vec(), onode)),
@@ -110,7 +110,7 @@ impl<K: Kv> Store<K> {
     ) -> Result<(), StoreError> {
         let Some(onode) = &mut object.onode else { return Ok(()) };
         let key = keys::omap(onode.omap, key);
-        if self.superblock.level() > Level::FIRST {
+        if self.superblock.level().has(Feature::OmapUsage) {
             let before = onode.omap_bytes.map_or_else(|| self.count_omap(onode.omap), Ok)?;
             let old = self.overlay.get(&self.kv, &key)?;
             let bytes = |value: Option<&[u8]>| value.map_or(0, |value| pair_bytes(&key, value));

@@ -5,7 +5,7 @@
 //! stored there, and its clients go on following the map.
 
 use crate::{Flags, OsdMap, Pool};
-use nacre_types::{EntityName, Level};
+use nacre_types::{EntityName, Feature, Level};
 
 const LEVEL_SHIFT: u32 = 56;
 const CLIENT_LEVEL_SHIFT: u32 = 48;
@@ -44,6 +44,11 @@ impl OsdMap {
         self.flags.level()
     }
 
+    /// Whether the cluster's level allows the feature.
+    pub fn has(&self, feature: Feature) -> bool {
+        self.level().has(feature)
+    }
+
     /// The least that any client must know.
     pub fn client_level(&self) -> Level {
         self.flags.level_at(CLIENT_LEVEL_SHIFT)
@@ -69,7 +74,7 @@ impl Pool {
     /// Sets the [`client_level`](Self::client_level).
     pub fn set_client_level(&mut self, level: Level) {
         self.options.remove(POOL_OPTION);
-        if level > Level::FIRST {
+        if level.has(Feature::Levels) {
             self.options.insert(POOL_OPTION.into(), level.to_string());
         }
     }

@@ -7,7 +7,7 @@ use crate::{Error, Result};
 use bytes::Bytes;
 use nacre_client::ErrorCode;
 use nacre_index::{Header, List, Listing, MOVER_SILENT_MS, Mover, Reason, Step, Tidy, Withdraw};
-use nacre_types::Level;
+use nacre_types::Feature;
 use std::time::Duration;
 
 const SIGN_OF_LIFE_PERIOD: Duration = Duration::from_millis(MOVER_SILENT_MS / 4);
@@ -106,7 +106,12 @@ impl Tree {
 
     /// Runs a mover to its end.
     pub async fn drive(&self, mut mover: Mover) -> Result<()> {
-        if self.pool().cluster().current_osdmap().is_some_and(|map| map.level() > Level::FIRST) {
+        if self
+            .pool()
+            .cluster()
+            .current_osdmap()
+            .is_some_and(|map| map.has(Feature::FastIndexSplit))
+        {
             mover = mover.unthrottled();
         }
         self.drive_until(&mut mover, |_| false).await

@@ -4,7 +4,7 @@ use crate::objecter::LinkShared;
 use crate::{Cluster, ErrorCode, OpError, Result};
 use nacre_admin::fs_tree::{Get, Open, Tree};
 use nacre_maps::FsMap;
-use nacre_types::{Epoch, Instant, Level};
+use nacre_types::{Epoch, Feature, Instant};
 use nacre_wire::messages::{FsAdmin, FsAdminReply};
 use nacre_wire::{Message, Packet};
 use std::future::poll_fn;
@@ -24,7 +24,7 @@ pub async fn tree(cluster: &Cluster, id: u32) -> Result<Tree> {
     let map = cluster.fsmap_after(Epoch::ZERO, cluster.timeout()).await?;
     if let Some(fs) = map.file_systems.get(&id).filter(|fs| !fs.is_subvolume()) {
         // If an earlier server took a snapshot, the map that fences it has level 2.
-        if cluster.wait_for_map(fs.fenced_in).await?.level() == Level::FIRST {
+        if !cluster.wait_for_map(fs.fenced_in).await?.has(Feature::FsSnapshots) {
             let (metadata_pool, data_pool) = (fs.metadata_pool.0, fs.data_pool.0);
             return Ok(Tree { id, metadata_pool, data_pool, ..Tree::default() });
         }

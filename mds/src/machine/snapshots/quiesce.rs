@@ -5,7 +5,7 @@
 
 use super::{Effect, Job, Mds, Phase};
 use nacre_admin::subvolume::{Snapshot, SnapshotState};
-use nacre_types::{Instant, Level, Outbox};
+use nacre_types::{Feature, Instant, Level, Outbox};
 use nacre_wire::errno::ENOSPC;
 use nacre_wire::messages::{FsQuiesce, FsQuiesced, FsSnapshot, FsSnapshots};
 use nacre_wire::{ErrorCode, OpError, SessionId};
@@ -33,7 +33,7 @@ pub(super) struct Round {
 impl Mds {
     /// Records which level the client on a connection knows.
     pub(crate) fn set_client_level(&mut self, connection: SessionId, level: Level) {
-        if level == Level::FIRST {
+        if !level.has(Feature::FsSnapshots) {
             self.old_connections.insert(connection);
         }
     }
@@ -46,7 +46,7 @@ impl Mds {
 
     /// Sends a client the snapshots and the present request. This overtakes queued replies.
     pub(crate) fn send_snapshots(&self, to: SessionId, out: &mut Outbox<Effect>) {
-        if self.level == Level::FIRST || self.old_connections.contains(&to) {
+        if !self.level.has(Feature::FsSnapshots) || self.old_connections.contains(&to) {
             return;
         }
         let phase = self.snapshots.phase();

@@ -11,7 +11,7 @@ use nacre_admin::fs_clients::Clients;
 use nacre_admin::{fs, status};
 use nacre_client::fs::Subvolumes;
 use nacre_client::{Cluster, ErrorCode, OpError};
-use nacre_types::Level;
+use nacre_types::Feature;
 use std::cmp::Reverse;
 
 pub async fn list(view: &View<'_>) -> Page {
@@ -89,7 +89,7 @@ fn file_systems(status: &fs::Standing) -> impl Iterator<Item = &fs::Served> {
 async fn subvolumes(view: &View<'_>) -> Markup {
     let read = async |cluster: Cluster| {
         let mut all = Vec::new();
-        if cluster.osdmap().await?.level() > Level::FIRST {
+        if cluster.osdmap().await?.has(Feature::Subvolumes) {
             for fs in cluster.ask(&fs::Ls {}).await?.0 {
                 all.extend(Subvolumes::new(&cluster, &fs.name).list().await?);
             }

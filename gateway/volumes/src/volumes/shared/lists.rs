@@ -8,7 +8,7 @@ use crate::volumes::refusal;
 use nacre_admin::{fs, subvolume};
 use nacre_client::{ErrorCode, OpError};
 use nacre_node::{Kind, Page, Refusal, Snapshot, Volume, is_shared};
-use nacre_types::Level;
+use nacre_types::Feature;
 
 /// Whether a search may skip a file system: it is gone, or the credential does not cover it.
 pub fn is_out_of_reach(error: &OpError) -> bool {
@@ -66,7 +66,7 @@ impl Catalogue {
 impl SharedVolumes<'_> {
     /// The names of the file systems that can have subvolumes.
     pub(super) async fn file_systems(self) -> Result<Vec<String>> {
-        if self.cluster.osdmap().await.map_err(refusal)?.level() == Level::FIRST {
+        if !self.cluster.osdmap().await.map_err(refusal)?.has(Feature::Subvolumes) {
             return Ok(Vec::new());
         }
         let all = self.cluster.ask(&fs::Ls {}).await.map_err(refusal)?;

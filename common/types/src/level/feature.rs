@@ -1,0 +1,120 @@
+//! The table of features: what each level allows.
+//!
+//! Code asks for a feature by name and never compares a level with a number, so a new level changes
+//! the meaning of no existing check. `cargo xtask tidy` enforces that. The list in
+//! `docs/operations/upgrade.md` is generated from this table.
+
+use super::Level;
+
+macro_rules! features {
+    ($($level:literal $name:ident $description:literal)*) => {
+        /// Something that needs a level, because earlier releases would get it wrong.
+        #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+        #[non_exhaustive]
+        pub enum Feature {
+            $(#[doc = $description] $name,)*
+        }
+
+        impl Feature {
+            /// Every feature, ordered by level.
+            pub const ALL: &[Feature] = &[$(Feature::$name),*];
+
+            /// The level that introduces it. This never changes once it is released.
+            pub const fn level(self) -> Level {
+                match self {
+                    $(Feature::$name => Level($level),)*
+                }
+            }
+
+            /// One line for users, in Markdown.
+            pub const fn description(self) -> &'static str {
+                match self {
+                    $(Feature::$name => $description,)*
+                }
+            }
+        }
+    };
+}
+
+features! {
+    2 Levels "Refusing old daemons and clients"
+    2 PgSplit "PG splitting and the autoscaler"
+    2 Balancer "The balancer"
+    2 Plans "Planning and reverting changes of placement"
+    2 Drain "Draining OSDs and replacing disks"
+    2 FailureDomainWidening "Pools that spread over hosts as the cluster grows"
+    2 WholeDisks "OSDs on whole disks"
+    2 SharedDisks "Several OSDs on one disk"
+    2 DiskGrowth "OSDs that grow with their device"
+    2 SlowDisks "Detecting and isolating slow disks"
+    2 SpareReplicas "Keeping a spare replica until its replacement is complete"
+    2 FullReplicaBypass "Writing without a full OSD that lacks objects"
+    2 PartialPgRecreation "Recreating a lost PG of which a partial copy is left"
+    2 SiblingRecovery "Recovery that keeps blocks shared between clones"
+    2 CloneFamilies "Spreading the clones of one snapshot over more OSDs"
+    2 Subvolumes "Subvolumes and shared volumes"
+    2 FsSnapshots "File system snapshots"
+    2 FsQuotas "File system quotas and ACLs"
+    2 FsScrub "File system scrub"
+    2 WriteBehind "Write-behind mounts"
+    2 SizeStamps "Recovering file sizes after a client crashes"
+    2 SuspendedSessions "Suspended mounts that survive a metadata server's restart"
+    2 S3Controls "S3 encryption, lifecycle rules, quotas, rate limits and limited keys"
+    2 FastIndexSplit "Unthrottled splitting of S3 bucket indexes"
+    2 SnapshotSchedules "Snapshot schedules"
+    2 ClientAudit "Clients' changes in the audit log"
+    2 CrashReports "Crash reports stored by the monitors"
+    2 HealthMutes "Muting health checks"
+    2 DaemonMetrics "Metrics collected from each OSD"
+    2 RecoveryCopies "Copies of the monitors' state on OSDs"
+    2 IssueNumbers "Revoking certificates by issue number"
+    2 StrictMonitorLog "Monitors that stop at an unreadable log entry"
+    2 StoredScrubErrors "Scrub errors that survive a restart"
+    2 ScrubHandover "Scrubs that survive a change of primary"
+    2 StoredDiskErrors "Counts of checksum errors that survive a restart"
+    2 StoredWatchers "Watches that survive a change of primary"
+    2 OmapUsage "Omap bytes in usage figures"
+    2 LegacyNameRemoval "Removing old objects whose names contain the character 0x1e"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BEGIN: &str = "<!-- Generated from the table of features. -->\n";
+    const END: &str = "<!-- End of the generated part. -->";
+
+    #[test]
+    fn a_feature_is_allowed_from_its_level_on() {
+        assert!(Feature::ALL.is_sorted_by_key(|feature| feature.level()));
+        for &feature in Feature::ALL {
+            let number = u64::from(feature.level().get());
+            assert!(!Level::new(number - 1).has(feature), "{feature:?}");
+            assert!(Level::new(number + 1).has(feature), "{feature:?}");
+            assert!(feature.level().has(feature) && Level::NEWEST.has(feature), "{feature:?}");
+        }
+    }
+
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "the test can rewrite the page")]
+    fn the_upgrade_page_is_current() {
+        let mut list = String::new();
+        for group in Feature::ALL.chunk_by(|a, b| a.level() == b.level()) {
+            let level = group[0].level();
+            list += &format!("\nLevel {level} ({}) allows:\n\n", level.release());
+            for feature in group {
+                list += &format!("- {}\n", feature.description());
+            }
+        }
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations/upgrade.md");
+        let old = std::fs::read_to_string(path).unwrap();
+        let (head, rest) = old.split_once(BEGIN).expect("the page has the opening marker");
+        let (_, tail) = rest.split_once(END).expect("the page has the closing marker");
+        let page = format!("{head}{BEGIN}{list}\n{END}{tail}");
+        if std::env::var("NACRE_UPDATE_DOCS").is_ok() {
+            std::fs::write(path, &page).unwrap();
+        }
+        let is_current = std::fs::read_to_string(path).unwrap() == page;
+        assert!(is_current, "run `NACRE_UPDATE_DOCS=1 cargo test -p nacre-types`");
+    }
+}
