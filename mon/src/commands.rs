@@ -38,6 +38,7 @@ use nacre_admin::crush::MapEpoch;
 use nacre_admin::status::{ClusterId, Running};
 use nacre_admin::{Change, Command, Question, Request, Rules};
 use nacre_maps::Access;
+use nacre_types::wording::Phrase;
 use nacre_types::{EntityName, Instant};
 use nacre_wire::ErrorCode;
 use nacre_wire::frame::BODY_BYTES_MAX;
@@ -394,7 +395,7 @@ pub(crate) fn permit_change(
 fn has_right(service: &Service, entity: &EntityName, rules: Rules) -> Result<bool, Failure> {
     if !service.auth.contains(entity) {
         let text =
-            format!("{entity} is not known to this cluster: it was removed, or was never created");
+            format!("{entity} {}: it was removed, or was never created", Phrase::UnknownEntity);
         return Err(Failure::new(ErrorCode::NotPermitted, text));
     }
     Ok(service.auth.caps(entity, "mon").is_some_and(|caps| caps.allow_anywhere(rules.access)))

@@ -6,11 +6,13 @@
 
 use crate::commands::{Context, auth};
 use crate::leader::Memory;
+use crate::log_lines::{Audited, DownKind, OsdChange, reports_full};
 use crate::service::Service;
 use nacre_admin::explain::{
     Boot, Complaint, Down, Entity, Explain, Fullest, Osd, Out, Pg, Report, SetFlag, Testimony,
 };
 use nacre_maps::OsdInfo;
+use nacre_types::wording::Phrase;
 use nacre_types::{EntityName, Instant, OsdId, PgId};
 use nacre_wire::Message;
 use nacre_wire::messages::LogLine;
@@ -132,33 +134,28 @@ fn went_down(state: &Service, id: OsdId, info: &OsdInfo) -> Option<Down> {
     if info.up {
         return None;
     }
-    let name = format!("{id} ");
-    let mut reason = None;
+    let (name, mut reason) = (id.to_string(), None);
     for line in state.newest_lines() {
-        if line.who == name.trim_end()
-            && let Some(own) = line.text.strip_prefix("stops: ")
+        if line.who == name
+            && let Some(own) = Phrase::OsdStops.strip(&line.text)
         {
             // Its own last words say more than what others saw of it.
-            let kind =
-                if own.starts_with("the store has failed") { "disk_failed" } else { "ended" };
-            reason = Some((line, kind, own));
-            break;
-        } else if let Some(rest) = line.text.strip_prefix(&name) {
-            if rest.starts_with("is up at ") {
-                break;
-            }
-            if let Some(kind) = down_kind(rest) {
-                reason = Some((line, kind, rest));
-                break;
-            }
-        } else if did(line, "osd down", id) {
-            reason = Some((line, "by_hand", line.text.as_str()));
+            reason = Some((line, DownKind::of_own_reason(own), own));
             break;
         }
+        match OsdChange::parse(&line.text, id) {
+            Some((OsdChange::Up, _)) => {}
+            Some((OsdChange::Down(kind), rest)) => reason = Some((line, kind, rest)),
+            None if did(line, "osd down", id) => {
+                reason = Some((line, DownKind::ByHand, line.text.as_str()));
+            }
+            _ => continue,
+        }
+        break;
     }
     Some(match reason {
         Some((line, kind, text)) => Down {
-            kind: kind.into(),
+            kind: kind.code().into(),
             text: text.into(),
             at_ms: line.at_ms,
             who: Some(line.who.clone()),
@@ -170,31 +167,9 @@ fn went_down(state: &Service, id: OsdId, info: &OsdInfo) -> Option<Down> {
     })
 }
 
-/// By the sentences of `leader::osd_work`.
-fn down_kind(text: &str) -> Option<&'static str> {
-    if let Some(reason) = text.strip_prefix("goes down in order: ") {
-        return Some(match reason {
-            reason if reason.starts_with("stopped") => "stopped",
-            reason if reason.starts_with("the store has failed") => "disk_failed",
-            _ => "ended",
-        });
-    }
-    if text.starts_with("goes down: it has been restarted") {
-        return Some("restarted");
-    }
-    let reason = text.strip_prefix("is marked down: ")?;
-    Some(match reason {
-        reason if reason.contains("refuses connections") => "refused",
-        reason if reason.starts_with("no report") => "no_report",
-        _ => "silent",
-    })
-}
-
 fn went_out(state: &Service, id: OsdId, info: &OsdInfo) -> Out {
-    let name = format!("{id} ");
     let line = state.newest_lines().find(|line| {
-        let by_itself =
-            line.text.strip_prefix(&name).is_some_and(|rest| rest.starts_with("is marked out"));
+        let by_itself = matches!(OsdChange::parse(&line.text, id), Some((OsdChange::Out, _)));
         by_itself || did(line, "osd out", id)
     });
     Out {
@@ -206,22 +181,20 @@ fn went_out(state: &Service, id: OsdId, info: &OsdInfo) -> Out {
 
 /// Whether the line is the audit's of a command about that OSD.
 fn did(line: &LogLine, command: &str, id: OsdId) -> bool {
-    let Some((_, rest)) = line.text.split_once(&format!(" did '{command}'")) else { return false };
-    let number = id.0.to_string();
-    rest.split(|c: char| !c.is_ascii_digit()).any(|word| word == number)
+    Audited::parse(&line.text).is_some_and(|audited| audited.names_osd(command, id))
 }
 
 /// Flags that are set, and who set them as far as the log goes back.
 fn flags(state: &Service) -> Vec<SetFlag> {
     let set = state.osdmap.flags().iter().map(|flag| {
         let name = flag.as_str();
-        let wanted = format!("did 'osd set' key=\"{name}\"");
-        let by_hand = |line: &&LogLine| line.text.contains(&wanted);
-        let by_itself =
-            |line: &&LogLine| name == "full" && line.text.starts_with("the cluster is full: ");
-        let line = state.newest_lines().find(|line| by_hand(line) || by_itself(line));
-        let by = line.map(|line| line.text.split(" did ").next().unwrap_or_default().to_string());
-        SetFlag { flag: name.into(), by, at_ms: line.map(|line| line.at_ms) }
+        let by = |line: &LogLine| match Audited::parse(&line.text) {
+            Some(audited) => audited.sets_flag(name).then(|| audited.who.to_string()),
+            None => (name == "full" && reports_full(&line.text)).then(|| line.text.clone()),
+        };
+        let (by, at_ms) =
+            state.newest_lines().find_map(|line| Some((by(line)?, line.at_ms))).unzip();
+        SetFlag { flag: name.into(), by, at_ms }
     });
     set.collect()
 }
@@ -260,33 +233,4 @@ pub(crate) fn here(
         osd.boot = osd.boot.take().or(boot);
     }
     told
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn sentences_of_the_log_have_kinds() {
-        for (text, kind) in [
-            ("goes down in order: stopped in order", "stopped"),
-            ("goes down in order: the store has failed: write error", "disk_failed"),
-            ("goes down in order: osd.2 was removed from the cluster", "ended"),
-            ("goes down: it has been restarted", "restarted"),
-            ("is marked down: osd.2 refuses connections, say osd.0, osd.1", "refused"),
-            ("is marked down: osd.2 does not answer, say osd.0, osd.1", "silent"),
-            ("is marked down: no report from it for 900 s", "no_report"),
-        ] {
-            assert_eq!(down_kind(text), Some(kind));
-        }
-        assert_eq!(down_kind("is marked out: down for 600 s"), None);
-    }
-
-    #[test]
-    fn the_audit_names_osds() {
-        let line =
-            LogLine { text: "client.admin did 'osd down' ids=[2,13]".into(), ..LogLine::default() };
-        assert!(did(&line, "osd down", OsdId(13)) && !did(&line, "osd down", OsdId(3)));
-        assert!(!did(&line, "osd out", OsdId(13)));
-    }
 }

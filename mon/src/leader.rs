@@ -28,6 +28,7 @@ pub(crate) use memory::{BootAsked, Memory, PgReport, PoolUse, STALE_AFTER, has_p
 use crate::balancer::Balancer;
 use crate::commands::{self, Context, Failure};
 use crate::draft::Draft;
+use crate::log_lines::Audited;
 use crate::service::{AUDIT, Batch, Service};
 use background::{Finished, Remainder, Running};
 use bytes::Bytes;
@@ -77,7 +78,7 @@ impl CommandWork {
         if !self.input.is_empty() {
             said.push_str(&format!(" with {} bytes of input", self.input.len()));
         }
-        format!("{} did '{}'{said}", self.entity, self.order.rules().words)
+        Audited::line(&self.entity, self.order.rules().words, &said)
     }
 }
 

@@ -22,6 +22,7 @@ mod failure_domain;
 mod forward;
 mod health;
 mod leader;
+mod log_lines;
 mod mon;
 pub mod options;
 mod osd_hosts;

@@ -22,6 +22,7 @@ use crate::balancer::{self, Usage};
 use crate::commands::upgrade::require_finished;
 use crate::commands::{self, Context, Done, Failure, Reply};
 use crate::draft::Draft;
+use crate::log_lines::Audited;
 use crate::service::{AUDIT, Service};
 use command_line::describe;
 use layout::{Settings, Targets};
@@ -213,8 +214,8 @@ pub(crate) fn apply(
         return Err(stale(format!("an OSD would now be {:.1}% full", peak_ratio * 100.0)));
     }
     draft.set_record::<Proposal>(id, None);
-    let line =
-        format!("{} did '{}'{} plan={id}", context.entity, order.rules().words, order.describe());
+    let arguments = format!("{} plan={id}", order.describe());
+    let line = Audited::line(context.entity, order.rules().words, &arguments);
     draft.log(LogLevel::Info, AUDIT, line);
     remember(draft, context, id, &order, bytes);
     let text = format!("{message}\nplan {id} is applied. `nacre status` shows the progress");

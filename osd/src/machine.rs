@@ -32,6 +32,7 @@ use heartbeat::Heartbeat;
 use maps_keeper::MapsKeeper;
 use nacre_maps::{AuthMap, OsdMap};
 use nacre_store::{ObjectStore, StoreError, StoreEvent};
+use nacre_types::wording::Phrase;
 use nacre_types::{Epoch, Instant, Machine, Outbox, PgId, Rng};
 use nacre_wire::messages::{HostState, LogLevel};
 use nacre_wire::{Address, Message, Packet, SessionId};
@@ -310,7 +311,7 @@ impl<S: ObjectStore> Osd<S> {
     }
 
     fn store_failed(&mut self, error: &StoreError, out: &mut Outbox<OsdEffect>) {
-        self.stop_now(format!("the store has failed: {error}"), true, out);
+        self.stop_now(format!("{}: {error}", Phrase::StoreFailed), true, out);
     }
 
     /// The deadlines of PGs that were touched, anew.

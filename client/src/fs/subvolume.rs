@@ -19,6 +19,7 @@ use nacre_admin::subvolume::{
     State, Subvolume, by_id,
 };
 use nacre_types::EntityName;
+use nacre_types::wording::Phrase;
 use server::{Retries, request_if_open};
 use std::time::Duration;
 
@@ -50,9 +51,7 @@ impl Subvolumes {
     /// Sends a command to the monitors. Those of level 1 do not know it.
     async fn ask<C: Command>(&self, command: &C) -> Result<C::Answer> {
         self.cluster.ask(command).await.map_err(|error| match error.code {
-            ErrorCode::InvalidArgument
-                if error.message.starts_with(&format!("'{}' is no", C::WORDS)) =>
-            {
+            ErrorCode::InvalidArgument if Phrase::UnknownCommand.is_in(&error.message) => {
                 let text = "subvolumes need upgraded monitors, and then `nacre upgrade finish`";
                 OpError::new(ErrorCode::NotSupported, text)
             }

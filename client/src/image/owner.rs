@@ -14,6 +14,7 @@ use super::{OpenOptions, printable};
 use crate::{ErrorCode, Lease, LockRequest, Object, OpError, Result, concurrent};
 use nacre_maps::{Fence, OsdMap};
 use nacre_types::PgId;
+use nacre_types::wording::place_without_pid;
 use nacre_wire::op::LockHolder;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -213,10 +214,9 @@ pub(super) async fn acquire(
 /// Whether an owner is a process of this machine that did what this one does. It may still be about
 /// to end.
 fn is_former(owner: &ImageOwner, options: &OpenOptions) -> bool {
-    let work = |place: &str| place.rsplit_once(", process ").map(|(work, _)| work.to_owned());
     // The machine's run and the namespace of processes.
     let machine = |process: &str| process.splitn(3, '/').take(2).collect::<Vec<_>>().join("/");
-    work(&owner.place) == work(&options.place)
+    place_without_pid(&owner.place) == place_without_pid(&options.place)
         && machine(&owner.process) == machine(&options.process)
 }
 

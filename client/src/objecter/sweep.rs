@@ -61,6 +61,10 @@ impl Objecter {
         let needs = self.needs(call);
         let mut text = format!("{} gave up after {seconds:.0} s: {needs}", what(&call.ask));
         name_pool(self.following.osdmap.as_deref(), &call.ask, &mut text);
+        // The primary may be well, and its PG unable to serve.
+        if let Needs::Answer { pg: Some(pg), .. } = needs {
+            text += &format!("; `nacre explain pg {pg}` says why");
+        }
         OpError::new(ErrorCode::TimedOut, text)
     }
 

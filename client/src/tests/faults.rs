@@ -392,7 +392,8 @@ fn a_dead_cluster_gives_an_error_that_names_what_is_missing() {
     fake.faults = Faults { lose: 1000, ..Faults::default() };
     let error = fake.run(pool.object("o").read(0, 1)).unwrap_err();
     assert!(
-        error.message.contains("primary of PG 1.") && error.message.ends_with("does not answer"),
+        error.message.contains("primary of PG 1.")
+            && error.message.contains("does not answer; `nacre explain pg 1."),
         "{error}"
     );
     fake.faults = Faults::default();

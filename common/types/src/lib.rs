@@ -20,6 +20,7 @@ mod shares;
 mod time;
 mod version;
 mod wait;
+pub mod wording;
 
 #[cfg(feature = "testing")]
 pub use buggify::{arm, disarm};

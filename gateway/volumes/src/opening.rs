@@ -2,6 +2,7 @@
 
 use nacre_client::OpenOptions;
 use nacre_net::client::process;
+use nacre_types::wording;
 use std::time::Duration;
 
 /// How long a command waits for whoever has the image open: one that ends in order is gone in a
@@ -14,7 +15,7 @@ pub fn beside_others(command: &str) -> OpenOptions {
 }
 
 fn beside_others_on(command: &str, machine: &str) -> OpenOptions {
-    let place = format!("nacre {command} on {machine}, process {}", std::process::id());
+    let place = wording::place(&format!("nacre {command}"), machine, std::process::id());
     OpenOptions {
         place,
         process: process::current(),
@@ -25,8 +26,7 @@ fn beside_others_on(command: &str, machine: &str) -> OpenOptions {
 
 /// The machine in what an opening says of itself.
 pub fn machine(place: &str) -> Option<&str> {
-    let (place, _) = place.rsplit_once(", process ")?;
-    Some(place.rsplit_once(" on ")?.1)
+    wording::machine_of_place(place)
 }
 
 /// To change data, as the only owner.

@@ -5,6 +5,7 @@ use nacre_admin::explain::{Boot, Down, Osd, Testimony};
 use nacre_admin::osd_daemon::explain::{self as reported, OsdState, PgState};
 use nacre_client::{MonitorContact, Waiting};
 use nacre_maps::{Fence, OsdMap};
+use nacre_types::wording::Phrase;
 use nacre_types::{Needs, OsdId, PgId};
 use serde::Deserialize;
 use serde_json::Value;
@@ -69,7 +70,7 @@ impl Wait {
 
     /// Whether it is a client's request that waits, not a PG or the OSD itself.
     pub fn is_operation(&self) -> bool {
-        self.on.starts_with("osd_op ")
+        Phrase::Operation.strip(&self.on).is_some()
     }
 }
 

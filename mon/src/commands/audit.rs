@@ -2,6 +2,7 @@
 
 use super::{Context, Done, Failure, upgrade};
 use crate::draft::Draft;
+use crate::log_lines::Audited;
 use crate::service::support::{Claim, Effect};
 use crate::service::{AUDIT, Service};
 use nacre_admin::audit::{ENTRIES_MAX, Entries, Entry, Ls, Report};
@@ -54,11 +55,10 @@ pub(super) fn ls(state: &Service, context: &Context<'_>, asked: &Ls) -> Result<E
             "at most {ENTRIES_MAX} entries can be listed at once"
         )));
     }
-    // Only the leader writes lines of `AUDIT`, in the form of `CommandWork::audit`.
+    // Only the leader writes lines of `AUDIT`.
     let ran = state.newest_lines().filter(|line| line.who == AUDIT).filter_map(|line| {
-        let (who, rest) = line.text.split_once(" did '")?;
-        let (command, arguments) = rest.split_once('\'')?;
-        Some((line.at_ms, who, command, arguments.trim_start(), false))
+        let Audited { who, command, arguments } = Audited::parse(&line.text)?;
+        Some((line.at_ms, who, command, arguments, false))
     });
     let mut rows: Vec<_> = ran.collect();
     rows.reverse();

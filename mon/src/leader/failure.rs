@@ -6,6 +6,7 @@
 //! the only one. OSDs that fail together cannot report each other: among those that have also stopped
 //! reporting to the monitors, none is waited for as a reporter.
 
+use crate::log_lines::REFUSES;
 use nacre_maps::OsdMap;
 use nacre_types::{Instant, OsdId, mutant};
 use nacre_wire::messages::OsdFailure;
@@ -117,7 +118,7 @@ impl Reports {
             return None;
         }
         let names: Vec<String> = reports.keys().map(OsdId::to_string).collect();
-        let how = if by_refusal && refused > 0 { "refuses connections" } else { "does not answer" };
+        let how = if by_refusal && refused > 0 { REFUSES } else { "does not answer" };
         let why = format!("{failed} {how}, say {}", names.join(", "));
         Some(Verdict { osd: failed, instance: info.instance, why })
     }

@@ -36,8 +36,13 @@ pub(crate) const LIVELY: Duration = Duration::from_millis(1_500);
 /// All clients get the whole fsmap with each of its changes.
 const SERVERS_MAX: usize = 1_000;
 const HOST_BYTES_MAX: usize = 64;
-/// The one end of a run that nobody need look into.
-const IN_ORDER: &str = "it stops in order";
+
+/// Why a run is over.
+enum End {
+    /// The one end that nobody need look into.
+    InOrder,
+    Other(String),
+}
 
 #[derive(Clone, Debug)]
 struct Heard {
@@ -142,24 +147,25 @@ impl Servers {
     }
 
     /// Why a run of the fsmap is over; `None` while it is not.
-    fn end(&self, draft: &Draft<'_>, now: Instant, name: &str, info: &MdsInfo) -> Option<String> {
+    fn end(&self, draft: &Draft<'_>, now: Instant, name: &str, info: &MdsInfo) -> Option<End> {
         let entity = EntityName::Mds(name.into());
         if draft.state.osdmap.is_blocklisted(&entity, ClientId::of(&entity, info.instance)) {
-            return Some("it was blocklisted".into());
+            return Some(End::Other("it was blocklisted".into()));
         }
         if self.over.contains(&(name.into(), info.instance)) {
-            return Some("it was given up".into());
+            return Some(End::Other("it was given up".into()));
         }
         let heard = self.heard.get(name);
         let own = heard.filter(|heard| heard.info.instance == info.instance);
         if own.is_none() && heard.is_some() {
-            return Some("it has been restarted".into());
+            return Some(End::Other("it has been restarted".into()));
         }
         if own.is_some_and(|heard| heard.stopping) {
-            return Some(IN_ORDER.into());
+            return Some(End::InOrder);
         }
         let silent = now.since(own.map_or(self.leads, |heard| heard.at));
-        (silent > SILENT).then(|| format!("no beacon from it for {} ms", silent.as_millis()))
+        (silent > SILENT)
+            .then(|| End::Other(format!("no beacon from it for {} ms", silent.as_millis())))
     }
 
     /// A run that could take another file system.
@@ -236,7 +242,7 @@ pub(crate) fn look_after(draft: &mut Draft<'_>, memory: &mut Memory, now: Instan
     let end = |(name, info): (&String, &MdsInfo)| {
         servers.end(draft, now, name, info).map(|why| (name.clone(), info.instance, why))
     };
-    let ended: Vec<(String, u64, String)> = map.servers.iter().filter_map(end).collect();
+    let ended: Vec<(String, u64, End)> = map.servers.iter().filter_map(end).collect();
     for (name, instance, why) in ended {
         take_away(draft, servers, &name, instance, &why);
     }
@@ -263,7 +269,7 @@ pub(crate) fn look_after(draft: &mut Draft<'_>, memory: &mut Memory, now: Instan
 
 /// Ends a run. Whoever served something, or may still be at work beside its successor, is shut out:
 /// nothing it sends from the epoch of this batch on takes effect.
-fn take_away(draft: &mut Draft<'_>, servers: &mut Servers, name: &str, instance: u64, why: &str) {
+fn take_away(draft: &mut Draft<'_>, servers: &mut Servers, name: &str, instance: u64, end: &End) {
     let served: Vec<u32> = draft.fsmap().served_by(name, instance).map(|(id, _)| id).collect();
     let is_replaced = servers.heard.get(name).is_some_and(|heard| heard.info.instance != instance);
     let epoch = draft.epoch();
@@ -279,7 +285,10 @@ fn take_away(draft: &mut Draft<'_>, servers: &mut Servers, name: &str, instance:
             (fs.server, fs.fenced_in) = (None, epoch);
         }
     }
-    let is_usual = served.is_empty() || why == IN_ORDER;
+    let (is_usual, why) = match end {
+        End::InOrder => (true, "it stops in order"),
+        End::Other(why) => (served.is_empty(), why.as_str()),
+    };
     let level = if is_usual { LogLevel::Info } else { LogLevel::Warning };
     draft.log(level, "mon", format!("mds.{name} is gone: {why}"));
 }

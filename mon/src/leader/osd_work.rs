@@ -2,8 +2,10 @@
 //! message that comes late, twice, or from a run that is not the one that is up changes nothing.
 
 use crate::draft::Draft;
+use crate::log_lines::{MARKED_DOWN, RESTARTED, STOPPING, UP};
 use crate::{placement, shared_disks};
 use nacre_maps::{Flag, WEIGHT_IN, shared_disk};
+use nacre_types::wording::Phrase;
 use nacre_types::{EntityName, Epoch, Level, OsdId, PgId, mutant};
 use nacre_wire::messages::{LogLevel, OsdAlive, OsdBoot, OsdPgTemp, OsdStopping};
 use raft::eraftpb::ConfChangeType;
@@ -25,14 +27,16 @@ pub(crate) fn boot(draft: &mut Draft<'_>, boot: &OsdBoot) -> Booted {
     let id = OsdId(boot.osd);
     let Some(info) = draft.osd(id) else {
         let text = format!(
-            "{id} wants to boot but was never created or was purged: run `nacre osd format` for its disk"
+            "{id} {} but was never created or was purged: run `nacre osd format` for its disk",
+            Phrase::WrongDisk
         );
         draft.log(LogLevel::Warning, "mon", text.clone());
         return Booted::Refused(text);
     };
     if info.uuid != boot.uuid {
         let text = format!(
-            "{id} wants to boot with disk {}, but {id} is disk {}: was the disk reformatted?",
+            "{id} {} with disk {}, but {id} is disk {}: was the disk reformatted?",
+            Phrase::WrongDisk,
             short(&boot.uuid),
             info.uuid
         );
@@ -52,7 +56,7 @@ pub(crate) fn boot(draft: &mut Draft<'_>, boot: &OsdBoot) -> Booted {
         if info.instance == boot.instance && info.address == boot.address {
             return Booted::Done;
         }
-        mark_down(draft, id, &format!("{id} goes down: it has been restarted"));
+        mark_down(draft, id, &format!("{id} {RESTARTED}"));
         return Booted::GoesDownFirst;
     }
     // A run that was marked down in this very batch comes up in the next: an epoch must show it
@@ -83,7 +87,7 @@ pub(crate) fn boot(draft: &mut Draft<'_>, boot: &OsdBoot) -> Booted {
         return Booted::Refused(reason);
     }
     let (epoch, no_in) = (draft.epoch(), draft.flags().contains(Flag::NoIn));
-    let mut text = format!("{id} is up at {} on host {}", boot.address, short(&boot.host));
+    let mut text = format!("{id} {UP}{} on host {}", boot.address, short(&boot.host));
     if let Some(info) = draft.osd_mut(id) {
         if !info.booted && !no_in && !info.is_in() {
             info.weight = WEIGHT_IN;
@@ -137,7 +141,7 @@ pub(crate) fn stopping(draft: &mut Draft<'_>, stopping: &OsdStopping) {
     let id = OsdId(stopping.osd);
     if draft.osd(id).is_some_and(|info| info.up && info.instance == stopping.instance) {
         let why: String = stopping.reason.chars().take(200).collect();
-        mark_down(draft, id, &format!("{id} goes down in order: {why}"));
+        mark_down(draft, id, &format!("{id} {STOPPING}{why}"));
     }
 }
 
@@ -148,7 +152,7 @@ pub(crate) fn failed(draft: &mut Draft<'_>, id: OsdId, instance: u64, why: &str)
         if let Some(info) = draft.osd_mut(id) {
             info.mark_down(epoch, at_ms);
         }
-        draft.log(LogLevel::Warning, "mon", format!("{id} is marked down: {why}"));
+        draft.log(LogLevel::Warning, "mon", format!("{id} {MARKED_DOWN}{why}"));
     }
 }
 

@@ -21,6 +21,7 @@ use crate::service::Service;
 use crate::service::movement::{Record, Table};
 use detector::{Baseline, Detector, FRESH_FOR, Latencies, Suspect};
 use nacre_maps::{Flag, shared_disk};
+use nacre_types::wording::Phrase;
 use nacre_types::{Feature, Instant, OsdId, mutant};
 use nacre_wire::messages::{LogLevel, OsdBoot};
 use std::collections::{BTreeMap, BTreeSet};
@@ -185,7 +186,7 @@ fn objection(
 
 fn isolate(draft: &mut Draft<'_>, Suspect { osd, finding, .. }: Suspect) {
     let Some(instance) = draft.osd(osd).map(|info| info.instance) else { return };
-    osd_work::failed(draft, osd, instance, &format!("its disk is slow: {finding}"));
+    osd_work::failed(draft, osd, instance, &format!("{}: {finding}", Phrase::SlowDisk));
     let last = draft.record::<Isolation>(osd.0.into());
     let record = Isolation {
         instance,
@@ -251,7 +252,7 @@ pub(super) fn refusal(
     {
         (probe.at, probe.latencies) = (now, Some([read, write, flush]));
     }
-    Some("it is isolated because its disk is slow".into())
+    Some(format!("it is isolated because {}", Phrase::SlowDisk))
 }
 
 /// A line for each slow OSD, for the health check.

@@ -5,6 +5,7 @@
 use super::{Frame, Memory, mds_work, slow_disks, system_disks};
 use crate::commands::subvolume::removal;
 use crate::draft::Draft;
+use crate::log_lines::{FULL, MARKED_DOWN, MARKED_OUT, NO_REPORT};
 use crate::options::{mon_number, mon_text};
 use crate::placement;
 use nacre_maps::{Fence, Flag, OsdInfo, Pool, WEIGHT_OUT};
@@ -60,7 +61,7 @@ fn mark_out(draft: &mut Draft<'_>, memory: &Memory, frame: &Frame<'_>) {
             info.auto_out = true;
         }
         let text = format!(
-            "{id} is marked out: down for {} s; its data is copied elsewhere",
+            "{id} {MARKED_OUT}: down for {} s; its data is copied elsewhere",
             interval.as_secs()
         );
         draft.log(LogLevel::Warning, "mon", text);
@@ -85,7 +86,7 @@ fn mark_silent_down(draft: &mut Draft<'_>, memory: &Memory, frame: &Frame<'_>) {
         if let Some(info) = draft.osd_mut(id) {
             info.mark_down(epoch, at_ms);
         }
-        let text = format!("{id} is marked down: no report from it for {} s", timeout.as_secs());
+        let text = format!("{id} {MARKED_DOWN}{NO_REPORT} from it for {} s", timeout.as_secs());
         draft.log(LogLevel::Warning, "mon", text);
     }
 }
@@ -105,11 +106,7 @@ fn watch_full(draft: &mut Draft<'_>, memory: &Memory) {
     let was = flags.contains(Flag::Full);
     if worst >= full && !was {
         draft.step.flags = Some(flags.with(Flag::Full));
-        let text = format!(
-            "the cluster is full: {osd} is at {}.{} %; deletes still work",
-            worst / 10,
-            worst % 10
-        );
+        let text = format!("{FULL}{osd} is at {}.{} %; deletes still work", worst / 10, worst % 10);
         draft.log(LogLevel::Error, "mon", text);
     } else if was && worst + HYSTERESIS_PERMILLE <= full && all_reported(draft, memory) {
         draft.step.flags = Some(flags.without(Flag::Full));

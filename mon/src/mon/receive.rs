@@ -11,6 +11,7 @@ use crate::service::Service;
 use crate::session::osdmaps_after;
 use bytes::Bytes;
 use nacre_types::buggify;
+use nacre_types::wording::Phrase;
 use nacre_types::{EntityKind, EntityName, Epoch, Instant, Level, OsdId};
 use nacre_wire::messages::{
     ClusterLog, LogLevel, LogLine, MapRequest, MonCheckpoint, MonForward, MonForwardReply, MonRaft,
@@ -89,8 +90,9 @@ impl Mon {
 
     fn refuse_unknown(&mut self, now: Instant, from: &Peer, packet: &Packet, out: Out<'_>) {
         let text = format!(
-            "{} is not known to this cluster: it was removed, or was never created",
-            from.entity
+            "{} {}: it was removed, or was never created",
+            from.entity,
+            Phrase::UnknownEntity
         );
         if self.service.version == 0 && self.quorum.applied() == 0 {
             // We know nobody yet ourselves.
@@ -408,7 +410,7 @@ impl Mon {
         let full = self.leader.as_ref().is_some_and(|l| l.queued() >= self.config.batch.queued_max);
         let wall_ms = self.wall_ms(now);
         if !self.service.auth.contains(entity) {
-            return Err(format!("{entity} is not known to this cluster"));
+            return Err(format!("{entity} {}", Phrase::UnknownEntity));
         }
         let is = |id: u32| {
             if *entity == EntityName::Osd(OsdId(id)) {

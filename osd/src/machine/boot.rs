@@ -10,6 +10,7 @@ use super::Osd;
 use crate::OsdEffect;
 use crate::token::Purpose;
 use nacre_store::{OSD_META, ObjectStore, StoreError};
+use nacre_types::wording::Phrase;
 use nacre_types::{Epoch, Instant, Level, Needs, OsdId, Outbox, PgId};
 use nacre_wire::messages::{ClusterLog, LogLevel, LogLine, OsdBoot, OsdStopping, Subscribe};
 use nacre_wire::{SessionId, Transaction};
@@ -190,7 +191,7 @@ impl<S: ObjectStore> Osd<S> {
                 self.boot(now, out);
             }
             Phase::Stopping(_) if !up => {
-                self.stop_now("stopped in order".into(), false, out);
+                self.stop_now(Phrase::StoppedInOrder.to_string(), false, out);
             }
             _ => {}
         }
@@ -200,7 +201,7 @@ impl<S: ObjectStore> Osd<S> {
         match self.core.phase {
             Phase::Up | Phase::Booting => {
                 self.core.phase = Phase::Stopping(now + self.core.config.tunables.stop_wait);
-                self.send_stopping("stopped in order", out);
+                self.send_stopping(&Phrase::StoppedInOrder.to_string(), out);
             }
             Phase::Starting => self.stop_now("stopped before it was up".into(), false, out),
             Phase::Stopping(_) | Phase::Stopped => {}
@@ -215,7 +216,7 @@ impl<S: ObjectStore> Osd<S> {
     /// The cluster log keeps why it ended, also where the map has shown it down all along.
     fn leave_word(&self, reason: &str, out: &mut Outbox<OsdEffect>) {
         let at_ms = (self.core.last_step.as_millis() as i64 + self.core.wall_offset).max(0) as u64;
-        let text = format!("stops: {reason}");
+        let text = format!("{}{reason}", Phrase::OsdStops);
         let line = LogLine { at_ms, level: LogLevel::Error as i32, text, ..LogLine::default() };
         self.core.send_mon(out, ClusterLog { lines: vec![line] });
     }

@@ -12,6 +12,7 @@ use nacre_admin::osd_daemon::explain::{
 };
 use nacre_maps::Access;
 use nacre_store::ObjectStore;
+use nacre_types::wording::Phrase;
 use nacre_types::{Instant, Needs, ObjectId, OsdId, Outbox, PgId, PoolId, WaitReason};
 use std::collections::BTreeSet;
 
@@ -86,7 +87,7 @@ impl Pg {
                     Needs::Watchers { clients: self.watch.waited_for() as u64 }
                 }
             };
-            let on = format!("osd_op {} {}", op.request, op.object);
+            let on = format!("{}{} {}", Phrase::Operation, op.request, op.object);
             WaitReason { on, since: op.received, needs }
         })
     }
@@ -135,7 +136,7 @@ impl Pg {
     fn explain(&self, ctx: &PgContext<'_>, head: Option<&ObjectId>) -> PgState {
         let mut waits = self.waits(ctx);
         if let Some(head) = head {
-            waits.retain(|wait| !wait.on.starts_with("osd_op"));
+            waits.retain(|wait| Phrase::Operation.strip(&wait.on).is_none());
             waits.extend(self.operations(Some(head)));
         }
         // What an operation would meet that came now.
@@ -263,7 +264,7 @@ impl<S: ObjectStore> Osd<S> {
             let waits = pg.waits(&ctx);
             match &asked.request {
                 Some(request) => {
-                    let on = format!("osd_op {request} ");
+                    let on = format!("{}{request} ", Phrase::Operation);
                     waits.iter().any(|wait| wait.on.starts_with(&on))
                 }
                 None => waits.iter().any(|wait| {

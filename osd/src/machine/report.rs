@@ -6,6 +6,7 @@ use super::boot::Phase;
 use crate::OsdEffect;
 use crate::log::encode_version;
 use nacre_store::ObjectStore;
+use nacre_types::wording::Phrase;
 use nacre_types::{EVersion, Epoch, Feature, Instant, OsdId, Outbox, PgId};
 use nacre_wire::Address;
 use nacre_wire::messages::{
@@ -75,7 +76,7 @@ impl<S: ObjectStore> Osd<S> {
             && now >= end
         {
             return self.stop_now(
-                "stopped in order; the monitors did not confirm in time".into(),
+                format!("{}; the monitors did not confirm in time", Phrase::StoppedInOrder),
                 false,
                 out,
             );
@@ -184,7 +185,7 @@ impl<S: ObjectStore> Osd<S> {
     /// What PGs asked of their OSD in this step.
     pub(crate) fn serve_requests(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
         if let Some(reason) = self.core.requests.fatal.take() {
-            return self.stop_now(format!("the store has failed: {reason}"), true, out);
+            return self.stop_now(format!("{}: {reason}", Phrase::StoreFailed), true, out);
         }
         if self.core.phase != Phase::Up {
             return;

@@ -8,6 +8,7 @@ use crate::{
     subvolume, upgrade,
 };
 use nacre_maps::Access;
+use nacre_types::wording::Phrase;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -315,5 +316,5 @@ fn unknown(words: &str) -> Misread {
         0 => format!("; they begin with {}", next.join(", ")),
         _ => format!("; '{}' is followed by {}", given[..most].join(" "), next.join(", ")),
     };
-    Misread(format!("'{}' is no command of the monitors{hint}", shown(words)))
+    Misread(format!("'{}' {}{hint}", shown(words), Phrase::UnknownCommand))
 }

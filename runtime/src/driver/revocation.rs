@@ -1,6 +1,7 @@
 //! Notices that the monitors no longer accept a starting OSD, which would otherwise wait for ever.
 
 use crate::messenger::MessengerEvent;
+use nacre_types::wording::Phrase;
 use nacre_types::{EntityKind, Instant};
 use nacre_wire::{Address, Message};
 use std::time::Duration;
@@ -25,10 +26,10 @@ impl Revocation {
             MessengerEvent::Received { from, packet } if from.entity.kind() == EntityKind::Mon => {
                 self.was_accepted = matches!(packet.message, Message::Maps(_));
                 matches!(&packet.message, Message::Refused(refused)
-                    if refused.message.contains("is not known to this cluster"))
+                    if Phrase::UnknownEntity.is_in(&refused.message))
             }
             MessengerEvent::ConnectFailed { address: Address::AnyMon, reason, .. } => {
-                reason.contains("was revoked")
+                Phrase::Revoked.is_in(reason)
             }
             _ => false,
         };

@@ -7,7 +7,7 @@
 use super::{KvConfig, options};
 use crate::reserve;
 use nacre_store::KvError;
-use rocksdb::{AsRawPtr as _, DB, properties};
+use rocksdb::{AsRawPtr as _, DB, ErrorKind, properties};
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -37,8 +37,8 @@ impl Handle {
             DB::open(&options, &self.path)
         };
         let db = match open(&self.config) {
-            // Some file systems know no O_DIRECT.
-            Err(error) if self.config.direct_io && error.to_string().contains("irect I/O") => {
+            // Some file systems know no O_DIRECT. Any other invalid argument fails again.
+            Err(error) if self.config.direct_io && error.kind() == ErrorKind::InvalidArgument => {
                 open(&KvConfig { direct_io: false, ..self.config.clone() })
             }
             opened => opened,

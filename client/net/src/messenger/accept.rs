@@ -48,7 +48,7 @@ async fn accept(inner: Rc<Inner>, incoming: Incoming) {
         }
         Ok((connection, entity)) if inner.is_revoked(&entity, &connection) => {
             turned_away(&inner, address, &format!("its certificate of {entity} is revoked"));
-            connection.close(explain::CODE_REVOKED.into(), follow::REVOKED.as_bytes());
+            connection.close(explain::CODE_REVOKED.into(), follow::revoked_reason().as_bytes());
         }
         Ok((connection, entity)) => {
             let Some(_place) = inner.accepted.take(entity.tag(), 1) else {

@@ -4,6 +4,7 @@
 use super::{Inner, Messenger, MessengerEvent, Route, explain};
 use crate::tls::{self, MonAddress, monitor_list};
 use nacre_maps::{AuthMap, MonFollower, MonMap};
+use nacre_types::wording::Phrase;
 use nacre_types::{EntityName, Epoch};
 use nacre_wire::messages::Maps;
 use nacre_wire::{Message, Peer, SessionId};
@@ -13,8 +14,11 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
-pub(super) const REVOKED: &str =
-    "this certificate was revoked when its entity was removed: get a new credential file";
+/// The reason that goes with `CODE_REVOKED`.
+pub(super) fn revoked_reason() -> String {
+    let revoked = Phrase::Revoked;
+    format!("this certificate {revoked} when its entity was removed: get a new credential file")
+}
 
 #[derive(Default)]
 pub(super) struct Following {
@@ -171,7 +175,7 @@ impl Inner {
                 && first.is_some_and(|&first| issue_number(&connection) < first)
                 && following.revoked.insert(session.id)
             {
-                session.end(explain::CODE_REVOKED, REVOKED);
+                session.end(explain::CODE_REVOKED, &revoked_reason());
                 let closed =
                     MessengerEvent::SessionClosed { session: session.id, peer: Some(entity) };
                 following.ahead.push_back(closed);

@@ -63,7 +63,7 @@ impl ImageOptions {
             owner: Some(Ownership::Alone),
             wait: self.wait.unwrap_or(OTHERS_WAIT),
             take_over: self.take_over,
-            place: format!("{program} on {host}, process {}", std::process::id()),
+            place: nacre_types::wording::place(&program, &host, std::process::id()),
             process: process::current(),
             is_over: Some(process::is_over),
             as_successor: false,

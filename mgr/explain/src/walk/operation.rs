@@ -6,6 +6,7 @@ use crate::explanation::Cause;
 use crate::question::Operation;
 use nacre_client::Waiting;
 use nacre_maps::{Fence, Flag};
+use nacre_types::wording::Phrase;
 use nacre_types::{Needs, ObjectId, OsdId, PgId, TAG_END};
 
 impl Walk<'_> {
@@ -339,7 +340,7 @@ impl Walk<'_> {
             return;
         };
         let up: Vec<OsdId> = map.osds().filter(|(_, info)| info.up).map(|(id, _)| id).collect();
-        let prefix = id.map(|id| format!("osd_op {id} "));
+        let prefix = id.map(|id| format!("{}{id} ", Phrase::Operation));
         let mut found: Option<(u64, PgId, OsdId, Wait)> = None;
         let mut silent = Vec::new();
         for osd in up {

@@ -5,12 +5,11 @@ use crate::evidence::{OsdAnswer, OsdView};
 use crate::explanation::Cause;
 use nacre_admin::explain::Boot;
 use nacre_maps::Flag;
+use nacre_types::wording::Phrase;
 use nacre_types::{Level, Needs, OsdId};
 
 /// A request to be marked up that is older than this was the last sign of a run that has ended.
 const BOOT_RECENT_MS: u64 = 10_000;
-/// The monitors' reason for isolating an OSD.
-const SLOW_DISK: &str = "its disk is slow";
 
 impl<'a> Walk<'a> {
     pub(super) fn osd(&mut self, id: OsdId) {
@@ -129,7 +128,7 @@ impl<'a> Walk<'a> {
                 self.start_step(id);
                 self.step("its log shows why it exited", None);
             }
-            "silent" if text.contains(SLOW_DISK) => {
+            "silent" if Phrase::SlowDisk.is_in(&text) => {
                 let text = format!(
                     "{place} was isolated (cluster log: {text}){ago}, and no longer responds"
                 );
@@ -245,11 +244,11 @@ impl<'a> Walk<'a> {
             return self.flag("noup", "no OSD is marked up");
         }
         let text = format!("the monitors refuse to mark it up: {why}");
-        if why.contains(SLOW_DISK) {
+        if Phrase::SlowDisk.is_in(why) {
             return self.slow_disk(id, text);
         }
         self.leaf(Cause::OsdRefused, id, text);
-        if !why.contains("wants to boot") {
+        if !Phrase::WrongDisk.is_in(why) {
             return self.step("fix the reported problem: the OSD keeps asking", None);
         }
         self.step(

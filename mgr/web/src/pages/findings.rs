@@ -44,7 +44,10 @@ pub async fn unresponsive(view: &View<'_>) -> Vec<OsdId> {
     lines
         .into_iter()
         .flatten()
-        .filter_map(|line| line.message.split(' ').next()?.parse().ok())
+        .filter_map(|line| match subject(&line.message)? {
+            Question::Osd(id) => Some(id),
+            _ => None,
+        })
         .collect()
 }
 
