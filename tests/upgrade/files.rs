@@ -150,10 +150,13 @@ fn with_features(cluster: &Cluster, new: &Mounted<'_>) -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs a release of level 1"]
 fn an_old_tree_keeps_its_rights_and_its_mounts_until_it_uses_new_features() -> Result<()> {
     let _alone = alone();
-    let can_run = can_mount() && ["setfacl", "setfattr"].into_iter().all(installed);
-    let Some(release) = releases::of_level(1).filter(|_| can_run) else { return Ok(()) };
+    if !(can_mount() && ["setfacl", "setfattr"].into_iter().all(installed)) {
+        return Ok(());
+    }
+    let release = releases::of_level(1)?;
     let mut cluster = Cluster::of(release.program.clone(), &["--size", "1G", "--fs"])?;
     let first = Mounted::new(&cluster, "old")?;
     first.sh(OLD_TREE)?;

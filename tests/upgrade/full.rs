@@ -10,9 +10,10 @@ use nacre_tests::sample::noise;
 use nacre_tests::tool::{nacre, run};
 
 #[test]
+#[ignore = "needs a release of level 1"]
 fn a_backfill_from_an_old_primary_waits_for_room_and_then_completes() -> Result<()> {
     let _alone = alone();
-    let Some(old) = releases::of_level(1) else { return Ok(()) };
+    let old = releases::of_level(1)?;
     let mut cluster = Cluster::of(old.program.clone(), &["--osds", "4", "--size", "1G"])?;
     cluster.line("pool create rbd --pg-num 1")?;
     let socket = cluster.serve_nbd()?;

@@ -1,4 +1,4 @@
-//! Upgrades from every commit in `tests/releases`, with the binaries that `tests/upgrade/run` builds.
+//! Upgrades from the commits in `tests/releases`, with the binaries that `tests/upgrade/run` builds.
 
 mod clients;
 mod files;

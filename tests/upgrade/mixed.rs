@@ -1,4 +1,4 @@
-//! Daemons of level 1 and of this release side by side, under the load of old clients.
+//! Daemons of a release and of this build side by side, under the load of old clients.
 
 use crate::clients::Clients;
 use crate::load::TIMEOUT;
@@ -6,9 +6,10 @@ use anyhow::{Result, ensure};
 use nacre_tests::cluster::{Cluster, alone, fails, says, wait_for};
 use nacre_tests::mounts::can_mount;
 use nacre_tests::node::{NodeDaemon, Process, is_root};
-use nacre_tests::releases;
+use nacre_tests::releases::{self, Release};
 use nacre_tests::sample::noise;
 use nacre_tests::tool::{nacre, run};
+use nacre_types::{Feature, Level};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -55,32 +56,60 @@ pub fn replace(
 
 fn old_clients_work_through(orders: &[[&str; 3]]) -> Result<()> {
     let _alone = alone();
-    let Some(old) = releases::of_level(1).filter(|_| can_mount()) else { return Ok(()) };
-    let new = nacre();
+    if !can_mount() {
+        return Ok(());
+    }
+    releases::for_each_compatible(|old| upgrade_downgrade_and_finish(old, orders))
+}
+
+fn upgrade_downgrade_and_finish(old: &Release, orders: &[[&str; 3]]) -> Result<()> {
+    let (new, newest) = (nacre(), Level::NEWEST);
     let mut cluster = Cluster::of(old.program.clone(), &["--size", "1G", "--mons", "3", "--fs"])?;
     let clients = Clients::connect(&mut cluster, 8, 8)?;
     let (cluster, load) = (clients.cluster(), clients.start_load()?);
     let progress = || load.wait_progress();
+    let refusal = |line: &str| fails(&mut command(cluster, &new, line));
+    let lacks_plans = !Level::new(old.level.into()).has(Feature::Plans);
     for &order in orders {
         replace(cluster, order, &new, &progress)?;
         replace(cluster, order, &old.program, &progress)?;
-        says(&fails(&mut command(cluster, &new, "upgrade finish"))?, &["level 1", "install"])?;
+        if old.is_below_newest_level() {
+            says(&refusal("upgrade finish")?, &[&format!("level {}", old.level), "install"])?;
+        }
     }
-    says(&fails(&mut command(cluster, &new, "osd out 0 --plan"))?, &["too old"])?;
+    if lacks_plans {
+        says(&refusal("osd out 0 --plan")?, &["too old"])?;
+    }
     replace(cluster, ["mon", "none", "none"], &new, &progress)?;
-    says(&fails(&mut command(cluster, &new, "osd out 0 --plan"))?, &["upgrade finish"])?;
-    assert_eq!(cluster.json(&["osd", "dump"])?["osds"][0]["in"], 1);
-    let refused = fails(&mut command(cluster, &new, "upgrade finish"))?;
-    says(&refused, &["osd.0 runs 0.1.0", "mds.a", "install Nacre 0.2.0"])?;
+    if lacks_plans {
+        says(&refusal("osd out 0 --plan")?, &["upgrade finish"])?;
+        assert_eq!(cluster.json(&["osd", "dump"])?["osds"][0]["in"], 1);
+    }
+    if old.is_below_newest_level() {
+        let version = run(Command::new(&old.program).arg("--version"))?;
+        let runs = format!("osd.0 runs {}", version.split_whitespace().nth(1).unwrap_or("?"));
+        let install = format!("install {}", newest.release());
+        says(&refusal("upgrade finish")?, &[&runs, "mds.a", &install])?;
+    }
     replace(cluster, ["osd", "mds", "none"], &new, &progress)?;
-    says(&run(&mut command(cluster, &new, "upgrade finish"))?, &["level 2"])?;
-    replace(cluster, ORDERS[2], &new, &progress)?;
-    let mut refused = String::new();
-    wait_for("the monitors to know their clients", TIMEOUT, || {
-        refused = fails(&mut command(cluster, &new, "upgrade require-clients 2"))?;
-        Ok(!refused.contains("has just started"))
-    })?;
-    says(&refused, &["older clients are connected", "client.old"])?;
+    says(&run(&mut command(cluster, &new, "upgrade finish"))?, &[&format!("level {newest}")])?;
+    // A release of the same level can return after `finish`.
+    let last = if old.is_below_newest_level() { &new } else { &old.program };
+    replace(cluster, ORDERS[2], last, &progress)?;
+    let require = format!("upgrade require-clients {newest}");
+    if old.is_below_newest_level() {
+        let mut refused = String::new();
+        wait_for("the monitors to know their clients", TIMEOUT, || {
+            refused = refusal(&require)?;
+            Ok(!refused.contains("has just started"))
+        })?;
+        says(&refused, &["older clients are connected", "client.old"])?;
+    } else {
+        wait_for("the monitors to know their clients", TIMEOUT, || {
+            run(&mut command(cluster, &new, &require)).map(|_| true)
+        })?;
+        progress()?;
+    }
     load.verify()
 }
 
@@ -96,9 +125,10 @@ fn old_clients_work_through_upgrades_in_every_order() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs a release of level 1"]
 fn what_is_too_old_is_refused_with_what_to_install() -> Result<()> {
     let _alone = alone();
-    let Some(old) = releases::of_level(1) else { return Ok(()) };
+    let old = releases::of_level(1)?;
     let mut cluster = Cluster::of(old.program.clone(), &["--size", "1G"])?;
     cluster.nacre(&["pool", "create", "rbd", "--pg-num", "8"])?;
     fs::write(cluster.path("raw"), noise(1, 100))?;
@@ -141,12 +171,18 @@ fn what_is_too_old_is_refused_with_what_to_install() -> Result<()> {
 fn a_device_stays_through_finish_and_a_new_node_daemon_takes_it_from_the_old_keeper() -> Result<()>
 {
     let _alone = alone();
-    let Some(old) = releases::of_level(1).filter(|_| is_root()) else { return Ok(()) };
+    if !is_root() {
+        return Ok(());
+    }
+    releases::for_each_compatible(keep_a_device)
+}
+
+fn keep_a_device(old: &Release) -> Result<()> {
     let mut cluster = Cluster::of(old.program.clone(), &["--size", "1G"])?;
     cluster.nacre(&["pool", "create", "rbd", "--pg-num", "8"])?;
     cluster.nacre(&["image", "create", "rbd/disk", "--size", "8M"])?;
     let (root, admin) = (cluster.path("host"), cluster.dir().join("admin.nacre"));
-    let mut node = NodeDaemon::of(old.program, &root, &admin, &[])?;
+    let mut node = NodeDaemon::of(old.program.clone(), &root, &admin, &[])?;
     let device = node.map("rbd/disk")?;
     let write = |block: u64| {
         fs::write(root.join("block"), noise(block + 1, 4096))?;

@@ -7,9 +7,10 @@ use nacre_tests::machine_mount::{CREDENTIALS, Mount};
 use nacre_tests::machines::{Machines, lines_of};
 use nacre_tests::mounts::can_mount;
 use nacre_tests::node::Process;
-use nacre_tests::releases;
+use nacre_tests::releases::{self, Release};
 use nacre_tests::tool::{nacre, run};
 use nacre_tests::writer::{Writer, verify};
+use nacre_types::Level;
 use std::time::Duration;
 
 const HOSTS: [&str; 3] = ["1", "2", "3"];
@@ -18,7 +19,7 @@ const SERVERS: &str = "
     nacre mds create a --dir h1/mds.a --address 127.0.1.1:6900
     nacre mds create b --dir h2/mds.b --address 127.0.1.2:6900";
 
-/// Follows the install page with the old release, which has no `nacre check`.
+/// Follows the install page with the old release. 0.1.0 has no `nacre check`.
 fn install(machines: &mut Machines) -> Result<()> {
     let lines = lines_of(include_str!("../../docs/operations/install.md"));
     for (host, line) in lines.filter(|(_, line)| !line.starts_with("nacre check")) {
@@ -35,10 +36,8 @@ fn install(machines: &mut Machines) -> Result<()> {
     wait_for("health", TIMEOUT, || Ok(machines.types("1", "nacre health")?.contains("HEALTH_OK")))
 }
 
-/// The longest that a request has waited; `None` if the test is skipped.
-fn upgrade_under_load() -> Result<Option<Duration>> {
-    let _alone = alone();
-    let Some(old) = releases::of_level(1).filter(|_| can_mount()) else { return Ok(None) };
+/// Returns the longest that a request has waited.
+fn upgrade_under_load(old: &Release) -> Result<Duration> {
     let mut machines = Machines::new(&old.program, "127.0.1")?;
     install(&mut machines)?;
     std::os::unix::fs::symlink(nacre(), machines.path("nacre"))?;
@@ -72,13 +71,13 @@ fn upgrade_under_load() -> Result<Option<Duration>> {
     machines.types("1", "nacre fs umount mnt")?;
     ensure!(known.errors.is_empty(), "{:?}", known.errors);
     verify(&socket, "rbd/vm1", &known)?;
-    says(&machines.types("1", "nacre versions")?, &["cluster level 2"])?;
+    says(&machines.types("1", "nacre versions")?, &[&format!("cluster level {}", Level::NEWEST)])?;
     for file in ["admin1.nacre", "h1/osd.0/keyring.nacre", "h2/mon.h2/keyring.nacre"] {
         let text = std::fs::read_to_string(machines.path(file))?;
         ensure!(text.matches("[[mon]]").count() == 3, "{file} does not list all monitors");
     }
     restarts_take_turns_and_wait_for_a_machine_that_is_down(&mut machines)?;
-    Ok(longest.into_iter().max())
+    Ok(longest.into_iter().max().unwrap_or_default())
 }
 
 fn restarts_take_turns_and_wait_for_a_machine_that_is_down(machines: &mut Machines) -> Result<()> {
@@ -117,22 +116,35 @@ fn restarts_take_turns_and_wait_for_a_machine_that_is_down(machines: &mut Machin
 
 #[test]
 fn the_upgrade_page_works_and_no_client_sees_an_error() -> Result<()> {
-    upgrade_under_load().map(drop)
+    let _alone = alone();
+    if !can_mount() {
+        return Ok(());
+    }
+    releases::for_each_compatible(|old| upgrade_under_load(old).map(drop))
 }
 
 #[test]
 #[ignore = "a measurement: needs the release binary and an idle machine"]
 fn no_request_waits_for_more_than_two_seconds() -> Result<()> {
-    let longest = upgrade_under_load()?.unwrap_or_default();
-    ensure!(longest <= Duration::from_secs(2), "a request waited for {longest:?}");
-    Ok(())
+    let _alone = alone();
+    if !can_mount() {
+        return Ok(());
+    }
+    releases::for_each_compatible(|old| {
+        let longest = upgrade_under_load(old)?;
+        ensure!(longest <= Duration::from_secs(2), "a request waited for {longest:?}");
+        Ok(())
+    })
 }
 
 /// Each binary reads the join tokens, credentials, settings and stores that the other one wrote.
 #[test]
 fn machines_of_two_releases_join_each_other() -> Result<()> {
     let _alone = alone();
-    let Some(old) = releases::of_level(1) else { return Ok(()) };
+    releases::for_each_compatible(join_each_other)
+}
+
+fn join_each_other(old: &Release) -> Result<()> {
     let mut machines = Machines::new(&old.program, "127.0.2")?;
     std::os::unix::fs::symlink(nacre(), machines.path("new"))?;
     std::os::unix::fs::symlink(&old.program, machines.path("old"))?;

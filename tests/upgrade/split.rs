@@ -10,9 +10,13 @@ use nacre_tests::releases;
 use nacre_tests::tool::{nacre, run};
 
 #[test]
+#[ignore = "needs a release of level 1"]
 fn old_clients_work_through_splits_of_what_the_old_release_stored() -> Result<()> {
     let _alone = alone();
-    let Some(old) = releases::of_level(1).filter(|_| can_mount()) else { return Ok(()) };
+    if !can_mount() {
+        return Ok(());
+    }
+    let old = releases::of_level(1)?;
     let mut cluster = Cluster::of(old.program, &["--size", "1G", "--fs"])?;
     let clients = Clients::connect(&mut cluster, 2, 64)?;
     let cluster = clients.cluster();
@@ -27,7 +31,7 @@ fn old_clients_work_through_splits_of_what_the_old_release_stored() -> Result<()
     let new = |line: &str| command(cluster, &nacre(), line);
     replace(cluster, ["mon", "osd", "mds"], &nacre(), &|| Ok(()))?;
     says(&fails(&mut new("pool set rbd pg_num 4"))?, &["upgrade finish"])?;
-    wait_for("level 2", TIMEOUT, || run(&mut new("upgrade finish")).map(|_| true))?;
+    wait_for("the new level", TIMEOUT, || run(&mut new("upgrade finish")).map(|_| true))?;
 
     let load = clients.start_load()?;
     load.wait_progress()?;

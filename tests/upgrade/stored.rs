@@ -149,9 +149,11 @@ fn stop_and_check(cluster: &Cluster, release: &Release) -> Result<()> {
     for (kind, name) in [("mon", "mon.a"), ("osd", "osd.0"), ("osd", "osd.2")] {
         let dir = cluster.dir().join(name);
         assert_eq!(fs::metadata(&dir)?.permissions().mode() & 0o777, 0o700, "{name}");
-        let mut old = Command::new("timeout");
-        old.arg("60").arg(&release.program).args(["daemon", kind, "--dir"]).arg(&dir);
-        says(&fails(&mut old)?, &["this version", "version that wrote it"])?;
+        if release.is_below_newest_level() {
+            let mut old = Command::new("timeout");
+            old.arg("60").arg(&release.program).args(["daemon", kind, "--dir"]).arg(&dir);
+            says(&fails(&mut old)?, &["this version", "version that wrote it"])?;
+        }
     }
     run(cluster.command(&["osd", "fsck", "--deep"]).arg(cluster.dir().join("osd.0"))).map(drop)
 }
@@ -170,14 +172,21 @@ fn everything_that_a_release_stored_is_read_before_and_after_finish() -> Result<
         cluster.dev_up(&[])?;
         read_all(&mut cluster, &stored).context(release.commit)?;
         stop_and_check(&cluster, &release)?;
+        if !release.is_below_newest_level() {
+            // The level is unchanged, so the release must read all that this build has written.
+            cluster.use_program(release.program);
+            cluster.dev_up(&[])?;
+            read_all(&mut cluster, &stored).context("after a downgrade")?;
+        }
     }
     Ok(())
 }
 
 #[test]
+#[ignore = "needs a release of level 1"]
 fn s3_features_of_level_2_wait_for_finish_and_leave_old_data_readable() -> Result<()> {
     let _alone = alone();
-    let Some(old) = releases::of_level(1) else { return Ok(()) };
+    let old = releases::of_level(1)?;
     let mut cluster = Cluster::of(old.program, &["--size", "1G"])?;
     let act = |cluster: &Cluster, action| {
         let gateway = Gateway::start(cluster)?;
@@ -207,9 +216,10 @@ fn a_migration_that_may_not_fit_is_not_started_unasked(cluster: &Cluster) -> Res
 }
 
 #[test]
+#[ignore = "needs the release of level 0"]
 fn objects_of_level_0_with_a_stray_separator_are_recovered_read_and_removed() -> Result<()> {
     let _alone = alone();
-    let Some(first) = releases::of_level(0) else { return Ok(()) };
+    let first = releases::of_level(0)?;
     let mut cluster = Cluster::of(first.program, &["--size", "1G"])?;
     typed(&cluster, "pool create rbd --pg-num 4")?;
     cluster.wait_clean(TIMEOUT)?;
@@ -238,11 +248,10 @@ fn objects_of_level_0_with_a_stray_separator_are_recovered_read_and_removed() ->
 }
 
 #[test]
+#[ignore = "needs the releases of levels 0 and 1"]
 fn images_that_level_1_has_lost_come_back_through_killed_migrations() -> Result<()> {
     let _alone = alone();
-    let Some((first, next)) = releases::of_level(0).zip(releases::of_level(1)) else {
-        return Ok(());
-    };
+    let (first, next) = (releases::of_level(0)?, releases::of_level(1)?);
     let (mut cluster, stored) = fill(&first)?;
     run(Command::new("chmod").args(["-R", "go="]).arg(cluster.dir()))?;
     cluster.use_program(next.program);
@@ -282,9 +291,10 @@ fn images_that_level_1_has_lost_come_back_through_killed_migrations() -> Result<
 }
 
 #[test]
+#[ignore = "needs the release of level 0"]
 fn a_client_of_level_0_removes_no_name_and_a_lost_name_is_restored() -> Result<()> {
     let _alone = alone();
-    let Some(first) = releases::of_level(0) else { return Ok(()) };
+    let first = releases::of_level(0)?;
     let cluster = Cluster::up(&["--size", "1G"])?;
     typed(&cluster, "pool create rbd --pg-num 4")?;
     for line in ["create rbd/disk --size 1M", "create rbd/gone --size 1M", "trash mv rbd/gone"] {

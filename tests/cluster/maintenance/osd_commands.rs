@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use nacre_admin::osd_daemon::perf::Counters;
 use nacre_admin::osd_perf::Latencies;
 use nacre_tests::cluster::{Cluster, alone, says, wait_for};
-use nacre_tests::releases;
+use nacre_tests::releases::{self, Release};
 use nacre_tests::tool::nacre;
 
 fn words(line: &str) -> Vec<&str> {
@@ -15,9 +15,12 @@ fn words(line: &str) -> Vec<&str> {
 #[test]
 fn old_and_new_command_lines_work_with_each_others_osds() -> Result<()> {
     let _alone = alone();
-    let Some(old) = releases::of_level(1) else { return Ok(()) };
-    for (daemons, client) in [(old.program.clone(), nacre()), (nacre(), old.program)] {
-        let is_old_cluster = daemons != nacre();
+    releases::for_each_compatible(ask_each_others_osds)
+}
+
+fn ask_each_others_osds(old: &Release) -> Result<()> {
+    for (daemons, client) in [(old.program.clone(), nacre()), (nacre(), old.program.clone())] {
+        let lacks_counters = daemons != nacre() && old.level == 1;
         let mut cluster = Cluster::of(daemons, &["--size", "1G"])?;
         cluster.nacre(&words("pool create rbd --pg-num 1"))?;
         cluster.wait_clean(TIMEOUT)?;
@@ -28,7 +31,7 @@ fn old_and_new_command_lines_work_with_each_others_osds() -> Result<()> {
         assert_eq!(json("pg list-unfound 1.0")?["num_unfound"], 0);
         cluster.fails_saying(&words("pg mark-unfound-lost 1.0 revert"), &["no unfound objects"])?;
         says(&cluster.nacre(&words("explain op rbd/o --as client.admin"))?, &["would serve it"])?;
-        if is_old_cluster {
+        if lacks_counters {
             cluster.fails_saying(&words("osd perf 0"), &["upgrade it"])?;
         }
         wait_for("sampled operations", TIMEOUT, || {

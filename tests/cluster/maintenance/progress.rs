@@ -99,9 +99,10 @@ fn a_stalled_export_shows_how_far_it_is(cluster: &Cluster) -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs the release of level 0"]
 fn a_migration_shows_progress_in_whichever_command_starts_it() -> Result<()> {
     let _alone = alone();
-    let Some(old) = releases::of_level(0) else { return Ok(()) };
+    let old = releases::of_level(0)?;
     let mut cluster = Cluster::of(old.program, &["--size", "1G"])?;
     cluster.nacre(&["pool", "create", "rbd", "--pg-num", "4"])?;
     cluster.nacre(&["image", "create", "rbd/old", "--size", "8M"])?;

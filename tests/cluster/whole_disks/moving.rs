@@ -180,9 +180,10 @@ fn foreign_removed_and_copied_disks_are_refused() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs a release of level 1"]
 fn the_release_before_refuses_a_whole_disk_and_its_clusters_get_none() -> Result<()> {
     let _alone = alone();
-    let Some(release) = releases::of_level(1) else { return Ok(()) };
+    let release = releases::of_level(1)?;
     let Some(mut site) = one_disk("127.0.43", &["a", "b"])? else { return Ok(()) };
     let old = release.program.display();
     site.machines.power_off("2")?;

@@ -1,10 +1,10 @@
-//! The CSI driver and the Docker plugin of release 0.1.0, through an upgrade of the cluster.
+//! The CSI driver and the Docker plugin of a release, through an upgrade of the cluster.
 
 use crate::csi::docker;
 use crate::csi::kubelet::{MIB, RWO, Site, usage};
 use anyhow::{Result, ensure};
 use nacre_tests::cluster::wait_for;
-use nacre_tests::releases;
+use nacre_tests::releases::{self, Release};
 use nacre_tests::tool::{nacre, run};
 use serde_json::json;
 use std::fs;
@@ -14,10 +14,6 @@ use std::process::Command;
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(180);
-
-fn old_site() -> Result<Option<Site>> {
-    releases::of_level(1).map_or(Ok(None), |old| Site::of(old.program))
-}
 
 fn upgrade_cluster(site: &Site) -> Result<()> {
     let new = |args: &[&str]| {
@@ -42,7 +38,11 @@ fn holds(text: &'static str) -> impl Fn(&Path) -> Result<()> {
 
 #[test]
 fn an_old_controller_works_through_finish_and_a_new_one_knows_its_ids() -> Result<()> {
-    let Some(site) = old_site()? else { return Ok(()) };
+    releases::for_each_compatible(upgrade_the_driver)
+}
+
+fn upgrade_the_driver(old: &Release) -> Result<()> {
+    let Some(site) = Site::of(old.program.clone())? else { return Ok(()) };
     let (mut node, ext4) = (site.node("a")?, usage("ext4", RWO));
     let volume = site.create("pvc-1", 32 * MIB, &ext4, None)?;
     node.pod(&volume, &ext4, |dir| Ok(fs::write(dir.join("file"), "before")?))?;
@@ -71,7 +71,11 @@ fn an_old_controller_works_through_finish_and_a_new_one_knows_its_ids() -> Resul
 
 #[test]
 fn a_new_docker_plugin_knows_the_containers_of_the_old_one() -> Result<()> {
-    let Some(site) = old_site()? else { return Ok(()) };
+    releases::for_each_compatible(upgrade_the_plugin)
+}
+
+fn upgrade_the_plugin(old: &Release) -> Result<()> {
+    let Some(site) = Site::of(old.program.clone())? else { return Ok(()) };
     if UnixStream::connect(docker::SOCKET).is_ok() {
         eprintln!("skipped: this machine runs the plugin already");
         return Ok(());
