@@ -31,10 +31,9 @@ pub fn publish(dir: &Path) -> anyhow::Result<()> {
     let page = fs::read_to_string(root.join(PAGE))?;
     let parts = page.split_once(BEGIN).zip(page.split_once(END));
     let ((before, _), (_, after)) = parts.with_context(|| format!("{PAGE} lacks its markers"))?;
-    let links = "![Nacre's rate relative to its peers](../performance/peers.svg)\n\n\
-        [All figures](../performance/peers.txt): each system's rate, p99, CPU time and flushes.\n";
+    let links =
+        "[All figures](../performance/peers.txt): each system's rate, p99, CPU time and flushes.\n";
     fs::create_dir_all(root.join("docs/performance"))?;
-    fs::write(root.join("docs/performance/peers.svg"), chart::draw(&results)?)?;
     fs::write(root.join("docs/performance/peers.txt"), details(&results))?;
     let summary = summary(&results);
     Ok(fs::write(root.join(PAGE), format!("{before}{BEGIN}\n{summary}\n{links}\n{END}{after}"))?)
@@ -80,9 +79,10 @@ pub fn cell_text(results: &Results, mtu: u32, cell: &Cell) -> String {
         ];
         text += &row(system.title(), &columns.map(figure), &busiest_thread(rounds));
     }
-    if let Some((ratio, peer)) = results.ratio(mtu, cell, cell.peers) {
-        let verdict = if ratio >= cell.target { "met" } else { "missed" };
-        text += &format!("  {ratio:.2} times {}: target {} {verdict}\n", peer.title(), cell.target);
+    for (peers, target) in [(cell.peers, cell.target), (&[System::CephSecure][..], SECURE_TARGET)] {
+        let Some((ratio, peer)) = results.ratio(mtu, cell, peers) else { continue };
+        let verdict = if ratio >= target { "met" } else { "missed" };
+        text += &format!("  {ratio:.2} times {}: target {target} {verdict}\n", peer.title());
     }
     text
 }
@@ -92,16 +92,11 @@ fn busiest_thread(rounds: Rounds<'_>) -> String {
     format!("{percent:.0} % {}", name.rsplit_once('/').map_or(name, |(name, _id)| name))
 }
 
-/// Markdown. Ratios that reach their target are bold.
+/// Markdown, for users: results without our targets.
 pub fn summary(results: &Results) -> String {
     let mtus = results.mtus();
     let Some(&first) = mtus.first() else { return String::new() };
-    let mut header = vec![
-        "Workload".into(),
-        format!("Nacre ops/s, MTU {first}"),
-        "Peer".into(),
-        "Target".into(),
-    ];
+    let mut header = vec!["Workload".into(), format!("Nacre ops/s, MTU {first}"), "Peer".into()];
     header.extend(mtus.iter().map(|mtu| format!("Ratio, MTU {mtu}")));
     header.push(format!("Ratio to Ceph (secure), MTU {first}"));
     let commands = Vec::from_iter(results.commands()).join("\n");
@@ -116,19 +111,16 @@ pub fn summary(results: &Results) -> String {
 }
 
 fn summary_row(results: &Results, cell: &Cell, first_mtu: u32) -> Vec<String> {
-    let mark = |ratio: Option<(f64, System)>, target| match ratio.map(|(ratio, _)| ratio) {
-        Some(ratio) if ratio >= target => format!("**{}**", figure(Some(ratio))),
-        ratio => figure(ratio),
-    };
+    let shown = |ratio: Option<(f64, System)>| figure(ratio.map(|(ratio, _)| ratio));
     let ratios: Vec<_> =
         results.mtus().iter().map(|&mtu| results.ratio(mtu, cell, cell.peers)).collect();
     let mut peers: Vec<_> = ratios.iter().flatten().map(|(_, peer)| peer.title()).collect();
     peers.dedup();
     let rate =
         results.get(first_mtu, cell, System::Nacre).and_then(|ours| ours.median("per_second"));
-    let mut row = vec![cell.title.into(), figure(rate), peers.join(", "), cell.target.to_string()];
-    row.extend(ratios.into_iter().map(|ratio| mark(ratio, cell.target)));
-    row.push(mark(results.ratio(first_mtu, cell, &[System::CephSecure]), SECURE_TARGET));
+    let mut row = vec![cell.title.into(), figure(rate), peers.join(", ")];
+    row.extend(ratios.into_iter().map(shown));
+    row.push(shown(results.ratio(first_mtu, cell, &[System::CephSecure])));
     row
 }
 
@@ -206,7 +198,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         save(&results, dir.path()).unwrap();
         let text = summary(&Results::open(Some(dir.path())).unwrap());
-        assert!(text.contains("| 600 | MinIO (1 process) | 3 | **3.00** | 1.00 |"), "{text}");
+        assert!(text.contains("| 600 | MinIO (1 process) | 3.00 | 1.00 |"), "{text}");
         assert!(text.contains("Garage has no result in s3-get-4k (1500)."), "{text}");
         assert!(fs::read_to_string(dir.path().join("peers.svg")).unwrap().contains("3.00"));
     }
