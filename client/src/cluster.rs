@@ -230,13 +230,22 @@ impl Cluster {
     }
 
     /// A command to the monitors, as JSON with a `prefix`. Where it changed the osdmap, that map is
-    /// here afterwards.
+    /// here afterwards. A destructive command is checked first: see [`nacre_admin::guard`].
     pub async fn command(
         &self,
         json: impl Into<String>,
         input: impl Into<bytes::Bytes>,
     ) -> Result<CommandReply> {
-        let ask = Ask::Monitors(Command { json: json.into(), input: input.into() });
+        self.send_command(self.guard(json.into()).await?, input.into()).await
+    }
+
+    /// Sends a command without checking it.
+    pub(crate) async fn send_command(
+        &self,
+        json: String,
+        input: bytes::Bytes,
+    ) -> Result<CommandReply> {
+        let ask = Ask::Monitors(Command { json, input });
         let Reply::Command(reply) = self.call(ask, self.timeout()).await? else {
             return Err(mixed_up());
         };
@@ -290,7 +299,8 @@ impl Cluster {
 
     /// Like [`Cluster::ask_within`], for a question as JSON with a `prefix`.
     pub async fn ask_monitors(&self, json: &str, timeout: Duration) -> Result<CommandReply> {
-        let ask = Ask::Monitors(Command { json: json.into(), input: bytes::Bytes::new() });
+        let json = self.guard(json.into()).await?;
+        let ask = Ask::Monitors(Command { json, input: bytes::Bytes::new() });
         match self.call(ask, Some(timeout)).await? {
             Reply::Command(reply) => Ok(reply),
             _ => Err(mixed_up()),

@@ -17,6 +17,7 @@ mod concurrent;
 mod config;
 mod event;
 pub mod fs;
+mod guard;
 pub mod image;
 mod index;
 mod list;

@@ -34,7 +34,6 @@ pub mod osd_replacement;
 pub mod pg;
 pub mod plan;
 pub mod pool;
-pub mod replicas;
 pub mod s3;
 pub mod slow;
 pub mod status;

@@ -3,6 +3,7 @@
 mod dependencies;
 mod examples;
 mod files;
+mod guards;
 mod images;
 mod losses;
 mod objects;

@@ -214,6 +214,22 @@ impl Client {
     /// println!("{} OSDs are up", status.osdmap.num_up_osds);
     /// # Ok(()) }
     /// ```
+    ///
+    /// # Guards
+    ///
+    /// Commands pass the same safety checks as on the command line, and fail with
+    /// [`ErrorKind::Busy`] if a check refuses them. `osd::Rm` waits up to 15 s for running OSDs to
+    /// have all data. `pool::Rm` and `pool::Rename` look for images that are open for writing, if
+    /// the credential may read the pool. [`admin::guard`](crate::admin::guard) has the overrides:
+    ///
+    /// ```no_run
+    /// # async fn example(client: nacre_sdk::Client) -> nacre_sdk::Result<()> {
+    /// use nacre_sdk::{OsdId, admin::osd};
+    ///
+    /// let rm = osd::Rm { ids: vec![OsdId(3).into()], force: true };
+    /// client.command(&rm.destroy_last_copy(true)).await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn command<C: Command>(&self, command: &C) -> Result<C::Answer> {
         Ok(self.command_with_data(command, Bytes::new()).await?.0)
     }

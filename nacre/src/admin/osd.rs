@@ -245,7 +245,7 @@ impl OsdCommand {
             }
             OsdCommand::Rm { osd, confirmed } => {
                 osd_removal::check(context, &[osd], &confirmed)?;
-                context.run(&osd::Rm { ids: vec![osd.into()], force: true })?;
+                context.run(&confirmed.removal(&[osd]))?;
             }
             OsdCommand::PrimaryAffinity { osd, weight } => {
                 context.run(&osd::PrimaryAffinity { id: osd.into(), weight })?
@@ -263,12 +263,8 @@ impl OsdCommand {
             }
             OsdCommand::Set { flag: key } => context.run(&osd::Set { key })?,
             OsdCommand::Unset { flag: key } => context.run(&osd::Unset { key })?,
-            OsdCommand::OkToStop { osds } => {
-                super::replicas::check_stoppable(context, &osds)?;
-                context.run(&osd::OkToStop { ids: ids(osds) })?;
-            }
+            OsdCommand::OkToStop { osds } => context.run(&osd::OkToStop { ids: ids(osds) })?,
             OsdCommand::SafeToDestroy { osds } => {
-                super::replicas::check_exist(context, &osds)?;
                 context.run(&osd::SafeToDestroy { ids: ids(osds) })?
             }
             OsdCommand::Lost { osd, yes_i_really_mean_it: yes } => {

@@ -5,11 +5,7 @@ use crate::cli::examples;
 use crate::units::parse_size;
 use clap::{Args, Subcommand};
 use nacre_admin::pool::{Create, EnableApplication, Get, Ls, Rename, Rm, Set};
-use nacre_client::{Cluster, ErrorCode, OpError};
-use std::time::Duration;
-
-/// A pool that does not answer must still be removable.
-const USERS_TIMEOUT: Duration = Duration::from_secs(10);
+use nacre_client::Cluster;
 
 #[derive(Subcommand)]
 pub enum PoolCommand {
@@ -137,14 +133,14 @@ impl PoolCommand {
             PoolCommand::Get { pool, key } => context.run(&Get { pool, var: Some(key) }),
             PoolCommand::Application { pool, app } => context.run(&EnableApplication { pool, app }),
             PoolCommand::Rename { pool, to } => {
-                refuse_if_used(context, &pool, "Close them first")?;
-                context.run(&Rename { pool, to })
+                refuse_if_used(context, &pool, "")?;
+                context.run(&Rename { pool, to }.even_if_in_use(true))
             }
             PoolCommand::Rm { pool, again: pool2, yes_i_really_really_mean_it: yes, force } => {
                 if !force {
-                    refuse_if_used(context, &pool, "Close them first, or add --force")?;
+                    refuse_if_used(context, &pool, ", or add --force")?;
                 }
-                context.run(&Rm { pool, pool2, yes })
+                context.run(&Rm { pool, pool2, yes }.even_if_in_use(true))
             }
         }
     }
@@ -160,50 +156,11 @@ fn quota_bytes(text: &str) -> anyhow::Result<u64> {
     Ok(bytes)
 }
 
-/// Fails if images of the pool are open for writing. Only warns if that cannot be found out.
+/// Runs the library's guard ahead of the command, to print its warnings and add `advice` to its
+/// refusal. The command then overrides the guard, which could take another 10 s.
 fn refuse_if_used(context: &Context, pool: &str, advice: &str) -> anyhow::Result<()> {
-    let users = context.with_cluster(async |cluster: Cluster| {
-        let mut users = Vec::new();
-        match tokio::time::timeout(USERS_TIMEOUT, find_users(&cluster, pool, &mut users)).await {
-            // The monitors report a pool that does not exist.
-            Ok(Err(error)) if error.code != ErrorCode::NotFound => {
-                eprintln!("warning: cannot check whether images are in use: {error}");
-            }
-            Err(_) => eprintln!("warning: not all images could be checked for users in time"),
-            Ok(_) => {}
-        }
-        Ok(users)
-    })?;
-    anyhow::ensure!(
-        users.is_empty(),
-        "pool '{pool}' has images in use: {}. {advice}",
-        users.join("; ")
-    );
-    Ok(())
-}
-
-async fn find_users(cluster: &Cluster, name: &str, users: &mut Vec<String>) -> Result<(), OpError> {
-    let pool = cluster.pool(name).await?;
-    for namespace in [String::new()].into_iter().chain(pool.image_namespaces().await?) {
-        let pool = pool.with_namespace(&namespace);
-        for image in pool.images().await? {
-            let owners = pool.image_owners(&image).await.unwrap_or_else(|error| {
-                if error.code != ErrorCode::NotFound {
-                    eprintln!(
-                        "warning: cannot check whether {}/{image} is in use: {error}",
-                        pool.path()
-                    );
-                }
-                Vec::new()
-            });
-            for owner in owners {
-                users.push(format!(
-                    "{}/{image} by {}",
-                    pool.path(),
-                    owner.sentence(cluster.wall_ms())
-                ));
-            }
-        }
-    }
-    Ok(())
+    context.with_cluster(async |cluster: Cluster| {
+        let checked = cluster.check_pool_unused(pool, &|text| eprintln!("warning: {text}")).await;
+        checked.map_err(|error| anyhow::anyhow!("{error}{advice}"))
+    })
 }

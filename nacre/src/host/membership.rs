@@ -108,7 +108,7 @@ pub fn remove(context: &Context, name: &str, confirmed: &Confirmation) -> anyhow
         removed.push(format!("mon.{name}"));
     }
     if !ids.is_empty() {
-        context.ask(&osd::Rm { ids: ids.iter().map(|&id| id.into()).collect(), force: true })?;
+        context.ask(&confirmed.removal(&ids))?;
     }
     if has_admin {
         context.ask(&auth::Rm { entity: admin.clone().into() })?;

@@ -23,6 +23,7 @@ pub mod fs_scrub;
 pub mod fs_tree;
 pub mod full_status;
 pub mod growth;
+pub mod guard;
 pub mod host;
 pub mod mon;
 pub mod mute;

@@ -49,6 +49,9 @@ pub struct Lost {
 }
 
 /// Takes OSDs out of the osdmap and the CRUSH map, and their keys their worth.
+///
+/// The client library refuses it if they may have the last copy of data, even with `force`. See
+/// [`Rm::destroy_last_copy`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Rm {
     #[serde(alias = "id")]

@@ -168,6 +168,8 @@ pub struct Rename {
 }
 
 /// Removes a pool with everything in it.
+///
+/// The client library refuses it while an image is open for writing. See [`Rm::even_if_in_use`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Rm {
     pub pool: String,

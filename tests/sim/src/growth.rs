@@ -126,7 +126,9 @@ impl Growth<'_> {
         hosts.iter().for_each(|&host| self.cluster.destroy_osd(osd_of(host)));
         self.wait("the OSDs' removal", |growth| {
             let _ = growth.ask(osd::Down { ids: ids.clone() })?;
-            growth.ask(osd::Rm { ids: ids.clone(), force: true }).map(is_removed)
+            growth
+                .ask(osd::Rm { ids: ids.clone(), force: true }.destroy_last_copy(true))
+                .map(is_removed)
         })?;
         for host in hosts {
             let rm = mon::Rm { name: mon_name(host) };

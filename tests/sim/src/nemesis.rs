@@ -190,7 +190,7 @@ impl Nemesis {
         let (result, mut new) = (number.clone(), osd::New { uuid: uuid.clone(), id: None });
         let away = match keep {
             true => osd::Lost { id: word(at), yes: true }.to_json(),
-            false => osd::Rm { ids: vec![word(at)], force: true }.to_json(),
+            false => osd::Rm { ids: vec![word(at)], force: true }.destroy_last_copy(true).to_json(),
         };
         if keep {
             self.gone.push(at);

@@ -13,8 +13,11 @@ pub type Pending<'a, T> = LocalBoxFuture<'a, Result<T>>;
 
 /// Administration that takes more than a command to the monitors.
 pub trait Administration {
-    /// Fails if the OSDs know a reason why stopping `osds` would block I/O.
-    fn check_stoppable(&self, admin: Credentials, osds: Vec<OsdId>) -> Pending<'_, ()>;
+    /// Fails if the program has a reason of its own not to stop `osds`. The operator also asks
+    /// `osd ok-to-stop`, for which the client library queries the OSDs.
+    fn check_stoppable(&self, _admin: Credentials, _osds: Vec<OsdId>) -> Pending<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
 
     /// The token with which Prometheus reads metrics as `entity`.
     fn scrape_token(&self, cluster: Cluster, entity: Entity) -> Pending<'_, String>;

@@ -104,6 +104,7 @@ impl Round<'_> {
             if !is_unused {
                 cluster.ask(&osd::SafeToDestroy { ids: ids.clone() }).await?;
             }
+            // The client library refuses this if the OSD may have the last copy of data.
             cluster.ask(&osd::Rm { ids, force: is_unused }).await?;
         }
         let workload = Workload::Osd(id);

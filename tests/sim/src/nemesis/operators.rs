@@ -287,7 +287,9 @@ impl Nemesis {
             orders.push(pg::RmUpmap { pgid: pgid.into() }.to_json());
         }
         for id in std::mem::take(&mut self.gone) {
-            orders.push(osd::Rm { ids: vec![word(id)], force: true }.to_json());
+            orders.push(
+                osd::Rm { ids: vec![word(id)], force: true }.destroy_last_copy(true).to_json(),
+            );
         }
         if std::mem::take(&mut self.operators.weights) {
             for at in cluster.osds.clone() {

@@ -241,3 +241,19 @@ fn an_osd_that_was_moved_to_an_outdated_copy_is_replaced_on_its_former_node() ->
     assert_status(&world.run(4)?.cluster, Phase::Progressing, "is missing on n0");
     replace_disk(&mut world, id)
 }
+
+#[test]
+fn osds_with_the_last_copies_stay_although_they_are_out_and_replaced() -> Result<()> {
+    let mut world = ready(4)?;
+    world.desired.cluster.remove_osds_if_out_and_safe_to_remove = true;
+    let holders = world.copies[0].clone();
+    for id in &holders {
+        let node = world.records.osds[id].node.clone();
+        world.machine(&node).contents.disks.clear();
+        world.add_disk(&node, DiskState::Blank);
+    }
+    world.run(60)?;
+    assert!(holders.iter().all(|id| !world.storage.osds[id].is_in), "{}", world.summary());
+    assert_eq!(world.copies[0], holders);
+    Ok(())
+}

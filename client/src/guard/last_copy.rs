@@ -1,0 +1,66 @@
+//! Whether removing OSDs could destroy the last copy of data.
+
+use super::replicas;
+use crate::{Cluster, ErrorCode, OpError, Result};
+use nacre_admin::osd;
+use nacre_admin::pg::Pg;
+use nacre_types::OsdId;
+use std::time::Duration;
+
+/// PGs peer for a moment after an OSD has gone down.
+const PEERING_TIME_MAX: Duration = Duration::from_secs(15);
+const POLL_PERIOD: Duration = Duration::from_millis(250);
+
+impl Cluster {
+    /// Fails with `Busy` unless these OSDs are down, and running OSDs have all of every PG. Waits
+    /// up to 15 s for that, and meanwhile calls `progress` with the number of PGs in doubt.
+    ///
+    /// Every `osd rm` makes this check. Call it to find out before the first step of a procedure.
+    pub async fn check_last_copy(&self, ids: &[OsdId], progress: &dyn Fn(usize)) -> Result<()> {
+        let map = self.ask(&osd::Dump::default()).await?;
+        let mut own = map.osds.iter().filter(|osd| ids.contains(&OsdId(osd.osd)));
+        if let Some(osd) = own.clone().find(|osd| osd.up == 1) {
+            let text = format!("osd.{} is up: stop its daemon first", osd.osd);
+            return Err(OpError::new(ErrorCode::Busy, text));
+        }
+        // One that was never up has no data.
+        if own.all(|osd| osd.up_from == 0) {
+            return Ok(());
+        }
+        let last_down = map.osds.iter().map(|osd| osd.down_at).max().unwrap_or(0);
+        let deadline = self.now() + PEERING_TIME_MAX;
+        loop {
+            let pgs = replicas::list_pgs(self).await?;
+            let mut at_risk: Vec<Pg> =
+                pgs.iter().filter(|pg| !is_whole_elsewhere(pg, last_down)).cloned().collect();
+            if at_risk.is_empty() {
+                at_risk = replicas::incomplete_without(self, &pgs, ids).await?;
+            }
+            let Some(first) = at_risk.first() else { return Ok(()) };
+            if self.now() >= deadline {
+                return Err(refusal(ids, at_risk.len(), first));
+            }
+            progress(at_risk.len());
+            self.sleep(POLL_PERIOD).await;
+        }
+    }
+}
+
+fn is_whole_elsewhere(pg: &Pg, last_down: u64) -> bool {
+    let is_current = pg.reported_epoch >= last_down && !pg.is("stale");
+    // The only good copy of an inconsistent object may be the one that is missing now.
+    let is_sound = pg.stat_sum.num_objects_unfound == 0
+        && (pg.stat_sum.num_scrub_errors == 0 || pg.is("clean"));
+    is_current && is_sound && (pg.is("active") || pg.is("peered"))
+}
+
+fn refusal(ids: &[OsdId], count: usize, first: &Pg) -> OpError {
+    let names = ids.iter().map(OsdId::to_string).collect::<Vec<_>>().join(", ");
+    let text = format!(
+        "{names} may have the last copy of data: no running OSD has all of {count} PGs, such as {} \
+         ({}). Nothing was removed. See `nacre explain pg {0}`. If that data is gone for good, \
+         repeat with --destroy-last-copy",
+        first.pgid, first.state
+    );
+    OpError::new(ErrorCode::Busy, text)
+}
