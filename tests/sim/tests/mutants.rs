@@ -162,10 +162,29 @@ const QUICK: &[&str] = &[
     "worse-stays-muted",
 ];
 
-#[test]
-fn quick_ones_are_caught() {
+/// Defines one test for each share of `QUICK`, so that the shares run in parallel.
+macro_rules! shares {
+    ($($test:ident)*) => {
+        const SHARES: &[&str] = &[$(stringify!($test)),*];
+        $(
+            #[test]
+            fn $test() -> Result<(), String> {
+                catch_share(stringify!($test))
+            }
+        )*
+    };
+}
+
+shares! {
+    quick_ones_are_caught_1 quick_ones_are_caught_2 quick_ones_are_caught_3 quick_ones_are_caught_4
+    quick_ones_are_caught_5 quick_ones_are_caught_6 quick_ones_are_caught_7 quick_ones_are_caught_8
+}
+
+/// Returns an error rather than panicking: a trial in another thread silences the panic hook.
+fn catch_share(share: &str) -> Result<(), String> {
+    let first = SHARES.iter().position(|name| *name == share).expect("a share's name");
     let mut missed = Vec::new();
-    for name in QUICK {
+    for name in QUICK.iter().skip(first).step_by(SHARES.len()) {
         let bug = Mutant::parse(name).expect("a mutant's name");
         let caught = (1..=SEEDS).any(|seed| {
             trial(bug, seed, &[], false).caught.is_some()
@@ -175,5 +194,5 @@ fn quick_ones_are_caught() {
             missed.push(*name);
         }
     }
-    assert!(missed.is_empty(), "no checker caught {}", missed.join(", "));
+    if missed.is_empty() { Ok(()) } else { Err(format!("no checker caught {}", missed.join(", "))) }
 }

@@ -1,6 +1,6 @@
 //! Flags, limits, rights, and what is not there any more.
 
-use crate::lab::{Lab, PG, Plan, op, set_flag};
+use super::lab::{Lab, PG, Plan, op, set_flag};
 use nacre_admin::{Word, auth, config, fence, osd, pg, pool};
 use nacre_explain::{Cause, Operation, Question};
 use nacre_sim::run::POOL;

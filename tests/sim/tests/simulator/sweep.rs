@@ -114,7 +114,7 @@ fn osds_of_one_disk_never_serve_a_pg_together() {
 
 #[test]
 fn seeds_that_once_failed() {
-    for line in include_str!("seeds.txt")
+    for line in include_str!("../seeds.txt")
         .lines()
         .filter(|line| !line.trim().is_empty() && !line.starts_with('#'))
     {

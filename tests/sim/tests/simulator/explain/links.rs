@@ -1,6 +1,6 @@
 //! Networks that carry some of what is sent.
 
-use crate::lab::{Lab, PG, Plan, op};
+use super::lab::{Lab, PG, Plan, op};
 use nacre_client::ClientEvent;
 use nacre_explain::{Cause, Question};
 use nacre_sim::network::NodeId;

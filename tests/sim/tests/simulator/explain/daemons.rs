@@ -1,6 +1,6 @@
 //! Processes, hosts and disks.
 
-use crate::lab::{Lab, PG, Plan, op, set_flag};
+use super::lab::{Lab, PG, Plan, op, set_flag};
 use nacre_admin::osd;
 use nacre_explain::{Cause, Question};
 use std::time::Duration;

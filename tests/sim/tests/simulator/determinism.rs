@@ -37,7 +37,7 @@ fn the_same_seed_is_the_same_run() {
     let first = hashes();
     assert_eq!(hashes(), first, "in the same process");
     let output = Command::new(std::env::current_exe().expect("this test"))
-        .args(["--exact", "print_hashes", "--nocapture", "--test-threads", "1"])
+        .args(["--exact", "determinism::print_hashes", "--nocapture", "--test-threads", "1"])
         .env_clear()
         .env(ASKED, "1")
         .env("TZ", "Asia/Tokyo")

@@ -1,6 +1,6 @@
 //! Objects whose copies are bad or away, and those who watch them.
 
-use crate::lab::{Lab, PG, Plan, op, set_flag};
+use super::lab::{Lab, PG, Plan, op, set_flag};
 use nacre_explain::{Cause, Question};
 use nacre_sim::network::NodeId;
 use nacre_sim::run::POOL;

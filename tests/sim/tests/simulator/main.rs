@@ -1,0 +1,15 @@
+//! The simulator's tests. They are one program, so that the simulator is linked once.
+
+mod determinism;
+mod explain;
+mod growth;
+mod movement;
+mod planted;
+mod priority;
+mod scenarios;
+mod settings;
+mod slow;
+mod slow_disks;
+mod split;
+mod sweep;
+mod upgrade;
