@@ -2,6 +2,7 @@
 //! owner, and as volumes.
 
 use anyhow::Context as _;
+use nacre_tests::claim::Claim;
 use nacre_tests::cluster::{Cluster, alone, says, wait_for};
 use nacre_tests::mounts::{Mount, can_mount};
 use nacre_tests::tool::run;
@@ -18,14 +19,17 @@ const REQUESTS_BETWEEN: u64 = 300;
 struct Machine {
     cluster: Cluster,
     node: PathBuf,
+    /// The daemon that `image map` starts keeps its links in the default directory.
+    _links: Claim,
 }
 
 impl Machine {
     fn up() -> anyhow::Result<Machine> {
+        let _links = Claim::wait("/dev/nacre")?;
         let cluster = Cluster::up(&["--size", "2G"])?;
         cluster.nacre(&["pool", "create", "rbd"])?;
         cluster.nacre(&["image", "create", "rbd/db", "--size", "256M"])?;
-        Ok(Machine { node: cluster.path("node"), cluster })
+        Ok(Machine { node: cluster.path("node"), cluster, _links })
     }
 
     fn arguments<'a>(&'a self, command: &[&'a str]) -> Vec<&'a str> {

@@ -2,12 +2,12 @@
 
 use anyhow::Result;
 use nacre_tests::cluster::{Cluster, alone, says, wait_for};
+use nacre_tests::daemon::free_port;
 use nacre_tests::files::{Mounted, with_files};
 use nacre_tests::node::Process;
 use nacre_tests::page::{blocks, type_page};
 use nacre_tests::tool::{nacre, run};
 use std::fs;
-use std::net::TcpListener;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ fn images() -> Result<()> {
 fn s3_gateways() -> Result<()> {
     let _alone = alone();
     let cluster = Cluster::up(&["--size", "1G"])?;
-    let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
+    let port = free_port()?;
     let page = include_str!("../../docs/operations/s3.md").replace(":7443", &format!(":{port}"));
     // The page starts the gateway in the background, where the shell would not notice a failure.
     let wait = format!("until (: </dev/tcp/127.0.0.1/{port}); do kill -0 $!; sleep 0.2; done");

@@ -5,7 +5,7 @@ use anyhow::{Context as _, ensure};
 use nacre_admin::mon::Counts;
 use nacre_admin::osd::Map;
 use nacre_admin::status::Overview;
-use nacre_tests::cluster::{Cluster, data_file, wait_for};
+use nacre_tests::cluster::{Cluster, alone, data_file, wait_for};
 use nacre_tests::tool::{installed, nacre, run};
 use nacre_tests::writer::{Writer, verify};
 use std::os::unix::fs::FileExt as _;
@@ -15,13 +15,6 @@ use std::time::Duration;
 const IMAGE: &str = "rbd/img";
 const BLOCKS: u64 = 4096;
 const SECOND: Duration = Duration::from_secs(1);
-
-/// Clusters are heavy for two cores: one test at a time.
-static ONE_AT_A_TIME: std::sync::Mutex<()> = std::sync::Mutex::new(());
-
-fn alone() -> std::sync::MutexGuard<'static, ()> {
-    ONE_AT_A_TIME.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
-}
 
 fn with_image(options: &[&str]) -> anyhow::Result<(Cluster, std::path::PathBuf)> {
     let mut cluster = Cluster::up(&[&["--size", "2G"], options].concat())?;

@@ -292,7 +292,8 @@ pub fn says(said: &str, words: &[&str]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Clusters are heavy for two cores: one test at a time.
+/// Clusters are heavy for two cores: one test at a time in this process. Tests in other processes
+/// run beside it, so anything that they share needs a [`crate::claim::Claim`].
 pub fn alone() -> std::sync::MutexGuard<'static, ()> {
     static ONE_AT_A_TIME: std::sync::Mutex<()> = std::sync::Mutex::new(());
     ONE_AT_A_TIME.lock().unwrap_or_else(std::sync::PoisonError::into_inner)

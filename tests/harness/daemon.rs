@@ -1,13 +1,18 @@
 //! A single daemon run by hand, and strangers' ways of talking to one.
 
+use crate::claim::Claim;
 use crate::cluster::{alive, wait_for};
 use crate::tool::nacre;
 use anyhow::Context as _;
 use std::fs::File;
-use std::net::UdpSocket;
+use std::net::{TcpListener, UdpSocket};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
+
+/// Below the ports that `nacre dev up` and the kernel choose from, so only [`free_port`] takes them.
+const PORTS: Range<u16> = 12_000..20_000;
 
 /// `nacre daemon`, killed when it is dropped. Its log lies beside its directory.
 pub struct Daemon {
@@ -66,7 +71,16 @@ pub fn daemon(kind: &str, dir: &Path) -> Command {
     command
 }
 
-/// A UDP port that was free a moment ago.
+/// A loopback port that is free for UDP and TCP. No other test gets it until this process ends, so
+/// a server can be restarted on it.
 pub fn free_port() -> anyhow::Result<u16> {
-    Ok(UdpSocket::bind("127.0.0.1:0")?.local_addr()?.port())
+    let claim = |port: u16| -> std::io::Result<u16> {
+        let claim = Claim::try_new(&format!("port {port}"))?;
+        UdpSocket::bind(("127.0.0.1", port))?;
+        TcpListener::bind(("127.0.0.1", port))?;
+        std::mem::forget(claim);
+        Ok(port)
+    };
+    let mut ports = PORTS;
+    ports.find_map(|port| claim(port).ok()).context("no free port on loopback")
 }

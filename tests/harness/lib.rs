@@ -2,6 +2,7 @@
 //! NBD client of its own, and a writer of self-describing blocks that remembers outside the cluster
 //! what was acknowledged.
 
+pub mod claim;
 pub mod cluster;
 pub mod daemon;
 pub mod file_writer;

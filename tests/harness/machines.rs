@@ -1,5 +1,6 @@
 //! Three machines on this one, for the pages of the manual that are typed on `h1`, `h2` and `h3`.
 
+use crate::claim::Claim;
 use crate::cluster::{alive, send_signal, wait_for};
 use crate::tool::run;
 use anyhow::Context as _;
@@ -21,6 +22,8 @@ pub struct Machines {
     folder: tempfile::TempDir,
     hosts: usize,
     pub token: String,
+    /// The daemons have fixed ports, so two tests with the same subnet must take turns.
+    _subnet: Claim,
 }
 
 impl Machines {
@@ -32,7 +35,8 @@ impl Machines {
 
     /// The same with another number of machines.
     pub fn with_hosts(program: &Path, subnet: &str, hosts: usize) -> anyhow::Result<Machines> {
-        let machines = Machines { folder: tempfile::tempdir()?, hosts, token: String::new() };
+        let (_subnet, folder) = (Claim::wait(subnet)?, tempfile::tempdir()?);
+        let machines = Machines { folder, hosts, token: String::new(), _subnet };
         for host in 1..=hosts {
             std::fs::File::create(machines.path(&format!("h{host}.disk")))?.set_len(2 << 30)?;
             std::fs::create_dir(machines.path(&format!("bin{host}")))?;

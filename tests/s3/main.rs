@@ -2,11 +2,11 @@
 
 use anyhow::{Context as _, ensure};
 use nacre_tests::cluster::{Cluster, alone, fails, says, wait_for};
+use nacre_tests::daemon::free_port;
 use nacre_tests::page::type_page;
 use nacre_tests::sample::{assert_same_file, noise, tree};
 use nacre_tests::tool::run;
 use std::fs;
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -32,7 +32,7 @@ impl Buckets {
         let field = |name: &str| made[name].as_str().map(String::from).context("no such field");
         let key = (field("access_key")?, field("secret_key")?);
         let mut buckets = Buckets { cluster, gateway: None, endpoint: String::new(), key };
-        buckets.serve("127.0.0.1:0")?;
+        buckets.serve(&format!("127.0.0.1:{}", free_port()?))?;
         Ok(buckets)
     }
 
@@ -225,7 +225,7 @@ fn every_line_of_the_page_works() -> anyhow::Result<()> {
     let cluster = Cluster::up(&["--size", "1G"])?;
     tree(&cluster.path("docs"), 5)?;
     file(&cluster.path("README.md"), 100)?;
-    let free = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
+    let free = format!("127.0.0.1:{}", free_port()?);
     let said = type_page(
         &cluster,
         &include_str!("../../docs/guide/s3.md").replace("127.0.0.1:7481", &free),

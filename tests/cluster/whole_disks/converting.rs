@@ -21,7 +21,7 @@ fn kill_at(site: &Site, host: &str, line: &str, path: &str) -> Result<()> {
 #[test]
 fn an_osd_is_converted_without_risk_and_through_kills() -> Result<()> {
     let _alone = alone();
-    let Some(mut site) = Site::new("127.0.44", &["a", "b", "c", "d"])? else { return Ok(()) };
+    let Some(mut site) = Site::new("127.0.51", &["a", "b", "c", "d"])? else { return Ok(()) };
     site.run("1", "nacre init --disk $a --index-in-dir")?;
     site.join("2", "--disk $b --index-in-dir")?;
     site.join("3", "--disk $c --index-in-dir")?;

@@ -98,7 +98,7 @@ fn compaction_does_not_make_a_small_index_report_full() -> Result<()> {
 #[test]
 fn an_index_that_omap_has_filled_takes_writes_again_after_deletions() -> Result<()> {
     let _alone = alone();
-    let Some(site) = one_osd("127.0.46")? else { return Ok(()) };
+    let Some(site) = one_osd("127.0.52")? else { return Ok(()) };
     let pid = site.run("1", "cat h1/pids/osd.0")?;
     let set = |number: u32| {
         std::fs::write(site.path("value"), noise(number.into(), 1 << 20))?;

@@ -8,7 +8,7 @@ use nacre_tests::cluster::{alone, says, wait_for};
 #[test]
 fn a_replacement_keeps_the_number_and_its_store_grows_past_the_index() -> Result<()> {
     let _alone = alone();
-    let Some(mut site) = Site::new("127.0.46", &["a", "b", "c"])? else { return Ok(()) };
+    let Some(mut site) = Site::new("127.0.53", &["a", "b", "c"])? else { return Ok(()) };
     site.run("1", "nacre init --disk $a --disk $b")?;
     site.fill("--size 2 --min-size 1")?;
     site.wait_clean()?;
@@ -42,7 +42,7 @@ fn a_replacement_keeps_the_number_and_its_store_grows_past_the_index() -> Result
 #[test]
 fn a_replacement_that_has_not_booted_keeps_its_number() -> Result<()> {
     let _alone = alone();
-    let Some(mut site) = Site::new("127.0.46", &["a", "b", "c", "d"])? else { return Ok(()) };
+    let Some(mut site) = Site::new("127.0.54", &["a", "b", "c", "d"])? else { return Ok(()) };
     site.run("1", "nacre init --disk $a --disk $b")?;
     site.run(
         "1",

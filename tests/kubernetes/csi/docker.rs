@@ -3,6 +3,7 @@
 use crate::csi::kubelet::{Node, RWO, Site, usage};
 use anyhow::{Context as _, Result};
 use nacre_csi::proto::{CreateVolumeRequest, Map};
+use nacre_tests::claim::Claim;
 use nacre_tests::cluster::{says, wait_for};
 use serde_json::{Value, json};
 use std::fs;
@@ -12,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-pub const SOCKET: &str = "/run/docker/plugins/nacre.sock";
+const SOCKET: &str = "/run/docker/plugins/nacre.sock";
 const CATALOG: &str = "/var/cache/nacre/docker.catalog";
 /// A reboot clears this.
 const LEDGER: &str = "/run/nacre/docker.json";
@@ -39,7 +40,21 @@ pub fn mount(name: &str) -> Result<PathBuf> {
 }
 
 /// Removes the plugin's files, which have fixed paths.
-pub struct Files;
+pub struct Files {
+    _claim: Claim,
+}
+
+impl Files {
+    /// Waits for other tests of the plugin. `None` if the machine itself runs one.
+    pub fn claim() -> Result<Option<Files>> {
+        let _claim = Claim::wait(SOCKET)?;
+        if UnixStream::connect(SOCKET).is_ok() {
+            eprintln!("skipped: this machine runs the plugin already");
+            return Ok(None);
+        }
+        Ok(Some(Files { _claim }))
+    }
+}
 
 impl Drop for Files {
     fn drop(&mut self) {
@@ -57,11 +72,7 @@ pub fn serve(node: &mut Node<'_>) -> Result<()> {
 #[test]
 fn a_volume_is_never_reported_missing_and_a_mount_outlasts_an_outage() -> Result<()> {
     let Some(site) = Site::up()? else { return Ok(()) };
-    if UnixStream::connect(SOCKET).is_ok() {
-        eprintln!("skipped: this machine runs the plugin already");
-        return Ok(());
-    }
-    let _files: Files = Files;
+    let Some(_files) = Files::claim()? else { return Ok(()) };
     let (other, mut node) = (site.node("a")?, site.node("b")?);
     serve(&mut node)?;
     says(&ask("Get", "db")?.context("no reply")?.to_string(), &["there is no volume 'db'"])?;
@@ -96,11 +107,7 @@ fn a_volume_is_never_reported_missing_and_a_mount_outlasts_an_outage() -> Result
 #[test]
 fn docker_does_not_remove_a_kubernetes_volume_that_skips_the_trash() -> Result<()> {
     let Some(site) = Site::up()? else { return Ok(()) };
-    if UnixStream::connect(SOCKET).is_ok() {
-        eprintln!("skipped: this machine runs the plugin already");
-        return Ok(());
-    }
-    let _files: Files = Files;
+    let Some(_files) = Files::claim()? else { return Ok(()) };
     let mut node: Node<'_> = site.node("a")?;
     serve(&mut node)?;
     site.create_with(CreateVolumeRequest {

@@ -8,7 +8,6 @@ use nacre_tests::releases::{self, Release};
 use nacre_tests::tool::{nacre, run};
 use serde_json::json;
 use std::fs;
-use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -76,11 +75,7 @@ fn a_new_docker_plugin_knows_the_containers_of_the_old_one() -> Result<()> {
 
 fn upgrade_the_plugin(old: &Release) -> Result<()> {
     let Some(site) = Site::of(old.program.clone())? else { return Ok(()) };
-    if UnixStream::connect(docker::SOCKET).is_ok() {
-        eprintln!("skipped: this machine runs the plugin already");
-        return Ok(());
-    }
-    let _files = docker::Files;
+    let Some(_files) = docker::Files::claim()? else { return Ok(()) };
     let mut node = site.node("a")?;
     docker::serve(&mut node)?;
     let create = json!({ "Name": "db", "Opts": { "size": "16M", "fstype": "ext4" } });
