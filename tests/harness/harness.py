@@ -1,18 +1,32 @@
-"""Running programs and waiting for conditions."""
+"""What the Python suites share: running programs, waiting for conditions, and a dev cluster.
 
+It needs only the standard library. Each suite adds this directory to its module path, and chooses
+its own time limits.
+"""
+
+import json
+import os
 import shlex
+import shutil
 import subprocess
 import tempfile
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any, TypeVar
 
-from .report import Failure
+T = TypeVar("T")
 
-# Ends a wait that would never end. It is not a promise of the product, so it is generous.
-TIMEOUT_S = 240.0
-POLL_S = 1.0
+
+class Failure(AssertionError):
+    """The test cannot go on."""
+
+
+def find_binary() -> str | None:
+    """Return the absolute path of the binary under test: $NACRE_BIN, or `nacre` in $PATH."""
+    found = shutil.which(os.environ.get("NACRE_BIN") or "nacre")
+    return found and os.path.abspath(found)
 
 
 @dataclass(frozen=True)
@@ -21,8 +35,12 @@ class Result:
 
     command: str
     status: int
-    stdout: str
+    stdout_bytes: bytes
     stderr: str
+
+    @property
+    def stdout(self) -> str:
+        return self.stdout_bytes.decode(errors="replace")
 
     @property
     def text(self) -> str:
@@ -35,38 +53,67 @@ class Result:
         return self.stdout
 
 
-def attempt(*words: str | Path, label: str = "") -> Result:
-    """Run a command that may fail."""
+def attempt(*words: str | Path, timeout_s: float, label: str = "", **options: Any) -> Result:
+    """Run a command that may fail, but must end in time. `options` go to `subprocess.run`."""
     argv = [str(word) for word in words]
     label = label or shlex.join(argv)
+    if "input" not in options:
+        options["stdin"] = subprocess.DEVNULL
     # Not pipes, which a daemon started by the command would keep open.
     with tempfile.TemporaryFile() as out, tempfile.TemporaryFile() as err:
         try:
-            done = subprocess.run(
-                argv, stdin=subprocess.DEVNULL, stdout=out, stderr=err, timeout=TIMEOUT_S)
+            done = subprocess.run(argv, stdout=out, stderr=err, timeout=timeout_s, **options)
         except subprocess.TimeoutExpired:
-            raise Failure(f"`{label}` did not end within {TIMEOUT_S:.0f} s") from None
+            raise Failure(f"`{label}` did not end within {timeout_s:.0f} s") from None
         out.seek(0)
         err.seek(0)
-        stdout, stderr = (file.read().decode(errors="replace") for file in (out, err))
-    return Result(label, done.returncode, stdout, stderr)
+        return Result(label, done.returncode, out.read(), err.read().decode(errors="replace"))
 
 
-def run(*words: str | Path) -> str:
-    """Run a command that must succeed, and return its standard output."""
-    return attempt(*words).check()
+def run(*words: str | Path, **options: Any) -> str:
+    """Run a command that must succeed, and return its standard output. See `attempt`."""
+    return attempt(*words, **options).check()
 
 
-def spawn(log: Path, *words: str | Path) -> subprocess.Popen[bytes]:
+def spawn(log: Path, *words: str | Path, **options: Any) -> subprocess.Popen[bytes]:
     """Start a program that appends its output to a log."""
     with log.open("ab") as file:
-        return subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=file, stderr=file)
+        return subprocess.Popen(
+            words, stdin=subprocess.DEVNULL, stdout=file, stderr=file, **options)
 
 
-def wait_for(what: str, holds: Callable[[], object], poll_s: float = POLL_S) -> None:
-    """Wait until a condition holds."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while not holds():
+def wait_for(what: str, probe: Callable[[], T], *, timeout_s: float, poll_s: float,
+             retry_on: tuple[type[Exception], ...] = ()) -> T:
+    """Return the first true result of `probe`. An exception in `retry_on` means "not yet"."""
+    deadline, last_error = time.monotonic() + timeout_s, ""
+    while True:
+        try:
+            if result := probe():
+                return result
+        except retry_on as error:
+            last_error = f": {error}"
         if time.monotonic() > deadline:
-            raise Failure(f"waited {TIMEOUT_S:.0f} s for {what}")
+            raise Failure(f"waited {timeout_s:.0f} s for {what}{last_error}")
         time.sleep(poll_s)
+
+
+class DevCluster:
+    """The cluster of `nacre dev` in a directory. `options` go to `run` for each command."""
+
+    def __init__(self, program: str, directory: Path, **options: Any) -> None:
+        self.program, self.dir = program, directory
+        self.admin_credential = directory.absolute() / "admin.nacre"
+        self._options = options
+
+    def dev(self, *words: str) -> str:
+        """Run `nacre dev`: `up`, `down`, `kill osd.0` and so on."""
+        return run(self.program, "dev", *words, "--dir", self.dir, **self._options)
+
+    def admin(self, *words: str | Path) -> str:
+        """Run a `nacre` command with the administrator's credential, unless it names another."""
+        env = {**self._options.get("env", os.environ), "NACRE_CLUSTER": str(self.admin_credential)}
+        return run(self.program, *words, **{**self._options, "env": env})
+
+    def query(self, *words: str) -> Any:
+        """Like `admin`, but return the parsed output of `--json`."""
+        return json.loads(self.admin(*words, "--json"))

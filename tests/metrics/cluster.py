@@ -6,17 +6,18 @@ import os
 import re
 import subprocess
 import threading
-import time
+from functools import partial
 from pathlib import Path
+
+import harness
 
 HOSTILE_IMAGE = '<b>"} 1\\'
 HOSTILE_SOCKET = 'a"}\n\x1b.sock'
+TIMEOUT_S = 300
 
-
-def run(*command, **options):
-    done = subprocess.run(command, capture_output=True, text=True, timeout=300, **options)
-    assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
-    return done.stdout
+run = partial(harness.run, timeout_s=TIMEOUT_S)
+wait = partial(harness.wait_for, timeout_s=TIMEOUT_S, poll_s=0.5,
+               retry_on=(AssertionError, OSError))
 
 
 def nacre(words, *more):
@@ -27,36 +28,26 @@ def curl(*arguments):
     return run("curl", "-sS", "--noproxy", "*", *arguments)
 
 
-def wait(what, probe, seconds=300):
-    """Returns the first true result of `probe`. An assertion in it counts as "not yet"."""
-    deadline, error = time.monotonic() + seconds, None
-    while time.monotonic() < deadline:
-        try:
-            if result := probe():
-                return result
-        except (AssertionError, OSError) as failed:
-            error = failed
-        time.sleep(0.5)
-    raise AssertionError(f"waited {seconds} s for {what}: {error}")
-
-
-class Cluster:
+class Cluster(harness.DevCluster):
     """Lives in the current directory. Closing `stack` ends all its processes."""
 
     def __init__(self, stack, is_long):
+        super().__init__("nacre", Path("cluster"), timeout_s=TIMEOUT_S)
         self.is_long = is_long
         self.stack, self.processes, self.key, self.s3_url = stack, {}, None, None
         self.has_devices = os.geteuid() == 0 and os.access("/dev/fuse", os.W_OK)
-        stack.callback(nacre, "dev down --dir cluster")
-        nacre("dev up --dir cluster --mons 3 --osds 3 --size 1G --fs")
-        os.environ["NACRE_CLUSTER"] = os.path.abspath("cluster/admin.nacre")
+        stack.callback(self.dev, "down")
+        self.dev("up", "--mons", "3", "--osds", "3", "--size", "1G", "--fs")
+        os.environ["NACRE_CLUSTER"] = str(self.admin_credential)
         nacre("pool create rbd --pg-num 16 --application rbd")
         for image in ("disk", HOSTILE_IMAGE):
             nacre("image create --size 256M", f"rbd/{image}")
 
     def start(self, name, *command):
-        with open(f"{name}.log", "w") as log:
-            process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        log = Path(f"{name}.log")
+        # `logged` must not find the address of an earlier process with this name.
+        log.unlink(missing_ok=True)
+        process = harness.spawn(log, *command)
         self.stack.callback(process.wait)
         self.stack.callback(process.kill)
         self.processes[name] = process

@@ -242,7 +242,7 @@ fn with_own_gateways(module: &str) -> anyhow::Result<()> {
         .env_clear()
         .env("PATH", std::env::var_os("PATH").unwrap_or_default())
         .env("LANG", "C.UTF-8")
-        .env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/s3/api"))
+        .env("PYTHONPATH", format!("{0}/s3/api:{0}/harness", env!("CARGO_MANIFEST_DIR")))
         .env("HOME", cluster.path(""))
         .env("AWS_EC2_METADATA_DISABLED", "true")
         .env("NACRE_BIN", nacre_tests::tool::nacre())

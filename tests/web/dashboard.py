@@ -2,28 +2,22 @@
 
 import html
 import http.client
-import json
 import os
 import re
 import shutil
 import ssl
 import subprocess
 import tempfile
-import time
 import unittest
+from functools import partial
+from pathlib import Path
 from urllib.parse import urlencode, urlsplit
 
-NACRE = os.environ.get("NACRE_BIN") or shutil.which("nacre")
-TIMEOUT = 120
+import harness
 
+TIMEOUT_S = 120
 
-def wait_for(what, condition):
-    deadline = time.monotonic() + TIMEOUT
-    while not (result := condition()):
-        if time.monotonic() > deadline:
-            raise AssertionError(f"waited {TIMEOUT} s for {what}")
-        time.sleep(0.3)
-    return result
+wait_for = partial(harness.wait_for, timeout_s=TIMEOUT_S, poll_s=0.3)
 
 
 def text_of(page):
@@ -40,33 +34,21 @@ class ClusterTest(unittest.TestCase):
         cls.dir = tempfile.mkdtemp()
         cls.addClassCleanup(shutil.rmtree, cls.dir)
         os.mkdir(f"{cls.dir}/bin")
-        os.symlink(NACRE, f"{cls.dir}/bin/nacre")
+        os.symlink(harness.find_binary(), f"{cls.dir}/bin/nacre")
         cls.env = {"NACRE_CLUSTER": f"{cls.dir}/cluster/admin.nacre", "HOME": cls.dir,
                    "PATH": f"{cls.dir}/bin:/usr/bin:/usr/sbin"}
+        options = {"timeout_s": TIMEOUT_S, "env": cls.env, "cwd": cls.dir}
+        cluster = harness.DevCluster("nacre", Path(cls.dir, "cluster"), **options)
+        cls.dev, cls.nacre, cls.query = cluster.dev, cluster.admin, cluster.query
+        cls.shell = staticmethod(partial(harness.run, **options))
         cls.addClassCleanup(cls.dev, "down")
         cls.dev("up", "--size", "1G", *cls.OPTIONS)
         cls.nacre("config", "set", "global", "osd_pool_default_pg_num", "4")
         cls.nacre("pool", "create", "rbd", "--pg-num", "8")
         cls.tls = ssl.create_default_context(cadata=cls.nacre("dashboard", "--ca"))
 
-    @classmethod
-    def shell(cls, *words):
-        done = subprocess.run(words, env=cls.env, cwd=cls.dir, text=True, capture_output=True,
-                              stdin=subprocess.DEVNULL, timeout=TIMEOUT)
-        if done.returncode != 0:
-            raise AssertionError(f"{words} failed: {done.stdout}{done.stderr}")
-        return done.stdout
-
-    @classmethod
-    def nacre(cls, *words):
-        return cls.shell("nacre", *words)
-
-    @classmethod
-    def dev(cls, *words):
-        return cls.nacre("dev", *words, "--dir", f"{cls.dir}/cluster")
-
     def link(self, *options):
-        return json.loads(self.nacre("dashboard", "--json", *options))["url"]
+        return self.query("dashboard", *options)["url"]
 
     def local_link(self, *options):
         server = subprocess.Popen(["nacre", "dashboard", "--local", *options], env=self.env,

@@ -7,7 +7,7 @@ import socket
 import ssl
 from pathlib import Path
 
-from harness import ClusterTest, Session, text_of, wait_for
+from dashboard import ClusterTest, Session, text_of, wait_for
 
 ROOT = Path(__file__).parents[2]
 # In an order in which each succeeds.

@@ -13,7 +13,7 @@ from selenium.webdriver import ActionChains, Keys
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
 
-from harness import ClusterTest, wait_for
+from dashboard import ClusterTest, wait_for
 
 HOSTILE = "<img src=x onerror=document.title=1>'\"&amp;"
 # Each page, with text that only its data can supply.

@@ -1,6 +1,6 @@
 """The overview shows the progress of data movement."""
 
-from harness import ClusterTest, Session, text_of, wait_for
+from dashboard import ClusterTest, Session, text_of, wait_for
 
 
 class Movement(ClusterTest):

@@ -1,5 +1,6 @@
 """The differential test of the file system. docs/internals/testing.md describes it."""
 
+import sys
+from pathlib import Path
 
-class Failure(Exception):
-    """The file system broke its contract."""
+sys.path.append(str(Path(__file__).resolve().parents[2] / "harness"))

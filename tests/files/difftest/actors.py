@@ -4,7 +4,8 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from . import Failure
+from harness import Failure
+
 from .cluster import Cluster, Mount
 from .trace import Trace, brief, difference
 from .worker import Result, Worker

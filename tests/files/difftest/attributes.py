@@ -2,7 +2,9 @@
 
 import time
 
-from . import Failure, linux
+from harness import Failure
+
+from . import linux
 from .calls import Stat
 
 EXACT = "mode", "uid", "gid", "nlink", "size", "rdev"

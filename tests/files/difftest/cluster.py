@@ -1,35 +1,27 @@
 """What the test runs on: a dev cluster, its two mounts, and an ext4 on a loop file."""
 
 import contextlib
-import json
 import os
 import shutil
 import signal
 import subprocess
-import time
 from pathlib import Path
-from typing import Any
 
-from . import Failure, linux
+from harness import DevCluster, Failure, run, spawn, wait_for
+
+from . import linux
 
 POOL = "files.data"
 MANUAL_CAPS = ["mon=allow r", f"osd=allow rw pool={POOL}"]
 # The least that an OSD accepts, because the fault `full` fills the OSDs.
 OSD_BYTES = 1 << 30
 COMMAND_SECONDS_MAX = 180
+COMMAND_OPTIONS = {"timeout_s": COMMAND_SECONDS_MAX, "start_new_session": True}
 TREES = "root", "directory", "subvolume", "clone"
 
 
 def command(*words: str | Path) -> str:
-    line = " ".join(map(str, words))
-    try:
-        done = subprocess.run(words, capture_output=True, text=True, stdin=subprocess.DEVNULL,
-                              timeout=COMMAND_SECONDS_MAX, start_new_session=True)
-    except subprocess.TimeoutExpired:
-        raise Failure(f"hang: `{line}` did not end in {COMMAND_SECONDS_MAX} s") from None
-    if done.returncode != 0:
-        raise Failure(f"`{line}` failed: {done.stderr.strip()}")
-    return done.stdout
+    return run(*words, **COMMAND_OPTIONS)
 
 
 def _is_running(pid_file: Path) -> bool:
@@ -53,17 +45,21 @@ class Mount:
         self.path.mkdir()
 
     def start(self) -> None:
-        with self.log.open("ab") as log:
-            begin = log.tell()
-            self.process = subprocess.Popen(
-                [self.program, "--cluster", self.credential, "fs", "mount", "files", self.path,
-                 "--foreground", *self.options, *(["--write-behind"] if self.write_behind else [])],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
-        deadline = time.monotonic() + COMMAND_SECONDS_MAX
-        while b"mounted" not in (said := self.log.read_bytes()[begin:]).splitlines():
-            if self.process.poll() is not None or time.monotonic() > deadline:
+        begin = self.log.stat().st_size if self.log.exists() else 0
+        self.process = process = spawn(
+            self.log, self.program, "--cluster", self.credential, "fs", "mount", "files", self.path,
+            "--foreground", *self.options, *(["--write-behind"] if self.write_behind else []),
+            start_new_session=True)
+
+        def is_mounted() -> bool:
+            said = self.log.read_bytes()[begin:]
+            if b"mounted" in said.splitlines():
+                return True
+            if process.poll() is not None:
                 raise Failure(f"cannot mount {self.name}: {said.decode().strip()}")
-            time.sleep(0.05)
+            return False
+
+        wait_for(f"mount {self.name}", is_mounted, timeout_s=COMMAND_SECONDS_MAX, poll_s=0.05)
 
     def signal(self, number: signal.Signals) -> None:
         if self.process:
@@ -84,11 +80,12 @@ class Mount:
         self.kill()
 
 
-class Cluster:
+class Cluster(DevCluster):
     def __init__(self, program: str, folder: Path, tree: str) -> None:
-        self.program, self.folder, self.tree = program, folder, tree
+        super().__init__(program, folder / "cluster", **COMMAND_OPTIONS)
+        self.folder, self.tree = folder, tree
         # The copies that stand for snapshots lie beside the tree on ext4.
-        self.dir, self.ext4 = folder / "cluster", folder / "ext4/tree"
+        self.ext4 = folder / "ext4/tree"
         self.clones = 0
         self.mounts = [Mount(name, program, folder) for name in "AB"]
         self.daemons: list[str] = []
@@ -147,15 +144,6 @@ class Cluster:
         status = self.query("fs", "scrub", "start", "files", *tree)
         if status["found"]:
             raise Failure(f"the scrub found damage: {status}")
-
-    def dev(self, *words: str) -> None:
-        command(self.program, "dev", *words, "--dir", self.dir)
-
-    def admin(self, *words: str | Path) -> str:
-        return command(self.program, "--cluster", self.dir / "admin.nacre", *words)
-
-    def query(self, *words: str) -> Any:
-        return json.loads(self.admin(*words, "--json"))
 
     def named(self, kind: str) -> list[str]:
         return [daemon for daemon in self.daemons if daemon.startswith(kind)]

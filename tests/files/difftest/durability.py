@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from . import Failure
+from harness import Failure
 
 
 @dataclass

@@ -13,7 +13,8 @@ import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
-from . import Failure
+from harness import Failure, find_binary
+
 from .clones import continue_in_clone
 from .cluster import TREES, Cluster
 from .families import AFTER_ROUND, FAMILIES
@@ -72,7 +73,7 @@ def _parse() -> argparse.Namespace:
         parser.error("--cap does not apply to the credential of a subvolume")
     if options.write_behind and options.tree in ("subvolume", "clone"):
         parser.error("--write-behind does not apply to a subvolume")
-    options.program = shutil.which(os.environ.get("NACRE_BIN", "nacre"))
+    options.program = find_binary()
     if not options.program:
         parser.error("cannot find the binary: set NACRE_BIN, or put nacre into PATH")
     if os.geteuid() != 0:
@@ -131,7 +132,7 @@ def main() -> int:
     for number in STOP_SIGNALS:
         signal.signal(number, signal.default_int_handler)
     folder = Path(tempfile.mkdtemp(prefix="nacre-differential-"))
-    cluster = Cluster(os.path.abspath(options.program), folder, options.tree)
+    cluster = Cluster(options.program, folder, options.tree)
     for mount in cluster.mounts:
         mount.write_behind = options.write_behind
     trace = Trace(options.verbose)

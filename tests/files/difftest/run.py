@@ -15,7 +15,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import BinaryIO
 
-from . import Failure, linux
+from harness import Failure
+
+from . import linux
 from .actors import Actor, Watchdog
 from .attributes import Attributes
 from .calls import Pieces, Stat

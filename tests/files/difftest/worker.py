@@ -11,7 +11,8 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from . import Failure
+from harness import Failure
+
 from .calls import Calls
 
 

@@ -16,6 +16,9 @@ import random
 import struct
 import sys
 import time
+from functools import partial
+
+import harness
 
 MODE, FIRST, SECOND = sys.argv[1:]
 CREATE = os.O_RDWR | os.O_CREAT
@@ -25,6 +28,8 @@ TRY_LOCK = {
     'posix': lambda file: fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB),
     'ofd': lambda file: fcntl.fcntl(file, fcntl.F_OFD_SETLK, WHOLE_FILE),
 }
+
+wait_for = partial(harness.wait_for, timeout_s=180, poll_s=0.02)
 
 
 def fails(code, call, *arguments):
@@ -40,13 +45,6 @@ def fails(code, call, *arguments):
 def read(path):
     with open(path, 'rb') as file:
         return file.read()
-
-
-def wait_for(what, condition):
-    deadline = time.monotonic() + 180
-    while not condition():
-        assert time.monotonic() < deadline, f'still waiting for {what}'
-        time.sleep(0.02)
 
 
 def append(root, steps):

@@ -23,6 +23,7 @@ impl Workload {
     fn start(mode: &str, first: &Node<'_>, second: &Node<'_>) -> Result<Workload> {
         let mut python = Command::new("python3");
         python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/kubernetes/csi/restarts.py")).arg(mode);
+        python.env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/harness"));
         python.args([first.path("pod"), second.path("pod")]);
         Ok(Workload(Process(python.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?)))
     }

@@ -1,14 +1,13 @@
-"""Gateways, accounts and clients for the tests that `s3.rs` runs on a real cluster."""
+"""Gateways, accounts and clients for the tests that `main.rs` runs on a real cluster."""
 import contextlib
 import http.client
 import json
 import os
 import re
 import ssl
-import subprocess
-import time
 import unittest
 import uuid
+from functools import partial
 from pathlib import Path
 from typing import Any, Callable, Iterator
 
@@ -16,17 +15,22 @@ import boto3
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
+import harness
+
 NACRE = os.environ["NACRE_BIN"]
 TIMEOUT_S = 180
 MIB = 1 << 20
 Key = dict[str, str]
 
+attempt = partial(harness.attempt, NACRE, timeout_s=TIMEOUT_S)
+wait_for = partial(harness.wait_for, timeout_s=TIMEOUT_S, poll_s=0.2)
+
 
 def output(*args: str) -> bytes:
     """Runs a `nacre` command that must succeed."""
-    done = subprocess.run([NACRE, *args], capture_output=True, timeout=TIMEOUT_S)
-    assert done.returncode == 0, f"{args}: {done.stderr.decode()}"
-    return done.stdout
+    done = attempt(*args)
+    done.check()
+    return done.stdout_bytes
 
 
 def nacre(*args: str) -> Any:
@@ -35,21 +39,13 @@ def nacre(*args: str) -> Any:
 
 def fails(*args: str) -> str:
     """Runs a `nacre` command that must fail, and returns its error."""
-    done = subprocess.run([NACRE, *args], capture_output=True, text=True, timeout=TIMEOUT_S)
-    assert done.returncode in (1, 2), f"{args}: {done}"
+    done = attempt(*args)
+    assert done.status in (1, 2), f"{args}: {done}"
     return done.stderr
 
 
-def wait_for(what: str, holds: Callable[[], Any]) -> Any:
-    deadline = time.monotonic() + TIMEOUT_S
-    while not (found := holds()):
-        assert time.monotonic() < deadline, f"waited {TIMEOUT_S} s for {what}"
-        time.sleep(0.2)
-    return found
-
-
 def has_health_check(code: str) -> bool:
-    done = subprocess.run([NACRE, "health", "--json"], capture_output=True, text=True)
+    done = attempt("health", "--json")
     json.loads(done.stdout)
     return code in done.stdout
 
@@ -119,9 +115,7 @@ def serve(*options: str, listen: str = "127.0.0.1:0", trusted: str = "ca.pem") -
     log = Path(unique("gateway") + ".log")
     if not Path("ca.pem").exists():
         Path("ca.pem").write_bytes(output("s3", "ca"))
-    with log.open("w") as file:
-        process = subprocess.Popen(
-            [NACRE, "s3", "serve", "--listen", listen, *options], stdout=file, stderr=file)
+    process = harness.spawn(log, NACRE, "s3", "serve", "--listen", listen, *options)
 
     def endpoint() -> re.Match[str] | None:
         assert process.poll() is None, log.read_text()

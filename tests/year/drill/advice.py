@@ -3,8 +3,9 @@
 import re
 from collections.abc import Mapping, Sequence
 
+from harness import Result
+
 from .host import Host
-from .process import Result
 from .report import fault
 from .site import Site
 

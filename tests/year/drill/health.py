@@ -3,8 +3,10 @@
 import re
 import time
 
+from harness import Failure
+
 from .process import POLL_S, TIMEOUT_S
-from .report import Failure, elapsed_s, fault, say
+from .report import elapsed_s, fault, say
 from .sandbox import ROOT
 from .site import Site
 

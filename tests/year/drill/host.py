@@ -7,10 +7,12 @@ import signal
 import subprocess
 from pathlib import Path
 
+from harness import Failure, Result, spawn
+
 from .devices import Devices
 from .disks import DataDisk, Volume
-from .process import Result, attempt, run, spawn, wait_for
-from .report import Failure, say
+from .process import attempt, run, wait_for
+from .report import say
 from .sandbox import REAPER, ROOT
 
 SYSTEM_DISK_BYTES = 768 << 20

@@ -2,8 +2,9 @@
 
 import re
 
+from harness import Failure
+
 from .host import TOKEN, Host
-from .report import Failure
 from .sandbox import MANUAL
 from .site import Site
 

@@ -10,9 +10,11 @@ import traceback
 from pathlib import Path
 from typing import NoReturn
 
+from harness import Failure, find_binary
+
 from . import report, sandbox, year
 from .events import EVENTS
-from .report import Failure, say
+from .report import say
 from .site import Site
 
 
@@ -84,7 +86,7 @@ def main() -> int:
     options = parser.parse_args()
     if options.inside:
         _run_seed(options)
-    binary = shutil.which(os.environ.get("NACRE_BIN", "nacre"))
+    binary = find_binary()
     if binary is None:
         parser.error("there is no binary to test: set NACRE_BIN")
     if os.geteuid() != 0:

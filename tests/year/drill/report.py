@@ -1,4 +1,4 @@
-"""The drill's log and its two kinds of failure."""
+"""The drill's log, and the faults after which it goes on."""
 
 import time
 from collections.abc import Iterator
@@ -7,10 +7,6 @@ from contextlib import contextmanager
 _BEGAN = time.monotonic()
 faults: list[str] = []
 _expected: list[list[str]] = []
-
-
-class Failure(Exception):
-    """The drill cannot go on."""
 
 
 def elapsed_s() -> float:

@@ -4,13 +4,15 @@ import mmap
 import os
 from collections.abc import Callable
 
+from harness import Failure
+
 from . import report
 from .advice import Operator
 from .clients.applications import Applications
 from .clients.workload import Workload
 from .disks import BLOCK_BYTES
 from .health import Health
-from .report import Failure, say
+from .report import say
 from .site import Site
 
 

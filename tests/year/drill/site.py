@@ -5,9 +5,11 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
+from harness import Result
+
 from .disks import DataDisk
 from .host import PREFIX_LENGTH, WORKSTATION, Host
-from .process import Result, run
+from .process import run
 from .sandbox import ROOT
 
 

@@ -2,7 +2,9 @@
 
 import os
 
-from .. import Failure, choose
+from harness import Failure
+
+from .. import choose
 from ..run import Run
 
 APPEND = os.O_RDWR | os.O_APPEND

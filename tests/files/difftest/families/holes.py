@@ -2,7 +2,9 @@
 
 import os
 
-from .. import Failure, choose
+from harness import Failure
+
+from .. import choose
 from ..linux import KEEP_SIZE, PUNCH_HOLE, ZERO_RANGE
 from ..run import Handle, Run
 

@@ -3,7 +3,9 @@
 import collections
 import os
 
-from .. import Failure, choose
+from harness import Failure
+
+from .. import choose
 from ..attributes import compare_exact
 from ..calls import to_stat
 from ..linux import PAGE

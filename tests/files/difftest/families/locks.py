@@ -4,7 +4,9 @@ import fcntl
 import time
 from typing import Any
 
-from .. import Failure, choose
+from harness import Failure
+
+from .. import choose
 from ..run import Handle, Run
 from ..trace import difference
 from ..worker import Result

@@ -3,7 +3,9 @@
 import os
 import stat
 
-from .. import Failure, choose
+from harness import Failure
+
+from .. import choose
 from ..actors import SHARED_GROUP
 from ..run import USERS, Run
 

@@ -3,7 +3,9 @@
 import os
 import stat
 
-from .. import Failure, choose
+from harness import Failure
+
+from .. import choose
 from ..linux import RENAME_EXCHANGE, RENAME_NOREPLACE, RENAME_WHITEOUT
 from ..run import Run
 from ..trace import difference

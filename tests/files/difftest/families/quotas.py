@@ -6,7 +6,8 @@ import stat
 from pathlib import Path
 from typing import Any
 
-from .. import Failure
+from harness import Failure
+
 from ..actors import Actor
 from ..linux import PAGE, RENAME_EXCHANGE
 from ..run import Run

@@ -4,7 +4,9 @@ import os
 import shutil
 import stat
 
-from .. import Failure, choose
+from harness import Failure
+
+from .. import choose
 from ..attributes import compare_exact
 from ..cluster import command
 from ..run import PRIVATE, Run, Snapshot

@@ -4,7 +4,8 @@ import os
 import random
 from collections.abc import Callable
 
-from .. import Failure
+from harness import Failure
+
 from ..actors import Actor
 from ..cluster import OSD_BYTES, POOL
 from ..families import WHEN_FULL

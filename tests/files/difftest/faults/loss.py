@@ -5,7 +5,8 @@ import os
 import signal
 import stat
 
-from .. import Failure
+from harness import Failure
+
 from ..cluster import Mount, command
 from ..linux import PAGE, passes_sync_to_fuse
 from ..run import Handle, Run

@@ -4,9 +4,11 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 
+from harness import Failure
+
 from ..host import Host
 from ..process import TIMEOUT_S, wait_for
-from ..report import Failure, fault, say
+from ..report import fault, say
 from .block import BlockClient
 from .files import FileClient
 from .s3 import S3Client

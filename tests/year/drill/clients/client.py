@@ -5,9 +5,10 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection
 from pathlib import Path
 
+from harness import Failure, spawn
+
 from ..host import Host
-from ..process import TIMEOUT_S, spawn, wait_for
-from ..report import Failure
+from ..process import TIMEOUT_S, wait_for
 from ..sandbox import MANUAL, ROOT
 
 

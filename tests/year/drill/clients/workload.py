@@ -6,8 +6,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from random import Random
 
+from harness import Failure
+
 from ..process import TIMEOUT_S
-from ..report import Failure, say
+from ..report import say
 from .client import Client, RequestFailed
 from .ledger import Ledger, payload
 

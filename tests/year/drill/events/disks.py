@@ -2,10 +2,12 @@
 
 import itertools
 
+from harness import Failure
+
 from ..disks import BLOCK_BYTES
 from ..host import Host
 from ..process import wait_for
-from ..report import Failure, say
+from ..report import say
 from ..sandbox import ROOT
 from .scene import Scene, word
 

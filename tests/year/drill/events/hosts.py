@@ -5,9 +5,11 @@ import os
 import shutil
 from pathlib import Path
 
+from harness import Failure
+
 from ..host import Host
 from ..process import wait_for
-from ..report import Failure, fault, say
+from ..report import fault, say
 from .scene import Scene, word
 
 

@@ -4,12 +4,14 @@ import re
 from dataclasses import dataclass
 from random import Random
 
+from harness import Failure
+
 from ..advice import Operator
 from ..clients.applications import Applications
 from ..health import METADATA_SERVERS, MONITORS, Health
 from ..host import TOKEN, Host
 from ..install import MDS_PORT
-from ..report import Failure, say
+from ..report import say
 from ..site import Site
 
 
