@@ -5,7 +5,8 @@ use anyhow::{Context as _, ensure};
 use nacre_admin::mon::Counts;
 use nacre_admin::osd::Map;
 use nacre_admin::status::Overview;
-use nacre_tests::cluster::{Cluster, alone, data_file, wait_for};
+use nacre_tests::cluster::{Cluster, alone, data_file, send_signal, wait_for};
+use nacre_tests::node::Process;
 use nacre_tests::tool::{installed, nacre, run};
 use nacre_tests::writer::{Writer, verify};
 use std::os::unix::fs::FileExt as _;
@@ -239,19 +240,42 @@ fn fio_verifies_while_osds_die() -> anyhow::Result<()> {
     let (cluster, _socket) = with_image(&[])?;
     let job = cluster.path("fio.out");
     let uri = format!("--uri={}", cluster.uri(IMAGE));
-    let mut fio = nacre_tests::fio::verifying()
-        .args(["--ioengine=nbd", &uri, "--bs=4k", "--iodepth=32", "--size=64M", "--runtime=40"])
-        .current_dir(cluster.path(""))
-        .stdout(std::fs::File::create(&job)?)
-        .stderr(std::fs::File::options().append(true).open(&job)?)
-        .spawn()?;
+    let mut fio = nacre_tests::fio::verifying();
+    fio.args([
+        "--ioengine=nbd",
+        &uri,
+        "--bs=4k",
+        "--iodepth=32",
+        "--size=64M",
+        "--status-interval=1",
+    ]);
+    let mut fio = Process::start(fio.current_dir(cluster.path("")), &job)?;
     for osd in ["osd.0", "osd.1", "osd.2"] {
         cluster.dev("kill", osd)?;
         cluster.dev("start", osd)?;
         cluster.wait_clean(60 * SECOND)?;
     }
-    let status = fio.wait()?;
+    // The last OSD must serve verified reads too.
+    let reads = || -> anyhow::Result<u64> {
+        let said = std::fs::read_to_string(&job)?;
+        let counts =
+            said.rsplit_once("issued rwts: total=").and_then(|(_, last)| last.split_once(','));
+        Ok(counts.with_context(|| format!("fio has no status:\n{said}"))?.0.parse()?)
+    };
+    let mut first = None;
+    wait_for("more reads by fio", 120 * SECOND, || {
+        let now = reads()?;
+        Ok(now >= *first.get_or_insert(now) + BLOCKS || fio.0.try_wait()?.is_some())
+    })?;
+    // Only an error ends fio before it is interrupted.
+    let ended = fio.0.try_wait()?;
+    if ended.is_none() {
+        send_signal(fio.0.id() as i32, libc::SIGINT)?;
+        fio.0.wait()?;
+    }
     let said = std::fs::read_to_string(&job)?;
-    ensure!(status.success() && !said.contains("verify:"), "fio failed:\n{said}");
+    ensure!(ended.is_none() && !said.contains("verify:"), "fio failed:\n{said}");
+    let mut errors = said.split("err=").skip(1);
+    ensure!(errors.all(|rest| rest.starts_with(" 0:")), "fio failed:\n{said}");
     cluster.assert_no_panic()
 }
