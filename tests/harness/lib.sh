@@ -1,15 +1,11 @@
-# Sourced by the scripts beside it: where programs are, processes in a folder, and checks that are counted.
+# shellcheck shell=bash
+# Sourced by the shell suites: a dev cluster, processes in a folder, waiting, and checks that are counted.
 
-here=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")" && pwd)
-TOOLS=${XDG_CACHE_HOME:-$HOME/.cache}/nacre/kubernetes
-PATH=$TOOLS/conda/bin:$TOOLS/helm/bin:$TOOLS/bin:$PATH
-# The API server's own address, also as pods see it: no kube-proxy is needed.
-SERVER=127.96.0.1 SERVICES=127.96.0.0/16
-# `cluster` sets ROUTED inside its network namespace, where nodes and Services have real addresses.
-[ -z "${ROUTED:-}" ] || SERVER=198.18.0.1 SERVICES=198.19.0.0/16
+CHECKOUT=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/../.." && pwd)
 passed=0 failed=0
 
 say() { printf '==> %s\n' "$*" >&2; }
+step() { echo "[$SECONDS s] $*"; }
 alive() { [ -f "$1" ] && grep -qs '^State:.[^ZX]' "/proc/$(cat "$1")/status"; } # a zombie is not alive
 # soon SECONDS COMMAND...: it must hold before long.
 soon() {
@@ -51,7 +47,7 @@ check() {
 }
 summary() { printf '\n%d passed, %d failed\n' "$passed" "$failed"; [ "$failed" = 0 ]; }
 # block PAGE NUMBER: a code block of a page in docs/, counted from 1.
-block() { awk -v wanted="$2" '/^```/ { fences++; next } fences == 2 * wanted - 1' "$here/../../docs/$1"; }
+block() { awk -v wanted="$2" '/^```/ { fences++; next } fences == 2 * wanted - 1' "$CHECKOUT/docs/$1"; }
 is() { [ "$1" = "$2" ] || { echo "'$1' is not '$2'"; return 1; }; }
 # fails WORDS COMMAND...: the command must fail, and say this.
 fails() {
@@ -59,24 +55,15 @@ fails() {
     if output=$("${@:2}" 2>&1); then echo "it succeeded: $output"; return 1; fi
     grep -qF -- "$1" <<<"$output" || { echo "$output"; return 1; }
 }
-# Writes the sidecars' images to csi-*.tar, under the names that driver.yaml has for them.
-sidecar_images() {
-    local image name
-    grep -oP 'image: \K.*/csi-.*' "$here/../../deploy/kubernetes/driver.yaml" |
-        while read -r image; do
-            name=$(basename "${image%:*}")
-            "$here/image" "$image" "$name.tar" "$name" -- "/usr/bin/$name" || return 1
-        done
+# use_nacre PROGRAM: it becomes the `nacre` of $PATH, by a link in the suite's folder $D.
+use_nacre() { mkdir -p "$D/bin" && ln -s "$(readlink -f "$1")" "$D/bin/nacre" && PATH=$D/bin:$PATH; }
+# dev ARGUMENT...: `nacre dev` for the cluster in $D.
+dev() { nacre dev "$@" --dir "$D/cluster" >/dev/null; }
+# unmount_below PREFIX: lazily, and the deepest mount first.
+unmount_below() {
+    awk -v below="$1" 'index($5, below) == 1 { print $5 }' /proc/self/mountinfo | sort -r | xargs -r -n 1 umount -l
 }
-# snapshot_of CLAIM: takes the snapshot "monday".
-snapshot_of() {
-    kubectl apply -f - <<SNAPSHOT || return 1
-apiVersion: snapshot.storage.k8s.io/v1
-kind: VolumeSnapshot
-metadata: {name: monday}
-spec:
-  volumeSnapshotClassName: nacre
-  source: {persistentVolumeClaimName: $1}
-SNAPSHOT
-    kubectl wait volumesnapshot/monday --for 'jsonpath={.status.readyToUse}=true' --timeout 60s
+# loop_devices_below PREFIX: those whose file's path begins with it.
+loop_devices_below() {
+    losetup --list --noheadings --output NAME,BACK-FILE | awk -v below="$1" 'index($2, below) == 1 { print $1 }'
 }
