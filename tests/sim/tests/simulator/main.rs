@@ -3,6 +3,7 @@
 mod determinism;
 mod explain;
 mod growth;
+mod guards;
 mod movement;
 mod planted;
 mod priority;
