@@ -1,4 +1,4 @@
-# Nacre's CSI driver: block and shared volumes. docs/guide/kubernetes-external.md says what comes first.
+# Nacre's CSI driver: block and shared volumes. docs/guide/kubernetes-volumes.md says what comes first.
 #
 #   controller  makes, grows, snapshots and removes volumes: two copies, of which one works
 #   node        on each machine: makes volumes devices, and mounts them

@@ -2,7 +2,7 @@
 
 use nacre_tests::cluster::says;
 use nacre_tests::files::{Mounted, restart_mds, with_files};
-use nacre_tests::page::type_page;
+use nacre_tests::page::{section, type_page};
 use nacre_tests::tool::run;
 use std::process::Command;
 
@@ -58,6 +58,7 @@ fn acls_work_as_on_ext4_and_between_mounts() -> anyhow::Result<()> {
 
         // Unmounted also if a line fails.
         let _mount = Mounted { cluster, dir: cluster.path("files") };
-        says(&type_page(cluster, include_str!("../../docs/guide/acls.md"))?, &["group:2000:rw"])
+        let guide = section(include_str!("../../docs/guide/filesystem.md"), "Access control lists");
+        says(&type_page(cluster, guide)?, &["group:2000:rw"])
     })
 }

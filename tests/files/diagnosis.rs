@@ -7,7 +7,7 @@ use nacre_tests::page::type_page;
 use std::fs::File;
 use std::process::Command;
 
-const PAGE: &str = include_str!("../../docs/operations/filesystem-diagnosis.md");
+const PAGE: &str = include_str!("../../docs/operations/filesystem-clients.md");
 
 fn wait_for_cause(cluster: &Cluster, cause: &str) -> Result<()> {
     wait_for(cause, TIMEOUT, || {

@@ -1,17 +1,18 @@
 //! Mounts of a subvolume or a subdirectory, by the command and by `mount.nacre`.
 
 use nacre_tests::files::{ADMIN, Mounted, with_files};
-use nacre_tests::page::{blocks, type_page};
+use nacre_tests::page::{blocks, section, type_page};
 use nacre_tests::tool::{nacre, run};
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
-const PAGE: &str = include_str!("../../docs/guide/mounts.md");
+const PAGE: &str = include_str!("../../docs/guide/filesystem.md");
 
 #[test]
 fn a_mount_shows_only_its_subvolume_and_path() -> anyhow::Result<()> {
     with_files(|cluster| {
-        assert!(type_page(cluster, PAGE)?.contains("hello"));
+        let guide = section(PAGE, "Mount a subvolume or a directory");
+        assert!(type_page(cluster, guide)?.contains("hello"));
         let whole = Mounted::subvolume(cluster, "web", "web")?;
         whole.sh("ln -s sites link")?;
         for (options, reason) in [
@@ -27,7 +28,7 @@ fn a_mount_shows_only_its_subvolume_and_path() -> anyhow::Result<()> {
 
         let (helper, dir) = (cluster.path("mount.nacre"), cluster.path("site"));
         symlink(nacre(), &helper)?;
-        let fstab: Vec<&str> = blocks(PAGE, "text")[0].split(' ').collect();
+        let fstab: Vec<&str> = blocks(guide, "text")[0].split(' ').collect();
         let options = fstab[3].replace("/etc/nacre", &cluster.path("").to_string_lossy());
         run(Command::new(helper).arg(fstab[0]).arg(&dir).args(["-o", &options]))?;
         let part = Mounted { cluster, dir };

@@ -2,7 +2,7 @@
 
 use nacre_tests::cluster::{says, wait_for};
 use nacre_tests::files::{Mounted, TIMEOUT, restart_mds, with_files};
-use nacre_tests::page::type_page;
+use nacre_tests::page::{section, type_page};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 use std::fs::{self, File};
@@ -79,7 +79,8 @@ fn quotas_hold_for_every_kind_of_change() -> anyhow::Result<()> {
         bad_input(&one)?;
         // Unmounted also if a line fails.
         let _mount = Mounted { cluster, dir: cluster.path("files") };
-        let page = type_page(cluster, include_str!("../../docs/guide/quotas.md"))?;
+        let guide = section(include_str!("../../docs/guide/filesystem.md"), "Directory quotas");
+        let page = type_page(cluster, guide)?;
         says(&page, &["10M", "quota exceeded", "nacre.dir.rbytes=\"10485760\""])
     })
 }

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use nacre_admin::schedule::{Schedule, Schedules};
 use nacre_tests::cluster::{Cluster, says, wait_for};
 use nacre_tests::files::{Mounted, with_files};
-use nacre_tests::page::type_page;
+use nacre_tests::page::{section, type_page};
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(180);
@@ -20,7 +20,8 @@ fn wait_until(cluster: &Cluster, name: &str, holds: impl Fn(&Schedule) -> bool) 
 #[test]
 fn the_guide_works_and_only_old_scheduled_snapshots_go() -> Result<()> {
     with_files(|cluster| {
-        let printed = type_page(cluster, include_str!("../../docs/guide/schedules.md"))?;
+        let guide = section(include_str!("../../docs/guide/snapshots.md"), "Schedules");
+        let printed = type_page(cluster, guide)?;
         says(&printed, &["24 newest, 7 daily", "Removed the schedule of image rbd/db"])?;
         cluster.line("image create rbd/a --size 1G")?;
         cluster.line("fs subvolume create files a")?;

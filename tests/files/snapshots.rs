@@ -4,7 +4,7 @@ use nacre_admin::status::Space;
 use nacre_sdk::ConnectOptions;
 use nacre_tests::cluster::{Cluster, says, wait_for};
 use nacre_tests::files::{ADMIN, Mounted, TIMEOUT, restart_mds, with_files};
-use nacre_tests::page::type_page;
+use nacre_tests::page::{section, type_page};
 
 /// Takes a snapshot on another mount while writes are only in a buffer and in a mapping.
 const UNFLUSHED: &str = r#"python3 - <<'END'
@@ -84,7 +84,8 @@ fn a_snapshot_keeps_what_all_mounts_wrote() -> anyhow::Result<()> {
         a.sh("rm -r d sub")?;
         wait_for_empty_data_pool(cluster)?;
 
-        let page = type_page(cluster, include_str!("../../docs/guide/snapshots.md"))?;
+        let guide = section(include_str!("../../docs/guide/snapshots.md"), "File system snapshots");
+        let page = type_page(cluster, guide)?;
         says(&page, &["monday", "first draft", "version 1"])
     })
 }

@@ -5,7 +5,7 @@ use nacre_admin::status::Df;
 use nacre_tests::cluster::{Cluster, alone, says, wait_for};
 use nacre_tests::files::{Mounted, with_files};
 use nacre_tests::mounts::can_mount;
-use nacre_tests::page::type_page;
+use nacre_tests::page::{section, type_page};
 use nacre_tests::sample::tree;
 use nacre_tests::tool::run;
 use rustix::fs::{FallocateFlags, fallocate};
@@ -122,10 +122,8 @@ fn every_line_of_the_page_works() -> anyhow::Result<()> {
     with_files(|cluster| {
         // Unmounted also if a line fails.
         let _mounts = ["one", "two"].map(|name| Mounted { cluster, dir: cluster.path(name) });
-        says(
-            &type_page(cluster, include_str!("../../docs/guide/filesystem.md"))?,
-            &["hello\nagain"],
-        )
+        let guide = section(include_str!("../../docs/guide/filesystem.md"), "Try it");
+        says(&type_page(cluster, guide)?, &["hello\nagain"])
     })
 }
 

@@ -1,5 +1,5 @@
 //! The CSI driver and the Docker plugin as Kubernetes and Docker drive them: real processes, a real
-//! cluster, real mounts, and the credential that `docs/guide/kubernetes-external.md` prescribes.
+//! cluster, real mounts, and the credential that `docs/guide/kubernetes-volumes.md` prescribes.
 //! Root only.
 
 mod clones;

@@ -10,6 +10,8 @@ use std::process::ExitCode;
 enum Runs {
     /// Those without a language.
     Plain,
+    /// Those without a language below this second-level heading.
+    Section(&'static str),
     Language(&'static str),
     /// Those that start with a prompt such as `h1# `.
     HostPrompts,
@@ -20,32 +22,44 @@ enum Runs {
 /// Pages below `docs/`, with the tests that read them.
 const TESTS: &[(&str, &str, Runs)] = &[
     ("quickstart.md", "tests/cluster/quickstart.rs", Runs::Plain),
-    ("guide/acls.md", "tests/files/acls.rs", Runs::Plain),
+    ("guide/filesystem.md", "tests/files/acls.rs", Runs::Section("Access control lists")),
     ("guide/block.md", "tests/block/devices.rs", Runs::Plain),
     ("guide/block.md", "tests/systemd", Runs::Language("sh")),
     ("guide/docker.md", "tests/docker/page", Runs::Numbers(&[1, 2, 3])),
-    ("guide/filesystem.md", "tests/files/two_mounts.rs", Runs::Plain),
-    ("guide/kubernetes-external.md", "tests/kubernetes/life", Runs::Numbers(&[1, 2, 3, 4])),
+    ("guide/filesystem.md", "tests/files/two_mounts.rs", Runs::Section("Try it")),
+    ("guide/kubernetes-volumes.md", "tests/kubernetes/life", Runs::Numbers(&[1, 2, 3, 4])),
     ("guide/kubernetes-rook.md", "tests/kubernetes/rook", Runs::Numbers(&[1, 2, 3, 4, 5])),
     ("guide/kubernetes.md", "tests/kubernetes/guide", Runs::Numbers(&[1, 2, 3, 4, 5, 6, 7, 8])),
-    ("guide/mounts.md", "tests/files/mounts.rs", Runs::Plain),
-    ("guide/quotas.md", "tests/files/quotas.rs", Runs::Plain),
+    (
+        "guide/filesystem.md",
+        "tests/files/mounts.rs",
+        Runs::Section("Mount a subvolume or a directory"),
+    ),
+    ("guide/filesystem.md", "tests/files/quotas.rs", Runs::Section("Directory quotas")),
     ("guide/rust.md", "tests/outside-crate", Runs::Numbers(&[1, 2, 3])),
     ("guide/rust.md", "tests/sdk/examples.rs", Runs::Language("rust")),
     ("guide/s3.md", "tests/s3/main.rs", Runs::Plain),
-    ("guide/schedules.md", "tests/files/schedules.rs", Runs::Plain),
+    ("guide/snapshots.md", "tests/files/schedules.rs", Runs::Section("Schedules")),
     ("guide/shared-volumes.md", "tests/kubernetes/shared", Runs::Numbers(&[1, 2])),
     ("guide/shared-volumes.md", "tests/docker/shared", Runs::Numbers(&[3, 4])),
-    ("guide/snapshots.md", "tests/files/snapshots.rs", Runs::Plain),
+    ("guide/snapshots.md", "tests/files/snapshots.rs", Runs::Section("File system snapshots")),
     ("guide/subvolumes.md", "tests/files/subvolumes.rs", Runs::Plain),
     ("operations/dashboard.md", "tests/web/test_access.py", Runs::Plain),
     ("operations/disks.md", "tests/cluster/whole_disks/converting.rs", Runs::Plain),
     ("operations/filesystem-clients.md", "tests/cluster/manual.rs", Runs::Language("console")),
-    ("operations/filesystem-diagnosis.md", "tests/files/diagnosis.rs", Runs::Plain),
+    ("operations/filesystem-clients.md", "tests/files/diagnosis.rs", Runs::Plain),
     ("operations/filesystem-scrub.md", "tests/files/scrub.rs", Runs::Plain),
     ("operations/growing.md", "tests/cluster/growth/manual.rs", Runs::Plain),
-    ("operations/placement-groups.md", "tests/cluster/growth/manual.rs", Runs::Plain),
-    ("operations/plans.md", "tests/cluster/growth/manual.rs", Runs::Plain),
+    (
+        "operations/placement.md",
+        "tests/cluster/growth/manual.rs",
+        Runs::Section("Placement groups"),
+    ),
+    (
+        "operations/placement.md",
+        "tests/cluster/growth/manual.rs",
+        Runs::Section("Plan and revert a change"),
+    ),
     ("operations/images.md", "tests/cluster/manual.rs", Runs::Plain),
     ("operations/install-manual.md", "tests/cluster/manual.rs", Runs::Plain),
     (
@@ -69,6 +83,8 @@ struct Block {
     line: usize,
     /// The position and language of a fenced block. No test runs an indented one.
     fence: Option<(usize, String)>,
+    /// The last second-level heading before it.
+    section: String,
     first_line: String,
 }
 
@@ -77,6 +93,7 @@ impl Runs {
         let Some((number, language)) = &block.fence else { return false };
         match self {
             Runs::Plain => language.is_empty(),
+            Runs::Section(heading) => language.is_empty() && block.section == *heading,
             Runs::Language(wanted) => language == wanted,
             Runs::HostPrompts => nacre_tests::machines::lines_of(&block.first_line).count() > 0,
             Runs::Numbers(numbers) => numbers.contains(number),
@@ -99,8 +116,10 @@ fn command_blocks(text: &str) -> Vec<Block> {
             continue;
         }
         let line = text[..range.start].matches('\n').count() + 1;
+        let heading = text[..range.start].lines().rev().find_map(|line| line.strip_prefix("## "));
+        let section = heading.unwrap_or_default().into();
         let first_line = text[range].lines().nth(fence.is_some().into()).unwrap_or_default().into();
-        blocks.push(Block { line, fence, first_line });
+        blocks.push(Block { line, fence, section, first_line });
     }
     blocks
 }

@@ -107,7 +107,7 @@ codes! {
          address, run `nacre host renumber OLD=NEW` there. If its machine or \
          its store is gone, run `nacre mon rm NAME`, then add another with `nacre host add` and \
          `nacre join TOKEN`";
-    MON_ROLLED_BACK Error "operations/maintenance.md#recover-from-a-restored-monitor"
+    MON_ROLLED_BACK Error "operations/disaster-recovery.md#recover-from-a-restored-monitor"
         "A daemon has changes that the quorum lacks, usually because a monitor's store was \
          restored from an older copy"
         "Recent pools, revocations and settings are undone, and no pool can be created"
@@ -130,7 +130,7 @@ codes! {
         "A flag such as `noout` is set"
         "The cluster does not do what the flag turns off"
         "run `nacre osd unset FLAG` after the maintenance";
-    OSDMAP_HISTORY_NEAR_FULL Warning "operations/maintenance.md#replace-a-disk"
+    OSDMAP_HISTORY_NEAR_FULL Warning "operations/disks.md#replace-a-disk"
         "An OSD has been down for 8,000 osdmap epochs, or for 51 MiB of them"
         "Beyond the limit, PGs that only such OSDs have wait for every OSD that is down"
         "start the OSD with `nacre host start` on its host, or remove it with `nacre osd rm osd.N`";
@@ -139,7 +139,7 @@ codes! {
         "It accepts no backfill"
         "delete data, add OSDs, or move PGs away with `nacre osd reweight`; deletes work even \
          when full";
-    OSD_DOWN Warning "operations/maintenance.md#replace-a-disk"
+    OSD_DOWN Warning "operations/disks.md#replace-a-disk"
         "An OSD is down but still `in`"
         "Its PGs have one replica fewer"
         "run `nacre explain osd N`. If its disk has failed or was pulled, run `nacre device \
@@ -176,11 +176,11 @@ codes! {
         "A scrub found damaged replicas that are not repaired"
         "Those objects have fewer good replicas"
         "run `nacre pg repair PG` for the PGs listed under PG_DAMAGED";
-    OSD_SLOW Warning "operations/slow-disks.md"
+    OSD_SLOW Warning "operations/disks.md#slow-disks"
         "A disk takes much longer than the others of its class"
         "An isolated OSD's PGs lack a replica until it is rebuilt. Otherwise clients wait for the disk"
         "check the disk and its cable, and replace it if it stays slow";
-    OSD_TOO_MANY_REPAIRS Warning "operations/maintenance.md#replace-a-disk"
+    OSD_TOO_MANY_REPAIRS Warning "operations/disks.md#replace-a-disk"
         "Reads of an OSD's disk have failed their checksums `mon_osd_warn_num_repaired` times"
         "The disk is probably failing"
         "replace the disk: `nacre osd out osd.N`, wait for `nacre osd safe-to-destroy osd.N`, \
@@ -213,7 +213,7 @@ codes! {
         "Damage to rarely read data goes unnoticed"
         "unset `noscrub` and `nodeep-scrub`, bring the PGs to `active+clean`, or run `nacre pg \
          deep-scrub PG`";
-    PG_UPMAP_BREAKS_RULE Warning "operations/balancer.md#your-own-upmaps"
+    PG_UPMAP_BREAKS_RULE Warning "operations/placement.md#your-own-upmaps"
         "An upmap that you set does not fit its pool's CRUSH rule or size"
         "The PG may survive fewer failures than the rest of its pool"
         "run `nacre pg rm-upmap PG` or `nacre pg rm-upmap-items PG`";
@@ -243,11 +243,11 @@ codes! {
         "A daemon or gateway reported a crash within the last 14 days, and the report is not archived"
         "It can crash again"
         "read the report with `nacre crash show ID`, then run `nacre crash archive ID`";
-    SNAPSHOT_SCHEDULE_FAILED Warning "guide/schedules.md#failures"
+    SNAPSHOT_SCHEDULE_FAILED Warning "guide/snapshots.md#failures"
         "A snapshot schedule's last run failed or is overdue, or its owner can no longer run it"
         "Recent changes may be in no snapshot"
         "read the cause with `nacre schedule ls`";
-    RECOVERY_COPY_STALE Warning "operations/maintenance.md#recover-from-the-loss-of-all-monitors"
+    RECOVERY_COPY_STALE Warning "operations/disaster-recovery.md#recover-from-the-loss-of-all-monitors"
         "An OSD cannot fetch or store its copy of the monitors' state"
         "If all monitors are lost, recovery from that OSD fails or misses recent changes"
         "fix the cause that `nacre health detail` names; the OSD retries every 10 seconds";

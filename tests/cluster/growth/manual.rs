@@ -5,7 +5,7 @@ use anyhow::{Result, bail, ensure};
 use nacre_admin::pg::Pg;
 use nacre_tests::cluster::{alone, fails, says, wait_for};
 use nacre_tests::machines::Machines;
-use nacre_tests::page::blocks;
+use nacre_tests::page::{blocks, section};
 use nacre_tests::tool::{nacre, run};
 
 /// Waits until all PGs are clean, nothing is queued, and `osd` has a replica.
@@ -23,8 +23,9 @@ fn wait_settled(machines: &Machines, osd: u32) -> Result<()> {
 fn the_pages_work_as_typed() -> Result<()> {
     let _alone = alone();
     let growing = include_str!("../../../docs/operations/growing.md");
-    let plans = include_str!("../../../docs/operations/plans.md");
-    let counts = include_str!("../../../docs/operations/placement-groups.md");
+    let placement = include_str!("../../../docs/operations/placement.md");
+    let plans = section(placement, "Plan and revert a change");
+    let counts = section(placement, "Placement groups");
     let [start, forecast, own_rule, drain, is_empty] = blocks(growing, "")[..] else {
         bail!("the page has other blocks than this test expects");
     };

@@ -85,7 +85,7 @@ impl Site {
     fn start(program: PathBuf, options: &[&str]) -> Result<Option<Site>> {
         Site::prepared(program, options, &[], |cluster| {
             cluster.nacre(&["pool", "create", "rbd"])?;
-            let page: &str = include_str!("../../../docs/guide/kubernetes-external.md");
+            let page: &str = include_str!("../../../docs/guide/kubernetes-volumes.md");
             let command: &str = &page[page.find("nacre auth get").context("no credential")?..];
             let command: &str = &command[..command.find("kubectl").context("no secret")?];
             type_command(cluster, command).map(drop)
