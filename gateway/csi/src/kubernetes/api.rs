@@ -1,19 +1,19 @@
-//! Requests to Kubernetes' API server: HTTP with JSON over TLS, one connection each.
+//! Requests to Kubernetes' API server, through `kube`.
+//!
+//! Each request has a client, and so a connection, of its own. These requests matter when a node is
+//! lost, and a pooled connection might lead to an API server on that very node.
 
 use bytes::Bytes;
 use http::{Method, Request, StatusCode, Uri};
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper_util::rt::TokioIo;
+use http_body_util::{BodyExt as _, Limited};
+use kube::client::{Body, ConfigExt as _};
+use kube::{Client, Config};
 use nacre_node::{Kind, Refusal};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
 
 /// Where every pod finds its account.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -48,16 +48,21 @@ impl Account {
 /// A client of the API server. A request has 10 s; status 404 becomes `NotFound`, 409 `Exists`, and
 /// every other failure `Unavailable`.
 pub struct Api {
-    host: String,
-    port: u16,
-    name: ServerName<'static>,
-    tls: TlsConnector,
+    config: Config,
     /// Read for each request: tokens are replaced every hour.
     token: PathBuf,
 }
 
 fn failed(error: impl std::fmt::Display) -> Refusal {
     Refusal::new(Kind::Unavailable, format!("Kubernetes' API server does not answer: {error}"))
+}
+
+/// The outer errors of `kube` name only the layer that failed.
+fn root_cause(mut error: &dyn std::error::Error) -> String {
+    while let Some(source) = error.source() {
+        error = source;
+    }
+    error.to_string()
 }
 
 /// Names of objects are letters, digits, dots and hyphens; whatever else came would lead elsewhere.
@@ -85,25 +90,26 @@ impl Api {
         let host = uri.host().filter(|_| uri.scheme_str() == Some("https"));
         let host =
             host.ok_or_else(|| invalid(format!("'{}' is not an HTTPS address", account.url)))?;
-        let host = host.trim_matches(['[', ']']).to_owned();
-        let name = ServerName::try_from(host.clone())
-            .map_err(|error| invalid(format!("'{host}' is not a valid server name: {error}")))?;
+        let name = host.trim_matches(['[', ']']);
+        ServerName::try_from(name)
+            .map_err(|error| invalid(format!("'{name}' is not a valid server name: {error}")))?;
+        let origin = format!("https://{host}:{}", uri.port_u16().unwrap_or(443));
+        let mut config = Config::new(
+            origin
+                .parse()
+                .map_err(|error| invalid(format!("'{origin}' is not a valid address: {error}")))?,
+        );
+        // The caller repeats a failed request after it has looked at the node again.
+        config.default_retry = false;
         let file = account.folder.join("ca.crt");
         let unread =
             |error: &dyn std::fmt::Display| invalid(format!("{}: {error}", file.display()));
-        let mut roots = RootCertStore::empty();
-        for certificate in CertificateDer::pem_file_iter(&file).map_err(|error| unread(&error))? {
-            let certificate = certificate.map_err(|error| unread(&error))?;
-            roots.add(certificate).map_err(|error| unread(&error))?;
-        }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let config = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|error| Refusal::internal("cannot speak TLS", error))?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        let (tls, token) = (TlsConnector::from(Arc::new(config)), account.folder.join("token"));
-        Ok(Api { port: uri.port_u16().unwrap_or(443), host, name, tls, token })
+        let roots = CertificateDer::pem_file_iter(&file).map_err(|error| unread(&error))?;
+        let roots =
+            roots.map(|root| root.map(|root| root.to_vec()).map_err(|error| unread(&error)));
+        config.root_cert = Some(roots.collect::<Result<_>>()?);
+        config.rustls_client_config().map_err(|error| unread(&root_cause(&error)))?;
+        Ok(Api { config, token: account.folder.join("token") })
     }
 
     /// Reads the object whose path has these segments.
@@ -162,21 +168,17 @@ impl Api {
         let mut request = Request::builder()
             .method(method)
             .uri(path)
-            .header("host", format!("{}:{}", self.host, self.port))
             .header("accept", "application/json")
             .header("authorization", format!("Bearer {}", token.trim()));
         if let Some((kind, _)) = body {
             request = request.header("content-type", kind);
         }
         let body = body.map(|(_, value)| value.to_string()).unwrap_or_default();
-        let request = request.body(Full::new(Bytes::from(body))).map_err(failed)?;
-        let stream = TcpStream::connect((self.host.as_str(), self.port)).await.map_err(failed)?;
-        let stream = self.tls.connect(self.name.clone(), stream).await.map_err(failed)?;
-        let connected = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
-        let (mut sender, connection) = connected.map_err(failed)?;
-        // It ends with the sender; what breaks it shows in the answer.
-        tokio::spawn(async move { drop(connection.await) });
-        let response = sender.send_request(request).await.map_err(failed)?;
+        let request = request.body(Body::from(body.into_bytes())).map_err(failed)?;
+        let unavailable = |error: kube::Error| failed(root_cause(&error));
+        let client = Client::try_from(self.config.clone()).map_err(unavailable)?;
+        // `Client::request` would take the status from the body, and read a body of any size.
+        let response = client.send(request).await.map_err(unavailable)?;
         let status = response.status();
         let answer = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await;
         Ok((status, answer.map_err(failed)?.to_bytes()))
@@ -184,14 +186,4 @@ impl Api {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_lead_nowhere_else() {
-        assert_eq!(path(&["api", "v1", "nodes", "a.b-1"]).unwrap(), "/api/v1/nodes/a.b-1");
-        for bad in ["", "..", "a/b", "a?b", "a%2f", "ü"] {
-            assert_eq!(path(&["api", bad]).unwrap_err().kind, Kind::NotFound, "{bad}");
-        }
-    }
-}
+mod tests;
