@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 /// Our crates that a client needs.
-const OURS: [&str; 9] = [
+const OURS: [&str; 10] = [
     "nacre-admin",
     "nacre-client",
     "nacre-crush",
     "nacre-index",
     "nacre-maps",
     "nacre-net",
+    "nacre-os",
     "nacre-sdk",
     "nacre-types",
     "nacre-wire",

@@ -4,10 +4,11 @@
 //! Each change is on disk before anybody hears of it. The file is replaced as a whole.
 
 use nacre_node::{Kind, Refusal};
+use nacre_os::file::Access;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -170,12 +171,7 @@ fn is_older(since: u64, age: Duration) -> bool {
 
 /// Replaces a JSON file atomically and durably.
 pub fn replace(file: &Path, entries: &impl Serialize) -> io::Result<()> {
-    let new = file.with_extension("new");
-    let mut open = File::create(&new)?;
-    open.write_all(&serde_json::to_vec_pretty(entries)?)?;
-    open.sync_all()?;
-    fs::rename(&new, file)?;
-    File::open(file.parent().unwrap_or(Path::new("/")))?.sync_all()
+    nacre_os::file::replace(file, &serde_json::to_vec_pretty(entries)?, Access::Umask)
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 
 use crate::Attach;
 use crate::kernel::BlockDevice;
+use nacre_os::file::{Access, remove_leftovers, replace_unsynced};
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -86,12 +87,12 @@ impl Place {
 
     /// Replaces the record as a whole.
     pub(crate) fn save(&self, record: &Record) -> io::Result<()> {
-        let new = self.0.join("new");
-        fs::write(&new, serde_json::to_vec_pretty(record)?)?;
-        fs::rename(new, self.0.join(RECORD))
+        replace_unsynced(&self.0.join(RECORD), &serde_json::to_vec_pretty(record)?, Access::Umask)
     }
 
     pub(crate) fn remove(&self) -> io::Result<()> {
+        remove_leftovers(&self.0.join(RECORD));
+        // `new` is the temporary file of earlier releases.
         // The record goes last: while it is there, somebody finishes this.
         for name in ["new", FILE, RECORD] {
             match fs::remove_file(self.0.join(name)) {

@@ -1,6 +1,7 @@
 //! The block devices of this machine, as the kernel lists them, and who uses them.
 
 use super::lock::{Refused, open_exclusive};
+use nacre_os::mountinfo;
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::{FileTypeExt as _, OpenOptionsExt as _};
@@ -137,19 +138,16 @@ impl BlockDevice {
 
     fn mounted_or_held(&self) -> Option<String> {
         let own = self.path();
-        let listed = |table: &str| {
-            let text = std::fs::read_to_string(table).unwrap_or_default();
-            let line = text.lines().find(|line| {
-                let source = line.split_whitespace().next().unwrap_or_default();
-                source.starts_with('/')
-                    && Path::new(source).canonicalize().is_ok_and(|source| source == own)
-            })?;
-            Some(line.split_whitespace().nth(1).unwrap_or_default().to_string())
+        let is_own = |source: &Path| {
+            source.is_absolute() && source.canonicalize().is_ok_and(|source| source == own)
         };
-        if let Some(place) = listed("/proc/mounts") {
-            return Some(format!("a file system mounted at {place}"));
+        let mounts = mountinfo::read().unwrap_or_default();
+        if let Some(mount) = mounts.iter().find(|mount| is_own(&mount.source)) {
+            return Some(format!("a file system mounted at {}", mount.target.display()));
         }
-        if listed("/proc/swaps").is_some() {
+        let swaps = std::fs::read_to_string("/proc/swaps").unwrap_or_default();
+        let mut sources = swaps.lines().filter_map(|line| line.split_whitespace().next());
+        if sources.any(|source| is_own(Path::new(source))) {
             return Some("the system, as swap space".into());
         }
         let holders = self.holders();
@@ -166,19 +164,10 @@ fn is_on_nacre(file: &Path) -> bool {
     {
         return true;
     }
-    let table = std::fs::read_to_string("/proc/mounts").unwrap_or_default();
-    table.lines().any(|line| {
-        let mut fields = line.split(' ').skip(1);
-        let point = fields.next().map(unescape_mount_point);
-        point.is_some_and(|point| file.starts_with(point))
-            && matches!(fields.next(), Some("fuse.nacre" | "fuseblk.nacre"))
+    mountinfo::read().unwrap_or_default().iter().any(|mount| {
+        file.starts_with(&mount.target)
+            && matches!(&*mount.file_system, "fuse.nacre" | "fuseblk.nacre")
     })
-}
-
-/// Undoes the escapes of the kernel's tables of mounts.
-pub(super) fn unescape_mount_point(point: &str) -> PathBuf {
-    let escapes = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
-    escapes.into_iter().fold(point.to_string(), |text, (from, to)| text.replace(from, to)).into()
 }
 
 /// The loop device that a file lies under, if any does.

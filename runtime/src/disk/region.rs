@@ -4,8 +4,8 @@
 //! its last user is gone, so a killed process leaves nothing behind.
 #![allow(unsafe_code)]
 
-use super::devices::unescape_mount_point;
 use super::{BlockDevice, FileDisk, Label};
+use nacre_os::mountinfo::{self, Mount};
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::fd::AsRawFd as _;
@@ -164,14 +164,11 @@ impl Region {
 
     /// Where it is mounted in this mount namespace.
     pub(crate) fn mount_points(&self) -> Vec<PathBuf> {
-        let table = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
         let own = self.device.attribute("dev");
-        let point = |line: &str| {
-            let mut fields = line.split(' ').skip(2);
-            let point = (fields.next() == own.as_deref()).then(|| fields.nth(1))??;
-            Some(unescape_mount_point(point))
-        };
-        table.lines().filter_map(point).collect()
+        let is_own =
+            |Mount { device: (major, minor), .. }: &Mount| own == Some(format!("{major}:{minor}"));
+        let mounts = mountinfo::read().unwrap_or_default();
+        mounts.into_iter().filter(is_own).map(|mount| mount.target).collect()
     }
 
     /// Closes it, and gives the kernel a moment to detach it. Another mount can prevent that.

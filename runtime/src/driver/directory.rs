@@ -2,8 +2,9 @@
 //! all.
 
 use crate::disk::{Refused, lock_exclusive};
+use nacre_os::file::{Access, replace};
 use std::fs::{DirBuilder, File, OpenOptions};
-use std::io::{self, Write as _};
+use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
@@ -87,16 +88,7 @@ pub fn replace_file(path: &Path, content: &str) -> Result<(), DirectoryError> {
 
 /// [`replace_file`] for contents that are not text.
 pub fn replace_binary_file(path: &Path, content: &[u8]) -> Result<(), DirectoryError> {
-    let new = path.with_extension("new");
-    let write = || {
-        let mut file =
-            OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-        file.write_all(content)?;
-        file.sync_all()?;
-        std::fs::rename(&new, path)
-    };
-    write().map_err(DirectoryError::io(path))?;
-    sync_dir(path.parent().unwrap_or(Path::new(".")))
+    replace(path, content, Access::Private).map_err(DirectoryError::io(path))
 }
 
 pub(super) fn sync_dir(dir: &Path) -> Result<(), DirectoryError> {

@@ -24,16 +24,16 @@ fn a_recovery_copy_that_is_missing_returns_and_one_that_cannot_be_written_is_rep
 {
     let _alone = alone();
     let cluster = Cluster::up(&["--size", "1G"])?;
-    let (copy, obstacle) =
-        (cluster.path("cluster/osd.1/recovery"), cluster.path("cluster/osd.1/recovery.new"));
-    wait_for("the copy", TIMEOUT, || Ok(copy.exists() && fs::create_dir(&obstacle).is_ok()))?;
-    fs::remove_file(&copy)?;
+    let copy = cluster.path("cluster/osd.1/recovery");
+    // A file cannot be renamed over a directory.
+    let obstruct = || fs::remove_file(&copy).and_then(|()| fs::create_dir(&copy));
+    wait_for("the copy", TIMEOUT, || Ok(obstruct().is_ok()))?;
     let health = || cluster.nacre(&["health", "detail"]);
     wait_for("the finding", TIMEOUT, || {
         says(&health()?, &["RECOVERY_COPY_STALE", "osd.1 on dev-1: cannot write"]).map(|()| true)
     })?;
-    fs::remove_dir(&obstacle)?;
+    fs::remove_dir(&copy)?;
     wait_for("the finding to go", TIMEOUT, || Ok(!health()?.contains("RECOVERY_COPY_STALE")))?;
-    ensure!(copy.exists());
+    ensure!(copy.is_file());
     Ok(())
 }

@@ -16,11 +16,11 @@
 
 use super::certificate::{self, CertificateInfo, CertificateProblem};
 use crate::private::{NotPrivate, check_private_open};
+use nacre_os::file::{Access, replace};
 use nacre_types::EntityName;
 use serde::{Deserialize, Serialize};
-use std::fs::{File, OpenOptions};
-use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::fs::File;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 /// A real file is about 3 KiB.
@@ -154,24 +154,8 @@ impl Credentials {
     /// whole.
     pub fn save(&self, path: &Path) -> Result<(), CredentialsError> {
         let write = |source| CredentialsError::Write { path: path.into(), source };
-        let mut temporary = path.as_os_str().to_owned();
-        temporary.push(format!(".{}.new", std::process::id()));
-        let temporary = PathBuf::from(temporary);
-        replace(path, &temporary, self.to_toml().as_bytes()).map_err(|error| {
-            let _ = std::fs::remove_file(&temporary);
-            write(error)
-        })
+        replace(path, self.to_toml().as_bytes(), Access::Private).map_err(write)
     }
-}
-
-fn replace(path: &Path, temporary: &Path, bytes: &[u8]) -> io::Result<()> {
-    let _ = std::fs::remove_file(temporary);
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(temporary)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    std::fs::rename(temporary, path)?;
-    let folder = path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    File::open(folder)?.sync_all()
 }
 
 impl std::fmt::Debug for Credentials {

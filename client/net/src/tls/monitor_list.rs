@@ -6,11 +6,12 @@
 //! maintained by another program, so the process reads it again instead.
 
 use super::{Credentials, CredentialsError, MonAddress};
+use nacre_os::file::{Access, Replacement};
 use nacre_types::EntityName;
-use std::fs::{self, File, OpenOptions, Permissions};
+use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::net::SocketAddr;
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -175,25 +176,10 @@ fn rewrite(path: &Path, edit: impl FnOnce(&str, Credentials) -> Option<String>) 
     file.read_to_string(&mut text)?;
     let stored = Credentials::from_toml(&text).map_err(io::Error::other)?;
     let Some(text) = edit(&text, stored) else { return Ok(()) };
-    let mut temporary = path.as_os_str().to_owned();
-    temporary.push(format!(".{}.monitors", std::process::id()));
-    let replace = || {
-        let _ = fs::remove_file(&temporary);
-        let mut new =
-            OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
-        fchown(&new, Some(metadata.uid()), Some(metadata.gid()))?;
-        new.set_permissions(Permissions::from_mode(metadata.mode()))?;
-        new.write_all(text.as_bytes())?;
-        new.sync_all()?;
-        // Another process may have put a new key there meanwhile.
-        if fs::metadata(path)?.ino() == metadata.ino() {
-            fs::rename(&temporary, path)?;
-        }
-        File::open(path.parent().unwrap_or(Path::new("/")))?.sync_all()
-    };
-    let result = replace();
-    let _ = fs::remove_file(&temporary);
-    result
+    let new = Replacement::create(path, Access::Like(&metadata))?;
+    new.file().write_all(text.as_bytes())?;
+    // Another process may have put a new key there meanwhile.
+    new.commit_if(|| Ok(fs::metadata(path)?.ino() == metadata.ino()))
 }
 
 fn with_monitors(text: &str, wanted: &Credentials) -> String {
@@ -208,6 +194,8 @@ fn with_monitors(text: &str, wanted: &Credentials) -> String {
 mod tests {
     use super::*;
     use crate::tls::{ClusterCa, Validity};
+    use std::fs::Permissions;
+    use std::os::unix::fs::PermissionsExt as _;
 
     fn list(entries: &[(&str, &str)]) -> Vec<MonAddress> {
         let entry = |&(name, address): &(&str, &str)| MonAddress {

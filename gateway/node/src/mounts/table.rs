@@ -4,8 +4,8 @@
 //! mounted".
 
 use crate::{Device, Kind, Refusal};
-use std::ffi::OsString;
-use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
+use nacre_os::mountinfo;
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -87,14 +87,7 @@ impl Table {
 
     /// Reads the text of a `mountinfo` file. `InvalidData` if any line is no mount.
     pub fn parse(text: &[u8]) -> io::Result<Table> {
-        let lines = text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
-        let mounts = lines.map(|line| {
-            mount(line).ok_or_else(|| {
-                let line = String::from_utf8_lossy(line);
-                io::Error::new(io::ErrorKind::InvalidData, format!("not a mount: '{line}'"))
-            })
-        });
-        mounts.collect::<io::Result<_>>().map(Table)
+        mountinfo::parse(text).map(|line| line.map(mount)).collect::<io::Result<_>>().map(Table)
     }
 
     /// All mounts in the kernel's order, those included that others cover.
@@ -154,44 +147,10 @@ impl Table {
     }
 }
 
-/// `36 35 98:0 /root /target rw,noatime master:1 - ext4 /dev/sda rw`, with any number of fields
-/// before the dash.
-fn mount(line: &[u8]) -> Option<Mount> {
-    let mut fields = line.split(|byte| *byte == b' ');
-    let mut word = || fields.next();
-    let number = |text: &[u8]| std::str::from_utf8(text).ok()?.parse::<u64>().ok();
-    let text = |text: &[u8]| String::from_utf8_lossy(text).into_owned();
-    let id = number(word()?)?;
-    let parent = number(word()?)?;
-    let (major, minor) = std::str::from_utf8(word()?).ok()?.split_once(':')?;
-    let (root, target, options) = (word()?, word()?, word()?);
-    while word()? != b"-" {}
-    let (file_system, source) = (word()?, word()?);
-    Some(Mount {
-        id,
-        parent,
-        number: (major.parse().ok()?, minor.parse().ok()?),
-        root: unescape(root),
-        target: unescape(target),
-        options: text(options),
-        file_system: text(file_system),
-        source: unescape(source),
-    })
-}
-
-/// The kernel writes blanks, line ends and backslashes as `\040`: a backslash, three octal digits.
-fn unescape(text: &[u8]) -> PathBuf {
-    let mut plain = Vec::with_capacity(text.len());
-    let mut rest = text;
-    while let Some((first, after)) = rest.split_first() {
-        let octal = after.get(..3).filter(|_| *first == b'\\').and_then(|digits| {
-            let digits = std::str::from_utf8(digits).ok()?;
-            u8::from_str_radix(digits, 8).ok()
-        });
-        plain.push(octal.unwrap_or(*first));
-        rest = if octal.is_some() { &after[3..] } else { after };
-    }
-    PathBuf::from(OsString::from_vec(plain))
+fn mount(line: mountinfo::Mount) -> Mount {
+    let mountinfo::Mount { id, parent, device, root, target, options, file_system, source, .. } =
+        line;
+    Mount { id, parent, number: device, root, target, options, file_system, source }
 }
 
 /// Whether a path is the same place as another one, seen from a root that lies above it, as in a

@@ -2,6 +2,7 @@
 //! daemon that serves the share has the directory locked.
 
 use nacre_node::ShareMount;
+use nacre_os::file::{Access, replace_unsynced};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -53,9 +54,7 @@ impl Place {
 
     pub fn save(&self, record: &Record) -> io::Result<()> {
         fs::create_dir_all(&self.0)?;
-        let new = self.0.join("new");
-        fs::write(&new, serde_json::to_vec_pretty(record)?)?;
-        fs::rename(new, self.0.join(RECORD))
+        replace_unsynced(&self.0.join(RECORD), &serde_json::to_vec_pretty(record)?, Access::Umask)
     }
 
     /// Waits until the previous daemon has exited.

@@ -4,6 +4,7 @@ use super::cells::Cell;
 use super::systems::System;
 use super::usage::Measurement;
 use anyhow::Context as _;
+use nacre_os::file::{Access, replace};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -24,9 +25,7 @@ impl Results {
     }
 
     pub fn save(&self, dir: &Path) -> anyhow::Result<()> {
-        let new = dir.join(FILE).with_extension("new");
-        std::fs::write(&new, serde_json::to_vec_pretty(&self.0)?)?;
-        Ok(std::fs::rename(new, dir.join(FILE))?)
+        Ok(replace(&dir.join(FILE), &serde_json::to_vec_pretty(&self.0)?, Access::Umask)?)
     }
 
     /// Discards the cell's earlier results, so that no ratio mixes two runs.
