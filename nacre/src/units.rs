@@ -1,6 +1,6 @@
 //! Sizes and numbers as people write them.
 
-pub use nacre_gateway::parse_size;
+pub use nacre_types::parse_size;
 
 /// Commands travel as JSON, which has neither NaN nor infinity.
 pub fn parse_finite(text: &str) -> Result<f64, &'static str> {

@@ -2,8 +2,7 @@
 
 /// The machine's name up to the first dot, as CRUSH knows it.
 pub fn host_name() -> String {
-    let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    name.split('.').next().unwrap_or("localhost").to_string()
+    nacre_net::host::host_name()
 }
 
 /// A command for a program that may be in `/usr/sbin`, which ordinary users lack in their path.

@@ -4,6 +4,7 @@
 pub mod client;
 pub mod clock;
 pub mod direct;
+pub mod host;
 pub mod join;
 pub mod messenger;
 pub mod private;

@@ -7,11 +7,14 @@ mod block;
 mod errno;
 pub mod listener;
 pub mod reactors;
-mod size;
 
 pub use block::{
     BlockSizes, Export, ExportFuture, Extent, ExtentState, Failure, MAX_PAYLOAD_BYTES,
     PREFERRED_BLOCK_BYTES, Segment,
 };
 pub use errno::Errno;
-pub use size::parse_size;
+
+/// Parses `4096`, `64k`, `10G`, `1.5T`: powers of 1024, with or without `B` or `iB`.
+pub fn parse_size(text: &str) -> Result<u64, String> {
+    nacre_types::parse_size(text)
+}

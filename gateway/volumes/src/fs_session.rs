@@ -2,8 +2,8 @@
 
 use anyhow::Context as _;
 use nacre_client::fs::{Errno, FileSystem, layout::ROOT};
-use nacre_runtime::driver::{Connection, connect};
-use nacre_runtime::tls::Credentials;
+use nacre_net::client::{Connection, connect};
+use nacre_net::tls::Credentials;
 use std::time::Duration;
 use tokio::task::JoinSet;
 

@@ -11,7 +11,7 @@ const OWNER_WAIT: Duration = Duration::from_secs(5);
 
 /// To change an image beside others: for what they follow, which are snapshots and growing.
 pub fn beside_others(command: &str) -> OpenOptions {
-    beside_others_on(command, &nacre_runtime::host::host_name())
+    beside_others_on(command, &nacre_net::host::host_name())
 }
 
 fn beside_others_on(command: &str, machine: &str) -> OpenOptions {
@@ -31,7 +31,7 @@ pub fn machine(place: &str) -> Option<&str> {
 
 /// To change data, as the only owner.
 pub fn to_write(command: &str) -> OpenOptions {
-    to_write_on(command, &nacre_runtime::host::host_name())
+    to_write_on(command, &nacre_net::host::host_name())
 }
 
 /// The same, for a machine that others know by another name than its own.

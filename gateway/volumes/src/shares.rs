@@ -9,10 +9,10 @@ mod table;
 
 use futures_util::future::{TryFutureExt as _, join_all, try_join_all};
 use nacre_gateway::reactors::{self, Placement};
+use nacre_net::tls::Credentials;
 use nacre_node::keeper::Keeper;
 use nacre_node::mounts::Statistics;
 use nacre_node::{Call, Local, Refusal, Share, ShareMount, Shares};
-use nacre_runtime::tls::Credentials;
 use record::Place;
 use std::collections::BTreeMap;
 use std::io;
