@@ -3,20 +3,18 @@
 use crate::admin::plan::PlanFlags as _;
 use crate::admin::{self, Context};
 use crate::output::Format;
-use crate::{crash, csi, daemon, dashboard, dev, host, node, operator, pod, prometheus, support};
+use crate::{crash, daemon, dashboard, operator, prometheus, support};
 use clap::{Parser, Subcommand};
+use nacre_dev as dev;
+use nacre_host as host;
+use nacre_pod as pod;
+use nacre_procedures::support::bundle::BundleArgs;
+use nacre_servers::{csi, nbd, node};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// Builds a command's `after_help` from lines of shell. Keep each within 78 columns, or clap wraps
-/// it.
-macro_rules! examples {
-    ($($line:literal),+ $(,)?) => {
-        concat!("Examples:", $("\n  ", $line),+)
-    };
-}
-pub(crate) use examples;
+pub(crate) use nacre_console::examples;
 
 /// Help lists the global options after those of a command.
 const AFTER_OWN_OPTIONS: usize = 900;
@@ -102,7 +100,7 @@ enum Command {
     Osd(admin::osd::OsdCommand),
     /// List, wipe, eject and convert this host's disks.
     #[command(subcommand)]
-    Device(admin::device::DeviceCommand),
+    Device(host::device::DeviceCommand),
     /// Manage pools.
     #[command(subcommand)]
     Pool(admin::pool::PoolCommand),
@@ -125,13 +123,13 @@ enum Command {
     Config(admin::config::ConfigCommand),
     /// Manage monitors.
     #[command(subcommand)]
-    Mon(admin::mon::MonCommand),
+    Mon(host::mon::MonCommand),
     /// Manage and mount file systems.
     #[command(subcommand)]
     Fs(admin::fs::FsCommand),
     /// Create metadata servers (MDS) for file systems.
     #[command(subcommand)]
-    Mds(admin::mds::MdsCommand),
+    Mds(host::mds::MdsCommand),
     /// Manage entities, their capabilities and their credentials.
     #[command(subcommand)]
     Auth(admin::auth::AuthCommand),
@@ -148,7 +146,7 @@ enum Command {
     Crash(crash::CrashCommand),
     /// Collect maps, logs, metrics and crash reports into one archive, without secrets.
     #[command(after_help = examples!("nacre support-bundle -o bundle.tar.gz"))]
-    SupportBundle(support::bundle::BundleArgs),
+    SupportBundle(BundleArgs),
     /// Set up Prometheus for this cluster, or print its metrics.
     #[command(subcommand)]
     Prometheus(prometheus::PrometheusCommand),
@@ -174,7 +172,7 @@ enum Command {
     Pod(pod::PodCommand),
     /// Export images over NBD.
     #[command(subcommand)]
-    Nbd(admin::nbd::NbdCommand),
+    Nbd(nbd::NbdCommand),
     /// Run the S3 gateway and manage its accounts and buckets.
     S3(admin::s3::S3Args),
     /// Run a daemon in the foreground, logging to stderr.

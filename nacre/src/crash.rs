@@ -1,25 +1,16 @@
-//! `nacre crash`, and how a report gets from a dying process to the monitors.
-//!
-//! ```text
-//!  panic, fatal signal ------- recorder --+
-//!                                         +--> spool: D/crash/ID.json --submit--> monitors
-//!  OOM killer, watchdog ------ systemd ---+
-//! ```
+//! `nacre crash`: lists, shows and archives crash reports.
 
-pub mod recorder;
-pub mod signals;
-pub mod spool;
-pub mod submit;
 mod systemd;
 
 use crate::admin::Context;
 use crate::cli::examples;
 use crate::output;
-use crate::support::{daemons_dir, run_new_command};
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use nacre_admin::Answer;
 use nacre_admin::crash::{Archive, ArchiveAll, Crash, Crashes, Info, Ls};
+use nacre_console::{daemons_dir, run_new_command};
+use nacre_telemetry::crash::spool;
 use std::path::PathBuf;
 
 #[derive(Subcommand)]

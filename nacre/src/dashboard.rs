@@ -1,15 +1,16 @@
 //! `nacre dashboard`: login links for the monitors' dashboards, or a dashboard on this host.
 
 use crate::admin::Context;
-use crate::{daemon, output};
+use crate::output;
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use futures_util::future::join_all;
 use nacre_admin::Command as _;
 use nacre_admin::explain::Explain;
+use nacre_monitor::web::LOGIN_COMMAND;
 use nacre_net::direct::ask_monitor;
-use nacre_runtime::driver::block_on;
-use nacre_runtime::tls::{Credentials, MonAddress};
+use nacre_net::reactor::block_on;
+use nacre_net::tls::{Credentials, MonAddress};
 use nacre_web::{Dashboard, Mode, Principal};
 use nacre_wire::{ErrorCode, OpError};
 use serde_json::json;
@@ -17,7 +18,6 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 use tokio::net::TcpListener;
 
-pub const LOGIN_COMMAND: &str = "local dashboard login";
 /// How long a monitor that does not reply delays the links of the others.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -118,7 +118,7 @@ async fn serve(
     output::print(context.format, &json!({ "url": url }), |_| url.clone());
     tokio::select! {
         () = nacre_http::serve(listener, async move |request| dashboard.handle(request).await) => {}
-        () = daemon::shutdown() => {}
+        () = nacre_process::shutdown() => {}
     }
     Ok(())
 }

@@ -1,26 +1,16 @@
 //! The `nacre` program: daemons, gateways and administration in one binary.
 
-mod address;
 mod admin;
-mod background;
 mod ceph;
 mod cli;
 mod completions;
 #[cfg(target_arch = "x86_64")]
 mod cpu;
 mod crash;
-mod csi;
 mod daemon;
 mod dashboard;
-mod dev;
-mod files;
-mod host;
 mod man_pages;
-mod metrics;
-mod node;
 mod operator;
-mod output;
-mod pod;
 mod prometheus;
 #[cfg(test)]
 mod reference;
@@ -31,6 +21,7 @@ mod units;
 use admin::fs::helper;
 use clap::error::ErrorKind;
 use clap::{CommandFactory as _, FromArgMatches as _};
+use nacre_console::{output, sentence};
 use std::io::Write as _;
 use std::process::ExitCode;
 
@@ -77,17 +68,6 @@ fn failed(error: &anyhow::Error) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// An error with its causes, leaving out those that it has told already.
-fn sentence(error: &anyhow::Error) -> String {
-    let mut text = error.to_string();
-    for cause in error.chain().skip(1).map(ToString::to_string) {
-        if !text.contains(&cause) {
-            text = format!("{text}: {cause}");
-        }
-    }
-    text.trim_end().to_string()
-}
-
 /// Rust ignores SIGPIPE, which would make `nacre log | head` end in a write error instead of
 /// silently. What serves others must go on ignoring it: a client or a log's reader that goes away
 /// would end it.
@@ -97,20 +77,5 @@ fn restore_sigpipe() {
     // involved.
     unsafe {
         libc::signal(libc::SIGPIPE, libc::SIG_DFL);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn causes_are_told_once() {
-        let cause = || anyhow::anyhow!("no such file");
-        assert_eq!(
-            sentence(&cause().context("cannot read x: no such file")),
-            "cannot read x: no such file"
-        );
-        assert_eq!(sentence(&cause().context("cannot read x")), "cannot read x: no such file");
     }
 }

@@ -5,15 +5,16 @@ mod memory;
 
 use crate::admin::Context;
 use crate::cli::examples;
-use crate::daemon::{host_name, log};
 use crate::output::Format;
 use anyhow::{Context as _, ensure};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
+use nacre_net::host::host_name;
 use nacre_net::reactor::block_on;
 use nacre_operator::render::csi;
 use nacre_operator::resources::{self, Api};
 use nacre_operator::run::{self, Options};
+use nacre_process::log;
 use std::io::{self, Read, Write as _};
 use std::path::{Path, PathBuf};
 use tokio::signal::unix::{SignalKind, signal};

@@ -2,11 +2,12 @@
 
 use crate::admin::Context;
 use crate::cli::examples;
-use crate::{metrics, output};
+use crate::output;
 use anyhow::{Context as _, ensure};
 use clap::{Args, Subcommand};
 use nacre_admin::auth::GetOrCreate;
 use nacre_client::Cluster;
+use nacre_telemetry::metrics;
 use nacre_types::EntityName;
 use serde_json::{Value, json};
 use std::fs::{self, File, Permissions};

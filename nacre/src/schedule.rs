@@ -1,17 +1,17 @@
 //! `nacre schedule`: periodic snapshots of images and subvolumes.
 
-mod retention;
-mod run;
-
 use crate::admin::Context;
 use crate::cli::examples;
-use crate::support::{run_new_command, times};
+use crate::support::times;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use nacre_admin::Word;
 use nacre_admin::schedule::{Add, Ls, Rm, Target};
 use nacre_client::fs::Subvolumes;
 use nacre_client::{Cluster, ErrorCode, OpError};
+use nacre_console::run_new_command;
+use nacre_procedures::schedule::run::all_due;
+use nacre_volumes::opening::beside_others;
 
 #[derive(Subcommand)]
 pub enum ScheduleCommand {
@@ -73,7 +73,10 @@ impl ScheduleCommand {
             }
             ScheduleCommand::Ls => run_new_command(context, &Ls {}),
             ScheduleCommand::Rm(target) => remove(context, &target),
-            ScheduleCommand::Run => context.with_cluster(run::all_due),
+            ScheduleCommand::Run => {
+                let options = beside_others("schedule run");
+                context.with_cluster(async |cluster| all_due(cluster, &options).await)
+            }
         }
     }
 }

@@ -1,20 +1,15 @@
-//! Finding out what happened: the audit log, the live cluster log and support bundles.
+//! Finding out what happened: the audit log and the live cluster log.
 
 pub mod audit;
-pub mod bundle;
-mod cluster;
 pub mod follow;
-pub mod host;
 pub mod times;
 
 use crate::admin::Context;
-use crate::crash::spool::Spool;
-use crate::crash::{recorder, submit};
 use anyhow::Context as _;
 use clap::ArgMatches;
-use nacre_admin::Command;
-use nacre_client::{ErrorCode, OpError};
-use nacre_runtime::tls::Credentials;
+use nacre_net::tls::Credentials;
+use nacre_telemetry::crash::spool::Spool;
+use nacre_telemetry::crash::{recorder, submit};
 use std::path::PathBuf;
 
 /// Runs a command: with crash reports if it is a daemon or gateway, and followed by an audit entry
@@ -62,30 +57,4 @@ fn crash_spool(
         }
         _ => None,
     }
-}
-
-/// Like [`Context::run`], for a command that release 0.1.0 lacks.
-pub fn run_new_command(context: &Context, command: &impl Command) -> anyhow::Result<()> {
-    context.run(command).map_err(explain_old_leader)
-}
-
-/// Rewords the error of a monitor that does not know a command.
-pub fn explain_old_leader(error: anyhow::Error) -> anyhow::Error {
-    match error.downcast_ref::<OpError>() {
-        Some(OpError { code: ErrorCode::InvalidArgument, message, .. })
-            if message.contains("is no command of the monitors") =>
-        {
-            anyhow::anyhow!(
-                "the leading monitor is too old for this command: upgrade all daemons, then run `nacre upgrade finish`"
-            )
-        }
-        _ => error,
-    }
-}
-
-/// The directory of the development cluster whose credential is in use, or else the host's.
-pub fn daemons_dir(context: &Context) -> PathBuf {
-    let file = context.has_credential_file().then(|| context.credential_file().ok()).flatten();
-    let beside = file.and_then(|file| Some(file.canonicalize().ok()?.parent()?.to_owned()));
-    beside.filter(|dir| dir.join("dev.json").exists()).unwrap_or_else(|| crate::host::FOLDER.into())
 }

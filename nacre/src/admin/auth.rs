@@ -4,10 +4,9 @@ use super::Context;
 use crate::cli::examples;
 use anyhow::Context as _;
 use clap::Subcommand;
-use nacre_admin::auth::{Caps, GetOrCreate, Ls, Rm};
-use nacre_runtime::tls::{Credentials, Identity};
+use nacre_admin::auth::{Caps, Ls, Rm};
+use nacre_console::auth::issue;
 use nacre_types::EntityName;
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 #[derive(Subcommand)]
@@ -82,24 +81,4 @@ impl AuthCommand {
             AuthCommand::Rm { entity } => context.run(&Rm { entity: entity.into() }),
         }
     }
-}
-
-/// Makes a key here and has the monitors sign its certificate: the key never leaves this machine.
-pub fn issue(
-    context: &Context,
-    entity: &EntityName,
-    caps: BTreeMap<String, String>,
-) -> anyhow::Result<Credentials> {
-    let identity = Identity::generate()?;
-    let csr = identity.signing_request(entity)?;
-    let issued = context.ask(&GetOrCreate {
-        entity: entity.clone().into(),
-        // Without them an entity that is there keeps what it has.
-        caps: (!caps.is_empty()).then_some(caps),
-        csr: Some(csr),
-    })?;
-    let cert_pem = issued.cert.context("the monitors' reply contains no certificate")?;
-    // Loaded now, it has the monitors of the present monmap.
-    let own = context.credentials()?;
-    Ok(Credentials { entity: entity.clone(), cert_pem, key_pem: identity.key_pem(), ..own })
 }

@@ -2,7 +2,7 @@
 
 use super::Context;
 use crate::cli::examples;
-use crate::{dev, output};
+use crate::output;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use nacre_client::Cluster;
@@ -79,7 +79,7 @@ impl ExplainCommand {
             .with_cluster(async |cluster: Cluster| Ok(explain(&cluster, &question).await))?;
         for step in &mut answer.steps {
             if let (Some(daemon), Some(credentials)) = (&step.starts, &context.cluster)
-                && let Some(command) = dev::start_command(credentials, daemon)
+                && let Some(command) = nacre_dev::start_command(credentials, daemon)
             {
                 (step.text, step.command) = (format!("start {daemon}"), Some(command));
             }

@@ -2,7 +2,6 @@
 
 mod clients;
 pub mod helper;
-mod mount;
 mod quota;
 mod scrub;
 mod subvolume;
@@ -10,8 +9,8 @@ mod subvolume;
 use super::Context;
 use crate::cli::examples;
 use clap::Subcommand;
-use mount::{MountArgs, UmountArgs};
 use nacre_admin::fs::{Create, Ls, Rm, Status};
+use nacre_servers::mount::{MountArgs, UmountArgs};
 
 #[derive(Subcommand)]
 pub enum FsCommand {

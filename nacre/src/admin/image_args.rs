@@ -1,10 +1,10 @@
 //! The subcommands, arguments and help texts of `nacre image`.
 
-use super::bench::BenchArgs;
 use super::image_space::Counted;
 use crate::cli::examples;
 use crate::units::parse_size;
-use clap::{Args, Subcommand};
+use clap::Subcommand;
+use nacre_transfer::image::ImageBenchArgs;
 use nacre_volumes::image_spec::ImageSpec;
 use std::path::PathBuf;
 
@@ -142,7 +142,7 @@ pub enum ImageCommand {
     /// Unmap the images listed in /etc/nacre/images.
     UnmapAll(super::image_boot::ListArgs),
     /// List the images that are mapped on this host.
-    Showmapped(crate::node::Place),
+    Showmapped(nacre_servers::node::Place),
     /// Create an image from raw data.
     ///
     /// Clients cannot open the image until the import is complete.
@@ -166,14 +166,6 @@ pub enum ImageCommand {
         "nacre image bench rbd/scratch --rw randread --bs 4k --qd 32",
     ))]
     Bench(ImageBenchArgs),
-}
-
-#[derive(Args)]
-pub struct ImageBenchArgs {
-    /// Image, as POOL/IMAGE.
-    pub image: ImageSpec,
-    #[command(flatten)]
-    pub bench: BenchArgs,
 }
 
 #[derive(Subcommand)]

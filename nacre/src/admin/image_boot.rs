@@ -5,12 +5,12 @@
 
 use super::Context;
 use super::map::{attach, is_absent, told};
-use crate::node::Place;
 use crate::output;
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use nacre_node::control::{Ask, ask};
 use nacre_node::{Device, Kind, Refusal};
+use nacre_servers::node::Place;
 use nacre_volumes::image_spec::ImageSpec;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

@@ -1,11 +1,11 @@
 //! `nacre image du` and `nacre image diff`: what images occupy, and what of them has changed.
 
 use super::Context;
-use super::image::NamedImage as _;
 use crate::output::{self, Format, progress, say};
 use nacre_admin::text::human_bytes;
 use nacre_client::image::ImageUsage;
 use nacre_client::{Cluster, Image};
+use nacre_transfer::image::NamedImage as _;
 use nacre_volumes::image_spec::ImageSpec;
 use nacre_volumes::opening::to_read;
 use serde_json::{Value, json};
@@ -83,7 +83,7 @@ fn du_image(context: &Context, spec: &ImageSpec) -> anyhow::Result<()> {
 fn du_pool(context: &Context, pool: &str) -> anyhow::Result<()> {
     let ((images, unknown), namespaces) = context.with_cluster(async |cluster: Cluster| {
         let pool = cluster.image_pool(pool).await?;
-        super::image_migration::once(&pool).await;
+        nacre_transfer::image_migration::once(&pool).await;
         let namespaces = match pool.namespace() {
             "" => pool.image_namespaces().await?,
             _ => Vec::new(),

@@ -2,13 +2,13 @@
 //! daemon makes them; this asks it.
 
 use super::Context;
-use crate::node::{self, Identity, Place};
 use crate::output::{self, Format};
 use anyhow::Context as _;
 use clap::Args;
 use nacre_admin::text::{Table, human_bytes};
 use nacre_node::control::{Answer, Ask, ask};
 use nacre_node::{Attach, Condition, Device, Kind};
+use nacre_servers::node::{self, Identity, Place};
 use nacre_volumes::image_spec::ImageSpec;
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};

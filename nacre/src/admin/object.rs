@@ -1,50 +1,18 @@
 //! `nacre object`: objects in pools, named POOL/OBJECT.
 
 use super::Context;
-use super::bench::{self, BenchArgs, Workload};
 use super::object_value::NewValue;
 use crate::cli::examples;
-use crate::files::{Input, Output};
 use crate::output::{self, progress};
 use anyhow::Context as _;
 use bytes::Bytes;
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use nacre_admin::text::cell;
-use nacre_client::{Cluster, Object, ObjectRequest, Pool};
-use nacre_wire::transaction::OBJECT_BYTES_MAX;
+use nacre_client::Cluster;
+use nacre_transfer::object::{ObjectBenchArgs, ObjectSpec, bench_objects, run_get, run_put};
 use serde_json::{Value, json};
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
-use std::rc::Rc;
-use std::str::FromStr;
-
-/// Data moved per request.
-const PIECE_BYTES: u64 = 4 << 20;
-/// What a put writes with one request, which takes effect as a whole or not at all.
-const REQUEST_BYTES_MAX: usize = 16 << 20;
-/// An xattr that an object has while a put of several requests is under way, and for good if that
-/// was cut short.
-const INCOMPLETE: &str = "nacre.incomplete";
-
-/// POOL/OBJECT; the object's name may hold further slashes.
-#[derive(Clone, Debug)]
-pub struct ObjectSpec {
-    pool: String,
-    object: String,
-}
-
-impl FromStr for ObjectSpec {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<ObjectSpec, String> {
-        match text.split_once('/') {
-            Some((pool, object)) if !pool.is_empty() && !object.is_empty() => {
-                Ok(ObjectSpec { pool: pool.into(), object: object.into() })
-            }
-            _ => Err(format!("'{text}' is not an object name: write POOL/OBJECT")),
-        }
-    }
-}
+use std::path::PathBuf;
 
 #[derive(Subcommand)]
 pub enum ObjectCommand {
@@ -102,17 +70,6 @@ pub enum ObjectCommand {
     ///
     /// Writes objects named nacre-bench-N, and deletes them afterwards.
     Bench(ObjectBenchArgs),
-}
-
-#[derive(Args)]
-pub struct ObjectBenchArgs {
-    /// Pool name.
-    pool: String,
-    /// Number of objects over which to spread the requests.
-    #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
-    objects: u64,
-    #[command(flatten)]
-    bench: BenchArgs,
 }
 
 #[derive(Subcommand)]
@@ -187,16 +144,6 @@ pub enum OmapCommand {
     },
 }
 
-impl ObjectSpec {
-    async fn open(&self, cluster: &Cluster) -> anyhow::Result<Object> {
-        self.open_in(cluster, "").await
-    }
-
-    async fn open_in(&self, cluster: &Cluster, namespace: &str) -> anyhow::Result<Object> {
-        Ok(cluster.pool(&self.pool).await?.with_namespace(namespace).object(&self.object))
-    }
-}
-
 /// Prints bytes as text, escaped where they are none.
 fn shown(bytes: &[u8]) -> Value {
     match std::str::from_utf8(bytes) {
@@ -225,17 +172,9 @@ fn print_value(value: &[u8]) -> anyhow::Result<()> {
 impl ObjectCommand {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
-            ObjectCommand::Put { object, file } => {
-                // All of it is here before the old object is touched.
-                let data = Input::open(&file)?.read_all(OBJECT_BYTES_MAX, "the largest object")?;
-                context.with_cluster(async |cluster: Cluster| {
-                    put(&object.open(&cluster).await?, data).await
-                })
-            }
+            ObjectCommand::Put { object, file } => run_put(context, &object, &file),
             ObjectCommand::Get { object, file, namespace } => {
-                context.with_cluster(async |cluster: Cluster| {
-                    get(&object.open_in(&cluster, &namespace).await?, &file).await
-                })
+                run_get(context, &object, &namespace, &file)
             }
             ObjectCommand::Ls { pool, prefix, namespace } => {
                 let listed = context.with_cluster(async |cluster: Cluster| {
@@ -346,100 +285,4 @@ impl OmapCommand {
             }),
         }
     }
-}
-
-/// Replaces an object. What needs several requests says so in an xattr until the last of them, and
-/// `get` refuses it.
-async fn put(object: &Object, data: Vec<u8>) -> anyhow::Result<()> {
-    let data = Bytes::from(data);
-    let bar = progress::bytes(data.len() as u64, "put");
-    let mut at = 0;
-    loop {
-        let end = data.len().min(at + REQUEST_BYTES_MAX);
-        let piece = data.slice(at..end);
-        let mut request = match at {
-            0 => ObjectRequest::new().write_full(piece),
-            at => ObjectRequest::new().write(at as u64, piece),
-        };
-        request = match (at, end == data.len()) {
-            (_, true) => request.remove_xattr(INCOMPLETE),
-            (0, false) => request.set_xattr(INCOMPLETE, "a put of several requests"),
-            (_, false) => request,
-        };
-        object.run(request).await?;
-        bar.set_position(end as u64);
-        if end == data.len() {
-            bar.finish_and_clear();
-            return Ok(());
-        }
-        at = end;
-    }
-}
-
-async fn get(object: &Object, file: &Path) -> anyhow::Result<()> {
-    let before = object.stat().await?;
-    let size = before.size;
-    anyhow::ensure!(
-        !object.xattrs().await?.iter().any(|(name, _)| name == INCOMPLETE),
-        "{} is not complete: a put is in progress, or was interrupted and must be repeated",
-        object.name()
-    );
-    let mut output = Output::create(file, size)?;
-    // Erasing a bar could erase a short text that a pipe has printed on the same line.
-    let bar = match size > PIECE_BYTES {
-        true => progress::bytes_to(file, size, "get"),
-        false => indicatif::ProgressBar::hidden(),
-    };
-    let mut offset = 0;
-    while offset < size {
-        let piece = object.read(offset, PIECE_BYTES.min(size - offset)).await?;
-        anyhow::ensure!(!piece.is_empty(), "{} became shorter while it was read", object.name());
-        output.write(&piece)?;
-        offset += piece.len() as u64;
-        bar.set_position(offset);
-    }
-    let after = object.stat().await?;
-    anyhow::ensure!(
-        after.version == before.version,
-        "{} was changed while it was read",
-        object.name()
-    );
-    output.finish()?;
-    bar.finish_and_clear();
-    Ok(())
-}
-
-fn bench_objects(context: &Context, args: &ObjectBenchArgs) -> anyhow::Result<()> {
-    let report = context.with_cluster(async |cluster: Cluster| {
-        let pool: Pool = cluster.pool(&args.pool).await?;
-        let size = (4 << 20).max(args.bench.bs);
-        let name = |at: u64| format!("nacre-bench-{at}");
-        let all = args.objects;
-        if args.bench.rw.reads() {
-            let filled = Bytes::from(vec![0x5a; size as usize]);
-            for at in progress::items(all, "prepare", "objects").wrap_iter(0..all) {
-                pool.object(name(at)).write_full(filled.clone()).await?;
-            }
-        }
-        let workload = Workload { span: all * size, boundary: size, args: args.bench.clone() };
-        let pool = Rc::new(pool);
-        let report = bench::run(workload, move |write, offset, length, data| {
-            let object = pool.object(name(offset / size));
-            async move {
-                match write {
-                    true => object.write(offset % size, data).await,
-                    false => object.read(offset % size, length).await.map(drop),
-                }
-            }
-        })
-        .await?;
-        let pool = cluster.pool(&args.pool).await?;
-        for at in progress::items(all, "clean up", "objects").wrap_iter(0..all) {
-            // A write bench may not have touched all of them.
-            let _ = pool.object(name(at)).remove().await;
-        }
-        Ok(report)
-    })?;
-    report.print(context);
-    Ok(())
 }

@@ -1,6 +1,6 @@
 //! `nacre osd`.
 
-use super::{Context, osd_local, osd_removal, osd_replacement};
+use super::Context;
 use crate::cli::examples;
 use crate::output::{self, Format};
 use clap::Subcommand;
@@ -9,7 +9,9 @@ use nacre_admin::osd_daemon::status::{ClearErrors, Status};
 use nacre_admin::text::outline;
 use nacre_admin::{Answer as _, Word, balancer, fence, growth, osd, osd_perf, pg};
 use nacre_client::{ErrorCode, OpError};
+use nacre_host::{osd_local, osd_replacement};
 use nacre_maps::Fence;
+use nacre_procedures::osd_removal;
 use nacre_types::OsdId;
 use std::process::ExitCode;
 

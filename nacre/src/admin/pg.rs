@@ -8,9 +8,10 @@ use nacre_admin::osd_daemon::OsdCommand;
 use nacre_admin::osd_daemon::pg::{
     DeepScrub, ListUnfound, LostMode, MarkUnfoundLost, Query, Repair, Scrub,
 };
-use nacre_admin::pg::{self, ForceCreate, Ls, Map, Pg};
+use nacre_admin::pg::{self, ForceCreate, Map};
 use nacre_admin::text::outline;
 use nacre_admin::{Answer as _, Word};
+use nacre_procedures::pg::list;
 use nacre_types::{OsdId, PgId};
 use serde_json::json;
 
@@ -192,19 +193,6 @@ impl PgCommand {
 pub enum GiveUp {
     Revert,
     Delete,
-}
-
-/// What the monitors know of the PGs, of one pool or of all. Long lists come in pages.
-pub fn list(context: &Context, pool: Option<&str>) -> anyhow::Result<Vec<Pg>> {
-    let (mut pgs, mut after) = (Vec::new(), None);
-    loop {
-        let page = context.ask(&Ls { pool: pool.map(String::from), after, ..Ls::default() })?;
-        pgs.extend(page.pg_stats);
-        after = page.next_after;
-        if after.is_none() {
-            return Ok(pgs);
-        }
-    }
 }
 
 /// The OSD that serves the PG.

@@ -1,16 +1,11 @@
 //! `--plan`, `nacre apply`, `nacre revert` and `nacre plans`.
 
 use super::Context;
-use crate::support::run_new_command;
 use clap::{Arg, ArgAction, ArgMatches, Args};
-use nacre_admin::plan::{Apply, Ls, Plan, Revert};
-use nacre_admin::{Command, Request};
-use std::sync::atomic::{AtomicBool, Ordering};
+use nacre_admin::plan::{Apply, Ls, Revert};
+use nacre_console::run_new_command;
 
 const FLAG: &str = "plan";
-
-/// For the whole process, so that it also holds for a [`Context`] that a command builds itself.
-static IS_PLANNING: AtomicBool = AtomicBool::new(false);
 
 /// The commands that take `--plan`. Each sends one change, by [`Context::run`] or
 /// [`Context::run_with`], and has no other effect.
@@ -67,15 +62,9 @@ pub fn read_flag(matches: &ArgMatches) {
         Some((_, inner)) => read_flag(inner),
         None => {
             let is_given = matches.ids().any(|id| id == FLAG) && matches.get_flag(FLAG);
-            IS_PLANNING.store(is_given, Ordering::Relaxed);
+            nacre_console::set_planning(is_given);
         }
     }
-}
-
-/// With `--plan`, what to send in place of any command but a question.
-pub(super) fn wrapped(command: &impl Command) -> Option<Plan> {
-    let is_question = || matches!(Request::parse(&command.to_json()), Ok(Request::Question(_)));
-    (IS_PLANNING.load(Ordering::Relaxed) && !is_question()).then(|| Plan::of(command))
 }
 
 /// Explains the error if it is about a `--plan` that the command does not take.

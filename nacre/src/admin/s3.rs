@@ -1,20 +1,16 @@
 //! `nacre s3`: the S3 endpoint, and the accounts, keys and buckets behind it.
 
 mod accounts;
-mod background;
 mod buckets;
-mod certificate;
 mod kms;
 mod quotas;
-mod serve;
 mod usage;
 
 use super::Context;
 use crate::cli::examples;
 use clap::{Args, Subcommand};
-use nacre_admin::pool::Create;
 use nacre_bucket::Store;
-use nacre_client::Cluster;
+use nacre_servers::s3::{open, open_or_make, serve};
 
 #[derive(Args)]
 pub struct S3Args {
@@ -93,22 +89,6 @@ impl S3Args {
             }
         }
     }
-}
-
-/// The store of a pool that is there.
-async fn open(cluster: &Cluster, pool: &str) -> anyhow::Result<Store> {
-    Ok(Store::open(cluster.pool(pool).await?).await?)
-}
-
-/// The same, and the pool is made if it is not there.
-async fn open_or_make(cluster: &Cluster, pool: &str) -> anyhow::Result<Store> {
-    if cluster.osdmap().await?.pool_by_name(pool).is_none() {
-        tracing::warn!("pool '{pool}' does not exist: creating it, without buckets or accounts");
-        // Asked for a pool that somebody else has made meanwhile, the monitors answer that one.
-        let application = Some("rgw".into());
-        cluster.ask(&Create { pool: pool.into(), application, ..Create::default() }).await?;
-    }
-    open(cluster, pool).await
 }
 
 /// Shuts older gateways out of the pool, before something is stored that they would ignore.

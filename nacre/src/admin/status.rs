@@ -3,13 +3,14 @@
 use super::Context;
 use crate::cli::examples;
 use crate::output;
-use crate::support::{follow, run_new_command, times};
+use crate::support::{follow, times};
 use clap::{Args, Subcommand};
 use nacre_admin::Answer as _;
 use nacre_admin::full_status::FullStatus;
 use nacre_admin::mute::{Mute, Unmute};
 use nacre_admin::status::{Df, Health, Level, LogLast, Severity, Versions};
 use nacre_client::{ErrorCode, OpError};
+use nacre_console::run_new_command;
 use serde_json::json;
 use std::process::ExitCode;
 use std::time::Duration;

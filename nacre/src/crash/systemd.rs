@@ -1,14 +1,14 @@
 //! `nacre crash record`: the deaths that only the service manager sees. See systemd.exec(5).
 
-use super::recorder::{invocation_tag, new_report};
-use super::signals::{self, FATAL};
-use super::spool::Spool;
 use crate::admin::Context;
 use crate::output;
-use crate::support::host::journal;
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use nacre_admin::crash::Report;
+use nacre_procedures::support::host::journal;
+use nacre_telemetry::crash::recorder::{invocation_tag, new_report};
+use nacre_telemetry::crash::signals::{self, FATAL};
+use nacre_telemetry::crash::spool::Spool;
 use serde_json::json;
 use std::env;
 use std::path::PathBuf;

@@ -1,11 +1,11 @@
 //! Gives the operator the procedures of the administrative commands.
 
-use crate::metrics;
 use nacre_admin::auth::Entity;
 use nacre_bucket::Store;
 use nacre_client::Cluster;
 use nacre_operator::run::{Administration, Pending};
 use nacre_s3::{KeyPair, Seal};
+use nacre_telemetry::metrics;
 
 pub struct Commands;
 

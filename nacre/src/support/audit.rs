@@ -85,7 +85,7 @@ impl AuditArgs {
         let AuditArgs { entries, who, since, until } = self;
         let is_ordered = since.zip(until).is_none_or(|(since, until)| since < until);
         anyhow::ensure!(is_ordered, "--since must be earlier than --until");
-        super::run_new_command(
+        nacre_console::run_new_command(
             context,
             &Ls { num: Some(entries), who: who.map(Into::into), since_ms: since, until_ms: until },
         )

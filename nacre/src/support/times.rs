@@ -1,6 +1,6 @@
 //! Durations and points in time on the command line.
 
-use nacre_runtime::clock::Clock;
+use nacre_net::clock::Clock;
 use time::macros::format_description;
 use time::{Date, PrimitiveDateTime};
 

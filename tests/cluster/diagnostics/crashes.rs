@@ -47,7 +47,7 @@ fn every_kind_of_process_reports_a_fatal_signal_and_none_a_kill() -> Result<()> 
         &[
             "SIGSEGV",
             "backtrace:",
-            "nacre::crash::signals",
+            "nacre_telemetry::crash::signals",
             "osd.0 listens on",
             env!("CARGO_PKG_VERSION"),
         ],

@@ -3,7 +3,7 @@
 mod snapshot;
 pub mod trash;
 
-use crate::admin::{Context, auth};
+use crate::admin::Context;
 use crate::cli::examples;
 use crate::output;
 use crate::units::parse_size;
@@ -13,6 +13,7 @@ use nacre_admin::Answer as _;
 use nacre_admin::subvolume::{Authorize, Deauthorize, Page, Subvolume, by_id};
 use nacre_client::fs::subvolume::{NewSubvolume, Subvolumes};
 use nacre_client::{Cluster, ErrorCode};
+use nacre_console::auth;
 use nacre_types::EntityName;
 use serde::Serialize;
 use std::collections::BTreeMap;

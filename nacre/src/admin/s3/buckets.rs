@@ -4,22 +4,11 @@ use super::open;
 use crate::admin::Context;
 use crate::output::{self, progress};
 use clap::{Args, Subcommand};
-use nacre_bucket::{DAY, Gc};
+use nacre_bucket::Gc;
 use nacre_client::Cluster;
+use nacre_servers::s3::{AGED, GC};
 use serde_json::{Value, json};
 use std::time::Duration;
-
-/// Readers of what was deleted or replaced have at least that long.
-const AGED: Duration = Duration::from_secs(900);
-
-/// How garbage collection and lifecycle rules run.
-pub const GC: Gc = Gc {
-    period: Duration::from_secs(900),
-    aged: AGED,
-    rules: Some(nacre_s3::read_rules),
-    day: DAY,
-    repeats_lifecycle: false,
-};
 
 #[derive(Subcommand)]
 pub enum BucketCommand {

@@ -1,7 +1,7 @@
 //! The files a person writes or carries: credentials and settings. Their parsers live in crates
 //! that link RocksDB, so their sources are compiled here once more.
 
-#[path = "../../../../nacre/src/daemon/settings.rs"]
+#[path = "../../../../runtime/daemon/src/settings.rs"]
 #[allow(dead_code, reason = "only the parser is used")]
 mod daemon_settings;
 use super::tls::{CertificateInfo, ClusterCa, Credentials, Identity, MonAddress, Validity};

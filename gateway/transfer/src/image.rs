@@ -1,0 +1,216 @@
+//! `nacre image import`, `export` and `bench`, and opening the image that a command names.
+
+use crate::bench::{self, BenchArgs, Workload};
+use crate::files::{Input, Output, Pieces};
+use anyhow::Context as _;
+use clap::Args;
+use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use indicatif::ProgressBar;
+use nacre_client::image::{CreateOptions, Segment};
+use nacre_client::{Cluster, ErrorCode, Image, OpenOptions, Pool};
+use nacre_console::Context;
+use nacre_console::output::progress;
+use nacre_volumes::image_spec::ImageSpec;
+use nacre_volumes::opening::{to_read, to_write};
+use std::path::Path;
+
+/// Data moved per request of an import or export, and how many at once.
+const PIECE_BYTES: u64 = 4 << 20;
+const PIECES_AT_ONCE: usize = 8;
+
+#[derive(Args)]
+pub struct ImageBenchArgs {
+    /// Image, as POOL/IMAGE.
+    pub image: ImageSpec,
+    #[command(flatten)]
+    pub bench: BenchArgs,
+}
+
+/// What commands do with the image that the user named.
+#[allow(async_fn_in_trait, reason = "the futures of a client are never `Send`")]
+pub trait NamedImage {
+    /// The pool, and that no snapshot is meant.
+    async fn pool(&self, cluster: &Cluster) -> anyhow::Result<Pool>;
+
+    async fn open(&self, cluster: &Cluster, options: OpenOptions) -> anyhow::Result<Image>;
+
+    /// Opens it, works with it, and gives it back whatever came of that.
+    async fn with<T>(
+        &self,
+        cluster: &Cluster,
+        options: OpenOptions,
+        work: impl AsyncFnOnce(&Image) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T>;
+
+    fn snapshot(&self) -> anyhow::Result<&str>;
+}
+
+impl NamedImage for ImageSpec {
+    async fn pool(&self, cluster: &Cluster) -> anyhow::Result<Pool> {
+        anyhow::ensure!(
+            self.snapshot.is_none(),
+            "{self} is a snapshot; this command is for images"
+        );
+        Ok(cluster.image_pool(&self.pool).await?)
+    }
+
+    async fn open(&self, cluster: &Cluster, options: OpenOptions) -> anyhow::Result<Image> {
+        let pool = cluster.image_pool(&self.pool).await?;
+        let options = OpenOptions { snapshot: self.snapshot.clone(), ..options };
+        match pool.open_image(&self.image, options).await {
+            Err(error) if error.code == ErrorCode::Busy => {
+                // Incomplete images and half removed ones are refused with the same code.
+                let is_owned =
+                    pool.image_owners(&self.image).await.is_ok_and(|owners| !owners.is_empty());
+                let is_whole =
+                    pool.image_info(&self.image).await.is_ok_and(|info| !info.incomplete);
+                let hint = format!(". `nacre image take-over {self}` fences that client");
+                anyhow::bail!("{error}{}", if is_owned && is_whole { &hint } else { "" })
+            }
+            result => Ok(result?),
+        }
+    }
+
+    async fn with<T>(
+        &self,
+        cluster: &Cluster,
+        options: OpenOptions,
+        work: impl AsyncFnOnce(&Image) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        let image = self.open(cluster, options).await?;
+        let done = work(&image).await;
+        let closed = image.close().await;
+        let done = done?;
+        closed?;
+        Ok(done)
+    }
+
+    fn snapshot(&self) -> anyhow::Result<&str> {
+        self.snapshot
+            .as_deref()
+            .with_context(|| format!("{self} is not a snapshot name: write POOL/IMAGE@SNAP"))
+    }
+}
+
+pub fn run_import(context: &Context, file: &Path, image: &ImageSpec) -> anyhow::Result<()> {
+    context.with_cluster(async |cluster: Cluster| import(&cluster, file, image).await)
+}
+
+pub fn run_export(context: &Context, image: &ImageSpec, file: &Path) -> anyhow::Result<()> {
+    context.with_cluster(async |cluster: Cluster| export(&cluster, image, file).await)
+}
+
+pub fn run_bench(context: &Context, args: &ImageBenchArgs) -> anyhow::Result<()> {
+    let report =
+        context.with_cluster(async |cluster: Cluster| bench_image(&cluster, args).await)?;
+    report.print(context);
+    Ok(())
+}
+
+async fn import(cluster: &Cluster, file: &Path, spec: &ImageSpec) -> anyhow::Result<()> {
+    let pool = spec.pool(cluster).await?;
+    let input = Input::open(file)?;
+    let size = input.size;
+    // The size of a pipe is known at its end: the image grows ahead of it.
+    let begun = CreateOptions::new(size.unwrap_or(PIECE_BYTES));
+    let image = pool.begin_image(&spec.image, begun, to_write("image import")).await?;
+    let bar =
+        size.map_or_else(|| progress::stream("import"), |size| progress::bytes(size, "import"));
+    let filled = async {
+        let bytes = fill(&image, input.pieces(PIECE_BYTES), &bar).await?;
+        anyhow::ensure!(bytes > 0, "{} is empty", file.display());
+        anyhow::ensure!(
+            size.is_none_or(|size| bytes >= size),
+            "{} became shorter meanwhile",
+            file.display()
+        );
+        if image.size() != bytes {
+            image.resize(bytes).await?;
+        }
+        Ok(image.complete().await?)
+    };
+    let filled = filled.await;
+    bar.finish_and_clear();
+    let closed = image.close().await;
+    if filled.is_err() {
+        // Where this fails too, the image stays incomplete: nobody takes it for a whole one.
+        let _ = pool.abandon_image(&spec.image, image.id(), &to_write("image import")).await;
+    }
+    filled.and(Ok(closed?))
+}
+
+/// Writes all pieces into an image, one after the other from its start. Answers how many bytes
+/// there were.
+async fn fill(image: &Image, mut pieces: Pieces, bar: &ProgressBar) -> anyhow::Result<u64> {
+    let mut offset = 0;
+    let mut writes = stream::FuturesUnordered::new();
+    loop {
+        let piece = tokio::select! {
+            Some(written) = writes.next(), if !writes.is_empty() => {
+                let _: () = written?;
+                continue;
+            }
+            piece = pieces.next(), if writes.len() < PIECES_AT_ONCE => piece?,
+        };
+        let Some(piece) = piece else { break };
+        let length = piece.len() as u64;
+        if offset + length > image.size() {
+            writes.by_ref().try_collect::<Vec<()>>().await?;
+            image.resize((offset + length).max(image.size() * 2)).await?;
+        }
+        if piece.iter().any(|&byte| byte != 0) {
+            let at = offset;
+            writes.push(async move { image.write(at, piece).await });
+        }
+        offset += length;
+        bar.set_position(offset);
+    }
+    writes.try_collect::<Vec<()>>().await?;
+    Ok(offset)
+}
+
+async fn export(cluster: &Cluster, spec: &ImageSpec, file: &Path) -> anyhow::Result<()> {
+    let copy = async |image: &Image| {
+        let size = image.size();
+        let mut out = Output::create(file, size)?;
+        let bar = progress::bytes_to(file, size, "export");
+        let pieces = stream::iter((0..size).step_by(PIECE_BYTES as usize)).map(|offset| {
+            let image = image.clone();
+            async move { image.read_segments(offset, PIECE_BYTES.min(size - offset)).await }
+        });
+        let mut pieces = pieces.buffered(PIECES_AT_ONCE);
+        while let Some(segments) = pieces.try_next().await? {
+            for segment in segments {
+                match segment {
+                    Segment::Data(bytes) => out.write(&bytes)?,
+                    Segment::Zero(length) => out.write_zeroes(length),
+                }
+            }
+            bar.inc(PIECE_BYTES);
+        }
+        out.finish()?;
+        bar.finish_and_clear();
+        Ok(())
+    };
+    spec.with(cluster, to_read("image export"), copy).await
+}
+
+async fn bench_image(cluster: &Cluster, args: &ImageBenchArgs) -> anyhow::Result<bench::Report> {
+    let options =
+        if args.bench.rw.reads() { to_read("image bench") } else { to_write("image bench") };
+    let measure = async |image: &Image| {
+        let workload =
+            Workload { span: image.size(), boundary: u64::MAX, args: args.bench.clone() };
+        let request = |write, offset, length, data| {
+            let image = image.clone();
+            async move {
+                match write {
+                    true => image.write(offset, data).await,
+                    false => image.read_segments(offset, length).await.map(drop),
+                }
+            }
+        };
+        bench::run(workload, request).await
+    };
+    args.image.with(cluster, options, measure).await
+}

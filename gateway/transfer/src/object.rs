@@ -1,0 +1,175 @@
+//! `nacre object put`, `get` and `bench`, and the names of objects.
+
+use crate::bench::{self, BenchArgs, Workload};
+use crate::files::{Input, Output};
+use bytes::Bytes;
+use clap::Args;
+use nacre_client::{Cluster, Object, ObjectRequest, Pool};
+use nacre_console::Context;
+use nacre_console::output::progress;
+use nacre_wire::transaction::OBJECT_BYTES_MAX;
+use std::path::Path;
+use std::rc::Rc;
+use std::str::FromStr;
+
+/// Data moved per request.
+const PIECE_BYTES: u64 = 4 << 20;
+/// What a put writes with one request, which takes effect as a whole or not at all.
+const REQUEST_BYTES_MAX: usize = 16 << 20;
+/// An xattr that an object has while a put of several requests is under way, and for good if that
+/// was cut short.
+const INCOMPLETE: &str = "nacre.incomplete";
+
+/// POOL/OBJECT; the object's name may hold further slashes.
+#[derive(Clone, Debug)]
+pub struct ObjectSpec {
+    pub pool: String,
+    pub object: String,
+}
+
+impl FromStr for ObjectSpec {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<ObjectSpec, String> {
+        match text.split_once('/') {
+            Some((pool, object)) if !pool.is_empty() && !object.is_empty() => {
+                Ok(ObjectSpec { pool: pool.into(), object: object.into() })
+            }
+            _ => Err(format!("'{text}' is not an object name: write POOL/OBJECT")),
+        }
+    }
+}
+
+#[derive(Args)]
+pub struct ObjectBenchArgs {
+    /// Pool name.
+    pool: String,
+    /// Number of objects over which to spread the requests.
+    #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    objects: u64,
+    #[command(flatten)]
+    bench: BenchArgs,
+}
+
+impl ObjectSpec {
+    pub async fn open(&self, cluster: &Cluster) -> anyhow::Result<Object> {
+        self.open_in(cluster, "").await
+    }
+
+    pub async fn open_in(&self, cluster: &Cluster, namespace: &str) -> anyhow::Result<Object> {
+        Ok(cluster.pool(&self.pool).await?.with_namespace(namespace).object(&self.object))
+    }
+}
+
+pub fn run_put(context: &Context, object: &ObjectSpec, file: &Path) -> anyhow::Result<()> {
+    // All of it is here before the old object is touched.
+    let data = Input::open(file)?.read_all(OBJECT_BYTES_MAX, "the largest object")?;
+    context.with_cluster(async |cluster: Cluster| put(&object.open(&cluster).await?, data).await)
+}
+
+pub fn run_get(
+    context: &Context,
+    object: &ObjectSpec,
+    namespace: &str,
+    file: &Path,
+) -> anyhow::Result<()> {
+    context.with_cluster(async |cluster: Cluster| {
+        get(&object.open_in(&cluster, namespace).await?, file).await
+    })
+}
+
+/// Replaces an object. What needs several requests says so in an xattr until the last of them, and
+/// `get` refuses it.
+async fn put(object: &Object, data: Vec<u8>) -> anyhow::Result<()> {
+    let data = Bytes::from(data);
+    let bar = progress::bytes(data.len() as u64, "put");
+    let mut at = 0;
+    loop {
+        let end = data.len().min(at + REQUEST_BYTES_MAX);
+        let piece = data.slice(at..end);
+        let mut request = match at {
+            0 => ObjectRequest::new().write_full(piece),
+            at => ObjectRequest::new().write(at as u64, piece),
+        };
+        request = match (at, end == data.len()) {
+            (_, true) => request.remove_xattr(INCOMPLETE),
+            (0, false) => request.set_xattr(INCOMPLETE, "a put of several requests"),
+            (_, false) => request,
+        };
+        object.run(request).await?;
+        bar.set_position(end as u64);
+        if end == data.len() {
+            bar.finish_and_clear();
+            return Ok(());
+        }
+        at = end;
+    }
+}
+
+async fn get(object: &Object, file: &Path) -> anyhow::Result<()> {
+    let before = object.stat().await?;
+    let size = before.size;
+    anyhow::ensure!(
+        !object.xattrs().await?.iter().any(|(name, _)| name == INCOMPLETE),
+        "{} is not complete: a put is in progress, or was interrupted and must be repeated",
+        object.name()
+    );
+    let mut output = Output::create(file, size)?;
+    // Erasing a bar could erase a short text that a pipe has printed on the same line.
+    let bar = match size > PIECE_BYTES {
+        true => progress::bytes_to(file, size, "get"),
+        false => indicatif::ProgressBar::hidden(),
+    };
+    let mut offset = 0;
+    while offset < size {
+        let piece = object.read(offset, PIECE_BYTES.min(size - offset)).await?;
+        anyhow::ensure!(!piece.is_empty(), "{} became shorter while it was read", object.name());
+        output.write(&piece)?;
+        offset += piece.len() as u64;
+        bar.set_position(offset);
+    }
+    let after = object.stat().await?;
+    anyhow::ensure!(
+        after.version == before.version,
+        "{} was changed while it was read",
+        object.name()
+    );
+    output.finish()?;
+    bar.finish_and_clear();
+    Ok(())
+}
+
+pub fn bench_objects(context: &Context, args: &ObjectBenchArgs) -> anyhow::Result<()> {
+    let report = context.with_cluster(async |cluster: Cluster| {
+        let pool: Pool = cluster.pool(&args.pool).await?;
+        let size = (4 << 20).max(args.bench.bs);
+        let name = |at: u64| format!("nacre-bench-{at}");
+        let all = args.objects;
+        if args.bench.rw.reads() {
+            let filled = Bytes::from(vec![0x5a; size as usize]);
+            for at in progress::items(all, "prepare", "objects").wrap_iter(0..all) {
+                pool.object(name(at)).write_full(filled.clone()).await?;
+            }
+        }
+        let workload = Workload { span: all * size, boundary: size, args: args.bench.clone() };
+        let pool = Rc::new(pool);
+        let report = bench::run(workload, move |write, offset, length, data| {
+            let object = pool.object(name(offset / size));
+            async move {
+                match write {
+                    true => object.write(offset % size, data).await,
+                    false => object.read(offset % size, length).await.map(drop),
+                }
+            }
+        })
+        .await?;
+        let pool = cluster.pool(&args.pool).await?;
+        for at in progress::items(all, "clean up", "objects").wrap_iter(0..all) {
+            // A write bench may not have touched all of them.
+            let _ = pool.object(name(at)).remove().await;
+        }
+        Ok(report)
+    })?;
+    report.print(context);
+    Ok(())
+}

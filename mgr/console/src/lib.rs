@@ -1,0 +1,16 @@
+//! What a command runs with: its [`Context`], which finds a credential and sends requests to the
+//! cluster, and the terminal on which it prints results, progress and errors.
+//!
+//! This crate is internal: its items can change in any release.
+
+pub mod auth;
+mod context;
+mod error;
+mod help;
+pub mod monitor_host;
+pub mod output;
+mod plan;
+
+pub use context::{ADMIN, Context, daemons_dir, run_new_command};
+pub use error::{explain_old_leader, sentence};
+pub use plan::set_planning;

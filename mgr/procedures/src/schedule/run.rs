@@ -1,0 +1,116 @@
+//! Takes the snapshots that are due. A snapshot is named after its interval, so a run can be
+//! repeated or overlap with another. Old snapshots go only once the new one exists.
+
+use super::retention;
+use futures_util::{StreamExt as _, stream};
+use nacre_admin::schedule::{Add, Ls, Report, Schedule, Target};
+use nacre_admin::subvolume::{Metadata, State, by_id};
+use nacre_client::fs::Subvolumes;
+use nacre_client::{Cluster, ErrorCode, Image, OpenOptions, Pool, Result};
+use nacre_types::PoolId;
+
+const RUNS_AT_ONCE: usize = 8;
+
+/// Opens images with `options`, which must not exclude their owners.
+pub async fn all_due(cluster: Cluster, options: &OpenOptions) -> anyhow::Result<()> {
+    let (all, me) = (cluster.ask(&Ls {}).await?.0, cluster.entity().to_string());
+    let due = all.iter().filter(|schedule| schedule.due && schedule.owner == me);
+    let runs = stream::iter(due).map(|schedule| run_and_report(&cluster, schedule, options));
+    runs.buffer_unordered(RUNS_AT_ONCE).fold(Ok(()), async |all, one| all.and(one)).await
+}
+
+async fn run_and_report(
+    cluster: &Cluster,
+    schedule: &Schedule,
+    options: &OpenOptions,
+) -> anyhow::Result<()> {
+    let (rules, slot_ms) = (&schedule.rules, schedule.slot_ms);
+    let (name, error) = match run(cluster, rules, &retention::name(slot_ms)?, options).await {
+        Ok(name) => (name, None),
+        Err(error) => (None, Some(error.to_string())),
+    };
+    let report = Report { target: rules.target.clone(), slot_ms, name, error };
+    unless(ErrorCode::NotFound, cluster.ask(&report).await)?;
+    report.error.map_or(Ok(()), |error| Err(anyhow::anyhow!("{}: {error}", rules.name)))
+}
+
+/// Returns the target's present name, or `None` if it is removed.
+async fn run(
+    cluster: &Cluster,
+    rules: &Add,
+    snapshot: &str,
+    options: &OpenOptions,
+) -> anyhow::Result<Option<String>> {
+    match &rules.target.0 {
+        Target::Image { pool, namespace, id } => {
+            let pools = cluster.pools().await?;
+            let Some((_, name)) = pools.iter().find(|(id, _)| *id == PoolId(*pool)) else {
+                return Ok(None);
+            };
+            of_image(
+                &cluster.pool(name).await?.with_namespace(namespace),
+                id,
+                rules,
+                snapshot,
+                options,
+            )
+            .await
+        }
+        Target::Subvolume { filesystem, id } => {
+            let name =
+                of_subvolume(&Subvolumes::new(cluster, filesystem), &by_id(*id), rules, snapshot)
+                    .await?;
+            Ok(name.map(|name| format!("subvolume {filesystem}/{name}")))
+        }
+    }
+}
+
+async fn of_image(
+    pool: &Pool,
+    id: &str,
+    rules: &Add,
+    snapshot: &str,
+    options: &OpenOptions,
+) -> anyhow::Result<Option<String>> {
+    let Some(info) = unless(ErrorCode::NotFound, pool.image_of_id(id).await)? else {
+        return Ok(None);
+    };
+    let rotate = async |image: &Image| {
+        anyhow::ensure!(image.id() == id, "the image was renamed during the run");
+        unless(ErrorCode::AlreadyExists, image.create_snapshot(snapshot).await)?;
+        for old in
+            retention::expired(rules, snapshot, image.snapshots().into_iter().map(|one| one.name))
+        {
+            unless(ErrorCode::NotFound, image.remove_snapshot(&old).await)?;
+        }
+        Ok(Some(format!("image {}/{}", pool.path(), info.name)))
+    };
+    let image = pool.open_image(&info.name, options.clone()).await?;
+    let result = rotate(&image).await;
+    image.close().await?;
+    result
+}
+
+async fn of_subvolume(
+    all: &Subvolumes,
+    id: &str,
+    rules: &Add,
+    snapshot: &str,
+) -> Result<Option<String>> {
+    let found = unless(ErrorCode::NotFound, all.get(id).await)?;
+    let Some(subvolume) = found.filter(|one| one.state == State::Active) else { return Ok(None) };
+    all.create_snapshot(id, snapshot, Metadata::default()).await?;
+    // A tenant's `mkdir .snap/NAME` must not displace scheduled snapshots.
+    let managed = all.snapshots(id).await?.into_iter().filter(|one| one.managed);
+    for old in retention::expired(rules, snapshot, managed.map(|one| one.name)) {
+        unless(ErrorCode::NotFound, all.remove_snapshot(id, &old).await)?;
+    }
+    Ok(Some(subvolume.name))
+}
+
+fn unless<T>(expected: ErrorCode, result: Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(error) if error.code == expected => Ok(None),
+        result => result.map(Some),
+    }
+}

@@ -1,0 +1,135 @@
+//! Starting an OSD: directory, store, messenger, machine, reactor.
+
+use super::boot::{self, WatchBoot};
+use super::recovery_files::KeepCopy;
+use super::wrappers::{WatchHost, space};
+use super::{Lineage, RENUMBER_HINT, Settings};
+use crate::osd_metrics::{ServeMetrics, disk_occupation};
+use anyhow::Context as _;
+use nacre_admin::osd_daemon::perf::Perf;
+use nacre_osd::{Osd, OsdConfig, Tunables};
+use nacre_process::ready::{MoreTime, WatchReady};
+use nacre_process::{random_u64, shutdown};
+use nacre_runtime::clock::Clock;
+use nacre_runtime::disk::DiskRing;
+use nacre_runtime::driver::{OsdParts, block_on, mount_osd, open_osd, osd_identity, run_osd};
+use nacre_runtime::host::host_name;
+use nacre_runtime::kv::KvConfig;
+use nacre_runtime::messenger::{Messenger, MessengerConfig};
+use nacre_runtime::private::check_private;
+use nacre_runtime::reserve;
+use nacre_runtime::tls::Credentials;
+use nacre_store::StoreConfig;
+use nacre_types::{EntityName, OsdId};
+use std::path::{Path, PathBuf};
+
+/// A checkpoint writes at most one part in so many of the index's file system, so that it fits into
+/// the reserve, and does not take a small index from nearly empty to full.
+const CHECKPOINT_SHARE: u64 = 64;
+const CHECKPOINT_BYTES_MIN: u64 = 1 << 20;
+
+pub fn run(dir: &Path) -> anyhow::Result<()> {
+    let more_time = MoreTime::to("looking for its disk");
+    mount_osd(dir)?;
+    drop(more_time);
+    let identity = osd_identity(dir)?;
+    super::old_directory::make_private(dir);
+    check_private(dir)?;
+    let settings = Settings::load(dir)?;
+    let credentials = Credentials::load_and_follow(&dir.join("keyring.nacre"))?;
+    let id = OsdId(identity.osd);
+    anyhow::ensure!(
+        credentials.entity == EntityName::Osd(id),
+        "{} contains {id}, but its keyring belongs to {}",
+        dir.display(),
+        credentials.entity
+    );
+    let serving = serve(dir.to_owned(), id, settings, credentials);
+    // As a task: the runtime's first future is polled only after a look at the sockets.
+    block_on(async { tokio::task::spawn_local(serving).await })??
+}
+
+async fn serve(
+    dir: PathBuf,
+    id: OsdId,
+    settings: Settings,
+    credentials: Credentials,
+) -> anyhow::Result<()> {
+    let mut kv = KvConfig::default();
+    kv.cache_bytes = settings.index_cache_bytes.unwrap_or(kv.cache_bytes);
+    let fsid = credentials.fsid.clone();
+    let mut store = StoreConfig::default();
+    store.discard = settings.discard.unwrap_or(store.discard);
+    let checkpoint_bytes =
+        (space(&dir).dir_total_bytes / CHECKPOINT_SHARE).max(CHECKPOINT_BYTES_MIN);
+    store.settled_bytes_max = store.settled_bytes_max.min(checkpoint_bytes as usize);
+    let more_time = MoreTime::to("replaying its journal");
+    let opened = open_osd(&dir, Some((&fsid, id)), &kv, store)?;
+    let replayed = opened.store.replay_report();
+    tracing::info!("{id} in {}: {replayed:?}", dir.display());
+    if replayed.dropped {
+        tracing::warn!(
+            "the last record of the journal cannot be used and is dropped ({}). This is normal after a crash: it was never acknowledged. Otherwise the disk returned wrong data, and the record's writes are recovered from other replicas",
+            replayed.stopped
+        );
+    }
+    let is_whole_disk = opened.identity.is_whole_disk();
+    let messenger = Messenger::bind(MessengerConfig::new(credentials, Some(settings.listen)))
+        .map_err(|error| match is_whole_disk {
+            true => anyhow::anyhow!(
+                "{error}. {RENUMBER_HINT}; if the disk comes from another host, `nacre join TOKEN --disk DEVICE`"
+            ),
+            false => anyhow::anyhow!("{error}. {RENUMBER_HINT}"),
+        })?;
+    let address = settings.advertised(messenger.local_addr())?;
+    let mut flushes = opened.flushes;
+    let data_path = opened.disk.path().to_owned();
+    let mut disk = DiskRing::start(opened.disk).context("cannot start disk I/O")?;
+    tracing::info!("{id} listens on {address}; disk: {}", disk.describe());
+    let clock = Clock::start();
+    let (instance, host) = (random_u64(), settings.host.clone().unwrap_or_else(host_name));
+    let occupation = disk_occupation(&host, &data_path);
+    let mut lineage = is_whole_disk.then(|| Lineage::load(&dir)).transpose()?;
+    if let Some(lineage) = &mut lineage {
+        lineage.record_start(instance)?;
+    }
+    // A replay writes about as much to the index as the journal holds.
+    reserve::keep(dir.clone(), opened.superblock.journal_bytes)?;
+    let config = OsdConfig {
+        id,
+        uuid: opened.identity.uuid.clone(),
+        fsid,
+        instance,
+        seed: random_u64(),
+        address,
+        location: boot::location(&dir, &settings.location, &host),
+        host,
+        device_class: settings.device_class.clone().unwrap_or_else(|| "ssd".into()),
+        version: env!("CARGO_PKG_VERSION").into(),
+        capacity_bytes: opened.store.capacity_bytes(),
+        tunables: Tunables::default(),
+    };
+    let machine = Osd::open(config, opened.store, clock.now())?;
+    drop(more_time);
+    let machine = WatchBoot::new(machine, &dir, lineage);
+    let (credentials, scratch_bytes) = (messenger.credentials(), flushes.scratch_meter());
+    let machine =
+        WatchHost::new(machine, WatchBoot::set_host_state, &dir, credentials, scratch_bytes)?;
+    let machine = KeepCopy::new(machine, &dir)?;
+    let machine = ServeMetrics::new(
+        machine,
+        |kept, now, sender| {
+            let osd = &kept.host.machine.osd;
+            osd.is_monitor(sender).then(|| osd.perf(now, &Perf::default()))
+        },
+        occupation,
+    );
+    let mut machine = WatchReady::new(machine, |served| served.machine.host.machine.osd.is_up());
+    let parts = OsdParts { clock, messenger: &messenger, disk: &mut disk, flushes: &mut flushes };
+    let ended = run_osd(&mut machine, parts, shutdown()).await;
+    messenger.shutdown().await;
+    drop(opened.lock);
+    anyhow::ensure!(!ended.failed, "{id} stopped: {}", ended.reason);
+    tracing::info!("{id} stopped: {}", ended.reason);
+    Ok(())
+}

@@ -1,0 +1,118 @@
+//! Gives a monitor or an OSD what it cannot find out itself, because it does no I/O.
+
+use nacre_runtime::tls::Credentials;
+use nacre_types::{Instant, Machine, Outbox};
+use nacre_wire::messages::HostState;
+use std::collections::VecDeque;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::sync::mpsc::{Receiver, sync_channel};
+use std::time::Duration;
+
+const SAMPLE_PERIOD: Duration = Duration::from_millis(250);
+/// Free space is the best of so many samples: a file that is being deleted is in no directory, and
+/// still takes space.
+const SAMPLES_KEPT: usize = 4;
+
+pub fn millis(seconds: i64) -> u64 {
+    seconds.unsigned_abs() * 1000
+}
+
+/// The size and free space of a file system. While this fails, the size is 0, which health does not
+/// report.
+pub fn space(dir: &Path) -> HostState {
+    let (total, free) = rustix::fs::statvfs(dir)
+        .map_or((0, 0), |space| (space.f_blocks * space.f_frsize, space.f_bavail * space.f_frsize));
+    HostState { dir_total_bytes: total, dir_free_bytes: free, ..HostState::default() }
+}
+
+/// Counts the scratch space of a compaction as free: the full ratio leaves room for it already.
+fn lasting_space(dir: &Path, scratch_bytes: &impl Fn() -> u64) -> HostState {
+    let first = space(dir);
+    if !first.is_index_low() {
+        return first;
+    }
+    // A compaction may end or grow between two looks.
+    let (before, mut host, after) = (scratch_bytes(), space(dir), scratch_bytes());
+    host.dir_free_bytes = (host.dir_free_bytes + before.max(after)).min(host.dir_total_bytes);
+    host
+}
+
+/// Passes everything through to a machine, and hands it each new state of its host.
+pub struct WatchHost<M> {
+    pub machine: M,
+    set: fn(&mut M, HostState),
+    samples: Receiver<HostState>,
+    next_look: Instant,
+    /// What the daemon adds to each sample.
+    pub seen: HostState,
+}
+
+impl<M> WatchHost<M> {
+    /// A thread takes the samples, because a file system that hangs must not stop the daemon.
+    /// `scratch_bytes` measures the space that the daemon takes only for a moment.
+    pub fn new(
+        machine: M,
+        set: fn(&mut M, HostState),
+        dir: &Path,
+        credentials: &Credentials,
+        scratch_bytes: impl Fn() -> u64 + Send + 'static,
+    ) -> std::io::Result<WatchHost<M>> {
+        let dir = dir.canonicalize()?;
+        let is_dir_shared = dir.metadata()?.dev() == dir.join("..").metadata()?.dev();
+        let credentials = credentials.clone();
+        let (sender, samples) = sync_channel(0);
+        let mut recent_free = VecDeque::new();
+        let mut sample = move || {
+            let mut space = lasting_space(&dir, &scratch_bytes);
+            recent_free.push_front(space.dir_free_bytes);
+            recent_free.truncate(SAMPLES_KEPT);
+            space.dir_free_bytes = recent_free.iter().copied().max().unwrap_or(0);
+            HostState {
+                dir: dir.display().to_string(),
+                certificate_end_ms: millis(credentials.current().expires_at().unwrap_or(0)),
+                is_dir_shared,
+                ..space
+            }
+        };
+        std::thread::Builder::new().name("host-state".into()).spawn(move || {
+            while sender.send(sample()).is_ok() {
+                std::thread::sleep(SAMPLE_PERIOD);
+            }
+        })?;
+        Ok(WatchHost {
+            machine,
+            set,
+            samples,
+            next_look: Instant::ZERO,
+            seen: HostState::default(),
+        })
+    }
+}
+
+impl<M: Machine> Machine for WatchHost<M> {
+    type Event = M::Event;
+    type Effect = M::Effect;
+
+    fn step(&mut self, now: Instant, event: M::Event, out: &mut Outbox<M::Effect>) {
+        nacre_telemetry::crash::signals::halt_if_dying();
+        if now >= self.next_look {
+            self.next_look = now + SAMPLE_PERIOD / 4;
+            if let Ok(host) = self.samples.try_recv() {
+                let HostState { expiring_peers, unreachable, recovery_copy_error, .. } =
+                    self.seen.clone();
+                let host = HostState { expiring_peers, unreachable, recovery_copy_error, ..host };
+                (self.set)(&mut self.machine, host);
+            }
+        }
+        self.machine.step(now, event, out);
+    }
+
+    fn next_deadline(&self) -> Option<Instant> {
+        self.machine.next_deadline()
+    }
+
+    fn check(&self) {
+        self.machine.check();
+    }
+}

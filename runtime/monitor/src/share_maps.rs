@@ -1,0 +1,88 @@
+//! Keeps a monitor's messenger, certificate and recovery key in step with its maps.
+
+use crate::probes::Probes;
+use nacre_daemon::recovery_files::save_key;
+use nacre_daemon::wrappers::{WatchHost, millis};
+use nacre_mon::{Mon, MonEffect, MonEvent, RecoveryKey};
+use nacre_runtime::messenger::Messenger;
+use nacre_runtime::tls::{ClusterCa, MonAddress};
+use nacre_types::{Instant, Machine, Outbox};
+use std::path::Path;
+use std::time::Duration;
+
+/// How often a monitor looks after certificates, probes and its recovery key.
+const UPKEEP_PERIOD: Duration = Duration::from_secs(2);
+
+/// Passes everything through to a monitor, and tells its messenger the maps that it has applied.
+pub struct ShareMaps<'a> {
+    mon: WatchHost<Mon>,
+    messenger: &'a Messenger,
+    /// The monitor's directory, until the recovery key is in it.
+    keyless_dir: Option<&'a Path>,
+    next_upkeep: Instant,
+    pub probes: Probes,
+}
+
+impl<'a> ShareMaps<'a> {
+    pub fn new(mon: WatchHost<Mon>, messenger: &'a Messenger, dir: &'a Path) -> ShareMaps<'a> {
+        ShareMaps {
+            mon,
+            messenger,
+            keyless_dir: Some(dir),
+            next_upkeep: Instant::ZERO,
+            probes: Probes::default(),
+        }
+    }
+
+    pub fn mon(&self) -> &Mon {
+        &self.mon.machine
+    }
+
+    fn upkeep(&mut self) {
+        let peers = self.messenger.expiring_peers().into_iter();
+        self.probes.follow(&self.mon.machine);
+        self.mon.seen.unreachable = self.probes.unreachable();
+        self.mon.seen.expiring_peers =
+            peers.map(|(peer, end)| (peer.to_string(), millis(end))).collect();
+        let Some((certificate, key)) = self.mon.machine.authority() else { return };
+        // A full disk shows in health, and the next turn tries again.
+        self.keyless_dir =
+            self.keyless_dir.filter(|dir| save_key(dir, &RecoveryKey::of(key)).is_err());
+        let (entity, auth) = (&self.messenger.credentials().entity, self.mon.machine.authmap());
+        self.messenger.renew_certificate(|csr| {
+            let number = auth.first_issues.get(entity).copied().unwrap_or(0);
+            ClusterCa::from_pem(certificate, key)
+                .and_then(|ca| ca.sign_numbered(csr, entity, ca.entity_validity(), number))
+                .map_err(|error| error.to_string())
+        });
+    }
+}
+
+impl Machine for ShareMaps<'_> {
+    type Event = MonEvent;
+    type Effect = MonEffect;
+
+    fn step(&mut self, now: Instant, event: MonEvent, out: &mut Outbox<MonEffect>) {
+        let is_tick = matches!(event, MonEvent::Tick { .. });
+        self.mon.step(now, event, out);
+        self.messenger.learn_authmap(self.mon.machine.authmap());
+        if is_tick {
+            let monitors = self.mon.machine.monitors().into_iter();
+            let monitors: Vec<_> =
+                monitors.map(|(name, address)| MonAddress { name, address }).collect();
+            self.messenger.learn_monitors(&monitors);
+        }
+        if now >= self.next_upkeep {
+            self.next_upkeep = now + UPKEEP_PERIOD;
+            self.upkeep();
+        }
+    }
+
+    fn next_deadline(&self) -> Option<Instant> {
+        self.mon.next_deadline()
+    }
+
+    fn check(&self) {
+        self.mon.check();
+    }
+}

@@ -1,0 +1,143 @@
+//! An OSD's pod. The OSD is a whole disk, which is found by its label and mounted only in the pod.
+//!
+//! A formatted disk starts without the monitors. The disk is opened exclusively for formatting, for
+//! mounting and by the daemon, and a lock on the mounted directory covers the time in between.
+
+use super::environment::{Address, Volumes};
+use super::{disks, process};
+use anyhow::{Context as _, bail, ensure};
+use clap::Args;
+use nacre_admin::osd::{Dump, Tree};
+use nacre_console::Context;
+use nacre_daemon::Settings;
+use nacre_daemon::recovery_files::MONITORS_DIR_VARIABLE;
+use nacre_host::disks::relocate;
+use nacre_host::machine::{Disk, check_whole_disk_support};
+use nacre_host::osd_local::{check_host_name_in, journal_bytes};
+use nacre_operator::report::DiskState;
+use nacre_runtime::disk::{BlockDevice, Label, default_index_bytes};
+use nacre_runtime::driver::{
+    FormatOsd, NewWholeDisk, create_mount_point, find_whole_disk, mount_osd, unmount_osd,
+};
+use nacre_runtime::kv::KvConfig;
+use nacre_runtime::reserve::release_if_full;
+use nacre_types::{EntityName, OsdId};
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+#[derive(Args)]
+pub struct OsdArgs {
+    /// UUID of the OSD in the osdmap.
+    #[arg(long)]
+    uuid: String,
+    /// Blank disk to format if no disk holds the OSD yet.
+    #[arg(long, value_name = "DEVICE")]
+    disk: PathBuf,
+    /// The node's data directory. The OSD keeps the recovery key of a monitor in it.
+    #[arg(long, value_name = "DIR")]
+    data_dir: PathBuf,
+    /// Name of the node, which is the OSD's host in the CRUSH map.
+    #[arg(long, env = "NODE_NAME")]
+    node: String,
+    #[command(flatten)]
+    address: Address,
+    #[command(flatten)]
+    volumes: Volumes,
+}
+
+impl OsdArgs {
+    pub fn run(self, context: &Context) -> anyhow::Result<()> {
+        let run_dir = &self.volumes.run_dir;
+        let dir = run_dir.join("osd");
+        let _lock = process::retry(|| self.prepare(context, &dir));
+        let mut daemon = process::daemon("osd", &dir)?;
+        daemon.env(MONITORS_DIR_VARIABLE, &self.data_dir);
+        process::supervise_with_probe(daemon, run_dir, self.address.socket())
+    }
+
+    /// Mounts the OSD's directory at `dir`. Returns a lock that keeps other pods out of it.
+    fn prepare(&self, context: &Context, dir: &Path) -> anyhow::Result<File> {
+        let credentials = self.volumes.credentials()?;
+        let EntityName::Osd(id) = credentials.entity else {
+            bail!("the Secret has the credential of {}, not of an OSD", credentials.entity);
+        };
+        let device = match find_whole_disk(id.0, &self.uuid, Some(&self.disk))? {
+            Some(device) => device,
+            None => self.format(context, id, &credentials.fsid)?,
+        };
+        let label = Label::of_ready(&device).filter(|label| {
+            label.fsid == credentials.fsid && label.osd == id.0 && label.uuid == self.uuid
+        });
+        let label = label.with_context(|| {
+            format!("{} does not hold {id} of cluster {}", device.display(), credentials.fsid)
+        })?;
+        if !dir.try_exists()? {
+            create_mount_point(dir, &device, &label)?;
+        }
+        mount_osd(dir)?;
+        let lock = File::open(dir)?;
+        lock.try_lock().with_context(|| format!("{id} is in use by another pod"))?;
+        release_if_full(dir);
+        self.volumes.install_credentials(dir)?;
+        relocate(dir, Settings::load(dir)?, &self.node, self.address.socket())?;
+        Ok(lock)
+    }
+
+    /// Returns the path of the formatted disk.
+    fn format(&self, context: &Context, id: OsdId, fsid: &str) -> anyhow::Result<PathBuf> {
+        self.check_is_new(context, id)?;
+        check_whole_disk_support()?;
+        let name = self.disk.display();
+        let device = BlockDevice::at(&self.disk).filter(|device| disks::all().contains_key(device));
+        let device = device.with_context(|| format!("this node has no disk {name}"))?;
+        // This only explains a refusal. Formatting checks again, with the disk open exclusively.
+        match disks::probe(&device) {
+            DiskState::Blank | DiskState::Osd { ready: false, .. } => {}
+            DiskState::Osd { id, fsid, .. } => bail!("{name} holds osd.{id} of cluster {fsid}"),
+            DiskState::HasData(why) | DiskState::InUse(why) | DiskState::Unusable(why) => {
+                bail!("cannot format {name}: {why}")
+            }
+        }
+        let (path, bytes) = (device.path(), device.size_bytes());
+        let options = FormatOsd {
+            fsid: fsid.into(),
+            osd: id,
+            uuid: self.uuid.clone(),
+            device: Some(path.clone()),
+            wipe: None,
+            bytes,
+            journal_bytes: journal_bytes(bytes),
+            discard: true,
+        };
+        let settings = Settings {
+            host: Some(self.node.clone()),
+            device_class: Some(Disk { device: path.clone(), holds: None }.class().into()),
+            ..Settings::new(self.address.socket())
+        };
+        let staging = self.volumes.run_dir.join("new");
+        if staging.try_exists()? {
+            unmount_osd(&staging)?;
+            std::fs::remove_dir(&staging)?;
+        }
+        tracing::info!("formatting {name} for {id}");
+        let index_bytes = default_index_bytes(bytes);
+        let new = NewWholeDisk::format(&staging, &options, index_bytes, &KvConfig::default())?;
+        settings.save(&staging)?;
+        self.volumes.install_credentials(&staging)?;
+        new.finish()?;
+        Ok(path)
+    }
+
+    /// An OSD that came back with an empty store would have lost writes that it acknowledged.
+    fn check_is_new(&self, context: &Context, id: OsdId) -> anyhow::Result<()> {
+        let missing = format!("no disk of this node holds {id}");
+        let dump = self.volumes.ask(context, &Dump::default()).context(missing.clone())?;
+        let entry = dump.osds.iter().find(|osd| osd.osd == id.0 && osd.uuid == self.uuid);
+        let entry = entry.with_context(|| format!("{id} ({}) is not in the osdmap", self.uuid))?;
+        ensure!(
+            entry.up_from == 0,
+            "{missing}, which has been up before. Reconnect its disk, or remove the OSD"
+        );
+        check_host_name_in(&self.volumes.ask(context, &Tree {})?.nodes, &self.node)
+    }
+}
