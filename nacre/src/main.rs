@@ -57,12 +57,7 @@ fn main() -> ExitCode {
 }
 
 fn failed(error: &anyhow::Error) -> ExitCode {
-    let mut text = sentence(error);
-    // The primary may be well, and its PG unable to serve.
-    let silent = text.split_once(", primary of PG ").and_then(|(_, rest)| rest.split_once(','));
-    if let Some(pg) = silent.and_then(|(pg, _)| pg.parse::<nacre_types::PgId>().ok()) {
-        text += &format!("; `nacre explain pg {pg}` says why");
-    }
+    let text = sentence(error);
     // Whoever would read it may be gone.
     let _ = writeln!(std::io::stderr(), "nacre: {}", output::harmless(&text));
     ExitCode::FAILURE

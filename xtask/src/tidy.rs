@@ -1,5 +1,7 @@
 //! `cargo xtask tidy`: what the architecture forbids and the compiler allows.
 
+mod levels;
+
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -96,6 +98,7 @@ pub fn check() -> anyhow::Result<Vec<String>> {
     problems.extend(crate::links::check(&root())?);
     for file in tracked_sources()? {
         shape(&file, &mut problems)?;
+        levels::check(&file, &mut problems)?;
     }
     Ok(problems)
 }

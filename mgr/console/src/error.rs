@@ -1,6 +1,7 @@
 //! The wording of errors.
 
 use nacre_client::{ErrorCode, OpError};
+use nacre_types::wording::Phrase;
 
 /// An error with its causes, leaving out those that it has told already.
 pub fn sentence(error: &anyhow::Error) -> String {
@@ -17,7 +18,7 @@ pub fn sentence(error: &anyhow::Error) -> String {
 pub fn explain_old_leader(error: anyhow::Error) -> anyhow::Error {
     match error.downcast_ref::<OpError>() {
         Some(OpError { code: ErrorCode::InvalidArgument, message, .. })
-            if message.contains("is no command of the monitors") =>
+            if Phrase::UnknownCommand.is_in(message) =>
         {
             anyhow::anyhow!(
                 "the leading monitor is too old for this command: upgrade all daemons, then run `nacre upgrade finish`"

@@ -13,6 +13,7 @@ use nacre_host::{osd_local, osd_replacement};
 use nacre_maps::Fence;
 use nacre_procedures::osd_removal;
 use nacre_types::OsdId;
+use nacre_types::wording::Phrase;
 use std::process::ExitCode;
 
 #[derive(Subcommand)]
@@ -287,7 +288,7 @@ impl OsdCommand {
 fn counters(context: &Context, osd: OsdId) -> anyhow::Result<()> {
     // Release 0.1.0 takes an unknown command for a PG's, and asks for the PG.
     let is_old = |error: &OpError| {
-        error.code == ErrorCode::InvalidArgument && error.message.contains("pgid")
+        error.code == ErrorCode::InvalidArgument && Phrase::PgRequired.is_in(&error.message)
     };
     match context.run_on_osd(osd, &Perf { images: true }, |_, json| outline(json)) {
         Err(error) if error.downcast_ref().is_some_and(is_old) => {

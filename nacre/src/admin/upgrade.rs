@@ -8,6 +8,7 @@ use nacre_admin::Answer as _;
 use nacre_admin::upgrade::{Check, Finish, Readiness, RequireClients};
 use nacre_client::{ErrorCode, OpError};
 use nacre_types::Level;
+use nacre_types::wording::Phrase;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -79,13 +80,13 @@ fn readiness(context: &Context) -> anyhow::Result<Readiness> {
 
 fn explain_old_leader(error: anyhow::Error) -> anyhow::Error {
     let is_unknown = |error: &OpError| {
-        error.code != ErrorCode::NotPermitted && error.message.contains("is no command")
+        error.code != ErrorCode::NotPermitted && Phrase::UnknownCommand.is_in(&error.message)
     };
     match error.downcast_ref().is_some_and(is_unknown) {
         true => anyhow::anyhow!(
             "the cluster stays at level 1: a monitor runs 0.1.0. Install {} on every monitor's \
              machine, and run `nacre host restart` there",
-            Level::new(2).release()
+            Level::NEWEST.release()
         ),
         false => error,
     }

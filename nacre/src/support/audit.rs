@@ -6,7 +6,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Args};
 use nacre_admin::audit::{ENTRIES_MAX, Ls, Report};
 use nacre_client::Cluster;
-use nacre_types::{EntityName, Level};
+use nacre_types::{EntityName, Feature};
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -105,7 +105,7 @@ pub(super) fn report(context: &Context, command: String, arguments: &ArgMatches)
     let report = Report { command, arguments: describe(arguments) };
     let sent = context.with_cluster(async |cluster: Cluster| {
         cluster.set_timeout(Some(context.timeout.min(REPORT_TIMEOUT)));
-        if cluster.osdmap().await?.level() > Level::FIRST {
+        if cluster.osdmap().await?.has(Feature::ClientAudit) {
             cluster.ask(&report).await?;
         }
         Ok(())

@@ -20,12 +20,11 @@ use nacre_runtime::driver::{
 use nacre_runtime::private::shell_word;
 use nacre_runtime::reserve::release_if_full;
 use nacre_runtime::tls::{Credentials, MonAddress};
+use nacre_types::{Feature, Level};
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// From this level on, no daemon goes back to a release that cannot start a whole disk.
-const WHOLE_DISK_LEVEL: u32 = 2;
 /// How long the cluster gets to notice that the previous host of a disk is gone.
 const DOWN_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_PERIOD: Duration = Duration::from_millis(250);
@@ -38,7 +37,7 @@ pub struct Plan {
 }
 
 pub fn allows_whole_disks(context: &Context) -> anyhow::Result<bool> {
-    Ok(context.ask(&Versions {})?.level >= WHOLE_DISK_LEVEL)
+    Ok(Level::new(context.ask(&Versions {})?.level.into()).has(Feature::WholeDisks))
 }
 
 /// Whether this machine has a directory for the OSD with this store.

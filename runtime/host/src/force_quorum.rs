@@ -14,6 +14,7 @@ use nacre_runtime::driver::{DirLock, block_on};
 use nacre_runtime::kv::MonStore;
 use nacre_runtime::messenger::{Messenger, MessengerConfig, MessengerEvent};
 use nacre_runtime::tls::{ClusterCa, Credentials, Identity, Validity};
+use nacre_types::wording::Phrase;
 use nacre_types::{EntityName, Epoch, OsdId};
 use nacre_wire::messages::{CommandReply, MapRequest, MonHello};
 use nacre_wire::{Address, Message, Packet, Peer};
@@ -176,7 +177,7 @@ async fn refuse_if_disowned(survivor: &Survivor, own: Credentials) -> anyhow::Re
                 rejected: true,
                 reason,
                 ..
-            } => reason.contains("revoked").then_some(EntityName::Osd(id)),
+            } => Phrase::Revoked.is_in(&reason).then_some(EntityName::Osd(id)),
             _ => None,
         };
     }

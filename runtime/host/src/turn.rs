@@ -8,6 +8,7 @@ use nacre_console::Context;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
+// Machines of other releases read these lines, so their wording never changes.
 const RESTARTING: &str = "host restart is running on the machine of ";
 const ENDED: &str = "host restart has ended on the machine of ";
 const RENEW_AFTER: Duration = Duration::from_secs(30);
@@ -103,6 +104,12 @@ fn holder(lines: &[LogLine], own: &str, now_ms: u64) -> Option<String> {
 mod tests {
     use super::*;
     use nacre_admin::status::Level;
+
+    #[test]
+    fn the_lines_are_what_releases_write() {
+        assert_eq!(RESTARTING, "host restart is running on the machine of ");
+        assert_eq!(ENDED, "host restart has ended on the machine of ");
+    }
 
     #[test]
     fn a_turn_lasts_until_it_ends_or_expires() {

@@ -10,7 +10,7 @@ use nacre_runtime::messenger::{BindError, Messenger, MessengerConfig, MessengerE
 use nacre_runtime::tls::Credentials;
 use nacre_telemetry::metrics::process;
 use nacre_telemetry::metrics::protocol::{Command, LastReport, OSD_COMMAND, PeerReply, Received};
-use nacre_types::{ClientId, EntityName, Epoch, Level, RequestId};
+use nacre_types::{ClientId, EntityName, Epoch, Feature, Level, RequestId};
 use nacre_wire::messages::{self, PgAdmin};
 use nacre_wire::{Address, Message, Packet};
 use std::cell::RefCell;
@@ -111,7 +111,7 @@ fn targets(mon: &Mon, now: nacre_types::Instant) -> (bool, BTreeMap<EntityName, 
         targets.insert(EntityName::Mon(name.clone()), Address::Mon { name, address });
     }
     for (id, info) in mon.osdmap().osds() {
-        if info.up && Level::split_version(&info.version).1 > Level::FIRST {
+        if info.up && Level::split_version(&info.version).1.has(Feature::DaemonMetrics) {
             targets.insert(EntityName::Osd(id), Address::Osd { id, address: info.address.clone() });
         }
     }
