@@ -42,7 +42,8 @@ fn remember(line: &[u8]) {
 /// Sends the log of this process to stderr, as much of it as $NACRE_LOG says.
 pub fn start() {
     let filter = EnvFilter::try_from_env("NACRE_LOG")
-        .unwrap_or_else(|_| EnvFilter::new("info,quinn=warn"))
+        // kube logs every failed request, which its callers report themselves.
+        .unwrap_or_else(|_| EnvFilter::new("info,quinn=warn,kube_client::client::builder=off"))
         // It logs request headers, which hold users' metadata and encryption keys.
         .add_directive("s3s=off".parse().expect("a valid directive"));
     tracing_subscriber::fmt()

@@ -1,6 +1,7 @@
 //! Where things lie in a dev cluster's directory, and what the cluster was made of.
 
 use anyhow::Context as _;
+use nacre_os::file::{Access, replace};
 use nacre_process::background::{DaemonName, Folder};
 use serde::{Deserialize, Serialize};
 use std::fs::File;
@@ -49,13 +50,8 @@ impl Layout {
     /// Writes the configuration, whole or not at all.
     pub fn save(&self) -> anyhow::Result<()> {
         let path = self.root.join(CONFIG);
-        let new = self.root.join("dev.json.new");
-        let write = || -> std::io::Result<()> {
-            std::fs::write(&new, serde_json::to_vec_pretty(&self.config)?)?;
-            File::open(&new)?.sync_all()?;
-            std::fs::rename(&new, &path)
-        };
-        write().with_context(|| format!("cannot write {}", path.display()))
+        replace(&path, &serde_json::to_vec_pretty(&self.config)?, Access::Umask)
+            .with_context(|| format!("cannot write {}", path.display()))
     }
 
     /// Held while daemons are started or stopped, so that two commands do not do it at once.

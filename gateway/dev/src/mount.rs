@@ -8,6 +8,7 @@ use nacre_client::Cluster;
 use nacre_client::fs::{Changes, Errno, FileSystem, layout::ROOT};
 use nacre_console::Context;
 use nacre_fuse::{Unmount, unmount};
+use nacre_os::mountinfo;
 use rustix::process::{getegid, geteuid};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -18,16 +19,8 @@ const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Does not touch the mount, which may not respond.
 fn is_mounted(dir: &Path) -> bool {
-    let escape = |c: char| match c {
-        ' ' | '\t' | '\n' | '\\' => format!("\\{:03o}", u32::from(c)),
-        _ => c.to_string(),
-    };
-    let dir: String = dir.to_string_lossy().chars().map(escape).collect();
-    let table = fs::read("/proc/self/mounts").unwrap_or_default();
-    String::from_utf8_lossy(&table).lines().any(|line| {
-        let mut fields = line.split(' ').skip(1);
-        fields.next() == Some(&dir) && fields.next().is_some_and(|kind| kind.ends_with(".nacre"))
-    })
+    let mounts = mountinfo::read().unwrap_or_default();
+    mounts.iter().any(|mount| mount.target == dir && mount.file_system.ends_with(".nacre"))
 }
 
 /// Gives this user the top directory. In a new file system, only root can write to it.

@@ -5,11 +5,12 @@
 //! neighbour, which is all that a command leaves behind that is killed.
 
 use anyhow::Context as _;
+use nacre_os::file::{Access, Replacement};
 use std::fs::{File, Metadata, OpenOptions};
 use std::io::{ErrorKind, Read, Seek, SeekFrom, Write};
 use std::os::fd::AsFd as _;
-use std::os::unix::fs::FileTypeExt as _;
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
+use std::path::Path;
 use tokio::sync::mpsc;
 
 /// Pieces that are read ahead of whoever uses them.
@@ -105,11 +106,8 @@ impl Pieces {
 }
 
 enum Target {
-    /// Becomes `path` when it is whole.
-    New {
-        temporary: PathBuf,
-        path: PathBuf,
-    },
+    /// Gets its name when it is whole.
+    New(Replacement),
     Device,
     Stream,
 }
@@ -154,20 +152,10 @@ impl Output {
     fn create_new(path: &Path, there: Option<&Metadata>) -> std::io::Result<Output> {
         // Where a link leads, the file is to be replaced and not the link.
         let path = if there.is_some() { path.canonicalize()? } else { path.to_path_buf() };
-        let file_name =
-            path.file_name().ok_or(ErrorKind::InvalidInput)?.to_string_lossy().into_owned();
-        let temporary = path.with_file_name(format!(".{file_name}.{}.part", std::process::id()));
-        let file = OpenOptions::new().write(true).create_new(true).open(&temporary)?;
-        let output = Output {
-            file,
-            name: path.display().to_string(),
-            target: Target::New { temporary, path },
-            zeroes: 0,
-        };
-        if let Some(there) = there {
-            output.file.set_permissions(there.permissions())?;
-        }
-        Ok(output)
+        let access = there.map_or(Access::Umask, |there| Access::Mode(there.mode()));
+        let new = Replacement::create(&path, access)?;
+        let (file, name) = (new.file().try_clone()?, path.display().to_string());
+        Ok(Output { file, name, target: Target::New(new), zeroes: 0 })
     }
 
     pub fn write(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
@@ -180,7 +168,7 @@ impl Output {
 
     fn settle(&mut self) -> std::io::Result<()> {
         let mut left = std::mem::take(&mut self.zeroes);
-        if let Target::New { .. } = self.target {
+        if let Target::New(_) = self.target {
             return self.file.seek_relative(left as i64);
         }
         while left > 0 {
@@ -197,35 +185,27 @@ impl Output {
 
     /// Everything is written: makes it durable, and gives a new file its name.
     pub fn finish(mut self) -> anyhow::Result<()> {
-        let finish = |output: &mut Output| {
-            output.settle()?;
-            match &output.target {
+        let failed = self.failed();
+        let finish = move || {
+            self.settle()?;
+            match self.target {
                 Target::Stream => Ok(()),
-                Target::Device => output.file.sync_all(),
-                Target::New { temporary, path } => {
-                    let end = output.file.stream_position()?;
-                    output.file.set_len(end)?;
-                    output.file.sync_all()?;
-                    std::fs::rename(temporary, path)
+                Target::Device => self.file.sync_all(),
+                Target::New(new) => {
+                    let end = self.file.stream_position()?;
+                    self.file.set_len(end)?;
+                    new.commit()
                 }
             }
         };
-        finish(&mut self).with_context(|| self.failed())
-    }
-}
-
-impl Drop for Output {
-    fn drop(&mut self) {
-        if let Target::New { temporary, .. } = &self.target {
-            // Gone already where the file was finished.
-            let _ = std::fs::remove_file(temporary);
-        }
+        finish().context(failed)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::path::PathBuf;
 
     fn folder(name: &str) -> PathBuf {
         let folder =

@@ -6,13 +6,12 @@ use anyhow::{Context as _, ensure};
 use clap::Args;
 use nacre_console::{ADMIN, Context, output};
 use nacre_daemon::Settings;
+use nacre_os::file::{Access, replace};
 use nacre_process::background::{DaemonName, FOLDER, Until};
-use nacre_runtime::driver::{OpenOsdError, mount_osd, replace_file};
+use nacre_runtime::driver::{OpenOsdError, mount_osd};
 use nacre_runtime::tls::Credentials;
 use serde_json::json;
-use std::fs::File;
 use std::net::{IpAddr, SocketAddr};
-use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 
 #[derive(Args)]
@@ -122,7 +121,7 @@ fn credential_files(context: &Context, fsid: Option<&str>) -> Vec<PathBuf> {
     let is_own = |file: &PathBuf| {
         Credentials::load(file).is_ok_and(|own| fsid.is_none_or(|fsid| own.fsid == fsid))
     };
-    // An interrupted attempt may have left these, which the next rewrite replaces.
+    // An interrupted attempt may have left these temporary files.
     let is_left =
         |file: &PathBuf| file.extension().is_some_and(|end| end == "renumbered" || end == "new");
     files.filter(|file| file.is_file() && !is_left(file)).filter(is_own).collect()
@@ -133,13 +132,7 @@ fn rewrite(args: &RenumberArgs, file: &Path) -> anyhow::Result<bool> {
     let (old, metadata) = (std::fs::read_to_string(file)?, std::fs::metadata(file)?);
     let new = args.new_text(&old);
     if new != old {
-        let temporary = file.with_added_extension("renumbered");
-        replace_file(&temporary, &new)?;
-        chown(&temporary, Some(metadata.uid()), Some(metadata.gid()))?;
-        std::fs::set_permissions(&temporary, metadata.permissions())?;
-        File::open(&temporary)?.sync_all()?;
-        std::fs::rename(&temporary, file)?;
-        File::open(file.parent().unwrap_or(file))?.sync_all()?;
+        replace(file, new.as_bytes(), Access::Like(&metadata))?;
     }
     Ok(new != old)
 }

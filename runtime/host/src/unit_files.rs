@@ -1,10 +1,10 @@
 //! The daemons' systemd units. The package installs the files of `deploy/systemd/`. Without it,
 //! the same files are written to `/etc`, with the path of this program.
 
+use anyhow::Context as _;
+use nacre_os::file::{Access, replace};
 use nacre_process::background;
-use nacre_runtime::driver::replace_file;
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt as _;
+use std::fs;
 use std::path::Path;
 
 pub const LOCAL_UNITS: &str = "/etc/systemd/system";
@@ -81,8 +81,8 @@ pub fn install(kind: &str) -> anyhow::Result<bool> {
 fn write(path: &Path, unit: &str) -> anyhow::Result<()> {
     let target = include_str!("../../../deploy/systemd/nacre-mon.target");
     for (path, text) in [(path.with_file_name(MON_TARGET).as_path(), target), (path, unit)] {
-        replace_file(path, text)?;
-        fs::set_permissions(path, Permissions::from_mode(0o644))?;
+        replace(path, text.as_bytes(), Access::Mode(0o644))
+            .with_context(|| path.display().to_string())?;
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 //! dead gateway. The file is a cache: it is not flushed, and an unreadable one counts as empty.
 
 use super::liveness::Liveness;
+use nacre_os::file::{Access, replace_unsynced};
 use nacre_runtime::clock::Clock;
 use nacre_telemetry::metrics::protocol::LastReport;
 use serde::{Deserialize, Serialize};
@@ -60,7 +61,5 @@ async fn save_forever(path: PathBuf, liveness: Rc<RefCell<Liveness>>) {
 }
 
 fn save(path: &Path, saved: &Saved) -> std::io::Result<()> {
-    let temporary = path.with_extension("new");
-    std::fs::write(&temporary, serde_json::to_vec(saved)?)?;
-    std::fs::rename(temporary, path)
+    replace_unsynced(path, &serde_json::to_vec(saved)?, Access::Umask)
 }
