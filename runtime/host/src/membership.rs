@@ -103,12 +103,13 @@ pub fn remove(context: &Context, name: &str, confirmed: &Confirmation) -> anyhow
     );
     osd_removal::check(context, &ids, confirmed)?;
     let mut removed: Vec<String> = ids.iter().map(OsdId::to_string).collect();
+    // The OSDs go first, because their guard can still refuse, and then nothing must be gone.
+    if !ids.is_empty() {
+        context.ask(&confirmed.removal(&ids))?;
+    }
     if has_monitor {
         context.ask(&mon::Rm { name: name.into() })?;
         removed.push(format!("mon.{name}"));
-    }
-    if !ids.is_empty() {
-        context.ask(&confirmed.removal(&ids))?;
     }
     if has_admin {
         context.ask(&auth::Rm { entity: admin.clone().into() })?;

@@ -197,7 +197,10 @@ impl Restart<'_> {
         if self.refusal(ids)?.is_none() {
             return Ok(vec![ids.to_vec()]);
         }
-        for &id in ids.iter().filter(|_| !self.args.force) {
+        let is_forced = self.args.force;
+        for &id in ids.iter().filter(|_| !is_forced) {
+            // A peer that had just died is down by now, and waiting for it is better than --force.
+            self.wait(|this| this.unsettled_pgs(ids, 0))?;
             if let Some(refusal) = self.refusal(&[id])? {
                 bail!(
                     "{refusal}. Their pools have no copy to spare. To accept a pause of their I/O, \
