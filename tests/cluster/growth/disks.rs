@@ -10,7 +10,7 @@ use std::fs;
 #[test]
 fn a_formatted_disk_takes_over_a_replaced_osd_and_grows() -> Result<()> {
     let _alone = alone();
-    let cluster = Cluster::up(&["--osds", "3"])?;
+    let cluster = Cluster::up(&["--osds", "3", "--size", "1G"])?;
     fs::write(cluster.path("sample"), noise(1, 1 << 20))?;
     cluster.line("pool create p --pg-num 4")?;
     cluster.line("object put p/o sample")?;
@@ -45,7 +45,7 @@ fn a_formatted_disk_takes_over_a_replaced_osd_and_grows() -> Result<()> {
 #[test]
 fn a_development_cluster_gains_an_osd() -> Result<()> {
     let _alone = alone();
-    let cluster = Cluster::up(&["--osds", "1"])?;
+    let cluster = Cluster::up(&["--osds", "1", "--size", "1G"])?;
     cluster.line_fails("dev start osd.1 --dir cluster", &["there is no osd.1"])?;
     cluster.line("osd format --dir cluster/osd.1 --size 1G --host dev-1 --address 127.0.0.1:0")?;
     cluster.dev("start", "osd.1")?;

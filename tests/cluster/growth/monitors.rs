@@ -23,7 +23,7 @@ fn kill_follower(cluster: &Cluster) -> Result<(&'static str, &'static str)> {
 #[test]
 fn a_removal_right_after_a_failure_keeps_the_quorum() -> Result<()> {
     let _alone = alone();
-    let cluster = Cluster::up(&["--osds", "1", "--mons", "3"])?;
+    let cluster = Cluster::up(&["--osds", "1", "--mons", "3", "--size", "1G"])?;
     let (running, killed) = kill_follower(&cluster)?;
     cluster.line_fails(&format!("mon rm {running}"), &["there would be no quorum"])?;
     cluster.dev("start", &format!("mon.{killed}"))?;
