@@ -201,6 +201,7 @@ impl Restart<'_> {
         for &id in ids.iter().filter(|_| !is_forced) {
             // A peer that had just died is down by now, and waiting for it is better than --force.
             self.wait(|this| this.unsettled_pgs(ids, 0))?;
+            self.turn.renew()?;
             if let Some(refusal) = self.refusal(&[id])? {
                 bail!(
                     "{refusal}. Their pools have no copy to spare. To accept a pause of their I/O, \
