@@ -88,16 +88,21 @@ impl FileSystem {
     pub async fn attributes(&self, ino: u64) -> Answer<FsInode> {
         let mount = &self.mount;
         mount.until(ino, |node| !node.is_leaving() && !node.recalled).await?;
+        let had_lease = mount.has_lease();
         let held = {
             let nodes = mount.nodes.borrow();
-            let node =
-                nodes.get(ino).filter(|node| node.hold >= FsHold::Shared && mount.has_lease());
+            let node = nodes.get(ino).filter(|node| node.hold >= FsHold::Shared && had_lease);
             node.map(|node| node.inode.clone())
         };
         let inode = match held.filter(|_| !is_snap_dir(ino)) {
             Some(inode) => inode,
             None => mount.last_of(&mount.ask(FsOp::Look(FsLook { ino })).await?)?,
         };
+        // The server does not wait for a recall past the lease. One that arrived late may still be
+        // dropping stale pages, which the kernel would use as soon as it has these attributes.
+        if !had_lease {
+            mount.finish_recall(ino).await;
+        }
         mount.drop_stale_pages(ino).await;
         Ok(inode)
     }
