@@ -15,20 +15,24 @@ mod pool_users;
 mod replicas;
 
 use crate::{Cluster, Result};
-use futures_util::FutureExt as _;
+use futures_util::future::LocalBoxFuture;
 use nacre_admin::{Change, Question, Request, Word};
 use nacre_types::OsdId;
 use nacre_wire::messages::LogLevel;
 
 impl Cluster {
     /// Fails if the command is unsafe now. Otherwise returns it as the monitors must receive it.
-    pub(crate) async fn guard(&self, json: String) -> Result<String> {
-        let (json, request) = nacre_admin::guard::prepare(json);
-        if let Some(request) = request {
-            // Boxed, because the checks send commands themselves.
-            check(self, request).boxed_local().await?;
-        }
-        Ok(json)
+    ///
+    /// The future is boxed because the checks send commands themselves, and so that they are
+    /// compiled here and not in every crate that sends a command.
+    pub(crate) fn guard(&self, json: String) -> LocalBoxFuture<'_, Result<String>> {
+        Box::pin(async move {
+            let (json, request) = nacre_admin::guard::prepare(json);
+            if let Some(request) = request {
+                check(self, request).await?;
+            }
+            Ok(json)
+        })
     }
 }
 
