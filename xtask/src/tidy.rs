@@ -1,5 +1,6 @@
 //! `cargo xtask tidy`: what the architecture forbids and the compiler allows.
 
+mod layers;
 mod levels;
 
 use anyhow::{Context as _, ensure};
@@ -95,6 +96,7 @@ pub fn check() -> anyhow::Result<Vec<String>> {
         }
     }
     rooms(&mut problems)?;
+    layers::check_binary(&mut problems)?;
     problems.extend(crate::links::check(&root())?);
     for file in tracked_sources()? {
         shape(&file, &mut problems)?;
@@ -114,6 +116,7 @@ fn dependencies() -> anyhow::Result<Vec<String>> {
     for package in metadata["packages"].as_array().context("no packages")? {
         let name =
             package["name"].as_str().unwrap_or_default().trim_start_matches("nacre-").to_string();
+        layers::check_package(package, &mut problems);
         if enables_mutants(package) {
             problems.push(format!(
                 "{name} turns bugs on purpose on: only a build that asks for them may have them"
