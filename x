@@ -1,21 +1,24 @@
 #!/usr/bin/env bash
 # The project's front door.
-#   ./x up      a running cluster on this machine, with an image, a mount, S3 and the dashboard
-#   ./x down    stops it (the data stays; `./x up` resumes it)
-#   ./x test    what CI runs: lints, and all tests but the long suites
-#   ./x suites  the long suites; `--list` names them
-#   ./x build   the release binary
-#   ./x package a Debian package of it, or of $NACRE_BIN; prints its path last
-#   ./x check   formatting and lints
+#   ./x up [OPTION...]   a running cluster on this machine, with an image, a mount, S3 and the dashboard
+#   ./x down             stops it (the data stays; `./x up` resumes it)
+#   ./x test             lints, unit tests, a few simulator seeds and end-to-end tests of every interface
+#   ./x test --slow      the rest of CI: the last release, mutants, sweeps and drills
+#   ./x test NAME[::TEST]   one part, or its tests whose names begin with TEST; `--list` names the parts
+#   ./x check            only the lints
+#   ./x suites [NAME...] the long suites; `--list` names them
+#   ./x build            the release binary
+#   ./x package          a tarball and a Debian package of it, or of $NACRE_BIN; prints their paths last
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")"
 
 # Outside the checkout, so that a fresh clone finds the dependencies that another one has built.
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/nacre/target}"
-NACRE="$CARGO_TARGET_DIR/release/nacre"
+NACRE="$CARGO_TARGET_DIR/debug/nacre"
+RELEASE="$CARGO_TARGET_DIR/release/nacre"
 DEV_DIR="${NACRE_DEV_DIR:-${XDG_STATE_HOME:-$HOME/.local/state}/nacre/dev}"
 
-BUILD_PACKAGES=(build-essential pkg-config protobuf-compiler libclang-dev)
+BUILD_PACKAGES=(build-essential pkg-config protobuf-compiler libclang-dev clang)
 UP_PACKAGES=(libnbd-bin qemu-utils)
 DEB_PACKAGES=(binutils dpkg-dev git)
 LINT_PACKAGES=(git node-typescript pycodestyle pyflakes3 shellcheck)
@@ -23,8 +26,15 @@ TEST_PACKAGES=(acl attr ceph-base curl fio git libnbd-bin openssl qemu-utils fus
     fdisk iproute2 nftables python3 python3-boto3 python3-libnbd rclone restic rsync s3cmd sqlite3)
 OPTIONAL_TEST_PACKAGES=(awscli chromium chromium-driver python3-selenium)
 
+# The memory of one compiler process at its peak, and disk space in GB.
+JOB_MB=1500 UP_GB=5 TEST_GB=20
+# CPU seconds on a 2 GHz Xeon, on which the loop in `duration` takes LOOP_MS.
+LOOP_MS=230 ROCKSDB_SECONDS=250 BINARY_SECONDS=2100 RELEASE_ROCKSDB_SECONDS=1200 RELEASE_SECONDS=3000
+TEST_SECONDS=2300 SLOW_TEST_SECONDS=6000
+
 say() { printf '\033[1m==> %s\033[0m\n' "$*" >&2; }
 die() { printf 'x: %s\n' "$*" >&2; exit 1; }
+refuse() { printf 'x: %s\n' "$*" >&2; exit 2; }
 
 has() { PATH=$PATH:/usr/sbin:/sbin command -v "$1" >/dev/null; }
 
@@ -34,6 +44,8 @@ provided() {
         build-essential) has cc && has c++ && has make ;;
         protobuf-compiler) has protoc ;;
         libclang-dev) compgen -G "${LIBCLANG_PATH:-/usr/lib*}/libclang.so*" >/dev/null ;;
+        # It only saves time.
+        clang) has clang++ || ! has apt-get ;;
         libnbd-bin) has nbdinfo && has nbdcopy ;;
         qemu-utils) has qemu-img ;;
         acl) has setfacl ;;
@@ -105,18 +117,64 @@ need_server() {
     "${root[@]}" systemctl --quiet disable "$1"
 }
 
-need_rust() {
-    command -v cargo >/dev/null || die "Rust is missing: install it from https://rustup.rs (1.95 or newer)"
+# Refuses a machine that cannot finish, before anything is installed or built. GB is the disk space for a first build.
+need_machine() {
+    local gb=$1 wanted version folder=$CARGO_TARGET_DIR free memory limit
+    wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+    version=$(command -v cargo >/dev/null && rustc --version 2>/dev/null | cut -d' ' -f2) ||
+        die "Rust is missing: install $wanted or newer from https://rustup.rs"
+    printf '%s\n' "$wanted" "$version" | sort -CV ||
+        die "Rust $version is too old: Nacre needs $wanted or newer, which 'rustup update' installs"
+
+    [ -d "$folder" ] && gb=$((gb - $(du -s -BG "$folder" 2>/dev/null | cut -dG -f1 || true)))
+    gb=$((gb > 1 ? gb : 1))
+    until [ -d "$folder" ]; do folder=$(dirname "$folder"); done
+    free=$(($(df -Pk "$folder" | awk 'NR == 2 { print $4 }') >> 20))
+    [ "$free" -ge "$gb" ] ||
+        die "the build needs $gb GB of disk and $folder has $free GB free: make room, or set CARGO_TARGET_DIR to another disk"
+
+    memory=$(awk '/^MemAvailable/ { print int($2 / 1024) }' /proc/meminfo)
+    # A container sees the memory of its host there.
+    for limit in /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes; do
+        limit=$(cat "$limit" 2>/dev/null) || continue
+        [[ ! $limit =~ ^[0-9]+$ ]] || memory=$((limit >> 20 < memory ? limit >> 20 : memory))
+    done
+    [ "$memory" -ge "$JOB_MB" ] ||
+        die "the build needs $JOB_MB MB of memory and $memory MB are available: stop other programs, or use a larger machine"
+    export CARGO_BUILD_JOBS=${CARGO_BUILD_JOBS:-$((memory / JOB_MB < $(nproc) ? memory / JOB_MB : $(nproc)))}
+}
+
+# Prints how long work of this many CPU seconds on a 2 GHz Xeon takes here. A short loop measures the CPU.
+duration() {
+    local TIMEFORMAT=%3U loop cores=$CARGO_BUILD_JOBS
+    loop=$({ time for ((loop = 0; loop < 50000; loop++)); do :; done; } 2>&1)
+    loop=$((10#${loop//[.,]/}))
+    # Crates wait for each other, so further cores add little.
+    [[ $cores =~ ^[1-4]$ ]] || cores=4
+    echo "about $(($1 * loop / LOOP_MS / cores / 60 + 1)) minutes"
+}
+
+# Prints the CPU seconds that remain for the binary of a profile, or 0 if only changes need compiling.
+work_left() {
+    local seconds=0
+    if [ "$1" = release ]; then
+        runtime/rocksdb/build --release --is-built >/dev/null || seconds=$RELEASE_ROCKSDB_SECONDS
+        [ -x "$RELEASE" ] || seconds=$((seconds + RELEASE_SECONDS))
+    else
+        runtime/rocksdb/build --is-built >/dev/null || seconds=$ROCKSDB_SECONDS
+        [ -x "$NACRE" ] || seconds=$((seconds + BINARY_SECONDS))
+    fi
+    echo "$seconds"
 }
 
 # RocksDB's library, compiled once for all build directories of this machine. Where that fails, cargo compiles it itself.
 rocksdb() {
     [ -z "${ROCKSDB_LIB_DIR:-}" ] || return 0
     local folder
-    if folder=$(runtime/rocksdb/build); then
+    if folder=$(runtime/rocksdb/build "$@"); then
         export ROCKSDB_LIB_DIR=$folder ROCKSDB_STATIC=1
     else
-        say "RocksDB could not be compiled ahead: cargo does it now, which takes two to three times as long"
+        say "RocksDB could not be compiled ahead: cargo does it now, which takes ten times as long"
     fi
 }
 
@@ -129,6 +187,7 @@ own_target() {
         host=$(rustc -vV | sed -n 's/^host: //p')
         cargo clean -q --workspace
         cargo clean -q --workspace --release
+        cargo clean -q --workspace --profile sim
         # Where `cargo xtask fuzz` builds.
         cargo clean -q --workspace --profile fuzz --target "$host" --target-dir "$CARGO_TARGET_DIR/fuzz"
     fi
@@ -140,7 +199,7 @@ own_target() {
 progress() {
     local log total
     log=$(mktemp)
-    total=$(cargo tree --locked -p nacre -e normal,build --prefix none 2>/dev/null | sed 's/ (.*//' | sort -u | wc -l)
+    total=$(cargo tree --locked -p nacre -e normal,build --prefix none 2>/dev/null | sed 's/ (.*//' | sort -u | wc -l) || true
     if "$@" 2>&1 | tee "$log" | awk -v total="$total" -v tty="$([ -t 2 ] && echo 1)" '
         /^ *Compiling/ {
             crates++
@@ -158,91 +217,154 @@ progress() {
     fi
 }
 
+# build dev|release
 build() {
-    need "${BUILD_PACKAGES[@]}"
-    need_rust
+    local seconds
+    need_machine "$UP_GB"
+    need "${BUILD_PACKAGES[@]}" "${@:2}"
     own_target
-    say "building the release binary (the first time on a machine that takes a while)"
-    rocksdb
-    progress cargo build --release -p nacre
+    seconds=$(work_left "$1")
+    if [ "$seconds" = 0 ]; then
+        say "compiling what has changed"
+    else
+        say "building Nacre: expect $(duration "$seconds")"
+    fi
+    if [ "$1" = release ]; then
+        rocksdb --release
+        progress cargo build --release -p nacre
+    else
+        rocksdb
+        # The tests need this feature, and would compile most dependencies again for it.
+        progress cargo build -p nacre --features tokio/test-util
+    fi
+}
+
+# Fails unless `nacre dev up` takes these options. Its reference page is generated from the program.
+check_up_options() {
+    local known
+    known=$(sed -n '/^### nacre dev up$/,/^### nacre dev down$/s/^| .\(--[^|]*\). |.*/\1/p' docs/reference/cli.md | grep -v '^--d[ie]')
+    while [ $# -gt 0 ]; do
+        if grep -qxF -- "$1" <<<"$known"; then
+            shift
+        elif [[ $'\n'$known == *$'\n'"${1%%=*} <"* ]]; then
+            [[ $1 == *=* ]] || { [ $# -gt 1 ] && shift; } || refuse "the option $1 needs a value"
+            shift
+        else
+            refuse "'./x up' does not take '$1': its options are $(paste -sd' ' <<<"$known")"
+        fi
+    done
 }
 
 up() {
-    need "${BUILD_PACKAGES[@]}" "${UP_PACKAGES[@]}"
+    check_up_options "$@"
     # Whoever is not root mounts with its help.
-    [ "$(id -u)" = 0 ] || need fuse3
-    build
+    [ "$(id -u)" = 0 ] || UP_PACKAGES+=(fuse3)
+    build dev "${UP_PACKAGES[@]}"
     say "starting a cluster in $DEV_DIR"
     "$NACRE" dev up --demo --dir "$DEV_DIR" ${NACRE_S3_PORT:+--s3-port "$NACRE_S3_PORT"} "$@"
 }
 
 down() {
-    # The binary of an earlier release would leave the mount and the gateways behind.
-    [[ ! -x $NACRE || $("$NACRE" dev up --help) == *--demo* ]] || build
+    local program
+    # The `./x up` of earlier releases built the release binary. Their oldest would leave the gateways behind.
+    for program in "$NACRE" "$RELEASE"; do
+        [[ ! -x $program || $("$program" dev up --help) != *--demo* ]] || exec "$program" dev down --dir "$DEV_DIR"
+    done
+    [ -d "$DEV_DIR" ] || die "there is no cluster in $DEV_DIR: './x up' starts one"
+    build dev
     "$NACRE" dev down --dir "$DEV_DIR"
 }
 
 package() {
-    need "${DEB_PACKAGES[@]}"
-    need_rust
-    [ -n "${NACRE_BIN:-}" ] || build
-    say "building the Debian package"
-    deploy/debian/build "${NACRE_BIN:-$NACRE}" "$CARGO_TARGET_DIR/debian"
+    local static=${NACRE_BIN:-}
+    if [ -n "$static" ]; then
+        need "${DEB_PACKAGES[@]}"
+    else
+        build release "${DEB_PACKAGES[@]}"
+        say "linking the static binary"
+        static=$(deploy/tarball/link "$CARGO_TARGET_DIR/tarball")
+    fi
+    say "building the packages"
+    if [[ -n ${NACRE_BIN:-} && $(readelf --program-headers "$static" 2>&1) == *INTERP* ]]; then
+        say "there is no tarball, because $NACRE_BIN needs shared libraries"
+    else
+        deploy/tarball/build "$static" "$CARGO_TARGET_DIR/tarball"
+    fi
+    deploy/debian/build "${NACRE_BIN:-$RELEASE}" "$CARGO_TARGET_DIR/debian"
 }
 
-check() {
-    need "${BUILD_PACKAGES[@]}" "${LINT_PACKAGES[@]}"
-    need_rust
-    own_target
-    rocksdb
-    say "formatting and lints"
-    .ci/lint
+# The names that `./x test` takes: crates, end-to-end programs and the commands in xtask/src/test_run/parts.rs.
+parts() {
+    {
+        sed -n 's/^name = "\(nacre-\(.*\)\|\(nacre\)\)"$/\2\3/p' Cargo.lock
+        dirname tests/*/main.rs | cut -d/ -f2
+        printf '%s\n' docs lints seeds semver sweep
+    } | sort -u
 }
-
-# One build serves all tests: another selection of crates or features would compile most of them again.
-TEST_BUILD=(--workspace --exclude nacre-benches --features nacre-xtask/mutants)
 
 run_tests() {
-    need "${BUILD_PACKAGES[@]}" "${LINT_PACKAGES[@]}" "${TEST_PACKAGES[@]}"
-    need_server prometheus
-    want "${OPTIONAL_TEST_PACKAGES[@]}"
-    need_rust
+    local argument name='' seconds=$TEST_SECONDS
+    for argument in "$@"; do
+        case $argument in
+            --list) parts; return ;;
+            --slow) seconds=$SLOW_TEST_SECONDS ;;
+            *)
+                parts | grep -xF -- "${argument%%::*}" >/dev/null ||
+                    refuse "no part of the tests is called '${argument%%::*}': './x test --list' names them"
+                [ -z "$name" ] || refuse "'./x test' takes one name, and got '$name' and '$argument'"
+                name=${argument%%::*}
+                ;;
+        esac
+    done
+    need_machine "$TEST_GB"
+    need "${BUILD_PACKAGES[@]}" "${LINT_PACKAGES[@]}"
+    if [ "$name" != lints ]; then
+        need "${TEST_PACKAGES[@]}"
+        need_server prometheus
+        want "${OPTIONAL_TEST_PACKAGES[@]}"
+    fi
     own_target
-    rocksdb
+    [ -n "$name" ] || say "building and running the tests: expect at most $(duration $((seconds + $(work_left dev))))"
     # What a failure says is not to drown in addresses.
     export RUST_BACKTRACE=0 AWS_EC2_METADATA_DISABLED=true
-    # CI compiles each crate once, and runs no debugger.
-    [ -z "${CI:-}" ] || export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false
-    local artifacts="$CARGO_TARGET_DIR/tests.json" xtask="$CARGO_TARGET_DIR/debug/nacre-xtask" lints=true
-    say "1/3 formatting and lints"
-    .ci/lint || lints=false
-    say "2/3 building the earlier releases and the tests (after $SECONDS s)"
-    tests/upgrade/run --build
-    cargo build "${TEST_BUILD[@]}" --bins --tests --message-format json-render-diagnostics >"$artifacts"
-    say "3/3 running the tests (after $SECONDS s)"
-    "$xtask" test "$artifacts" "lints=$lints" \
-        "simulator sweep=$(printf %q "$xtask") sim --seeds ${NACRE_SIM_SEEDS:-40} --minutes ${NACRE_SIM_MINUTES:-25}" \
-        "metrics=NACRE_BIN=$(printf %q "$CARGO_TARGET_DIR/debug/nacre") tests/metrics/run" \
-        "examples in docs=cargo test --quiet --doc ${TEST_BUILD[*]}"
+    # CI compiles each crate once, and has no binary of `./x up` to reuse: its data path can have debug assertions too.
+    [ -z "${CI:-}" ] || export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=true
+    # With the binary's features, so that their common dependencies are compiled once.
+    cargo build --quiet -p nacre-xtask -p nacre --features tokio/test-util --bin nacre-xtask
+    "$CARGO_TARGET_DIR/debug/nacre-xtask" test "$@"
 }
 
 suites() {
     [ "${1:-}" != --list ] || exec tests/suites --list
-    need "${TEST_PACKAGES[@]}"
+    local name
+    for name in "$@"; do
+        [[ $'\n'$(tests/suites --list) == *$'\n'"$name"* ]] ||
+            refuse "no suite is called '$name': './x suites --list' names them"
+    done
+    build release "${TEST_PACKAGES[@]}"
     need_server prometheus
     need_server prometheus-node-exporter
     want "${OPTIONAL_TEST_PACKAGES[@]}" ceph-grafana-dashboards lintian mmdebstrap
-    build
-    PATH=$(dirname "$NACRE"):$PATH tests/suites "$@"
+    PATH=$(dirname "$RELEASE"):$PATH tests/suites "$@"
 }
 
-case "${1:-help}" in
-    up) shift; up "$@" ;;
-    down) down ;;
-    test) run_tests ;;
-    suites) shift; suites "$@" ;;
-    build) build ;;
-    package) package ;;
-    check) check ;;
-    *) sed -n '2,9s/^# \{0,1\}//p' "$0"; [ "${1:-help}" = help ] || exit 2 ;;
+usage() { sed -n '2,/^[^#]/s/^# \{0,1\}//p' x; }
+
+command=${1:-help}
+[ $# = 0 ] || shift
+case " $command $* " in *" help "* | *" --help "* | *" -h "*) usage; exit ;; esac
+case $command in
+    up) up "$@" ;;
+    test) run_tests "$@" ;;
+    suites) suites "$@" ;;
+    down | build | package | check)
+        [ $# = 0 ] || refuse "'./x $command' takes no argument, and got '$1'"
+        case $command in
+            down) down ;;
+            build) build release ;;
+            package) package ;;
+            check) run_tests lints ;;
+        esac
+        ;;
+    *) refuse "there is no command '$command': './x help' lists them" ;;
 esac

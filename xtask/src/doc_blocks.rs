@@ -95,7 +95,9 @@ impl Runs {
             Runs::Plain => language.is_empty(),
             Runs::Section(heading) => language.is_empty() && block.section == *heading,
             Runs::Language(wanted) => language == wanted,
-            Runs::HostPrompts => nacre_tests::machines::lines_of(&block.first_line).count() > 0,
+            Runs::HostPrompts => {
+                ["h1# ", "h2# ", "h3# "].iter().any(|host| block.first_line.starts_with(host))
+            }
             Runs::Numbers(numbers) => numbers.contains(number),
         }
     }

@@ -27,7 +27,7 @@ usage:
   cargo xtask perf build [--base COMMIT] [--only head] [--ci]   times of ./x up, an edit and ./x test
   cargo xtask plot FILE... [--out DIR]                   pictures and a table of what `perf images` measured
   cargo xtask image OUT.tar [--name NAME:TAG]            the container image, made without Docker
-  cargo xtask test ARTIFACTS [NAME=COMMAND]...           run test programs side by side, as ./x test does
+  cargo xtask test [--slow] [NAME[::TEST]]               what ./x test runs once the packages are installed
   cargo xtask doc-blocks                                 command blocks of the manual that no test runs
   cargo xtask tidy                                       architecture and style rules";
 
@@ -57,7 +57,7 @@ fn main() -> ExitCode {
 /// Builds `nacre-sim` and replaces this process with it.
 fn simulate(words: &[&str]) -> anyhow::Result<ExitCode> {
     let mut cargo = release::cargo();
-    cargo.args(["run", "--quiet", "--profile", "test", "--package", "nacre-sim"]);
+    cargo.args(["run", "--quiet", "--profile", "sim", "--package", "nacre-sim"]);
     if words.iter().any(|word| word.starts_with("--mutant")) {
         cargo.args(["--features", "mutants"]);
     }

@@ -1,44 +1,30 @@
-//! `cargo xtask test ARTIFACTS [NAME=COMMAND]...`: the test stage of `./x test`.
+//! `cargo xtask test [--slow] [NAME[::TEST]]`: builds and runs the tests for `./x test`.
 //!
 //! Cargo runs one test program at a time, and the end-to-end tests mostly wait for timeouts. Here
 //! they run side by side, and the deterministic tests use the rest of the CPU at a low priority.
 
+mod build;
+mod parts;
 mod tally;
 
-use anyhow::Context as _;
-use serde_json::Value;
+use crate::tidy::{PURE, root};
+use anyhow::{Context as _, ensure};
+use build::{Builder, Program};
+use parts::{Choice, SCRIPTS, SHARING_A_CLUSTER, WITH_RELEASE};
+use std::collections::BTreeMap;
 use std::io::{Read as _, Seek as _};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Mutex;
 use std::time::Instant;
 use tally::Tally;
 
-/// Programs that run at once, of each [`Lane`].
-const AT_A_TIME: [(Lane, usize); 2] = [(Lane::RealTime, 3), (Lane::Background, 2)];
-/// A program that takes longer is ended and fails, so that a hang has a name and a log.
-const SECONDS_MAX: u32 = 3000;
-/// Folders of the crates whose tests use no real clock.
-const DETERMINISTIC: [&str; 16] = [
-    "tests/sim",
-    "osd",
-    "mon",
-    "mds",
-    "client",
-    "osd/store",
-    "client/bucket",
-    "protocol/index",
-    "crush",
-    "protocol/maps",
-    "protocol/wire",
-    "common/types",
-    "protocol/admin",
-    "mgr/explain",
-    "tests/fuzz",
-    "tests/models",
-];
-/// Names of the shell commands that run a real cluster.
-const REAL_TIME_COMMANDS: [&str; 1] = ["metrics"];
+/// Jobs that run at once, of each [`Lane`].
+const AT_A_TIME: [(Lane, usize); 2] = [(Lane::RealTime, 4), (Lane::Background, 2)];
+/// A job that takes longer is ended and fails, so that a hang has a name and a log.
+const SECONDS_MAX: u32 = 3600;
+/// Folders of the crates whose tests use no real clock, besides the pure ones.
+const DETERMINISTIC: [&str; 3] = ["tests/sim", "tests/fuzz", "tests/models"];
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Lane {
@@ -50,42 +36,102 @@ enum Lane {
 
 struct Job {
     name: String,
+    program: String,
     lane: Lane,
     folder: PathBuf,
     command: Vec<String>,
 }
 
-/// The test programs among the JSON messages of a `cargo build`, end-to-end and simulator first.
-fn programs(messages: &str, root: &Path) -> Vec<Job> {
-    let program = |message: Value| {
-        let executable = message["executable"].as_str()?;
-        let folder = Path::new(message["manifest_path"].as_str()?).parent()?;
-        let package = folder.strip_prefix(root).ok()?.to_str()?;
-        let rank = DETERMINISTIC.iter().position(|one| *one == package);
-        let job = Job {
-            name: format!("{package}: {}", message["target"]["name"].as_str()?),
-            lane: if rank.is_some() { Lane::Background } else { Lane::RealTime },
-            folder: folder.to_owned(),
-            // The output of a test that passes says whether it was skipped.
-            command: vec![executable.to_owned(), "--show-output".to_owned()],
-        };
-        (message["profile"]["test"] == true).then_some(((package != "tests", rank), job))
-    };
-    let mut jobs: Vec<_> =
-        messages.lines().filter_map(|line| program(serde_json::from_str(line).ok()?)).collect();
-    jobs.sort_by(|a, b| (a.0, &a.1.name).cmp(&(b.0, &b.1.name)));
-    jobs.into_iter().map(|(_, job)| job).collect()
+fn tests_of(program: &Program) -> anyhow::Result<Vec<String>> {
+    let output = Command::new(&program.executable).args(["--list", "--format=terse"]).output()?;
+    ensure!(output.status.success(), "{} cannot list its tests", program.name);
+    let list = String::from_utf8(output.stdout)?;
+    Ok(list.lines().filter_map(|line| line.strip_suffix(": test")).map(String::from).collect())
 }
 
-fn run(job: &Job) -> anyhow::Result<Tally> {
+/// An end-to-end test gets a process of its own, so that a long one holds up no other.
+fn jobs_of(program: &Program, tests: Vec<String>) -> Vec<Job> {
+    let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for test in tests {
+        let name = format!("{}::{test}", program.part);
+        let shared = SHARING_A_CLUSTER.iter().find(|module| name.starts_with(*module));
+        let name = shared.map_or(name, |module| module.to_string());
+        let group = if program.is_end_to_end { name } else { program.name.clone() };
+        groups.entry(group).or_default().push(test);
+    }
+    let is_deterministic =
+        PURE.iter().chain(&DETERMINISTIC).any(|folder| program.folder == root().join(folder));
+    let job = |(name, tests)| {
+        // The output of a test that passes says whether it was skipped.
+        let command = [&program.executable.to_string_lossy(), "--show-output", "--exact"];
+        Job {
+            name,
+            program: program.name.clone(),
+            lane: if is_deterministic { Lane::Background } else { Lane::RealTime },
+            folder: program.folder.clone(),
+            command: [command.map(String::from).to_vec(), tests].concat(),
+        }
+    };
+    groups.into_iter().map(job).collect()
+}
+
+/// Builds what the choice needs, and returns its jobs.
+fn prepare(choice: &Choice, builder: &mut Builder) -> anyhow::Result<Vec<Job>> {
+    // These use the build of all crates.
+    let part = choice.part.as_deref().filter(|part| !["lints", "docs", "seeds"].contains(part));
+    let (mut jobs, mut names) = (Vec::new(), Vec::new());
+    let (mut needs_binary, mut needs_release) = (false, false);
+    for script in SCRIPTS.iter().filter(|script| choice.takes_script(script)) {
+        needs_binary |= script.needs_binary;
+        jobs.push(Job {
+            name: script.part.into(),
+            program: script.part.into(),
+            lane: if script.needs_binary { Lane::RealTime } else { Lane::Background },
+            folder: root(),
+            command: ["sh", "-c", script.command].map(String::from).to_vec(),
+        });
+    }
+    for program in builder.programs(part)? {
+        let mut tests = tests_of(&program)?;
+        names.extend(tests.iter().map(|test| format!("{}::{test}", program.part)));
+        tests.retain(|test| choice.takes_test(&program.part, test, program.is_end_to_end));
+        if program.is_end_to_end && !tests.is_empty() {
+            needs_binary = true;
+            needs_release |= WITH_RELEASE.iter().any(|start| {
+                tests.iter().any(|test| format!("{}::{test}", program.part).starts_with(start))
+            });
+        }
+        jobs.extend(jobs_of(&program, tests));
+    }
+    if part.is_none() {
+        parts::check_lists(&names)?;
+    }
+    ensure!(!jobs.is_empty(), "no test has such a name");
+    if needs_binary && std::env::var_os("NACRE_BIN").is_none() {
+        builder.binary()?;
+    }
+    if needs_release {
+        let mut command = Command::new(root().join("tests/upgrade/run"));
+        let status = command.arg("--build").envs(builder.environment.clone()).status()?;
+        ensure!(status.success(), "the last release does not build");
+    }
+    Ok(jobs)
+}
+
+fn run(job: &Job, builder: &Builder) -> anyhow::Result<Tally> {
     // A file, because a daemon that outlives a failed test would keep a pipe open.
     let mut log = tempfile::tempfile()?;
     let niceness = if job.lane == Lane::Background { "19" } else { "0" };
+    let binary = std::env::var_os("NACRE_BIN").unwrap_or(builder.target.join("debug/nacre").into());
     let began = Instant::now();
     let status = Command::new("nice")
         .args(["-n", niceness, "timeout", "--foreground", "--verbose", "--signal=KILL"])
         .arg(SECONDS_MAX.to_string())
         .args(&job.command)
+        .envs(builder.environment.clone())
+        .env("DIAGNOSTICS", &builder.log)
+        .env("OPTIMIZED", parts::optimized_arguments())
+        .env("NACRE_BIN", binary)
         .current_dir(&job.folder)
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
@@ -96,7 +142,7 @@ fn run(job: &Job) -> anyhow::Result<Tally> {
     log.rewind()?;
     log.read_to_end(&mut output)?;
     let output = String::from_utf8_lossy(&output);
-    let tally = Tally::of(&job.name, &output, status.success());
+    let tally = Tally::of(&job.program, &output, status.success());
     let line = format!("{} ({} s): {tally}", job.name, began.elapsed().as_secs());
     if !tally.failed.is_empty() {
         println!("{output}\nFAILED  {line}");
@@ -106,20 +152,11 @@ fn run(job: &Job) -> anyhow::Result<Tally> {
     Ok(tally)
 }
 
-/// Runs the test programs that `artifacts` lists, and the shell commands in `others`.
 pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
-    let (artifacts, others) = words.split_first().context("name a file of cargo's messages")?;
-    let messages = std::fs::read_to_string(artifacts).context(artifacts.to_string())?;
-    let root = crate::tidy::root();
-    let mut jobs = programs(&messages, &root);
-    anyhow::ensure!(!jobs.is_empty(), "{artifacts} lists no test program in {}", root.display());
-    for other in others {
-        let (name, command) = other.split_once('=').context("a command is NAME=COMMAND")?;
-        let command = ["sh", "-c", command].map(String::from).to_vec();
-        let lane =
-            if REAL_TIME_COMMANDS.contains(&name) { Lane::RealTime } else { Lane::Background };
-        jobs.push(Job { name: name.into(), lane, folder: root.clone(), command });
-    }
+    let began = Instant::now();
+    let mut builder = Builder::new()?;
+    let jobs = prepare(&Choice::parse(words)?, &mut builder)?;
+    let built = began.elapsed().as_secs();
     let (jobs, total) = (Mutex::new(jobs), Mutex::new(Tally::default()));
     let next = |lane: Lane| {
         let mut jobs = jobs.lock().expect("no worker panics");
@@ -127,7 +164,7 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     };
     let work = |lane: Lane| {
         while let Some(job) = next(lane) {
-            let tally = run(&job).unwrap_or_else(|error| {
+            let tally = run(&job, &builder).unwrap_or_else(|error| {
                 println!("FAILED  {}: {error:#}", job.name);
                 Tally::of(&job.name, "", false)
             });
@@ -144,6 +181,9 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     total.skipped.iter().for_each(|name| println!("skipped {name}"));
     total.causes.iter().for_each(|cause| println!("\n{cause}\n"));
     total.failed.iter().for_each(|name| println!("FAILED  {name}"));
-    println!("\n{total}");
+    println!(
+        "\nThe tests took {} s, after {built} s of building.\n{total}",
+        began.elapsed().as_secs() - built
+    );
     Ok(if total.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
