@@ -31,7 +31,7 @@ class Health:
         result = self._site.console().attempt("nacre --timeout 10 health detail --check")
         if result.status not in UNHEALTHY:
             result.check()
-        summary = _summary(result.stdout)
+        summary = summarize(result.stdout)
         if summary != self._last_summary:
             say(f"health: {summary}")
             with (ROOT / "logs/health.log").open("a") as log:
@@ -105,5 +105,6 @@ class Health:
         return defects
 
 
-def _summary(text: str) -> str:
+def summarize(text: str) -> str:
+    """The status and the codes in the output of `nacre health detail`."""
     return " ".join([*text.split()[:1], *re.findall(r"^\[\w+\] (\w+)", text, re.M)])

@@ -1,18 +1,29 @@
 """Builds the cluster from the lines of the manual."""
 
 import re
+from collections.abc import Sequence
+from typing import Protocol
 
-from harness import Failure
+from harness import Failure, Result
 
-from .host import TOKEN, Host
+from .host import TOKEN
 from .sandbox import MANUAL
-from .site import Site
 
-HOSTS = 5
+PAGE_DISK = "/dev/nvme1n1"
 MDS_PORT = 6900
 
 
-def _page_lines() -> list[tuple[int, str]]:
+class Machine(Protocol):
+    """A host on which the operator installs daemons."""
+
+    name: str
+    address: str
+
+    def type(self, line: str) -> Result:
+        """Run a shell line as the operator."""
+
+
+def _page_lines(hosts: int) -> list[tuple[int, str]]:
     """The install page's lines with their host's number. Further hosts join as its last does."""
     page = (MANUAL / "operations/install.md").read_text()
     lines = [(int(host), line) for host, line in re.findall(r"^h(\d)# (.*)$", page, re.M)]
@@ -21,21 +32,21 @@ def _page_lines() -> list[tuple[int, str]]:
         raise Failure("the install page has no `nacre join` line")
     last = joins[-1]
     add, (number, join) = lines[last - 1], lines[last]
-    further = [line for host in range(number + 1, HOSTS + 1) for line in (add, (host, join))]
+    further = [line for host in range(number + 1, hosts + 1) for line in (add, (host, join))]
     return lines[:last + 1] + further + lines[last + 1:]
 
 
-def install(site: Site) -> None:
-    """Type the install page on five new hosts."""
-    hosts = [site.new_host() for _ in range(HOSTS)]
+def install(hosts: Sequence[Machine], disk: str = PAGE_DISK) -> None:
+    """Type the install page on three or more new hosts."""
     token = ""
-    for number, line in _page_lines():
+    for number, line in _page_lines(len(hosts)):
+        line = line.replace(PAGE_DISK, disk)
         printed = hosts[number - 1].type(line.replace("TOKEN", token)).check()
         if found := TOKEN.search(printed):
             token = found.group()
 
 
-def add_services(hosts: list[Host]) -> None:
+def add_services(hosts: Sequence[Machine]) -> None:
     """Add what the file system and S3 guides ask for, on two hosts that have a monitor."""
     for host in hosts:
         host.type(f"nacre mds create {host.name} --dir /var/lib/nacre/mds.{host.name}"

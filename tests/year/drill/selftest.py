@@ -20,7 +20,7 @@ def run(site: Site, applications: Applications) -> None:
     """Needs a healthy cluster, and leaves it so."""
     say("=== self-test")
     for workload in applications.workloads:
-        _lose_writes(workload)
+        lose_writes(workload)
     _cut_power(site)
     health = Health(site, limit_s=0)
     _expect_fault("a pause above the limit", lambda: applications.judge_disruption("self-test", 0))
@@ -30,13 +30,13 @@ def run(site: Site, applications: Applications) -> None:
     _hide_a_defect(site, health)
 
 
-def _require(holds: bool, what: str) -> None:
+def require(holds: bool, what: str) -> None:
     if not holds:
         raise Failure(f"self-test: it is not true that {what}")
     say(f"self-test: {what}")
 
 
-def _lose_writes(workload: Workload) -> None:
+def lose_writes(workload: Workload) -> None:
     """Flip a bit of one acknowledged write and remove another, behind the ledger's back."""
     client, acked = workload.client, workload.ledger.acked
     with workload.held():
@@ -45,8 +45,8 @@ def _lose_writes(workload: Workload) -> None:
         losses = workload.losses()
         for key in (0, 1):
             client.write(key, acked[key])
-    _require(len(losses) == 2 and "key 0 " in losses[0] and "key 1 " in losses[1],
-             f"the {client.name} check finds a corrupted and a dropped write")
+    require(len(losses) == 2 and "key 0 " in losses[0] and "key 1 " in losses[1],
+            f"the {client.name} check finds a corrupted and a dropped write")
 
 
 def _cut_power(site: Site) -> None:
@@ -66,13 +66,13 @@ def _cut_power(site: Site) -> None:
         kept = [file.read(BLOCK_BYTES) == block[:] for _ in range(blocks)]
     disk.power_off()
     disk.discard()
-    _require(kept[0] and not all(kept), "a power cut keeps flushed writes and drops others")
+    require(kept[0] and not all(kept), "a power cut keeps flushed writes and drops others")
 
 
 def _expect_fault(what: str, check: Callable[[], object]) -> None:
     with report.expecting_faults() as faults:
         check()
-    _require(bool(faults), f"{what} is a fault")
+    require(bool(faults), f"{what} is a fault")
 
 
 def _hide_a_defect(site: Site, health: Health) -> None:
@@ -85,4 +85,4 @@ def _hide_a_defect(site: Site, health: Health) -> None:
     except Failure as failure:
         error = str(failure)
     host.unplug(device).discard()
-    _require("health is OK, but" in error, "HEALTH_OK with an OSD missing is a failure")
+    require("health is OK, but" in error, "HEALTH_OK with an OSD missing is a failure")

@@ -13,6 +13,13 @@ from .process import run
 from .sandbox import ROOT
 
 
+def create_switch() -> None:
+    """Create the bridge `switch`, with the workstation on it."""
+    run("ip", "link", "set", "lo", "up")
+    run("ip", "link", "add", "switch", "address", "02:00:00:00:00:fe", "up", "type", "bridge")
+    run("ip", "address", "add", f"{WORKSTATION}/{PREFIX_LENGTH}", "dev", "switch")
+
+
 class Site:
     """The hosts that belong to the cluster. No name or address is used twice."""
 
@@ -22,9 +29,7 @@ class Site:
         self._disk_numbers = itertools.count(1)
         self._address_numbers = itertools.count()
         (ROOT / "logs").mkdir()
-        run("ip", "link", "set", "lo", "up")
-        run("ip", "link", "add", "switch", "address", "02:00:00:00:00:fe", "up", "type", "bridge")
-        run("ip", "address", "add", f"{WORKSTATION}/{PREFIX_LENGTH}", "dev", "switch")
+        create_switch()
 
     def new_address(self) -> str:
         high, low = divmod(next(self._address_numbers), 250)

@@ -13,21 +13,14 @@ from .install import add_services, install
 from .report import say
 from .site import Site
 
+HOSTS = 5
 # Most events do their damage, and the cluster fails over, within this time.
 DAMAGE_S = 10
 
 
-def draw(seed: int, names: list[str], count: int) -> list[str]:
-    """Draw events. None comes again before all others have come."""
-    random, drawn = Random(seed), list[str]()
-    while len(drawn) < count:
-        drawn += random.sample(names, len(names))
-    return drawn[:count]
-
-
 def live(site: Site, seed: int, events: list[str], limit_s: float | None, self_test: bool) -> None:
     """Install a cluster and take it through the events."""
-    install(site)
+    install([site.new_host() for _ in range(HOSTS)])
     add_services(Random(seed).sample(site.having("mon"), METADATA_SERVERS))
     applications, health = Applications(site.console(), seed), Health(site, limit_s)
     health.expect_ok("install")

@@ -6,13 +6,13 @@ from contextlib import ExitStack, contextmanager
 
 from harness import Failure
 
-from ..host import Host
 from ..process import TIMEOUT_S, wait_for
 from ..report import fault, say
 from .block import BlockClient
+from .client import Console
 from .files import FileClient
 from .s3 import S3Client
-from .workload import Workload
+from .workload import CALM_PERIOD_S, Workload
 
 # Enough consecutive writes to reach every OSD with near certainty.
 WRITES_PER_CHECK = 8
@@ -21,9 +21,9 @@ WRITES_PER_CHECK = 8
 class Applications:
     """A block, a file and an S3 client that write throughout the drill."""
 
-    def __init__(self, admin: Host, seed: int) -> None:
+    def __init__(self, admin: Console, seed: int, calm_period_s: float = CALM_PERIOD_S) -> None:
         clients = [BlockClient(admin), FileClient(admin), S3Client(admin)]
-        self.workloads = [Workload(client, seed) for client in clients]
+        self.workloads = [Workload(client, seed, calm_period_s) for client in clients]
         self._readers = ThreadPoolExecutor(len(clients))
 
     def wait_for_writes(self) -> None:

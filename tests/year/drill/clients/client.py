@@ -4,16 +4,23 @@ import subprocess
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection
 from pathlib import Path
+from typing import Protocol
 
-from harness import Failure, spawn
+from harness import Failure, Result, spawn
 
-from ..host import Host
 from ..process import TIMEOUT_S, wait_for
 from ..sandbox import MANUAL, ROOT
 
 
 class RequestFailed(Exception):
     """The product returned an error to the application."""
+
+
+class Console(Protocol):
+    """A machine with the administrator's credential, which shares the run's directory."""
+
+    def type(self, line: str) -> Result:
+        """Run a shell line as the operator."""
 
 
 class Client(ABC):
@@ -25,7 +32,7 @@ class Client(ABC):
     # The size of a key's value is the one at the key's index, modulo their number.
     sizes_bytes: tuple[int, ...]
 
-    def __init__(self, admin: Host) -> None:
+    def __init__(self, admin: Console) -> None:
         self.credential = ROOT / f"{self.name}.nacre"
         admin.type(f"nacre auth get client.{self.name} --cap 'mon=allow r'"
                    f" --cap 'osd={self._osd_cap()}' -o {self.credential}").check()

@@ -11,9 +11,8 @@ import boto3
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
-from ..host import Host
 from ..process import TIMEOUT_S
-from .client import Client, RequestFailed, end
+from .client import Client, Console, RequestFailed, end
 
 BUCKET = "year"
 PORTS = {"writer": 7481, "reader": 7482}
@@ -38,7 +37,7 @@ class S3Client(Client):
     # The smaller ones are stored in the bucket's index.
     sizes_bytes = (100, 5000, 70_000)
 
-    def __init__(self, admin: Host) -> None:
+    def __init__(self, admin: Console) -> None:
         account = json.loads(admin.type("nacre --json s3 user create alice").check())
         super().__init__(admin)
         self._has_bucket = False

@@ -22,12 +22,13 @@ CALM_PERIOD_S = 1.5
 class Workload:
     """One write at a time. A write that fails is repeated until it is acknowledged."""
 
-    def __init__(self, client: Client, seed: int) -> None:
+    def __init__(self, client: Client, seed: int, calm_period_s: float) -> None:
         self.client = client
         self.ledger = Ledger(Random(f"{seed} {client.name}"))
         self._writing = threading.Lock()
         self._longest_pause_s = 0.0
         self._errors: list[str] = []
+        self._calm_period_s = calm_period_s
         self._busy_until = 0.0
         self._wake = threading.Event()
         client.connect()
@@ -47,7 +48,7 @@ class Workload:
             time.sleep(WRITE_PERIOD_S)
             began = time.monotonic()
             if began > self._busy_until:
-                self._wake.wait(CALM_PERIOD_S - WRITE_PERIOD_S)
+                self._wake.wait(self._calm_period_s - WRITE_PERIOD_S)
             idle_s = time.monotonic() - began
 
     def _write(self, key: int, idle_s: float) -> None:
