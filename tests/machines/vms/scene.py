@@ -21,6 +21,7 @@ class Scene:
         self.guests = guests
         self.random = Random(f"{seed} events")
         self.admin = Workstation(guests[0])
+        wait_for("a healthy cluster", self.admin.is_whole)
         self.applications = Applications(self.admin, seed, CALM_PERIOD_S)
         self.revoked: list[Path] = []
 
