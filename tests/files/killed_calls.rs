@@ -5,6 +5,7 @@ use nacre_tests::cluster::{Cluster, wait_for};
 use nacre_tests::files::{Mounted, restart_mds, with_files};
 use std::fs::{self, File};
 use std::io::Write as _;
+use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::process::Command;
@@ -75,6 +76,25 @@ fn a_failed_direct_write_does_not_cut_off_another_mounts_data() -> Result<()> {
         assert_eq!(fs::metadata(other.path("f"))?.len(), 2 << 20);
         file.set_len(0)?;
         assert_eq!(fs::metadata(other.path("f"))?.len(), 0);
+        Ok(())
+    })
+}
+
+#[test]
+#[allow(unsafe_code)]
+fn a_direct_write_from_a_bad_buffer_does_not_cut_off_another_mounts_data() -> Result<()> {
+    with_files(|cluster| {
+        let (one, other) = (Mounted::new(cluster, "one")?, Mounted::new(cluster, "two")?);
+        let mut options = File::options();
+        let file =
+            options.write(true).create(true).custom_flags(libc::O_DIRECT).open(one.path("f"))?;
+        fs::write(other.path("f"), [7; 8192])?;
+        // SAFETY: the kernel checks the address, and nothing is mapped there.
+        let written = unsafe { libc::pwrite(file.as_raw_fd(), std::ptr::null(), 4096, 1 << 20) };
+        assert_eq!((written, fs::metadata(other.path("f"))?.len()), (-1, 8192));
+        fs::write(other.path("f"), [7; 9000])?;
+        file.set_len(8192)?;
+        assert_eq!(fs::metadata(other.path("f"))?.len(), 8192);
         Ok(())
     })
 }

@@ -70,6 +70,11 @@ impl KernelSizes {
         self.0.borrow().contains_key(&ino)
     }
 
+    /// Whether the kernel may have this size for the file.
+    pub fn may_be(&self, ino: u64, size: u64) -> bool {
+        self.0.borrow().get(&ino).is_some_and(|known| (known.least..=known.most).contains(&size))
+    }
+
     pub fn attempt<'a>(
         &'a self,
         ino: u64,

@@ -3,6 +3,7 @@
 mod mappings;
 mod replies;
 mod sessions;
+mod undo;
 
 use crate::attributes::{errno, when};
 use crate::directories::Directories;
@@ -249,17 +250,10 @@ impl FileSystem for Served {
                 set.mode = set.mode.map(|mode| mode & !0o2000);
             }
         }
-        if let (Some(size), Some(handle)) = (set.size, set.handle) {
-            let file = self.open_files.get(handle)?;
-            self.save_failed_writes(handle, true);
-            let failures = file.failed_writes.take();
-            if failures.exist() {
-                // Unlike `attributes`, this does not wait for write-back, which the kernel holds.
-                let current = file.files.grow(node, 0).await.map_err(errno)?;
-                if self.sizes.is_undoing(node, failures, current.size, size) {
-                    return Ok(self.stat(&current));
-                }
-            }
+        if let (Some(size), Some(handle)) = (set.size, set.handle)
+            && let Some(current) = self.undone_write(by, (node, handle), size).await?
+        {
+            return Ok(self.stat(&current));
         }
         let mut inode: Option<FsInode> = None;
         if let Some(size) = set.size {

@@ -36,6 +36,24 @@ pub(crate) fn fate(pid: u32) -> Fate {
     }
 }
 
+/// Whether a thread that waits for a truncation has asked for it, or is in a write. `None` if that
+/// cannot be seen from here.
+pub fn is_in_ftruncate(pid: u32) -> Option<bool> {
+    use libc::{SYS_io_submit, SYS_pwrite64, SYS_pwritev, SYS_pwritev2, SYS_write, SYS_writev};
+    const WRITES: [libc::c_long; 6] =
+        [SYS_write, SYS_pwrite64, SYS_writev, SYS_pwritev, SYS_pwritev2, SYS_io_submit];
+    // A thread shows its call only once it has gone to sleep.
+    for _ in 0..100 {
+        let text = fs::read_to_string(format!("/proc/{pid}/syscall")).ok()?;
+        if let Ok(call) = text.split(' ').next()?.parse() {
+            let is_asked = [libc::SYS_ftruncate, libc::SYS_openat].contains(&call);
+            return (is_asked || WRITES.contains(&call)).then_some(is_asked);
+        }
+        std::thread::sleep(std::time::Duration::from_micros(100));
+    }
+    None
+}
+
 /// Whether the [thread](crate::protocol::Caller::pid) is known to have `CAP_SYS_ADMIN`.
 pub fn has_sys_admin(pid: u32) -> bool {
     capabilities(pid).is_some_and(|capabilities| capabilities & CAP_SYS_ADMIN != 0)

@@ -27,7 +27,7 @@ mod root;
 mod server;
 mod write_back;
 
-pub use callers::{acts_as_owner, acts_for_group, has_fsetid, has_sys_admin};
+pub use callers::{acts_as_owner, acts_for_group, has_fsetid, has_sys_admin, is_in_ftruncate};
 pub use connection::Connection;
 pub use files::{Answer, Features, FileSystem};
 pub use handoff::{Handoff, RowKey};
