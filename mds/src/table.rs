@@ -82,6 +82,13 @@ impl Table {
         Some(first as u64 + above?)
     }
 
+    /// Whether a fragment of the directory has read as empty, as a lost one does.
+    pub fn has_empty_fragment(&self, dir: u64, layers: u32) -> bool {
+        let first = self.objects.get(&Place::Names { dir, layer: 0, fragment: 0 });
+        first.is_some_and(|first| first.rows.is_empty())
+            || (1..=layers).any(|layer| self.name_counts.had_empty(dir, layer))
+    }
+
     /// Whether the number of names in a fragment is known.
     pub fn is_counted(&self, place: Place) -> bool {
         match place {

@@ -19,6 +19,8 @@ pub(super) struct NameCounts {
 struct Layer {
     counts: BTreeMap<u64, u64>,
     total: u64,
+    /// A fragment had no rows when it was first read.
+    had_empty: bool,
 }
 
 impl NameCounts {
@@ -31,6 +33,7 @@ impl NameCounts {
         let layer = self.layers.entry((dir, layer)).or_default();
         let old = layer.counts.insert(fragment, rows as u64);
         layer.total = layer.total - old.unwrap_or(0) + rows as u64;
+        layer.had_empty |= old.is_none() && rows == 0;
         self.fragments += usize::from(old.is_none());
     }
 
@@ -45,6 +48,10 @@ impl NameCounts {
     pub(super) fn total(&self, dir: u64, layer: u32) -> Option<u64> {
         let known = self.layers.get(&(dir, layer))?;
         (known.counts.len() as u64 == 1 << (3 * layer)).then_some(known.total)
+    }
+
+    pub(super) fn had_empty(&self, dir: u64, layer: u32) -> bool {
+        self.layers.get(&(dir, layer)).is_some_and(|known| known.had_empty)
     }
 
     pub(super) fn contains(&self, place: Place) -> bool {

@@ -2,7 +2,8 @@
 //!
 //! A lost object reads like an empty one. But a directory's inode counts its names, and each name
 //! leads to an inode. Both hold after every journal batch, so a difference is damage. No object is
-//! read for these checks unless the tree is known to be damaged, or a listing was interrupted.
+//! read for these checks unless the tree is known to be damaged, a fragment has read as empty, or a
+//! listing was interrupted.
 
 use super::{Found, Step, Stop, View, fragments};
 use nacre_wire::errno::{EIO, ENOTEMPTY, ESTALE};
@@ -27,7 +28,9 @@ impl View<'_> {
     /// The number of a directory's names before this request, if all of its fragments were read.
     pub fn count_names(&self, dir: &FsInode) -> Step<Option<u64>> {
         let count = self.table.name_count(dir.ino, dir.layers);
-        if count.is_none() && self.is_damaged {
+        if count.is_none()
+            && (self.is_damaged || self.table.has_empty_fragment(dir.ino, dir.layers))
+        {
             self.read_uncounted(dir)?;
         }
         Ok(count)

@@ -115,23 +115,29 @@ fn a_lost_root_is_reported() {
 #[test]
 fn a_lost_fragment_fails_the_listing_and_a_healthy_lookup_reads_no_other() {
     let (mut world, before) = sample(5, false);
-    // As if `/a` had been large, and its first names removed since.
+    // As if `/a` had been large when `f` was created.
     let mut editor = Editor(&mut world.objects, &before);
     editor.inode("/a", |inode| inode.layers = 1);
     let (a, first) = (before["/a"].0, editor.names("/a"));
     let mut of_f = first;
     for (key, row) in world.objects.rows.remove(&first).unwrap() {
-        let place = fragment(a, 1, key::number(&key).unwrap());
-        of_f = if key[8..] == *b"f" { place } else { of_f };
+        let place =
+            if key[8..] == *b"f" { fragment(a, 1, key::number(&key).unwrap()) } else { first };
+        of_f = if place == first { of_f } else { place };
         world.objects.rows.entry(place).or_default().insert(key, row);
     }
-    world.crash();
-    assert_eq!(ask(&mut world, 0, FsOp::Lookup(at(a, "none"))).errno, ENOENT);
-    assert!(fragments(a, 1).filter(|&place| world.mds.cache().is_counted(place)).count() <= 2);
+    // Only a lookup in the fragment of `f` meets no empty one.
+    assert!((0..50).any(|number| {
+        world.crash();
+        assert_eq!(ask(&mut world, 0, FsOp::Lookup(at(a, &format!("no{number}")))).errno, ENOENT);
+        fragments(a, 1).filter(|&place| world.mds.cache().is_counted(place)).count() <= 2
+    }));
     assert_eq!(list(&mut world, ROOT, ""), before);
     assert!(world.problems().damaged.is_empty());
 
     world.objects.rows.remove(&of_f);
+    world.crash();
+    assert_fail(&mut world, [FsOp::Lookup(at(a, "f"))]);
     world.crash();
     // The server before the crash may have answered all other pages.
     let last_page = FsOp::List(FsList { ino: a, after: u64::MAX >> 1, entries_max: 1000 });
