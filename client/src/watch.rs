@@ -58,6 +58,11 @@ impl WatchStream {
         !self.handle.shared.notices.borrow().is_empty()
     }
 
+    /// Whether the OSD may have forgotten the watch, so that notifiers do not wait for it.
+    pub(crate) fn may_have_lapsed(&self) -> bool {
+        self.handle.shared.valid_until.get() <= self.handle.cluster.now()
+    }
+
     /// Ends the watch, and waits until the OSD knows: notifiers do not wait for it any more.
     /// Dropping it ends it too, but says so only if the driver still turns.
     pub async fn close(self) -> Result<()> {

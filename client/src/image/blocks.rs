@@ -74,6 +74,7 @@ impl Image {
             }
         };
         let parts = concurrent::all(self.inner.layout.pieces(offset, length), WINDOW, map).await?;
+        self.confirm_read().await?;
         let mut all = Extents::default();
         for (piece, extents) in parts {
             let base = piece.object * self.object_bytes();

@@ -54,6 +54,7 @@ impl Image {
                 concurrent::all(pieces, WINDOW, |piece| read_piece(&data, piece)).await?
             }
         };
+        self.confirm_read().await?;
         let mut segments: Vec<Segment> = Vec::with_capacity(parts.len());
         for (data, zeroes) in parts {
             if !data.is_empty() {

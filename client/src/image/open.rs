@@ -169,10 +169,21 @@ impl Image {
         }
         let problem = match (self.inner.gone.get(), self.inner.closed.get()) {
             (false, false) => return Ok(()),
+            (true, _) if self.inner.read_only => "was removed, or rolled back unnoticed",
             (true, _) => "was removed",
             (false, true) => "was closed here",
         };
         Err(OpError::new(ErrorCode::NotFound, format!("image '{}' {problem}", self.name())))
+    }
+
+    /// After a read. Only its watch keeps an image from being removed under a reader, which would then
+    /// take the missing objects for zeroes.
+    pub(super) async fn confirm_read(&self) -> Result<()> {
+        let Some(watch) = self.watch().filter(|_| self.inner.read_only) else { return Ok(()) };
+        if watch.may_have_lapsed() {
+            self.inner.news.borrow_mut().push(Notice::Reconnected);
+        }
+        self.ready().await
     }
 
     fn watch(&self) -> Option<Rc<WatchStream>> {
@@ -197,7 +208,16 @@ impl Image {
             // Writes under the old snapshot context end before anybody is told that the new one is
             // in use.
             let _no_writes = self.inner.writes.close().await;
+            let upheavals = || {
+                let fields = &self.inner.state.borrow().header.fields;
+                let rollback = fields.rollbacks.last().filter(|_| self.inner.snapshot.is_none());
+                (fields.removing, rollback.map(|rollback| rollback.number))
+            };
+            let before = upheavals();
             self.refresh().await?;
+            if self.inner.read_only && news.contains(&Notice::Reconnected) && upheavals() > before {
+                self.inner.gone.set(true);
+            }
         }
         self.inner.news.borrow_mut().drain(..news.len());
         let me = self.inner.pool.cluster().run_name();

@@ -127,6 +127,7 @@ impl Objecter {
         for linger in
             self.lingers.values_mut().filter(|l| l.is_watch && l.next < Instant::MAX && lost(l))
         {
+            linger.shared.valid_until.set(now);
             linger.interrupted = true;
             linger.next = now;
         }
@@ -144,6 +145,7 @@ impl Objecter {
         linger.call = None;
         match result {
             Ok(()) => {
+                linger.interrupted |= linger.is_watch && linger.shared.valid_until.get() < now;
                 linger.shared.valid_until.set(call.started + linger.holds);
                 linger.next = call.started + linger.period;
                 if let State::Sent(route) = call.state {

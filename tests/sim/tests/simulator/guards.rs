@@ -132,3 +132,44 @@ fn the_last_of_many_images_is_seen_in_use_over_a_slow_link() {
     });
     assert_refused(checked, "vm39 by");
 }
+
+#[test]
+fn a_reader_that_was_cut_off_gets_an_error_instead_of_other_data() {
+    for removes in [true, false] {
+        let mut options = Options { faults: Faults::default(), ..Options::draw(1) };
+        options.conditions = options.calm();
+        let mut cluster = SimCluster::new(options, Trace::new(false));
+        start(&mut cluster).unwrap();
+        call(&mut cluster, async |handle| {
+            let pool = handle.pool(POOL).await?;
+            pool.create_image("vm", CreateOptions::new(4096)).await?;
+            let image = pool.open_image("vm", OpenOptions::exclusive()).await?;
+            image.write(0, DATA).await?;
+            image.close().await
+        })
+        .unwrap();
+        let (sender, result) = std::sync::mpsc::channel();
+        cluster.as_client(NodeId::Client(0), async move |handle| {
+            let pool = handle.pool(POOL).await.unwrap();
+            let image = pool.open_image("vm", OpenOptions::read_only()).await.unwrap();
+            handle.sleep(LIMIT / 2).await;
+            sender.send(image.read(0, DATA.len() as u64).await).unwrap();
+        });
+        wait(&mut cluster);
+        cluster.world.pause(NodeId::Client(0), LIMIT * 2);
+        cluster.run_for(LIMIT);
+        call(&mut cluster, async move |handle| {
+            let pool = handle.pool(POOL).await?;
+            if removes {
+                return pool.remove_image("vm", &OpenOptions::default(), &|_| ()).await;
+            }
+            let image = pool.open_image("vm", OpenOptions::exclusive()).await?;
+            image.create_snapshot("s").await?;
+            image.rollback("s").await?;
+            image.close().await
+        })
+        .unwrap();
+        cluster.run_for(LIMIT * 2);
+        assert_eq!(result.try_recv().unwrap().unwrap_err().code, ErrorCode::NotFound);
+    }
+}
