@@ -6,6 +6,7 @@
 //! waiting for.
 
 mod call;
+mod history;
 mod linger;
 mod maps;
 mod measure;
@@ -349,9 +350,7 @@ impl Objecter {
             Err(Ok(waits)) => State::Unroutable(waits),
             Ok(()) => match self.following.osdmap.clone() {
                 None => State::Unroutable(Needs::Map(Epoch::ZERO)),
-                Some(map) if map.is_blocklisted(&self.config.entity, self.config.client_id) => {
-                    let text =
-                        "this client is blocklisted: another client took over what it had open";
+                Some(map) if let Some(text) = self.fence(&map) => {
                     return self.finish(now, seq, Err(OpError::new(ErrorCode::Fenced, text)), out);
                 }
                 Some(map) => match route(&map, &call.ask) {
@@ -499,11 +498,7 @@ impl Objecter {
             let again = match &call.state {
                 State::Unroutable(_) => true,
                 State::Backoff { .. } => !matches!(call.ask, Ask::Monitors(_)),
-                State::Sent(Some(_))
-                    if map.is_blocklisted(&self.config.entity, self.config.client_id) =>
-                {
-                    true
-                }
+                State::Sent(Some(_)) if self.fence(&map).is_some() => true,
                 State::Sent(Some(sent)) => match route(&map, &call.ask) {
                     Routed::To(now) => now != *sent,
                     _ => true,

@@ -53,7 +53,7 @@ spec:
               matchLabels: {app: nacre-controller}
       containers:
       - name: nacre
-        image: nacre:0.2.0
+        image: nacre:0.3.0
         imagePullPolicy: IfNotPresent
         command: [nacre, csi, --socket, /csi/csi.sock]
         env:
@@ -110,7 +110,7 @@ spec:
       - operator: Exists
       containers:
       - name: nacre
-        image: nacre:0.2.0
+        image: nacre:0.3.0
         imagePullPolicy: IfNotPresent
         command:
         - nacre
@@ -165,7 +165,7 @@ spec:
       - operator: Exists
       containers:
       - name: nacre
-        image: nacre:0.2.0
+        image: nacre:0.3.0
         imagePullPolicy: IfNotPresent
         command: [nacre, node, keep]
         securityContext:

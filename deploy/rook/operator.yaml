@@ -38,7 +38,7 @@ spec:
           tolerationSeconds: 5
       containers:
       - name: operator
-        image: nacre:0.2.0
+        image: nacre:0.3.0
         imagePullPolicy: IfNotPresent
         args:
         - operator
@@ -57,7 +57,7 @@ spec:
           value: "0"
         # The default image of the daemons.
         - name: NACRE_IMAGE
-          value: nacre:0.2.0
+          value: nacre:0.3.0
         resources:
           requests:
             cpu: 10m

@@ -96,6 +96,12 @@ impl Checkpoints {
         self.complete()
     }
 
+    /// Takes a piece of something that no message of Raft goes with.
+    pub fn piece_alone(&mut self, from: u64, piece: MonCheckpoint) -> Option<Bytes> {
+        self.slot(from, (piece.index, piece.term)).message = Some(Message::default());
+        Some(self.piece(from, piece)?.1)
+    }
+
     /// Takes Raft's message of a checkpoint. Gives it back with the state if all pieces are here.
     pub fn message(&mut self, from: u64, message: Message) -> Option<(Message, Bytes)> {
         let metadata = message.snapshot.as_ref()?.metadata.as_ref()?;

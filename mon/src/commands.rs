@@ -391,6 +391,16 @@ pub(crate) fn permit_change(
     }
 }
 
+/// Whether an entity may give a command that needs `allow *`.
+pub(crate) fn permit_administrator(
+    service: &Service,
+    entity: &EntityName,
+    words: &'static str,
+) -> Result<(), Failure> {
+    let rules = Rules { words, access: Access::ALL, audited: true };
+    if has_right(service, entity, rules)? { Ok(()) } else { Err(refused(entity, rules)) }
+}
+
 /// Whether its cap for the monitors allows a command; an error if nobody knows the entity.
 fn has_right(service: &Service, entity: &EntityName, rules: Rules) -> Result<bool, Failure> {
     if !service.auth.contains(entity) {

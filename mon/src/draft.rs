@@ -12,6 +12,7 @@ use crate::balancer::LastPlan;
 use crate::service::catalogue::{Catalogue, CatalogueChange};
 use crate::service::movement::MovementChange;
 use crate::service::support::SupportChange;
+use crate::service::timeline::Peers;
 use crate::service::{
     Answer, AuthChange, AuthChangeEntry, Batch, ConfigChange, JoinToken, Service, TokenChange,
 };
@@ -53,6 +54,8 @@ pub(crate) struct DraftOn<S> {
     pub issue_number: u64,
     first_issues: BTreeMap<EntityName, u64>,
     pub last_plan: LastPlan,
+    /// No command changes these, so `back_to` leaves them.
+    pub peers: Peers,
 }
 
 impl<S> DraftOn<S> {
@@ -78,6 +81,7 @@ impl<S> DraftOn<S> {
             issue_number: self.issue_number,
             first_issues: self.first_issues,
             last_plan: self.last_plan,
+            peers: self.peers,
         }
     }
 }
@@ -122,6 +126,7 @@ impl<'a> Draft<'a> {
             issue_number: state.issue_number(),
             first_issues: BTreeMap::new(),
             last_plan: LastPlan::default(),
+            peers: Peers::default(),
         }
     }
 
@@ -409,6 +414,7 @@ impl<'a> Draft<'a> {
             && self.fsmap.is_none()
             && self.change.is_none()
             && self.answers.is_empty()
+            && self.peers == Peers::default()
     }
 
     /// Takes out of the acting-set overrides what has no effect any more: as CRUSH says, or nobody
@@ -470,6 +476,7 @@ impl<'a> Draft<'a> {
             catalogue: self.catalogue_changes,
             monmap: self.monmap.map(|monmap| monmap.encode()),
             fsmap: self.fsmap.map(|fsmap| fsmap.encode()),
+            peers: Some(self.peers).filter(|peers| *peers != Peers::default()),
             answers: self.answers,
         }
     }

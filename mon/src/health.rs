@@ -5,6 +5,7 @@ pub mod codes;
 pub(crate) mod crashes;
 mod fences;
 mod files;
+pub(crate) mod history;
 mod hosts;
 mod levels;
 mod limits;
@@ -130,6 +131,12 @@ fn monitors(state: &Service, context: &Context<'_>, found: &mut Found) {
             let report =
                 state.monmap.mons.get(name).and_then(|mon| view.census.mons.get(&mon.raft_id));
             match report.is_some_and(|report| report.has_lost_log) {
+                _ if state.timeline.peers.witnesses.contains_key(&format!("mon.{name}")) => {
+                    format!("mon.{name} ({address}) has another history")
+                }
+                true if state.osdmap.has(nacre_types::Feature::RestoredStores) => {
+                    format!("mon.{name} ({address}) has lost its log, and is copying another's")
+                }
                 true => format!(
                     "mon.{name} ({address}) runs, but has lost its log and must be replaced"
                 ),
@@ -139,12 +146,7 @@ fn monitors(state: &Service, context: &Context<'_>, found: &mut Found) {
         let summary = format!("{down}/{all} mons down, quorum {}", view.in_quorum.join(","));
         found.add(&codes::MON_DOWN, summary, items.collect());
     }
-    let ahead = &context.memory.daemons_ahead;
-    if !ahead.is_empty() {
-        let items = ahead.iter().map(|name| format!("{name} has changes that the leader lacks"));
-        let summary = "the monitors have lost committed changes".into();
-        found.add(&codes::MON_ROLLED_BACK, summary, items.collect());
-    }
+    history::check(state, context, found);
 }
 
 fn osds(state: &Service, context: &Context<'_>, found: &mut Found) {

@@ -16,10 +16,12 @@ mod mds_reports;
 pub(crate) mod mds_work;
 mod memory;
 pub(crate) mod osd_work;
+pub(crate) mod rejoin;
 mod s3_reports;
 pub(crate) mod slow_disks;
 mod system_disks;
 mod upkeep;
+pub(crate) mod witnesses;
 
 pub(crate) use background::Background;
 pub use background::PlanningJob;
@@ -30,20 +32,26 @@ use crate::commands::{self, Context, Failure};
 use crate::draft::Draft;
 use crate::log_lines::Audited;
 use crate::service::{AUDIT, Batch, Service};
+use crate::survivor::Decision;
 use background::{Finished, Remainder, Running};
 use bytes::Bytes;
 use nacre_admin::fs::Beacon;
 use nacre_admin::{Change, Question};
+use nacre_history::Mark;
+use nacre_maps::OsdMap;
 use nacre_types::{EntityName, Instant, OsdId, RequestId};
 use nacre_wire::messages::{CommandReply, LogLine, OsdAlive, OsdBoot, OsdPgTemp, OsdStopping};
 use raft::eraftpb::ConfChangeType;
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Changes in one batch.
 const BATCH_WORK_MAX: usize = 2_000;
 /// Bulk input in one batch.
 const BATCH_INPUT_BYTES_MAX: usize = 4 << 20;
+/// How often a leader that may change nothing checks whether that is still so.
+const HOLD_PERIOD: Duration = Duration::from_millis(100);
 /// While there is a mute, all health checks run this often.
 const MUTE_REVIEW_PERIOD: Duration = Duration::from_secs(1);
 
@@ -102,6 +110,10 @@ pub(crate) enum Work {
     Promote(u64),
     /// The monitor of that Raft ID has this address now.
     Move(u64, String),
+    /// An operator goes on with the current history, without what these OSDs have lost.
+    Accept(Decision, Vec<(OsdId, Mark)>),
+    /// An OSD wants to leave the discarded history that has this osdmap.
+    Rejoin(OsdId, Arc<OsdMap>),
     Command(Box<CommandWork>),
 }
 
@@ -230,6 +242,7 @@ impl Leader {
     /// Whether `next_batch` would write one.
     pub fn batch_is_due(&self, now: Instant) -> bool {
         let due = self.batch_at.is_some_and(|at| at <= now) && !self.queue.is_empty();
+        let due = due || self.memory.witnesses.has_suspects();
         self.finished.is_some() || (self.in_flight.is_none() && (due || self.next_upkeep <= now))
     }
 
@@ -295,6 +308,15 @@ impl Leader {
             again: Vec::new(),
             settling: Settling::No,
         };
+        if !self.memory.witnesses.review(&mut draft, context) {
+            if state.timeline.is_halted() {
+                self.queue.clear();
+            }
+            let proposal = self.seal(draft, context, flight);
+            self.next_upkeep = context.now + HOLD_PERIOD;
+            self.batch_at = Some(self.next_upkeep);
+            return proposal;
+        }
         let mut input_bytes = 0;
         while let Some(work) = self.queue.pop_front() {
             input_bytes += work.input_bytes();
@@ -324,6 +346,9 @@ impl Leader {
             self.upkeep_is_deferred = false;
             self.next_upkeep = context.now + Duration::from_millis(500);
             upkeep::look_after(&mut draft, &mut self.memory, context);
+        }
+        if upkeep || draft.changes_osdmap() {
+            witnesses::record_marks(&mut draft, &mut self.memory, context.now);
         }
         if self.next_mute_review <= context.now {
             self.next_mute_review = context.now + MUTE_REVIEW_PERIOD;
@@ -444,10 +469,23 @@ impl Leader {
 
     /// Lets a monitor vote that has caught up; once at a time.
     pub fn promote(&mut self, now: Instant, raft_id: u64) {
-        let known = |work: &Work| matches!(work, Work::Promote(_));
-        let flying = self.in_flight.as_ref().is_some_and(|flight| flight.work.iter().any(known));
-        if !flying && !self.queue.iter().any(known) {
+        if !self.has_work(|work| matches!(work, Work::Promote(_))) {
             self.push(now, Work::Promote(raft_id), Duration::ZERO);
+        }
+    }
+
+    /// Whether such work is queued or in flight.
+    fn has_work(&self, is_such: impl Fn(&Work) -> bool) -> bool {
+        self.in_flight.iter().flat_map(|flight| &flight.work).chain(&self.queue).any(is_such)
+    }
+
+    pub fn is_accepting(&self) -> bool {
+        self.has_work(|work| matches!(work, Work::Accept(..)))
+    }
+
+    pub fn prepare_rejoin(&mut self, now: Instant, osd: OsdId, theirs: Arc<OsdMap>) {
+        if !self.has_work(|work| matches!(work, Work::Rejoin(id, _) if *id == osd)) {
+            self.push(now, Work::Rejoin(osd, theirs), Duration::ZERO);
         }
     }
 
@@ -527,6 +565,15 @@ impl Leader {
             Work::Servers => mds_work::look_after(draft, &mut self.memory, frame.now),
             Work::Promote(raft_id) => osd_work::promote(draft, *raft_id),
             Work::Move(raft_id, address) => draft.move_monitor(*raft_id, address),
+            Work::Accept(decision, restored) => {
+                witnesses::give_up(draft, restored);
+                decision.record(draft);
+            }
+            Work::Rejoin(osd, theirs) => {
+                if rejoin::prepare(draft, *osd, theirs) {
+                    flight.again.push(work.clone());
+                }
+            }
             Work::Command(command) => {
                 let reply = run_command(draft, frame, &self.memory, command);
                 flight.answers.push((command.origin.clone(), reply));

@@ -8,22 +8,28 @@
 //! ```
 
 mod addresses;
+mod choice;
 mod commands_flow;
+mod first_records;
 mod levels;
 mod liveness;
 mod metrics;
 mod reads;
 mod receive;
 mod removal;
+mod reports;
+mod reseed;
 mod rollback;
 mod schedules;
+
+pub use first_records::Bootstrap;
 
 use crate::census::{Census, Reports};
 use crate::checkpoint::{self, Checkpoints};
 use crate::commands::QuorumView;
 use crate::config::MonConfig;
 use crate::error::OpenError;
-use crate::event::{MonEffect, MonEvent, Write};
+use crate::event::{MonEffect, MonEvent};
 use crate::explain::Signs;
 use crate::forward::Forward;
 use crate::leader::{Background, Frame, Leader, Origin, PlanningJob};
@@ -100,6 +106,11 @@ pub struct Mon {
     host: Option<HostState>,
     /// Sessions that were told to ask another monitor. Closing them makes their peers do so.
     turned_away: BTreeSet<SessionId>,
+    reseed: reseed::Reseed,
+    choice: Option<choice::Pending>,
+    /// When this monitor was last in a quorum that had heard the OSDs.
+    osds_heard_at: Option<Instant>,
+    next_notices: Instant,
 }
 
 impl Mon {
@@ -164,7 +175,16 @@ impl Mon {
             addresses: addresses::Addresses::default(),
             host: None,
             turned_away: BTreeSet::new(),
+            reseed: reseed::Reseed::default(),
+            choice: None,
+            osds_heard_at: None,
+            next_notices: now,
         })
+    }
+
+    /// When this machine was opened, for uptime.
+    pub fn opened(&self) -> Instant {
+        self.opened
     }
 
     /// The monitor's name: `a` of `mon.a`.
@@ -319,7 +339,7 @@ impl Mon {
             let text = "this monitor's disk has not completed a write for several seconds: stepping down as leader";
             self.log(out, LogLevel::Error, text);
         }
-        if self.quorum.has_forgotten() {
+        if self.quorum.has_forgotten() && !self.service.osdmap.has(Feature::RestoredStores) {
             let text = "this monitor has lost log entries that it had acknowledged (was its store wiped or restored?), and cannot take part; remove it, wipe its store and add it again";
             self.log_sometimes(now, out, "forgotten", text.into());
         }
@@ -328,7 +348,7 @@ impl Mon {
         }
         let member =
             self.service.version == 0 || self.service.monmap.mons.contains_key(&self.config.name);
-        if now.since(self.led_at) >= LEADERLESS_MAX || !member {
+        if now.since(self.led_at) >= LEADERLESS_MAX || !member || self.is_set_aside() {
             self.shed(now, out);
         }
         self.log_silenced.retain(|_, &mut at| now.since(at) < Duration::from_secs(10));
@@ -352,6 +372,7 @@ impl Mon {
         if let Some((origin, reply)) = self.leader.as_mut().and_then(Leader::poll_jobs) {
             self.answer(origin, reply, out);
         }
+        self.history_tick(now, out);
         self.retry_reads(now);
         self.expire_commands(now, out);
     }
@@ -374,7 +395,7 @@ impl Mon {
     fn settle(&mut self, now: Instant, out: Out<'_>) {
         let read_rounds = |mon: &Mon| mon.leader.as_ref().map(|leader| leader.read_rounds);
         let next_round = read_rounds(self).map(|rounds| rounds + 1);
-        loop {
+        while self.reseed.next.is_none() {
             let mut moved = false;
             while let Some(output) = self.quorum.next() {
                 moved = true;
@@ -385,6 +406,9 @@ impl Mon {
             }
             self.follow_leadership(now, out);
             self.hand_over_commands(now, out);
+            if self.reseed.next.is_some() {
+                return;
+            }
             let before = read_rounds(self);
             self.serve_reads(now, out);
             // The first new proof goes out in this step, or a read would wait for the next tick.
@@ -504,7 +528,8 @@ impl Mon {
         let store_level = self.store_level.stored();
         let raft =
             MonRaft { from: message.from, message: message.encode_to_vec().into(), store_level };
-        out.push(MonEffect::Send { to, packet: self.packet(raft) });
+        let packet = self.with_standing(message.to, Some(&message), self.packet(raft));
+        out.push(MonEffect::Send { to, packet });
     }
 
     fn follow_leadership(&mut self, now: Instant, out: Out<'_>) {
@@ -512,6 +537,7 @@ impl Mon {
         if leads && self.leader.is_none() {
             let mut leader = Leader::new(now, self.quorum.term(), self.quorum.id());
             leader.background.clone_from(&self.background);
+            leader.memory.witnesses.has_heard_osds = self.has_heard_osds_lately(now);
             leader.memory.follow(now, &self.service);
             leader.log(
                 now,
@@ -607,6 +633,8 @@ impl Machine for Mon {
             return;
         }
         match event {
+            MonEvent::Persisted { token } if self.reseed.next.is_some() => self.reopen(token, out),
+            _ if self.reseed.next.is_some() => return,
             MonEvent::Tick { wall_ms } => {
                 self.wall_offset_ms = wall_ms.saturating_sub(now.as_millis());
                 if self.next_tick <= now {
@@ -627,7 +655,8 @@ impl Machine for Mon {
 
     fn next_deadline(&self) -> Option<Instant> {
         let batch = self.leader.as_ref().and_then(Leader::deadline);
-        (!self.is_stopped).then(|| batch.map_or(self.next_tick, |at| at.min(self.next_tick)))
+        (!self.is_stopped && self.reseed.next.is_none())
+            .then(|| batch.map_or(self.next_tick, |at| at.min(self.next_tick)))
     }
 
     fn check(&self) {
@@ -643,50 +672,5 @@ impl Machine for Mon {
             members.voters.iter().chain(&members.learners).all(known),
             "every member is in the monmap"
         );
-    }
-}
-
-/// The first state of a new cluster, the same for all of its first monitors.
-#[derive(Clone, Debug)]
-pub struct Bootstrap {
-    pub fsid: String,
-    /// Name to `ip:port`.
-    pub mons: BTreeMap<String, String>,
-    /// Entities and their caps by service: `client.admin`, the monitors.
-    pub entities: BTreeMap<EntityName, BTreeMap<String, String>>,
-    pub ca_key_pem: String,
-    pub ca_cert_pem: String,
-    /// Settings by section to begin with.
-    pub settings: BTreeMap<String, BTreeMap<String, String>>,
-    /// CRUSH type over which the default rule spreads copies: `host`, or `osd` for a cluster on one
-    /// machine.
-    pub failure_domain: String,
-    pub created_ms: u64,
-}
-
-impl Mon {
-    /// The records of one of a new cluster's first monitors.
-    pub fn bootstrap_writes(name: &str, bootstrap: &Bootstrap) -> Result<Vec<Write>, OpenError> {
-        Mon::bootstrap_writes_at(name, bootstrap, Level::NEWEST)
-    }
-
-    /// The same for a cluster that begins at an older level.
-    pub fn bootstrap_writes_at(
-        name: &str,
-        bootstrap: &Bootstrap,
-        level: Level,
-    ) -> Result<Vec<Write>, OpenError> {
-        crate::bootstrap::first(name, bootstrap, level)
-    }
-
-    /// The records of a monitor that joins a cluster: `mon add` first, then this with the monmap it
-    /// gave.
-    pub fn join_writes(name: &str, monmap: &MonMap) -> Result<Vec<Write>, OpenError> {
-        crate::bootstrap::joining(name, monmap)
-    }
-
-    /// When this machine was opened, for uptime.
-    pub fn opened(&self) -> Instant {
-        self.opened
     }
 }

@@ -15,5 +15,6 @@ mod storage;
 
 pub(crate) use node::{
     Output, Quorum, decode_change, is_append_response, is_checkpoint, is_heartbeat_response,
+    is_vote,
 };
 pub(crate) use storage::{Checkpoint, Storage};

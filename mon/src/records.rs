@@ -115,6 +115,31 @@ fn log_key(index: u64) -> Vec<u8> {
     [LOG, &index.to_be_bytes()].concat()
 }
 
+/// The records that these writes leave in an empty store.
+pub(crate) fn stored(writes: &[Write]) -> Vec<(Vec<u8>, Bytes)> {
+    let last: BTreeMap<_, _> = writes.iter().map(|write| (&write.key, &write.value)).collect();
+    last.into_iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect()
+}
+
+/// Records on their way to another monitor.
+#[derive(Clone, PartialEq, prost::Message)]
+struct Packed {
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    keys: Vec<Vec<u8>>,
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    values: Vec<Bytes>,
+}
+
+pub(crate) fn pack(records: &[Write]) -> Bytes {
+    let (keys, values) = stored(records).into_iter().unzip();
+    prost::Message::encode_to_vec(&Packed { keys, values }).into()
+}
+
+pub(crate) fn unpack(bytes: Bytes) -> Result<Vec<Write>, String> {
+    let Packed { keys, values } = Packed::decode(bytes).map_err(|error| error.to_string())?;
+    Ok(keys.into_iter().zip(values).map(|(key, value)| Write { key, value: Some(value) }).collect())
+}
+
 /// What a monitor's records say.
 pub(crate) struct Records {
     pub identity: Identity,

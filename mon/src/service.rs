@@ -10,6 +10,7 @@ pub(crate) mod movement;
 mod parse;
 pub(crate) mod schedule;
 pub(crate) mod support;
+pub(crate) mod timeline;
 
 pub(crate) use batch::{
     Answer, AuthChange, AuthChangeEntry, Batch, ConfigChange, JoinToken, TokenChange,
@@ -56,6 +57,7 @@ pub(crate) struct Service {
     pub support: support::Support,
     pub movement: movement::Movement,
     pub catalogue: catalogue::Catalogue,
+    pub timeline: timeline::Timeline,
     log: VecDeque<LogLine>,
     audit: VecDeque<LogLine>,
     /// Number of the newest line of either.
@@ -90,6 +92,7 @@ impl Service {
             support: support::Support::default(),
             movement: movement::Movement::default(),
             catalogue: catalogue::Catalogue::default(),
+            timeline: timeline::Timeline::default(),
             log: VecDeque::new(),
             audit: VecDeque::new(),
             log_seq: 0,
@@ -106,7 +109,14 @@ impl Service {
         let (config, fsmap) = (self.config.clone(), self.fsmap.clone());
         let (version, hash, at_ms) = (self.version, self.hash, self.at_ms);
         let (catalogue, movement) = (self.catalogue.clone(), self.movement.essentials());
-        Service { version, hash, at_ms, config, fsmap, catalogue, movement, ..maps }
+        let timeline = self.timeline.essentials();
+        Service { version, hash, at_ms, config, fsmap, catalogue, movement, timeline, ..maps }
+    }
+
+    /// Another state's essentials, with this one's logs, schedules and crash reports.
+    pub fn with_essentials(&self, essentials: Service) -> Service {
+        let Service { support, log, audit, log_seq, .. } = self.clone();
+        Service { support, log, audit, log_seq, ..essentials }
     }
 
     /// The id of the cluster.
@@ -184,6 +194,7 @@ impl Service {
         for answer in &batch.answers {
             self.remember(answer);
         }
+        self.advance_timeline(&batch);
         Ok(Some(batch))
     }
 

@@ -3,7 +3,8 @@
 use crate::census::VERSION_BYTES_MAX;
 use crate::service::Service;
 use nacre_admin::text::printable;
-use nacre_types::{EntityName, Epoch, Level};
+use nacre_history::{Notice, Report, Verdict, attach};
+use nacre_types::{EntityName, Epoch, Feature, Level};
 use nacre_wire::messages::{Maps, PeerRelease, Subscribe};
 use nacre_wire::{Packet, Peer, SessionId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,6 +27,50 @@ struct Subscriber {
     level: Level,
     version: String,
     instance: u64,
+    /// Its report, until this monitor has all that it has seen. It gets no maps before.
+    unshared: Option<Report>,
+    /// The last notice that it was sent.
+    notice: Option<Notice>,
+    /// It is an OSD that has not been sent the marks of the others in this session.
+    lacks_marks: bool,
+}
+
+impl Subscriber {
+    /// `None` if the cluster or the subscriber is below level 3.
+    fn next_notice(&mut self, service: &Service) -> Option<Notice> {
+        let kind = self.entity.kind();
+        let verdict = self.unshared.as_ref().map(|report| service.judge(kind, report));
+        self.unshared.take_if(|_| verdict == Some(Verdict::Shared));
+        let osd = if let EntityName::Osd(osd) = self.entity { Some(osd) } else { None };
+        let timeline = &service.timeline;
+        self.level.min(service.osdmap.level()).has(Feature::RestoredStores).then(|| Notice {
+            verdict: verdict.unwrap_or(Verdict::Shared).into(),
+            anchor: Some(timeline.anchor.clone()),
+            mark: osd.and_then(|osd| service.mark(osd)),
+            is_halted: timeline.is_halted(),
+            wants_offer: osd.is_some_and(|osd| timeline.peers.asked_osd == Some(osd.0)),
+            marks: BTreeMap::new(),
+        })
+    }
+
+    /// Whether it was admitted to another history than the one that an operator has chosen since.
+    fn is_outdated(&self, service: &Service) -> bool {
+        let anchor = self.notice.as_ref().and_then(|notice| notice.anchor.as_ref());
+        anchor.is_some_and(|anchor| anchor.choices != service.timeline.anchor.choices)
+    }
+
+    fn packet(&mut self, service: &Service, maps: Maps, notice: Option<&Notice>) -> Packet {
+        let has_new_epoch = self.notice.is_some() && !maps.incrementals.is_empty();
+        let packet = Packet::new(service.osdmap.epoch(), maps);
+        self.notice = notice.cloned();
+        let Some(mut notice) = notice.cloned() else { return packet };
+        if self.lacks_marks && self.unshared.is_none() {
+            // This monitor may be behind, so they are repeated until the osdmap moves on.
+            self.lacks_marks = !has_new_epoch;
+            notice.marks.clone_from(&service.timeline.peers.marks);
+        }
+        attach(packet, &notice)
+    }
 }
 
 #[derive(Default)]
@@ -37,7 +82,13 @@ pub(crate) struct Sessions {
 
 impl Sessions {
     /// False if there are too many.
-    pub fn subscribe(&mut self, from: &Peer, level: Level, request: &Subscribe) -> bool {
+    pub fn subscribe(
+        &mut self,
+        from: &Peer,
+        level: Level,
+        request: &Subscribe,
+        report: Option<Report>,
+    ) -> bool {
         if self.subscribers.len() >= SUBSCRIBERS_MAX
             && !self.subscribers.contains_key(&from.session)
         {
@@ -54,6 +105,10 @@ impl Sessions {
             level,
             version: printable(&request.version, VERSION_BYTES_MAX),
             instance: request.instance,
+            unshared: report,
+            notice: None,
+            lacks_marks: matches!(from.entity, EntityName::Osd(_))
+                && self.subscribers.get(&from.session).is_none_or(|known| known.lacks_marks),
         };
         self.subscribers.insert(from.session, subscriber);
         true
@@ -69,7 +124,9 @@ impl Sessions {
         if std::mem::replace(&mut self.auth_seen, service.auth.epoch) == service.auth.epoch {
             return Vec::new();
         }
-        let gone = |subscriber: &Subscriber| !service.auth.contains(&subscriber.entity);
+        let gone = |subscriber: &Subscriber| {
+            !service.auth.contains(&subscriber.entity) || subscriber.is_outdated(service)
+        };
         self.subscribers.iter().filter(|(_, s)| gone(s)).map(|(&session, _)| session).collect()
     }
 
@@ -115,19 +172,38 @@ impl Sessions {
             self.subscribers.remove(&session);
             return;
         }
-        let epoch = service.osdmap.epoch();
+        let notice = subscriber.next_notice(service);
+        if subscriber.unshared.is_some() || subscriber.is_outdated(service) {
+            return;
+        }
         // One answer is due even when nothing is newer: it says so.
         let mut first = subscriber.once;
         while let Some(maps) = next_maps(subscriber, service) {
             first = false;
-            send(session, Packet::new(epoch, maps));
+            send(session, subscriber.packet(service, maps, notice.as_ref()));
         }
         if first {
-            send(session, Packet::new(epoch, empty(service)));
+            send(session, subscriber.packet(service, empty(service), notice.as_ref()));
         }
         if subscriber.once {
             self.subscribers.remove(&session);
         }
+    }
+
+    /// Sends the notices that have changed without a new map.
+    pub fn notify_all(&mut self, service: &Service, send: &mut impl FnMut(SessionId, Packet)) {
+        for (&session, subscriber) in &mut self.subscribers {
+            let notice = subscriber.next_notice(service);
+            if notice != subscriber.notice {
+                send(session, subscriber.packet(service, empty(service), notice.as_ref()));
+            }
+        }
+    }
+
+    /// The subscribers that have seen what this monitor lacks.
+    pub fn unshared(&self) -> Vec<(EntityName, Report)> {
+        let all = self.subscribers.values();
+        all.filter_map(|one| Some((one.entity.clone(), one.unshared.clone()?))).collect()
     }
 
     /// Sends every subscriber what it has not been sent yet.

@@ -7,6 +7,10 @@
 //! An OSD that does not answer may have later osdmaps, and writes of that time. Its history cannot be
 //! joined with the one that goes on from here, so it is removed.
 
+mod choice;
+
+pub(crate) use choice::{Choice, Decision};
+
 use crate::commands::subvolume::removal;
 use crate::commands::{host, osd};
 use crate::draft::Draft;
@@ -17,8 +21,10 @@ use crate::records::{self, Identity};
 use crate::recovery::StateCopy;
 use crate::service::{History, Service};
 use nacre_admin::osd::Rm;
+use nacre_history::{Anchor, Report, attached};
 use nacre_maps::{GENERATION_EPOCHS, Incremental, MapError, OsdMap};
-use nacre_types::{EntityName, Epoch, OsdId, mutant};
+use nacre_types::{EntityName, Epoch, Feature, OsdId, mutant};
+use nacre_wire::Data;
 use nacre_wire::messages::{LogLevel, Maps};
 use prost::Message as _;
 use raft::eraftpb::{ConfState, HardState};
@@ -53,6 +59,8 @@ pub struct Survivor {
     /// The osdmaps that are certain: committed ones, and those of OSDs.
     certain: (OsdMap, History),
     issues: Issues,
+    /// The highest counts of all known anchors.
+    highest: Anchor,
     /// The store was changed by [`Survivor::into_writes`], and its monitor has not run since.
     is_just_forced: bool,
     /// The keys of all records that the new ones replace.
@@ -96,7 +104,18 @@ impl Survivor {
             && service.monmap.mons.len() == 1
             && storage.hard.vote == 0;
         let term = storage.hard.term;
-        Ok(Survivor { identity, service, certain, issues, is_just_forced, keys, last_index, term })
+        let highest = Anchor::default();
+        Ok(Survivor {
+            identity,
+            service,
+            highest,
+            certain,
+            issues,
+            is_just_forced,
+            keys,
+            last_index,
+            term,
+        })
     }
 
     /// The monitor `name` of the copy's monmap, as it was when the copy was made.
@@ -106,17 +125,7 @@ impl Survivor {
             return Err(OpenError::Config(format!("the cluster had no mon.{name}")));
         };
         let identity = Identity::new(service.fsid(), name, own.raft_id, service.monmap.encode());
-        let certain = (service.osdmap.clone(), service.history.clone());
-        Ok(Survivor {
-            issues: Issues::of(&service),
-            is_just_forced: false,
-            identity,
-            service,
-            certain,
-            keys: Vec::new(),
-            last_index: 0,
-            term: 0,
-        })
+        Ok(Survivor::of(identity, service))
     }
 
     /// Whether a quorum was forced on this store, and its monitor has not run since.
@@ -196,11 +205,48 @@ impl Survivor {
 
     /// The writes, for one atomic batch, after which this monitor is a quorum by itself, and the
     /// `silent` OSDs are removed.
-    pub fn into_writes(mut self, silent: &[OsdId], wall_ms: u64) -> Result<Vec<Write>, OpenError> {
-        let others = self.others();
+    pub fn into_writes(self, silent: &[OsdId], wall_ms: u64) -> Result<Vec<Write>, OpenError> {
+        self.rewrite(silent, wall_ms, None)
+    }
+
+    /// Takes what the payload of an OSD's `Maps` says of the lost changes. Returns false if they have
+    /// removed this monitor.
+    pub fn learn_from(&mut self, osd: OsdId, payload: &Data) -> bool {
+        self.learn_report(osd, self.service.verified(true, attached(payload).unwrap_or_default()))
+    }
+
+    fn learn_report(&mut self, osd: OsdId, report: Report) -> bool {
+        if let Some(info) = self.certain.0.osd(osd).filter(|_| report.first_issue > 0) {
+            self.issues.of_osds.insert(info.uuid.clone(), report.first_issue);
+        }
+        let Some(anchor) = report.anchor else { return true };
+        self.pass(&anchor);
+        anchor.rank() <= self.service.timeline.anchor.rank()
+            || anchor.monitors.contains(&self.identity.raft_id)
+    }
+
+    /// Has the new state come after an anchor in every count, so that its holder follows it.
+    pub(crate) fn pass(&mut self, anchor: &Anchor) {
+        let highest = &mut self.highest;
+        highest.position = highest.position.max(anchor.position);
+        highest.choices = highest.choices.max(anchor.choices);
+        highest.auth_epoch = highest.auth_epoch.max(anchor.auth_epoch);
+    }
+
+    fn rewrite(
+        mut self,
+        silent: &[OsdId],
+        wall_ms: u64,
+        choice: Option<&Choice>,
+    ) -> Result<Vec<Write>, OpenError> {
+        let others = if choice.is_some() { Vec::new() } else { self.others() };
+        let is_copy = choice.is_some_and(|choice| choice.is_copy);
+        // The new generation must be above those of all histories.
+        let newest = self.highest.auth_epoch / SKIP;
+        let skip = SKIP * (1 + newest.saturating_sub(self.service.auth.epoch.0 / SKIP));
         let known: Vec<String> =
             self.service.osdmap.osds().map(|(_, info)| info.uuid.clone()).collect();
-        if self.is_behind() && !mutant!(SurvivorBehind) {
+        if (is_copy || self.is_behind()) && !mutant!(SurvivorBehind) {
             (self.service.osdmap, self.service.history) = self.certain;
         }
         let service = &mut self.service;
@@ -208,24 +254,34 @@ impl Survivor {
         if !others.is_empty() {
             service.monmap.last_raft_id += SKIP;
         }
-        service.version += SKIP;
+        service.version += skip;
+        service.timeline.peers.witnesses.clear();
+        service.timeline.peers.asked_osd = None;
+        if (choice.is_none() || is_copy) && service.osdmap.has(Feature::RestoredStores) {
+            service.timeline.skip(self.highest.position + SKIP);
+        }
+        let choices = &mut service.timeline.anchor.choices;
+        *choices = self.highest.choices.max(*choices);
+        if let Some(choice) = choice {
+            service.timeline.choose(&choice.discarded);
+        }
         // They may have been used in the changes that are lost.
         service.tokens.clear();
         let pools = &service.osdmap;
         service.fsmap.file_systems.retain(|_, fs| pools.pool(fs.metadata_pool).is_some());
-        service.fsmap.file_systems.values_mut().for_each(|fs| fs.run += SKIP);
+        service.fsmap.file_systems.values_mut().for_each(|fs| fs.run += skip);
         // A new subvolume must not find the objects of one that was created in those changes.
         if !service.fsmap.file_systems.is_empty() {
             service.fsmap.last_id = service.fsmap.last_id.saturating_add(SUBVOLUME_IDS_SKIPPED);
         }
         let Service { monmap, auth, config, fsmap, .. } = service;
         for epoch in [&mut monmap.epoch, &mut auth.epoch, &mut config.epoch, &mut fsmap.epoch] {
-            *epoch = Epoch(epoch.0 + SKIP);
+            *epoch = Epoch(epoch.0 + skip);
         }
         let mut draft = Draft::new(service, wall_ms);
         others.iter().for_each(|name| draft.set_auth(EntityName::Mon(name.clone()), None));
         host::remove_joining(&mut draft);
-        removal::after_lost_changes(&mut draft, SKIP);
+        removal::after_lost_changes(&mut draft, skip);
         // OSDs that were removed in the changes that are lost, also if their IDs were used again.
         let is_kept = |id| service.osdmap.osd(id).is_some_and(|info| known.contains(&info.uuid));
         for entity in service.auth.entities.keys() {
@@ -247,14 +303,23 @@ impl Survivor {
                 .and_then(|_| osd::rm(&mut draft, &gone))
                 .map_err(|failure| OpenError::Config(failure.message))?;
         }
-        let text = format!("quorum forced: mon.{} is the only monitor", self.identity.name);
-        draft.log(LogLevel::Warning, "mon", text);
+        if let Some(choice) = choice {
+            // A new osdmap sets this state apart from all that were discarded.
+            draft.step.flags = Some(draft.flags());
+            choice.decision.record(&mut draft);
+        } else {
+            let text = format!("quorum forced: mon.{} is the only monitor", self.identity.name);
+            draft.log(LogLevel::Warning, "mon", text);
+        }
         crate::balancer::repair(&mut draft);
         let batch = draft.finish(0).encode_to_vec();
         service.apply(&batch).map_err(|error| OpenError::Config(error.reason))?;
 
         let (index, term) = (self.last_index + 1, self.term + 1);
-        let members = ConfState { voters: vec![self.identity.raft_id], ..ConfState::default() };
+        let ids = service.monmap.mons.values().map(|mon| mon.raft_id);
+        let (learners, voters) =
+            ids.partition(|id| choice.is_some_and(|choice| choice.learners.contains(id)));
+        let members = ConfState { voters, learners, ..ConfState::default() };
         let level = self.identity.level().max(service.osdmap.level());
         let new = [
             records::identity(&self.identity.at_level(level)),

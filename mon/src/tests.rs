@@ -10,6 +10,7 @@ mod file_health;
 mod garbage;
 mod growth;
 mod harness;
+mod history;
 mod levels;
 mod members;
 mod osd_perf;

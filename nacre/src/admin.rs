@@ -8,6 +8,7 @@ pub mod crush;
 mod crush_msr;
 pub mod explain;
 pub mod fs;
+pub mod history;
 pub mod image;
 pub mod image_args;
 mod image_boot;

@@ -87,6 +87,9 @@ enum Command {
     /// Check and finish a cluster upgrade.
     #[command(subcommand)]
     Upgrade(admin::upgrade::UpgradeCommand),
+    /// Choose how to go on after machines were restored from snapshots or backups.
+    #[command(subcommand)]
+    History(admin::history::HistoryCommand),
     /// Diagnose a stuck PG, OSD, request or monitor quorum.
     #[command(subcommand)]
     Explain(admin::explain::ExplainCommand),
@@ -231,6 +234,7 @@ impl Cli {
             Command::Versions => admin::status::versions(&context).map(done),
             Command::Balancer(command) => command.run(&context),
             Command::Upgrade(command) => command.run(&context),
+            Command::History(command) => command.run(&context).map(done),
             Command::Explain(command) => command.run(&context).map(done),
             Command::WhySlow(args) => args.run(&context).map(done),
             Command::Top(args) => args.run(&context).map(done),

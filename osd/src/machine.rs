@@ -11,11 +11,13 @@ mod explain;
 mod first_clients;
 mod heartbeat;
 mod held;
+mod history;
 mod maps;
 mod maps_keeper;
 mod open;
 mod pg_stats;
 mod receive;
+mod rejoin;
 mod report;
 mod seal;
 mod splits;
@@ -23,7 +25,7 @@ mod status;
 
 pub use open::OpenError;
 
-use crate::pg::{OsdShared, Pg, PgContext, Requests};
+use crate::pg::{OsdShared, Pg, PgContext, Requests, State};
 use crate::stages::StageLog;
 use crate::token::{PgPurpose, Purpose, Tokens};
 use crate::{OsdConfig, OsdEffect, OsdEvent, Tunables};
@@ -68,6 +70,7 @@ pub(crate) struct Core<S> {
     pub stages: StageLog,
     pub phase: Phase,
     pub birth: Birth,
+    pub history: history::History,
     pub seal: seal::Seal,
     /// Came up in this step: PGs have to act on the map they have.
     pub just_up: bool,
@@ -143,7 +146,8 @@ impl<S: ObjectStore> Core<S> {
 
     /// Sends a message to whichever monitor the driver reaches. It may be lost.
     pub fn send_mon(&self, out: &mut Outbox<OsdEffect>, message: impl Into<Message>) {
-        out.push(OsdEffect::Send { to: Address::AnyMon, packet: self.packet(message) });
+        let packet = self.with_report(self.packet(message));
+        out.push(OsdEffect::Send { to: Address::AnyMon, packet });
     }
 
     /// Has the driver write a line to the daemon's own log, not to the cluster log.
@@ -183,6 +187,7 @@ impl<S: ObjectStore> Machine for Osd<S> {
             OsdEvent::Stop => self.begin_stop(now, out),
         }
         self.work(now, out);
+        self.keep_history(now, out);
         self.send_acks(now, out);
         self.send_leases(now, out);
         self.serve_requests(now, out);
@@ -286,11 +291,14 @@ impl<S: ObjectStore> Osd<S> {
                     if matches!(what, PgPurpose::Write(_) | PgPurpose::Replica(_)) {
                         self.core.shared.perf.committed(latency);
                     }
+                    self.core.history.has_written |= !matches!(what, PgPurpose::Scrub(_));
                     self.with_pg(now, out, pg, |pg, ctx| {
-                        if pg.interval() == interval {
+                        if pg.interval() == interval && *pg.state() != State::Reset {
                             pg.on_committed(ctx, what);
                         }
                     });
+                } else if let Purpose::Mark(mark) = purpose {
+                    self.core.mark_is_durable(now, mark);
                 } else if purpose == Purpose::Birth {
                     self.core.birth.is_durable = true;
                 } else if purpose == Purpose::Probe {
@@ -300,7 +308,7 @@ impl<S: ObjectStore> Osd<S> {
             StoreEvent::ReadDone { token, result } => {
                 if let Some(Purpose::Pg { pg, interval, what }) = self.core.tokens.redeem(token) {
                     self.with_pg(now, out, pg, |pg, ctx| {
-                        if pg.interval() == interval {
+                        if pg.interval() == interval && *pg.state() != State::Reset {
                             pg.on_read(ctx, what, result);
                         }
                     });

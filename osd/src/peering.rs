@@ -17,6 +17,7 @@ mod lost_copies;
 mod member;
 mod prior_set;
 mod remove;
+mod restored;
 mod spares;
 mod up_thru;
 

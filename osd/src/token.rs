@@ -14,6 +14,8 @@ pub enum Purpose {
     },
     /// The OSD's own metadata: since when its store takes part.
     Birth,
+    /// The OSD's own metadata: its progress record, with this mark.
+    Mark(u64),
     /// The write that probes a slow device.
     Probe,
     /// Nobody waits for it.

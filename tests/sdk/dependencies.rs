@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 /// Our crates that a client needs.
-const OURS: [&str; 10] = [
+const OURS: [&str; 11] = [
     "nacre-admin",
     "nacre-client",
     "nacre-crush",
+    "nacre-history",
     "nacre-index",
     "nacre-maps",
     "nacre-net",

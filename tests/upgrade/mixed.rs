@@ -138,17 +138,18 @@ fn what_is_too_old_is_refused_with_what_to_install() -> Result<()> {
         cluster.dev("stop", daemon)?;
         cluster.dev("start", daemon)?;
     }
-    says(&cluster.nacre(&["upgrade", "finish"])?, &["level 2", "osd.2"])?;
+    says(&cluster.nacre(&["upgrade", "finish"])?, &[&format!("level {}", Level::NEWEST), "osd.2"])?;
+    let install = format!("install {}", Level::NEWEST.release());
     let mut late = command(&cluster, &old.program, "daemon osd --dir cluster/osd.2");
     let late = Process::start(&mut late, &cluster.path("late.log"))?;
     wait_for("health to name it", TIMEOUT, || {
-        let words = ["DAEMON_BELOW_LEVEL", "osd.2 knows level 1", "install Nacre 0.2.0"];
+        let words = ["DAEMON_BELOW_LEVEL", "osd.2 knows level 1", &install];
         says(&cluster.nacre(&["health", "detail"])?, &words).map(|()| true)
     })?;
     assert_eq!(cluster.json(&["osd", "dump"])?["osds"][2]["up"], 0);
     wait_for("explain to name the cause", TIMEOUT, || {
         let said = cluster.command(&["explain", "osd", "2"]).output()?.stdout;
-        says(&String::from_utf8(said)?, &["too old", "install Nacre 0.2.0"]).map(|()| true)
+        says(&String::from_utf8(said)?, &["too old", &install]).map(|()| true)
     })?;
     drop(late);
     cluster.dev("start", "osd.2")?;

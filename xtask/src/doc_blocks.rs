@@ -49,6 +49,7 @@ const TESTS: &[(&str, &str, Runs)] = &[
     ("operations/filesystem-clients.md", "tests/cluster/manual.rs", Runs::Language("console")),
     ("operations/filesystem-clients.md", "tests/files/diagnosis.rs", Runs::Plain),
     ("operations/filesystem-scrub.md", "tests/files/scrub.rs", Runs::Plain),
+    ("operations/restored-machines.md", "tests/cluster/restores.rs", Runs::Plain),
     ("operations/growing.md", "tests/cluster/growth/manual.rs", Runs::Plain),
     (
         "operations/placement.md",

@@ -49,6 +49,7 @@ pub(super) struct Following {
     pub(super) rejected: bool,
     /// Subscriptions refused since maps last came.
     pub(super) refusals: u32,
+    pub(super) witness: super::history::Witness,
 }
 
 impl Following {
@@ -76,7 +77,8 @@ impl Objecter {
             instance: self.config.client_id.number,
             ..Subscribe::default()
         };
-        out.push(ClientEffect::Send { to: Address::AnyMon, packet: Packet::new(epoch, message) });
+        let packet = following.witness.with_report(Packet::new(epoch, message));
+        out.push(ClientEffect::Send { to: Address::AnyMon, packet });
     }
 
     /// Renews the subscription each second while this is called, and leaves a silent monitor. A lost
@@ -241,7 +243,7 @@ impl Objecter {
         }
         self.following.newest_seen = self.following.newest_seen.max(Epoch(maps.newest));
         let Some(map) = map else { return };
-        if map.epoch() != before {
+        if map.epoch() != before || self.osdmap().is_some_and(|old| old.hash() != map.hash()) {
             self.following.osdmap = Some(map);
             self.map_changed(now, out);
         }

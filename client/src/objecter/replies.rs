@@ -60,6 +60,7 @@ impl Objecter {
         let ours = packet.request.client.number == self.config.client_id.number;
         let seq = packet.request.seq & if mutant!(ResentAsNew) { (1 << 40) - 1 } else { u64::MAX };
         match packet.message {
+            Message::Maps(_) if osd.is_none() && !self.on_notice(now, &packet.data) => {}
             Message::Maps(maps) => self.on_maps(now, maps, out),
             Message::WatchEvent(event) => self.on_watch_event(now, event),
             Message::Refused(refused) => self.on_refused(now, ours.then_some(seq), refused, out),
@@ -126,6 +127,7 @@ impl Objecter {
             }
             return;
         }
+        self.following.witness.has_used_objects = true;
         if code == ErrorCode::Ok && is_incomplete(&call.ask, &reply, &data) {
             let text = "the change took effect, but the results of its reads were lost when the request was resent: read again";
             return self.finish(now, seq, Err(OpError::new(ErrorCode::Io, text)), out);

@@ -256,6 +256,18 @@ mutants! {
     SilentReplicaTrusted "silent-replica-trusted" "a replica that has just died counts as a copy",
     #[cfg(feature = "mutants")]
     LateRecallIgnored "late-recall-ignored" "a mount past its lease replies while a recall still drops pages",
+    #[cfg(feature = "mutants")]
+    RestoredOsdTrusted "restored-osd-trusted" "an OSD that is behind its mark stays a witness",
+    #[cfg(feature = "mutants")]
+    LoneWitnessTrusted "lone-witness-trusted" "one restarted OSD of three answers for an interval",
+    #[cfg(feature = "mutants")]
+    OsdsUnheard "osds-unheard" "restarted monitors make changes before they have heard the OSDs",
+    #[cfg(feature = "mutants")]
+    ForkIgnored "fork-ignored" "monitors take every history for their own",
+    #[cfg(feature = "mutants")]
+    DiscardedCopyKept "discarded-copy-kept" "an OSD rejoins with its copies of the discarded history",
+    #[cfg(feature = "mutants")]
+    ResumedWritesKept "resumed-writes-kept" "an OSD that was restored with its memory keeps writes with reused versions",
 }
 
 /// Whether this is the bug that runs.

@@ -96,6 +96,10 @@ codes! {
         "start another metadata server with `nacre host start` on its host, or create one first \
          with `nacre mds create NAME --dir /var/lib/nacre/mds.NAME --address IP:6900`; to run \
          without a standby: `nacre config set mon mon_mds_standby_wanted 0`";
+    MON_AWAITS_OSDS Warning "operations/restored-machines.md#when-the-monitors-wait"
+        "The monitors have restarted, and the OSDs have not yet confirmed their state"
+        "The monitors accept no changes"
+        "start the OSDs with `nacre host start`. If none can start, run `nacre history keep current`";
     MON_DISK_LOW Warning ""
         "The file system of a monitor's store has less than 20 % and less than 5 GiB free"
         "The monitor exits when it is full"
@@ -107,13 +111,12 @@ codes! {
          address, run `nacre host renumber OLD=NEW` there. If its machine or \
          its store is gone, run `nacre mon rm NAME`, then add another with `nacre host add` and \
          `nacre join TOKEN`";
-    MON_ROLLED_BACK Error "operations/disaster-recovery.md#recover-from-a-restored-monitor"
-        "A daemon has changes that the quorum lacks, usually because a monitor's store was \
-         restored from an older copy"
-        "Recent pools, revocations and settings are undone, and no pool can be created"
-        "change nothing, stop all monitors, and run `nacre mon force-quorum` on the one with the \
-         newest store. If all were restored, move their directories away and run \
-         `nacre recover --from-osds`";
+    MON_ROLLED_BACK Error "operations/restored-machines.md#choose-a-history"
+        "A daemon or client has seen changes that the quorum lacks, usually because machines were \
+         restored from snapshots"
+        "The monitors accept no changes, and the OSDs that follow them serve no I/O"
+        "start every machine that still exists. If the error stays, choose a history with \
+         `nacre history keep other` or `nacre history keep current`";
     MON_TOO_FEW Warning "operations/maintenance.md#replace-a-monitor"
         "The cluster has or has lost several monitors, and fewer than three vote"
         "It does not survive the failure of a voting monitor"
@@ -172,6 +175,11 @@ codes! {
         "The CRUSH map names an OSD that does not exist"
         "PGs that map to it lack a replica"
         "run `nacre crush rm osd.N`";
+    OSD_ROLLED_BACK Error "operations/restored-machines.md#when-pgs-wait"
+        "PGs are down, and an OSD's store has gone back in time"
+        "These PGs serve no I/O, because they may lack acknowledged writes"
+        "start the OSDs that are down. If all replicas were restored, give up the later writes with \
+         `nacre history keep current`";
     OSD_SCRUB_ERRORS Error "operations/maintenance.md#scrub-and-repair"
         "A scrub found damaged replicas that are not repaired"
         "Those objects have fewer good replicas"

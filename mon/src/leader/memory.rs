@@ -114,6 +114,7 @@ pub(crate) struct Memory {
     pub reports: Reports,
     /// Daemons that have shown committed changes which this leader lacks.
     pub daemons_ahead: BTreeSet<EntityName>,
+    pub witnesses: super::witnesses::Witnesses,
     /// OSDs that asked to be marked up and are not.
     pub boots: BTreeMap<OsdId, BootAsked>,
     /// When this leader first saw each OSD both down and in.
@@ -153,6 +154,7 @@ impl Memory {
             pool_io: BTreeMap::new(),
             reports: Reports::default(),
             daemons_ahead: BTreeSet::new(),
+            witnesses: Default::default(),
             boots: BTreeMap::new(),
             down_since: BTreeMap::new(),
             up_since: BTreeMap::new(),

@@ -97,6 +97,9 @@ pub(crate) fn boot(draft: &mut Draft<'_>, boot: &OsdBoot) -> Booted {
                 if info.weight_before_out == 0 { WEIGHT_IN } else { info.weight_before_out };
             text.push_str(", and in again");
         }
+        if info.is_discarded() {
+            info.mark_lost(epoch);
+        }
         info.auto_out = false;
         info.mark_up(epoch);
         info.address = boot.address.clone();

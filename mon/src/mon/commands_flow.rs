@@ -9,6 +9,7 @@ use crate::leader::{CommandWork, Memory, Origin, Work};
 use nacre_admin::auth::GetOrCreate;
 use nacre_admin::host::Join;
 use nacre_admin::{Change, Question, Request};
+use nacre_history::Verdict;
 use nacre_types::{EntityName, Instant, RequestId};
 use nacre_wire::messages::{Command, CommandReply, MonForward};
 use nacre_wire::{Address, ErrorCode, Message, Packet, Peer};
@@ -39,6 +40,12 @@ impl Mon {
         }
         if self.forward.len() >= self.config.commands.outstanding_max {
             let text = "this monitor has too many pending commands: try again later";
+            return refuse(self, ErrorCode::TryAgain, text.into(), out);
+        }
+        // An OSD must not replace its copy of the state with that of another history.
+        let report = self.report_in(&from.entity, &packet.data);
+        if report.is_some_and(|it| self.service.judge(from.entity.kind(), &it) != Verdict::Shared) {
+            let text = "this monitor lacks changes that the sender has seen";
             return refuse(self, ErrorCode::TryAgain, text.into(), out);
         }
         let local = self.explain_here(now, from, &command);
@@ -155,6 +162,12 @@ impl Mon {
         if let Some(reply) = self.service.answer(&text, request).cloned() {
             return self.answer(origin, reply, out);
         }
+        if self.reseed.next.is_some() {
+            return;
+        }
+        if let Some(reply) = self.history_command(now, (&entity, request), command, out) {
+            return self.answer(origin, reply, out);
+        }
         let Some(leader) = &mut self.leader else { return };
         if leader.adopt(&entity, request, &origin) {
             return;
@@ -182,6 +195,9 @@ impl Mon {
             }
             Request::Change(order) => order,
         };
+        if let Some(failure) = self.refusal_of_changes() {
+            return self.answer(origin, reply_of(Err(failure)), out);
+        }
         // Not as the batch's answer, which a repeated command would get again.
         if matches!(order, Change::UpgradeFinish(_))
             && let Err(failure) = self.prepare_finish(now, out)

@@ -91,9 +91,10 @@ impl Mon {
             host: self.host.clone(),
             ..MonHello::default()
         };
-        for name in self.service.monmap.mons.keys().filter(|name| **name != self.config.name) {
-            if let Some(to) = self.mon_address(name) {
-                out.push(MonEffect::Send { to, packet: self.packet(hello.clone()) });
+        for (name, info) in &self.service.monmap.mons {
+            if let Some(to) = self.mon_address(name).filter(|_| *name != self.config.name) {
+                let packet = self.with_standing(info.raft_id, None, self.packet(hello.clone()));
+                out.push(MonEffect::Send { to, packet });
             }
         }
     }

@@ -10,6 +10,7 @@ use crate::quorum;
 use crate::service::Service;
 use crate::session::osdmaps_after;
 use bytes::Bytes;
+use nacre_history::{Standing, Verdict, attached};
 use nacre_types::buggify;
 use nacre_types::wording::Phrase;
 use nacre_types::{EntityKind, EntityName, Epoch, Instant, Level, OsdId};
@@ -24,6 +25,8 @@ use std::time::Duration;
 
 /// Lines of one daemon's log message that are taken.
 const LOG_LINES_MAX: usize = 100;
+/// Many times the size of a report, which is checked before its sender is.
+const REPORT_BYTES_MAX: usize = 4096;
 /// Acting sets one message may ask for.
 const PG_TEMP_WANTS_MAX: usize = 70_000;
 
@@ -41,6 +44,26 @@ impl Mon {
             let name = name.clone();
             return self.receive_from_mon(now, &name, from, packet, out);
         }
+        if packet.data.bytes.len() > REPORT_BYTES_MAX {
+            let text =
+                format!("a message to a monitor has at most {REPORT_BYTES_MAX} bytes of payload");
+            return self.refuse(&from, &packet, ErrorCode::TooLarge, &text, out);
+        }
+        if self.is_set_aside() {
+            return out.push(MonEffect::CloseSession(from.session));
+        }
+        let is_subscription = matches!(packet.message, Message::Subscribe(_));
+        let wants_maps = is_subscription || matches!(packet.message, Message::MapRequest(_));
+        let report = wants_maps.then(|| self.report_in(&from.entity, &packet.data)).flatten();
+        let unshared =
+            report.filter(|it| self.service.judge(from.entity.kind(), it) != Verdict::Shared);
+        if let Some(report) = unshared.clone() {
+            // This precedes the authmap, because the sender may be among the lost changes.
+            self.pass_report(now, &from.entity, report, out);
+            if !is_subscription {
+                return;
+            }
+        }
         if !self.service.auth.contains(&from.entity) {
             // Whoever was made a moment ago may be known to the leader alone, which judges
             // commands.
@@ -56,7 +79,7 @@ impl Mon {
                     // `upgrade check` waits for what it runs.
                     self.next_hello = now;
                 }
-                if !self.sessions.subscribe(&from, packet.level, request) {
+                if !self.sessions.subscribe(&from, packet.level, request, unshared) {
                     return self.refuse(
                         &from,
                         &packet,
@@ -179,11 +202,24 @@ impl Mon {
             Message::Refused(_) => false,
             _ => !asks,
         };
-        if takes_part {
+        let has_standing = matches!(
+            packet.message,
+            Message::MonHello(_) | Message::MonRaft(_) | Message::MonCheckpoint(_)
+        );
+        if has_standing
+            && let Some(standing) = attached::<Standing>(&packet.data)
+            && standing.raft_id == raft_id
+        {
+            self.receive_standing(now, (name, raft_id), standing, out);
+        }
+        if takes_part && !self.is_forked_from(raft_id) {
             self.heard.insert(name.into(), now);
         }
         match packet.message {
             Message::MonRaft(raft) => self.receive_raft(now, name, raft_id, &raft, out),
+            Message::MonCheckpoint(piece) if !packet.data.is_empty() => {
+                self.receive_store(now, (name, raft_id), piece, out);
+            }
             Message::MonCheckpoint(piece) => self.receive_piece(now, name, raft_id, piece, out),
             Message::MonHello(hello) => self.receive_hello(now, raft_id, hello, out),
             Message::MonForward(ref forward) => {
@@ -192,7 +228,8 @@ impl Mon {
             }
             Message::MonForwardReply(reply) => self.receive_forward_reply(reply, out),
             Message::Subscribe(ref request) => {
-                if self.sessions.subscribe(&from, packet.level, request) {
+                let report = self.report_in(&from.entity, &packet.data);
+                if self.sessions.subscribe(&from, packet.level, request, report) {
                     self.sessions.push(from.session, &self.service, &mut |session, packet| {
                         out.push(MonEffect::Send { to: Address::Session(session), packet });
                     });
@@ -228,13 +265,16 @@ impl Mon {
         raft: &MonRaft,
         out: Out<'_>,
     ) {
-        let message = match RaftMessage::decode(&raft.message[..]) {
+        let mut message = match RaftMessage::decode(&raft.message[..]) {
             Ok(message) => message,
             Err(error) => {
                 let text = format!("a Raft message of mon.{name} does not decode: {error}");
                 return self.log_sometimes(now, out, "raft", text);
             }
         };
+        if !self.admits_raft(raft_id, &mut message) {
+            return;
+        }
         self.note_monitor_ahead(name, &message);
         let result = if quorum::is_checkpoint(&message) {
             let index =
@@ -325,7 +365,9 @@ impl Mon {
     /// sent them.
     fn hand_to_leader(&mut self, now: Instant, from: &Peer, packet: Packet, out: Out<'_>) {
         if self.leader.is_some() {
-            if let Err(text) = self.daemon_message(now, &from.entity, &packet.message) {
+            if self.hear_report(now, &from.entity, (&packet.message, &packet.data))
+                && let Err(text) = self.daemon_message(now, &from.entity, &packet.message)
+            {
                 self.refuse(from, &packet, ErrorCode::NotPermitted, &text, out);
             }
             return;
@@ -339,7 +381,8 @@ impl Mon {
             kind: u32::from(packet.message.kind()),
             body: packet.message.encode().into(),
         };
-        out.push(MonEffect::Send { to, packet: self.packet(forward).request(packet.request) });
+        let packet = self.packet(forward).request(packet.request).with(packet.data);
+        out.push(MonEffect::Send { to, packet });
     }
 
     pub(super) fn first_issue(&self, entity: &EntityName) -> u64 {
@@ -371,7 +414,10 @@ impl Mon {
         if let Message::Command(command) = message {
             let origin = Origin::Mon { name: name.into(), id: forward.id };
             self.lead_command(now, origin, entity, packet.request, &command, out);
-        } else if let Err(text) = self.daemon_message(now, &entity, &message) {
+        } else if self.hear_report(now, &entity, (&message, &packet.data))
+            && !matches!(message, Message::Subscribe(_))
+            && let Err(text) = self.daemon_message(now, &entity, &message)
+        {
             self.log_sometimes(now, out, &format!("daemon {entity}"), text);
         }
     }

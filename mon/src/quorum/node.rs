@@ -2,6 +2,10 @@
 //! committed entries come out in order. Elections are drawn from the seeded generator, so that a
 //! run replays.
 
+mod stores;
+
+pub(crate) use stores::is_vote;
+
 use super::guard;
 use super::storage::{Checkpoint, Storage};
 use crate::event::Write;

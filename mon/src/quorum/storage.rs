@@ -90,6 +90,16 @@ impl Storage {
         self.truncated.0 + self.log.len() as u64
     }
 
+    /// The entries that are kept, oldest first.
+    pub fn log(&self) -> impl Iterator<Item = &Entry> {
+        self.log.iter()
+    }
+
+    /// The indexes that have a record.
+    pub fn recorded(&self) -> std::ops::Range<u64> {
+        self.records_from..self.last() + 1
+    }
+
     /// The newest checkpoint; its index is zero on a joining monitor that has none yet.
     pub fn checkpoint(&self) -> &Checkpoint {
         &self.checkpoint

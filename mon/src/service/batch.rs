@@ -51,6 +51,8 @@ pub(crate) struct Batch {
     pub catalogue: Vec<CatalogueChange>,
     #[prost(message, repeated, tag = "15")]
     pub movement: Vec<MovementChange>,
+    #[prost(message, optional, tag = "16")]
+    pub peers: Option<super::timeline::Peers>,
 }
 
 /// An absent token removes.

@@ -6,6 +6,7 @@ use super::support::{self, SupportChange};
 use super::{Answer, History, JoinToken, Service};
 use bytes::Bytes;
 use nacre_maps::{AuthMap, ConfigMap, FsMap, MapError, MonMap, OsdMap};
+use nacre_types::Feature;
 use nacre_wire::messages::LogLine;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -51,6 +52,8 @@ struct ServiceBytes {
     catalogue: Vec<CatalogueChange>,
     #[prost(message, repeated, tag = "19")]
     movement: Vec<MovementChange>,
+    #[prost(message, optional, tag = "20")]
+    timeline: Option<super::timeline::Timeline>,
 }
 
 impl Service {
@@ -84,6 +87,7 @@ impl Service {
             support: self.support.to_changes(),
             catalogue: self.catalogue.to_changes(),
             movement: self.movement.to_changes(),
+            timeline: self.osdmap.has(Feature::RestoredStores).then(|| self.timeline.clone()),
         };
         bytes.encode_to_vec().into()
     }
@@ -111,6 +115,7 @@ impl Service {
         service.history = history;
         service.config = ConfigMap::decode(&raw.config).map_err(text)?;
         service.tokens = raw.tokens;
+        service.timeline = raw.timeline.unwrap_or_default();
         support::check_known(&raw.support)?;
         raw.support.into_iter().for_each(|change| service.support.apply(change));
         catalogue::check_known(&raw.catalogue)?;

@@ -104,6 +104,13 @@ impl History {
         (at <= self.steps.len() as u64).then(|| self.steps.range(at as usize..))
     }
 
+    /// The map at an epoch of the past, and the history that ends with it.
+    pub fn until(&self, epoch: Epoch) -> Option<(OsdMap, History)> {
+        let map = self.at(epoch)?;
+        let steps = self.steps.iter().take((epoch.0 - self.oldest().0) as usize);
+        Some((map, History::from_parts(self.base.clone(), steps.cloned().collect())))
+    }
+
     /// The map at an epoch of the past.
     pub fn at(&self, epoch: Epoch) -> Option<OsdMap> {
         let count = epoch.0.checked_sub(self.base.epoch().0)?;

@@ -170,7 +170,7 @@ fn a_refused_drain_moves_nothing() {
     converge(&mut world, 60 * GIB);
     world.crash(0);
     world.start(0);
-    world.elect();
+    world.hear_osds();
     refuses(&mut world, &drain(&["3"]), "reported");
     converge(&mut world, 60 * GIB);
     let before = placement(&world);

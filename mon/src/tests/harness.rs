@@ -6,7 +6,7 @@ use crate::{Bootstrap, Mon, MonConfig, MonEffect, MonEvent};
 use bytes::Bytes;
 use nacre_types::{ClientId, EntityName, Instant, Level, Machine, OsdId, Outbox, RequestId, Rng};
 use nacre_wire::frame::BODY_BYTES_MAX;
-use nacre_wire::messages::{Command, CommandReply, Maps, OsdBoot};
+use nacre_wire::messages::{Command, CommandReply, Maps, OsdBoot, OsdStats};
 use nacre_wire::{Address, Message, Packet, Peer, SessionId};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -563,6 +563,17 @@ impl World {
         let session = self.connect(&format!("osd.{id}"), leader);
         self.send(session, Packet::new(nacre_types::Epoch(0), boot));
         self.run(Duration::from_millis(200));
+    }
+
+    /// After a restart of the monitors: the OSDs show that they still run, and report no PGs yet.
+    pub fn hear_osds(&mut self) {
+        let leader = self.elect();
+        for (id, info) in self.mon(leader).osdmap().clone().osds() {
+            let session = self.connect(&id.to_string(), leader);
+            let stats = OsdStats { osd: id.0, instance: info.instance, ..OsdStats::default() };
+            self.send(session, Packet::new(nacre_types::Epoch::ZERO, stats));
+        }
+        self.run(Duration::from_millis(300));
     }
 
     /// Everything heals, everybody runs, and all agree.

@@ -269,7 +269,7 @@ fn a_damaged_store_does_not_open() {
 
 #[test]
 fn a_monitor_whose_store_was_put_back_takes_no_part() {
-    let mut world = World::new(3, 17);
+    let mut world = World::at_level(3, 17, nacre_types::Level::new(2));
     let leader = world.elect();
     let wiped = (leader + 1) % 3;
     let old = world.records(wiped);

@@ -1,4 +1,4 @@
-//! A quorum that has lost committed changes, because a monitor's store was restored.
+//! A quorum that has lost committed changes, because a monitor's store was restored, below level 3.
 
 use super::harness::World;
 use super::risks::{check, report};
@@ -11,7 +11,7 @@ const SETTLE: Duration = Duration::from_secs(3);
 
 /// Monitor c is cut off, and alone knows the last pools. Also returns the lost osdmap epoch.
 fn rolled_back() -> (World, u64) {
-    let mut world = World::new(3, 17);
+    let mut world = World::at_level(3, 17, nacre_types::Level::new(2));
     world.elect();
     world.add_osd("h1");
     world.run(SETTLE);
@@ -61,7 +61,7 @@ fn a_monitor_with_lost_entries_raises_an_error() {
 
 #[test]
 fn a_map_that_the_leader_is_still_writing_is_not_lost() {
-    let mut world = World::new(3, 17);
+    let mut world = World::at_level(3, 17, nacre_types::Level::new(2));
     let leader = world.elect();
     world.add_osd("h1");
     world.hang_disk(leader, Duration::from_secs(1));

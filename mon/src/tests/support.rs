@@ -266,7 +266,7 @@ fn the_stored_bytes_are_fixed() {
     ];
     let field =
         |tag: &[u8], effect: &[u8]| [tag, &[effect.len() as u8 + 3], b"\x0a\x01k", effect].concat();
-    let empty = World::new(1, 1).mon(0).state_bytes();
+    let empty = World::at_level(1, 1, nacre_types::Level::new(2)).mon(0).state_bytes();
     let mut state = Service::decode(empty.clone()).unwrap();
     let mut rng = Rng::new(1);
     for (effect, bytes) in golden.clone() {

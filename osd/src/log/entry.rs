@@ -56,6 +56,16 @@ pub struct Entry {
 }
 
 impl Entry {
+    /// Whether an entry of the same version stands for another write. A split turns entries into
+    /// errors, so those compare only by their request.
+    pub(crate) fn is_other_write(&self, other: &Entry) -> bool {
+        let are_changes = !self.is_error() && !other.is_error();
+        let is_other = self.request != other.request
+            || (are_changes
+                && (self.modified_ms, &self.object) != (other.modified_ms, &other.object));
+        is_other && !nacre_types::mutant!(ResumedWritesKept)
+    }
+
     /// An entry that changes `object` wholly and names no request.
     pub fn new(
         kind: LogKind,

@@ -13,6 +13,9 @@ use nacre_types::{Epoch, ObjectId, OsdId, PgId, mutant};
 use prost::Message as _;
 use std::collections::BTreeSet;
 
+/// Bounds the list while an OSD restarts again and again.
+const KEPT_ACROSS_BOOTS_MAX: usize = 64;
+
 /// Epochs during which a PG's place did not change, all of which are over.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Interval {
@@ -115,13 +118,21 @@ impl PastIntervals {
                 recorded || (interval.first..=interval.last).contains(&last_epoch_clean)
             });
         if !mutant!(PastIntervalForgotten) {
-            self.add(interval);
+            let boots = interval.acting.iter().filter_map(|&osd| old.osd(osd));
+            let last_boot = boots.map(|info| info.up_from()).max().unwrap_or_default();
+            self.add_after_boot(interval, last_boot);
         }
         true
     }
 
     /// Takes in an interval that has ended. Panics unless it follows all that are covered.
     pub fn add(&mut self, interval: Interval) {
+        self.add_after_boot(interval, Epoch::ZERO);
+    }
+
+    /// A member may have come back with a wiped or restored store, so the new interval does not
+    /// stand in for those before its members' `last_boot`.
+    fn add_after_boot(&mut self, interval: Interval, last_boot: Epoch) {
         assert!(
             interval.first <= interval.last && interval.first > self.last,
             "intervals follow each other"
@@ -134,7 +145,10 @@ impl PastIntervals {
         if interval.maybe_went_rw {
             let contained =
                 |older: &Interval| interval.acting.iter().all(|osd| older.acting.contains(osd));
-            self.intervals.retain(|older| !contained(older));
+            let mut kept = 0..KEPT_ACROSS_BOOTS_MAX;
+            self.intervals.retain(|older| {
+                !contained(older) || (older.first < last_boot && kept.next().is_some())
+            });
             self.intervals.push(interval);
         }
     }

@@ -99,9 +99,12 @@ pub fn process_replica_log(
 ///
 /// A version names one entry for ever (its epoch is that of the one primary that could make it), so
 /// it is the newest one that both hold as an entry or as their tail. A log that passes the other's
-/// tail without touching it has diverged somewhere behind it.
+/// tail without touching it has diverged somewhere behind it. Only a primary that is restored with its
+/// memory uses a version twice, and the logs then part before that.
 fn common_version(log: &PgLog, auth: &PgLog) -> Result<EVersion, MergeError> {
-    let mut own = log.versions_down().peekable();
+    let is_reused = |own: &&Entry| auth.at(own.version).is_some_and(|it| it.is_other_write(own));
+    let reused = log.entries().find(is_reused).map(|entry| entry.version);
+    let mut own = log.versions_down().filter(|&at| reused.is_none_or(|it| at < it)).peekable();
     let mut other = auth.versions_down().peekable();
     while let (Some(a), Some(b)) = (own.peek(), other.peek()) {
         match a.cmp(b) {

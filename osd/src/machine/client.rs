@@ -83,6 +83,11 @@ impl<S: ObjectStore> Osd<S> {
             return self.hold(now, from, packet, out);
         }
         let asked = Asked::of(&from, &packet);
+        if self.core.history.is_halted {
+            let text = "the cluster is halted, because it may lack acknowledged writes: see \
+                        MON_ROLLED_BACK in `nacre health detail`";
+            return self.refuse_op(asked, ErrorCode::TryAgain, text.into(), out);
+        }
         if let Message::OsdOp(OsdOp { times: Some(times), .. }) = &packet.message {
             self.core.stages.told(packet.request.client, times);
         }

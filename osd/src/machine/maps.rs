@@ -7,6 +7,7 @@ use crate::log::is_new_interval;
 use crate::pg::{Pg, State};
 use crate::token::Purpose;
 use crate::{OsdEffect, Tunables};
+use nacre_history::Notice;
 use nacre_maps::{AuthMap, ConfigMap, MonMap, OsdMap};
 use nacre_store::{OSD_META, ObjectStore};
 use nacre_types::{EntityName, Epoch, Instant, Level, OsdId, Outbox, PgId, PoolId, mutant};
@@ -24,7 +25,7 @@ impl<S: ObjectStore> Osd<S> {
         &mut self,
         now: Instant,
         from: &Peer,
-        maps: Maps,
+        (mut maps, notice): (Maps, Option<Notice>),
         out: &mut Outbox<OsdEffect>,
     ) {
         if maps.fsid != self.core.config.fsid {
@@ -33,8 +34,13 @@ impl<S: ObjectStore> Osd<S> {
         }
         let from_mon = matches!(from.entity, EntityName::Mon(_));
         if from_mon {
+            if notice.is_some_and(|notice| !self.on_notice(now, notice, out)) {
+                return;
+            }
             self.take_auth(now, &maps, out);
             self.take_config(&maps, out);
+        } else {
+            self.core.restrict_peer_maps(&mut maps);
         }
         if self.core.phase == Phase::Stopped {
             return;
@@ -50,8 +56,7 @@ impl<S: ObjectStore> Osd<S> {
                     format!("a map from {} is refused: {error}", from.entity),
                 );
                 let request = MapRequest { after: self.core.maps.epoch().0, full: true };
-                let packet = self.core.packet(request);
-                return out.push(OsdEffect::Send { to: Address::AnyMon, packet });
+                return self.core.send_mon(out, request);
             }
         };
         let level = self.core.maps.current().level();
@@ -363,6 +368,7 @@ impl<S: ObjectStore> Osd<S> {
         }
         self.core.pushed.insert(from.session, epoch);
         let packet = self.core.packet(self.core.maps.share(have, false));
+        let packet = self.core.with_report_for(&from.entity, packet);
         out.push(OsdEffect::Send { to: Address::Session(from.session), packet });
     }
 }

@@ -88,6 +88,22 @@ impl MapsKeeper {
         }
     }
 
+    /// No map any more. The transaction deletes the stored ones.
+    pub fn cleared(fsid: &str, transaction: &mut Transaction) -> MapsKeeper {
+        transaction.meta_remove_range(&b"map/"[..], &b"map0"[..]);
+        MapsKeeper::empty(fsid)
+    }
+
+    /// The newest incrementals that fit into `bytes_max`, oldest first.
+    pub fn last_incrementals(&self, bytes_max: usize) -> Vec<Bytes> {
+        let mut bytes: usize = self.incrementals.values().map(Bytes::len).sum();
+        let is_excess = |step: &&Bytes| {
+            bytes -= step.len();
+            bytes + step.len() > bytes_max
+        };
+        self.incrementals.values().skip_while(is_excess).cloned().collect()
+    }
+
     /// What the store holds, from the newest full map at or before `needed` on: the keeper as of
     /// that map, and the steps from there.
     pub fn load(

@@ -86,6 +86,7 @@ impl<S: ObjectStore> Osd<S> {
         let disk_errors = super::disk_errors::DiskErrors::load(&store)?;
         let core = Core {
             device: super::device_latency::DeviceMeter::new(&config.device_class),
+            history: super::history::History::load(&store)?,
             config,
             store,
             tokens,

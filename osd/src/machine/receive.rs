@@ -8,6 +8,7 @@ use super::dispatch::interval_of;
 use crate::OsdEffect;
 use crate::log::{Info, decode_version};
 use crate::pg::{Pg, PgContext, State};
+use nacre_history::{Heads, attached};
 use nacre_store::ObjectStore;
 use nacre_types::{EntityKind, EntityName, Epoch, Instant, OsdId, Outbox, PgId, mutant};
 use nacre_wire::messages::{LogLevel, PgNotify, Ping, Pong, Refused};
@@ -38,6 +39,12 @@ impl<S: ObjectStore> Osd<S> {
             self.core.mon_session = Some(from.session);
             self.core.mon_heard = now;
         }
+        if let (EntityName::Osd(osd), Message::Ping(_) | Message::Maps(_)) =
+            (&from.entity, &packet.message)
+            && let Some(report) = attached(&packet.data)
+        {
+            self.on_peer_report(now, *osd, &report, out);
+        }
         let ours = self.core.maps.epoch();
         if packet.epoch > ours {
             match from.entity.kind() {
@@ -59,10 +66,11 @@ impl<S: ObjectStore> Osd<S> {
             self.push_maps(&from, packet.epoch, out);
         }
         match packet.message {
-            Message::Maps(maps) => self.on_maps(now, &from, maps, out),
+            Message::Maps(maps) => self.on_maps(now, &from, (maps, attached(&packet.data)), out),
             Message::MapRequest(request) => {
                 let packet =
                     self.core.packet(self.core.maps.share(Epoch(request.after), request.full));
+                let packet = self.core.with_report_for(&from.entity, packet);
                 out.push(OsdEffect::Send { to: Address::Session(from.session), packet });
             }
             Message::Ping(ping) => self.on_ping(&from, &ping, out),
@@ -85,7 +93,8 @@ impl<S: ObjectStore> Osd<S> {
                 );
                 self.core.log(out, LogLevel::Warning, text);
             }
-            Message::CommandReply(_) | Message::OsdOpReply(_) | Message::WatchEvent(_) => {}
+            Message::CommandReply(reply) => self.on_command_reply(now, reply, out),
+            Message::OsdOpReply(_) | Message::WatchEvent(_) => {}
             Message::RepOpReply(_) | Message::Lease(_) | Message::LeaseAck(_) => {
                 self.on_pgs_message(now, from, packet, out);
             }
@@ -266,8 +275,12 @@ impl<S: ObjectStore> Osd<S> {
                 }
             }
             Message::LeaseAck(ack) => {
+                let heads: Heads = attached(&packet.data).unwrap_or_default();
                 for of in &ack.pgs {
                     on_pg(of.pg, of.interval, &|pg, ctx| {
+                        if pg.is_behind(ctx, osd, decode_version(heads.pgs.get(&of.pg).copied())) {
+                            return;
+                        }
                         pg.on_lease_ack(ctx, osd, ack.sent_ns);
                         pg.settle(ctx);
                     });

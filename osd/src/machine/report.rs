@@ -5,9 +5,10 @@ use super::Osd;
 use super::boot::Phase;
 use crate::OsdEffect;
 use crate::log::encode_version;
+use nacre_history::{Heads, attach};
 use nacre_store::ObjectStore;
 use nacre_types::wording::Phrase;
-use nacre_types::{EVersion, Epoch, Feature, Instant, OsdId, Outbox, PgId};
+use nacre_types::{EVersion, EntityName, Epoch, Feature, Instant, OsdId, Outbox, PgId};
 use nacre_wire::Address;
 use nacre_wire::messages::{
     HostState, Lease, LeaseAck, MapRequest, OsdAlive, OsdPgTemp, OsdStats, PgTempWant, RepAck,
@@ -129,7 +130,7 @@ impl<S: ObjectStore> Osd<S> {
         for ping in round.pings {
             let to = OsdId(ping.to);
             if let Some(address) = map.address(to) {
-                let packet = core.packet(ping);
+                let packet = core.with_report_for(&EntityName::Osd(to), core.packet(ping));
                 out.push(OsdEffect::Send {
                     to: Address::Osd { id: to, address: address.into() },
                     packet,
@@ -177,7 +178,9 @@ impl<S: ObjectStore> Osd<S> {
             self.core.ctx(now, out).send_osd(osd, packet);
         }
         for ((osd, sent_ns), pgs) in std::mem::take(&mut self.core.requests.promises) {
-            let packet = self.core.packet(LeaseAck { pgs, sent_ns });
+            let head = |pg: u64| encode_version(self.pgs.get(&PgId::from_u64(pg))?.log.head());
+            let heads = pgs.iter().filter_map(|of| Some((of.pg, head(of.pg)?))).collect();
+            let packet = attach(self.core.packet(LeaseAck { pgs, sent_ns }), &Heads { pgs: heads });
             self.core.ctx(now, out).send_osd(osd, packet);
         }
     }

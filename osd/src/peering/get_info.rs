@@ -35,8 +35,8 @@ impl Pg {
             self.peers.iter().map(|(&osd, peer)| (osd, Witness::of(&peer.info, peer.store_since)));
         let own = (self.me, Witness::of(&self.info, ctx.store_since));
         let witnesses = peers.chain([own]).collect();
-        PriorSet::build(
-            self.me,
+        PriorSet::for_pool(
+            (self.me, self.min_size(&ctx.map)),
             &ctx.map,
             &self.members,
             &self.past,
@@ -154,6 +154,10 @@ impl Pg {
             }
         } else {
             // Every OSD that could know more has said that it does not.
+            let blocked_by = self.only_restored(ctx);
+            if !blocked_by.is_empty() {
+                return self.enter(ctx, State::Down { blocked_by });
+            }
             if !self.info.exists || self.has_only_remnants() {
                 let Some(pool) = ctx.map.pool(self.id.pool) else { return };
                 if !pool.may_begin(self.id.seed) {

@@ -10,7 +10,7 @@ use nacre_wire::messages::{self, LogLevel, PgLogRequest};
 
 impl Pg {
     pub(crate) fn start_get_log(&mut self, ctx: &mut PgContext<'_>, auth: OsdId) {
-        self.peering.full_log_wanted = false;
+        self.peering.full_log_wanted = self.is_restored(ctx, self.me);
         self.peering.incoming.clear();
         if auth == self.me {
             return self.start_get_missing(ctx);

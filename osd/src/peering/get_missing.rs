@@ -13,9 +13,9 @@ impl Pg {
             if self.is_filled_anew(osd) {
                 continue;
             }
-            let head = self.log.head();
+            let (head, is_restored) = (self.log.head(), self.is_restored(ctx, osd));
             let Some(peer) = self.peers.get_mut(&osd) else { continue };
-            if peer.info.last_update == head && peer.info.missing_count == 0 {
+            if peer.info.last_update == head && peer.info.missing_count == 0 && !is_restored {
                 (peer.missing, peer.missing_known) = (MissingSet::new(), true);
                 peer.common = Some(head);
             } else if peer.info.last_update == EVersion::ZERO && peer.info.missing_count == 0 {

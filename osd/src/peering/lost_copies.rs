@@ -13,6 +13,7 @@ impl Pg {
     /// The copies to choose the acting set from. `None` if the PG has entered a state that waits.
     pub(super) fn candidates(&mut self, ctx: &mut PgContext<'_>) -> Option<Infos> {
         let mut infos = self.known_infos();
+        self.demote_restored(ctx, &mut infos);
         if self.is_given_up(&ctx.map) && best_of(&infos).is_none() {
             if !mutant!(RecreatedUnheard) && !self.ask_every_osd(ctx) {
                 return None;

@@ -110,6 +110,7 @@ impl Pg {
         self.lease.take_over(ctx.now, heard(ctx, &message.prior_leases));
         let mut t = Transaction::new(self.id);
         if message.start_backfill {
+            self.drop_last_written(ctx, &mut t);
             self.log = auth;
             self.missing = MissingSet::new();
             self.info.last_backfill = BackfillMark::START;

@@ -57,13 +57,26 @@ impl PriorSet {
         history: &History,
         heard: &BTreeMap<OsdId, Witness>,
     ) -> PriorSet {
+        PriorSet::for_pool((me, 1), map, members, past, history, heard)
+    }
+
+    /// An OSD that has restarted may have lost its last writes, with nobody left to tell. Unless the
+    /// pool accepts a single copy, such witnesses count only if they are not outnumbered.
+    pub(super) fn for_pool(
+        (me, min_size): (OsdId, usize),
+        map: &OsdMap,
+        members: &Membership,
+        past: &PastIntervals,
+        history: &History,
+        heard: &BTreeMap<OsdId, Witness>,
+    ) -> PriorSet {
         let mut prior = PriorSet::default();
         let all = members.up.iter().chain(&members.acting).copied();
         prior.probe.extend(all.filter(|&osd| osd != me && map.is_up(osd)));
         let started = heard.values().map(|witness| witness.started).max().unwrap_or_default();
         for interval in past.may_have_written(history.last_epoch_started) {
             let mut reachable = interval.last < started;
-            let mut needed = BTreeSet::new();
+            let (mut needed, mut restarted) = (BTreeSet::new(), 0);
             for &osd in &interval.acting {
                 // Purged: an explicit declaration that nobody needs it.
                 let Some(info) = map.osd(osd) else { continue };
@@ -77,12 +90,19 @@ impl PriorSet {
                 }
                 if up && heard.get(&osd).is_none_or(|witness| witness.store_since <= interval.first)
                 {
-                    reachable = true;
+                    reachable |= info.up_from() <= interval.first;
+                    restarted += 1;
                 } else if info.lost_at() <= interval.first && !mutant!(DownIgnored) {
                     // Else declared lost after it could have taken writes: nobody waits for it.
                     needed.insert(osd);
                 }
             }
+            let absent = needed.iter().filter_map(|&osd| map.osd(osd)).filter(|info| !info.up);
+            let is_enough = min_size == 1
+                || restarted >= absent.clone().count()
+                || absent.clone().any(|info| info.is_discarded())
+                || mutant!(LoneWitnessTrusted);
+            reachable |= restarted > 0 && is_enough;
             if !reachable && !needed.is_empty() {
                 prior.blocked_by.extend(needed);
                 prior.blocking = Some((interval.first, interval.last));

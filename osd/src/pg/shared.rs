@@ -23,6 +23,8 @@ const REMOTE_SLOT_LIFE: Duration = Duration::from_secs(30);
 /// OSD-wide state of recovery, backfill and scrub.
 #[derive(Debug)]
 pub struct OsdShared {
+    /// An OSD that has shown in this step that the store here has gone back in time.
+    pub(crate) peer_ahead: Option<nacre_types::OsdId>,
     /// PGs that recover at once with this OSD as their primary, and PGs of other primaries that
     /// fill it.
     pgs_max: usize,
@@ -56,6 +58,7 @@ impl OsdShared {
     /// All slots free, with the bounds of these settings.
     pub fn new(tunables: &Tunables) -> OsdShared {
         OsdShared {
+            peer_ahead: None,
             pgs_max: tunables.recovery_pgs_max,
             local: BTreeSet::new(),
             local_waiting: BTreeSet::new(),

@@ -30,6 +30,21 @@ impl Pg {
         };
         let head = self.log.head();
         let (first, last) = (entries[0].version, entries[entries.len() - 1].version);
+        if self.is_behind(ctx, from, decode_version(message.committed_to)) {
+            return;
+        }
+        if last <= head {
+            let is_other = |entry: &Entry| {
+                self.log.at(entry.version).is_some_and(|own| own.is_other_write(entry))
+            };
+            self.peering.is_primary_restored |= entries.iter().any(is_other);
+        }
+        if self.peering.is_primary_restored {
+            // A version that the primary has never sent tells it so.
+            let beyond = EVersion::new(ctx.epoch(), u64::MAX);
+            ctx.requests.acks.insert((from, self.id), (self.interval(), beyond));
+            return;
+        }
         if last <= head {
             // Sent again: the acknowledgement may have been lost.
             if last <= self.writes.durable() {

@@ -189,7 +189,7 @@ impl Pg {
         if !self.is_active() {
             return;
         }
-        if version > self.log.head() {
+        if self.is_behind(ctx, from, version) || version > self.log.head() {
             let text =
                 format!("PG {}: {from} acknowledges {version}, which was never sent", self.id);
             return ctx.log(LogLevel::Error, text);

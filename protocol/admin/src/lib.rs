@@ -24,6 +24,7 @@ pub mod fs_tree;
 pub mod full_status;
 pub mod growth;
 pub mod guard;
+pub mod history;
 pub mod host;
 pub mod mon;
 pub mod mute;

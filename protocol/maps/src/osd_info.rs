@@ -111,6 +111,11 @@ impl OsdInfo {
         !self.up && self.booted && self.lost_at <= self.down_at
     }
 
+    /// Whether an operator has chosen against its history, and it has not booted since.
+    pub fn is_discarded(&self) -> bool {
+        self.booted && !self.up && self.instance == 0
+    }
+
     /// Marks it up from `epoch` on; from then on it counts as booted.
     pub fn mark_up(&mut self, epoch: Epoch) {
         (self.up, self.up_from, self.booted, self.down_since_ms) = (true, epoch.0, true, 0);

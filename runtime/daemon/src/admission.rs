@@ -50,7 +50,7 @@ pub fn mount(dir: &Path, asks_monitors: bool) -> anyhow::Result<bool> {
         if asks_monitors && let Ok(credentials) = Credentials::load(&files.join("keyring.nacre")) {
             entry = check_member(&credentials, &osd_identity(dir)?.uuid)?;
         }
-        entry.iter().try_for_each(|entry| check_latest(&disk, files, entry))?;
+        entry.iter().try_for_each(|entry| check_latest(&disk, dir, files, entry))?;
         if !disk.is_own() || is_owner_outdated {
             check_address(files)?;
         }
@@ -75,9 +75,14 @@ pub(super) fn check_available(
 
 /// Refuses an outdated copy. `files` is the disk's preview, and `entry` its OSD in the osdmap.
 /// Where only a replay of the file system's journal can tell, the check follows the mount.
-pub fn check_latest(disk: &UnmountedOsd, files: &Path, entry: &Osd) -> anyhow::Result<()> {
+pub fn check_latest(
+    disk: &UnmountedOsd,
+    dir: &Path,
+    files: &Path,
+    entry: &Osd,
+) -> anyhow::Result<()> {
     let has_booted_last = disk.instances().contains(&u64::from_str_radix(&entry.instance, 16)?);
-    match Lineage::load(files) {
+    match Lineage::load_from(files, dir) {
         Ok(lineage) if !has_booted_last && !disk.may_hide_start() => lineage.check_entry(entry),
         _ => Ok(()),
     }

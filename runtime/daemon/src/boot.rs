@@ -7,7 +7,7 @@ use nacre_osd::{Osd, OsdEffect, OsdEvent};
 use nacre_runtime::driver::replace_file;
 use nacre_runtime::kv::RocksKv;
 use nacre_store::Store;
-use nacre_types::{Instant, Machine, Outbox};
+use nacre_types::{Feature, Instant, Machine, Outbox};
 use nacre_wire::messages::HostState;
 use std::path::{Path, PathBuf};
 
@@ -34,11 +34,19 @@ pub(super) struct WatchBoot {
     lineage: Option<Lineage>,
     was_up: bool,
     is_outdated: bool,
+    is_on_host_record: bool,
 }
 
 impl WatchBoot {
     pub fn new(osd: Osd<Store<RocksKv>>, dir: &Path, lineage: Option<Lineage>) -> WatchBoot {
-        WatchBoot { osd, dir: dir.into(), lineage, was_up: false, is_outdated: false }
+        WatchBoot {
+            osd,
+            dir: dir.into(),
+            lineage,
+            was_up: false,
+            is_outdated: false,
+            is_on_host_record: false,
+        }
     }
 
     pub fn set_host_state(&mut self, host: HostState) {
@@ -49,7 +57,7 @@ impl WatchBoot {
         let config = self.osd.config();
         let own = self.osd.map().osd(config.id).filter(|own| own.uuid == config.uuid);
         let (Some(lineage), Some(own)) = (&self.lineage, own) else { return Ok(()) };
-        lineage.check(own.up_from().0, own.instance, &own.host)
+        lineage.check(own.up_from().0, own.instance, &own.host, &own.address)
     }
 
     fn booted(&mut self) {
@@ -106,6 +114,14 @@ impl Machine for WatchBoot {
             out.take();
             out.push(OsdEffect::Stopped { reason: error.to_string(), failed: true });
             self.is_outdated = true;
+        }
+        if is_up && !self.is_on_host_record && self.osd.map().has(Feature::RestoredStores) {
+            self.is_on_host_record = true;
+            if let Some(lineage) = &self.lineage
+                && let Err(error) = lineage.record_on_host(&self.osd.config().address)
+            {
+                tracing::warn!("cannot record this boot on the host: {error}");
+            }
         }
         self.was_up = is_up;
     }

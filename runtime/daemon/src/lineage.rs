@@ -3,6 +3,9 @@
 //! Every start of an OSD has a random instance number, which the osdmap records at its boot. The
 //! disk records it too, before the start. If the osdmap shows a later boot by an instance that this
 //! disk never had, another copy has run since, and this one lacks writes that the OSD acknowledged.
+//!
+//! From level 3 the host records each boot as well. If its record is as old as the disk's, and the
+//! later boot was at its address, the whole machine was restored. The OSD then starts and is rebuilt.
 
 use anyhow::Context as _;
 use nacre_runtime::disk::Refusal;
@@ -24,11 +27,21 @@ pub struct Lineage {
     path: PathBuf,
     /// `None` before the first boot, and after the operator has removed the file.
     boots: Option<Boots>,
+    /// The host's record beside the mount point: the instance and address of its last boot.
+    host_record: PathBuf,
+    /// The instance that this process started as. It takes another if its store goes back in time.
+    started: Option<u64>,
 }
 
 impl Lineage {
     pub fn load(dir: &Path) -> anyhow::Result<Lineage> {
-        let path = dir.join(FILE);
+        Lineage::load_from(dir, dir)
+    }
+
+    /// For a disk that belongs at `dir`, and whose files are at `files` for now.
+    pub fn load_from(files: &Path, dir: &Path) -> anyhow::Result<Lineage> {
+        let name = dir.file_name().unwrap_or_default().display();
+        let (path, host_record) = (files.join(FILE), dir.with_file_name(format!(".{name}.boot")));
         let boots = match std::fs::read(&path) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
             read => {
@@ -37,13 +50,28 @@ impl Lineage {
                 Some(boots.with_context(|| format!("{} is not valid", path.display()))?)
             }
         };
-        Ok(Lineage { path, boots })
+        Ok(Lineage { path, boots, host_record, started: None })
     }
 
     /// Fails if the OSD's last boot, as the osdmap has it, was by another copy of this disk.
-    pub fn check(&self, up_from: u64, instance: u64, host: &str) -> anyhow::Result<()> {
-        let is_foreign =
-            |boots: &Boots| up_from > boots.up_from && !boots.instances.contains(&instance);
+    pub fn check(
+        &self,
+        up_from: u64,
+        instance: u64,
+        host: &str,
+        address: &str,
+    ) -> anyhow::Result<()> {
+        let is_restored = |boots: &Boots| {
+            let record = std::fs::read_to_string(&self.host_record).unwrap_or_default();
+            boots.instances.iter().any(|own| record == format!("{own} {address}"))
+        };
+        // The monitors clear the instance of an OSD whose history was discarded.
+        let is_foreign = |boots: &Boots| {
+            up_from > boots.up_from
+                && instance != 0
+                && !boots.instances.contains(&instance)
+                && !is_restored(boots)
+        };
         anyhow::ensure!(
             !self.boots.as_ref().is_some_and(is_foreign),
             Refusal::new(format!(
@@ -57,7 +85,12 @@ impl Lineage {
 
     /// [`Lineage::check`] against an entry of `osd dump`.
     pub fn check_entry(&self, entry: &nacre_admin::osd::Osd) -> anyhow::Result<()> {
-        self.check(entry.up_from, u64::from_str_radix(&entry.instance, 16)?, &entry.host)
+        self.check(
+            entry.up_from,
+            u64::from_str_radix(&entry.instance, 16)?,
+            &entry.host,
+            &entry.public_addr,
+        )
     }
 
     /// The instance of the last boot, and all that have started since.
@@ -67,6 +100,7 @@ impl Lineage {
 
     /// Records an instance before it asks to boot.
     pub fn record_start(&mut self, instance: u64) -> anyhow::Result<()> {
+        self.started = Some(instance);
         let Some(boots) = &mut self.boots else { return Ok(()) };
         boots.instances.push(instance);
         self.save()
@@ -74,8 +108,15 @@ impl Lineage {
 
     /// Records that an instance is up, and forgets the earlier ones.
     pub fn record_boot(&mut self, up_from: u64, instance: u64) -> anyhow::Result<()> {
-        self.boots = Some(Boots { up_from, instances: vec![instance] });
+        let mut instances = vec![instance, self.started.unwrap_or(instance)];
+        instances.dedup();
+        self.boots = Some(Boots { up_from, instances });
         self.save()
+    }
+
+    /// Records on the host that this process is up.
+    pub fn record_on_host(&self, address: &str) -> anyhow::Result<()> {
+        Ok(replace_file(&self.host_record, &format!("{} {address}", self.started.unwrap_or(0)))?)
     }
 
     fn save(&self) -> anyhow::Result<()> {

@@ -1,7 +1,7 @@
 //! Starting an OSD: directory, store, messenger, machine, reactor.
 
 use super::boot::{self, WatchBoot};
-use super::recovery_files::KeepCopy;
+use super::recovery_files::{COPY_FILE, KeepCopy};
 use super::wrappers::{WatchHost, space};
 use super::{Lineage, RENUMBER_HINT, Settings, admission};
 use crate::osd_metrics::{ServeMetrics, disk_occupation};
@@ -123,13 +123,15 @@ async fn serve(
         capacity_bytes: opened.store.capacity_bytes(),
         tunables: Tunables::default(),
     };
-    let machine = Osd::open(config, opened.store, clock.now())?;
+    let mut machine = Osd::open(config, opened.store, clock.now())?;
+    let copy = dir.join(COPY_FILE);
+    machine.read_state_copy_with(move || std::fs::read(&copy).unwrap_or_default().into());
     drop(more_time);
     let machine = WatchBoot::new(machine, &dir, lineage);
     let (credentials, scratch_bytes) = (messenger.credentials(), flushes.scratch_meter());
     let machine =
         WatchHost::new(machine, WatchBoot::set_host_state, &dir, credentials, scratch_bytes)?;
-    let machine = KeepCopy::new(machine, &dir)?;
+    let machine = KeepCopy::new(machine, |boot, packet| boot.osd.with_report(packet), &dir)?;
     let machine = ServeMetrics::new(
         machine,
         |kept, now, sender| {

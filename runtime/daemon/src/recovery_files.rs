@@ -96,6 +96,8 @@ fn save_copy(dir: &Path, tag: String, copy: &[u8]) -> io::Result<String> {
 /// monitors why it is not.
 pub struct KeepCopy<M> {
     pub host: WatchHost<M>,
+    /// Lets a monitor refuse the request if its state is older than the copy.
+    with_report: fn(&M, Packet) -> Packet,
     request: RequestId,
     next_request: Instant,
     /// The tag of the copy that is on disk.
@@ -109,7 +111,11 @@ pub struct KeepCopy<M> {
 
 impl<M> KeepCopy<M> {
     /// A thread writes the files, because a slow file system must not stop the OSD.
-    pub fn new(host: WatchHost<M>, dir: &Path) -> io::Result<KeepCopy<M>> {
+    pub fn new(
+        host: WatchHost<M>,
+        with_report: fn(&M, Packet) -> Packet,
+        dir: &Path,
+    ) -> io::Result<KeepCopy<M>> {
         let dir = dir.to_path_buf();
         let (answers, inbox) = sync_channel::<(String, Bytes)>(1);
         let (done, written) = std::sync::mpsc::channel();
@@ -128,6 +134,7 @@ impl<M> KeepCopy<M> {
         let request = RequestId { client: ClientId::claimed(nacre_process::random_u64()), seq: 0 };
         Ok(KeepCopy {
             host,
+            with_report,
             request,
             next_request: Instant::ZERO,
             tag: String::new(),
@@ -162,6 +169,7 @@ impl<M> KeepCopy<M> {
         self.request.seq += 1;
         let json = RecoveryCopy { have: self.tag.clone() }.to_json();
         let packet = Packet::new(Epoch::ZERO, Command { json, ..Command::default() });
+        let packet = (self.with_report)(&self.host.machine, packet);
         out.push(OsdEffect::Send { to: Address::AnyMon, packet: packet.request(self.request) });
     }
 

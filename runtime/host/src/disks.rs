@@ -297,7 +297,7 @@ fn configure(
     let entry = osds.iter().find(|entry| entry.uuid == label.uuid).context("it was removed")?;
     if let Some(disk) = unmounted {
         if let Some(preview) = disk.preview() {
-            admission::check_latest(&disk, &preview.path(), entry)?;
+            admission::check_latest(&disk, dir, &preview.path(), entry)?;
         }
         disk.claim()?;
     }

@@ -305,6 +305,11 @@ async fn catch_up(
                     survivor
                         .catch_up(&maps)
                         .with_context(|| format!("the osdmaps of {id} do not fit"))?;
+                    ensure!(
+                        survivor.learn_from(id, &packet.data),
+                        "{id} knows that this monitor was removed from the cluster, so nothing was \
+                         changed. Choose another monitor"
+                    );
                     waiting.remove(&id);
                     answered.insert(id);
                 }

@@ -96,7 +96,7 @@ impl OsdArgs {
         if let Some(entry) = entry
             && let Some(preview) = disk.preview()
         {
-            admission::check_latest(&disk, &preview.path(), &entry)?;
+            admission::check_latest(&disk, dir, &preview.path(), &entry)?;
         }
         Ok(disk.claim()?)
     }

@@ -75,6 +75,7 @@ features! {
     2 StoredWatchers "Watches that survive a change of primary"
     2 OmapUsage "Omap bytes in usage figures"
     2 LegacyNameRemoval "Removing old objects whose names contain the character 0x1e"
+    3 RestoredStores "Detecting and rebuilding stores that have gone back in time"
 }
 
 #[cfg(test)]

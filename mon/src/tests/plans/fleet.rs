@@ -138,7 +138,7 @@ impl Fleet {
     pub fn restart_monitor(&mut self) {
         self.world.crash(0);
         self.world.start(0);
-        self.world.elect();
+        self.world.hear_osds();
         self.sessions.clear();
     }
 

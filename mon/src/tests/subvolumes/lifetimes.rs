@@ -102,7 +102,7 @@ fn the_catalogue_survives_the_loss_of_all_monitors() {
     world.crash(0);
     world.put_back(0, writes.into_iter().filter_map(|one| Some((one.key, one.value?))).collect());
     world.start(0);
-    world.elect();
+    world.hear_osds();
     let mut site = Site::on(world, 2);
     site.pass(20_000);
     site.open(clone);

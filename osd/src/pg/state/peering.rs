@@ -20,6 +20,8 @@ pub struct Peering {
     pub history_unconfirmed: BTreeSet<OsdId>,
     /// Member: the activation is on its way to the disk.
     pub activation_submitted: bool,
+    /// Member: the primary has given one version to two writes.
+    pub is_primary_restored: bool,
     /// Primary: the heads of logs that cannot be merged. Kept until their backfill begins, because
     /// taking their OSDs out of the acting set begins another interval.
     pub diverged: BTreeMap<OsdId, EVersion>,
@@ -37,6 +39,7 @@ impl Peering {
             next_resend,
             history_unconfirmed: BTreeSet::new(),
             activation_submitted: false,
+            is_primary_restored: false,
             diverged: BTreeMap::new(),
         }
     }

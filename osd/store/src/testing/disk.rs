@@ -58,7 +58,7 @@ pub struct Flaky {
 }
 
 /// See the module. Everything random comes from the seed.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct SimDisk {
     capacity: u64,
     rng: Rng,

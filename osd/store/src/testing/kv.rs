@@ -14,7 +14,7 @@ use std::sync::Arc;
 type Keys = BTreeMap<Vec<u8>, Bytes>;
 
 /// A flush under way.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Flush {
     token: u64,
     ops: Vec<KvOp>,
@@ -22,7 +22,7 @@ struct Flush {
     visible: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Inner {
     rng: Rng,
     now: Keys,
@@ -51,6 +51,11 @@ pub struct SimKv {
 }
 
 impl SimKv {
+    /// Another index with the same contents.
+    pub fn copy(&self) -> SimKv {
+        SimKv { inner: Rc::new((*self.inner).clone()) }
+    }
+
     pub fn new(seed: u64) -> SimKv {
         let inner = Inner {
             rng: Rng::new(seed),

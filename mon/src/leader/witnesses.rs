@@ -1,0 +1,174 @@
+//! The leader's part in noticing stores that have gone back in time: it waits for the OSDs after a
+//! restart, records their marks, and records the peers that have seen more than its own history.
+
+use super::{Frame, Memory};
+use crate::draft::Draft;
+use crate::service::Service;
+use nacre_history::{Mark, Report, Verdict};
+use nacre_types::{EntityName, Feature, Instant, OsdId, mutant};
+use nacre_wire::messages::LogLevel;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How long a restarted quorum waits for the remaining daemons once it has heard one OSD.
+const STRAGGLER_WAIT: Duration = Duration::from_secs(10);
+/// Further clients prove nothing more.
+const CLIENT_WITNESSES_MAX: usize = 100;
+
+#[derive(Clone, Default)]
+pub(crate) struct Witnesses {
+    /// Until this is set, the leader changes nothing.
+    pub has_heard_osds: bool,
+    first_heard: Option<Instant>,
+    /// The OSDs that were heard, each with whether it has kept running.
+    heard: BTreeMap<OsdId, bool>,
+    /// A follower can publish a state before the leader has applied it, so these are judged again
+    /// when no batch is in flight.
+    suspects: BTreeMap<EntityName, Report>,
+    marks: BTreeMap<OsdId, Mark>,
+    /// When each daemon last showed another history.
+    last_shown: BTreeMap<EntityName, Instant>,
+    /// The OSD whose history an operator has chosen.
+    pub asked_osd: Option<OsdId>,
+}
+
+impl Witnesses {
+    pub fn has_suspects(&self) -> bool {
+        !self.suspects.is_empty()
+    }
+
+    /// Whether a witness is still heard.
+    pub fn runs(&self, now: Instant, entity: &EntityName) -> bool {
+        self.last_shown.get(entity).is_some_and(|&at| now.since(at) < STRAGGLER_WAIT)
+    }
+
+    pub fn note_osd(&mut self, now: Instant, osd: OsdId, has_kept_running: bool) {
+        self.first_heard.get_or_insert(now);
+        *self.heard.entry(osd).or_default() |= has_kept_running;
+    }
+
+    /// Takes a verified report. Returns whether the message that came with it counts.
+    pub fn hear(
+        &mut self,
+        now: Instant,
+        state: &Service,
+        entity: &EntityName,
+        report: Report,
+    ) -> bool {
+        if !state.osdmap.has(Feature::RestoredStores) {
+            return true;
+        }
+        let (verdict, mark) = (state.judge(entity.kind(), &report), report.mark);
+        let rank = |one: &Report| (one.anchor.as_ref().map(|at| at.rank()), one.osdmap_epoch);
+        if matches!(verdict, Verdict::Ahead | Verdict::Forked) {
+            if !matches!(entity, EntityName::Client(_)) {
+                self.last_shown.insert(entity.clone(), now);
+            }
+            let known = state.timeline.peers.witnesses.get(&entity.to_string());
+            if known.is_none_or(|known| rank(known) < rank(&report)) {
+                self.suspects.insert(entity.clone(), report);
+            }
+        }
+        if verdict > Verdict::Ahead {
+            return false;
+        }
+        let EntityName::Osd(osd) = *entity else { return true };
+        let both = mark.zip(state.mark(osd)).filter(|(mark, known)| mark.store == known.store);
+        let Some((mark, known)) = both else { return true };
+        if is_news(mark, known) {
+            let waiting = self.marks.entry(osd).or_insert(mark);
+            let is_restored = waiting.is_restored || mark.is_restored;
+            *waiting = Mark { is_restored, ..mark };
+        }
+        // The OSD itself concludes that it has gone back, because this message may only be late.
+        mark.number >= known.number || mutant!(RestoredOsdTrusted)
+    }
+
+    /// Records the suspects that are witnesses. Returns whether the leader may change the state.
+    pub fn review(&mut self, draft: &mut Draft<'_>, frame: &Frame<'_>) -> bool {
+        let (state, known) = (draft.state, &draft.state.timeline.peers.witnesses);
+        for (entity, report) in std::mem::take(&mut self.suspects) {
+            let has_room =
+                known.len() < CLIENT_WITNESSES_MAX || !matches!(entity, EntityName::Client(_));
+            let verdict = state.judge(entity.kind(), &report);
+            if has_room && matches!(verdict, Verdict::Ahead | Verdict::Forked) {
+                if !known.contains_key(&entity.to_string()) {
+                    let text = format!("{entity} has seen changes that the monitors lack");
+                    draft.log(LogLevel::Error, "mon", text);
+                }
+                draft.peers.witnesses.insert(entity.to_string(), report);
+            }
+        }
+        let asked = self.asked_osd.take().map(|osd| osd.0);
+        draft.peers.asked_osd = asked.filter(|_| asked != state.timeline.peers.asked_osd);
+        self.has_heard_osds = !self.is_waiting(state) || self.has_heard_enough(state, frame);
+        self.has_heard_osds && known.is_empty() && draft.peers.witnesses.is_empty()
+    }
+
+    /// Whether the leader still waits for the OSDs.
+    pub fn is_waiting(&self, state: &Service) -> bool {
+        let may_speak = |osd| state.auth.contains(&EntityName::Osd(osd));
+        !self.has_heard_osds
+            && state.osdmap.has(Feature::RestoredStores)
+            && state.osdmap.osds().any(|(id, info)| info.booted && may_speak(id))
+            && !mutant!(OsdsUnheard)
+    }
+
+    fn has_heard_enough(&self, state: &Service, frame: &Frame<'_>) -> bool {
+        let Some(first_heard) = self.first_heard else { return false };
+        let osds = || state.osdmap.osds();
+        let have_kept_running = self.heard.values().any(|&has| has)
+            && osds().all(|(id, info)| !info.up || self.heard.get(&id) == Some(&true));
+        let are_all_heard = frame.quorum.silent.is_empty()
+            && osds().all(|(id, info)| !info.is_in() || self.heard.contains_key(&id));
+        have_kept_running || are_all_heard || frame.now.since(first_heard) >= STRAGGLER_WAIT
+    }
+}
+
+fn is_news(mark: Mark, known: Mark) -> bool {
+    (mark.number, mark.is_restored) > (known.number, known.is_restored)
+}
+
+/// The OSDs whose stores have gone back in time since all PGs were last active with them.
+pub(crate) fn restored_osds(state: &Service) -> Vec<(OsdId, Mark)> {
+    let flagged = state.timeline.peers.marks.iter().filter(|(_, mark)| mark.is_restored);
+    let marks = flagged.filter_map(|(&id, _)| Some((OsdId(id), state.mark(OsdId(id))?)));
+    marks.filter(|(_, mark)| mark.is_restored).collect()
+}
+
+/// Adds the marks that were reported since the last call to the batch.
+pub(super) fn record_marks(draft: &mut Draft<'_>, memory: &mut Memory, now: Instant) {
+    let (state, map) = (draft.state, &draft.state.osdmap);
+    for (osd, mark) in restored_osds(state) {
+        let booted = map.osd(osd).filter(|info| info.up).map_or(u64::MAX, |info| info.up_from().0);
+        let is_active =
+            |pg| memory.is_active(now, map, pg) && memory.pgs[&pg].stat.reported_epoch >= booted;
+        let has_reported = memory.osds.contains_key(&osd) && !draft.changes_osdmap();
+        if has_reported && map.pgs().all(is_active) {
+            draft.peers.marks.insert(osd.0, Mark { is_restored: false, ..mark });
+        }
+    }
+    for (osd, mark) in std::mem::take(&mut memory.witnesses.marks) {
+        let known = draft.peers.marks.get(&osd.0).copied().or(state.mark(osd));
+        let Some(known) = known.filter(|at| at.store == mark.store && is_news(mark, *at)) else {
+            continue;
+        };
+        if mark.is_restored && !known.is_restored {
+            let text = format!("{osd} has gone back in time, and is rebuilt from other replicas");
+            draft.log(LogLevel::Warning, "mon", text);
+        }
+        let is_restored = known.is_restored || mark.is_restored;
+        draft.peers.marks.insert(osd.0, Mark { is_restored, ..mark });
+    }
+}
+
+/// Lets the PGs go on without what the restored OSDs have lost.
+pub(super) fn give_up(draft: &mut Draft<'_>, restored: &[(OsdId, Mark)]) {
+    let epoch = draft.epoch();
+    for &(osd, _) in restored {
+        if let (Some(mark), Some(info)) = (draft.state.mark(osd), draft.osd_mut(osd)) {
+            info.mark_lost(epoch);
+            draft.peers.marks.insert(osd.0, Mark { is_restored: false, ..mark });
+        }
+    }
+}

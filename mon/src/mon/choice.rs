@@ -1,0 +1,272 @@
+//! `nacre history keep`, and the commands of OSDs that follow from it.
+//!
+//! The leader builds the chosen state as a forced quorum does, and makes it its own store. The other
+//! monitors then copy that. The state contains the command's answer, which the client gets when it
+//! repeats its request.
+
+use super::{Mon, Out};
+use crate::commands::{self, Failure, Reply, reply_of};
+use crate::event::Write;
+use crate::health::history::describe;
+use crate::leader::{BootAsked, Work, rejoin, witnesses};
+use crate::records;
+use crate::recovery::{RecoveryKey, StateCopy};
+use crate::service::timeline::hashes_of;
+use crate::survivor::{Choice, Decision, Survivor};
+use nacre_admin::Command as _;
+use nacre_admin::history::{Keep, Side};
+use nacre_history::{OFFER, Offer, REJOIN, Rejoin, Report, Verdict};
+use nacre_maps::OsdMap;
+use nacre_types::{EntityKind, EntityName, Feature, Instant, OsdId, RequestId};
+use nacre_wire::ErrorCode;
+use nacre_wire::messages::{Command, CommandReply};
+use prost::Message as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A choice is dropped if its client has not repeated the command for this long.
+const ABANDONED_AFTER: Duration = Duration::from_secs(3);
+const AFTERWARDS: &str = "Afterwards, repeat the revocations that were given up, and restart the \
+    gateways and mounts that report errors";
+
+/// A choice that waits for the history of a witness.
+pub(super) struct Pending {
+    witness: EntityName,
+    decision: Decision,
+    asked_at: Instant,
+    /// Why the witness's history cannot be used.
+    failure: Option<String>,
+}
+
+fn not_yet(text: impl Into<String>) -> Failure {
+    Failure::new(ErrorCode::TryAgain, text)
+}
+
+impl Mon {
+    /// On the leader. `None` if the command is of another kind.
+    pub(super) fn history_command(
+        &mut self,
+        now: Instant,
+        (entity, request): (&EntityName, RequestId),
+        command: &Command,
+        out: Out<'_>,
+    ) -> Option<CommandReply> {
+        let offer = || Offer::decode(command.input.clone()).ok();
+        let result = match (entity, command.json.as_str()) {
+            (&EntityName::Osd(osd), REJOIN) => self.rejoin(now, osd, offer()?),
+            (EntityName::Osd(_), OFFER) => {
+                self.receive_offer(now, entity, &offer()?, out);
+                Ok(Reply::default())
+            }
+            (_, json) => Keep::parse(json)?
+                .map_err(|misread| Failure::invalid(misread.to_string()))
+                .and_then(|keep| self.keep(now, (entity, request), &keep, out)),
+        };
+        Some(reply_of(result))
+    }
+
+    /// Why the leader accepts no change now.
+    pub(super) fn refusal_of_changes(&self) -> Option<Failure> {
+        if self.service.timeline.is_halted() {
+            return Some(not_yet(
+                "the monitors have lost changes, and accept no new ones: see MON_ROLLED_BACK in \
+                 `nacre health detail`",
+            ));
+        }
+        self.leader.as_ref()?.memory.witnesses.is_waiting(&self.service).then(|| {
+            not_yet(
+                "the monitors have restarted, and change nothing before they have heard the OSDs: \
+                 start one, or see MON_AWAITS_OSDS in `nacre health detail`",
+            )
+        })
+    }
+
+    pub(super) fn expire_choice(&mut self, now: Instant) {
+        let leads = self.leader.is_some();
+        self.choice.take_if(|choice| !leads || now.since(choice.asked_at) > ABANDONED_AFTER);
+    }
+
+    pub(super) fn chosen_monitor(&self) -> Option<u64> {
+        let EntityName::Mon(name) = &self.choice.as_ref()?.witness else { return None };
+        Some(self.service.monmap.mons.get(name)?.raft_id)
+    }
+
+    fn keep(
+        &mut self,
+        now: Instant,
+        (entity, request): (&EntityName, RequestId),
+        keep: &Keep,
+        out: Out<'_>,
+    ) -> Result<Reply, Failure> {
+        commands::permit_administrator(&self.service, entity, Keep::WORDS)?;
+        if !self.service.osdmap.has(Feature::RestoredStores) {
+            let text = "this needs level 3. Below it, stop all monitors and use `nacre mon \
+                        force-quorum` on one that was not restored, or `nacre recover --from-osds`";
+            return Err(Failure::new(ErrorCode::NotSupported, text));
+        }
+        let decide = |plan: String| match keep.yes {
+            true => Ok(Decision { entity: entity.clone(), request, side: keep.side, plan }),
+            false => Err(Failure::new(
+                ErrorCode::NotPermitted,
+                format!("{plan}. Nothing was changed: repeat with --yes-i-really-mean-it"),
+            )),
+        };
+        let (timeline, current) = (&self.service.timeline, &self.service.timeline.anchor);
+        if keep.side != Side::Current {
+            let (witness, report) = self.best_witness(now)?;
+            let decision = decide(format!(
+                "the cluster goes on with the history of {witness} ({}), and gives up the writes \
+                 and changes that only the current one has ({}). {AFTERWARDS}",
+                describe(report.anchor.as_ref()),
+                describe(Some(current))
+            ))?;
+            return Err(self.ask_witness(now, witness, decision));
+        }
+        if timeline.is_halted() {
+            let names: Vec<&str> = timeline.peers.witnesses.keys().map(String::as_str).collect();
+            let decision = decide(format!(
+                "the cluster goes on with the current history ({}), and gives up the writes, pools \
+                 and other changes that are known only to {}. {AFTERWARDS}",
+                describe(Some(current)),
+                names.join(", ")
+            ))?;
+            let discarded = timeline.peers.witnesses.values().flat_map(hashes_of).collect();
+            let survivor = Survivor::of(self.identity.clone(), self.service.clone());
+            self.adopt(now, survivor, (decision, discarded, false), out)
+                .map_err(Failure::invalid)?;
+        } else if let Some(leader) = &mut self.leader {
+            let work = if leader.memory.witnesses.is_waiting(&self.service) {
+                let plan = "the monitors accept changes without having heard the OSDs. If their \
+                            stores are outdated, the cluster halts when an OSD returns";
+                let decision = decide(plan.into())?;
+                leader.memory.witnesses.has_heard_osds = true;
+                Work::Accept(decision, Vec::new())
+            } else {
+                let restored = witnesses::restored_osds(&self.service);
+                let names: Vec<String> = restored.iter().map(|(id, _)| id.to_string()).collect();
+                if names.is_empty() && !leader.is_accepting() {
+                    return Err(Failure::not_found("the cluster has one history: nothing to do"));
+                }
+                let names = names.join(", ");
+                let plan = format!("PGs go on without the writes that were lost by {names}");
+                Work::Accept(decide(plan)?, restored)
+            };
+            if !leader.is_accepting() {
+                leader.push(now, work, Duration::ZERO);
+            }
+        }
+        Err(not_yet("the choice is being recorded"))
+    }
+
+    /// Of the witnesses that still run, a monitor has the whole state, and an OSD only the most of it.
+    fn best_witness(&self, now: Instant) -> Result<(EntityName, Report), Failure> {
+        let runs = |entity: &EntityName| {
+            self.leader.as_ref().is_some_and(|leader| leader.memory.witnesses.runs(now, entity))
+        };
+        let all = self.service.timeline.peers.witnesses.iter();
+        let all = all.filter_map(|(name, report)| Some((name.parse().ok()?, report.clone())));
+        all.filter(|(entity, _)| matches!(entity, EntityName::Mon(_) | EntityName::Osd(_)))
+            // One that this history has never known cannot be asked.
+            .filter(|(entity, _)| self.service.auth.contains(entity))
+            .max_by_key(|(entity, report)| {
+                let rank = report.anchor.as_ref().map(|anchor| anchor.rank());
+                (runs(entity), entity.kind() == EntityKind::Mon, report.osdmap_epoch, rank)
+            })
+            .ok_or_else(|| {
+                Failure::not_found(
+                    "no monitor or OSD has shown another history: start the machines that are off, \
+                     or keep the current one. For OSDs that are newer than these monitors' stores, \
+                     use `nacre recover --from-osds`",
+                )
+            })
+    }
+
+    fn ask_witness(&mut self, now: Instant, witness: EntityName, decision: Decision) -> Failure {
+        if let Some(reason) = self.choice.take().and_then(|choice| choice.failure) {
+            return Failure::invalid(format!("the history of {witness} cannot be used: {reason}"));
+        }
+        if let (EntityName::Osd(osd), Some(leader)) = (&witness, &mut self.leader) {
+            leader.memory.witnesses.asked_osd = Some(*osd);
+        }
+        let text = format!("{witness} has not sent its history yet: start or restart it");
+        self.choice = Some(Pending { witness, decision, asked_at: now, failure: None });
+        not_yet(text)
+    }
+
+    /// The chosen monitor's store has arrived.
+    pub(super) fn keep_store(&mut self, now: Instant, store: &[Write], out: Out<'_>) {
+        let survivor = Survivor::open(records::stored(store)).map_err(|error| error.to_string());
+        self.keep_other(now, survivor, out);
+    }
+
+    fn receive_offer(&mut self, now: Instant, from: &EntityName, offer: &Offer, out: Out<'_>) {
+        if self.choice.as_ref().is_none_or(|choice| choice.witness != *from) {
+            return;
+        }
+        let copy = StateCopy::open(&offer.state_copy, &RecoveryKey::of(&self.service.ca_key_pem));
+        let survivor = copy
+            .map_err(|_| "it has no intact copy of the monitors' state".to_string())
+            .and_then(|copy| Survivor::of_osd(&self.identity, &self.service, copy, offer));
+        self.keep_other(now, survivor, out);
+    }
+
+    fn keep_other(&mut self, now: Instant, survivor: Result<Survivor, String>, out: Out<'_>) {
+        let Some(mut choice) = self.choice.take() else { return };
+        let is_copy = choice.witness.kind() == EntityKind::Osd;
+        let result = survivor.and_then(|survivor| {
+            let mut discarded = survivor.foreign_osdmaps(&self.service);
+            // A copy has no past that would tell the shared states from the others.
+            discarded.extend(self.service.timeline.recent.iter().filter(|_| !is_copy));
+            self.adopt(now, survivor, (choice.decision.clone(), discarded, is_copy), out)
+        });
+        choice.failure = result.err();
+        self.choice = Some(choice);
+    }
+
+    fn adopt(
+        &mut self,
+        now: Instant,
+        mut survivor: Survivor,
+        (decision, discarded, is_copy): (Decision, Vec<u64>, bool),
+        out: Out<'_>,
+    ) -> Result<(), String> {
+        let timeline = &self.service.timeline;
+        let anchors = timeline.peers.witnesses.values().filter_map(|report| report.anchor.as_ref());
+        anchors.chain([&timeline.anchor]).for_each(|anchor| survivor.pass(anchor));
+        let choice = Choice {
+            decision,
+            discarded,
+            is_copy,
+            learners: self.quorum.members().learners.clone(),
+            log_end: (self.quorum.last_index(), self.quorum.term()),
+        };
+        let writes = survivor.into_chosen(&choice, self.wall_ms(now));
+        self.replace_store(now, writes.map_err(|error| error.to_string())?, out)
+    }
+
+    fn rejoin(&mut self, now: Instant, osd: OsdId, offer: Offer) -> Result<Reply, Failure> {
+        let (state, map) = (&self.service, &self.service.osdmap);
+        let leader = self.leader.as_mut().ok_or_else(|| not_yet("this monitor does not lead"))?;
+        let theirs = OsdMap::decode(&offer.osdmap).map_err(|e| Failure::invalid(e.to_string()))?;
+        let verdict = state.judge(EntityKind::Osd, &state.verified(true, offer.report));
+        if verdict != Verdict::Discarded || !state.auth.contains(&EntityName::Osd(osd)) {
+            return Err(not_yet("its history has not been discarded"));
+        }
+        leader.memory.witnesses.note_osd(now, osd, false);
+        if state.timeline.is_halted() || leader.memory.witnesses.is_waiting(state) {
+            return Err(not_yet("the monitors accept no changes now"));
+        }
+        if !rejoin::is_prepared(map, osd, &theirs) {
+            leader.prepare_rejoin(now, osd, Arc::new(theirs));
+            return Err(not_yet("the osdmap is being prepared"));
+        }
+        let keep = rejoin::pgs_to_keep(map, &leader.memory, &theirs).map_err(|why| {
+            let refused = Some(format!("it still has the discarded history, because {why}"));
+            leader.memory.boots.insert(osd, BootAsked { at: now, address: String::new(), refused });
+            not_yet(why)
+        })?;
+        let keep = keep.into_iter().map(|pg| pg.as_u64()).collect();
+        let output = Rejoin { anchor: Some(state.timeline.anchor.clone()), keep }.encode_to_vec();
+        Ok(Reply { output, ..Reply::default() })
+    }
+}

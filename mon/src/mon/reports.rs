@@ -1,0 +1,95 @@
+//! What clients and OSDs report of the history that they have seen, on its way to the leader.
+
+use super::{LEADERLESS_MAX, Mon, Out};
+use crate::event::MonEffect;
+use nacre_history::{Report, Verdict, attach, attached};
+use nacre_types::{EntityName, Feature, Instant};
+use nacre_wire::messages::{MonForward, Subscribe};
+use nacre_wire::{Address, Data, Message};
+use std::time::Duration;
+
+/// Subscribers get a new anchor this often, and a millisecond later for each of them.
+const NOTICE_PERIOD: Duration = Duration::from_millis(400);
+
+impl Mon {
+    /// The verified report in a packet's payload.
+    pub(super) fn report_in(&self, sender: &EntityName, data: &Data) -> Option<Report> {
+        let is_osd = matches!(sender, EntityName::Osd(_)) && self.service.auth.contains(sender);
+        attached(data).map(|report| self.service.verified(is_osd, report))
+    }
+
+    /// On the leader: whether a daemon's message counts, by the report that came with it.
+    pub(super) fn hear_report(
+        &mut self,
+        now: Instant,
+        sender: &EntityName,
+        (message, data): (&Message, &Data),
+    ) -> bool {
+        let report = self.report_in(sender, data);
+        let Some(leader) = &mut self.leader else { return false };
+        let witnesses = &mut leader.memory.witnesses;
+        if let EntityName::Osd(osd) = *sender
+            && let Some(info) = self.service.osdmap.osd(osd)
+        {
+            let runs = matches!(message, Message::OsdStats(it) if it.instance == info.instance);
+            witnesses.note_osd(now, osd, runs && info.up);
+        }
+        report.is_none_or(|report| witnesses.hear(now, &self.service, sender, report))
+    }
+
+    /// Has the leader judge the report of a peer that gets no maps here.
+    pub(super) fn pass_report(
+        &mut self,
+        now: Instant,
+        sender: &EntityName,
+        report: Report,
+        out: Out<'_>,
+    ) {
+        if let Some(leader) = &mut self.leader {
+            leader.memory.witnesses.hear(now, &self.service, sender, report);
+        } else if let Some(leader) = self.leader_name().filter(|name| *name != self.config.name)
+            && let Some(to) = self.mon_address(leader)
+        {
+            let forward = MonForward {
+                first_issue: self.first_issue(sender),
+                entity: sender.to_string(),
+                kind: Message::from(Subscribe::default()).kind().into(),
+                ..MonForward::default()
+            };
+            out.push(MonEffect::Send { to, packet: attach(self.packet(forward), &report) });
+        }
+    }
+
+    pub(super) fn leads_with_osds_heard(&self) -> bool {
+        self.leader.as_ref().is_some_and(|leader| leader.memory.witnesses.has_heard_osds)
+    }
+
+    /// A monitor that has just been in a checked quorum has missed nothing, and need not wait.
+    pub(super) fn has_heard_osds_lately(&self, now: Instant) -> bool {
+        self.osds_heard_at.is_some_and(|at| now.since(at) < LEADERLESS_MAX)
+    }
+
+    pub(super) fn history_tick(&mut self, now: Instant, out: Out<'_>) {
+        if self.leads_with_osds_heard() {
+            self.osds_heard_at = Some(now);
+        }
+        self.expire_choice(now);
+        self.forget_silent_peers(now);
+        if now < self.next_notices || !self.service.osdmap.has(Feature::RestoredStores) {
+            return;
+        }
+        self.next_notices =
+            now + NOTICE_PERIOD + Duration::from_millis(self.sessions.count() as u64);
+        self.quorum.write_commit();
+        self.sessions.notify_all(&self.service, &mut |session, packet| {
+            out.push(MonEffect::Send { to: Address::Session(session), packet });
+        });
+        self.reseed.witnesses.retain(|(entity, report)| {
+            let verdict = self.service.judge(entity.kind(), report);
+            matches!(verdict, Verdict::Ahead | Verdict::Forked)
+        });
+        for (entity, report) in [self.sessions.unshared(), self.reseed.witnesses.clone()].concat() {
+            self.pass_report(now, &entity, report, out);
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! The state that an operator has chosen among two histories. Unlike in a forced quorum, all monitors
+//! stay members.
+
+use super::{Issues, Survivor};
+use crate::commands::{Reply, reply_of};
+use crate::draft::Draft;
+use crate::error::OpenError;
+use crate::event::Write;
+use crate::log_lines::Audited;
+use crate::records::Identity;
+use crate::recovery::StateCopy;
+use crate::service::{AUDIT, History, Service};
+use nacre_admin::Command as _;
+use nacre_admin::history::{Keep, Side};
+use nacre_history::Offer;
+use nacre_maps::Incremental;
+use nacre_types::{EntityName, Epoch, RequestId};
+use nacre_wire::messages::{LogLevel, Maps};
+
+/// A confirmed `history keep`.
+#[derive(Clone)]
+pub(crate) struct Decision {
+    pub entity: EntityName,
+    pub request: RequestId,
+    pub side: Side,
+    /// What it does, for the operator.
+    pub plan: String,
+}
+
+impl Decision {
+    /// Adds the command's audit line and answer to a batch.
+    pub fn record(&self, draft: &mut Draft<'_>) {
+        let side = format!(" side={}", serde_json::json!(self.side));
+        draft.log(LogLevel::Info, AUDIT, Audited::line(&self.entity, Keep::WORDS, &side));
+        let reply = Reply { message: self.plan.clone(), ..Reply::default() };
+        draft.answer(&self.entity.to_string(), self.request, reply_of(Ok(reply)));
+    }
+}
+
+pub(crate) struct Choice {
+    pub decision: Decision,
+    /// Hashes of the other history's states and osdmaps.
+    pub discarded: Vec<u64>,
+    /// The state is an OSD's copy, which lacks the last changes of its own history.
+    pub is_copy: bool,
+    pub learners: Vec<u64>,
+    /// The leader's last index and its term.
+    pub log_end: (u64, u64),
+}
+
+impl Survivor {
+    pub(crate) fn of(identity: Identity, service: Service) -> Survivor {
+        Survivor {
+            certain: (service.osdmap.clone(), service.history.clone()),
+            issues: Issues::of(&service),
+            highest: Default::default(),
+            is_just_forced: false,
+            identity,
+            service,
+            keys: Vec::new(),
+            last_index: 0,
+            term: 0,
+        }
+    }
+
+    /// An OSD's history. What a copy leaves out, such as the logs and schedules, stays as it is.
+    pub(crate) fn of_osd(
+        identity: &Identity,
+        current: &Service,
+        StateCopy(copy): StateCopy,
+        offer: &Offer,
+    ) -> Result<Survivor, String> {
+        if copy.monmap.name_of(identity.raft_id) != Some(&identity.name) {
+            return Err(format!("mon.{} was removed in it: stop that monitor", identity.name));
+        }
+        // A copy can be older than the current state, and then has nothing to add to it.
+        let is_older = current.timeline.contains(&copy.timeline.anchor)
+            && offer.report.anchor.as_ref().is_some_and(|at| at.auth_epoch >= current.auth.epoch.0);
+        let service = if is_older { current.clone() } else { current.with_essentials(copy) };
+        let mut survivor = Survivor::of(identity.clone(), service);
+        let theirs = nacre_maps::OsdMap::decode(&offer.osdmap).map_err(|e| e.to_string())?;
+        let steps = offer.incrementals.iter().filter_map(|step| Incremental::decode(step).ok());
+        let bases = steps.map(|step| (step.epoch.prev(), step.base_hash));
+        let mut maps = bases.chain([(theirs.epoch(), theirs.hash())]);
+        let shared = maps.rfind(|&(epoch, hash)| current.osdmap_hash(epoch) == Some(hash));
+        let whole = (theirs.clone(), History::new(theirs));
+        if let Some(start) = shared.and_then(|(epoch, _)| current.history.until(epoch)) {
+            survivor.certain = start;
+            let maps = Maps { incrementals: offer.incrementals.clone(), ..Maps::default() };
+            survivor.catch_up(&maps).map_err(|error| error.to_string())?;
+        }
+        if shared.is_none() || survivor.osdmap().hash() != whole.0.hash() {
+            survivor.certain = whole;
+        }
+        for (name, report) in &current.timeline.peers.witnesses {
+            if let Ok(EntityName::Osd(osd)) = name.parse() {
+                survivor.learn_report(osd, report.clone());
+            }
+        }
+        Ok(survivor)
+    }
+
+    /// The hashes of the osdmaps of `other` that are certainly not in this history.
+    pub(crate) fn foreign_osdmaps(&self, other: &Service) -> Vec<u64> {
+        let (osdmap, history) = self.certain.clone();
+        let epochs = (history.oldest().0..=other.osdmap.epoch().0).map(Epoch);
+        let mut own = self.service.clone();
+        (own.osdmap, own.history) = (osdmap, history);
+        let foreign = |at| other.osdmap_hash(at).filter(|&hash| own.osdmap_hash(at) != Some(hash));
+        epochs.filter_map(foreign).collect()
+    }
+
+    /// The leader's new store.
+    pub(crate) fn into_chosen(
+        mut self,
+        choice: &Choice,
+        wall_ms: u64,
+    ) -> Result<Vec<Write>, OpenError> {
+        // No monitor of either history may win an election against this log.
+        self.last_index = self.last_index.max(choice.log_end.0) + super::SKIP;
+        self.term = self.term.max(choice.log_end.1);
+        self.rewrite(&[], wall_ms, Some(choice))
+    }
+}
