@@ -1,6 +1,9 @@
 //! A whole simulated cluster: monitors, OSDs, clients, and what operators do to them.
 
+mod snapshots;
 mod survivors;
+
+pub use snapshots::Snapshot;
 
 use crate::network::{NodeId, mon_name};
 use crate::nodes::hostile;
@@ -288,7 +291,11 @@ impl SimCluster {
         let config = MonConfig::new(&mon_name(at), FSID, 0);
         let latency = self.world.options.disk_latency_mean;
         let rng = self.world.rng.fork();
-        if let Some(node) = MonNode::open(config, disk, self.world.now, latency, rng) {
+        let now = self.world.now;
+        let open = |disk| MonNode::open(config.clone(), disk, now, latency, rng.clone());
+        let twin = self.world.options.restores.then(|| open(disk.clone())).flatten();
+        if let Some(mut node) = open(disk) {
+            node.twin = twin.map(Box::new);
             self.world.start(NodeId::Mon(at), SimNode::Mon(Box::new(node)));
         }
     }
@@ -338,8 +345,12 @@ impl SimCluster {
         };
         let latency = self.world.options.disk_latency_mean;
         let rng = self.world.rng.fork();
-        match OsdNode::open(config, disk, self.world.now, latency, rng, self.world.options.plant) {
-            Ok(node) => {
+        let (now, plant) = (self.world.now, self.world.options.plant);
+        let open = |disk| OsdNode::open(config.clone(), disk, now, latency, rng.clone(), plant);
+        let twin = self.world.options.restores.then(|| open(disk.copy()).ok()).flatten();
+        match open(disk) {
+            Ok(mut node) => {
+                node.twin = twin.map(Box::new);
                 self.note_forgotten(at, &node);
                 self.world.start(NodeId::Osd(at), SimNode::Osd(Box::new(node)));
             }

@@ -17,6 +17,7 @@ pub mod nodes;
 pub mod operator;
 pub mod options;
 pub mod releases;
+mod restores;
 pub mod run;
 pub mod scenario;
 pub mod script;

@@ -119,6 +119,7 @@ pub fn is_evidence(bug: Mutant, caught: &Caught) -> bool {
 /// Who speaks, by how they say it.
 fn checker_of(failure: &str) -> &'static str {
     let signs = [
+        ("restores: ", "restores"),
         ("growth: ", "growth"),
         ("last copy: ", "last copy"),
         ("slow disks: ", "slow disks"),
@@ -185,6 +186,9 @@ fn way(bug: Mutant) -> Way {
         }
         Mutant::SurvivorBehind => {
             Way::Scenario(include_str!("../../scenarios/f10-forced-quorum-behind.txt"))
+        }
+        Mutant::LoneWitnessTrusted => {
+            Way::Scenario(include_str!("../../scenarios/f38-lone-witness-has-forgotten.txt"))
         }
         Mutant::RemovalForgotten => {
             Way::Scenario(include_str!("../../scenarios/f10-removed-monitors-stay-down.txt"))
@@ -370,6 +374,9 @@ fn options(bug: Mutant, seed: u64) -> Options {
         ..pair.clone()
     };
     match bug {
+        RestoredOsdTrusted | OsdsUnheard | ForkIgnored | DiscardedCopyKept | ResumedWritesKept => {
+            Options { restores: true, ..busy }
+        }
         LearnerVotesAlone | WidenedEarly | DrainUnchecked | ReplaceUnchecked => {
             Options { growth: true, ..busy }
         }

@@ -189,6 +189,8 @@ pub struct Options {
     pub growth: bool,
     /// Planned changes of placement are measured first. This sets the shape, load and faults.
     pub movement: bool,
+    /// Hosts are restored from snapshots, in place of the workloads and faults.
+    pub restores: bool,
     pub plant: Plant,
     pub work: Work,
     /// Bytes of every OSD's disk.
@@ -380,6 +382,7 @@ impl Options {
             upgrade: false,
             growth: false,
             movement: false,
+            restores: false,
             plant: Plant::Nothing,
             work: Work::REGISTERS,
             disk_bytes: 64 << 20,
@@ -457,6 +460,9 @@ impl Options {
         if self.growth {
             self = crate::growth::shape(self);
         }
+        if self.restores {
+            return crate::restores::shape(self);
+        }
         if self.movement {
             self = crate::movement::shape(self);
         }
@@ -502,6 +508,7 @@ impl Options {
             "lag_max" => self.lag_max = number()?,
             "upgrade" => self.upgrade = number()? != 0,
             "growth" => self.growth = number()? != 0,
+            "restores" => self.restores = number()? != 0,
             "movement" => self.movement = number()? != 0,
             "safety" => self.safety = Duration::from_secs(number()?),
             "think" => self.think = Duration::from_millis(number()?.max(1)),

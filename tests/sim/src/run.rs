@@ -107,6 +107,9 @@ pub fn run(options: Options, print: bool) -> Outcome {
 
 fn phases(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
     start(cluster)?;
+    if cluster.world.options.restores {
+        return crate::restores::run(cluster);
+    }
     crate::movement::measure(cluster)?;
     let volumes = subvolumes::begin(cluster)?;
     safety(cluster, history)?;

@@ -8,6 +8,7 @@
 
 mod clock;
 mod following;
+mod watch;
 
 use crate::checkers::chatter::Chatter;
 use crate::checkers::evictions::Evictions;
@@ -20,11 +21,10 @@ use crate::releases::Releases;
 use crate::trace::Trace;
 use clock::NodeClock;
 use following::Following;
-use nacre_types::{EVersion, EntityName, Epoch, Instant, OsdId, PgId, RequestId, Rng};
+use nacre_types::{EntityName, Epoch, Instant, OsdId, PgId, RequestId, Rng};
 use nacre_wire::messages::Maps;
-use nacre_wire::op::{ObjectOp, ObjectOpKind};
 use nacre_wire::packet::Message;
-use nacre_wire::{Address, ErrorCode, Packet, Peer, SessionId};
+use nacre_wire::{Address, Packet, Peer, SessionId};
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::time::Duration;
@@ -34,6 +34,7 @@ pub(crate) const WALL_START_MS: u64 = 1_780_000_000_000;
 
 /// What happens to a node.
 #[expect(clippy::large_enum_variant, reason = "most are packets, and they do not stay")]
+#[derive(Clone)]
 pub enum Input {
     Packet {
         from: Peer,
@@ -239,7 +240,11 @@ impl<N: Node> World<N> {
     /// talk to.
     pub fn start(&mut self, id: NodeId, node: N) {
         self.runs += 1;
-        let run = self.runs;
+        self.resume(id, node, self.runs);
+    }
+
+    /// The same under the number of an earlier run, which is part of its address.
+    pub fn resume(&mut self, id: NodeId, node: N, run: u64) {
         self.network.node_started(id, run);
         self.following.restarted(id);
         let mon = self.rng.below(self.options.mons as u64) as usize;
@@ -497,6 +502,7 @@ impl<N: Node> World<N> {
             slot.node.check();
             if let Some((epoch, hash)) = slot.node.map()
                 && epoch != slot.epoch
+                && !self.options.restores
             {
                 slot.epoch = epoch;
                 let map = slot.node.osdmap().filter(|_| self.options.shared_disks > 0);
@@ -529,7 +535,10 @@ impl<N: Node> World<N> {
 
     fn send(&mut self, from: NodeId, to: Address, mut packet: Packet) {
         self.releases.sent(from, &mut packet);
-        self.watch_writes(from, &to, &packet);
+        // Two histories use the same versions and epochs, and have a checker of their own.
+        if !self.options.restores {
+            self.watch_writes(from, &to, &packet);
+        }
         let now = self.now;
         if let Err(why) = self.chatter.sends(now, from, packet.message.name()) {
             return self.fail(why);
@@ -564,85 +573,6 @@ impl<N: Node> World<N> {
                 let run = slot.run;
                 slot.mon_session = self.network.session_to(from, run, target);
             }
-        }
-    }
-
-    fn is_hostile(&self, node: NodeId) -> bool {
-        node == NodeId::Client(self.options.clients + 1)
-    }
-
-    fn goes_to_hostile(&self, from: NodeId, to: &Address) -> bool {
-        let Address::Session(session) = to else { return false };
-        self.network.other_end(*session, from).is_some_and(|node| self.is_hostile(node))
-    }
-
-    /// At most one OSD may serve reads of a PG at any instant.
-    fn watch_leases(&mut self, pg: PgId) {
-        let now = self.now;
-        let serves = |slot: &Slot<N>| slot.node.serves_reads(pg, slot.clock.local(now));
-        let serving: Vec<String> = self
-            .nodes
-            .iter()
-            .filter(|(_, slot)| serves(slot))
-            .map(|(id, _)| id.to_string())
-            .collect();
-        if serving.len() > 1 {
-            self.fail(format!(
-                "lease safety: {} serve reads of {pg} at the same instant",
-                serving.join(" and ")
-            ));
-        }
-    }
-
-    /// Every acknowledged write passes the checker of single writers.
-    fn watch_writes(&mut self, from: NodeId, to: &Address, packet: &Packet) {
-        match (from, &packet.message, packet.pg) {
-            // What somebody hostile sends and gets under others' numbers is not theirs.
-            (node, ..) if self.is_hostile(node) => {}
-            (_, Message::OsdOpReply(reply), _) if self.goes_to_hostile(from, to) => {
-                self.mark(match reply.code == ErrorCode::Ok as i32 {
-                    true => "met: a hostile client that did what it may",
-                    false => "met: a hostile client that was refused",
-                });
-            }
-            (NodeId::Client(_), Message::OsdOp(op), _) => {
-                // Those that certainly change something: others may find nothing to do and answer
-                // with the old version.
-                let mutates = |op: &ObjectOp| {
-                    use ObjectOpKind::{Append, OmapSet, Remove, SetXattr, Write, WriteFull};
-                    matches!(
-                        op.kind,
-                        Some(
-                            Write(_)
-                                | WriteFull(_)
-                                | Append(_)
-                                | SetXattr(_)
-                                | OmapSet(_)
-                                | Remove(_)
-                        )
-                    )
-                };
-                if op.ops.iter().any(mutates) {
-                    self.writes.insert(packet.request);
-                }
-            }
-            (NodeId::Osd(at), Message::OsdOpReply(reply), Some(pg)) => {
-                let Some(version) = &reply.version else { return };
-                // A removed object has no version.
-                let wrote = version.seq > 0 && self.writes.contains(&packet.request);
-                if reply.code == ErrorCode::Ok as i32 && !self.writes.contains(&packet.request) {
-                    self.watch_leases(pg);
-                }
-                if reply.code != ErrorCode::Ok as i32 || !wrote {
-                    return;
-                }
-                let version = EVersion { epoch: Epoch(version.epoch), seq: version.seq };
-                let osd = OsdId(at as u32);
-                if let Err(why) = self.one_writer.acknowledged(pg, version, packet.request, osd) {
-                    self.fail(why);
-                }
-            }
-            _ => {}
         }
     }
 }

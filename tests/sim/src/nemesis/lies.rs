@@ -4,8 +4,8 @@
 //! **When it may.** Each acting member of a PG has all that was acknowledged, so one member answers
 //! for an interval (I2), and leases lean on members that remember whom they promised what. A member
 //! that has forgotten does not know it: it answers with an older log, or as if it had not been in
-//! the interval. If nobody else of the interval is heard, that is taken for all there was
-//! (`tests/scenarios/f38-older-image-is-believed.open`). So the power goes only while all PGs are
+//! the interval. Its mark shows that only if the monitors have recorded one since the lie began,
+//! which `restores.rs` covers. Here the lies can be shorter. So the power goes only while all PGs are
 //! clean, nothing else is broken and everybody is heard, and nothing else breaks before all is
 //! clean again: the other members are heard then, and what they tell is newer. Any other power cut
 //! leaves a lying device its cache. A store that refuses to open is lost, and another disk takes

@@ -39,6 +39,8 @@ impl MonDisk {
 
 /// A running monitor: the real machine over a disk that takes its batches late, and in order.
 pub struct MonNode {
+    /// Gets the same events, to become a snapshot with memory.
+    pub twin: Option<Box<MonNode>>,
     mon: Mon,
     disk: MonDisk,
     /// Batches on their way to the disk, in order.
@@ -68,6 +70,7 @@ impl MonNode {
             mon.plan_in_background(0, |job| job());
         }
         Some(MonNode {
+            twin: None,
             mon,
             disk,
             writing: VecDeque::new(),
@@ -84,6 +87,11 @@ impl MonNode {
             self.disk.apply(writes);
         }
         self.disk
+    }
+
+    /// What a power cut at this moment would leave.
+    pub fn disk_image(&self) -> MonDisk {
+        self.disk.clone()
     }
 
     /// The machine itself, for checkers and faults to look at.
@@ -128,6 +136,9 @@ impl MonNode {
 
 impl Node for MonNode {
     fn handle(&mut self, now: Instant, wall_ms: u64, input: Input, out: &mut Vec<Output>) {
+        if let Some(twin) = &mut self.twin {
+            twin.handle(now, wall_ms, input.clone(), &mut Vec::new());
+        }
         match input {
             Input::Packet { from, packet } => {
                 self.step(now, MonEvent::Received { from, packet }, out)
@@ -140,6 +151,9 @@ impl Node for MonNode {
     }
 
     fn wake(&mut self, now: Instant, wall_ms: u64, out: &mut Vec<Output>) {
+        if let Some(twin) = &mut self.twin {
+            twin.wake(now, wall_ms, &mut Vec::new());
+        }
         while let Some((at, _, _)) = self.writing.front()
             && *at <= now
         {

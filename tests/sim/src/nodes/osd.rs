@@ -22,6 +22,7 @@ pub struct OsdDisk {
     pub disk: SimDisk,
     pub kv: SimKv,
     pub uuid: String,
+    state_copy: Bytes,
 }
 
 impl OsdDisk {
@@ -37,7 +38,13 @@ impl OsdDisk {
             discard: true,
         };
         nacre_store::format(&mut disk, &mut kv, options).expect("an empty disk can be formatted");
-        OsdDisk { disk, kv, uuid: uuid.into() }
+        OsdDisk { disk, kv, uuid: uuid.into(), state_copy: Bytes::new() }
+    }
+
+    /// Another disk with the same contents.
+    pub fn copy(&self) -> OsdDisk {
+        let (uuid, state_copy) = (self.uuid.clone(), self.state_copy.clone());
+        OsdDisk { disk: self.disk.clone(), kv: self.kv.copy(), uuid, state_copy }
     }
 
     /// Whether the disk or the index is set to fail requests now and then.
@@ -62,10 +69,13 @@ pub enum Refusal {
 /// A running OSD: the real machine and store, over a disk that completes requests late and in any
 /// order.
 pub struct OsdNode {
+    /// Gets the same events, to become a snapshot with memory.
+    pub twin: Option<Box<OsdNode>>,
     osd: Osd<Store<SimKv>>,
     disk: SimDisk,
     kv: SimKv,
     uuid: String,
+    state_copy: Bytes,
     disk_at: Option<Instant>,
     flush_at: Option<Instant>,
     latency_mean: Duration,
@@ -105,12 +115,17 @@ impl OsdNode {
             }
         };
         let config = OsdConfig { seed: rng.next_u64(), instance: rng.next_u64(), ..config };
-        let osd = Osd::open(config, store, now).map_err(|error| Refusal::Osd(error.to_string()))?;
+        let mut osd =
+            Osd::open(config, store, now).map_err(|error| Refusal::Osd(error.to_string()))?;
+        let copy = parts.state_copy.clone();
+        osd.read_state_copy_with(move || copy.clone());
         Ok(OsdNode {
+            twin: None,
             osd,
             disk: parts.disk,
             kv: parts.kv,
             uuid: parts.uuid,
+            state_copy: parts.state_copy,
             disk_at: None,
             flush_at: None,
             latency_mean,
@@ -135,7 +150,23 @@ impl OsdNode {
         }
         // The index's memory goes with the process in any case.
         self.kv.power();
-        OsdDisk { disk: self.disk, kv: self.kv, uuid: self.uuid }
+        OsdDisk { disk: self.disk, kv: self.kv, uuid: self.uuid, state_copy: self.state_copy }
+    }
+
+    /// What a power cut at this moment would leave.
+    pub fn disk_image(&self) -> OsdDisk {
+        let (mut disk, kv) = (self.disk.clone(), self.kv.copy());
+        disk.power();
+        kv.power();
+        OsdDisk { disk, kv, uuid: self.uuid.clone(), state_copy: self.state_copy.clone() }
+    }
+
+    /// Gives the OSD its copy of the monitors' state.
+    pub fn set_state_copy(&mut self, copy: &Bytes) {
+        self.twin.iter_mut().for_each(|twin| twin.set_state_copy(copy));
+        self.state_copy = copy.clone();
+        let copy = copy.clone();
+        self.osd.read_state_copy_with(move || copy.clone());
     }
 
     /// The machine itself, for checkers and faults to look at.
@@ -207,7 +238,7 @@ impl OsdNode {
         self.kv.power_with(loss);
         self.disk.lie(false);
         self.kv.lie(false);
-        OsdDisk { disk: self.disk, kv: self.kv, uuid: self.uuid }
+        OsdDisk { disk: self.disk, kv: self.kv, uuid: self.uuid, state_copy: self.state_copy }
     }
 
     /// The disk takes so many times as long as usual.
@@ -291,6 +322,9 @@ impl OsdNode {
 
 impl Node for OsdNode {
     fn handle(&mut self, now: Instant, wall_ms: u64, input: Input, out: &mut Vec<Output>) {
+        if let Some(twin) = &mut self.twin {
+            twin.handle(now, wall_ms, input.clone(), &mut Vec::new());
+        }
         if self.plant == Plant::StaleRead
             && let Input::Packet { packet, .. } = &input
             && let Message::OsdOp(op) = &packet.message
@@ -308,6 +342,9 @@ impl Node for OsdNode {
     }
 
     fn wake(&mut self, now: Instant, wall_ms: u64, out: &mut Vec<Output>) {
+        if let Some(twin) = &mut self.twin {
+            twin.wake(now, wall_ms, &mut Vec::new());
+        }
         if self.disk_at.is_some_and(|at| at <= now) {
             self.disk_at = None;
             // What is in flight completes together now and then: a deep queue is no slower than a

@@ -30,6 +30,7 @@
 //! CLIENT tries ACTION OBJECT [NUMBER] for SECONDS   any answer will do
 //! CLIENT read OBJECT is N or M | is absent | is not absent within SECONDS | is N N N
 //! CLIENT read OBJECT fails within SECONDS      never with bytes
+//! CLIENT read|write OBJECT gives EIO
 //! CLIENT omap OBJECT KEYS NUMBER | CLIENT omap OBJECT has KEYS NUMBER | CLIENT omap OBJECT clear
 //! snap NAME | unsnap NAME | CLIENT read OBJECT at NAME is NUMBER
 //!                                              writes after `snap` preserve it
@@ -239,6 +240,18 @@ impl Scenario {
                 if answer != Answer::Unknown {
                     return Err(format!("it is {answer:?}"));
                 }
+            }
+            [client, verb @ ("read" | "write"), object, "gives", "EIO"] => {
+                let (object, reads) = (object.to_string(), verb == "read");
+                self.as_client(client, async move |pool| {
+                    let result = match reads {
+                        true => pool.object(object).read(0, BLOCK).await.map(drop),
+                        false => pool.object(object).write_full(vec![0]).await,
+                    };
+                    let is_eio =
+                        result.as_ref().is_err_and(|e| e.code == nacre_wire::ErrorCode::Io);
+                    if is_eio { Ok(()) } else { Err(format!("it gives {result:?}")) }
+                })?;
             }
             [client, "read", object, "at", snap, "is", id] => {
                 let snap = *self.memory.snaps.get(snap).ok_or("there is no such snapshot")?;

@@ -7,6 +7,7 @@ mod guards;
 mod movement;
 mod planted;
 mod priority;
+mod restores;
 mod scenarios;
 mod settings;
 mod slow;
