@@ -13,6 +13,7 @@ mod maintenance;
 mod manual;
 mod missing_files;
 mod quickstart;
+mod restores;
 mod survival;
 mod whole_disks;
 mod year;
