@@ -1,11 +1,13 @@
 //! Lets pools work on one host, and spreads them over hosts once there are enough.
 //!
-//! The only state is a pool's rule. The leader moves pools from [`NARROW_RULE`] to [`HOST_RULE`],
-//! and touches no other rule, nor these two if they were edited. It never narrows by itself.
+//! The only state is a pool's rule. The leader moves pools from [`NARROW_RULE`] through [`STAGES`]
+//! towards [`HOST_RULE`], and touches no other rule, nor these if they were edited. It never narrows
+//! by itself.
 
 use crate::balancer::{self, Usage};
 use crate::commands::{Failure, drain};
 use crate::draft::Draft;
+use crate::fault_groups::Shared;
 use crate::leader::Memory;
 use crate::placement;
 use nacre_crush::{CrushMap, Mode, Step};
@@ -20,6 +22,21 @@ const NARROW_RULE: &str = "osd_until_enough_hosts";
 /// Between two runs of the planner for pools that do not fit.
 const RETRY_PERIOD: Duration = Duration::from_secs(10);
 
+/// A rule that a narrow pool can move to.
+struct Stage {
+    rule: &'static str,
+    /// If set, CRUSH sees the narrow rule, and the planner keeps one replica apart.
+    avoids: Option<Shared>,
+    effect: &'static str,
+}
+
+/// The safest comes first.
+const STAGES: [Stage; 3] = [
+    Stage { rule: HOST_RULE, avoids: None, effect: "one replica per host" },
+    Stage { rule: "osd_across_hosts", avoids: Some(Shared::Host), effect: "at least two hosts" },
+    Stage { rule: "osd_across_disks", avoids: Some(Shared::Disk), effect: "at least two disks" },
+];
+
 /// The rule's ID, if it only picks a `domain` under the root for each replica.
 fn plain_rule(crush: &CrushMap, name: &str, domain: &str) -> Option<u32> {
     let (rule, type_id) = (crush.rule_by_name(name)?, crush.type_id(domain)?);
@@ -32,21 +49,47 @@ fn host_rule(draft: &Draft<'_>) -> Option<u32> {
     plain_rule(draft.crush(), HOST_RULE, "host")
 }
 
-fn narrow_rule(draft: &Draft<'_>) -> Option<u32> {
-    plain_rule(draft.crush(), NARROW_RULE, "osd")
+/// How many of [`STAGES`] a pool with this rule has ahead of it.
+fn stages_ahead(crush: &CrushMap, rule: u32) -> usize {
+    let mut names = STAGES.iter().map(|stage| stage.rule).chain([NARROW_RULE]);
+    names.position(|name| plain_rule(crush, name, "osd") == Some(rule)).unwrap_or(0)
 }
 
 /// Whether the monitors will widen this pool's failure domain once they can.
 pub(crate) fn awaits_hosts(crush: &CrushMap, pool: &Pool) -> bool {
-    plain_rule(crush, NARROW_RULE, "osd") == Some(pool.rule)
+    stages_ahead(crush, pool.rule) > 0
 }
 
-fn ensure_narrow_rule(draft: &mut Draft<'_>) -> Result<u32, Failure> {
-    if let Some(rule) = narrow_rule(draft) {
+/// What the planner must not put all replicas of this pool's PGs on.
+pub(crate) fn avoided(crush: &CrushMap, pool: &Pool) -> Option<Shared> {
+    STAGES.get(stages_ahead(crush, pool.rule))?.avoids
+}
+
+fn ensure_osd_rule(draft: &mut Draft<'_>, name: &str) -> Result<u32, Failure> {
+    if let Some(rule) = plain_rule(draft.crush(), name, "osd") {
         return Ok(rule);
     }
-    placement::edit(draft, |crush| crush.create_replicated_rule(NARROW_RULE, ROOT, "osd", None))
-        .map_err(|error| Failure::invalid(format!("cannot create rule '{NARROW_RULE}': {error}")))
+    placement::edit(draft, |crush| crush.create_replicated_rule(name, ROOT, "osd", None))
+        .map_err(|error| Failure::invalid(format!("cannot create rule '{name}': {error}")))
+}
+
+/// The sizes of the groups of a rule's OSDs that can take data and that `counts`.
+fn group_sizes(
+    draft: &Draft<'_>,
+    rule: u32,
+    shared: Shared,
+    counts: impl Fn(&OsdInfo) -> bool,
+) -> Vec<u32> {
+    let osds = placement::osds_of_rule(draft.crush(), rule).into_iter().filter(|&osd| {
+        draft.osd(osd).is_some_and(|info| info.is_in() && counts(info))
+            && placement::weight(draft.crush(), osd) > 0.0
+            && !drain::is_marked(draft, osd)
+    });
+    let mut sizes = std::collections::BTreeMap::new();
+    for group in shared.groups(draft.crush(), &draft.records(), osds).into_values() {
+        *sizes.entry(group).or_default() += 1;
+    }
+    sizes.into_values().collect()
 }
 
 /// The number of hosts under the root with an OSD that is not draining and that `counts`, given its
@@ -78,17 +121,16 @@ pub(crate) fn initial_rule(draft: &mut Draft<'_>, first: u32, size: u32) -> u32 
     }
     // Hosts that are down or out count: a failure must not weaken new pools.
     let hosts = count_hosts(draft, |_, _| true);
-    let narrow = narrow_rule(draft);
-    let is_small = hosts == 1 || draft.pools().any(|(_, pool)| Some(pool.rule) == narrow);
+    let is_small = hosts == 1 || draft.pools().any(|(_, pool)| is_narrow(draft, pool.rule));
     let shares_disks = || draft.osds().any(|(_, info)| shared_disk(&info.uuid).is_some());
     if hosts >= size || !is_small || shares_disks() {
         return first;
     }
-    ensure_narrow_rule(draft).unwrap_or(first)
+    ensure_osd_rule(draft, NARROW_RULE).unwrap_or(first)
 }
 
 pub(crate) fn is_narrow(draft: &Draft<'_>, rule: u32) -> bool {
-    narrow_rule(draft) == Some(rule)
+    stages_ahead(draft.crush(), rule) > 0
 }
 
 /// Whether the pool has the default rule, and more replicas than there are hosts to take them.
@@ -97,14 +139,18 @@ pub(crate) fn lacks_hosts(draft: &Draft<'_>, pool: &Pool) -> bool {
         && count_hosts(draft, |info, weight| info.is_in() && weight > 0) < pool.size
 }
 
-/// Gives the narrow rule to the pools that lack hosts, and returns their names.
-pub(crate) fn narrow(draft: &mut Draft<'_>) -> Result<Vec<String>, Failure> {
-    let lacking = draft.pools().filter(|(_, pool)| lacks_hosts(draft, pool));
+/// For a drain: gives the narrow rule to the pools that need it, and returns their names. Those with
+/// one replica per host get it only with `consent`.
+pub(crate) fn narrow(draft: &mut Draft<'_>, consent: bool) -> Result<Vec<String>, Failure> {
+    let lacking = draft.pools().filter(|(_, pool)| match avoided(draft.crush(), pool) {
+        Some(shared) => group_sizes(draft, pool.rule, shared, |_| true).len() < 2,
+        None => consent && lacks_hosts(draft, pool),
+    });
     let pools: Vec<PoolId> = lacking.map(|(id, _)| id).collect();
     if pools.is_empty() {
         return Ok(Vec::new());
     }
-    let rule = ensure_narrow_rule(draft)?;
+    let rule = ensure_osd_rule(draft, NARROW_RULE)?;
     Ok(set_rule(draft, &pools, rule))
 }
 
@@ -117,40 +163,68 @@ fn set_rule(draft: &mut Draft<'_>, pools: &[PoolId], rule: u32) -> Vec<String> {
     pools.iter().filter_map(set).collect()
 }
 
-/// The number of running hosts, and the narrow pools that can widen if there is room.
-fn ready_pools(draft: &Draft<'_>, memory: &Memory, narrow: u32) -> (u32, Vec<PoolId>) {
-    let hosts = count_hosts(draft, |info, weight| info.up && info.is_in() && weight > 0)
-        + u32::from(mutant!(WidenedEarly));
-    let ready = draft.pools().filter(|(_, pool)| pool.rule == narrow && pool.size <= hosts);
+/// The pools that can move to a stage if there is room, the smallest first.
+fn ready_pools(draft: &Draft<'_>, memory: &Memory, stage: usize) -> Vec<PoolId> {
+    let gains = |pool: &Pool| match STAGES[stage].avoids {
+        None => {
+            let hosts = count_hosts(draft, |info, weight| info.up && info.is_in() && weight > 0);
+            pool.size <= hosts + u32::from(mutant!(WidenedEarly))
+        }
+        Some(shared) => {
+            let sizes = group_sizes(draft, pool.rule, shared, |info| info.up);
+            let is_exposed = sizes.iter().any(|&size| (2..=size).contains(&pool.size));
+            draft.has(Feature::FaultGroups) && sizes.len() > 1 && is_exposed
+        }
+    };
+    let behind = draft.pools().filter(|(_, pool)| stages_ahead(draft.crush(), pool.rule) > stage);
     // The replicas that leave may be the only good ones.
     let is_sound = |id: &PoolId| {
         !memory.pgs.iter().any(|(pg, report)| pg.pool == *id && report.stat.scrub_errors > 0)
     };
-    (hosts, ready.map(|(id, _)| id).filter(is_sound).collect())
-}
-
-fn have_room(draft: &Draft<'_>, usage: &Usage<'_>, pools: &[PoolId], wide: u32) -> bool {
-    let mut trial = draft.clone();
-    set_rule(&mut trial, pools, wide);
-    balancer::plan(&trial, usage).overfull.is_empty()
-}
-
-/// For a forecast: widens at once the pools that [`widen`] would in turn, and returns their names.
-pub(crate) fn widen_all(draft: &mut Draft<'_>, memory: &Memory, usage: &Usage<'_>) -> Vec<String> {
-    let (Some(narrow), Some(wide)) = (narrow_rule(draft), host_rule(draft)) else {
-        return Vec::new();
-    };
-    let ((_, mut pools), stored) = (ready_pools(draft, memory, narrow), memory.pool_use());
-    pools.sort_by_key(|id| stored.get(id).map_or(0, |pool| pool.bytes));
-    while !pools.is_empty() && !have_room(draft, usage, &pools, wide) {
-        pools.pop();
+    let mut pools: Vec<PoolId> =
+        behind.filter(|(_, pool)| gains(pool)).map(|(id, _)| id).filter(is_sound).collect();
+    if pools.len() > 1 {
+        let stored = memory.pool_use();
+        pools.sort_by_key(|id| stored.get(id).map_or(0, |pool| pool.bytes));
     }
-    set_rule(draft, &pools, wide)
+    pools
+}
+
+/// Moves pools to a stage if they fit, and returns their names.
+fn advance(
+    draft: &mut Draft<'_>,
+    usage: &Usage<'_>,
+    pools: &[PoolId],
+    stage: &Stage,
+) -> Option<Vec<String>> {
+    let mut trial = draft.clone();
+    let rule = match stage.avoids {
+        None => host_rule(&trial)?,
+        Some(_) => ensure_osd_rule(&mut trial, stage.rule).ok()?,
+    };
+    let names = set_rule(&mut trial, pools, rule);
+    balancer::plan(&trial, usage).overfull.is_empty().then(|| {
+        *draft = trial.clone();
+        names
+    })
+}
+
+/// For a forecast: widens at once the pools that [`widen`] would in turn, and describes that.
+pub(crate) fn widen_all(draft: &mut Draft<'_>, memory: &Memory, usage: &Usage<'_>) -> Vec<String> {
+    let mut notes = Vec::new();
+    for (at, stage) in STAGES.iter().enumerate() {
+        let pools = ready_pools(draft, memory, at);
+        let moved =
+            (1..=pools.len()).rev().find_map(|end| advance(draft, usage, &pools[..end], stage));
+        let note =
+            |name| format!("pool '{name}' then moves to {}, which is included", stage.effect);
+        notes.extend(moved.into_iter().flatten().map(note));
+    }
+    notes
 }
 
 /// Widens the narrow pools that fit on the running hosts: all of them, or else the smallest.
 pub(crate) fn widen(draft: &mut Draft<'_>, memory: &mut Memory, now: Instant) {
-    let (Some(narrow), Some(wide)) = (narrow_rule(draft), host_rule(draft)) else { return };
     let flags = draft.flags();
     let holds = [Flag::NoRebalance, Flag::NoBackfill, Flag::NoRecover];
     let is_held = !draft.has(Feature::FailureDomainWidening)
@@ -158,23 +232,25 @@ pub(crate) fn widen(draft: &mut Draft<'_>, memory: &mut Memory, now: Instant) {
     if is_held || draft.changes_osdmap() || now < memory.next_widening {
         return;
     }
-    let (hosts, mut pools) = ready_pools(draft, memory, narrow);
-    if pools.is_empty() {
+    let mut retry_at = now;
+    for (at, stage) in STAGES.iter().enumerate() {
+        let pools = ready_pools(draft, memory, at);
+        if pools.is_empty() {
+            continue;
+        }
+        let usage = Usage::new(&draft.state.osdmap, memory, now);
+        if !usage.is_complete() {
+            return;
+        }
+        let mut tries = [&pools[..], &pools[..1]].into_iter();
+        let Some(names) = tries.find_map(|pools| advance(draft, &usage, pools, stage)) else {
+            retry_at = now + RETRY_PERIOD;
+            continue;
+        };
+        for name in names {
+            draft.log(LogLevel::Info, "mon", format!("pool '{name}' moves to {}", stage.effect));
+        }
         return;
     }
-    let usage = Usage::new(&draft.state.osdmap, memory, now);
-    if !usage.is_complete() {
-        return;
-    }
-    let stored = memory.pool_use();
-    pools.sort_by_key(|id| stored.get(id).map_or(0, |pool| pool.bytes));
-    let fits = |pools: &&[PoolId]| have_room(draft, &usage, pools, wide);
-    let Some(chosen) = [&pools[..], &pools[..1]].into_iter().find(fits) else {
-        memory.next_widening = now + RETRY_PERIOD;
-        return;
-    };
-    for name in set_rule(draft, chosen, wide) {
-        let text = format!("there are {hosts} hosts: pool '{name}' moves to one replica per host");
-        draft.log(LogLevel::Info, "mon", text);
-    }
+    memory.next_widening = retry_at;
 }

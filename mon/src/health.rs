@@ -114,6 +114,7 @@ pub(crate) fn checks(state: &Service, context: &Context<'_>) -> Vec<Check> {
     risks::two_monitors(state, context, &mut found);
     risks::unplaced_osds(state, &mut found);
     risks::shared_hosts(state, &mut found);
+    risks::shared_disks(state, &mut found);
     risks::upmaps(state, &mut found);
     risks::unscrubbed(state, context, &mut found);
     crashes::recent(state, context, &mut found);

@@ -19,6 +19,7 @@ mod error;
 mod event;
 mod explain;
 mod failure_domain;
+mod fault_groups;
 mod forward;
 mod health;
 mod leader;

@@ -62,6 +62,7 @@ pub(crate) struct Core<S> {
     pub device: device_latency::DeviceMeter,
     pub disk_errors: disk_errors::DiskErrors,
     pub host: Option<HostState>,
+    pub disks: Option<String>,
     /// As the daemon was started; the central configuration is laid over them.
     pub started_with: Tunables,
     pub config_epoch: Epoch,

@@ -66,16 +66,17 @@ impl<'a> Planner<'a> {
         let mut reweighted: BTreeSet<OsdId> =
             draft.records::<Reweighted>().into_keys().map(osd).collect();
         reweighted.extend(draft.changed_records::<Drain>().map(osd));
+        let disks = draft.records();
         let (mut rules, mut rule_of, mut known) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
         for (id, pool) in next.pools().filter(|_| before.has(Feature::Balancer)) {
             let index = known.entry((pool.rule, pool.size)).or_insert_with(|| {
-                rules.push(Rule::of(next, pool)?);
+                rules.push(Rule::of(next, pool, &disks)?);
                 Some(rules.len() - 1)
             });
             let Some(index) = *index else { continue };
             rule_of.insert(id, index);
             if let Some(old) = before.pool(id).filter(|_| trigger == Trigger::Layout) {
-                let old = Rule::of(before, old).filter(|_| old.pgp_num == pool.pgp_num);
+                let old = Rule::of(before, old, &disks).filter(|_| old.pgp_num == pool.pgp_num);
                 let changed = rules[index].leaves().filter(|&(osd, leaf)| {
                     old.as_ref().and_then(|old| old.leaf(osd)) != Some(leaf)
                 });

@@ -1,6 +1,7 @@
 //! The balancer's replicated records. Each table has at most one for each PG or OSD of the osdmap.
 
 use crate::draft::Draft;
+use crate::fault_groups::Disks;
 use crate::service::movement::{Record, Table};
 use nacre_types::{OsdId, PgId};
 
@@ -101,6 +102,7 @@ pub(super) fn follow_map(draft: &mut Draft<'_>) {
     if draft.step.osds.values().any(Option::is_none) {
         let exists = |draft: &Draft<'_>, id: u32| draft.osd(OsdId(id)).is_some();
         retain::<Drain>(draft, |draft, key, _| exists(draft, key as u32));
+        retain::<Disks>(draft, |draft, key, _| exists(draft, key as u32));
         retain::<Displaced>(draft, |draft, _, one| one.absent.iter().all(|&id| exists(draft, id)));
     }
     follow_pools::<UserUpmap>(draft);

@@ -64,7 +64,7 @@ impl Model<'_> {
         members()
             .find(|&osd| rule.leaf(osd).is_none())
             .or_else(|| members().filter(collides).max_by_key(badness))
-            .or_else(|| members().filter(|_| pg.members.len() > rule.size).max_by_key(badness))
+            .or_else(|| members().filter(|_| !rule.allows(&pg.members)).max_by_key(badness))
     }
 
     fn is_suitable(&self, pg: &Pg, id: OsdId) -> bool {

@@ -1,10 +1,11 @@
 //! What a CRUSH rule allows, for rules of the form "one OSD from each of several failure domains
 //! below one root". The planner leaves all other rules to CRUSH.
 
+use crate::fault_groups::Disks;
 use nacre_crush::{CrushMap, Step};
 use nacre_maps::{OsdMap, Pool, WEIGHT_IN};
 use nacre_types::OsdId;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// An OSD that a rule can choose.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -22,11 +23,13 @@ pub(super) struct Rule {
     pub width: usize,
     /// By OSD ID.
     leaves: Vec<Option<Leaf>>,
+    /// The fault group of each OSD, if a PG must have members in two. Otherwise it is empty.
+    groups: BTreeMap<OsdId, i32>,
 }
 
 impl Rule {
     /// `None` if the rule has another form, or reaches an item twice.
-    pub fn of(map: &OsdMap, pool: &Pool) -> Option<Rule> {
+    pub fn of(map: &OsdMap, pool: &Pool, disks: &BTreeMap<u64, Disks>) -> Option<Rule> {
         let crush = map.crush();
         let (root, class, types) = parse(crush, pool)?;
         let (mut leaves, mut seen, mut domains) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
@@ -60,7 +63,32 @@ impl Rule {
             }
         }
         let size = pool.size as usize;
-        Some(Rule { size, width: size.min(domains.len()), leaves })
+        let mut rule =
+            Rule { size, width: size.min(domains.len()), leaves, groups: BTreeMap::new() };
+        if let Some(shared) = crate::failure_domain::avoided(crush, pool) {
+            rule.span(shared.groups(crush, disks, rule.leaves().map(|(osd, _)| osd)));
+        }
+        Some(rule)
+    }
+
+    /// Demands members in two groups, if there are two. No group can then have more than all but
+    /// one replica, which limits its weight.
+    fn span(&mut self, groups: BTreeMap<OsdId, i32>) {
+        let mut weights = BTreeMap::<i32, f64>::new();
+        for (osd, leaf) in self.leaves() {
+            *weights.entry(groups[&osd]).or_default() += leaf.weight;
+        }
+        if weights.len() < 2 || self.width < 2 {
+            return;
+        }
+        let total: f64 = weights.values().sum();
+        for (osd, group) in &groups {
+            let most = (total - weights[group]) * (self.width - 1) as f64;
+            if let Some(leaf) = &mut self.leaves[osd.0 as usize] {
+                leaf.weight *= (most / weights[group]).min(1.0);
+            }
+        }
+        self.groups = groups;
     }
 
     pub fn leaf(&self, osd: OsdId) -> Option<Leaf> {
@@ -81,7 +109,13 @@ impl Rule {
     pub fn admits(&self, members: &[OsdId], leaving: Option<OsdId>, osd: OsdId) -> bool {
         let blocks =
             |&other: &OsdId| other == osd || (Some(other) != leaving && self.collide(other, osd));
-        self.leaf(osd).is_some() && !members.iter().any(blocks)
+        let fills = |group: &i32| {
+            let staying = members.iter().filter(|&&other| Some(other) != leaving);
+            staying.filter(|other| self.groups.get(other) == Some(group)).count() + 1 >= self.width
+        };
+        self.leaf(osd).is_some()
+            && !members.iter().any(blocks)
+            && !self.groups.get(&osd).is_some_and(fills)
     }
 
     /// Whether a PG may have these members. It may have too few.

@@ -79,7 +79,8 @@ pub(crate) fn report(draft: &Draft<'_>, usage: &Usage<'_>) -> Report {
         goal_bytes: goal as u64,
         deviation: load / goal - 1.0,
     });
-    let unmanaged = map.pools().filter(|(_, pool)| Rule::of(map, pool).is_none());
+    let disks = draft.records();
+    let unmanaged = map.pools().filter(|(_, pool)| Rule::of(map, pool, &disks).is_none());
     Report {
         active: is_on(service),
         state: states.into_iter().find(|(holds, _)| *holds).map_or(State::Idle, |(_, state)| state),

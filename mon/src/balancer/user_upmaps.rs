@@ -57,9 +57,10 @@ pub(crate) fn violations(state: &Service) -> BTreeSet<PgId> {
     let is_users = |pg: &&PgId| {
         !map.has(Feature::Balancer) || state.movement.get::<UserUpmap>(pg.as_u64()).is_some()
     };
-    let mut rules = BTreeMap::new();
+    let (mut rules, disks) = (BTreeMap::new(), state.movement.all().collect());
     let violates = |pg: &PgId| {
-        let rule = rules.entry(pg.pool).or_insert_with(|| Rule::of(map, map.pool(pg.pool)?));
+        let rule =
+            rules.entry(pg.pool).or_insert_with(|| Rule::of(map, map.pool(pg.pool)?, &disks));
         let members = map.pg_members(*pg);
         rule.as_ref().is_some_and(|rule| members.len() < rule.width || !rule.allows(members))
     };

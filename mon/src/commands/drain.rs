@@ -107,7 +107,7 @@ fn drain(
             draft.set_record(id.0.into(), Some(Drain { since_ms: draft.at_ms }));
         }
     }
-    let narrowed = if allow_shared_hosts { failure_domain::narrow(draft)? } else { Vec::new() };
+    let narrowed = failure_domain::narrow(draft, allow_shared_hosts)?;
     if !mutant!(DrainUnchecked) {
         check_room(draft, context)?;
     }

@@ -241,10 +241,15 @@ codes! {
         "A pool's `size` or `min_size` is 1"
         "One failed disk can lose acknowledged writes"
         "run `nacre pool set POOL size 3` and `nacre pool set POOL min_size 2`";
+    POOL_SHARED_DISK Warning "operations/growing.md#start-on-one-host"
+        "All OSDs of some PGs have their data or index on one physical disk"
+        "These PGs are lost with that disk"
+        "add disks. If it is the system disk, run `nacre device convert` for the OSDs. If it is a hardware \
+         RAID, mute the check";
     POOL_SHARED_HOST Warning "operations/maintenance.md#manage-pools"
         "Some PGs have several replicas on one host, although there are other hosts"
         "They stop when that host fails, and are lost with it if it has all their replicas"
-        "add hosts, or disks to the smaller ones, if the pool has the rule `osd_until_enough_hosts`, or else run \
+        "add hosts, or disks to the smaller ones, if the pool was created on one host, or else run \
          `nacre crush create-rule hosts --type host` and `nacre pool set POOL rule hosts`. If `nacre osd \
          tree` shows an OSD under the wrong host, use `nacre crush move`";
     RECENT_CRASH Warning "operations/support.md#crash-reports"

@@ -2,11 +2,12 @@
 
 use super::{Found, codes, plural};
 use crate::commands::Context;
+use crate::fault_groups::Disks;
 use crate::options::mon_number;
 use crate::service::Service;
-use nacre_admin::text::utc;
+use nacre_admin::text::{printable, utc};
 use nacre_types::{EntityName, OsdId, PgId};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Scrubs take time, however short their interval is.
 const SCRUB_OVERDUE_SECONDS_MIN: u64 = 86_400;
@@ -70,6 +71,38 @@ pub(super) fn shared_hosts(state: &Service, found: &mut Found) {
     if !items.is_empty() {
         let count = plural(items.len(), "pool keeps", "pools keep");
         found.add(&codes::POOL_SHARED_HOST, format!("{count} several replicas on one host"), items);
+    }
+}
+
+pub(super) fn shared_disks(state: &Service, found: &mut Found) {
+    let mut users = BTreeMap::<String, Vec<OsdId>>::new();
+    for (osd, disks) in state.movement.all::<Disks>() {
+        for name in disks.names {
+            users.entry(name).or_default().push(OsdId(osd as u32));
+        }
+    }
+    users.retain(|_, osds| osds.len() > 1);
+    let mut by_osd = BTreeMap::<OsdId, Vec<_>>::new();
+    for disk in &users {
+        disk.1.iter().for_each(|&osd| by_osd.entry(osd).or_default().push(disk));
+    }
+    let mut exposed = BTreeMap::<&str, usize>::new();
+    for pg in state.osdmap.pgs().take_while(|_| !users.is_empty()) {
+        let [first, others @ ..] = state.osdmap.pg_members(pg) else { continue };
+        for (name, osds) in by_osd.get(first).into_iter().flatten() {
+            if !others.is_empty() && others.iter().all(|osd| osds.contains(osd)) {
+                *exposed.entry(name).or_default() += 1;
+            }
+        }
+    }
+    let describe = |(name, count): (&str, usize)| {
+        let (host, disk) = (name.split_once('/')?.0, printable(name.rsplit_once('/')?.1, 64));
+        Some(format!("all replicas of {count} PGs depend on /dev/{disk} of {host}"))
+    };
+    let items: Vec<String> = exposed.into_iter().filter_map(describe).collect();
+    if !items.is_empty() {
+        let count = plural(items.len(), "disk has", "disks have");
+        found.add(&codes::POOL_SHARED_DISK, format!("{count} all replicas of some PGs"), items);
     }
 }
 

@@ -109,6 +109,7 @@ pub(crate) fn boot(draft: &mut Draft<'_>, boot: &OsdBoot) -> Booted {
         info.version = short(&boot.version);
         info.capacity_bytes = boot.capacity_bytes;
     }
+    crate::fault_groups::record_disks(draft, boot);
     draft.log(LogLevel::Info, "mon", text);
     Booted::Done
 }

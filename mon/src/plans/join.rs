@@ -76,11 +76,8 @@ pub(super) fn refill(
 }
 
 fn after_boots(mut draft: Draft<'_>, context: &Context<'_>) -> Result<Forecast, Failure> {
-    let (usage, mut warnings) = (usage(draft.state, context), Vec::new());
-    for pool in failure_domain::widen_all(&mut draft, context.memory, &usage) {
-        warnings
-            .push(format!("pool '{pool}' then moves to one replica per host, which is included"));
-    }
+    let usage = usage(draft.state, context);
+    let mut warnings = failure_domain::widen_all(&mut draft, context.memory, &usage);
     warnings.extend(super::side_effects::warnings(&draft, context)?);
     let targets = balancer::plan(&draft, &usage).targets;
     let mut forecast = forecast::of(&draft, &usage, &targets, context.memory.progress.last_rate())?;

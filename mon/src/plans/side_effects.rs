@@ -3,7 +3,8 @@
 use super::forecast::next_map;
 use crate::commands::{Context, Failure};
 use crate::draft::Draft;
-use crate::failure_domain::is_narrow;
+use crate::failure_domain::{avoided, is_narrow};
+use crate::fault_groups::Shared;
 use crate::pg_count::autoscaler;
 
 pub(super) fn warnings(draft: &Draft<'_>, context: &Context<'_>) -> Result<Vec<String>, Failure> {
@@ -18,7 +19,10 @@ pub(super) fn warnings(draft: &Draft<'_>, context: &Context<'_>) -> Result<Vec<S
             ));
         }
         let Some(old) = draft.state.osdmap.pool(id) else { continue };
-        if old.rule != pool.rule && is_narrow(draft, pool.rule) {
+        if old.rule != pool.rule
+            && is_narrow(draft, pool.rule)
+            && avoided(draft.crush(), pool) != Some(Shared::Host)
+        {
             warnings.push(format!("pool '{name}' may then not survive a host failure"));
         }
         if old.size != pool.size && pool.size == pool.min_size {

@@ -17,6 +17,7 @@ pub(crate) enum Table {
     Reweighted = 5,
     Drains = 6,
     Hold = 7,
+    Disks = 8,
     PlanEntries = 10,
     Proposals = 11,
     Undos = 12,

@@ -265,6 +265,7 @@ fn every_code_is_named_by_a_test_that_raises_it() {
         include_str!("history.rs"),
         include_str!("members.rs"),
         include_str!("osds.rs"),
+        include_str!("growth.rs"),
         include_str!("quorum.rs"),
         include_str!("risks.rs"),
         include_str!("rollback.rs"),

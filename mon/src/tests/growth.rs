@@ -67,6 +67,10 @@ fn refuses(world: &mut World, command: &Value, reason: &str) {
 }
 
 fn boot_with(world: &mut World, osd: u32, capacity_bytes: u64) {
+    boot_on(world, osd, capacity_bytes, "");
+}
+
+fn boot_on(world: &mut World, osd: u32, capacity_bytes: u64, disks: &str) {
     let info = world.mon(0).osdmap().osd(OsdId(osd)).unwrap().clone();
     let boot = OsdBoot {
         osd,
@@ -75,6 +79,7 @@ fn boot_with(world: &mut World, osd: u32, capacity_bytes: u64) {
         address: format!("10.1.0.{osd}:7000"),
         host: info.host,
         capacity_bytes,
+        metadata: [(OsdBoot::DISKS.into(), disks.into())].into(),
         version: Level::NEWEST.tag_version("0.2"),
         ..OsdBoot::default()
     };
@@ -109,12 +114,53 @@ fn a_pool_widens_once_three_hosts_have_room_unless_its_rule_was_chosen() {
     boot_with(&mut world, 4, 100 * GIB);
     world.ok(json!({"prefix": "osd unset", "key": "norebalance"}));
     converge(&mut world, 10 * GIB);
-    assert_eq!(rule(&mut world, "p"), NARROW);
+    assert_eq!(rule(&mut world, "p"), "osd_across_hosts");
     assert!(check(&mut world, "POOL_SHARED_HOST").contains("pool 'p'"));
     boot_with(&mut world, 4, TIB);
     converge(&mut world, 10 * GIB);
     assert_eq!([rule(&mut world, "p"), rule(&mut world, "q")], ["replicated_rule", "own"]);
     assert!(!check(&mut world, "POOL_SHARED_HOST").contains("pool 'p'"));
+}
+
+fn all_use(world: &World, osd: u32) -> bool {
+    placement(world).iter().all(|members| members.len() == 3 && members.contains(&OsdId(osd)))
+}
+
+#[test]
+fn a_second_host_gets_a_replica_of_every_pg_once_it_has_room() {
+    let mut world = world(&["h1"; 5]);
+    world.ok(json!({"prefix": "osd set", "key": "norebalance"}));
+    world.add_osd("h2");
+    boot_with(&mut world, 5, 100 * GIB);
+    converge(&mut world, 10 * GIB);
+    world.ok(json!({"prefix": "osd unset", "key": "norebalance"}));
+    converge(&mut world, 10 * GIB);
+    assert!(check(&mut world, "POOL_SHARED_HOST").contains("all replicas on one host"));
+    boot_with(&mut world, 5, TIB);
+    converge(&mut world, 10 * GIB);
+    assert!(all_use(&world, 5));
+    world.ok(json!({"prefix": "osd out", "ids": ["5"]}));
+    converge(&mut world, 10 * GIB);
+    assert!(placement(&world).iter().all(|members| members.len() == 3));
+    world.ok(json!({"prefix": "osd in", "ids": ["5"]}));
+    converge(&mut world, 10 * GIB);
+    assert!(all_use(&world, 5));
+    world.ok(json!({"prefix": "host drain", "names": ["h2"]}));
+    converge(&mut world, 10 * GIB);
+    world.ok(json!({"prefix": "osd safe-to-destroy", "ids": ["5"]}));
+}
+
+#[test]
+fn no_disk_has_all_replicas_if_there_is_another() {
+    let mut world = world(&["h1"; 5]);
+    (0..5).for_each(|osd| boot_on(&mut world, osd, TIB, &format!("b/nvme{osd} b/sda")));
+    converge(&mut world, GIB);
+    assert!(check(&mut world, "POOL_SHARED_DISK").contains("depend on /dev/sda of h1"));
+    assert!(!all_use(&world, 4));
+    boot_on(&mut world, 4, TIB, "b/nvme4");
+    converge(&mut world, GIB);
+    assert!(all_use(&world, 4));
+    assert_eq!(check(&mut world, "POOL_SHARED_DISK"), "");
 }
 
 #[test]

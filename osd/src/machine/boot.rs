@@ -112,6 +112,7 @@ impl<S: ObjectStore> Osd<S> {
         let full =
             core.host.iter().filter(|host| host.is_dir_shared && host.index_permille() >= nearly);
         metadata.extend(full.map(|host| (OsdBoot::FULL_DIR.into(), host.dir.clone())));
+        metadata.extend(core.disks.clone().map(|disks| (OsdBoot::DISKS.into(), disks)));
         let message = OsdBoot {
             osd: config.id.0,
             uuid: config.uuid.clone(),

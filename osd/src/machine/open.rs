@@ -97,6 +97,7 @@ impl<S: ObjectStore> Osd<S> {
             disk_errors,
             seal: super::seal::Seal::default(),
             host: None,
+            disks: None,
             started_with,
             config_epoch: Epoch::ZERO,
             shared,

@@ -45,6 +45,11 @@ impl<S: ObjectStore> Osd<S> {
         self.core.host = Some(host);
     }
 
+    /// Sets the physical disks that the OSD names when it boots, in the form of `OsdBoot::DISKS`.
+    pub fn set_disks(&mut self, disks: Option<String>) {
+        self.core.disks = disks;
+    }
+
     pub(crate) fn own_deadline(&self) -> Instant {
         let core = &self.core;
         let mut at = core.timers.subscribe.min(core.timers.recount.unwrap_or(Instant::MAX));

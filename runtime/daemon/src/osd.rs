@@ -11,7 +11,7 @@ use nacre_osd::{Osd, OsdConfig, Tunables};
 use nacre_process::ready::{MoreTime, WatchReady};
 use nacre_process::{random_u64, shutdown};
 use nacre_runtime::clock::Clock;
-use nacre_runtime::disk::{DiskRing, Refusal};
+use nacre_runtime::disk::{BlockDevice, DiskRing, Refusal};
 use nacre_runtime::driver::{
     DiskHeartbeat, OsdParts, REVOKED_REASON, block_on, open_osd, osd_identity, run_osd,
 };
@@ -124,6 +124,7 @@ async fn serve(
         tunables: Tunables::default(),
     };
     let mut machine = Osd::open(config, opened.store, clock.now())?;
+    machine.set_disks(physical_disks(&data_path, &dir));
     let copy = dir.join(COPY_FILE);
     machine.read_state_copy_with(move || std::fs::read(&copy).unwrap_or_default().into());
     drop(more_time);
@@ -151,4 +152,12 @@ async fn serve(
     anyhow::ensure!(!ended.failed, "{id} stopped: {}", ended.reason);
     tracing::info!("{id} stopped: {}", ended.reason);
     Ok(())
+}
+
+/// An OSD in a file names none: such clusters are made for trials, on one disk.
+fn physical_disks(data: &Path, dir: &Path) -> Option<String> {
+    let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    let mut disks = BlockDevice::at(data)?.physical_disks();
+    disks.extend(BlockDevice::under(dir).iter().flat_map(BlockDevice::physical_disks));
+    Some(Vec::from_iter(disks.iter().map(|name| format!("{}/{name}", boot.trim()))).join(" "))
 }

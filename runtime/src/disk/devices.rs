@@ -97,15 +97,35 @@ impl BlockDevice {
     /// Whether it may be a mapped image, a file in a Nacre file system, or made of one. Clients
     /// choose what such a device contains.
     pub fn may_be_image(&self) -> bool {
+        let backing = self.attribute("loop/backing_file").map(PathBuf::from);
+        ["nbd", "ublkb"].iter().any(|driver| self.name.starts_with(driver))
+            || backing.is_some_and(|file| is_on_nacre(&file))
+            || self.below().iter().any(BlockDevice::may_be_image)
+    }
+
+    /// The device of the file system that has this path.
+    pub fn under(path: &Path) -> Option<BlockDevice> {
+        BlockDevice::with_number(rustix::fs::stat(path).ok()?.st_dev)
+    }
+
+    /// The names of the disks of which each takes this device with it when it fails.
+    pub fn physical_disks(&self) -> BTreeSet<String> {
+        let is_redundant = |level: String| level.starts_with("raid") && level != "raid0";
+        match self.below() {
+            _ if self.attribute("md/level").is_some_and(is_redundant) => BTreeSet::new(),
+            below if below.is_empty() => [self.name.clone()].into(),
+            below => below.iter().flat_map(BlockDevice::physical_disks).collect(),
+        }
+    }
+
+    /// The devices that it is made of.
+    fn below(&self) -> Vec<BlockDevice> {
         let whole = || {
             let folder = self.folder().canonicalize().ok().filter(|_| self.is_partition())?;
             Some(folder.parent()?.file_name()?.to_str()?.to_string())
         };
-        let mut below = names(&self.folder().join("slaves")).into_iter().chain(whole());
-        let backing = self.attribute("loop/backing_file").map(PathBuf::from);
-        ["nbd", "ublkb"].iter().any(|driver| self.name.starts_with(driver))
-            || backing.is_some_and(|file| is_on_nacre(&file))
-            || below.any(|name| BlockDevice { name }.may_be_image())
+        let below = names(&self.folder().join("slaves")).into_iter().chain(whole());
+        below.map(BlockDevice::named).collect()
     }
 
     /// Devices made of this one: volumes, arrays, encrypted disks.

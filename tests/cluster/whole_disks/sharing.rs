@@ -88,3 +88,16 @@ fn the_osds_of_a_disk_are_created_moved_and_wiped_together() -> Result<()> {
     site.unplug("a")?;
     says(&site.run("2", "nacre device eject osd.0 --dir h2")?, &["osd.0, osd.1"])
 }
+
+#[test]
+fn health_names_a_disk_whose_partitions_have_all_replicas() -> Result<()> {
+    let _alone = alone();
+    let Some(mut site) = Site::new("127.0.164", &[])? else { return Ok(()) };
+    site.run("1", "truncate -s 2060M a; printf ',1G\\n,1G\\n' | sfdisk -q a")?;
+    plug(&mut site)?;
+    site.run("1", "partx --update $a; nacre init --disk ${a}p1 --disk ${a}p2")?;
+    site.run("1", "nacre pool create p --size 2 --pg-num 4")?;
+    let disk = site.run("1", "printf %s $a")?;
+    let health = site.run("1", "nacre health detail || true")?;
+    says(&health, &["POOL_SHARED_DISK", &format!("4 PGs depend on {disk} of")])
+}

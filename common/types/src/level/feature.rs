@@ -76,6 +76,7 @@ features! {
     2 OmapUsage "Omap bytes in usage figures"
     2 LegacyNameRemoval "Removing old objects whose names contain the character 0x1e"
     3 RestoredStores "Detecting and rebuilding stores that have gone back in time"
+    3 FaultGroups "Keeping one replica on another host or disk in small clusters"
 }
 
 #[cfg(test)]

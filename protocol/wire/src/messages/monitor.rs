@@ -329,6 +329,9 @@ impl OsdBoot {
     /// The key in `metadata` of the OSD's directory, if that is on a shared and nearly full file
     /// system.
     pub const FULL_DIR: &str = "full_dir";
+    /// The key in `metadata` of the physical disks under the OSD's data and index, separated by
+    /// spaces. Each is `BOOT/NAME`, because a kernel's names hold only until it boots again.
+    pub const DISKS: &str = "disks";
     /// The keys in `metadata` of the fields of [`DeviceLatency`], while the OSD probes its device.
     pub const DEVICE_LATENCY: [&str; 3] = ["read_us", "write_us", "flush_us"];
 }
