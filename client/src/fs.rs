@@ -86,6 +86,11 @@ pub type Answer<T> = std::result::Result<T, Errno>;
 /// What keeps copies of file data above this client, and has to drop them when somebody else
 /// writes: the kernel.
 pub trait PageCache {
+    /// The unit in which it locks, fills and drops data.
+    fn page_bytes(&self) -> u64 {
+        pages::PAGE_BYTES_MIN
+    }
+
     /// Resolves when no page of the inode is left.
     fn invalidate(&self, ino: u64) -> Pin<Box<dyn Future<Output = ()>>>;
 

@@ -5,7 +5,6 @@ use super::kernel_size::QUEUE_TIME_MAX;
 use super::layout::{DATA_OBJECT_BYTES, FILE_BYTES_MAX, is_directory};
 use super::names::GONE;
 use super::nodes::Node;
-use super::pages::PAGE_BYTES;
 use super::session::Use;
 use super::times::next_ctime;
 use super::write_back::Refusal;
@@ -90,7 +89,7 @@ impl FileSystem {
         let bytes = self.mount.read(ino, range).await?;
         let has_overlapped = self.mount.with_node(ino, |node| (false, node.cuts)) != was_cutting;
         let missing = length - bytes.len() as u64;
-        if missing >= PAGE_BYTES || has_overlapped && missing > 0 {
+        if missing >= self.mount.page_bytes() || has_overlapped && missing > 0 {
             self.mount.let_kernel_truncate(ino).await;
         }
         Ok(bytes)
@@ -136,7 +135,7 @@ impl FileSystem {
             let crossed = node.pages.size.may_have_crossed(arrived);
             let queued = if crossed { QUEUE_TIME_MAX.as_nanos() as u64 } else { 0 };
             let since = Instant(arrived.0.saturating_sub(queued));
-            node.pages.overtaken.write(offset, data, since)
+            node.pages.overtaken.write(offset, data, mount.page_bytes(), since)
         };
         if mode.source == WriteSource::Cached
             && mount.has_page_cache()
@@ -392,7 +391,9 @@ impl Mount {
             }
             node.pages.expect_append(mode.may_continue.then_some(now));
             match mode.source {
-                WriteSource::Cached if offset == asked_offset => node.pages.written(&range, now),
+                WriteSource::Cached if offset == asked_offset => {
+                    node.pages.written(&range, self.page_bytes(), now)
+                }
                 // The kernel has put an append where it believed the end to be.
                 WriteSource::Cached => node.pages.mark_stale(now),
                 WriteSource::Direct | WriteSource::Mapping => {}

@@ -11,7 +11,6 @@
 use super::layout::{is_directory, is_file};
 use super::names::GONE;
 use super::nodes::Node;
-use super::pages::PAGE_BYTES;
 use super::work::{WORK_AT_ONCE, Work};
 use super::{Answer, FileSystem, Mount};
 use nacre_types::Instant;
@@ -219,7 +218,7 @@ impl Mount {
         let cache = self.pages.borrow().clone()?;
         let size = self.with_node(ino, |node| node.inode.size)?;
         let last = size.checked_sub(1)?;
-        let page = last - last % PAGE_BYTES..last - last % PAGE_BYTES + PAGE_BYTES;
+        let page = last - last % cache.page_bytes()..size.next_multiple_of(cache.page_bytes());
         let is_mapped =
             |node: &mut Node| node.pages.has_writers() && node.pages.covers_any_of(&page);
         let fills = self.with_node(ino, |node| node.pages.fills())?;

@@ -6,7 +6,7 @@
 
 use super::Mount;
 use super::nodes::Node;
-use super::pages::{PAGE_BYTES, overlap};
+use super::pages::overlap;
 use bytes::Bytes;
 use futures_util::future::select;
 use nacre_types::Instant;
@@ -48,13 +48,19 @@ impl Overtaken {
 
     /// Notes a write that the kernel may have copied at `since` or later. True if a read has
     /// overtaken it; [`Mount::drop_overtaken`] must follow then.
-    pub(super) fn write(&mut self, offset: u64, data: &[u8], since: Instant) -> bool {
+    pub(super) fn write(
+        &mut self,
+        offset: u64,
+        data: &[u8],
+        page_bytes: u64,
+        since: Instant,
+    ) -> bool {
         let range = offset..offset + data.len() as u64;
         self.writes.retain(|(at, older)| !overlap(&(*at..at + older.len() as u64), &range));
         let is_overtaken =
             self.reads.iter().any(|(read, at)| *at >= since && overlap(read, &range));
         if is_overtaken {
-            let pages = offset / PAGE_BYTES * PAGE_BYTES..range.end.next_multiple_of(PAGE_BYTES);
+            let pages = offset / page_bytes * page_bytes..range.end.next_multiple_of(page_bytes);
             self.reads.retain(|(read, _)| read.start < pages.start || read.end > pages.end);
             self.writes.push((offset, Bytes::copy_from_slice(data)));
         }
@@ -77,8 +83,9 @@ impl Node {
 impl Mount {
     /// Drops the pages of a write that was overtaken.
     pub(super) async fn drop_overtaken(self: &Rc<Mount>, ino: u64, range: Range<u64>) {
-        let last_page = (range.end - 1) / PAGE_BYTES * PAGE_BYTES;
-        let is_whole = range.start <= last_page && range.end == last_page + PAGE_BYTES;
+        let page_bytes = self.page_bytes();
+        let last_page = (range.end - 1) / page_bytes * page_bytes;
+        let is_whole = range.start <= last_page && range.end == last_page + page_bytes;
         let mount = self.clone();
         let dropped = self.in_background(async move {
             mount.invalidate(ino, range.clone()).await;

@@ -31,7 +31,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The smallest page size of Linux.
-pub(super) const PAGE_BYTES: u64 = 4096;
+pub(super) const PAGE_BYTES_MIN: u64 = 4096;
 const WHOLE_FILE: Range<u64> = 0..u64::MAX;
 /// Time for a page fault to use the page it was just given. Without it, two machines could take
 /// the page from each other forever.
@@ -127,9 +127,9 @@ impl Pages {
     }
 
     /// Records a write through the cache, which leaves the pages that it covers completely.
-    pub(super) fn written(&mut self, range: &Range<u64>, now: Instant) {
+    pub(super) fn written(&mut self, range: &Range<u64>, page_bytes: u64, now: Instant) {
         self.fill(
-            range.start.next_multiple_of(PAGE_BYTES)..range.end - range.end % PAGE_BYTES,
+            range.start.next_multiple_of(page_bytes)..range.end - range.end % page_bytes,
             now,
         );
     }
@@ -204,6 +204,10 @@ impl Mount {
         self.pages.borrow().is_some()
     }
 
+    pub(super) fn page_bytes(&self) -> u64 {
+        self.pages.borrow().as_ref().map_or(PAGE_BYTES_MIN, |cache| cache.page_bytes())
+    }
+
     pub(super) async fn invalidate(&self, ino: u64, range: Range<u64>) {
         let Some(cache) = self.pages.borrow().clone() else { return };
         let note = |until| self.with_node(ino, |node| node.pages.size.invalidated(until));
@@ -233,7 +237,7 @@ impl Mount {
     pub(super) async fn pass_fence(&self, ino: u64, locked: Range<u64>) -> Answer<()> {
         let admissions = |node: &mut Node| node.pages.fence.as_ref().map(|fence| fence.admissions);
         let Some(before) = self.with_node(ino, admissions).flatten() else { return Ok(()) };
-        let start = locked.start - locked.start % PAGE_BYTES;
+        let start = locked.start - locked.start % self.page_bytes();
         let locked = start..if locked.is_empty() { start } else { locked.end };
         let admits = |fence: &Fence| {
             fence.admissions != before && fence.round.iter().any(|part| overlap(part, &locked))

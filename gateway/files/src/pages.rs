@@ -11,6 +11,10 @@ use std::pin::Pin;
 pub struct Pages(pub Notifier);
 
 impl PageCache for Pages {
+    fn page_bytes(&self) -> u64 {
+        nacre_fuse::page_bytes()
+    }
+
     fn invalidate(&self, ino: u64) -> Pin<Box<dyn Future<Output = ()>>> {
         self.invalidate_range(ino, 0..u64::MAX)
     }

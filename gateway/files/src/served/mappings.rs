@@ -30,6 +30,10 @@ struct AwaitedPages {
 }
 
 impl PageCache for AwaitedPages {
+    fn page_bytes(&self) -> u64 {
+        self.pages.page_bytes()
+    }
+
     fn invalidate(&self, ino: u64) -> Pin<Box<dyn Future<Output = ()>>> {
         self.invalidate_range(ino, 0..u64::MAX)
     }
