@@ -13,11 +13,13 @@ use std::fmt;
 
 /// Programs that connect for a client elsewhere, which outlives them and their connections.
 const RELAYS: &[&str] = &[
+    "envoy",
     "haproxy",
     "nbd-client",
     "nbdkit",
     "nc",
     "ncat",
+    "nginx",
     "qemu-nbd",
     "qemu-storage-daemon",
     "socat",
@@ -25,6 +27,7 @@ const RELAYS: &[&str] = &[
     "sshd",
     "sshd-session",
     "stunnel",
+    "stunnel4",
     "systemd-socket-proxyd",
 ];
 /// How the names of QEMU's own clients begin.
@@ -114,7 +117,7 @@ impl Client {
         let is_local = !self.process.is_empty() || self.address.starts_with('/');
         match ending {
             Ending::Disconnected => false,
-            Ending::Closed => !is_local || self.is_relay(),
+            Ending::Closed => !is_local || self.is_relay() || process::may_reconnect(&self.process),
             _ => true,
         }
     }

@@ -33,13 +33,26 @@ pub(super) fn of_peer(peer: &Peer) -> Option<Process> {
     // sshd replaces its command line with "sshd: USER".
     let path = command.split(['\0', ':']).next()?;
     let program = path.rsplit('/').next()?.chars().filter(|letter| !letter.is_control());
-    let maps = fs::read(format!("/proc/{pid}/maps")).unwrap_or_default();
     Some(Process {
         name,
         first_of_forks,
         program: program.take(PROGRAM_CHARS_MAX).collect(),
-        has_libnbd: String::from_utf8_lossy(&maps).contains("/libnbd.so"),
+        has_libnbd: has_libnbd(pid),
     })
+}
+
+/// Whether a process runs on, and may connect again unasked, as QEMU and proxies do. One that exits
+/// loses its command line before its sockets.
+pub(super) fn may_reconnect(name: &str) -> bool {
+    let Some(pid) = name.split('/').nth(2).and_then(|pid| pid.parse().ok()) else { return false };
+    name_and_parent(pid).is_some_and(|(found, _)| found == name)
+        && !has_libnbd(pid)
+        && command_line(pid).is_some()
+}
+
+fn has_libnbd(pid: u32) -> bool {
+    let maps = fs::read(format!("/proc/{pid}/maps")).unwrap_or_default();
+    String::from_utf8_lossy(&maps).contains("/libnbd.so")
 }
 
 fn command_line(pid: u32) -> Option<String> {

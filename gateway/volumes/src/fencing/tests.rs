@@ -132,6 +132,9 @@ fn writers_that_finish_leave_nothing_behind() {
         assert_eq!(image.0, Metadata::new());
     }
     assert!(local("a", "/a", "sshd", 10).may_return_after(Ending::Closed));
+    let proxy = |process| Client { process, ..local("a", "/a", "unknown", 10) };
+    assert!(proxy(current()).may_return_after(Ending::Closed));
+    assert!(!proxy(ended()).may_return_after(Ending::Closed));
     let dead = Client { process: ended(), ..local("a", "/a", "qemu-io", 10) };
     image.write(&dead, Alone);
     image.write(&there, Alone);
