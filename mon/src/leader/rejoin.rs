@@ -75,6 +75,14 @@ fn has_copy(map: &OsdMap, memory: &Memory, pg: PgId) -> Result<bool, String> {
     let report = memory.pgs.get(&pg);
     match report.filter(|one| one.from == primary && one.stat.reported_epoch == map.epoch().0) {
         Some(one) if one.stat.unfound > 0 => Err(format!("PG {pg} has unfound objects")),
+        // An object counts as unfound only once recovery has looked for it.
+        Some(one)
+            if ["recovering", "recovery_wait", "recovery_toofull"]
+                .iter()
+                .any(|it| one.has_state(it)) =>
+        {
+            Err(format!("PG {pg} has not recovered without it yet"))
+        }
         Some(one) if one.has_state("active") || one.has_state("peered") => Ok(true),
         Some(one) if one.has_state("down") || one.has_state("incomplete") => Ok(false),
         _ => Err(format!("PG {pg} has not peered without it yet")),

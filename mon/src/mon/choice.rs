@@ -104,6 +104,11 @@ impl Mon {
                         force-quorum` on one that was not restored, or `nacre recover --from-osds`";
             return Err(Failure::new(ErrorCode::NotSupported, text));
         }
+        if self.is_choice_arriving() {
+            return Err(not_yet(
+                "another monitor has recorded a choice, which this one still lacks",
+            ));
+        }
         let decide = |plan: String| match keep.yes {
             true => Ok(Decision { entity: entity.clone(), request, side: keep.side, plan }),
             false => Err(Failure::new(

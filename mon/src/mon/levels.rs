@@ -91,6 +91,7 @@ impl Mon {
             host: self.host.clone(),
             ..MonHello::default()
         };
+        self.greet_newcomers(&hello, out);
         for (name, info) in &self.service.monmap.mons {
             if let Some(to) = self.mon_address(name).filter(|_| *name != self.config.name) {
                 let packet = self.with_standing(info.raft_id, None, self.packet(hello.clone()));

@@ -178,6 +178,21 @@ impl Mon {
             }
             self.report_removal(&from, hello, out);
         }
+        let has_standing = matches!(
+            packet.message,
+            Message::MonHello(_) | Message::MonRaft(_) | Message::MonCheckpoint(_)
+        );
+        let standing = has_standing.then(|| attached::<Standing>(&packet.data)).flatten();
+        if let Some(standing) = &standing
+            && self.receive_from_newcomer(
+                now,
+                (name, from.session),
+                (standing, &packet.message),
+                out,
+            )
+        {
+            return;
+        }
         let Some(raft_id) = self.service.monmap.mons.get(name).map(|info| info.raft_id) else {
             let text = format!(
                 "mon.{name} is not in the monmap of epoch {}: it was removed, or has not been added",
@@ -202,14 +217,7 @@ impl Mon {
             Message::Refused(_) => false,
             _ => !asks,
         };
-        let has_standing = matches!(
-            packet.message,
-            Message::MonHello(_) | Message::MonRaft(_) | Message::MonCheckpoint(_)
-        );
-        if has_standing
-            && let Some(standing) = attached::<Standing>(&packet.data)
-            && standing.raft_id == raft_id
-        {
+        if let Some(standing) = standing.filter(|standing| standing.raft_id == raft_id) {
             self.receive_standing(now, (name, raft_id), standing, out);
         }
         if takes_part && !self.is_forked_from(raft_id) {

@@ -11,8 +11,8 @@ use crate::{quorum, records};
 use bytes::Bytes;
 use nacre_history::{Report, Standing, Verdict, attach};
 use nacre_types::{EntityKind, EntityName, Feature, Instant, fnv1a64, reached};
-use nacre_wire::Packet;
-use nacre_wire::messages::{LogLevel, MonCheckpoint};
+use nacre_wire::messages::{LogLevel, MonCheckpoint, MonHello};
+use nacre_wire::{Address, Packet, SessionId};
 use raft::eraftpb::Message;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -36,6 +36,8 @@ struct Peer {
     standing: Standing,
     logs_differ: bool,
     sent_at: Option<Instant>,
+    /// If it is missing from this monitor's monmap: its session, and when it last spoke.
+    newcomer: Option<(SessionId, Instant)>,
 }
 
 fn report_of(standing: &Standing) -> Report {
@@ -69,11 +71,19 @@ impl Mon {
 
     fn is_replaced_by(&self, peer: &Peer) -> bool {
         let theirs = &peer.standing;
-        let is_further = theirs.anchor.rank() > self.service.timeline.anchor.rank()
-            || (theirs.is_leader && theirs.term >= self.quorum.term());
-        let has_lost = self.quorum.has_forgotten() && theirs.applied > self.quorum.applied();
+        let (own, leads) =
+            (&self.service.timeline.anchor, theirs.is_leader && theirs.term >= self.quorum.term());
+        let is_further = theirs.anchor.rank() > own.rank() || leads;
+        let has_lost = self.quorum.has_forgotten() && theirs.applied >= self.quorum.lost_index;
+        // Raft cannot bring this monitor up to date through a member that it does not know.
+        let is_stuck =
+            theirs.raft_id > self.service.monmap.last_raft_id && (leads || self.quorum.is_leader());
         match self.verdict_of(theirs) {
-            Some(Verdict::Shared) => has_lost || (peer.logs_differ && is_further),
+            Some(Verdict::Shared) => {
+                has_lost
+                    || theirs.anchor.choices > own.choices
+                    || ((peer.logs_differ || is_stuck) && is_further)
+            }
             verdict => verdict == Some(Verdict::Discarded),
         }
     }
@@ -88,7 +98,51 @@ impl Mon {
     /// Forgets the monitors that are silent, so that none of them stays the donor.
     pub(super) fn forget_silent_peers(&mut self, now: Instant) {
         let since = Instant(now.0.saturating_sub(super::SILENT_AFTER.as_nanos() as u64));
-        self.reseed.peers.retain(|&id, _| self.reports.has_heard_after(id, since));
+        self.reseed.peers.retain(|&id, peer| {
+            self.reports.has_heard_after(id, since)
+                || peer.newcomer.is_some_and(|(_, at)| at > since)
+        });
+    }
+
+    /// Whether a peer has a choice that may already cover this monitor's history.
+    pub(super) fn is_choice_arriving(&self) -> bool {
+        self.reseed.peers.values().any(|Peer { standing, .. }| {
+            standing.anchor.choices > self.service.timeline.anchor.choices
+                && !matches!(self.verdict_of(standing), Some(Verdict::Ahead | Verdict::Forked))
+        })
+    }
+
+    /// Takes the standing and the store of a monitor that was added after this one's last change, as
+    /// its signed anchor proves. Returns false for any other.
+    pub(super) fn receive_from_newcomer(
+        &mut self,
+        now: Instant,
+        (name, session): (&str, SessionId),
+        (standing, message): (&Standing, &nacre_wire::Message),
+        out: Out<'_>,
+    ) -> bool {
+        let id = standing.raft_id;
+        if id <= self.service.monmap.last_raft_id
+            || ![id, self.quorum.id()].iter().all(|id| standing.anchor.monitors.contains(id))
+            || self.service.verified(false, report_of(standing)).anchor.is_none()
+        {
+            return false;
+        }
+        self.receive_standing(now, (name, id), standing.clone(), out);
+        self.reseed.peers.entry(id).or_default().newcomer = Some((session, now));
+        if let nacre_wire::Message::MonCheckpoint(piece) = message {
+            self.receive_store(now, (name, id), piece.clone(), out);
+        }
+        true
+    }
+
+    pub(super) fn greet_newcomers(&self, hello: &MonHello, out: Out<'_>) {
+        for (&id, peer) in &self.reseed.peers {
+            if let Some((session, _)) = peer.newcomer {
+                let packet = self.with_standing(id, None, self.packet(hello.clone()));
+                out.push(MonEffect::Send { to: Address::Session(session), packet });
+            }
+        }
     }
 
     /// Adds this monitor's standing to a packet for another.
@@ -140,6 +194,7 @@ impl Mon {
         if peer.standing.instance != standing.instance {
             *peer = Peer::default();
         }
+        peer.newcomer = None;
         let is_due = peer.sent_at.is_none_or(|at| now.since(at) >= RESEND_AFTER);
         let sends_store = is_for_me && standing.wants_store && is_due;
         (peer.standing, peer.logs_differ) = (standing, peer.logs_differ || logs_differ);

@@ -77,6 +77,8 @@ pub(crate) struct Quorum {
     stalled_ticks: u32,
     /// It was shown to have lost what it promised: it neither votes nor stands.
     forgot: bool,
+    /// The highest index that it was shown to have lost.
+    pub lost_index: u64,
     /// The commit index has moved since it was last written.
     commit_unwritten: bool,
     /// It is to be written without waiting for other writes: it covers a change of the members.
@@ -128,6 +130,7 @@ impl Quorum {
             bytes_since_checkpoint: 0,
             stalled_ticks: 0,
             forgot: false,
+            lost_index: 0,
             commit_unwritten: false,
             commit_wanted: false,
         };
@@ -230,6 +233,7 @@ impl Quorum {
         let accepted = guard::accept(&self.node, sender, &message);
         if accepted.is_err() && message.from == sender && guard::shows_loss(&self.node, &message) {
             self.forgot = true;
+            self.lost_index = self.lost_index.max(message.commit);
         }
         accepted?;
         if self.forgot {

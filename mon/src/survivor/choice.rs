@@ -100,14 +100,17 @@ impl Survivor {
         Ok(survivor)
     }
 
-    /// The hashes of the osdmaps of `other` that are certainly not in this history.
+    /// The hashes of the osdmaps of `other` that are not in this history. If the two have no epoch
+    /// in common, that is all of them.
     pub(crate) fn foreign_osdmaps(&self, other: &Service) -> Vec<u64> {
         let (osdmap, history) = self.certain.clone();
-        let epochs = (history.oldest().0..=other.osdmap.epoch().0).map(Epoch);
+        let oldest = history.oldest();
         let mut own = self.service.clone();
         (own.osdmap, own.history) = (osdmap, history);
         let foreign = |at| other.osdmap_hash(at).filter(|&hash| own.osdmap_hash(at) != Some(hash));
-        epochs.filter_map(foreign).collect()
+        let is_apart = oldest > other.osdmap.epoch() || foreign(oldest).is_some();
+        let first = if is_apart { other.history.oldest() } else { oldest };
+        (first.0..=other.osdmap.epoch().0).map(Epoch).filter_map(foreign).collect()
     }
 
     /// The leader's new store.
@@ -116,7 +119,7 @@ impl Survivor {
         choice: &Choice,
         wall_ms: u64,
     ) -> Result<Vec<Write>, OpenError> {
-        // No monitor of either history may win an election against this log.
+        // This monitor must vote for no log of either history.
         self.last_index = self.last_index.max(choice.log_end.0) + super::SKIP;
         self.term = self.term.max(choice.log_end.1);
         self.rewrite(&[], wall_ms, Some(choice))

@@ -188,3 +188,26 @@ fn golden_report() {
          4909000000000000001002190300000000000000220d090100000000000000100218012805"
     );
 }
+
+#[test]
+fn a_monitor_from_before_the_others_were_added_is_rebuilt() {
+    let mut world = World::new(1, 5);
+    world.add_osd("h1");
+    let alone = world.records(0);
+    for (name, address) in [("b", "10.0.0.2:6789"), ("c", "10.0.0.3:6789")] {
+        world.ok(json!({"prefix": "mon add", "name": name, "address": address}));
+        let monmap = world.mon(0).monmap().clone();
+        let at = world.join(&monmap);
+        world.start(at);
+        world.run(SETTLE);
+    }
+    create_pool(&mut world, "later");
+    world.is_forked = true;
+    world.crash(0);
+    world.run(SETTLE);
+    world.put_back(0, alone);
+    world.start(0);
+    world.settle();
+    assert!(world.mon(0).osdmap().pool_by_name("later").is_some());
+    assert_eq!(check(&mut world, CODE), "");
+}
