@@ -103,6 +103,12 @@ impl Cluster {
         self.shared.objecter.borrow().next_deadline()
     }
 
+    /// Before the first request: shows the monitors the history in an OSD's stored report.
+    #[doc(hidden)]
+    pub fn assume_report(&self, report: Vec<u8>) {
+        self.shared.objecter.borrow_mut().assume_report(&nacre_wire::Data::plain(report.into()));
+    }
+
     /// Lets [`now`](Cluster::now) read the driver's clock between steps. A process that was
     /// stopped may serve a request before its next step, and must see that its leases have expired.
     pub fn set_clock(&self, clock: impl Fn() -> Instant + 'static) {

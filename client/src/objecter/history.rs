@@ -22,6 +22,10 @@ impl Witness {
 }
 
 impl Objecter {
+    pub(crate) fn assume_report(&mut self, report: &Data) {
+        self.following.witness.anchor = attached::<Report>(report).and_then(|report| report.anchor);
+    }
+
     /// Takes the notice that may come with a monitor's maps. Returns whether those are to be used.
     pub(super) fn on_notice(&mut self, now: Instant, payload: &Data) -> bool {
         let Some(notice) = attached::<Notice>(payload) else { return true };

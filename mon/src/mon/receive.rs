@@ -65,6 +65,10 @@ impl Mon {
             }
         }
         if !self.service.auth.contains(&from.entity) {
+            if self.service.timeline.is_halted() && from.entity.kind() == EntityKind::Osd {
+                let text = "the monitors have lost changes, perhaps this OSD: see MON_ROLLED_BACK";
+                return self.refuse(&from, &packet, ErrorCode::TryAgain, text, out);
+            }
             // Whoever was made a moment ago may be known to the leader alone, which judges
             // commands.
             if matches!(packet.message, Message::Command(_)) && self.leader_name().is_some() {

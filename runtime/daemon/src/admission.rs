@@ -25,6 +25,9 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 const UNKNOWN_FOR: Duration = Duration::from_secs(3);
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(250);
 
+/// What the OSD reported of the monitors' history at its last boot. It can be read without the store.
+pub(super) const REPORT_FILE: &str = "last-report";
+
 /// The exit status that keeps an OSD stopped, if it needs an operator after this error.
 pub fn refused_status(error: &anyhow::Error) -> Option<u8> {
     let is_refusal = error.is::<Refusal>()
@@ -48,7 +51,7 @@ pub fn mount(dir: &Path, asks_monitors: bool) -> anyhow::Result<bool> {
     let mut entry = None;
     if let Some(files) = &files {
         if asks_monitors && let Ok(credentials) = Credentials::load(&files.join("keyring.nacre")) {
-            entry = check_member(&credentials, &osd_identity(dir)?.uuid)?;
+            entry = check_member(&credentials, &osd_identity(dir)?.uuid, files)?;
         }
         entry.iter().try_for_each(|entry| check_latest(&disk, dir, files, entry))?;
         if !disk.is_own() || is_owner_outdated {
@@ -67,7 +70,7 @@ pub(super) fn check_available(
     identity: &OsdIdentity,
     credentials: &Credentials,
 ) -> anyhow::Result<()> {
-    match check_member(credentials, &identity.uuid)? {
+    match check_member(credentials, &identity.uuid, dir)? {
         Some(entry) if identity.is_whole_disk() => Lineage::load(dir)?.check_entry(&entry),
         _ => Ok(()),
     }
@@ -102,14 +105,18 @@ fn check_address(files: &Path) -> anyhow::Result<()> {
 }
 
 /// Refuses an OSD that the cluster has removed. Returns its entry in the osdmap, or `None` if the
-/// monitors do not say.
-pub fn check_member(credentials: &Credentials, uuid: &str) -> anyhow::Result<Option<Osd>> {
+/// monitors do not say. The report among its `files` halts monitors that are older than the OSD.
+pub fn check_member(
+    credentials: &Credentials,
+    uuid: &str,
+    files: &Path,
+) -> anyhow::Result<Option<Osd>> {
     let is_removal = |error: &OpError| {
         [Phrase::UnknownEntity, Phrase::Revoked].iter().any(|phrase| phrase.is_in(&error.message))
     };
     let began = Instant::now();
     loop {
-        let cause = match block_on(osds(credentials.clone()))? {
+        let cause = match block_on(osds(credentials.clone(), files))? {
             Some(Ok(osds)) => match osds.into_iter().find(|osd| osd.uuid == uuid) {
                 Some(entry) => return Ok(Some(entry)),
                 None => format!("the osdmap has no OSD with the UUID {uuid}"),
@@ -125,8 +132,9 @@ pub fn check_member(credentials: &Credentials, uuid: &str) -> anyhow::Result<Opt
     }
 }
 
-async fn osds(credentials: Credentials) -> Option<Result<Vec<Osd>, OpError>> {
+async fn osds(credentials: Credentials, files: &Path) -> Option<Result<Vec<Osd>, OpError>> {
     let connection = connect(credentials, ASK_TIMEOUT).await.ok()?;
+    connection.cluster().assume_report(std::fs::read(files.join(REPORT_FILE)).unwrap_or_default());
     let reply = connection.cluster().ask(&Dump::default()).await;
     connection.shutdown().await;
     Some(reply.map(|map| map.osds))

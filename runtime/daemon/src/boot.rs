@@ -2,13 +2,15 @@
 //! to another host, and reports settings that the CRUSH map overrides.
 
 use super::Lineage;
+use super::admission::REPORT_FILE;
 use nacre_crush::Location;
 use nacre_osd::{Osd, OsdEffect, OsdEvent};
-use nacre_runtime::driver::replace_file;
+use nacre_runtime::driver::{replace_binary_file, replace_file};
 use nacre_runtime::kv::RocksKv;
 use nacre_store::Store;
-use nacre_types::{Feature, Instant, Machine, Outbox};
-use nacre_wire::messages::HostState;
+use nacre_types::{Epoch, Feature, Instant, Machine, Outbox};
+use nacre_wire::Packet;
+use nacre_wire::messages::{HostState, Subscribe};
 use std::path::{Path, PathBuf};
 
 /// Exists from the move of a disk until its OSD has booted on the new host.
@@ -72,6 +74,12 @@ impl WatchBoot {
         self.report_overridden_settings();
     }
 
+    fn record_for_restores(&self) -> anyhow::Result<()> {
+        let report = self.osd.with_report(Packet::new(Epoch::ZERO, Subscribe::default())).data;
+        replace_binary_file(&self.dir.join(REPORT_FILE), &report.bytes)?;
+        self.lineage.iter().try_for_each(|it| it.record_on_host(&self.osd.config().address))
+    }
+
     fn report_overridden_settings(&self) {
         let (config, crush) = (self.osd.config(), self.osd.map().crush());
         let (id, host, class) = (config.id, &config.host, &config.device_class);
@@ -105,7 +113,14 @@ impl Machine for WatchBoot {
         if self.is_outdated {
             return;
         }
+        let instance = self.osd.config().instance;
         self.osd.step(now, event, out);
+        if self.osd.config().instance != instance
+            && let Some(lineage) = &mut self.lineage
+            && let Err(error) = lineage.record_start(self.osd.config().instance)
+        {
+            tracing::warn!("cannot record this start: {error}");
+        }
         let is_up = self.osd.is_up();
         if is_up && !self.was_up {
             self.booted();
@@ -117,10 +132,8 @@ impl Machine for WatchBoot {
         }
         if is_up && !self.is_on_host_record && self.osd.map().has(Feature::RestoredStores) {
             self.is_on_host_record = true;
-            if let Some(lineage) = &self.lineage
-                && let Err(error) = lineage.record_on_host(&self.osd.config().address)
-            {
-                tracing::warn!("cannot record this boot on the host: {error}");
+            if let Err(error) = self.record_for_restores() {
+                tracing::warn!("cannot record this boot: {error}");
             }
         }
         self.was_up = is_up;

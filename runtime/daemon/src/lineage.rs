@@ -38,10 +38,16 @@ impl Lineage {
         Lineage::load_from(dir, dir)
     }
 
+    /// The host's record for the disk at `dir`. A pod makes it a link to a place that lasts.
+    pub fn host_record(dir: &Path) -> PathBuf {
+        let name = dir.file_name().unwrap_or_default().display();
+        let beside = dir.with_file_name(format!(".{name}.boot"));
+        std::fs::read_link(&beside).unwrap_or(beside)
+    }
+
     /// For a disk that belongs at `dir`, and whose files are at `files` for now.
     pub fn load_from(files: &Path, dir: &Path) -> anyhow::Result<Lineage> {
-        let name = dir.file_name().unwrap_or_default().display();
-        let (path, host_record) = (files.join(FILE), dir.with_file_name(format!(".{name}.boot")));
+        let (path, host_record) = (files.join(FILE), Lineage::host_record(dir));
         let boots = match std::fs::read(&path) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
             read => {
@@ -100,7 +106,7 @@ impl Lineage {
 
     /// Records an instance before it asks to boot.
     pub fn record_start(&mut self, instance: u64) -> anyhow::Result<()> {
-        self.started = Some(instance);
+        self.started.get_or_insert(instance);
         let Some(boots) = &mut self.boots else { return Ok(()) };
         boots.instances.push(instance);
         self.save()

@@ -38,7 +38,7 @@ pub fn clear_partial(folder: &Folder, fsid: &str) -> anyhow::Result<PathBuf> {
     fresh(folder, &format!("partial-{fsid}"))
 }
 
-/// Removes the monitors of one cluster, and nothing else. Fails while one of them runs.
+/// Removes the monitors and boot records of one cluster, and nothing else. Fails while a monitor runs.
 pub fn destroy(dir: &Path, fsid: &str) -> anyhow::Result<()> {
     let (folder, _lock) = lock_folder(dir)?;
     for (name, _) in monitors(&folder)?.into_iter().filter(|(_, owner)| owner == fsid) {
@@ -46,6 +46,12 @@ pub fn destroy(dir: &Path, fsid: &str) -> anyhow::Result<()> {
         let _stopped = DirLock::take(&dir)?;
         std::fs::rename(&dir, clear_partial(&folder, fsid)?)?;
         tracing::info!("removing {}", dir.display());
+    }
+    for entry in std::fs::read_dir(dir)? {
+        let path = entry?.path();
+        if path.to_string_lossy().ends_with(&format!(".{fsid}.boot")) {
+            std::fs::remove_file(path)?;
+        }
     }
     clear_partial(&folder, fsid)?;
     Ok(File::open(&folder.0)?.sync_all()?)

@@ -11,7 +11,7 @@ use clap::Args;
 use nacre_admin::osd::{Dump, Osd, Tree};
 use nacre_console::Context;
 use nacre_daemon::recovery_files::MONITORS_DIR_VARIABLE;
-use nacre_daemon::{Settings, admission};
+use nacre_daemon::{Lineage, Settings, admission};
 use nacre_host::disks::relocate;
 use nacre_host::machine::{Disk, check_whole_disk_support};
 use nacre_host::osd_local::{check_host_name_in, journal_bytes};
@@ -23,6 +23,7 @@ use nacre_runtime::driver::{
 };
 use nacre_runtime::kv::KvConfig;
 use nacre_runtime::reserve::release_if_full;
+use nacre_runtime::tls::Credentials;
 use nacre_types::{EntityName, OsdId};
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -76,7 +77,7 @@ impl OsdArgs {
         if !dir.try_exists()? {
             create_mount_point(dir, &device, &label)?;
         }
-        self.mount(dir, admission::check_member(&credentials, &self.uuid)?)?;
+        self.mount(dir, &credentials)?;
         let lock = File::open(dir)?;
         lock.try_lock().with_context(|| format!("{id} is in use by another pod"))?;
         release_if_full(dir);
@@ -85,17 +86,23 @@ impl OsdArgs {
         Ok(lock)
     }
 
-    /// `entry` is the OSD in the osdmap, if the monitors have replied.
-    fn mount(&self, dir: &Path, entry: Option<Osd>) -> anyhow::Result<()> {
+    fn mount(&self, dir: &Path, credentials: &Credentials) -> anyhow::Result<()> {
         set_owner_id(dir, &format!("node:{}", self.node))?;
-        let Some(disk) = UnmountedOsd::find(dir)? else { return Ok(()) };
+        let record =
+            self.data_dir.join(format!(".{}.{}.boot", credentials.entity, credentials.fsid));
+        if Lineage::host_record(dir) != record {
+            std::os::unix::fs::symlink(record, Lineage::host_record(dir))?;
+        }
+        let disk = UnmountedOsd::find(dir)?;
+        let preview = disk.as_ref().and_then(UnmountedOsd::preview);
+        let files = preview.as_ref().map_or(dir.into(), |preview| preview.path());
+        let entry = admission::check_member(credentials, &self.uuid, &files)?;
+        let Some(disk) = disk else { return Ok(()) };
         ensure!(
             disk.check_owner().is_ok() || entry.as_ref().is_some_and(|entry| entry.up == 0),
             "the disk belongs to another node, and the monitors do not show its OSD as down"
         );
-        if let Some(entry) = entry
-            && let Some(preview) = disk.preview()
-        {
+        if let Some((entry, preview)) = entry.zip(preview) {
             admission::check_latest(&disk, dir, &preview.path(), &entry)?;
         }
         Ok(disk.claim()?)

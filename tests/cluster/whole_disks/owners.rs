@@ -94,3 +94,20 @@ fn a_disk_that_other_tools_have_written_to_is_left_alone() -> Result<()> {
         site.run("2", "nacre device eject osd.0 --dir h2; test ! -e h2/osd.0").map(drop)
     })
 }
+
+#[test]
+fn a_disk_that_is_newer_than_a_restored_monitor_halts_it() -> Result<()> {
+    let _alone = alone();
+    let Some(site) = Site::new("127.0.165", &["a"])? else { return Ok(()) };
+    site.run("1", "nacre init; nacre host stop --dir h1; cp -a h1/mon.h1 snapshot")?;
+    site.run("1", "nacre host start --dir h1; nacre init --disk $a")?;
+    site.fill("--size 1 --min-size 1")?;
+    site.run("1", "nacre host stop --dir h1; rm -r h1/mon.h1; mv snapshot h1/mon.h1")?;
+    site.run("1", "timeout --foreground 10 nacre host start --dir h1 || true")?;
+    wait_for("the halt", TIMEOUT, || {
+        Ok(site.run("1", "nacre health detail || true")?.contains("other history: osd.0"))
+    })?;
+    wait_for("the OSD's second start", TIMEOUT, || {
+        Ok(site.run("1", "cat h1/log/osd.0.log")?.matches("osd.0 listens").count() == 2)
+    })
+}

@@ -114,7 +114,7 @@ pub fn osd(
     pod.labels[NODE_LABEL] = node_label(node).into();
     pod.annotations.extend(context.spec.annotations.osd.clone());
     mount_devices(&mut pod);
-    mount_data_dir(&mut pod, context, true);
+    mount_data_dir(&mut pod, context, false);
     pod.option("uuid", uuid);
     pod.option("disk", disk);
     pod.listen(port(OSD_PORTS, id.into()), None);
