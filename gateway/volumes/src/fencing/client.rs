@@ -117,7 +117,12 @@ impl Client {
         let is_local = !self.process.is_empty() || self.address.starts_with('/');
         match ending {
             Ending::Disconnected => false,
-            Ending::Closed => !is_local || self.is_relay() || process::may_reconnect(&self.process),
+            Ending::Closed => {
+                !is_local
+                    || self.is_relay()
+                    || (self.scope == Scope::Qemu && !self.has_ended())
+                    || (self.scope == Scope::Address && process::is_server(&self.process))
+            }
             _ => true,
         }
     }

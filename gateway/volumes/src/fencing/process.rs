@@ -7,6 +7,7 @@ use std::path::Path;
 
 /// A process chooses its own name, and the name is stored.
 const PROGRAM_CHARS_MAX: usize = 32;
+const TCP_LISTEN: &str = "0A";
 
 pub(super) struct Process {
     /// In the form of [`current`], which no other process ever has.
@@ -41,13 +42,22 @@ pub(super) fn of_peer(peer: &Peer) -> Option<Process> {
     })
 }
 
-/// Whether a process runs on, and may connect again unasked, as QEMU and proxies do. One that exits
-/// loses its command line before its sockets.
-pub(super) fn may_reconnect(name: &str) -> bool {
+/// Whether a process runs on and listens on a TCP port, as a proxy does.
+pub(super) fn is_server(name: &str) -> bool {
     let Some(pid) = name.split('/').nth(2).and_then(|pid| pid.parse().ok()) else { return false };
-    name_and_parent(pid).is_some_and(|(found, _)| found == name)
-        && !has_libnbd(pid)
-        && command_line(pid).is_some()
+    if name_and_parent(pid).is_none_or(|(found, _)| found != name) {
+        return false;
+    }
+    let files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    let open: Vec<_> = files.filter_map(|file| fs::read_link(file.path()).ok()).collect();
+    let read = |table| fs::read_to_string(format!("/proc/{pid}/net/{table}")).unwrap_or_default();
+    (read("tcp") + &read("tcp6")).lines().any(|row| {
+        let mut columns = row.split_whitespace();
+        columns.nth(3) == Some(TCP_LISTEN)
+            && columns
+                .nth(5)
+                .is_some_and(|inode| open.contains(&format!("socket:[{inode}]").into()))
+    })
 }
 
 fn has_libnbd(pid: u32) -> bool {

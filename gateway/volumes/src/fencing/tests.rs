@@ -132,6 +132,7 @@ fn writers_that_finish_leave_nothing_behind() {
         assert_eq!(image.0, Metadata::new());
     }
     assert!(local("a", "/a", "sshd", 10).may_return_after(Ending::Closed));
+    let _listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let proxy = |process| Client { process, ..local("a", "/a", "unknown", 10) };
     assert!(proxy(current()).may_return_after(Ending::Closed));
     assert!(!proxy(ended()).may_return_after(Ending::Closed));
