@@ -222,6 +222,7 @@ fn osdmaps_are_kept_for_an_osd_that_is_down() {
     world.crash(0);
     world.start(0);
     assert!(is_kept(&mut world, before));
+    world.hear_osds();
     world.ok(json!({"prefix": "osd rm", "ids": [1], "force": true}));
     assert_eq!(check(&mut world, "OSDMAP_HISTORY_NEAR_FULL"), "");
     epochs(&mut world, 100);
