@@ -75,6 +75,22 @@ impl Plan {
                     shell_word(&disk.device),
                     label.osd
                 ),
+                (None, None)
+                    if let Some(id) = Label::erased_osd(&disk.device)
+                        && Contents::of(&disk.device)?.is_empty()
+                        && osds.iter().any(|it| {
+                            it.osd == id
+                                && it.up == 0
+                                && it.up_from > 0
+                                && !osd_replacement::awaits_disk(it)
+                        }) =>
+                {
+                    bail!(
+                        "{} is half-erased: it still has an index of osd.{id}, which is down. Nothing \
+                         was changed. To give up that OSD's data, run `nacre osd replace osd.{id}` first",
+                        shell_word(&disk.device)
+                    )
+                }
                 // The daemon of a removed OSD may still hold the disk; it is stopped first.
                 _ if disk.user_in(&machine.folder)?.is_some() => {
                     disk.check_contents()?;

@@ -15,6 +15,8 @@ use nacre_store::{DiskError, DiskSync as _, OpenError, inspect};
 use nacre_types::checksum::BLOCK;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::io::{Seek as _, SeekFrom};
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 const MAGIC: &[u8; 8] = b"NACREWD1";
@@ -52,6 +54,17 @@ impl Label {
         let offset = (capacity_bytes / MIB * MIB).checked_sub(index_bytes.checked_add(MIB)?)?;
         (index_bytes >= INDEX_BYTES_MIN && offset + MIB >= index_bytes)
             .then_some((offset, index_bytes))
+    }
+
+    /// The OSD whose index is still in its default place, on a disk whose start was erased.
+    pub fn erased_osd(path: &Path) -> Option<u32> {
+        /// Where ext4 has its label.
+        const NAME_OFFSET: u64 = 1024 + 120;
+        let (mut file, mut name) = (std::fs::File::open(path).ok()?, [0; 16]);
+        let capacity_bytes = file.seek(SeekFrom::End(0)).ok()?;
+        let (offset, _) = Label::divide(capacity_bytes, default_index_bytes(capacity_bytes))?;
+        file.read_exact_at(&mut name, offset + NAME_OFFSET).ok()?;
+        str::from_utf8(&name).ok()?.trim_end_matches('\0').strip_prefix("nacre-osd.")?.parse().ok()
     }
 
     /// The bytes of the index file system.

@@ -111,3 +111,11 @@ fn a_disk_that_is_newer_than_a_restored_monitor_halts_it() -> Result<()> {
         Ok(site.run("1", "cat h1/log/osd.0.log")?.matches("osd.0 listens").count() == 2)
     })
 }
+
+#[test]
+fn a_member_whose_labels_are_erased_is_not_taken_for_blank() -> Result<()> {
+    let _alone = alone();
+    let Some(site) = one_disk("127.0.166")? else { return Ok(()) };
+    site.run("2", "nacre host stop --dir h2; dd if=/dev/zero of=$a bs=1M count=1 conv=fsync")?;
+    site.unchanged("a", || site.refuses("1", "nacre init --disk $a", &["half-erased", "osd.0"]))
+}
