@@ -32,7 +32,7 @@ pub(crate) struct Identity {
     /// The monmap it was made with: where to find the others until it has heard from them.
     #[prost(bytes = "bytes", tag = "5")]
     pub monmap: Bytes,
-    /// A forced quorum has removed this monitor. It never runs again.
+    /// This monitor has learned of its removal from another. It never runs again.
     #[prost(bool, tag = "6")]
     pub is_removed: bool,
 }

@@ -17,7 +17,7 @@ const OBJECTS: u32 = 8;
 fn with_snapshots(mons: &str, daemons: &[&str]) -> Result<Cluster> {
     let cluster = Cluster::up(&["--size", "1G", "--mons", mons])?;
     cluster.line("pool create rbd --pg-num 4")?;
-    cluster.nacre(&["auth", "get", "client.gone", "--cap", "mon=allow r", "-o", "gone.nacre"])?;
+    cluster.nacre(&["auth", "get", "client.gone", "--cap", "mon=allow *", "-o", "gone.nacre"])?;
     write(&cluster, "old")?;
     for daemon in daemons {
         cluster.signal(daemon, libc::SIGSTOP)?;
@@ -143,6 +143,8 @@ fn a_restored_sole_monitor_takes_the_history_of_the_osds() -> Result<()> {
     change(&cluster, &HOSTS.map(|host| host[1]))?;
     restore(&cluster, &["mon.a"])?;
     start(&cluster, &["mon.a"], || wait_health(&cluster, &["other history: osd."]))?;
+    let revoked = "--cluster gone.nacre history keep current --yes-i-really-mean-it";
+    cluster.line_fails(revoked, &["client.gone is revoked"])?;
     follow(&cluster, "Choose a history")?;
     says(&cluster.line("pool ls")?, &["later"])?;
     is_healthy_with(&cluster, "new")

@@ -135,10 +135,13 @@ impl Mon {
                 describe(Some(current)),
                 names.join(", ")
             ))?;
-            let discarded = timeline.peers.witnesses.values().flat_map(hashes_of).collect();
-            let survivor = Survivor::of(self.identity.clone(), self.service.clone());
-            self.adopt(now, survivor, (decision, discarded, false), out)
-                .map_err(Failure::invalid)?;
+            // Its history tells whether the sender's credential was revoked.
+            if let Ok((witness, _)) = self.best_witness(now)
+                && self.is_running_witness(now, &witness)
+            {
+                return Err(self.ask_witness(now, witness, decision));
+            }
+            self.keep_current(now, decision, out).map_err(Failure::invalid)?;
         } else if let Some(leader) = &mut self.leader {
             let work = if leader.memory.witnesses.is_waiting(&self.service) {
                 let plan = "the monitors accept changes without having heard the OSDs. If their \
@@ -153,7 +156,9 @@ impl Mon {
                     return Err(Failure::not_found("the cluster has one history: nothing to do"));
                 }
                 let names = names.join(", ");
-                let plan = format!("PGs go on without the writes that were lost by {names}");
+                let plan = format!(
+                    "PGs go on without the writes that were lost by {names}. First start any OSD that is down: it may have them"
+                );
                 Work::Accept(decide(plan)?, restored)
             };
             if !leader.is_accepting() {
@@ -163,11 +168,24 @@ impl Mon {
         Err(not_yet("the choice is being recorded"))
     }
 
+    fn keep_current(
+        &mut self,
+        now: Instant,
+        decision: Decision,
+        out: Out<'_>,
+    ) -> Result<(), String> {
+        let discarded =
+            self.service.timeline.peers.witnesses.values().flat_map(hashes_of).collect();
+        let survivor = Survivor::of(self.identity.clone(), self.service.clone());
+        self.adopt(now, survivor, (decision, discarded, false), out)
+    }
+
+    fn is_running_witness(&self, now: Instant, entity: &EntityName) -> bool {
+        self.leader.as_ref().is_some_and(|leader| leader.memory.witnesses.runs(now, entity))
+    }
+
     /// Of the witnesses that still run, a monitor has the whole state, and an OSD only the most of it.
     fn best_witness(&self, now: Instant) -> Result<(EntityName, Report), Failure> {
-        let runs = |entity: &EntityName| {
-            self.leader.as_ref().is_some_and(|leader| leader.memory.witnesses.runs(now, entity))
-        };
         let all = self.service.timeline.peers.witnesses.iter();
         let all = all.filter_map(|(name, report)| Some((name.parse().ok()?, report.clone())));
         all.filter(|(entity, _)| matches!(entity, EntityName::Mon(_) | EntityName::Osd(_)))
@@ -175,7 +193,12 @@ impl Mon {
             .filter(|(entity, _)| self.service.auth.contains(entity))
             .max_by_key(|(entity, report)| {
                 let rank = report.anchor.as_ref().map(|anchor| anchor.rank());
-                (runs(entity), entity.kind() == EntityKind::Mon, report.osdmap_epoch, rank)
+                (
+                    self.is_running_witness(now, entity),
+                    entity.kind() == EntityKind::Mon,
+                    report.osdmap_epoch,
+                    rank,
+                )
             })
             .ok_or_else(|| {
                 Failure::not_found(
@@ -188,12 +211,16 @@ impl Mon {
 
     fn ask_witness(&mut self, now: Instant, witness: EntityName, decision: Decision) -> Failure {
         if let Some(reason) = self.choice.take().and_then(|choice| choice.failure) {
-            return Failure::invalid(format!("the history of {witness} cannot be used: {reason}"));
+            return Failure::invalid(format!(
+                "nothing was chosen, because of the history of {witness}: {reason}"
+            ));
         }
         if let (EntityName::Osd(osd), Some(leader)) = (&witness, &mut self.leader) {
             leader.memory.witnesses.asked_osd = Some(*osd);
         }
-        let text = format!("{witness} has not sent its history yet: start or restart it");
+        let text = format!(
+            "{witness} has not sent its history yet: start or restart it, or stop it to give that up"
+        );
         self.choice = Some(Pending { witness, decision, asked_at: now, failure: None });
         not_yet(text)
     }
@@ -201,7 +228,7 @@ impl Mon {
     /// The chosen monitor's store has arrived.
     pub(super) fn keep_store(&mut self, now: Instant, store: &[Write], out: Out<'_>) {
         let survivor = Survivor::open(records::stored(store)).map_err(|error| error.to_string());
-        self.keep_other(now, survivor, out);
+        self.decide_with(now, survivor, out);
     }
 
     fn receive_offer(&mut self, now: Instant, from: &EntityName, offer: &Offer, out: Out<'_>) {
@@ -212,13 +239,20 @@ impl Mon {
         let survivor = copy
             .map_err(|_| "it has no intact copy of the monitors' state".to_string())
             .and_then(|copy| Survivor::of_osd(&self.identity, &self.service, copy, offer));
-        self.keep_other(now, survivor, out);
+        self.decide_with(now, survivor, out);
     }
 
-    fn keep_other(&mut self, now: Instant, survivor: Result<Survivor, String>, out: Out<'_>) {
+    fn decide_with(&mut self, now: Instant, survivor: Result<Survivor, String>, out: Out<'_>) {
         let Some(mut choice) = self.choice.take() else { return };
         let is_copy = choice.witness.kind() == EntityKind::Osd;
-        let result = survivor.and_then(|survivor| {
+        let allowed =
+            survivor.iter().try_for_each(|it| it.check_decider(&self.service, &choice.decision));
+        let result = allowed.and_then(|()| {
+            if choice.decision.side == Side::Current {
+                return self.keep_current(now, choice.decision.clone(), out);
+            }
+            let survivor = survivor?;
+            survivor.check_members(&self.service)?;
             let mut discarded = survivor.foreign_osdmaps(&self.service);
             // A copy has no past that would tell the shared states from the others.
             discarded.extend(self.service.timeline.recent.iter().filter(|_| !is_copy));

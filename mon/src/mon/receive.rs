@@ -178,7 +178,7 @@ impl Mon {
     ) {
         if let Message::MonHello(hello) = &packet.message {
             if !hello.forced_monmap.is_empty() {
-                return self.receive_removal(hello, out);
+                return self.receive_removal(name, hello, out);
             }
             self.report_removal(&from, hello, out);
         }

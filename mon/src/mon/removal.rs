@@ -1,7 +1,7 @@
-//! Monitors that a forced quorum has removed.
+//! Monitors that do not know of their removal, because a quorum was forced or they were restored.
 //!
-//! They may be a majority of their own monmap, and would form a second cluster. So a monitor of the
-//! new generation replies to their hello with its monmap. They record the removal, and stop for good.
+//! They may be a majority of their own monmap, and would form a second cluster. So a member
+//! replies to their hello with its monmap. They record the removal, and stop for good.
 
 use super::{Mon, Out};
 use crate::error::OpenError;
@@ -10,7 +10,7 @@ use crate::records::{self, Identity};
 use crate::service::Service;
 use bytes::Bytes;
 use nacre_maps::MonMap;
-use nacre_types::mutant;
+use nacre_types::{Feature, mutant};
 use nacre_wire::messages::MonHello;
 use nacre_wire::{Address, Peer};
 
@@ -19,7 +19,7 @@ fn proves_removal(hello: &MonHello, own: &MonMap, identity: &Identity) -> bool {
 }
 
 impl Mon {
-    /// Whether this monitor has learned that a forced quorum has removed it.
+    /// Whether this monitor has learned from another one that it was removed.
     pub fn is_removed(&self) -> bool {
         self.identity.is_removed
     }
@@ -47,7 +47,9 @@ impl Mon {
     /// Replies to a hello that may come from a removed monitor.
     pub(super) fn report_removal(&self, from: &Peer, hello: &MonHello, out: Out<'_>) {
         let monmap = &self.service.monmap;
-        if monmap.generation() > 0 && monmap.name_of(hello.raft_id).is_none() {
+        let is_known = self.service.osdmap.has(Feature::RestoredStores)
+            && hello.raft_id <= monmap.last_raft_id;
+        if (monmap.generation() > 0 || is_known) && monmap.name_of(hello.raft_id).is_none() {
             let reply = MonHello { forced_monmap: monmap.encode(), ..MonHello::default() };
             out.push(MonEffect::Send {
                 to: Address::Session(from.session),
@@ -56,8 +58,22 @@ impl Mon {
         }
     }
 
-    pub(super) fn receive_removal(&mut self, reply: &MonHello, out: Out<'_>) {
-        if self.is_removed() || !proves_removal(reply, &self.service.monmap, &self.identity) {
+    /// Whether a member shows a later monmap of the same generation without this monitor.
+    fn has_missed_removal(&self, sender: &str, reply: &MonHello) -> bool {
+        let (own, id) = (&self.service.monmap, self.identity.raft_id);
+        let is_later = |map: &MonMap| map.generation() == own.generation() && map.epoch > own.epoch;
+        own.mons.contains_key(sender)
+            && own.name_of(id).is_some()
+            && self.service.osdmap.has(Feature::RestoredStores)
+            && MonMap::decode(&reply.forced_monmap).is_ok_and(|map| {
+                is_later(&map) && id <= map.last_raft_id && map.name_of(id).is_none()
+            })
+    }
+
+    pub(super) fn receive_removal(&mut self, sender: &str, reply: &MonHello, out: Out<'_>) {
+        let is_proven = proves_removal(reply, &self.service.monmap, &self.identity)
+            || self.has_missed_removal(sender, reply);
+        if self.is_removed() || !is_proven {
             return;
         }
         let level = self.marking.map_or(self.store_level, |(_, level)| level);

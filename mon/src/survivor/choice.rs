@@ -2,7 +2,7 @@
 //! stay members.
 
 use super::{Issues, Survivor};
-use crate::commands::{Reply, reply_of};
+use crate::commands::{Reply, permit_administrator, reply_of};
 use crate::draft::Draft;
 use crate::error::OpenError;
 use crate::event::Write;
@@ -70,9 +70,6 @@ impl Survivor {
         StateCopy(copy): StateCopy,
         offer: &Offer,
     ) -> Result<Survivor, String> {
-        if copy.monmap.name_of(identity.raft_id) != Some(&identity.name) {
-            return Err(format!("mon.{} was removed in it: stop that monitor", identity.name));
-        }
         // A copy can be older than the current state, and then has nothing to add to it.
         let is_older = current.timeline.contains(&copy.timeline.anchor)
             && offer.report.anchor.as_ref().is_some_and(|at| at.auth_epoch >= current.auth.epoch.0);
@@ -98,6 +95,41 @@ impl Survivor {
             }
         }
         Ok(survivor)
+    }
+
+    /// Fails unless the leader, with its state `current`, can continue this history.
+    pub(crate) fn check_members(&self, current: &Service) -> Result<(), String> {
+        let (own, theirs) = (&self.service.monmap, &current.monmap);
+        let is_removed = |id| id <= theirs.last_raft_id && theirs.name_of(id).is_none();
+        let removed = own.mons.values().filter(|mon| is_removed(mon.raft_id)).count();
+        let why = if 2 * removed >= own.mons.len() {
+            "its quorum was of monitors that have been removed, so it probably comes from restored machines".into()
+        } else if own.name_of(self.identity.raft_id) != Some(&self.identity.name) {
+            format!("mon.{} leads now, and is no member in it", self.identity.name)
+        } else {
+            return Ok(());
+        };
+        Err(format!("{why}. To keep it, stop all monitors, and run `nacre recover --from-osds`"))
+    }
+
+    /// Fails if this history has revoked the credential that makes a decision. A key that was replaced
+    /// in it may be the sender's or not, which is enough only to keep it.
+    pub(crate) fn check_decider(
+        &self,
+        current: &Service,
+        decision: &Decision,
+    ) -> Result<(), String> {
+        let entity = &decision.entity;
+        let is_replaced =
+            self.service.auth.first_issues.get(entity) > current.auth.first_issues.get(entity);
+        let is_revoked = permit_administrator(&self.service, entity, Keep::WORDS).is_err()
+            || (is_replaced && decision.side == Side::Current);
+        match is_revoked && !matches!(entity, EntityName::Mon(_)) {
+            true => Err(format!(
+                "{entity} is revoked or unknown in it. Give --cluster a monitor's keyring.nacre"
+            )),
+            false => Ok(()),
+        }
     }
 
     /// The hashes of the osdmaps of `other` that are not in this history. If the two have no epoch

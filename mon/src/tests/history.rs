@@ -211,3 +211,22 @@ fn a_monitor_from_before_the_others_were_added_is_rebuilt() {
     assert!(world.mon(0).osdmap().pool_by_name("later").is_some());
     assert_eq!(check(&mut world, CODE), "");
 }
+
+#[test]
+fn restored_monitors_learn_that_they_were_removed() {
+    let mut world = World::new(3, 9);
+    create_pool(&mut world, "p");
+    let old = [world.records(0), world.records(1)];
+    for name in ["a", "b"] {
+        assert_eq!(world.command_at(2, json!({"prefix": "mon rm", "name": name})).code, 0);
+        world.run(SETTLE);
+    }
+    world.is_forked = true;
+    for (at, records) in old.into_iter().enumerate() {
+        world.crash(at);
+        world.put_back(at, records);
+    }
+    (0..2).for_each(|at| world.start(at));
+    world.run(SETTLE);
+    assert_eq!([0, 1, 2].map(|at| world.mon(at).is_removed()), [true, true, false]);
+}
