@@ -152,7 +152,11 @@ fn stop_and_check(cluster: &Cluster, release: &Release) -> Result<()> {
         if release.is_below_newest_level() {
             let mut old = Command::new("timeout");
             old.arg("60").arg(&release.program).args(["daemon", kind, "--dir"]).arg(&dir);
-            says(&fails(&mut old)?, &["this version", "version that wrote it"])?;
+            let advice = match (kind, release.level) {
+                ("mon", 2..) => "install the newer version",
+                _ => "version that wrote it",
+            };
+            says(&fails(&mut old)?, &["this version", advice])?;
         }
     }
     run(cluster.command(&["osd", "fsck", "--deep"]).arg(cluster.dir().join("osd.0"))).map(drop)

@@ -50,12 +50,19 @@ impl UpgradeCommand {
         match self {
             UpgradeCommand::Check => {
                 let readiness = readiness(context)?;
+                if Level::new(readiness.newest_level.into()) < Level::NEWEST {
+                    eprintln!("{}", stays_at(readiness.newest_level, "an older release"));
+                }
                 let json = serde_json::to_value(&readiness)?;
                 output::print(context.format, &json, |_| readiness.text());
                 return Ok(ExitCode::from(u8::from(!readiness.blockers.is_empty())));
             }
             UpgradeCommand::Finish => {
-                readiness(context)?;
+                let Readiness { level, newest_level, .. } = readiness(context)?;
+                anyhow::ensure!(
+                    level < newest_level || Level::new(level.into()) >= Level::NEWEST,
+                    stays_at(level, "an older release")
+                );
                 context.run(&Finish {}).map_err(explain_old_leader)?;
             }
             UpgradeCommand::RequireClients { level, pool } => {
@@ -83,11 +90,15 @@ fn explain_old_leader(error: anyhow::Error) -> anyhow::Error {
         error.code != ErrorCode::NotPermitted && Phrase::UnknownCommand.is_in(&error.message)
     };
     match error.downcast_ref().is_some_and(is_unknown) {
-        true => anyhow::anyhow!(
-            "the cluster stays at level 1: a monitor runs 0.1.0. Install {} on every monitor's \
-             machine, and run `nacre host restart` there",
-            Level::NEWEST.release()
-        ),
+        true => anyhow::anyhow!(stays_at(1, "0.1.0")),
         false => error,
     }
+}
+
+fn stays_at(level: u32, old_release: &str) -> String {
+    format!(
+        "the cluster stays at level {level}: a monitor runs {old_release}. Install {} on every \
+         monitor's machine, and run `nacre host restart` there",
+        Level::NEWEST.release()
+    )
 }
