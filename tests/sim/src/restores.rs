@@ -80,6 +80,7 @@ pub fn run(cluster: &mut SimCluster) -> Result<(), String> {
         let round = drill.restore_hosts(number)?;
         drill.judge(&round)?;
     }
+    drill.check_monitors_wait()?;
     drill.cluster.fsck_all().into_iter().next().map_or(Ok(()), Err)
 }
 
@@ -221,6 +222,20 @@ impl Drill<'_> {
             return Err(format!("restores: {} was revoked, and is back", round.revoked));
         }
         self.copy_state()
+    }
+
+    fn check_monitors_wait(&mut self) -> Result<(), String> {
+        self.hosts.clone().into_iter().for_each(|host| self.power_off(host));
+        self.hosts.iter().for_each(|&host| self.cluster.start_mon(host));
+        let change = admin(self.cluster, SETTLE / 3, "a change", async |handle| {
+            let json = r#"{"prefix":"osd set","key":"noout"}"#.to_string();
+            handle.command(json, Bytes::new()).await.map_err(|error| error.to_string())
+        });
+        self.cluster.start_everything();
+        match change {
+            Ok(_) => Err("restores: the monitors made a change before they heard an OSD".into()),
+            Err(_) => self.check_clean(),
+        }
     }
 
     fn check_error_stays(&mut self, code: &str) -> Result<(), String> {
