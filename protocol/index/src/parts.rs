@@ -88,7 +88,7 @@ pub(crate) fn prune(table: &mut Table<'_>, prune: &Prune) -> Result<Pruned> {
     }
     // Of an object that is gone nothing stays; a list that was taken stays the one.
     let taken = table.header.taken_list;
-    if prune.list != 0 && taken != 0 && prune.list != taken {
+    if prune.list != 0 && table.header.closed && prune.list != taken {
         return Err(Reason::NotNow.into());
     }
     (table.header.closed, table.header.taken_list) = (true, prune.list);

@@ -127,6 +127,16 @@ fn parts_are_judged_when_they_are_chosen() {
 }
 
 #[test]
+fn a_late_collector_does_not_make_a_removed_upload_look_whole() {
+    let mut both = Both::new();
+    both.put(1, "a", 6).unwrap();
+    let list = both.seal(&[(1, "a")]).unwrap().list;
+    both.prune(0);
+    assert_eq!(both.parts.refusal(Prune { list, after: Bytes::new() }), Reason::NotNow);
+    assert_eq!(both.parts.header().taken_list, 0);
+}
+
+#[test]
 fn an_upload_is_aborted_once_and_nothing_is_left_of_it() {
     let mut both = Both::new();
     for number in 1..=300 {
