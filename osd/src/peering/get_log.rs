@@ -131,7 +131,10 @@ impl Pg {
         };
         let mark = self.info.last_backfill.clone();
         let seen_to = self.seen_to();
-        match merge_authoritative(&mut self.log, &mut self.missing, &mark, auth, seen_to) {
+        let merged = self.check_comparable(ctx, (self.me, &self.log), auth).and_then(|()| {
+            merge_authoritative(&mut self.log, &mut self.missing, &mark, auth, seen_to)
+        });
+        match merged {
             Ok(merged) => {
                 let mut t = Transaction::new(self.id);
                 self.note_removals(ctx, &mut t, &merged.remove);
@@ -163,7 +166,9 @@ impl Pg {
                     "PG {}: the log of {from} does not overlap the local one: {error}",
                     self.id
                 );
-                if self.info.last_epoch_started < peer_info.last_epoch_started {
+                if self.info.last_epoch_started < peer_info.last_epoch_started
+                    || self.is_restored(ctx, self.me)
+                {
                     ctx.log(LogLevel::Warning, text + ". This copy will be backfilled");
                     return self.give_up_own_log(ctx);
                 }

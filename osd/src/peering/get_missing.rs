@@ -98,7 +98,8 @@ impl Pg {
     /// Works out what a member will miss. False if its log does not meet the authoritative one
     /// (yet).
     fn judge(&mut self, ctx: &mut PgContext<'_>, osd: OsdId, theirs: PeerLog) -> bool {
-        match process_replica_log(&self.log, theirs, self.seen_to()) {
+        let comparable = self.check_comparable(ctx, (osd, &theirs.log), &self.log);
+        match comparable.and_then(|()| process_replica_log(&self.log, theirs, self.seen_to())) {
             Ok(state) => {
                 if let Some(peer) = self.peers.get_mut(&osd) {
                     (peer.missing, peer.missing_known) = (state.missing, true);

@@ -5,7 +5,7 @@
 //! it notices. The whole log of a restored copy is therefore compared, entry by entry.
 
 use super::lost_copies::Infos;
-use crate::log::Info;
+use crate::log::{Info, MergeError, PgLog};
 use crate::pg::{Pg, PgContext, State};
 use nacre_types::{EVersion, Epoch, Feature, OsdId};
 use nacre_wire::Transaction;
@@ -24,6 +24,28 @@ impl Pg {
     pub(super) fn is_restored(&self, ctx: &PgContext<'_>, osd: OsdId) -> bool {
         let info = self.peers.get(&osd).map_or(&self.info, |peer| &peer.info);
         self.restored_at(ctx, osd, info).is_some()
+    }
+
+    /// Fails if a restored copy may have reused versions that the authoritative log has trimmed.
+    pub(super) fn check_comparable(
+        &self,
+        ctx: &PgContext<'_>,
+        (osd, log): (OsdId, &PgLog),
+        auth: &PgLog,
+    ) -> Result<(), MergeError> {
+        let shares_first = auth.entries().next().is_some_and(|first| {
+            log.at(first.version).is_some_and(|own| !own.is_other_write(first))
+        });
+        if shares_first || log.tail() >= auth.tail() || !self.is_restored(ctx, osd) {
+            return Ok(());
+        }
+        let (own_tail, own_head) = (log.tail(), log.head());
+        Err(MergeError::NoOverlap {
+            own_tail,
+            own_head,
+            auth_tail: auth.tail(),
+            auth_head: auth.head(),
+        })
     }
 
     /// Counts a restored copy as one of an earlier interval, if its own has a copy that was not
