@@ -572,6 +572,8 @@ fn chaos(seed: u64) -> u32 {
             world.start(at);
         }
     }
+    world.run(Duration::from_secs(3));
+    world.hear_osds();
     let leader = world.elect();
     let mut last = Server::start(&mut world, "a", 1_000_000, leader);
     servers.retain(|server| server.name != "a");

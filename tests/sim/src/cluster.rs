@@ -102,7 +102,7 @@ impl SimCluster {
             failure_domain: "host".into(),
             created_ms: cluster.world.wall_ms(),
         };
-        let level = if options.upgrade { Level::FIRST } else { Level::NEWEST };
+        let level = if options.upgrade { Level::FIRST } else { options.level };
         for at in 0..options.mons {
             let writes = Mon::bootstrap_writes_at(&mon_name(at), &first, level)
                 .expect("a valid first state");

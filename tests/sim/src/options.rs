@@ -197,6 +197,8 @@ pub struct Options {
     pub disk_bytes: u64,
     /// The first OSDs are spread over so many disks, in turn. With 0, each has its own.
     pub shared_disks: usize,
+    /// The cluster's level, unless it is upgraded.
+    pub level: nacre_types::Level,
 }
 
 impl Faults {
@@ -387,6 +389,7 @@ impl Options {
             work: Work::REGISTERS,
             disk_bytes: 64 << 20,
             shared_disks: 0,
+            level: nacre_types::Level::NEWEST,
         }
     }
 

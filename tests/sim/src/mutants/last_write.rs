@@ -5,6 +5,7 @@ use crate::cluster::SimCluster;
 use crate::network::NodeId;
 use crate::run::{POOL, admin};
 use nacre_client::{ErrorCode, OpError};
+use nacre_types::Level;
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -16,8 +17,9 @@ fn text(error: OpError) -> String {
     format!("last write: {error}")
 }
 
-fn damage_and_restart(print: bool, end: fn(&mut SimCluster)) -> Result<(), String> {
-    let cluster = &mut probes::cluster_with(print, |options| options.osds = OSDS)?;
+fn damage_and_restart(print: bool, level: Level, end: fn(&mut SimCluster)) -> Result<(), String> {
+    let cluster =
+        &mut probes::cluster_with(print, |options| (options.osds, options.level) = (OSDS, level))?;
     cluster.run_for(Duration::from_secs(10));
     admin(cluster, LIMIT, "last write: writing", async |handle| {
         let object = handle.pool(POOL).await.map_err(text)?.object("o");
@@ -44,7 +46,7 @@ fn damage_and_restart(print: bool, end: fn(&mut SimCluster)) -> Result<(), Strin
 
 /// They are stopped at once.
 pub fn survives_a_stop(print: bool) -> Result<(), String> {
-    damage_and_restart(print, |cluster| {
+    damage_and_restart(print, Level::NEWEST, |cluster| {
         for at in 0..OSDS {
             cluster.world.with_node(NodeId::Osd(at), |node, now, _, out| {
                 node.osd().map(|osd| osd.stop(now, out))
@@ -54,10 +56,12 @@ pub fn survives_a_stop(print: bool) -> Result<(), String> {
     })
 }
 
-/// They are idle for a while, and then lose power.
+/// They are idle for a while, and then lose power. From level 3, the OSD's mark follows the write too.
 pub fn survives_a_later_crash(print: bool) -> Result<(), String> {
-    damage_and_restart(print, |cluster| {
-        cluster.run_for(Duration::from_secs(5));
-        (0..OSDS).for_each(|at| cluster.crash_osd(at, true));
+    [Level::new(2), Level::NEWEST].into_iter().try_for_each(|level| {
+        damage_and_restart(print, level, |cluster| {
+            cluster.run_for(Duration::from_secs(5));
+            (0..OSDS).for_each(|at| cluster.crash_osd(at, true));
+        })
     })
 }

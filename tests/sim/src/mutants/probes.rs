@@ -17,7 +17,7 @@ pub fn cluster(print: bool) -> Result<SimCluster, String> {
 }
 
 /// A small cluster in which nothing breaks by itself.
-pub fn cluster_with(print: bool, adjust: fn(&mut Options)) -> Result<SimCluster, String> {
+pub fn cluster_with(print: bool, adjust: impl FnOnce(&mut Options)) -> Result<SimCluster, String> {
     let mut options =
         Options { mons: 1, osds: 3, size: 3, min_size: 2, pg_num: 1, ..Options::draw(1) };
     options.faults = Faults::default();
