@@ -265,7 +265,7 @@ mutants! {
     #[cfg(feature = "mutants")]
     ForkIgnored "fork-ignored" "monitors take every history for their own",
     #[cfg(feature = "mutants")]
-    DiscardedCopyKept "discarded-copy-kept" "an OSD rejoins with its copies of the discarded history",
+    NeededCopyDeleted "needed-copy-deleted" "an OSD of a discarded history deletes PGs that only it has",
     #[cfg(feature = "mutants")]
     ResumedWritesKept "resumed-writes-kept" "an OSD that was restored with its memory keeps writes with reused versions",
 }

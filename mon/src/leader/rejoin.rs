@@ -53,7 +53,8 @@ pub(crate) fn pgs_to_keep(
             continue;
         };
         if pool.created() != their_pool.created()
-            || (has_copy(map, memory, pg)? && !mutant!(DiscardedCopyKept))
+            || has_copy(map, memory, pg)?
+            || mutant!(NeededCopyDeleted)
         {
             continue;
         }

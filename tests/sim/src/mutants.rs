@@ -374,7 +374,7 @@ fn options(bug: Mutant, seed: u64) -> Options {
         ..pair.clone()
     };
     match bug {
-        RestoredOsdTrusted | OsdsUnheard | ForkIgnored | DiscardedCopyKept | ResumedWritesKept => {
+        RestoredOsdTrusted | OsdsUnheard | ForkIgnored | NeededCopyDeleted | ResumedWritesKept => {
             Options { restores: true, ..busy }
         }
         LearnerVotesAlone | WidenedEarly | DrainUnchecked | ReplaceUnchecked => {
