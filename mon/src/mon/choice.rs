@@ -26,6 +26,8 @@ use std::time::Duration;
 
 /// A choice is dropped if its client has not repeated the command for this long.
 const ABANDONED_AFTER: Duration = Duration::from_secs(3);
+/// A new leader hears the witnesses that run within this time.
+const HEARD_WITHIN: Duration = Duration::from_secs(10);
 const AFTERWARDS: &str = "Afterwards, repeat the revocations that were given up, and restart the \
     gateways and mounts that report errors";
 
@@ -137,7 +139,8 @@ impl Mon {
             ))?;
             // Its history tells whether the sender's credential was revoked.
             if let Ok((witness, _)) = self.best_witness(now)
-                && self.is_running_witness(now, &witness)
+                && (self.is_running_witness(now, &witness)
+                    || self.leader.iter().any(|it| now.since(it.memory.since) < HEARD_WITHIN))
             {
                 return Err(self.ask_witness(now, witness, decision));
             }
@@ -190,7 +193,10 @@ impl Mon {
         let all = all.filter_map(|(name, report)| Some((name.parse().ok()?, report.clone())));
         all.filter(|(entity, _)| matches!(entity, EntityName::Mon(_) | EntityName::Osd(_)))
             // One that this history has never known cannot be asked.
-            .filter(|(entity, _)| self.service.auth.contains(entity))
+            .filter(|(entity, _)| match entity {
+                EntityName::Mon(name) => self.service.monmap.mons.contains_key(name),
+                _ => self.service.auth.contains(entity),
+            })
             .max_by_key(|(entity, report)| {
                 let rank = report.anchor.as_ref().map(|anchor| anchor.rank());
                 (

@@ -180,7 +180,7 @@ impl Mon {
             if !hello.forced_monmap.is_empty() {
                 return self.receive_removal(name, hello, out);
             }
-            self.report_removal(&from, hello, out);
+            self.report_removal(now, &from, (hello, &packet.data), out);
         }
         let has_standing = matches!(
             packet.message,

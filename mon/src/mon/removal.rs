@@ -9,10 +9,11 @@ use crate::event::{MonEffect, Write};
 use crate::records::{self, Identity};
 use crate::service::Service;
 use bytes::Bytes;
+use nacre_history::{Report, Standing, Verdict, attached};
 use nacre_maps::MonMap;
-use nacre_types::{Feature, mutant};
+use nacre_types::{EntityKind, Feature, Instant, mutant};
 use nacre_wire::messages::MonHello;
-use nacre_wire::{Address, Peer};
+use nacre_wire::{Address, Data, Peer};
 
 fn proves_removal(hello: &MonHello, own: &MonMap, identity: &Identity) -> bool {
     MonMap::decode(&hello.forced_monmap).is_ok_and(|map| map.supersedes(own, identity.raft_id))
@@ -44,12 +45,30 @@ impl Mon {
         Ok(removed.is_removed.then(|| records::identity(&removed)))
     }
 
-    /// Replies to a hello that may come from a removed monitor.
-    pub(super) fn report_removal(&self, from: &Peer, hello: &MonHello, out: Out<'_>) {
+    /// Replies to a hello that may come from a removed monitor. If that has other changes, this side
+    /// may be the restored one, so it becomes a witness and keeps its store.
+    pub(super) fn report_removal(
+        &mut self,
+        now: Instant,
+        from: &Peer,
+        (hello, data): (&MonHello, &Data),
+        out: Out<'_>,
+    ) {
         let monmap = &self.service.monmap;
+        if monmap.name_of(hello.raft_id).is_some() {
+            return;
+        }
         let is_known = self.service.osdmap.has(Feature::RestoredStores)
             && hello.raft_id <= monmap.last_raft_id;
-        if (monmap.generation() > 0 || is_known) && monmap.name_of(hello.raft_id).is_none() {
+        let anchor = attached::<Standing>(data).map(|standing| standing.anchor);
+        let report = self.service.verified(false, Report { anchor, ..Report::default() });
+        let verdict = self.service.judge(EntityKind::Mon, &report);
+        if is_known
+            && monmap.generation() == 0
+            && matches!(verdict, Verdict::Ahead | Verdict::Forked)
+        {
+            self.pass_report(now, &from.entity, report, out);
+        } else if monmap.generation() > 0 || is_known {
             let reply = MonHello { forced_monmap: monmap.encode(), ..MonHello::default() };
             out.push(MonEffect::Send {
                 to: Address::Session(from.session),

@@ -230,3 +230,24 @@ fn restored_monitors_learn_that_they_were_removed() {
     world.run(SETTLE);
     assert_eq!([0, 1, 2].map(|at| world.mon(at).is_removed()), [true, true, false]);
 }
+
+#[test]
+fn an_intact_monitor_halts_the_restored_ones_that_removed_it() {
+    let mut world = World::new(3, 9);
+    create_pool(&mut world, "first");
+    let old = [world.records(0), world.records(1)];
+    create_pool(&mut world, "second");
+    world.is_forked = true;
+    (0..3).for_each(|at| world.crash(at));
+    for (at, records) in old.into_iter().enumerate() {
+        world.put_back(at, records);
+        world.start(at);
+    }
+    world.run(SETTLE);
+    world.ok(json!({"prefix": "mon rm", "name": "c"}));
+    world.run(SETTLE);
+    world.start(2);
+    world.run(SETTLE);
+    assert!(!world.mon(2).is_removed());
+    assert!(check(&mut world, CODE).contains("other history: mon.c"));
+}
