@@ -73,21 +73,23 @@ fn ensure_osd_rule(draft: &mut Draft<'_>, name: &str) -> Result<u32, Failure> {
         .map_err(|error| Failure::invalid(format!("cannot create rule '{name}': {error}")))
 }
 
-/// The sizes of the groups of a rule's OSDs that can take data and that `counts`.
+/// The count and weight of each group of a rule's OSDs that can take data and that `counts`.
 fn group_sizes(
     draft: &Draft<'_>,
     rule: u32,
     shared: Shared,
     counts: impl Fn(&OsdInfo) -> bool,
-) -> Vec<u32> {
+) -> Vec<(u32, f64)> {
     let osds = placement::osds_of_rule(draft.crush(), rule).into_iter().filter(|&osd| {
         draft.osd(osd).is_some_and(|info| info.is_in() && counts(info))
             && placement::weight(draft.crush(), osd) > 0.0
             && !drain::is_marked(draft, osd)
     });
-    let mut sizes = std::collections::BTreeMap::new();
-    for group in shared.groups(draft.crush(), &draft.records(), osds).into_values() {
-        *sizes.entry(group).or_default() += 1;
+    let mut sizes = std::collections::BTreeMap::<i32, (u32, f64)>::new();
+    for (osd, group) in shared.groups(draft.crush(), &draft.records(), osds) {
+        let (count, weight) = sizes.entry(group).or_default();
+        *count += 1;
+        *weight += placement::weight(draft.crush(), osd);
     }
     sizes.into_values().collect()
 }
@@ -172,8 +174,11 @@ fn ready_pools(draft: &Draft<'_>, memory: &Memory, stage: usize) -> Vec<PoolId> 
         }
         Some(shared) => {
             let sizes = group_sizes(draft, pool.rule, shared, |info| info.up);
-            let is_exposed = sizes.iter().any(|&size| (2..=size).contains(&pool.size));
-            draft.has(Feature::FaultGroups) && sizes.len() > 1 && is_exposed
+            let is_exposed = sizes.iter().any(|&(count, _)| (2..=count).contains(&pool.size));
+            let total: f64 = sizes.iter().map(|(_, weight)| weight).sum();
+            let keeps_half =
+                |(_, weight): &(u32, f64)| 2.0 * f64::from(pool.size) * (total - weight) >= total;
+            draft.has(Feature::FaultGroups) && is_exposed && sizes.iter().all(keeps_half)
         }
     };
     let behind = draft.pools().filter(|(_, pool)| stages_ahead(draft.crush(), pool.rule) > stage);

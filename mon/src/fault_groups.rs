@@ -49,6 +49,12 @@ impl Shared {
         disks: &BTreeMap<u64, Disks>,
         osds: impl Iterator<Item = OsdId>,
     ) -> BTreeMap<OsdId, i32> {
+        let osds: Vec<OsdId> = osds.collect();
+        let boot = |osd: &OsdId| Some(disks.get(&osd.0.into())?.names.first()?.rsplit_once('/')?.0);
+        if self == Shared::Disk && osds.iter().any(|osd| boot(osd) != boot(&osds[0])) {
+            // Names from different boots do not show that two disks differ.
+            return osds.into_iter().map(|osd| (osd, 0)).collect();
+        }
         let (mut groups, mut users) = (BTreeMap::new(), BTreeMap::new());
         for osd in osds {
             let own = osd.0 as i32;

@@ -111,7 +111,12 @@ impl BlockDevice {
     /// The names of the disks of which each takes this device with it when it fails.
     pub fn physical_disks(&self) -> BTreeSet<String> {
         let is_redundant = |level: String| level.starts_with("raid") && level != "raid0";
+        let is_leg = |part: &BlockDevice| {
+            part.attribute("dm/name")
+                .is_some_and(|it| it.contains("_rmeta_") || it.contains("_mimage_"))
+        };
         match self.below() {
+            below if below.iter().any(is_leg) => BTreeSet::new(),
             _ if self.attribute("md/level").is_some_and(is_redundant) => BTreeSet::new(),
             below if below.is_empty() => [self.name.clone()].into(),
             below => below.iter().flat_map(BlockDevice::physical_disks).collect(),
