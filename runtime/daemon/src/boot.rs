@@ -77,7 +77,8 @@ impl WatchBoot {
     fn record_for_restores(&self) -> anyhow::Result<()> {
         let report = self.osd.with_report(Packet::new(Epoch::ZERO, Subscribe::default())).data;
         replace_binary_file(&self.dir.join(REPORT_FILE), &report.bytes)?;
-        self.lineage.iter().try_for_each(|it| it.record_on_host(&self.osd.config().address))
+        let config = self.osd.config();
+        self.lineage.iter().try_for_each(|it| it.record_on_host(&config.host, &config.address))
     }
 
     fn report_overridden_settings(&self) {

@@ -29,6 +29,8 @@ pub struct Lineage {
     boots: Option<Boots>,
     /// The host's record beside the mount point: the instance and address of its last boot.
     host_record: PathBuf,
+    /// Each pod has another address, so the record names the node.
+    is_in_pod: bool,
     /// The instance that this process started as. It takes another if its store goes back in time.
     started: Option<u64>,
 }
@@ -56,7 +58,13 @@ impl Lineage {
                 Some(boots.with_context(|| format!("{} is not valid", path.display()))?)
             }
         };
-        Ok(Lineage { path, boots, host_record, started: None })
+        Ok(Lineage {
+            path,
+            boots,
+            is_in_pod: host_record.parent() != dir.parent(),
+            host_record,
+            started: None,
+        })
     }
 
     /// Fails if the OSD's last boot, as the osdmap has it, was by another copy of this disk.
@@ -69,7 +77,8 @@ impl Lineage {
     ) -> anyhow::Result<()> {
         let is_restored = |boots: &Boots| {
             let record = std::fs::read_to_string(&self.host_record).unwrap_or_default();
-            boots.instances.iter().any(|own| record == format!("{own} {address}"))
+            let place = if self.is_in_pod { host } else { address };
+            boots.instances.iter().any(|own| record == format!("{own} {place}"))
         };
         // The monitors clear the instance of an OSD whose history was discarded.
         let is_foreign = |boots: &Boots| {
@@ -121,8 +130,9 @@ impl Lineage {
     }
 
     /// Records on the host that this process is up.
-    pub fn record_on_host(&self, address: &str) -> anyhow::Result<()> {
-        Ok(replace_file(&self.host_record, &format!("{} {address}", self.started.unwrap_or(0)))?)
+    pub fn record_on_host(&self, host: &str, address: &str) -> anyhow::Result<()> {
+        let place = if self.is_in_pod { host } else { address };
+        Ok(replace_file(&self.host_record, &format!("{} {place}", self.started.unwrap_or(0)))?)
     }
 
     fn save(&self) -> anyhow::Result<()> {

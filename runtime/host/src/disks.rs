@@ -87,7 +87,8 @@ impl Plan {
                 {
                     bail!(
                         "{} is half-erased: it still has an index of osd.{id}, which is down. Nothing \
-                         was changed. To give up that OSD's data, run `nacre osd replace osd.{id}` first",
+                         was changed. To give up that OSD's data, run `nacre osd replace osd.{id}` first. \
+                         If the disk is from another cluster, erase it with `blkdiscard --zeroout`",
                         shell_word(&disk.device)
                     )
                 }
