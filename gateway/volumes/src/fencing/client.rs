@@ -45,6 +45,9 @@ pub struct Client {
     /// As [`current`] names processes. Empty if unknown.
     pub(super) process: String,
     pub(super) scope: Scope,
+    /// It accepts TCP connections, and so may be a relay whatever its name.
+    #[serde(default)]
+    pub(super) is_server: bool,
     /// The gateway's process.
     pub(super) gateway: String,
 }
@@ -87,7 +90,15 @@ impl Client {
 
     pub(super) fn at(address: String) -> Client {
         let (host, program, process) = Default::default();
-        Client { address, host, program, process, scope: Scope::Address, gateway: current() }
+        Client {
+            address,
+            host,
+            program,
+            process,
+            scope: Scope::Address,
+            is_server: false,
+            gateway: current(),
+        }
     }
 
     pub(super) fn run_by(self, process: Process) -> Client {
@@ -99,7 +110,8 @@ impl Client {
         let is_alone = process.name == process.first_of_forks;
         let is_direct = is_alone && process.has_libnbd && !RELAYS.contains(&program.as_str());
         let scope = if is_direct { Scope::Process } else { Scope::Address };
-        Client { program, process: process.first_of_forks, scope, ..self }
+        let is_server = process.listens_on_tcp && !process.has_libnbd;
+        Client { program, process: process.first_of_forks, scope, is_server, ..self }
     }
 
     /// The socket of a local client, or the IP address of a remote one.
@@ -118,10 +130,7 @@ impl Client {
         match ending {
             Ending::Disconnected => false,
             Ending::Closed => {
-                !is_local
-                    || self.is_relay()
-                    || (self.scope == Scope::Qemu && !self.has_ended())
-                    || (self.scope == Scope::Address && process::is_server(&self.process))
+                !is_local || self.is_relay() || (self.scope == Scope::Qemu && !self.has_ended())
             }
             _ => true,
         }
@@ -151,7 +160,7 @@ impl Client {
     }
 
     fn is_relay(&self) -> bool {
-        RELAYS.contains(&self.program.as_str())
+        self.is_server || RELAYS.contains(&self.program.as_str())
     }
 
     /// Returns whether `new` runs in another process, and if so narrows this client to its own.

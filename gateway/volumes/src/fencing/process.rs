@@ -16,6 +16,7 @@ pub(super) struct Process {
     pub first_of_forks: String,
     pub program: String,
     pub has_libnbd: bool,
+    pub listens_on_tcp: bool,
 }
 
 /// `None` if the process is hidden from this one, or has ended.
@@ -39,15 +40,11 @@ pub(super) fn of_peer(peer: &Peer) -> Option<Process> {
         first_of_forks,
         program: program.take(PROGRAM_CHARS_MAX).collect(),
         has_libnbd: has_libnbd(pid),
+        listens_on_tcp: listens_on_tcp(pid),
     })
 }
 
-/// Whether a process runs on and listens on a TCP port, as a proxy does.
-pub(super) fn is_server(name: &str) -> bool {
-    let Some(pid) = name.split('/').nth(2).and_then(|pid| pid.parse().ok()) else { return false };
-    if name_and_parent(pid).is_none_or(|(found, _)| found != name) {
-        return false;
-    }
+fn listens_on_tcp(pid: u32) -> bool {
     let files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
     let open: Vec<_> = files.filter_map(|file| fs::read_link(file.path()).ok()).collect();
     let read = |table| fs::read_to_string(format!("/proc/{pid}/net/{table}")).unwrap_or_default();

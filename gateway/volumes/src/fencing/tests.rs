@@ -12,8 +12,13 @@ use std::net::{TcpListener, TcpStream};
 fn local(host: &str, socket: &str, program: &str, pid: u32) -> Client {
     let name = format!("boot-{host}/1/{pid}/1");
     let has_libnbd = matches!(program, "nbdcopy" | "nbdkit");
-    let process =
-        Process { first_of_forks: name.clone(), name, program: program.into(), has_libnbd };
+    let process = Process {
+        first_of_forks: name.clone(),
+        name,
+        program: program.into(),
+        has_libnbd,
+        listens_on_tcp: program == "proxy",
+    };
     Client { host: host.into(), ..through(host, socket) }.run_by(process)
 }
 
@@ -132,10 +137,7 @@ fn writers_that_finish_leave_nothing_behind() {
         assert_eq!(image.0, Metadata::new());
     }
     assert!(local("a", "/a", "sshd", 10).may_return_after(Ending::Closed));
-    let _listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let proxy = |process| Client { process, ..local("a", "/a", "unknown", 10) };
-    assert!(proxy(current()).may_return_after(Ending::Closed));
-    assert!(!proxy(ended()).may_return_after(Ending::Closed));
+    assert!(local("a", "/a", "proxy", 10).may_return_after(Ending::Closed));
     let dead = Client { process: ended(), ..local("a", "/a", "qemu-io", 10) };
     image.write(&dead, Alone);
     image.write(&there, Alone);
@@ -281,4 +283,13 @@ fn the_process_behind_a_local_connection_is_found() {
         assert!(found.program.starts_with("nacre_volumes") && !found.has_libnbd);
     }
     assert!(!is_over(&current()) && is_over(&ended()));
+}
+
+#[test]
+fn a_process_with_a_listening_socket_is_seen_as_one() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let local = listener.local_addr().unwrap();
+    let stream = TcpStream::connect(local).unwrap();
+    let peer = Peer::Tcp { local, remote: stream.local_addr().unwrap() };
+    assert!(process::of_peer(&peer).unwrap().listens_on_tcp);
 }
