@@ -69,7 +69,11 @@ impl Mon {
         {
             self.pass_report(now, &from.entity, report, out);
         } else if monmap.generation() > 0 || is_known {
-            let reply = MonHello { forced_monmap: monmap.encode(), ..MonHello::default() };
+            let reply = MonHello {
+                forced_monmap: monmap.encode(),
+                applied: hello.applied,
+                ..MonHello::default()
+            };
             out.push(MonEffect::Send {
                 to: Address::Session(from.session),
                 packet: self.packet(reply),
@@ -81,7 +85,9 @@ impl Mon {
     fn has_missed_removal(&self, sender: &str, reply: &MonHello) -> bool {
         let (own, id) = (&self.service.monmap, self.identity.raft_id);
         let is_later = |map: &MonMap| map.generation() == own.generation() && map.epoch > own.epoch;
-        own.mons.contains_key(sender)
+        // The first hello goes out before the log is replayed, and shows an older history.
+        reply.applied == self.quorum.applied()
+            && own.mons.contains_key(sender)
             && own.name_of(id).is_some()
             && self.service.osdmap.has(Feature::RestoredStores)
             && MonMap::decode(&reply.forced_monmap).is_ok_and(|map| {

@@ -568,12 +568,16 @@ impl World {
     /// After a restart of the monitors: the OSDs show that they still run, and report no PGs yet.
     pub fn hear_osds(&mut self) {
         let leader = self.elect();
+        self.report_osds(leader);
+        self.run(Duration::from_millis(300));
+    }
+
+    pub fn report_osds(&mut self, leader: usize) {
         for (id, info) in self.mon(leader).osdmap().clone().osds() {
             let session = self.connect(&id.to_string(), leader);
             let stats = OsdStats { osd: id.0, instance: info.instance, ..OsdStats::default() };
             self.send(session, Packet::new(nacre_types::Epoch::ZERO, stats));
         }
-        self.run(Duration::from_millis(300));
     }
 
     /// Everything heals, everybody runs, and all agree.

@@ -553,6 +553,7 @@ fn chaos(seed: u64) -> u32 {
                     world.connect(&format!("mds.{}", server.name), rng.below(3) as usize);
             }
         }
+        world.leader().into_iter().for_each(|leader| world.report_osds(leader));
         for _ in 0..rng.range(2, 30) {
             for server in &mut servers {
                 server.turn(&mut world);
