@@ -9,6 +9,7 @@ const EXEMPT: &[&str] = &[
     "common/types/src/level.rs",
     "common/types/src/level/feature.rs",
     "mon/src/commands/upgrade.rs",
+    "nacre/src/admin/upgrade.rs",
 ];
 const OPERATORS: &[&str] = &["==", "!=", "<", "<=", ">", ">="];
 
