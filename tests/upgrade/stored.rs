@@ -152,8 +152,8 @@ fn stop_and_check(cluster: &Cluster, release: &Release) -> Result<()> {
         if release.is_below_newest_level() {
             let mut old = Command::new("timeout");
             old.arg("60").arg(&release.program).args(["daemon", kind, "--dir"]).arg(&dir);
-            let advice = match (kind, release.level) {
-                ("mon", 2..) => "install the newer version",
+            let advice = match release.level {
+                2.. => "install the newer version",
                 _ => "version that wrote it",
             };
             says(&fails(&mut old)?, &["this version", advice])?;
