@@ -25,6 +25,8 @@ const HEARD_WITHIN: Duration = Duration::from_secs(2);
 const HEARD_AT_LAST: Duration = Duration::from_secs(8);
 /// A cut is judged after this time, in which the other complaints about it arrive.
 const GATHER: Duration = Duration::from_secs(2);
+/// The same, if they are still arriving.
+const GATHER_MAX: Duration = Duration::from_secs(6);
 /// The chosen hosts get this long to boot and peer, before the others may return.
 const CHOICE_LASTS: Duration = Duration::from_secs(8);
 
@@ -280,7 +282,15 @@ pub(super) fn review(draft: &mut Draft<'_>, memory: &mut Memory, frame: &Frame<'
     let age = |pair: &(OsdId, OsdId)| now.since(links.cuts[&cut(pair)]);
     let mut blocking = complaints.clone();
     blocking.retain(|&(by, of)| map.is_up(by) && map.is_up(of));
-    let is_blocked = blocking.iter().any(|pair| age(pair) >= GATHER);
+    // A side would look smaller than it is while one of its OSDs still seeks a monitor.
+    let is_awaited = |(id, _)| {
+        memory.reports.about(id).count() > 0
+            && !links.is_heard(now, id)
+            && memory.may_run(now, map, id)
+    };
+    let is_partial = map.osds().any(is_awaited) || blocking.iter().any(|it| age(it) < GATHER / 2);
+    let wait = if is_partial { GATHER_MAX } else { GATHER };
+    let is_blocked = blocking.iter().any(|pair| age(pair) >= wait);
     // Without a conflict, the hosts that are up are exchanged only on complete evidence.
     let is_tested = |it: &Waiting| it.links.values().all(|state| *state != LinkState::Untested);
     let is_calm = links.left_out.is_empty()

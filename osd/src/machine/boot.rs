@@ -91,7 +91,9 @@ const RESUBSCRIBE: u32 = 10;
 impl<S: ObjectStore> Osd<S> {
     pub(crate) fn subscribe(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
         let core = &mut self.core;
-        let calm = if core.phase == Phase::Up { RESUBSCRIBE } else { 1 };
+        // Until a monitor replies, the request may have gone to one that is cut off.
+        let is_settled = core.phase == Phase::Up && core.mon_session.is_some();
+        let calm = if is_settled { RESUBSCRIBE } else { 1 };
         core.timers.subscribe = now + core.config.tunables.resend_interval * calm;
         let message = Subscribe {
             osdmap: core.maps.epoch().0,
@@ -225,8 +227,11 @@ impl<S: ObjectStore> Osd<S> {
 
     /// The cluster log keeps why it ended, also where the map has shown it down all along.
     fn leave_word(&self, reason: &str, out: &mut Outbox<OsdEffect>) {
+        self.log_to_cluster(format!("{}{reason}", Phrase::OsdStops), out);
+    }
+
+    pub(super) fn log_to_cluster(&self, text: String, out: &mut Outbox<OsdEffect>) {
         let at_ms = (self.core.last_step.as_millis() as i64 + self.core.wall_offset).max(0) as u64;
-        let text = format!("{}{reason}", Phrase::OsdStops);
         let line = LogLine { at_ms, level: LogLevel::Error as i32, text, ..LogLine::default() };
         self.core.send_mon(out, ClusterLog { lines: vec![line] });
     }
