@@ -67,6 +67,7 @@ impl Pg {
         self.drop_survey();
         let coding = &mut self.coding;
         (coding.census, coding.too_full, coding.survey_at) = (None, None, Some(ctx.now));
+        coding.wants_deep_survey &= rules.is_some();
         coding.rules = rules;
         coding.wake(ctx.now);
         self.recovery_changed(ctx);

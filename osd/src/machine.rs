@@ -81,6 +81,7 @@ pub(crate) struct Core<S> {
     pub is_sweeping: bool,
     /// The bytes of shards that have not committed.
     pub shard_bytes: usize,
+    pub shard_reads: usize,
     /// Came up in this step: PGs have to act on the map they have.
     pub just_up: bool,
     pub heartbeat: Heartbeat,

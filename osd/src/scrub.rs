@@ -315,9 +315,14 @@ impl Pg {
         if ctx.map.has(Feature::StoredScrubErrors) && !mutant!(ScrubErrorsUnstored) {
             (history.scrub_errors, history.deep_scrub_errors) = errors;
         }
-        if run.deep {
+        // In a coded PG, it counts only when the shards have been read too.
+        if run.deep && self.coding.rules.is_none() {
             history.last_deep_scrub_ms = ctx.wall_ms;
         }
+        self.store_scrub_times(ctx);
+    }
+
+    pub(crate) fn store_scrub_times(&mut self, ctx: &mut PgContext<'_>) {
         let mut t = Transaction::new(self.id);
         persist::info(&mut t, &self.info);
         ctx.submit_unwatched(t);
@@ -327,8 +332,9 @@ impl Pg {
 
     /// A former primary passes a requested or interrupted scrub to the present one.
     pub(crate) fn hand_over_scrub(&mut self, ctx: &mut PgContext<'_>, primary: OsdId) {
+        let shards = std::mem::take(&mut self.coding.wants_deep_survey).then_some(true);
         if ctx.map.has(Feature::ScrubHandover)
-            && let Some(deep) = self.scrub.take_wanted()
+            && let Some(deep) = self.scrub.take_wanted().max(shards)
         {
             let interval = self.interval().0;
             self.send(ctx, primary, ScrubRequest { interval, deep, ..ScrubRequest::default() });

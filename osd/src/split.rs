@@ -108,6 +108,7 @@ impl Pg {
             child.lease = self.lease.clone();
         }
         child.scrub = self.scrub.for_child();
+        child.coding.wants_deep_survey = self.coding.wants_deep_survey;
         child
     }
 

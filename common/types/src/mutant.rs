@@ -310,6 +310,10 @@ mutants! {
     CodedExtentsOmitted "coded-extents-omitted" "coded blocks are reported as holes",
     #[cfg(feature = "mutants")]
     LostShardUnnoticed "lost-shard-unnoticed" "an OSD that is up is taken to have its shards",
+    #[cfg(feature = "mutants")]
+    ShardIdReused "shard-id-reused" "the copy of a shard has the ID of the original",
+    #[cfg(feature = "mutants")]
+    HalfMoveCommitted "half-move-committed" "the shards of a stripe move one at a time",
 }
 
 /// Whether this is the bug that runs.

@@ -80,6 +80,13 @@ pub(crate) fn pgs_to_keep(
     Ok(keep)
 }
 
+/// The IDs of their shard pools that are no shard pools here. In the others, surveys find the garbage.
+pub(crate) fn foreign_shard_pools(map: &OsdMap, theirs: &OsdMap) -> Vec<u32> {
+    let has_shards = |map: &OsdMap, id| map.pool(id).is_some_and(|it| it.shards_of().is_some());
+    let ids = theirs.pools().map(|(id, _)| id);
+    ids.filter(|&id| has_shards(theirs, id) && !has_shards(map, id)).map(|id| id.0).collect()
+}
+
 fn has_copy(map: &OsdMap, memory: &Memory, pg: PgId, is_ancestor: bool) -> Result<bool, String> {
     let Some(primary) = map.pg(pg).and_then(|place| place.primary()) else { return Ok(false) };
     let report = memory.pgs.get(&pg);

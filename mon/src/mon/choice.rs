@@ -350,7 +350,10 @@ impl Mon {
             not_yet(why)
         })?;
         let keep = keep.into_iter().map(|pg| pg.as_u64()).collect();
-        let output = Rejoin { anchor: Some(state.timeline.anchor.clone()), keep }.encode_to_vec();
+        let foreign_shard_pools = rejoin::foreign_shard_pools(map, &theirs);
+        let output =
+            Rejoin { anchor: Some(state.timeline.anchor.clone()), keep, foreign_shard_pools }
+                .encode_to_vec();
         Ok(Reply { output, ..Reply::default() })
     }
 }

@@ -1,14 +1,16 @@
 //! Requests to the holders of shards, and their replies.
 
 use super::new_id;
-use crate::pg::state::coding::{Call, CallFor, Owner};
+use crate::pg::state::coding::{Call, CallFor, Coding, Owner};
 use crate::pg::{Pg, PgContext};
 use nacre_erasure::messages::{Body, Reply};
 use nacre_types::OsdId;
 use nacre_wire::{Data, ErrorCode};
+use std::time::Duration;
 
 /// A call expires after so many resend intervals. A client's upload is sent only once.
 const PATIENCE: u32 = 8;
+const STEP_MIN: Duration = Duration::from_millis(1);
 
 impl Pg {
     pub(super) fn call(
@@ -26,6 +28,14 @@ impl Pg {
 
     /// Repeats the calls that are due, and fails those that have expired or whose OSD is down.
     pub(super) fn tend_calls(&mut self, ctx: &mut PgContext<'_>) {
+        let Coding { calls, gathers, .. } = &mut *self.coding;
+        // A holder that was too slow must not get the same read again.
+        calls.retain(|_, call| match call.purpose {
+            CallFor::Fetch { gather, .. } => {
+                ctx.now < call.resend_at || gathers.contains_key(&gather)
+            }
+            _ => true,
+        });
         let mut failed = Vec::new();
         for (&id, call) in &mut self.coding.calls {
             let (age, is_due) = (ctx.now.since(call.began), ctx.now >= call.resend_at);
@@ -57,8 +67,10 @@ impl Pg {
         let code = ErrorCode::from_raw(reply.code);
         match call.purpose {
             CallFor::Fetch { gather, fetch, shard } => {
-                let usual = self.coding.usual_read;
-                self.coding.usual_read = (usual * 15 + ctx.now.since(call.began)) / 16;
+                // This tends to the median, which one slow holder does not raise.
+                let (usual, took) = (self.coding.usual_read, ctx.now.since(call.began));
+                let step = usual / 16;
+                self.coding.usual_read = took.clamp(usual - step, usual + step.max(STEP_MIN));
                 self.on_fetched(ctx, (gather, fetch, shard), reply, data);
             }
             CallFor::Upload(owner) => self.on_uploaded(ctx, owner, from, code),

@@ -67,7 +67,8 @@ impl Pg {
         let coding = &mut self.coding;
         let Some(rules) = &coding.rules else { return };
         if coding.suspects.len() >= SUSPECTS_MAX {
-            return self.survey_soon(self.coding.collect_at);
+            coding.has_lost_suspects = true;
+            return;
         }
         coding.suspects.insert((shard_object(user, rules.shard_pool, id), holder));
         coding.wake(coding.collect_at);
@@ -75,9 +76,17 @@ impl Pg {
 
     pub(super) fn collect_garbage(&mut self, ctx: &mut PgContext<'_>) -> Result<(), StoreError> {
         let is_due = ctx.now >= self.coding.collect_at && !self.coding.suspects.is_empty();
-        if is_due && self.coding.garbage.is_none() {
+        if self.coding.condemned.keys().next().is_none_or(|&it| it <= ctx.shared.marks.confirmed) {
+            self.coding.deleted_at = ctx.now;
+        }
+        let has_room = self.coding.condemned.values().map(Vec::len).sum::<usize>() < SUSPECTS_MAX;
+        if is_due && has_room && self.coding.garbage.is_none() {
             let shards = self.check_suspects(ctx)?;
             self.coding.garbage = self.log_garbage(ctx, shards);
+        }
+        if self.coding.suspects.len() < BATCH && std::mem::take(&mut self.coding.has_lost_suspects)
+        {
+            self.survey_soon(ctx.now);
         }
         let committed = self.writes.committed_to();
         if let Some(Garbage { entry, unconfirmed: count @ None, shards }) = &mut self.coding.garbage
@@ -94,23 +103,31 @@ impl Pg {
             }
         }
         let is_safe = |it: &mut Garbage| it.unconfirmed == Some(0) || mutant!(ShardBarrierSkipped);
+        if let Some(garbage) = self.coding.garbage.take_if(is_safe) {
+            let mark = if mutant!(ShardBarrierSkipped) { 0 } else { ctx.shared.marks.request() };
+            self.coding.condemned.entry(mark).or_default().extend(garbage.shards);
+        }
         let mut deletes = BTreeMap::<OsdId, Delete>::new();
-        for (shard, holder) in
-            self.coding.garbage.take_if(is_safe).into_iter().flat_map(|it| it.shards)
-        {
+        let confirmed =
+            self.coding.condemned.extract_if(..=ctx.shared.marks.confirmed, |_, _| true);
+        for (shard, holder) in confirmed.flat_map(|(_, shards)| shards) {
             deletes.entry(holder).or_default().shards.push((&shard).into());
         }
+        // The return of an OSD that is down starts a survey.
+        deletes.retain(|&holder, _| ctx.map.is_up(holder));
         for (holder, delete) in deletes {
-            // The return of an OSD that is down starts a survey.
-            if ctx.map.is_up(holder) {
+            for shards in delete.shards.chunks(BATCH) {
+                let delete = Delete { shards: shards.to_vec() };
                 reached("erasure: shards deleted");
                 self.call(ctx, holder, (Body::Delete(delete), Data::default()), CallFor::Delete);
             }
         }
         if self.coding.garbage.is_some() {
             self.coding.wake(ctx.now + super::POLL);
-        } else if !self.coding.suspects.is_empty() {
+        } else if has_room && !self.coding.suspects.is_empty() {
             self.coding.wake(self.coding.collect_at);
+        } else if !has_room || !self.coding.condemned.is_empty() {
+            self.coding.wake(ctx.now + PERIOD / 2);
         }
         Ok(())
     }

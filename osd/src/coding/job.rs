@@ -23,7 +23,7 @@ impl Pg {
         ctx: &mut PgContext<'_>,
         rules: &Rules,
     ) -> Result<(), StoreError> {
-        let result = self.finish_job(ctx).and_then(|()| self.start_job(ctx, rules));
+        let result = self.finish_job(ctx, rules).and_then(|()| self.start_job(ctx, rules));
         let Err(StoreError::Corrupt(_)) = result else { return result };
         // A scrub reports the object. It must not keep the others waiting.
         let running = self.coding.job.as_ref().map(|job| job.hash);
@@ -48,32 +48,73 @@ impl Pg {
                 }
                 return Ok(());
             };
-            if !ctx.shared.may_start_job(self.id, due, ctx.now) {
-                break;
-            }
+            let is_throttled = ctx.shared.may_start_job(self.id, due, ctx.now);
+            // Coding what clients overwrite is part of the cost of their writes, and must keep up.
+            let hash = match self.coding.backlog.first_pressing(ctx.now) {
+                _ if is_throttled => hash,
+                Some(pressing) if ctx.shared.jobs.may_overtake(due) => pressing,
+                _ => break,
+            };
             if self.misses_hash(hash) {
-                self.coding.backlog.set_due(hash, ctx.now + RETRY);
+                self.coding.backlog.set_due(hash, ctx.now + RETRY / 10);
                 continue;
             }
-            let sharers = self.sharers(ctx, hash)?;
-            let planned = match sharers.zip(self.coding.backlog.get_mut(hash)) {
-                Some((sharers, entry)) => {
-                    entry.written = 0;
-                    plan(ctx.store, (&ctx.map, rules), &sharers, &entry.lost)?
+            match self.plan_for(ctx, rules, hash)? {
+                Some(plan) if self.may_run_plan(ctx, rules, &plan) => {
+                    self.begin_job(ctx, hash, plan, is_throttled)
                 }
-                None => None,
-            };
-            match planned {
-                Some(plan) if self.may_run_plan(ctx, &plan) => self.begin_job(ctx, hash, plan),
                 Some(_) => self.coding.backlog.set_due(hash, ctx.now + RETRY),
-                None => drop(self.coding.backlog.take(hash)),
+                None => self.dequeue(ctx, hash),
             }
         }
         self.coding.wake(ctx.now + POLL);
         Ok(())
     }
 
-    fn may_run_plan(&mut self, ctx: &PgContext<'_>, plan: &Plan) -> bool {
+    fn plan_for(
+        &mut self,
+        ctx: &mut PgContext<'_>,
+        rules: &Rules,
+        hash: u32,
+    ) -> Result<Option<Plan>, StoreError> {
+        let Some((sharers, entry)) =
+            self.sharers(ctx, hash)?.zip(self.coding.backlog.get_mut(hash))
+        else {
+            return Ok(None);
+        };
+        entry.written = 0;
+        match plan(ctx.store, (&ctx.map, rules), &sharers, &entry.lost) {
+            Err(StoreError::Corrupt(_)) => Ok(None),
+            planned => planned,
+        }
+    }
+
+    /// After the last repair, a survey shows that the PG is clean.
+    fn dequeue(&mut self, ctx: &PgContext<'_>, hash: u32) {
+        let was_repair = self.coding.backlog.take(hash).is_some_and(|entry| entry.is_repair);
+        if was_repair && !self.coding.backlog.has_repairs() {
+            self.survey_within(ctx.now, self.coding.survey_took);
+        }
+    }
+
+    fn may_run_plan(&mut self, ctx: &PgContext<'_>, rules: &Rules, plan: &Plan) -> bool {
+        let coding = &self.coding;
+        let full = coding.too_full.filter(|_| ctx.now < coding.too_full_until);
+        let lacks_room = match plan {
+            Plan::Replace { moves, .. } => moves.iter().any(|(_, osd)| Some(*osd) == full),
+            // It leaves garbage, which must not pile up while the monitors are away.
+            Plan::Recode(_)
+                if !coding.condemned.is_empty() && ctx.now > coding.deleted_at + TIME_MAX =>
+            {
+                true
+            }
+            Plan::Recode(recode) => {
+                recode.profile.is_some() && full.is_some_and(|osd| rules.targets.contains(&osd))
+            }
+        };
+        if lacks_room {
+            return false;
+        }
         if matches!(plan, Plan::Recode(recode) if recode.profile.is_none()) {
             let mut members = self.replicas().into_iter().map(Some).chain([None]);
             if let Some(full) = members.find(|&osd| ctx.is_too_full_to_lead(osd)) {
@@ -92,7 +133,7 @@ impl Pg {
         !flags.iter().any(|&flag| ctx.map.flags().contains(flag))
     }
 
-    fn begin_job(&mut self, ctx: &mut PgContext<'_>, hash: u32, plan: Plan) {
+    fn begin_job(&mut self, ctx: &mut PgContext<'_>, hash: u32, plan: Plan, is_throttled: bool) {
         let (user, local, fetches) = match &plan {
             Plan::Replace { user, stripe, moves, .. } => {
                 let wanted = moves.iter().map(|(shard, _)| *shard).collect();
@@ -106,9 +147,11 @@ impl Pg {
         self.gather(ctx, (Owner::Job, 0), user, local, fetches);
         ctx.shared.jobs.started(self.id);
         ctx.requests.kick.extend(ctx.shared.jobs.next());
-        ctx.shared.throttle.object_started(ctx.now);
+        if is_throttled {
+            ctx.shared.throttle.object_started(ctx.now);
+        }
         let (read_at, expires) = (self.log.head(), ctx.now + TIME_MAX);
-        self.coding.job = Some(Job { hash, plan, read_at, data: None, expires });
+        self.coding.job = Some(Job { hash, plan, is_throttled, read_at, data: None, expires });
     }
 
     pub(super) fn on_job_read(&mut self, ctx: &mut PgContext<'_>, gather: &Gather) {
@@ -163,7 +206,7 @@ impl Pg {
         }
     }
 
-    fn finish_job(&mut self, ctx: &mut PgContext<'_>) -> Result<(), StoreError> {
+    fn finish_job(&mut self, ctx: &mut PgContext<'_>, rules: &Rules) -> Result<(), StoreError> {
         let is_uploading =
             self.coding.uploads.get(&Owner::Job).is_some_and(|it| !it.pending.is_empty());
         let Some(job) = self.coding.job.as_ref().filter(|job| job.data.is_some() && !is_uploading)
@@ -184,10 +227,12 @@ impl Pg {
         self.drop_job(ctx);
         self.coding.too_full = None;
         // There may be more to do, but an object that is being written waits as usual.
-        if !entry.is_repair {
-            self.coding.backlog.take(hash);
+        let next = self.plan_for(ctx, rules, hash)?;
+        if !(entry.is_repair && next.as_ref().is_some_and(|plan| plan.is_repair(rules))) {
+            self.dequeue(ctx, hash);
             match ctx.map.pool(self.id.pool).filter(|_| entry.written > 0) {
                 Some(pool) => self.coding.backlog.note_write(hash, entry.written, ctx.now, pool),
+                None if next.is_none() => {}
                 None => self.coding.backlog.set_due(hash, ctx.now),
             }
         }
@@ -204,10 +249,12 @@ impl Pg {
 
     pub(super) fn drop_job(&mut self, ctx: &mut PgContext<'_>) {
         ctx.shared.jobs.withdraw(self.id);
-        if self.coding.job.take().is_some() {
+        if let Some(job) = self.coding.job.take() {
             ctx.shared.jobs.ended(ctx.now);
             ctx.requests.kick.extend(ctx.shared.jobs.next());
-            ctx.shared.throttle.object_finished(ctx.now);
+            if job.is_throttled {
+                ctx.shared.throttle.object_finished(ctx.now);
+            }
             self.coding.gathers.retain(|_, gather| gather.owner != Owner::Job);
             self.end_upload(Owner::Job);
         }

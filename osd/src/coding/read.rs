@@ -193,6 +193,7 @@ impl Pg {
             coding.backlog.note_repair(user.hash, 0, &[id]);
             let running = coding.survey.iter_mut().map(|survey| &mut survey.census);
             running.chain(&mut coding.census).for_each(|census| census.is_partial = true);
+            self.drop_deep_survey();
             self.survey_soon(ctx.now);
             self.recovery_changed(ctx);
         }

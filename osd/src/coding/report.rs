@@ -10,7 +10,7 @@ use nacre_types::{Needs, OsdId};
 use nacre_wire::messages::PgStat;
 
 impl Pg {
-    fn census(&self) -> Option<&Census> {
+    pub(super) fn census(&self) -> Option<&Census> {
         self.coding.census.as_ref().filter(|census| !census.is_partial)
     }
 
@@ -64,8 +64,10 @@ impl Pg {
             unfound: census.unfound,
             last_scrub_ms: own.last_scrub_ms,
             last_deep_scrub_ms: own.last_deep_scrub_ms,
-            waiting_for: too_full
-                .map(|osd| Needs::Space(vec![osd]).to_string())
+            waiting_for: (census.unfound > 0)
+                .then_some(Needs::Unfound { objects: census.unfound, unseen: 0 })
+                .or(too_full.map(|osd| Needs::Space(vec![osd])))
+                .map(|needs| needs.to_string())
                 .unwrap_or_default(),
             ..PgStat::default()
         })

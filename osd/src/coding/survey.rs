@@ -56,14 +56,21 @@ impl Census {
 impl Pg {
     /// Has the result refreshed. That takes at most a tenth of the time.
     pub(super) fn survey_soon(&mut self, now: Instant) {
-        let coding = &mut self.coding;
-        let at = *coding.survey_at.get_or_insert(now + REPEAT_MIN.max(coding.survey_took * 10));
-        coding.wake(at);
+        self.survey_within(now, REPEAT_MIN.max(self.coding.survey_took * 10));
+    }
+
+    pub(super) fn survey_within(&mut self, now: Instant, delay: Duration) {
+        let at = self.coding.survey_at.map_or(now + delay, |at| at.min(now + delay));
+        self.coding.survey_at = Some(at);
+        self.coding.wake(at);
     }
 
     /// A scrub has compared the replicas, and the shards are next.
     pub(crate) fn scrub_shards(&mut self, now: Instant, is_deep: bool) {
         if self.coding.rules.is_some() {
+            if is_deep {
+                self.drop_deep_survey();
+            }
             self.coding.wants_deep_survey |= is_deep;
             self.coding.survey_at = Some(now);
             self.coding.wake(now);
@@ -90,6 +97,13 @@ impl Pg {
     pub(super) fn drop_survey(&mut self) {
         self.drop_page();
         self.coding.survey = None;
+    }
+
+    /// It takes long, so a result that is needed now must not wait for it.
+    pub(super) fn drop_deep_survey(&mut self) {
+        if self.coding.survey.as_ref().is_some_and(|survey| survey.is_deep) {
+            self.drop_survey();
+        }
     }
 
     fn drop_page(&mut self) {
@@ -139,7 +153,7 @@ impl Pg {
         Some(Survey {
             began: ctx.now,
             // A deep survey is slow, so it does not delay the first result.
-            is_deep: self.coding.wants_deep_survey && self.coding.census.is_some(),
+            is_deep: self.coding.wants_deep_survey && self.census().is_some(),
             left: number(first) - base..number(end) - base,
             next_page_at: ctx.now,
             page: None,
@@ -151,6 +165,11 @@ impl Pg {
     fn end_survey(&mut self, ctx: &mut PgContext<'_>, survey: Survey) {
         if survey.is_deep {
             self.coding.wants_deep_survey = false;
+            let mut lacking = survey.census.layouts.iter().flat_map(|layout| &layout.lacking);
+            if lacking.all(|&osd| ctx.map.is_up(OsdId(osd))) {
+                self.info.history.last_deep_scrub_ms = ctx.wall_ms;
+                self.store_scrub_times(ctx);
+            }
         } else {
             self.coding.survey_took = ctx.now.since(survey.began);
         }
@@ -287,7 +306,10 @@ impl Pg {
             let count =
                 |it: &Shared<'_>| census.count(rules, it, layout(&ctx.map, &it.stripe, &lost));
             let spare = sharers.stripes().iter().filter_map(count).min();
-            if matches!(plan(ctx.store, (&ctx.map, rules), &sharers, &lost), Ok(None)) {
+            if matches!(
+                plan(ctx.store, (&ctx.map, rules), &sharers, &lost),
+                Ok(None) | Err(StoreError::Corrupt(_))
+            ) {
                 continue;
             }
             if let Some(spare) = spare {

@@ -115,7 +115,9 @@ impl Pg {
     ) {
         let is_repair = stripe.shards[0] != Shard::default();
         for (at, osd, data) in &puts {
-            stripe.shards[*at] = Shard { id: new_id(ctx), osd: osd.0, digest: digest(&data.crcs) };
+            let is_reused = is_repair && mutant!(ShardIdReused);
+            let id = if is_reused { stripe.shards[*at].id } else { new_id(ctx) };
+            stripe.shards[*at] = Shard { id, osd: osd.0, digest: digest(&data.crcs) };
         }
         let empty = Upload { user: user.clone(), stripes: Vec::new(), pending: Vec::new() };
         let upload = self.coding.uploads.entry(owner).or_insert(empty);
@@ -147,6 +149,7 @@ impl Pg {
             }
         } else if owner == Owner::Job {
             self.coding.too_full = (code == ErrorCode::NoSpace).then_some(from);
+            self.coding.too_full_until = ctx.now + PAUSE;
             self.fail_job(ctx);
         } else {
             reached("erasure: large write replicated");

@@ -238,6 +238,7 @@ impl<S: ObjectStore> Osd<S> {
         let record = &mut self.core.history.record;
         // The lost store may have been one ahead of the monitors.
         record.mark = record.mark.saturating_add(2);
+        self.core.shared.marks.own = record.mark;
         self.core.birth = Birth { epoch: None, is_durable: false };
         self.core.birth.write(&mut t);
         self.core.write_record(t);
@@ -255,11 +256,16 @@ impl<S: ObjectStore> Osd<S> {
             return;
         }
         self.follow_choice(now, out);
-        let Core { history, auth, config, maps, .. } = &mut self.core;
+        let Core { history, auth, config, maps, shared, .. } = &mut self.core;
+        if maps.epoch() >= maps.heard_of {
+            shared.marks.confirmed = history.confirmed_mark.unwrap_or(0);
+        }
+        history.has_written |= history.record.mark < shared.marks.wanted;
         if history.has_written && history.confirmed_mark == Some(history.record.mark) {
             (history.has_written, history.record.mark) =
                 (false, history.record.mark.saturating_add(1));
         }
+        shared.marks.own = history.record.mark;
         if history.record != history.submitted {
             let issues = auth.as_ref().map(|auth| &auth.first_issues);
             let first = issues.and_then(|issues| issues.get(&EntityName::Osd(config.id)));

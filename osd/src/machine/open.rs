@@ -98,6 +98,7 @@ impl<S: ObjectStore> Osd<S> {
             seal: super::seal::Seal::default(),
             is_sweeping: false,
             shard_bytes: 0,
+            shard_reads: 0,
             host: None,
             boot_metadata: Default::default(),
             links: Default::default(),

@@ -52,8 +52,10 @@ impl<S: ObjectStore> Osd<S> {
     }
 
     pub(super) fn follow_choice(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
+        let is_swept = self.sweep_discarded_shards();
         let (history, pgs) = (&mut self.core.history, &self.pgs);
-        let is_done = |_: &mut Rejoin| pgs.values().all(|pg| *pg.state() != State::Removing);
+        let is_done =
+            |_: &mut Rejoin| is_swept && pgs.values().all(|pg| *pg.state() != State::Removing);
         if let Some(rejoin) = history.rejoin.take_if(is_done) {
             reached(if pgs.is_empty() { "osd: rejoins empty" } else { "osd: rejoins with PGs" });
             (history.record.anchor, history.is_discarded) = (rejoin.anchor, false);

@@ -19,6 +19,7 @@ use prost::Message as _;
 const BATCH_MAX: usize = 512;
 /// Primaries do not wait for a slow holder, so it must limit what it takes.
 const UNCOMMITTED_BYTES_MAX: usize = 64 << 20;
+const READS_MAX: usize = 1024;
 
 /// The reply, or `None` if it follows when the store is done.
 type Served = Result<Option<Reply>, ErrorCode>;
@@ -54,6 +55,7 @@ impl<S: ObjectStore> Osd<S> {
                 let reply = self.pg(pg).and_then(|pg| pg.confirm_deletion(self.store(), &asked));
                 reply.map(Some).ok_or(ErrorCode::TryAgain)
             }
+            Body::Read(_) if self.core.shard_reads >= READS_MAX => Err(ErrorCode::TryAgain),
             Body::Read(read) => self.read_shard(&call, &read),
             Body::List(list) => self.list_shards(&list),
             _ if self.core.history.is_halted => Err(ErrorCode::TryAgain),
@@ -94,8 +96,10 @@ impl<S: ObjectStore> Osd<S> {
         shard.ok_or(ErrorCode::InvalidArgument)
     }
 
-    fn label(&self, shard: &ObjectId) -> Option<Label> {
-        Label::decode(self.core.store.attr(shard, Label::ATTR.as_bytes()).ok()??).ok()
+    /// An error of the index does not mean that the shard is lost.
+    fn label(&self, shard: &ObjectId) -> Result<Option<Label>, ErrorCode> {
+        let value = self.core.store.attr(shard, Label::ATTR.as_bytes());
+        Ok(value.map_err(|_| ErrorCode::Io)?.and_then(|value| Label::decode(value).ok()))
     }
 
     fn submit_for(&mut self, purpose: Purpose, t: Transaction) {
@@ -114,7 +118,7 @@ impl<S: ObjectStore> Osd<S> {
         let label =
             Label { digest: digest(&data.crcs), data_crcs: put.data_crcs, is_damaged: false };
         let mut t = Transaction::new(OSD_META);
-        match self.label(&shard) {
+        match self.label(&shard)? {
             None => t.write(&shard, 0, data),
             // The reply to a repeated request also waits for a commit.
             Some(old) if old == label => {}
@@ -141,7 +145,8 @@ impl<S: ObjectStore> Osd<S> {
         let most = if buggify("erasure: small listing") { 3 } else { BATCH_MAX };
         let shards = self.core.store.list(&list.after, false, &list.end, most);
         let listed = Vec::from_iter(shards.map_err(|_| ErrorCode::Io)?.iter().map(|shard| {
-            let digest = self.label(shard).filter(|it| !it.is_damaged).map(|it| it.digest);
+            let digest =
+                self.label(shard).ok().flatten().filter(|it| !it.is_damaged).map(|it| it.digest);
             Listed { key: shard.key().into(), digest }
         }));
         Ok(Some(Reply { has_more: listed.len() == most, listed, ..Reply::default() }))
@@ -153,11 +158,12 @@ impl<S: ObjectStore> Osd<S> {
             self.core.store.stat(&shard).map_err(|_| ErrorCode::Io)?.unwrap_or_default().size;
         let [offset, length] = [read.first_row, read.rows].map(|rows| u64::from(rows) * BLOCK_U64);
         let is_inside = length > 0 && offset + length <= size;
-        if !is_inside || self.label(&shard).is_none_or(|label| label.digest != read.digest) {
+        if !is_inside || self.label(&shard)?.is_none_or(|label| label.digest != read.digest) {
             return Err(ErrorCode::NotFound);
         }
         let call = ShardCall { read: Some((shard.clone(), read.is_scrub)), ..*call };
         let token = self.core.tokens.issue(Purpose::Shard(Box::new(call)));
+        self.core.shard_reads += 1;
         self.core.store.read(token, &shard, offset, length);
         Ok(None)
     }
@@ -170,13 +176,16 @@ impl<S: ObjectStore> Osd<S> {
         out: &mut Outbox<OsdEffect>,
     ) {
         let Some((shard, is_scrub)) = &call.read else { return };
+        self.core.shard_reads -= 1;
         let (code, data_crcs, data) = match (self.label(shard), result) {
-            (None, _) => (ErrorCode::NotFound, Vec::new(), Data::default()),
+            (Err(code), _) => (code, Vec::new(), Data::default()),
+            (Ok(None), _) => (ErrorCode::NotFound, Vec::new(), Data::default()),
             (_, Ok(_)) if *is_scrub => (ErrorCode::Ok, Vec::new(), Data::default()),
-            (Some(label), Ok(data)) => (ErrorCode::Ok, label.data_crcs, data),
-            (Some(label), Err(error)) => {
+            (Ok(Some(label)), Ok(data)) => (ErrorCode::Ok, label.data_crcs, data),
+            (Ok(Some(label)), Err(error)) => {
                 if !label.is_damaged {
                     let text = format!("PG {}: a shard is to be replaced: {error}", call.pg);
+                    self.log_to_cluster(text.clone(), out);
                     self.core.log(out, LogLevel::Error, text);
                     let mut t = Transaction::new(OSD_META);
                     let label = Label { is_damaged: true, ..label };
@@ -217,6 +226,29 @@ impl<S: ObjectStore> Osd<S> {
         }
     }
 
+    fn sweep(&mut self, shards: &[ObjectId]) {
+        let mut t = Transaction::new(OSD_META);
+        shards.iter().for_each(|shard| t.remove(shard));
+        self.core.is_sweeping = true;
+        self.submit_for(Purpose::Sweep, t);
+    }
+
+    /// Removes some shards of the pools that only a discarded history has, and returns whether none
+    /// is left. The chosen history may give their IDs to other pools.
+    pub(super) fn sweep_discarded_shards(&mut self) -> bool {
+        let pools = self.core.history.rejoin.iter().flat_map(|it| &it.foreign_shard_pools);
+        for pool in Vec::from_iter(pools.copied().map(PoolId)) {
+            let (first, end) = (key_at(pool, 0), key_at(pool, 1 << 32));
+            let Ok(found) = self.core.store.list(&first, true, &end, BATCH_MAX) else {
+                return false;
+            };
+            if !found.is_empty() && !self.core.is_sweeping {
+                self.sweep(&found);
+            }
+        }
+        !self.core.is_sweeping
+    }
+
     /// Removes some shards of a pool that is gone by a monitor's own word. Its commit calls this
     /// again.
     pub(super) fn sweep_shards(&mut self) {
@@ -234,13 +266,10 @@ impl<S: ObjectStore> Osd<S> {
             let Some(pool) = found.first().map(|object| object.pool) else { return };
             next = PoolId(pool.0 + 1);
             found.retain(|it| {
-                it.pool == pool && map.pool(pool).is_none() && self.label(it).is_some()
+                it.pool == pool && map.pool(pool).is_none() && matches!(self.label(it), Ok(Some(_)))
             });
             if !found.is_empty() && self.core.maps.gone.contains(&pool) {
-                let mut t = Transaction::new(OSD_META);
-                found.iter().for_each(|shard| t.remove(shard));
-                self.core.is_sweeping = true;
-                return self.submit_for(Purpose::Sweep, t);
+                return self.sweep(&found);
             }
             self.core.requests.doubtful.extend(found.first().map(|_| pool));
         }

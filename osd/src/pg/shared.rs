@@ -50,6 +50,25 @@ pub struct OsdShared {
     pub(crate) own_packets: Vec<nacre_wire::Packet>,
     /// The cluster's history is in doubt, so no shard may be replaced or deleted.
     pub(crate) is_halted: bool,
+    pub(crate) marks: Marks,
+}
+
+/// Shows that this store has not gone back in time. See `docs/internals/history.md`.
+#[derive(Debug, Default)]
+pub(crate) struct Marks {
+    pub own: u64,
+    /// The monitors have recorded this one, and their osdmaps of that time are here.
+    pub confirmed: u64,
+    /// The mark rises to this even without writes.
+    pub wanted: u64,
+}
+
+impl Marks {
+    /// A mark that is confirmed only if the store is current. A restored one can catch up by one.
+    pub fn request(&mut self) -> u64 {
+        self.wanted = self.own.saturating_add(2);
+        self.wanted
+    }
 }
 
 /// Another primary's wish for a slot here.
@@ -80,6 +99,7 @@ impl OsdShared {
             jobs: Default::default(),
             own_packets: Vec::new(),
             is_halted: false,
+            marks: Marks::default(),
             queued: Shares::new(if mutant!(FloodTaken) {
                 u64::MAX
             } else {

@@ -214,4 +214,7 @@ pub struct Rejoin {
     /// The PGs of which the chosen history has no copy. The OSD deletes all others.
     #[prost(uint64, repeated, tag = "2")]
     pub keep: Vec<u64>,
+    /// The shard pools that the chosen history lacks. The OSD deletes their shards.
+    #[prost(uint32, repeated, tag = "3")]
+    pub foreign_shard_pools: Vec<u32>,
 }

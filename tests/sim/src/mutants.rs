@@ -412,6 +412,7 @@ fn options(bug: Mutant, seed: u64) -> Options {
             disk_latency_mean: Duration::from_millis(10),
             ..coded("blackout,sluggish")
         },
+        ShardIdReused | HalfMoveCommitted => Options { racks: true, ..coded("none") },
         LostShardUnnoticed => coded("replace"),
         RestoredOsdTrusted | OsdsUnheard | ForkIgnored | NeededCopyDeleted | ResumedWritesKept => {
             Options { restores: true, ..busy }

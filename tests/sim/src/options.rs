@@ -197,6 +197,8 @@ pub struct Options {
     pub dead_disk: bool,
     /// The pools are erasure-coded, with profiles that are drawn from the seed.
     pub erasure: bool,
+    /// With `erasure`: no fault strikes, but all shards keep moving within three racks.
+    pub racks: bool,
     pub plant: Plant,
     pub work: Work,
     /// Bytes of every OSD's disk.
@@ -394,6 +396,7 @@ impl Options {
             partitions: false,
             dead_disk: false,
             erasure: false,
+            racks: false,
             plant: Plant::Nothing,
             work: Work::REGISTERS,
             disk_bytes: 64 << 20,
@@ -532,6 +535,7 @@ impl Options {
             "partitions" => self.partitions = number()? != 0,
             "dead_disk" => self.dead_disk = number()? != 0,
             "erasure" => self.erasure = number()? != 0,
+            "racks" => self.racks = number()? != 0,
             "restores" => self.restores = number()? != 0,
             "movement" => self.movement = number()? != 0,
             "safety" => self.safety = Duration::from_secs(number()?),

@@ -2,6 +2,7 @@
 //!
 //! Nothing that was acknowledged may be lost, unless health is in error and stays so. One command
 //! must then lead to a clean cluster with equal replicas. A single restored host must need none.
+//! On coded pools only one host is restored, because more can take too many shards with them.
 
 use crate::checkers::history::{Action, Answer};
 use crate::cluster::{SimCluster, Snapshot};
@@ -21,7 +22,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 const OBJECTS: u64 = 8;
-const UNITS: Units = Units(8);
 const ERRORS: [&str; 2] = ["MON_ROLLED_BACK", "OSD_ROLLED_BACK"];
 /// A restore to less than this long before the last recorded mark cannot be noticed.
 const NOTICED_AFTER_MS: u64 = 3_000;
@@ -33,7 +33,10 @@ type Acknowledged = Rc<RefCell<BTreeMap<u64, Instant>>>;
 /// Host `n` has OSD `n`, and monitor `n` if there is one.
 pub fn shape(options: Options) -> Options {
     let mut rng = Rng::new(options.seed ^ 0x7265_7374);
-    let shapes = [(3, 3, 3), (3, 3, 3), (1, 3, 3), (3, 2, 2), (3, 6, 3), (5, 5, 3), (1, 2, 2)];
+    let shapes: [(usize, usize, u32); 7] =
+        [(3, 3, 3), (3, 3, 3), (1, 3, 3), (3, 2, 2), (3, 6, 3), (5, 5, 3), (1, 2, 2)];
+    let mut shapes = shapes.to_vec();
+    shapes.retain(|&(mons, osds, _)| !options.erasure || mons.min(osds) >= 3);
     let &(mons, osds, size) = rng.pick(&shapes).expect("the list is not empty");
     Options {
         mons,
@@ -50,6 +53,10 @@ pub fn shape(options: Options) -> Options {
         disk_bytes: 64 << 20,
         ..options
     }
+}
+
+fn units(cluster: &SimCluster) -> Units {
+    Units(if cluster.world.options.erasure { 2048 } else { 8 })
 }
 
 struct Drill<'a> {
@@ -80,6 +87,7 @@ pub fn run(cluster: &mut SimCluster) -> Result<(), String> {
         let round = drill.restore_hosts(number)?;
         drill.judge(&round)?;
     }
+    crate::checkers::shards::check(drill.cluster)?;
     drill.check_monitors_wait()?;
     drill.cluster.fsck_all().into_iter().next().map_or(Ok(()), Err)
 }
@@ -97,6 +105,7 @@ impl Drill<'_> {
     fn start_writers(&mut self, round: u64) {
         for task in 0..4 {
             let (client, acknowledged) = (NodeId::Client(task % 2), self.acknowledged.clone());
+            let units = units(self.cluster);
             let first = round << 32 | (task as u64 + 1) << 24;
             self.cluster.as_client(client, async move |handle| {
                 let Ok(pool) = handle.pool(POOL).await else { return };
@@ -104,7 +113,7 @@ impl Drill<'_> {
                 for number in first + task as u64.. {
                     let (object, action) =
                         (format!("o{}", number % OBJECTS), Action::Append(number));
-                    if UNITS.perform(&pool, &object, &action).await == Answer::Done {
+                    if units.perform(&pool, &object, &action).await == Answer::Done {
                         acknowledged.borrow_mut().insert(number, handle.now());
                     }
                     handle.sleep(Duration::from_millis(400)).await;
@@ -119,14 +128,14 @@ impl Drill<'_> {
     }
 
     fn restore_hosts(&mut self, number: u64) -> Result<Round, String> {
-        let Options { mons, osds, size, .. } = self.cluster.world.options;
+        let Options { mons, osds, size, erasure, .. } = self.cluster.world.options;
         let revoked = format!("client.round{number}");
         let order = |words: &str| format!(r#"{{"prefix":"auth {words}","entity":"{revoked}"}}"#);
         crate::run::command(self.cluster, order("get-or-create"))?;
         self.wait(1_000, 4_000);
         self.rng.shuffle(&mut self.hosts);
         let hosts = self.hosts.clone();
-        let count = self.rng.range(1, hosts.len() as u64 + 1) as usize;
+        let count = if erasure { 1 } else { self.rng.range(1, hosts.len() as u64 + 1) as usize };
         let (restored, first_snapshot) = (&hosts[..count], self.cluster.world.now);
         let mut snapshots: BTreeMap<usize, Vec<Snapshot>> = BTreeMap::new();
         let (with_memory, apart_ms) = (self.rng.chance(1, 2), self.rng.below(2) * 4_000 + 1);
@@ -137,7 +146,7 @@ impl Drill<'_> {
             self.wait(0, apart_ms);
         }
         let stale = hosts.get(count).copied().filter(|&host| mons > 1 || host > 0);
-        let stale = stale.filter(|_| self.rng.chance(1, 2));
+        let stale = stale.filter(|_| !erasure && self.rng.chance(1, 2));
         if let Some(host) = stale {
             self.power_off(host);
             self.wait(12_000, 20_000);
@@ -262,9 +271,11 @@ impl Drill<'_> {
             let health = serde_json::json!(ask(self.cluster, Health { detail: true })?);
             return Err(format!("restores: not clean: {:?}; {health}", self.cluster.why_pgs()));
         }
-        for pg in ask(self.cluster, pg::Ls::default())?.pg_stats {
+        let map = self.cluster.newest_map().ok_or("no monitor runs")?;
+        let pgs = ask(self.cluster, pg::Ls::default())?.pg_stats.into_iter().map(|pg| pg.pgid.0);
+        for pg in pgs.filter(|&pg| map.coded_pg(pg).is_none()) {
             admin(self.cluster, SETTLE, "deep-scrub", async move |handle| {
-                handle.pg_admin(pg.pgid.0, "deep-scrub", "{}").await.map_err(|e| e.to_string())
+                handle.pg_admin(pg, "deep-scrub", "{}").await.map_err(|e| e.to_string())
             })?;
         }
         self.cluster.run_for(SETTLE / 3);
@@ -276,10 +287,11 @@ impl Drill<'_> {
     }
 
     fn check_contents(&mut self, kept_until: Instant) -> Result<(), String> {
-        let stored = admin(self.cluster, SETTLE, "reading", async |handle| {
+        let units = units(self.cluster);
+        let stored = admin(self.cluster, SETTLE, "reading", async move |handle| {
             let (pool, mut stored) = (handle.pool(POOL).await.map_err(|e| e.to_string())?, vec![]);
             for object in 0..OBJECTS {
-                match UNITS.perform(&pool, &format!("o{object}"), &Action::Read).await {
+                match units.perform(&pool, &format!("o{object}"), &Action::Read).await {
                     Answer::Content(numbers) => stored.extend(numbers.unwrap_or_default()),
                     answer => return Err(format!("o{object} is {answer:?}")),
                 }

@@ -545,6 +545,7 @@ impl<N: Node> World<N> {
         if !self.options.restores {
             self.watch_writes(from, &to, &packet);
             self.watch_uploads(&packet);
+            self.watch_racks(from, &packet);
             self.watch_deletions(from, &packet);
         }
         let now = self.now;

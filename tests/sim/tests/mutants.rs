@@ -178,6 +178,8 @@ const QUICK: &[&str] = &[
     "shard-siblings-ignored",
     "shard-barrier-skipped",
     "stripe-incomplete",
+    "shard-id-reused",
+    "half-move-committed",
     "parity-wrong",
     "coded-block-kept",
     "recode-ignores-writes",

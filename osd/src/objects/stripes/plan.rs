@@ -4,7 +4,7 @@ use super::{Shared, Sharers, WINDOW_STRIPES_MAX};
 use nacre_erasure::{Blocks, Shard, Stripe, WINDOW_BYTES, shard_object};
 use nacre_maps::{ErasureProfile, OsdMap};
 use nacre_store::{ObjectStore, StoreError};
-use nacre_types::{ObjectId, OsdId, PgId, PoolId};
+use nacre_types::{ObjectId, OsdId, PgId, PoolId, mutant};
 use std::collections::BTreeMap;
 
 /// What the osdmap asks of a coded PG.
@@ -44,6 +44,14 @@ pub(crate) enum Plan {
         is_degraded: bool,
     },
     Recode(Recode),
+}
+
+impl Plan {
+    /// Whether it works on a stripe that is degraded or misplaced.
+    pub fn is_repair(&self, rules: &Rules) -> bool {
+        let Plan::Recode(recode) = self else { return true };
+        recode.stripes.iter().any(|stripe| !stripe.has_profile(rules.profile))
+    }
 }
 
 /// Gathers blocks of one window, each from one source.
@@ -113,7 +121,13 @@ fn replacement(
     if outside.len() > free.len() || !stripe.has_profile(rules.profile) {
         outside.retain(|&at| !is_intact(&stripe.shards[at]));
     }
-    moves.extend(outside.into_iter().zip(free));
+    // A rebuild in place must not fail because the target of a move is full.
+    if moves.is_empty() {
+        moves.extend(outside.into_iter().zip(free));
+    }
+    if mutant!(HalfMoveCommitted) {
+        moves.truncate(1);
+    }
     let is_degraded = !stripe.shards.iter().all(is_intact);
     (!moves.is_empty()).then(|| Plan::Replace {
         user: users[0].clone(),
@@ -121,6 +135,13 @@ fn replacement(
         moves,
         is_degraded,
     })
+}
+
+/// Whether so many blocks are dead that the stripe is rewritten. The share differs between stripes,
+/// or evenly spread overwrites would make all of them due at once.
+fn is_worn(stripe: &Stripe) -> bool {
+    let dead_percent = 8 + (stripe.shards[0].id % 13) as usize;
+    stripe.used.len() * 100 <= stripe.blocks.len() * (100 - dead_percent)
 }
 
 /// The largest recode that is due.
@@ -142,7 +163,7 @@ fn recode(
     };
     let mut due = BTreeMap::new();
     for Shared { stripe, users } in readable {
-        if !stripe.has_profile(rules.profile) || stripe.used.len() * 4 <= stripe.blocks.len() * 3 {
+        if !stripe.has_profile(rules.profile) || is_worn(stripe) {
             let recode =
                 due.entry(key(users[0], stripe.window)).or_insert(empty(users[0], stripe.window));
             if (recode.blocks() & stripe.used).is_empty() {

@@ -28,6 +28,12 @@ impl JobPlaces {
         !yields && self.next() == Some(pg)
     }
 
+    /// Whether a job can start ahead of the one that is `due` in its PG. It leaves a place for the
+    /// queue, and never delays a rebuild.
+    pub fn may_overtake(&self, due: Instant) -> bool {
+        self.running + 1 < JOBS_MAX && due.0 >= ErasureProfile::WIDTH_MAX.into()
+    }
+
     /// The PG that gets a free place.
     pub fn next(&self) -> Option<PgId> {
         let first = self.waiting.iter().min_by_key(|(_, order)| **order);

@@ -32,8 +32,13 @@ pub(crate) struct Coding {
     pub stalls: BTreeMap<u64, Stall>,
     /// Shards that may have no user any more.
     pub suspects: BTreeSet<(ObjectId, OsdId)>,
+    pub has_lost_suspects: bool,
     pub collect_at: Instant,
     pub garbage: Option<Garbage>,
+    /// The shards to whose deletion all replicas agree, by the mark that the monitors must confirm.
+    pub condemned: BTreeMap<u64, Vec<(ObjectId, OsdId)>>,
+    /// When `condemned` was last empty or shrank.
+    pub deleted_at: Instant,
     pub survey: Option<Survey>,
     pub survey_at: Option<Instant>,
     pub survey_took: Duration,
@@ -42,8 +47,9 @@ pub(crate) struct Coding {
     pub census: Option<Census>,
     pub backlog: Backlog,
     pub job: Option<Job>,
-    /// The OSD that had no room for the last job.
+    /// The OSD that had no room for the last job, and until when it is not tried again.
     pub too_full: Option<OsdId>,
+    pub too_full_until: Instant,
     /// When background work goes on.
     pub wake_at: Option<Instant>,
 }
@@ -143,6 +149,7 @@ pub(crate) struct Upload {
 pub(crate) struct Job {
     pub hash: u32,
     pub plan: Plan,
+    pub is_throttled: bool,
     /// The head of the log when the replica was read.
     pub read_at: EVersion,
     /// The blocks for the replicas, once the job's reads have ended.

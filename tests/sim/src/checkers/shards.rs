@@ -2,6 +2,7 @@
 //! target, no other is left, and nothing waits to be coded.
 
 use crate::cluster::SimCluster;
+use crate::erasure::RACKS;
 use crate::network::NodeId;
 use crate::world::{Node, World};
 use nacre_erasure::messages::{Body, ShardMessage};
@@ -60,6 +61,23 @@ impl<N: Node> World<N> {
             }
             _ => {}
         }
+    }
+
+    /// A move never leaves two shards of a stripe in one rack. Its next upload would show that.
+    pub(crate) fn watch_racks(&mut self, from: NodeId, packet: &Packet) -> Option<()> {
+        let (Message::RepOp(carrier), true) = (&packet.message, self.options.racks) else {
+            return None;
+        };
+        let (_, Body::Put(_)) = ShardMessage::of(carrier)? else { return None };
+        let sender = self.nodes.get(&from)?.node.machine()?;
+        let (object, _) = maps(sender, sender.pg(packet.pg?)?).into_iter().find(|(_, map)| {
+            map.stripes.iter().any(|stripe| {
+                let racks = BTreeSet::from_iter(stripe.shards.iter().map(|it| it.osd % RACKS));
+                racks.len() < stripe.shards.len()
+            })
+        })?;
+        self.fail(format!("shards: a stripe of {object} has two shards in one rack"));
+        Some(())
     }
 
     /// Peering may choose the maps of any acting member, so all of them count.

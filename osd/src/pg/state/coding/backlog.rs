@@ -7,12 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Repairs may take as many entries again. A later survey finds what did not fit.
 const ENTRIES_MAX: usize = 4096;
 /// A hash does not wait until it is idle once so many times the least stripe is written to it.
-const WRITTEN_TIMES: u64 = 6;
+const WRITTEN_TIMES: u64 = 3;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Entry {
     due: Instant,
     pub written: u64,
+    is_pressing: bool,
     /// Its stripes are degraded or misplaced.
     pub is_repair: bool,
     pub lost: Vec<u64>,
@@ -22,6 +23,8 @@ pub(crate) struct Entry {
 pub(crate) struct Backlog {
     entries: BTreeMap<u32, Entry>,
     order: BTreeSet<(Instant, u32)>,
+    /// Those that were written so much that they do not wait for the throttle.
+    pressing: BTreeSet<(Instant, u32)>,
     repairs: usize,
     has_overflowed: bool,
 }
@@ -29,6 +32,10 @@ pub(crate) struct Backlog {
 impl Backlog {
     pub fn first(&self) -> Option<(Instant, u32)> {
         self.order.first().copied()
+    }
+
+    pub fn first_pressing(&self, now: Instant) -> Option<u32> {
+        self.pressing.first().filter(|(due, _)| *due <= now).map(|(_, hash)| *hash)
     }
 
     pub fn has_repairs(&self) -> bool {
@@ -47,6 +54,7 @@ impl Backlog {
     pub fn take(&mut self, hash: u32) -> Option<Entry> {
         let entry = self.entries.remove(&hash)?;
         self.order.remove(&(entry.due, hash));
+        self.pressing.remove(&(entry.due, hash));
         self.repairs -= usize::from(entry.is_repair);
         Some(entry)
     }
@@ -59,6 +67,7 @@ impl Backlog {
         }
         self.repairs += usize::from(entry.is_repair);
         self.order.insert((due, hash));
+        self.pressing.extend(entry.is_pressing.then_some((due, hash)));
         self.entries.insert(hash, Entry { due, ..entry });
     }
 
@@ -68,12 +77,16 @@ impl Backlog {
     }
 
     pub fn note_write(&mut self, hash: u32, bytes: u64, now: Instant, pool: &Pool) {
-        let (idle, most) = (pool.erasure_idle(), WRITTEN_TIMES * pool.erasure_min_bytes());
+        let idle = pool.erasure_idle();
         let mut entry = self.take(hash).unwrap_or(Entry { due: Instant::MAX, ..Entry::default() });
         entry.written = entry.written.saturating_add(bytes);
-        let is_pressing = entry.is_repair || entry.written >= most;
+        entry.is_pressing = entry.written >= WRITTEN_TIMES * pool.erasure_min_bytes();
         // The short delay lets a burst end first.
-        let due = if is_pressing { entry.due.min(now + idle / 12) } else { now + idle };
+        let due = if entry.is_repair || entry.is_pressing {
+            entry.due.min(now + idle / 30)
+        } else {
+            now + idle
+        };
         self.put(hash, due, entry);
     }
 
