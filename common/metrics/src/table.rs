@@ -91,6 +91,9 @@ metrics! {
             "Stored bytes as a fraction of stored and available bytes, from 0 to 1";
         ceph_pool_quota_bytes Gauge [pool_id] "Byte quota, or 0 for none";
         ceph_pool_quota_objects Gauge [pool_id] "Object quota, or 0 for none";
+        nacre_pool_coded_bytes Gauge [pool_id]
+            "The part of ceph_pool_stored that is erasure-coded. The rest is replicated";
+        nacre_pool_shard_bytes Gauge [pool_id] "The part of ceph_pool_stored_raw that is shards";
         nacre_pool_full Gauge [pool_id] "1 if the pool has reached its quota";
         nacre_pool_scrub_errors Gauge [pool_id]
             "Damaged replicas that scrubs found and that are not repaired";

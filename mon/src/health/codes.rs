@@ -257,7 +257,8 @@ codes! {
     POOL_NO_REDUNDANCY Warning "operations/maintenance.md#manage-pools"
         "A pool's `size` or `min_size` is 1"
         "One failed disk can lose acknowledged writes"
-        "run `nacre pool set POOL size 3` and `nacre pool set POOL min_size 2`";
+        "run `nacre pool set POOL size 3` and `nacre pool set POOL min_size 2`. With one host in each of \
+         two sites, add hosts or mute the check";
     POOL_SHARED_DISK Warning "operations/growing.md#start-on-one-host"
         "All OSDs of some PGs have their data or index on one physical disk"
         "These PGs are lost with that disk"

@@ -153,6 +153,7 @@ fn totals(state: &Service, context: &Context<'_>, samples: &mut Samples) {
 fn pools(state: &Service, context: &Context<'_>, samples: &mut Samples) {
     let reply = reply_of(commands::look(state, context, &Question::Df(Df::default())));
     let Ok(space) = Df::answer(&reply.json) else { return };
+    let usage = context.memory.pool_use();
     for PoolSpace { name, id, stats } in space.pools {
         let Some(pool) = state.osdmap.pool(PoolId(id)) else { continue };
         let (kind, description) = match pool.erasure() {
@@ -174,7 +175,10 @@ fn pools(state: &Service, context: &Context<'_>, samples: &mut Samples) {
             (table::ceph_pool_num_bytes_recovered, io.recovered_bytes),
         ];
         if pgs(&state.osdmap, context, (PoolId(id), pool), samples) {
+            let space = usage.get(&PoolId(id)).copied().unwrap_or_default();
             values.extend([
+                (table::nacre_pool_coded_bytes, space.coded),
+                (table::nacre_pool_shard_bytes, space.shard_bytes),
                 (table::ceph_pool_stored, stats.stored),
                 (table::ceph_pool_stored_raw, stats.bytes_used),
                 (table::ceph_pool_bytes_used, stats.bytes_used),

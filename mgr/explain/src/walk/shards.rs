@@ -29,6 +29,8 @@ impl Walk<'_> {
             self.step("add a disk, or delete data", Some("nacre osd df".into()));
         } else if !down.is_empty() {
             self.any_down(&down);
+        } else if leader.0.pg.as_ref().is_some_and(|pg| !pg.waiting_for.is_empty()) {
+            self.leaf(Cause::Unfound, on, "some stripes have too few shards to be read or rebuilt");
         } else if targets.len() < width as usize {
             let says = format!("its rule finds {} of {width} failure domains", targets.len());
             self.leaf(Cause::TooFewOsds, on, says);

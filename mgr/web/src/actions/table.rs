@@ -11,7 +11,8 @@ const fn field(name: &'static str, label: &'static str, hint: &'static str, inpu
 
 const FLAGS: &[&str] =
     &["noout", "noin", "norebalance", "nobackfill", "norecover", "noscrub", "nodeep-scrub"];
-const SETTINGS: &[&str] = &["quota_max_bytes", "quota_max_objects", "size", "min_size", "nodelete"];
+const SETTINGS: &[&str] =
+    &["quota_max_bytes", "quota_max_objects", "size", "min_size", "erasure", "nodelete"];
 
 const CODE: Field = field("code", "Health check", "Such as OSD_DOWN", Required);
 const OSD: Field = field("osd", "OSD", "Such as osd.3", Required);
@@ -88,20 +89,22 @@ actions! {
         "osd unset {flag}" [field("flag", "Flag", "Such as noout", Required)];
 
     POOL_CREATE "pool-create" "pools" MonWrite PLAIN "Create pool"
-        "Creates a replicated pool for images. File systems and S3 create their own."
-        "pool create {pool} --size={size} --pg-num={pgs}"
+        "Creates a pool for images. File systems and S3 create their own."
+        "pool create {pool} --size={size} --pg-num={pgs} --erasure={erasure}"
         [
             field("pool", "Name", "", Required),
             field("size", "Replicas", "Usually 3", Optional),
             field("pgs", "PGs", "Leave empty, and it grows automatically", Optional),
+            field("erasure", "Erasure coding", "Such as 4+2. Leave empty for replicas", Optional),
         ];
     POOL_SET "pool-set" "pools" MonWrite PLAIN "Change pool setting"
-        "Changing the size, which is the number of replicas, copies or deletes replicas."
+        "Changing the size, which is the number of replicas, copies or deletes replicas. \
+         Changing erasure rewrites all data."
         "pool set {pool} {key} {value}"
         [
             POOL,
             field("key", "Setting", "", Choice(SETTINGS)),
-            field("value", "Value", "Such as 3, 500G or true. 0 removes a quota", Required),
+            field("value", "Value", "Such as 3, 500G, 4+2 or true. 0 removes a quota", Required),
         ];
     POOL_DELETE "pool-delete" "pools" MonWrite CONFIRM "Delete pool"
         "Deletes the pool and all its images, buckets and objects. This cannot be undone, \
