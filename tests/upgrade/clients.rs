@@ -2,11 +2,14 @@
 
 use crate::load::{FileWriter, Gateway, TIMEOUT, verify_files};
 use anyhow::{Result, ensure};
-use nacre_tests::cluster::Cluster;
+use nacre_tests::cluster::{Cluster, wait_for};
 use nacre_tests::files::Mounted;
 use nacre_tests::node::Process;
+use nacre_tests::sample::{assert_same_file, noise};
+use nacre_tests::tool;
 use nacre_tests::writer::{Writer, verify};
 use std::path::PathBuf;
+use std::process::Command;
 
 const IMAGE: &str = "rbd/load";
 
@@ -68,4 +71,26 @@ impl Load<'_> {
         verify_files(&Mounted::new(cluster, "again")?.dir, count)?;
         cluster.assert_alive()
     }
+}
+
+#[test]
+fn an_old_client_uses_a_coded_pool() -> Result<()> {
+    nacre_tests::releases::for_each_compatible(|release| {
+        let (cluster, data) = (Cluster::up(&["--size", "1G"])?, noise(1, 5 << 20));
+        cluster.line("pool create rbd --pg-num 2 --erasure 2+1")?;
+        cluster.wait_clean(TIMEOUT)?;
+        std::fs::write(cluster.path("in"), &data)?;
+        let old = |line: &str| {
+            let mut command = Command::new(&release.program);
+            command.env("NACRE_CLUSTER", cluster.dir().join("admin.nacre"));
+            tool::run(command.args(line.split(' ')).current_dir(cluster.path("")))
+        };
+        old("image import in rbd/vm")?;
+        wait_for("the shards", TIMEOUT, || {
+            Ok(cluster.json(&["df"])?["coded_pools"][0]["coded_bytes"] == data.len())
+        })?;
+        cluster.dev("kill", "osd.0")?;
+        old("image export rbd/vm out")?;
+        assert_same_file(&cluster.path("in"), &cluster.path("out"))
+    })
 }

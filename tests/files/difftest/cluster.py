@@ -14,6 +14,7 @@ from . import linux
 POOL = "files.data"
 MANUAL_CAPS = ["mon=allow r", f"osd=allow rw pool={POOL}"]
 # The least that an OSD accepts, because the fault `full` fills the OSDs.
+CODING = "erasure_min_bytes 4096", "erasure_idle_seconds 1", "erasure 2+1"
 OSD_BYTES = 1 << 30
 COMMAND_SECONDS_MAX = 180
 COMMAND_OPTIONS = {"timeout_s": COMMAND_SECONDS_MAX, "start_new_session": True}
@@ -97,13 +98,15 @@ class Cluster(DevCluster):
         """The name of the subvolume under test, or an empty string."""
         return f"v{self.clones}" if self.tree in ("subvolume", "clone") else ""
 
-    def start(self, more_caps: list[str]) -> None:
+    def start(self, more_caps: list[str], is_coded: bool) -> None:
         image = self.folder / "ext4.img"
         self.ext4.parent.mkdir()
         command("mkfs.ext4", "-q", "-b4096", "-I256", "-Elazy_journal_init", image, "2G")
         command("mount", "-o", "loop,noatime,nobarrier,noinit_itable", image, self.ext4.parent)
         self.ext4.mkdir()
         self.dev("up", "--fs", "--size", str(OSD_BYTES))
+        for setting in CODING if is_coded else ():
+            self.admin("pool", "set", "files.data", *setting.split(), "--yes-i-really-mean-it")
         self.daemons = sorted(os.listdir(self.dir / "pids"))
         caps = [word for cap in MANUAL_CAPS + more_caps for word in ("--cap", cap)]
         self.admin("auth", "get", "client.test", *caps, "-o", self.mounts[0].credential)

@@ -51,6 +51,7 @@ def _parse() -> argparse.Namespace:
     length = parser.add_mutually_exclusive_group().add_argument
     length("--steps", type=int, default=2000, help="stop after this many steps (default: 2000)")
     length("--seconds", type=float, help="stop after this time")
+    option("--erasure", action="store_true", help="code the data pool at 2+1")
     option("--families", type=_subset(FAMILIES), default="all", metavar="LIST",
            help=f"{', '.join(FAMILIES)} (default: all)")
     option("--faults", type=_subset(FAULTS), default="none", metavar="LIST",
@@ -87,6 +88,7 @@ def _replay_command(options: argparse.Namespace, steps: Steps) -> str:
 
     return shlex.join(map(str, [
         sys.argv[0], "--seed", options.seed, "--steps", steps.taken, "--round", options.round,
+        *["--erasure"] * options.erasure,
         "--tree", options.tree, "--families", listed(options.families, FAMILIES),
         "--faults", listed(options.faults, FAULTS), "--away-seconds", options.away_seconds,
         *(["--write-behind"] if options.write_behind else []),
@@ -140,7 +142,7 @@ def main() -> int:
     steps = Steps(run, options.families, options.away_seconds)
     print(f"seed {options.seed}", flush=True)
     try:
-        cluster.start(options.cap)
+        cluster.start(options.cap, options.erasure)
         run.start()
         _rounds(options, steps)
     except (Failure, KeyboardInterrupt) as failure:

@@ -79,8 +79,8 @@ def add_services(hosts: Sequence[Machine]) -> None:
     hosts[0].type("nacre fs create files").check()
 
 
-def code_pools(host: Machine, profile: str) -> None:
+def code_pools(host: Machine, k: int, m: int) -> None:
     """Convert all pools, with thresholds that the clients' small writes reach."""
     for pool in json.loads(host.type("nacre --json df").check())["pools"]:
-        for setting in "erasure_min_bytes 4096", "erasure_idle_seconds 1", f"erasure {profile}":
+        for setting in "erasure_min_bytes 4096", "erasure_idle_seconds 1", f"erasure {k}+{m}":
             host.type(f"nacre pool set {pool['name']} {setting} --yes-i-really-mean-it").check()

@@ -11,7 +11,7 @@ from typing import NoReturn
 from harness import find_binary
 
 from . import delay, sandbox, seeds, year
-from .events import EVENTS
+from .events import CODED_EVENTS, EVENTS
 from .layout import Layout
 from .report import say
 from .site import Site
@@ -21,12 +21,17 @@ def _limit(text: str) -> int | None:
     return None if text == "none" else seeds.positive(text)
 
 
+def _profile(text: str) -> tuple[int, int]:
+    k, m = map(seeds.positive, text.split("+"))
+    return k, m
+
+
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         description="Take a cluster of five hosts through the failures of a year. Needs root."
                     " NACRE_BIN names the binary; the default is `nacre` in PATH.",
         epilog=" ".join(f"Events of {layout}: {', '.join(EVENTS[layout])}." for layout in Layout))
-    seeds.add_options(parser, sorted({name for events in EVENTS.values() for name in events}))
+    seeds.add_options(parser, sorted(set(CODED_EVENTS).union(*EVENTS.values())))
     parser.set_defaults(only=None)
     parser.add_argument(
         "--layout", type=Layout, choices=list(Layout), default=Layout.DEFAULT,
@@ -36,7 +41,8 @@ def _parser() -> argparse.ArgumentParser:
         "--pause-limit", type=_limit, default=15, metavar="SECONDS",
         help="longest pause of a client while a majority remains; health gets twice as long to"
              " notice a problem. `none` only reports these times (default: 15)")
-    parser.add_argument("--erasure", metavar="K+M", help="code all pools with this profile")
+    parser.add_argument("--erasure", type=_profile, metavar="K+M",
+                        help=f"code all pools, and add the events {', '.join(CODED_EVENTS)}")
     return parser
 
 
@@ -44,10 +50,9 @@ def _run_seed(options: argparse.Namespace) -> NoReturn:
     sandbox.prepare(options.inside)
     events = seeds.draw(options.seed, options.only, options.events or len(options.only))
     say(f"seed {options.seed}: {', '.join(events)}")
-    site = Site(options.layout)
+    site = Site(options.layout, options.erasure)
     with seeds.recording_failure():
-        year.live(site, options.seed, events, options.pause_limit, options.self_test,
-                  options.erasure)
+        year.live(site, options.seed, events, options.pause_limit, options.self_test)
     for host in site.hosts:
         host.save_logs()
     seeds.finish(f"seed {options.seed}")
@@ -56,10 +61,7 @@ def _run_seed(options: argparse.Namespace) -> NoReturn:
 def main() -> int:
     parser = _parser()
     options = parser.parse_args()
-    events = list(EVENTS[options.layout])
-    if options.erasure and "rot-disk" in events:
-        # It damages blocks of replicas, which coded objects do not have.
-        events.remove("rot-disk")
+    events = [*EVENTS[options.layout], *(CODED_EVENTS if options.erasure else ())]
     options.only = options.only or events
     for name in options.only:
         if name not in events:

@@ -26,8 +26,10 @@ def create_switch() -> None:
 class Site:
     """The hosts that belong to the cluster. No name or address is used twice."""
 
-    def __init__(self, layout: Layout) -> None:
+    def __init__(self, layout: Layout, profile: tuple[int, int] | None = None) -> None:
         self.layout = layout
+        # The data and parity shards, if the pools are coded.
+        self.profile = profile
         self.hosts: list[Host] = []
         self._host_numbers = itertools.count(1)
         self._disk_numbers = itertools.count(1)
@@ -52,8 +54,8 @@ class Site:
         return host
 
     def populate(self) -> None:
-        """Add the hosts of the layout."""
-        for number in range(1, HOSTS + 1):
+        """Add the hosts of the layout, and one more than a stripe has shards."""
+        for number in range(1, max(HOSTS, sum(self.profile or ()) + 1) + 1):
             is_witness = self.layout is Layout.TWO_SITES and f"h{number}" == WITNESS
             self.new_host(disks=0 if is_witness else 1)
         for host in self.hosts:

@@ -6,7 +6,7 @@ from random import Random
 from . import selftest
 from .advice import Operator
 from .clients.applications import Applications
-from .events import EVENTS
+from .events import CODED_EVENTS, EVENTS
 from .events.scene import Scene
 from .health import METADATA_SERVERS, Health
 from .install import add_services, code_pools, install, install_small, install_two_sites
@@ -18,8 +18,7 @@ from .site import Site
 DAMAGE_S = 10
 
 
-def live(site: Site, seed: int, events: list[str], limit_s: float | None, self_test: bool,
-         erasure: str | None) -> None:
+def live(site: Site, seed: int, events: list[str], limit_s: float | None, self_test: bool) -> None:
     """Install a cluster and take it through the events."""
     site.populate()
     match site.layout:
@@ -34,8 +33,8 @@ def live(site: Site, seed: int, events: list[str], limit_s: float | None, self_t
     add_services(Random(seed).sample(candidates, METADATA_SERVERS))
     applications, health = Applications(site.console(), seed), Health(site, limit_s)
     health.expect_ok("install")
-    if erasure:
-        code_pools(site.hosts[0], erasure)
+    if site.profile:
+        code_pools(site.hosts[0], *site.profile)
         health.expect_ok("conversion")
     applications.verify()
     if self_test:
@@ -47,7 +46,7 @@ def live(site: Site, seed: int, events: list[str], limit_s: float | None, self_t
         random = Random(f"{seed} {index}")
         scene = Scene(event, random, site, health, applications, Operator(site, event))
         applications.hurry(DAMAGE_S)
-        EVENTS[site.layout][event](scene)
+        (EVENTS[site.layout] | CODED_EVENTS)[event](scene)
         health.expect_ok(event)
         applications.verify()
         pause_s = applications.judge_disruption(event, limit_s if scene.clients_go_on else None)

@@ -42,3 +42,7 @@ _TWO_SITES: Events = {
     "split-sites": sites.split_sites,
 }
 EVENTS = {Layout.DEFAULT: _DEFAULT, Layout.FIVE_HOSTS: _FIVE_HOSTS, Layout.TWO_SITES: _TWO_SITES}
+CODED_EVENTS: Events = {
+    "lose-disks": disks.lose_disks,
+    "lose-disks-converting": disks.lose_disks_converting,
+}

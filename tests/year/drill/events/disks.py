@@ -6,6 +6,7 @@ from harness import Failure
 
 from ..disks import BLOCK_BYTES
 from ..host import Host
+from ..install import code_pools
 from ..process import wait_for
 from ..report import say
 from ..sandbox import ROOT
@@ -28,6 +29,35 @@ def replace_disk(scene: Scene) -> None:
     host.disks[device].fail()
     scene.observe(word(osd))
     _swap(scene, host, osd, device)
+
+
+def lose_disks(scene: Scene) -> None:
+    """As many disks die at once as a stripe has parity shards."""
+    assert scene.site.profile
+    hosts = scene.random.sample(scene.site.having("osd"), scene.site.profile[1])
+    osds = [scene.any_osd([host])[1] for host in hosts]
+    victims = [(host, osd, host.device_of(osd)) for host, osd in zip(hosts, osds)]
+    say(f"the disks of {', '.join(osds)} fail")
+    for host, _, device in victims:
+        host.disks[device].fail()
+    # Two of them can leave a PG below `min_size`.
+    scene.clients_go_on = len(victims) == 1
+    for osd in osds:
+        scene.observe(word(osd))
+    scene.site.console().run(f"nacre osd out {' '.join(osds)}")
+    scene.applications.verify()
+    for victim in victims:
+        _swap(scene, *victim)
+
+
+def lose_disks_converting(scene: Scene) -> None:
+    """The same, while the pools change to another number of data shards."""
+    assert scene.site.profile
+    k, m = scene.site.profile
+    code_pools(scene.site.console(), k - 1 if k > 2 else k + 1, m)
+    lose_disks(scene)
+    scene.health.expect_ok(scene.event)
+    code_pools(scene.site.console(), k, m)
 
 
 def _eject(scene: Scene, host: Host, osd: str, device: str) -> None:
@@ -65,7 +95,7 @@ def rot_disk(scene: Scene) -> None:
     objects = _store_cold_objects(scene, int(number))
     blocks = host.disks[device].rot(COLD_MARKER)
     say(f"{blocks} blocks rot on {device} of {host.name}, the disk of {osd}")
-    if blocks < ROTTEN_OBJECTS * COLD_OBJECT_BLOCKS:
+    if blocks < ROTTEN_OBJECTS * COLD_OBJECT_BLOCKS // (scene.site.profile or (1, 0))[0]:
         raise Failure(f"the drill did not find the blocks of {ROTTEN_OBJECTS} objects")
     _deep_scrub(scene, set(objects.values()))
     console = scene.site.console()
@@ -86,10 +116,11 @@ def _store_cold_objects(scene: Scene, osd: int) -> dict[str, str]:
         for _ in range(COLD_OBJECT_BLOCKS)))
     objects: dict[str, str] = {}
     names = (f"cold-{number}" for number in itertools.count())
-    while len(objects) < ROTTEN_OBJECTS:
+    # Which OSDs get the data shards is left to chance.
+    while len(objects) < ROTTEN_OBJECTS * (5 if scene.site.profile else 1):
         name = next(names)
         place = scene.site.query(f"osd map rbd {name}")
-        if osd in place["acting"]:
+        if scene.site.profile or osd in place["acting"]:
             scene.site.console().run(f"nacre object put rbd/{name} {COLD_FILE}")
             objects[name] = place["pgid"]
     return objects
