@@ -94,8 +94,10 @@ impl Pg {
             return None;
         };
         let data_crcs = Vec::from_iter(contents[..k].iter().flat_map(|it| &it.crcs).copied());
-        // Every target gets data shards, which serve the reads.
-        let targets = rules.targets.iter().cycle().skip(ctx.rng.below(width as u64) as usize);
+        // Every target gets data shards, which serve the reads. One here saves them a hop.
+        let own = rules.targets.iter().position(|&osd| osd == self.me);
+        let back = ctx.rng.below(own.map_or(width, |_| k) as u64) as usize;
+        let targets = rules.targets.iter().cycle().skip(own.unwrap_or(0) + width - back);
         let puts = targets.zip(contents).enumerate().map(|(at, (&osd, data))| (at, osd, data));
         let shards = vec![Shard::default(); width];
         let stripe = Stripe { window, k, blocks, used: blocks, shards };

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Repairs may take as many entries again. A later survey finds what did not fit.
 const ENTRIES_MAX: usize = 4096;
-/// A hash does not wait until it is idle once so many times the least stripe is written to it.
+/// A hash is pressing once so many times the least stripe is written to it.
 const WRITTEN_TIMES: u64 = 3;
 
 #[derive(Clone, Debug, Default)]
@@ -82,11 +82,9 @@ impl Backlog {
         entry.written = entry.written.saturating_add(bytes);
         entry.is_pressing = entry.written >= WRITTEN_TIMES * pool.erasure_min_bytes();
         // The short delay lets a burst end first.
-        let due = if entry.is_repair || entry.is_pressing {
-            entry.due.min(now + idle / 30)
-        } else {
-            now + idle
-        };
+        let delay = if entry.is_pressing { idle / 30 } else { idle };
+        // Later writes do not postpone it, or one busy block would keep its whole object replicated.
+        let due = entry.due.min(now + delay);
         self.put(hash, due, entry);
     }
 
@@ -96,5 +94,21 @@ impl Backlog {
         entry.lost.retain(|id| !lost.contains(id));
         entry.lost.extend(lost);
         self.put(hash, Instant(spare as u64), Entry { is_repair: true, ..entry });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nacre_types::Epoch;
+
+    #[test]
+    fn a_trickle_of_writes_does_not_postpone_coding() {
+        let (mut backlog, pool) = (Backlog::default(), Pool::new("p", 3, 2, 1, 0, Epoch(1)));
+        for turn in 0..3 {
+            backlog.note_write(7, 512, Instant::ZERO + pool.erasure_idle() * turn / 2, &pool);
+        }
+        assert_eq!(backlog.first(), Some((Instant::ZERO + pool.erasure_idle(), 7)));
+        assert_eq!(backlog.first_pressing(Instant::MAX), None);
     }
 }
