@@ -492,11 +492,29 @@ spec:
     name: v1
     schema:
       openAPIV3Schema:
-        description: A replicated pool.
+        description: A replicated or erasure-coded pool.
         properties:
           spec:
-            description: A replicated pool.
+            description: A replicated or erasure-coded pool.
             properties:
+              erasureCoded:
+                description: >-
+                  Erasure coding. Adding, changing or removing it converts the data while the
+                  pool is in use.
+                nullable: true
+                properties:
+                  codingChunks:
+                    description: "Number of parity shards, and of failure domains that may be lost. Metadata and recent writes have `replicated.size` replicas: by default one more than this, and at least 3."
+                    minimum: 0
+                    nullable: true
+                    type: integer
+                  dataChunks:
+                    description: Number of data shards, at least 2. Each shard needs its own failure domain.
+                    minimum: 0
+                    nullable: true
+                    type: integer
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               failureDomain:
                 description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
                 enum:
@@ -622,10 +640,30 @@ spec:
             description: A file system for shared volumes, with its pools and metadata servers.
             properties:
               dataPools:
-                description: The pool for file contents. The list has exactly one entry.
+                description: >-
+                  The pool for file contents. Of a replicated and then an erasure-coded entry,
+                  only the second is used. Otherwise the list has one entry.
                 items:
                   description: The data pool of a file system.
                   properties:
+                    erasureCoded:
+                      description: >-
+                        Erasure coding. Adding, changing or removing it converts the data while the
+                        pool is in use.
+                      nullable: true
+                      properties:
+                        codingChunks:
+                          description: "Number of parity shards, and of failure domains that may be lost. Metadata and recent writes have `replicated.size` replicas: by default one more than this, and at least 3."
+                          minimum: 0
+                          nullable: true
+                          type: integer
+                        dataChunks:
+                          description: Number of data shards, at least 2. Each shard needs its own failure domain.
+                          minimum: 0
+                          nullable: true
+                          type: integer
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
                     failureDomain:
                       description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
                       enum:
@@ -653,7 +691,7 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
-                maxItems: 1
+                maxItems: 2
                 minItems: 1
                 nullable: true
                 type: array
@@ -717,12 +755,10 @@ spec:
                 [oldSelf.?metadataPool.?failureDomain.orValue('host')]
             - message: failureDomain cannot be changed after creation
               rule: >-
-                (self.?dataPools[?0].?failureDomain.orValue('host')) in
-                [oldSelf.?dataPools[?0].?failureDomain.orValue('host')]
-            - message: dataPools[0].name cannot be changed after creation
-              rule: >-
-                (self.?dataPools[?0].?name.orValue('data0')) in
-                [oldSelf.?dataPools[?0].?name.orValue('data0')]
+                (self.?dataPools[?1].or(self.?dataPools[?0]).?failureDomain.orValue('host')) in
+                [oldSelf.?dataPools[?1].or(oldSelf.?dataPools[?0]).?failureDomain.orValue('host')]
+            - message: the data pool's name cannot be changed after creation
+              rule: "(self.?dataPools[?1].hasValue() ? self.?dataPools[?1].?name.orValue('data1') : self.?dataPools[?0].?name.orValue('data0')) in [oldSelf.?dataPools[?1].hasValue() ? oldSelf.?dataPools[?1].?name.orValue('data1') : oldSelf.?dataPools[?0].?name.orValue('data0')]"
           status:
             description: The status of any resource.
             properties:
@@ -826,6 +862,24 @@ spec:
                 description: The pool for objects, buckets and accounts.
                 nullable: true
                 properties:
+                  erasureCoded:
+                    description: >-
+                      Erasure coding. Adding, changing or removing it converts the data while the
+                      pool is in use.
+                    nullable: true
+                    properties:
+                      codingChunks:
+                        description: "Number of parity shards, and of failure domains that may be lost. Metadata and recent writes have `replicated.size` replicas: by default one more than this, and at least 3."
+                        minimum: 0
+                        nullable: true
+                        type: integer
+                      dataChunks:
+                        description: Number of data shards, at least 2. Each shard needs its own failure domain.
+                        minimum: 0
+                        nullable: true
+                        type: integer
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   failureDomain:
                     description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
                     enum:

@@ -60,7 +60,10 @@ impl Compatibility {
             (BLOCK_DRIVER, Backend::Subvolume) => Err(Refused::invalid(format!(
                 "a StorageClass with fsName needs the provisioner {FILE_DRIVER}"
             ))),
-            (_, Backend::Image) => take_image_parameters(&mut rest).map(|()| rest),
+            (_, Backend::Image) => {
+                take_data_pool(&mut rest);
+                take_image_parameters(&mut rest).map(|()| rest)
+            }
             (_, Backend::Subvolume) => Ok(rest),
         }
     }
@@ -89,6 +92,14 @@ impl Compatibility {
                  volumeHandle fs:FILESYSTEM/SUBVOLUME",
             )),
         }
+    }
+}
+
+/// Any pool can hold a whole image, so `dataPool` takes the place of `pool`. The namespace stays.
+fn take_data_pool(given: &mut Map) {
+    if let Some(data_pool) = given.remove("dataPool").filter(|name| !name.is_empty()) {
+        let pool = given.entry("pool".into()).or_default();
+        pool.replace_range(..pool.find('/').unwrap_or(pool.len()), &data_pool);
     }
 }
 

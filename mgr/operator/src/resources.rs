@@ -6,6 +6,7 @@
 mod cluster;
 mod convert;
 mod crd;
+mod erasure;
 mod kind;
 mod parse;
 mod pools;
@@ -17,6 +18,6 @@ pub use cluster::*;
 pub use convert::{ConvertError, convert};
 pub use crd::{crds, crds_yaml};
 pub use kind::{Api, Kind};
-pub use parse::{Invalid, Parsed, Spec, parse};
+pub use parse::{Invalid, Parsed, Spec, parse, parse_with_erasure};
 pub use pools::*;
 pub use status::*;

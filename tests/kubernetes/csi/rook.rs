@@ -97,7 +97,7 @@ fn block_volumes(site: &Site, node: &mut Node<'_>) -> Result<()> {
         let created = create(site, &format!("{BLOCK_CLASS} {parameter}"), &mount);
         says(&refused(created, Code::InvalidArgument)?, &[message])?;
     }
-    let volume = create(site, BLOCK_CLASS, &mount)?;
+    let volume = create(site, &format!("{BLOCK_CLASS} pool=nodes dataPool=blocks"), &mount)?;
     node.pod(&volume, &mount, |pod| Ok(fs::write(pod.join("state"), "block")?))?;
     let snapshot = |class| {
         let (source_volume_id, name) = (volume.volume_id.clone(), "snapshot".into());

@@ -40,7 +40,7 @@ impl Planner<'_> {
                 FailureDomain::Osd => "OSDs",
             };
             return Err(failure(format!(
-                "the pool {name} needs {needed} {domains}, but there are {found}: add more, or lower replicated.size"
+                "the pool {name} needs {needed} {domains}, but there are {found}: add more, or lower replicated.size and any codingChunks"
             )));
         }
         self.act(Action::SetPool(name.into(), wanted));

@@ -113,7 +113,8 @@ impl Planner<'_> {
         let is_served = storage.filesystems.get(name);
         if is_served.is_some() && !storage.pools.contains_key(&data_pool) {
             return Err(failure(format!(
-                "the file system {name} exists with another data pool: match its name in dataPools"
+                "the file system {name} exists with another data pool: match its name in dataPools. \
+                 To convert that pool, add erasureCoded to its own entry"
             )));
         }
         let pools = self

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::crd::to_yaml;
-use super::parse::{normalize, typed};
+use super::parse::{normalize, parse_with_erasure};
 use super::{
     Api, ClusterSpec, FilesystemSpec, Invalid, Kind, ObjectStoreSpec, ObjectStoreUserSpec, Parsed,
     PoolSpec,
@@ -69,11 +69,13 @@ fn resource(object: &mut Value) -> Result<Vec<String>, Invalid> {
     })?;
     let Parsed { spec, ignored } = normalize(Api::Rook, kind, &object["spec"])?;
     match kind {
-        Kind::Cluster => typed::<ClusterSpec>(spec.clone()).map(drop),
-        Kind::BlockPool => typed::<PoolSpec>(spec.clone()).map(drop),
-        Kind::Filesystem => typed::<FilesystemSpec>(spec.clone()).map(drop),
-        Kind::ObjectStore => typed::<ObjectStoreSpec>(spec.clone()).map(drop),
-        Kind::ObjectStoreUser => typed::<ObjectStoreUserSpec>(spec.clone()).map(drop),
+        Kind::Cluster => parse_with_erasure::<ClusterSpec>(Api::Nacre, &spec).map(drop),
+        Kind::BlockPool => parse_with_erasure::<PoolSpec>(Api::Nacre, &spec).map(drop),
+        Kind::Filesystem => parse_with_erasure::<FilesystemSpec>(Api::Nacre, &spec).map(drop),
+        Kind::ObjectStore => parse_with_erasure::<ObjectStoreSpec>(Api::Nacre, &spec).map(drop),
+        Kind::ObjectStoreUser => {
+            parse_with_erasure::<ObjectStoreUserSpec>(Api::Nacre, &spec).map(drop)
+        }
     }?;
     let mut notes: Vec<String> = ignored.iter().map(|field| format!("Dropped {field}")).collect();
     // An object exported from Kubernetes also has a status, a UID and Rook's finalizer.
@@ -108,9 +110,9 @@ fn class(object: &mut Value, driver_field: &str) -> Result<Vec<String>, Invalid>
         let reason = match key.as_str() {
             "clusterID" => "the driver serves one cluster",
             "imageFormat" | "imageFeatures" | "mounter" => "Nacre has no such choice",
-            "pool" | "fsName" if snapshots => "a snapshot is stored with its volume",
-            "pool" if shared => "a file system has one data pool",
-            "pool" | "fsName" | "csi.storage.k8s.io/fstype" => {
+            "pool" | "dataPool" | "fsName" if snapshots => "a snapshot is stored with its volume",
+            "pool" | "dataPool" if shared => "a file system has one data pool",
+            "pool" | "dataPool" | "fsName" | "csi.storage.k8s.io/fstype" => {
                 parameters.insert(key, value);
                 continue;
             }

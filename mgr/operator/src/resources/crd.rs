@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde_json::{Value, json};
 
+use super::erasure::{self, ErasureCoded};
 use super::validate::{
     DATA_DIR_PATTERN, DATA_DIR_RULE, MON_COUNT_RULE, MON_COUNTS, NAME_PATTERN, NAME_RULE,
 };
@@ -81,13 +82,14 @@ fn columns(kind: Kind) -> Vec<Value> {
 }
 
 fn object_schema(api: Api, kind: Kind) -> Value {
-    let (spec, status) = match kind {
+    let (mut spec, status) = match kind {
         Kind::Cluster => (derived::<ClusterSpec>(), derived::<ClusterStatus>()),
         Kind::BlockPool => (derived::<PoolSpec>(), derived::<Status>()),
         Kind::Filesystem => (derived::<FilesystemSpec>(), derived::<Status>()),
         Kind::ObjectStore => (derived::<ObjectStoreSpec>(), derived::<Status>()),
         Kind::ObjectStoreUser => (derived::<ObjectStoreUserSpec>(), derived::<Status>()),
     };
+    erasure::describe(kind, &mut spec, derived::<ErasureCoded>());
     let mut spec = structural(&spec, Part::Spec);
     spec["x-kubernetes-validations"] = json!(rules(api, kind));
     if (api, kind) == (Api::Rook, Kind::Cluster) {
@@ -153,8 +155,13 @@ fn rules(api: Api, kind: Kind) -> Vec<Value> {
         Kind::BlockPool => vec![failure_domain("self")],
         Kind::Filesystem => vec![
             failure_domain("self.?metadataPool"),
-            failure_domain("self.?dataPools[?0]"),
-            immutable("dataPools[0].name", "self.?dataPools[?0].?name.orValue('data0')"),
+            // Of two entries, the second counts.
+            failure_domain("self.?dataPools[?1].or(self.?dataPools[?0])"),
+            immutable(
+                "the data pool's name",
+                "self.?dataPools[?1].hasValue() ? self.?dataPools[?1].?name.orValue('data1') \
+                 : self.?dataPools[?0].?name.orValue('data0')",
+            ),
         ],
         Kind::ObjectStore => vec![failure_domain("self.?dataPool")],
         Kind::ObjectStoreUser => vec![

@@ -1,9 +1,10 @@
 //! Turns the `spec` of an object of either API group into a validated, typed spec.
 
+use nacre_maps::ErasureProfile;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{Api, Kind, rook};
+use super::{Api, Kind, erasure, rook};
 
 /// The spec of one kind of resource.
 pub trait Spec: DeserializeOwned {
@@ -42,9 +43,22 @@ impl Invalid {
 }
 
 /// Parses the value of an object's `spec`. A null value counts as an absent field.
+/// It refuses an erasure profile, for which `S` has no place.
 pub fn parse<S: Spec>(api: Api, spec: &Value) -> Result<Parsed<S>, Invalid> {
-    let Parsed { spec, ignored } = normalize(api, S::KIND, spec)?;
-    Ok(Parsed { spec: typed(spec)?, ignored })
+    match parse_with_erasure(api, spec)? {
+        (parsed, None) => Ok(parsed),
+        _ => Err(Invalid::at("spec", "erasureCoded needs `parse_with_erasure`")),
+    }
+}
+
+/// The same as [`parse`], with the erasure profile of the resource's data pool.
+pub fn parse_with_erasure<S: Spec>(
+    api: Api,
+    spec: &Value,
+) -> Result<(Parsed<S>, Option<ErasureProfile>), Invalid> {
+    let mut all = normalize(api, S::KIND, spec)?;
+    let profile = erasure::take(S::KIND, &mut all)?;
+    Ok((Parsed { spec: typed(all.spec)?, ignored: all.ignored }, profile))
 }
 
 /// The spec as `nacre.io` writes it, not yet validated.
@@ -62,9 +76,10 @@ pub(super) fn normalize(api: Api, kind: Kind, spec: &Value) -> Result<Parsed<Val
     Ok(Parsed { spec, ignored })
 }
 
-pub(super) fn typed<S: Spec>(spec: Value) -> Result<S, Invalid> {
+fn typed<S: Spec>(spec: Value) -> Result<S, Invalid> {
     if spec["dataPools"].as_array().is_some_and(|pools| pools.len() != 1) {
-        return Err(Invalid::at("spec.dataPools", "a file system has exactly one data pool"));
+        let reason = "list exactly one data pool, or a replicated and then an erasure-coded one";
+        return Err(Invalid::at("spec.dataPools", reason));
     }
     let spec: S = serde_path_to_error::deserialize(spec).map_err(|error| {
         Invalid::at(&format!("spec.{}", error.path()), &error.inner().to_string())

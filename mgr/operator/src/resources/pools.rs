@@ -8,7 +8,7 @@ use super::Resources;
 /// The spec of a `BlockPool`.
 pub type BlockPoolSpec = PoolSpec;
 
-/// A replicated pool.
+/// A replicated or erasure-coded pool.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct PoolSpec {
@@ -65,7 +65,8 @@ impl Default for Replicated {
 pub struct FilesystemSpec {
     /// The pool for directories and inodes, named `NAME-metadata`.
     pub metadata_pool: PoolSpec,
-    /// The pool for file contents. The list has exactly one entry.
+    /// The pool for file contents. Of a replicated and then an erasure-coded entry, only the second
+    /// is used. Otherwise the list has one entry.
     pub data_pools: [DataPoolSpec; 1],
     /// The metadata servers.
     pub metadata_server: MetadataServerSpec,

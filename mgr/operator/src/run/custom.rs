@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use anyhow::Result;
+use nacre_maps::ErasureProfile;
 use serde_json::{Value, json};
 
 use super::api::{Type, is_deleting, items, name, text};
 use super::last_spec;
 use super::objects::Objects;
 use crate::planner::{Desired, Resource};
-use crate::resources::{Api, ClusterSpec, Kind, ObjectStoreUserSpec, Spec, parse};
+use crate::resources::{Api, ClusterSpec, Kind, ObjectStoreUserSpec, Spec, parse_with_erasure};
 
 const FINALIZER: &str = "nacre.io/operator";
 
@@ -21,6 +22,8 @@ pub struct Custom {
     pub object: Value,
     /// Rook's fields that have no effect.
     pub ignored: Vec<String>,
+    /// The profile of its data pool.
+    pub erasure: Option<ErasureProfile>,
     /// Why the operator does not act on it.
     pub refusal: Option<String>,
     /// Whether an older resource takes its place.
@@ -50,11 +53,11 @@ impl Custom {
     }
 
     fn read<S: Spec>(&mut self) -> Resource<S> {
-        let spec =
-            parse(self.api, &self.object["spec"]).map_err(|invalid| invalid.0).map(|parsed| {
-                self.ignored = parsed.ignored;
-                parsed.spec
-            });
+        let parsed = parse_with_erasure(self.api, &self.object["spec"]);
+        let spec = parsed.map_err(|invalid| invalid.0).map(|(parsed, erasure)| {
+            (self.ignored, self.erasure) = (parsed.ignored, erasure);
+            parsed.spec
+        });
         self.refusal = spec.as_ref().err().cloned();
         Resource { spec, is_deleting: is_deleting(&self.object), volumes: Vec::new() }
     }
@@ -103,8 +106,8 @@ pub fn read(objects: &Objects, apis: &[Api]) -> (Vec<Custom>, Option<Desired>) {
     let mut all = Vec::new();
     for (api, kind) in apis.iter().flat_map(|&api| Kind::ALL.map(|kind| (api, kind))) {
         for object in objects.all(Type::Custom(api, kind)) {
-            let ignored = Vec::new();
-            all.push(Custom { api, kind, object, ignored, refusal: None, is_duplicate: false });
+            let (ignored, erasure, refusal) = Default::default();
+            all.push(Custom { api, kind, object, ignored, erasure, refusal, is_duplicate: false });
         }
     }
     all.retain(|one| one.has_finalizer() || !is_deleting(&one.object));

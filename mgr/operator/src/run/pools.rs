@@ -1,27 +1,44 @@
-//! Creating and resizing pools. The operator never deletes one.
+//! Creating, resizing and converting pools. The operator never deletes one.
 
-use anyhow::Result;
-use nacre_admin::{config, crush, osd, pool};
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+use nacre_admin::{config, crush, erasure, osd, pool};
 use nacre_client::Cluster;
+use nacre_maps::ErasureProfile;
 
+use super::custom::Custom;
 use super::round::Round;
-use crate::planner::{Desired, Pool, store_pool};
+use super::steps::Step;
+use super::storage::Report;
+use crate::planner::{Desired, Plan, Pool, store_pool};
 use crate::render::csi::NODES_POOL;
-use crate::resources::{FailureDomain, Kind};
+use crate::resources::{FailureDomain, Kind, Phase};
 
 impl Round<'_> {
-    pub async fn set_pool(&self, name: &str, wanted: Pool) -> Result<()> {
+    pub async fn set_pool(&self, name: &str, wanted: Pool, resources: &[Custom]) -> Result<()> {
         let cluster = self.cluster()?;
         // The spec has `requireSafeReplicaSize: false`, or this is the driver's pool on one node.
         if wanted.size == 1 {
             let (name, value) = ("mon_allow_pool_size_one".into(), true.to_string().into());
             cluster.ask(&config::Set { who: "global".into(), name, value }).await?;
         }
-        let pools = cluster.ask(&osd::Dump::default()).await?.pools;
-        if pools.iter().any(|pool| pool.pool_name == name) {
-            let (val, yes) = (wanted.size.to_string().into(), wanted.size == 1);
-            let resize = pool::Set { pool: name.into(), var: "size".into(), val, yes };
-            return Ok(cluster.ask(&resize).await?);
+        let map = cluster.ask(&osd::Dump::default()).await?;
+        let owner = resources.iter().find(|one| self.data_pool(one).as_deref() == Some(name));
+        let profile = owner.and_then(|owner| owner.erasure);
+        if let Some(old) = map.pools.iter().find(|pool| pool.pool_name == name) {
+            let set = |var: &str, val: u32| {
+                let (var, val) = (var.into(), val.to_string().into());
+                pool::Set { pool: name.into(), var, val, yes: wanted.size == 1 }
+            };
+            // The new size may only be meant for a profile that will be refused.
+            profile.map_or(Ok(()), |it| check_width(&map, it, wanted.failure_domain))?;
+            // A smaller pool must still serve with one replica down.
+            let majority = (wanted.size / 2 + 1).max(2);
+            if wanted.size < old.size && majority < old.min_size {
+                cluster.ask(&pool::Set { yes: true, ..set("min_size", majority) }).await?;
+            }
+            return Ok(cluster.ask(&set("size", wanted.size)).await?);
         }
         let application = match self.pool_owner(name) {
             Some((Kind::Filesystem, _)) => "cephfs",
@@ -36,8 +53,48 @@ impl Round<'_> {
             rule: Some(rule(&cluster, wanted.failure_domain).await?.into()),
             application: Some(application.into()),
         };
-        cluster.ask(&create).await?;
+        match profile {
+            Some(it) => cluster.ask(&erasure::Create::new(create, it.to_string(), None)).await?,
+            None => cluster.ask(&create).await?,
+        };
         Ok(())
+    }
+
+    /// The pool to which the `erasureCoded` of a valid resource applies.
+    fn data_pool(&self, resource: &Custom) -> Option<String> {
+        let name = resource.refusal.is_none().then(|| resource.name())?;
+        match resource.kind {
+            Kind::BlockPool => Some(name.into()),
+            Kind::ObjectStore => Some(store_pool(name)),
+            Kind::Filesystem => {
+                let [_, (data, _)] =
+                    self.desired.filesystems.get(name)?.spec.as_ref().ok()?.pools(name);
+                Some(data)
+            }
+            Kind::Cluster | Kind::ObjectStoreUser => None,
+        }
+    }
+
+    /// The step that gives a resource's existing pool the profile of its spec.
+    pub fn conversion(
+        &self,
+        resource: &Custom,
+        plan: &Plan,
+        report: &Report,
+    ) -> Option<Step<'static>> {
+        let pool = self.data_pool(resource).filter(|it| report.storage.pools.contains_key(it))?;
+        let wanted = resource.erasure.map(|profile| profile.to_string());
+        // A resource that has failed may name the pool of another.
+        let phase = plan.resources.get(&(resource.kind, resource.name().into()))?.phase;
+        let is_due = matches!(phase, Phase::Ready | Phase::Progressing)
+            && report.profiles.get(&pool) != wanted.as_ref();
+        is_due.then(|| Step::Convert(pool, wanted.unwrap_or("none".into())))
+    }
+
+    /// The spec counts as the confirmation that one parity shard needs.
+    pub async fn convert(&self, pool: &str, profile: &str) -> Result<()> {
+        let (var, val) = (nacre_maps::Pool::ERASURE.into(), profile.to_owned().into());
+        Ok(self.cluster()?.ask(&pool::Set { pool: pool.into(), var, val, yes: true }).await?)
     }
 
     /// The resource that asks for `pool`.
@@ -51,6 +108,17 @@ impl Round<'_> {
             .or(store.map(|name| (Kind::ObjectStore, name)))
             .or(pools.get_key_value(pool).map(|(name, _)| (Kind::BlockPool, name)))
     }
+}
+
+fn check_width(map: &osd::Map, profile: ErasureProfile, domain: FailureDomain) -> Result<()> {
+    let osds = map.osds.iter().filter(|osd| osd.is_in == 1);
+    let domains = osds.map(|osd| (&osd.host, (domain == FailureDomain::Osd).then_some(osd.osd)));
+    let (needed, found) = (profile.width(), BTreeSet::from_iter(domains).len());
+    ensure!(
+        found >= needed as usize,
+        "{profile} needs {needed} failure domains, but there are {found}"
+    );
+    Ok(())
 }
 
 /// The name of the CRUSH rule for `domain`, which is created if necessary.

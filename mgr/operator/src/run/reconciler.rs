@@ -176,7 +176,9 @@ impl<'a> Reconciler<'a> {
             with_volumes(&round.objects.kubernetes, *rook, desired, report.as_ref()).await?;
         round.is_stopping = desired.is_stopping();
         let plan = plan(&desired, &observed);
-        let steps = round.steps(&plan.actions, &observed, report.as_ref())?;
+        let mut steps = round.steps(&plan.actions, &observed, report.as_ref())?;
+        let conversion = |one| round.conversion(one, &plan, report.as_ref()?);
+        steps.extend(resources.iter().filter_map(conversion));
         failures.extend(act(&mut round, &self.lock, &steps, resources, warnings).await?);
 
         let mut is_progressing = false;

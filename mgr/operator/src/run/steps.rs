@@ -27,6 +27,8 @@ pub enum Step<'a> {
     /// `noout` is recorded but not set, after an interrupted step or `nacre osd unset`.
     ForgetNoout,
     DeletePod(Value),
+    /// A pool, and its new erasure profile.
+    Convert(String, String),
 }
 
 impl Step<'_> {
@@ -40,6 +42,7 @@ impl Step<'_> {
             Step::UpdateEndpoint(secret, _) => return format!("update the endpoint in {secret}"),
             Step::CheckKey(secret, _) => return format!("check the key in {secret}"),
             Step::DeletePod(pod) => return format!("delete the abandoned pod {}", name(pod)),
+            Step::Convert(pool, to) => return format!("set the erasure profile of {pool} to {to}"),
             Step::ForgetNoout => return "record that noout is not set".into(),
             Step::Planned(action) => action,
         };
@@ -130,6 +133,9 @@ impl Round<'_> {
 
     /// The resource whose status shows a failure of `step`, unless that is the `Cluster`.
     pub fn subject(&self, step: &Step<'_>) -> Option<(Kind, String)> {
+        if let Step::Convert(pool, _) = step {
+            return self.pool_owner(pool).map(|(kind, name)| (kind, name.clone()));
+        }
         let Step::Planned(action) = step else { return None };
         let (kind, name) = match action {
             Action::SetPool(pool, _) => self.pool_owner(pool)?,
@@ -155,6 +161,7 @@ impl Round<'_> {
             Step::UpdateEndpoint(secret, url) => return self.update_endpoint(secret, url).await,
             Step::CheckKey(secret, store) => return self.check_key(secret, store).await,
             Step::DeletePod(pod) => return self.objects.kubernetes.delete(Type::Pod, pod).await,
+            Step::Convert(pool, profile) => return self.convert(pool, profile).await,
             Step::ForgetNoout => return self.record_noout(None).await,
             Step::Planned(action) => action,
         };
@@ -175,7 +182,7 @@ impl Round<'_> {
             Action::SetBudgets(budgets) => self.set_budgets(budgets).await,
             Action::SetMaintenance(true) => self.begin_maintenance().await,
             Action::SetMaintenance(false) => self.end_maintenance().await,
-            Action::SetPool(name, pool) => self.set_pool(name, *pool).await,
+            Action::SetPool(name, pool) => self.set_pool(name, *pool, resources).await,
             Action::CreateFilesystem { name, metadata_pool, data_pool } => {
                 let [metadata_pool, data_pool] =
                     [metadata_pool, data_pool].map(|pool| Some(pool.clone()));

@@ -31,6 +31,8 @@ pub struct Report {
     pub has_noout: bool,
     /// By id, as a volume's handle has it.
     pub pool_names: BTreeMap<String, String>,
+    /// The profiles of the coded pools, by the pool's name.
+    pub profiles: BTreeMap<String, String>,
 }
 
 /// A connection that lasts until a request fails or the credential changes.
@@ -89,7 +91,19 @@ async fn observe(cluster: Cluster, in_maintenance: bool) -> Result<Report> {
     let health = overview.health.status;
     let pool_names =
         map.pools.iter().map(|pool| (pool.pool_id.to_string(), pool.pool_name.clone())).collect();
-    Ok(Report { cluster, storage, health, monitors, pool_names, has_noout: has_noout(&map) })
+    let profiles = map.pools.iter().filter_map(|pool| {
+        Some((pool.pool_name.clone(), pool.options.get(nacre_maps::Pool::ERASURE)?.clone()))
+    });
+    let profiles = profiles.collect();
+    Ok(Report {
+        cluster,
+        storage,
+        health,
+        monitors,
+        pool_names,
+        profiles,
+        has_noout: has_noout(&map),
+    })
 }
 
 pub fn has_noout(map: &osd::Map) -> bool {

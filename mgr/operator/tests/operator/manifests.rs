@@ -52,7 +52,7 @@ fn helm_uninstall_removes_only_the_operator() {
 
 #[test]
 fn the_examples_are_valid() {
-    for (api, folder, expected) in [(Api::Nacre, "operator", 5), (Api::Rook, "rook", 3)] {
+    for (api, folder, expected) in [(Api::Nacre, "operator", 5), (Api::Rook, "rook", 6)] {
         let files = fs::read_dir(path(format!("deploy/{folder}/examples"))).unwrap();
         let mut checked = 0;
         for object in files.flat_map(|file| objects(file.unwrap().path())) {

@@ -2,7 +2,7 @@
 
 use nacre_operator::resources::{
     Api, BlockPoolSpec, ClusterSpec, FilesystemSpec, Invalid, Kind, ObjectStoreSpec,
-    ObjectStoreUserSpec, convert, parse,
+    ObjectStoreUserSpec, convert, parse, parse_with_erasure,
 };
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -14,11 +14,11 @@ fn yaml(text: &str) -> Value {
 /// Parses a spec of any kind, and returns the ignored fields.
 pub fn check(api: Api, kind: Kind, spec: &Value) -> Result<Vec<String>, Invalid> {
     Ok(match kind {
-        Kind::Cluster => parse::<ClusterSpec>(api, spec)?.ignored,
-        Kind::BlockPool => parse::<BlockPoolSpec>(api, spec)?.ignored,
-        Kind::Filesystem => parse::<FilesystemSpec>(api, spec)?.ignored,
-        Kind::ObjectStore => parse::<ObjectStoreSpec>(api, spec)?.ignored,
-        Kind::ObjectStoreUser => parse::<ObjectStoreUserSpec>(api, spec)?.ignored,
+        Kind::Cluster => parse_with_erasure::<ClusterSpec>(api, spec)?.0.ignored,
+        Kind::BlockPool => parse_with_erasure::<BlockPoolSpec>(api, spec)?.0.ignored,
+        Kind::Filesystem => parse_with_erasure::<FilesystemSpec>(api, spec)?.0.ignored,
+        Kind::ObjectStore => parse_with_erasure::<ObjectStoreSpec>(api, spec)?.0.ignored,
+        Kind::ObjectStoreUser => parse_with_erasure::<ObjectStoreUserSpec>(api, spec)?.0.ignored,
     })
 }
 
@@ -51,9 +51,15 @@ fn a_bad_spec_is_refused_with_the_field_and_the_remedy() {
         assert_refused(api, Kind::Cluster, cluster);
         let pool = "replicated: {size: 0} => 1 to 10
             replicated: {size: 1} => requireSafeReplicaSize
+            erasureCoded: {dataChunks: 1, codingChunks: 1} => at least 2 data shards
+            erasureCoded: {dataChunk: 2} => unknown field
+            {erasureCoded: {dataChunks: 4, codingChunks: 2}, replicated: {size: 2}} => 3 or more
+            {erasureCoded: {dataChunks: 4, codingChunks: 2}, replicated: 3} => spec.replicated
             failureDomain: rack => expected `host` or `osd`";
         assert_refused(api, Kind::BlockPool, pool);
         let filesystem = "dataPools: [{}, {}] => exactly one
+            dataPools: [{erasureCoded: {dataChunks: 2, codingChunks: 1}}, {}] => exactly one
+            metadataPool: {erasureCoded: {dataChunks: 2, codingChunks: 1}} => always replicated
             dataPools: [{name: metadata}] => use another";
         assert_refused(api, Kind::Filesystem, filesystem);
         let store = "gateway: {port: 80, securePort: 443} => either port
@@ -84,14 +90,26 @@ fn rook_fields_that_protect_data_or_select_disks_are_never_ignored() {
         cleanupPolicy: {sanitizeDisks: {method: complete}} => does not overwrite
         healthCheck: {daemonHealth: {mon: {timeout: 500ms}}} => use a duration";
     assert_refused(Api::Rook, Kind::Cluster, cluster);
-    let pool = "erasureCoded: {dataChunks: 2, codingChunks: 1} => no erasure coding
-        mirroring: {enabled: true} => does not mirror
+    let pool = "mirroring: {enabled: true} => does not mirror
         deviceClass: ssd => device classes
         parameters: {min_size: '3'} => spec.parameters.min_size
         quotas: {maxSize: 1Gi} => nacre pool set";
     assert_refused(Api::Rook, Kind::BlockPool, pool);
     let filesystem = "dataPools: [{erasureCoded: {dataChunks: 2}}] => dataPools[0].erasureCoded";
     assert_refused(Api::Rook, Kind::Filesystem, filesystem);
+}
+
+#[test]
+fn a_file_system_uses_the_coded_one_of_two_data_pools() {
+    let spec = yaml(
+        "dataPools: [{erasureCoded: {dataChunks: 0, codingChunks: 0}},
+            {erasureCoded: {dataChunks: 8, codingChunks: 3}, replicated: {size: 0}}]",
+    );
+    let (parsed, profile) = parse_with_erasure::<FilesystemSpec>(Api::Rook, &spec).unwrap();
+    let [_, (name, pool)] = parsed.spec.pools("fs");
+    assert_eq!((&*name, pool.replicated.size, profile), ("fs-data1", 4, "8+3".parse().ok()));
+    assert!(parsed.ignored[0].starts_with("spec.dataPools[0]"));
+    assert!(parse::<FilesystemSpec>(Api::Rook, &spec).is_err());
 }
 
 const ROOK_CLUSTER: &str = "

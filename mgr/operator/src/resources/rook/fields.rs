@@ -158,7 +158,10 @@ const DISKS: Table = &[
 ];
 
 const POOL: Table = &[
-    (Refused("the operator has no erasure coding, only replicated pools"), "erasureCoded"),
+    (
+        Ignored("Nacre has one Reed-Solomon code, and sizes each stripe by its data"),
+        "erasureCoded.algorithm erasureCoded.stripeUnit",
+    ),
     (NO_MIRRORING, "mirroring"),
     (
         NO_CLASSES,
