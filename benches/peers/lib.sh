@@ -5,6 +5,7 @@
 #   SERVICES   any of "block s3 files"
 #   PORT       the first of its 100 ports, where S3 is served
 #   STORE_MIB  the size of an OSD, and IMAGE_MIB, that of the image rbd/bench
+#   OSDS       their number, and CODED, "true" for erasure-coded pools
 # It leaves pids/NAME and NAME.log for each daemon, the S3 endpoint in s3.url, and mount/.
 set -euo pipefail
 : "${SERVICES:?run this script through cargo xtask perf peers}"
@@ -50,3 +51,33 @@ announce_s3() {
     wait_until listens "$PORT"
     echo "http://$ACCESS_KEY:$SECRET_KEY@$ADDRESS:$PORT" >s3.url
 }
+
+# offer_rebuild PROGRAM: leaves the script `rebuild`, which runs one of the next three functions.
+# The caller defines `pg_states`, which prints the states of the image's PGs, one in a line.
+offer_rebuild() {
+    admin=$1
+    { echo 'set -euo pipefail'; export -p; declare -p admin; declare -f; echo '"$@"'; } >rebuild
+}
+
+fail_osd() {
+    wait_until is_clean
+    "$admin" osd set noup
+    "$admin" osd down 3
+    wait_until is_degraded
+}
+
+rebuild() {
+    "$admin" osd out 3
+    wait_until is_clean
+}
+
+restore_osd() {
+    "$admin" osd unset noup
+    "$admin" osd in 3
+    sleep 3
+    wait_until is_clean
+}
+
+is_clean() { [ "$(pg_states | sort -u)" = active+clean ]; }
+
+is_degraded() { [[ $(pg_states) == *degraded* ]]; }

@@ -8,6 +8,7 @@ mod clones;
 mod dashboard;
 mod delayed_disk;
 mod endpoint;
+mod erasure;
 mod files;
 mod images;
 mod keys;
@@ -33,6 +34,8 @@ const USAGE: &str = "\
 usage:
   cargo xtask perf peers    [--help]
       block, file and S3 workloads beside Ceph, MinIO, Garage and SeaweedFS, which it starts
+  cargo xtask perf erasure  [space | the options of peers]
+      coded pools beside Ceph's and MinIO's; without --cells, also their space and the codec beside ISA-L
   cargo xtask perf images   --peer DIR/ceph.conf [--seconds S] [--size 1G] [--rounds N]
       block loads beside Ceph's image rbd/bench, natively and over NBD; prints JSON for `plot`
   cargo xtask perf ageing   [--seconds S] [--size 1G] [--snapshots N]
@@ -96,6 +99,9 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     let Some((&what, words)) = words.split_first() else { bail!(USAGE) };
     if what == "peers" {
         return peers::main(words);
+    }
+    if what == "erasure" {
+        return erasure::main(words);
     }
     if what == "balancer" {
         ensure!(words.is_empty(), "'balancer' takes no options");

@@ -26,8 +26,11 @@ use std::time::{Duration, Instant};
 use systems::{Cluster, System};
 use usage::Measurement;
 
-/// At scale 1, a cluster is killed if one turn exceeds `--seconds` by this much.
+/// At scale 1, a cluster is killed if one turn exceeds the longest load by this much.
 const TURN_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A sustained load runs for this many turns before it is measured, and then for as many again.
+const SUSTAINED_TURNS: f64 = 8.0;
 
 pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     match words {
@@ -96,7 +99,7 @@ fn measure_cell(
             (*system, cluster, rounds)
         })
         .collect();
-    let timeout = (TURN_TIMEOUT + options.duration) * options.scale;
+    let timeout = (TURN_TIMEOUT + options.duration.mul_f64(2.0 * SUSTAINED_TURNS)) * options.scale;
     for round in 0..options.rounds {
         for (_, cluster, rounds) in &mut turns {
             let (Ok(cluster), Ok(measurements)) = (cluster, &mut *rounds) else { continue };
@@ -119,8 +122,14 @@ fn take_turn(
     options: &Options,
 ) -> anyhow::Result<Measurement> {
     cluster.daemons.check_alive()?;
-    match cell.workload {
-        Workload::Block(load) => measure_block(cluster, &load, options),
+    let seconds = options.duration.as_secs_f64();
+    let measured = match cell.workload {
+        Workload::Block(load) => measure_block(cluster, &load, seconds, options),
+        Workload::Sustained(load) => {
+            cluster.block_load(&load, seconds * SUSTAINED_TURNS, options)?;
+            measure_block(cluster, &load, seconds * SUSTAINED_TURNS, options)
+        }
+        Workload::Rebuild => measure_rebuild(cluster, options),
         Workload::Objects(request, size) => {
             objects::measure(cluster, request, size, round, options)
         }
@@ -130,13 +139,29 @@ fn take_turn(
         Workload::WriteBehind(operation) => {
             files::measure(cluster, &cluster.write_behind_dir()?, operation, round, options)
         }
+    }?;
+    if options.is_coded {
+        cluster.daemons.wait_until_idle()?;
     }
+    Ok(measured)
+}
+
+fn measure_rebuild(cluster: &Cluster, options: &Options) -> anyhow::Result<Measurement> {
+    let step = |name| run_in(cluster.dir.path(), &format!("bash rebuild {name}"));
+    step("fail_osd")?;
+    let measured = cluster.daemons.measure(|| {
+        let began = Instant::now();
+        step("rebuild")?;
+        sample(began, vec![began.elapsed(); options.image_mib() as usize])
+    });
+    step("restore_osd").and(measured)
 }
 
 /// Does not count the CPU time that the client program needs to start and connect.
 fn measure_block(
     cluster: &mut Cluster,
     load: &Load,
+    seconds: f64,
     options: &Options,
 ) -> anyhow::Result<Measurement> {
     if cluster.client_startup_cpu.is_none() {
@@ -144,7 +169,6 @@ fn measure_block(
         cluster.block_load(&Load { rw: "read", block: 4096, depth: 1 }, 0.01, options)?;
         cluster.client_startup_cpu = Some(usage::client_cpu()? - before);
     }
-    let seconds = options.duration.as_secs_f64();
     let mut measured = cluster.daemons.measure(|| cluster.block_load(load, seconds, options))?;
     measured.exclude_client_startup(cluster.client_startup_cpu.unwrap_or_default());
     Ok(measured)

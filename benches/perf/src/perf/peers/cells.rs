@@ -11,6 +11,10 @@ pub const SECURE_TARGET: f64 = 1.2;
 #[derive(Clone, Copy)]
 pub enum Workload {
     Block(Load),
+    /// The same after so long a run that background work has to keep up.
+    Sustained(Load),
+    /// An OSD fails and is marked out. Each MiB of the image counts as one operation.
+    Rebuild,
     Objects(Request, Size),
     Files(Operation),
     /// Nacre is mounted with `--write-behind`. The peers keep their defaults.
@@ -29,7 +33,7 @@ pub struct Cell {
 impl Cell {
     pub fn service(&self) -> &'static str {
         match self.workload {
-            Workload::Block(_) => "block",
+            Workload::Block(_) | Workload::Sustained(_) | Workload::Rebuild => "block",
             Workload::Objects(..) => "s3",
             Workload::Files(_) | Workload::WriteBehind(_) => "files",
         }
@@ -37,6 +41,7 @@ impl Cell {
 }
 
 const CEPH: &[System] = &[System::Ceph];
+const CEPH_CODED: &[System] = &[System::CephCoded4k, System::CephCoded64k];
 const MINIO: &[System] = &[System::MinioNodes];
 const SEAWEED: &[System] = &[System::Seaweed];
 const BEST: &[System] =
@@ -69,6 +74,29 @@ pub static CELLS: [Cell; 20] = {
         cell("s3-get-256m", "S3, 256 MiB GET, cold", Objects(ColdGet, Large), MINIO, 1.1),
     ]
 };
+
+/// Those of `--pools coded`.
+#[rustfmt::skip]
+pub static CODED_CELLS: [Cell; 10] = {
+    use {Request::*, Size::*, Workload::*};
+    let overwrites = Sustained(Load { rw: "randwrite", block: 4096, depth: 32 });
+    [
+        cell("coded-block-read-4k", "Coded, 4 KiB read, depth 32", block("randread", 4, 32), CEPH_CODED, 2.0),
+        cell("coded-block-read-1m", "Coded, 1 MiB read", block("read", 1024, 16), CEPH_CODED, 1.2),
+        cell("coded-block-write-1m", "Coded, 1 MiB write", block("write", 1024, 16), CEPH_CODED, 1.2),
+        cell("coded-rebuild", "Coded, rebuild", Rebuild, CEPH_CODED, 2.0),
+        cell("coded-block-write-4k-burst", "Coded, 4 KiB write, burst", block("randwrite", 4, 32), CEPH_CODED, 4.0),
+        cell("coded-block-write-4k-sustained", "Coded, 4 KiB write, sustained", overwrites, CEPH_CODED, 2.5),
+        cell("coded-s3-put-1m", "Coded S3, 1 MiB PUT", Objects(Put, Medium), MINIO, 1.1),
+        cell("coded-s3-get-1m", "Coded S3, 1 MiB GET, cold", Objects(ColdGet, Medium), MINIO, 1.1),
+        cell("coded-s3-put-256m", "Coded S3, 256 MiB PUT", Objects(Put, Large), MINIO, 1.1),
+        cell("coded-s3-get-256m", "Coded S3, 256 MiB GET, cold", Objects(ColdGet, Large), MINIO, 1.1),
+    ]
+};
+
+pub fn all() -> impl Iterator<Item = &'static Cell> {
+    CELLS.iter().chain(&CODED_CELLS)
+}
 
 const fn block(rw: &'static str, kib: u64, depth: u32) -> Workload {
     Workload::Block(Load { rw, block: kib << 10, depth })

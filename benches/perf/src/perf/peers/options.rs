@@ -1,6 +1,6 @@
 //! The command line of `perf peers`, and the sizes that follow from it.
 
-use super::cells::{CELLS, Cell, Workload};
+use super::cells::{self, CELLS, CODED_CELLS, Cell, Workload};
 use super::objects::Size;
 use super::systems::System;
 use anyhow::{Context as _, bail, ensure};
@@ -15,6 +15,7 @@ usage: cargo xtask perf peers [OPTION]...    measure; needs root, and stores dat
        cargo xtask perf peers --publish DIR  put the results of --out into the performance page
   --nacre PROGRAM     the binary to measure (default: $NACRE_BIN, or a new release build)
   --baseline PROGRAM  a second Nacre binary to measure
+  --pools coded       as the first option: the coded cells and peers, on four OSDs
   --cells TEXT,...    only cells whose name contains one of these, such as s3 or 1m
   --peers NAME,...    only these peers, or none; ceph-secure runs at the smallest MTU only
   --mtu BYTES,...     default: 1500,9000
@@ -26,8 +27,8 @@ usage: cargo xtask perf peers [OPTION]...    measure; needs root, and stores dat
   --out DIR           save results, tables and chart; a later run replaces the cells it measures";
 
 pub fn usage() -> String {
-    let cells: Vec<_> = CELLS.iter().map(|cell| cell.name).collect();
-    let peers = System::PEERS.map(System::name);
+    let cells: Vec<_> = cells::all().map(|cell| cell.name).collect();
+    let peers = Vec::from_iter(System::all().skip(2).map(System::name));
     format!("{USAGE}\npeers: {}\ncells: {}", peers.join(" "), cells.join(" "))
 }
 
@@ -40,6 +41,7 @@ pub struct Options {
     pub rounds: u32,
     pub duration: Duration,
     pub scale: u32,
+    pub is_coded: bool,
     pub settings: Vec<String>,
     pub out: Option<PathBuf>,
     peers: Vec<System>,
@@ -75,22 +77,27 @@ impl Options {
             "--nacre" => self.nacre = Some(Path::new(value).canonicalize()?),
             "--baseline" => self.baseline = Some(Path::new(value).canonicalize()?),
             "--out" => self.out = Some(value.into()),
+            "--pools" => {
+                ensure!(value == "coded" && self.portable.is_empty(), "{}", usage());
+                (self.is_coded, self.peers) = (true, System::CODED_PEERS.into());
+                self.cells = CODED_CELLS.iter().collect();
+            }
             "--cells" => {
                 for text in items() {
-                    let exists = CELLS.iter().any(|cell| cell.name.contains(text));
+                    let exists = self.cells.iter().any(|cell| cell.name.contains(text));
                     ensure!(exists, "no cell matches '{text}'\n{}", usage());
                 }
                 let matches = |cell: &&Cell| items().any(|text| cell.name.contains(text));
-                self.cells = CELLS.iter().filter(matches).collect();
+                self.cells.retain(matches);
             }
             "--peers" if value == "none" => self.peers.clear(),
             "--peers" => {
                 for name in items() {
-                    let exists = System::PEERS.map(System::name).contains(&name);
+                    let exists = self.peers.iter().any(|peer| peer.name() == name);
                     ensure!(exists, "unknown peer '{name}'\n{}", usage());
                 }
                 let matches = |peer: &System| items().any(|name| name == peer.name());
-                self.peers = System::PEERS.into_iter().filter(matches).collect();
+                self.peers.retain(matches);
             }
             "--mtu" => {
                 self.mtus =
@@ -148,14 +155,19 @@ impl Options {
         (60 + medium as u64 + large) * u64::from(self.rounds * self.scale)
     }
 
-    pub fn store_mib(&self) -> u64 {
-        self.store_mib.unwrap_or(((self.image_mib() + self.data_mib()) * 9 / 8 + 256).max(1024))
+    pub fn osds(&self) -> u64 {
+        3 + u64::from(self.is_coded)
+    }
+
+    pub fn store_mib(&self, system: System) -> u64 {
+        let data = if system.serves("s3") { self.data_mib() } else { 0 };
+        self.store_mib.unwrap_or(((self.image_mib() + data) * 9 / 8 + 256).max(1024))
     }
 
     /// An estimate of the disk space for all clusters of one MTU.
     pub fn disk_mib(&self) -> u64 {
         let of = |system: System| match system.serves("block") {
-            true => 3 * self.store_mib(),
+            true => self.osds() * self.store_mib(system),
             false => 2 * self.data_mib(),
         };
         self.mtus.iter().map(|&mtu| self.systems_at(mtu).map(of).sum()).max().unwrap_or_default()

@@ -1,6 +1,6 @@
 //! The results as text: a table for each cell, and the summary that the performance page shows.
 
-use super::cells::{CELLS, Cell, SECURE_TARGET};
+use super::cells::{self, Cell, SECURE_TARGET};
 use super::chart;
 use super::results::{Results, Rounds};
 use super::systems::System;
@@ -40,7 +40,7 @@ pub fn publish(dir: &Path) -> anyhow::Result<()> {
 }
 
 fn measured_cells(results: &Results) -> impl Iterator<Item = (u32, &'static Cell)> {
-    let all = results.mtus().into_iter().flat_map(|mtu| CELLS.iter().map(move |cell| (mtu, cell)));
+    let all = results.mtus().into_iter().flat_map(|mtu| cells::all().map(move |cell| (mtu, cell)));
     all.filter(|&(mtu, cell)| results.get(mtu, cell, System::Nacre).is_some())
 }
 
@@ -102,7 +102,7 @@ pub fn summary(results: &Results) -> String {
     let commands = Vec::from_iter(results.commands()).join("\n");
     let mut text = format!("```\n{commands}\n```\n\n| {} |\n", header.join(" | "));
     text += &format!("|{}\n", "---|".repeat(header.len()));
-    for cell in &CELLS {
+    for cell in cells::all() {
         if mtus.iter().any(|&mtu| results.get(mtu, cell, System::Nacre).is_some()) {
             text += &format!("| {} |\n", summary_row(results, cell, first).join(" | "));
         }
@@ -179,7 +179,8 @@ mod tests {
 
     #[test]
     fn ratios_use_the_fastest_peer_of_the_same_run_and_failures_are_listed() {
-        let cell = CELLS.iter().find(|cell| cell.name == "s3-get-4k").unwrap();
+        let cell =
+            crate::perf::peers::cells::CELLS.iter().find(|cell| cell.name == "s3-get-4k").unwrap();
         let turn = |per_second| Measurement {
             sample: Sample { ops: 1.0, per_second, ..Sample::default() },
             ..Measurement::default()

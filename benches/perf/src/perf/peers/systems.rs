@@ -24,14 +24,21 @@ pub enum System {
     MinioNodes,
     Garage,
     Seaweed,
+    CephCoded4k,
+    CephCoded64k,
 }
 
 impl System {
     pub const PEERS: [System; 6] =
         [Self::Ceph, Self::CephSecure, Self::Minio, Self::MinioNodes, Self::Garage, Self::Seaweed];
 
+    pub const CODED_PEERS: [System; 3] = [Self::CephCoded4k, Self::CephCoded64k, Self::MinioNodes];
+
     pub fn all() -> impl Iterator<Item = System> {
-        [Self::Nacre, Self::Baseline].into_iter().chain(Self::PEERS)
+        [Self::Nacre, Self::Baseline]
+            .into_iter()
+            .chain(Self::PEERS)
+            .chain([Self::CephCoded4k, Self::CephCoded64k])
     }
 
     /// On the command line and in `results.json`.
@@ -53,6 +60,8 @@ impl System {
             Self::MinioNodes => ("minio-4", "MinIO (4 nodes)"),
             Self::Garage => ("garage", "Garage"),
             Self::Seaweed => ("seaweedfs", "SeaweedFS"),
+            Self::CephCoded4k => ("ceph-4k", "Ceph EC (4 KiB)"),
+            Self::CephCoded64k => ("ceph-64k", "Ceph EC (64 KiB)"),
         }
     }
 
@@ -61,6 +70,7 @@ impl System {
             Self::Nacre | Self::Baseline | Self::Ceph | Self::CephSecure => true,
             Self::Minio | Self::MinioNodes | Self::Garage => service == "s3",
             Self::Seaweed => service != "block",
+            Self::CephCoded4k | Self::CephCoded64k => service == "block",
         }
     }
 
@@ -78,6 +88,8 @@ impl System {
             Self::Baseline => ("nacre", vec![]),
             Self::Ceph => ("ceph", vec!["crc"]),
             Self::CephSecure => ("ceph", vec!["secure"]),
+            Self::CephCoded4k => ("ceph", vec!["secure", "4K"]),
+            Self::CephCoded64k => ("ceph", vec!["secure", "64K"]),
             Self::Minio => ("minio", vec!["1"]),
             Self::MinioNodes => ("minio", vec!["4"]),
             Self::Garage => ("garage", vec![]),
@@ -89,7 +101,8 @@ impl System {
         command.args(self.nacre_program(options)).args(args);
         command.env("SERVICES", options.services(self).join(" "));
         command.env("PORT", (2000 + 100 * self as u32).to_string());
-        command.env("STORE_MIB", options.store_mib().to_string());
+        command.env("STORE_MIB", options.store_mib(self).to_string());
+        command.env("OSDS", options.osds().to_string()).env("CODED", options.is_coded.to_string());
         command.env("IMAGE_MIB", options.image_mib().to_string());
         command
     }

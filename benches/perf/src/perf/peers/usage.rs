@@ -120,6 +120,16 @@ impl Daemons {
         })
     }
 
+    /// Keeps the work that a turn has left behind out of the next system's turn.
+    pub fn wait_until_idle(&self) -> anyhow::Result<()> {
+        const PERIOD: Duration = Duration::from_millis(400);
+        wait_for("the daemons to be idle", Duration::from_secs(60), || {
+            let before = self.cpu()?;
+            std::thread::sleep(PERIOD);
+            Ok(self.cpu()? - before < PERIOD.as_secs_f64() / 6.0)
+        })
+    }
+
     fn cpu(&self) -> anyhow::Result<f64> {
         self.0.values().map(|&pid| process_cpu(pid)).chain([client_cpu()]).sum()
     }
