@@ -13,8 +13,8 @@ from . import linux
 
 POOL = "files.data"
 MANUAL_CAPS = ["mon=allow r", f"osd=allow rw pool={POOL}"]
-# The least that an OSD accepts, because the fault `full` fills the OSDs.
 CODING = "erasure_min_bytes 4096", "erasure_idle_seconds 1", "erasure 2+1"
+# The least that an OSD accepts, because the fault `full` fills the OSDs.
 OSD_BYTES = 1 << 30
 COMMAND_SECONDS_MAX = 180
 COMMAND_OPTIONS = {"timeout_s": COMMAND_SECONDS_MAX, "start_new_session": True}
