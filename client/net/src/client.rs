@@ -5,7 +5,7 @@ mod backlog;
 pub mod process;
 mod router;
 mod transport;
-mod worker;
+pub(crate) mod worker;
 
 use super::reactor::{Alarm, log};
 use crate::clock::Clock;

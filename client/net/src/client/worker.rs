@@ -57,7 +57,7 @@ pub(super) struct Link {
 }
 
 /// The worker's end of a link.
-struct Job {
+pub(crate) struct Job {
     credentials: Credentials,
     commands: Receiver<Command>,
     events: Sender<MessengerEvent>,
@@ -89,10 +89,15 @@ impl Link {
     }
 }
 
+type Threads = BTreeMap<(u32, usize), mpsc::WeakUnboundedSender<Job>>;
+
+pub(crate) fn threads() -> std::sync::MutexGuard<'static, Threads> {
+    static THREADS: Mutex<Threads> = Mutex::new(BTreeMap::new());
+    THREADS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 fn thread(worker: usize) -> UnboundedSender<Job> {
-    static THREADS: Mutex<BTreeMap<(u32, usize), mpsc::WeakUnboundedSender<Job>>> =
-        Mutex::new(BTreeMap::new());
-    let mut threads = THREADS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut threads = threads();
     // A forked child inherits the table, but not the threads.
     let key = (std::process::id(), worker);
     let running = threads.get(&key).and_then(mpsc::WeakUnboundedSender::upgrade);

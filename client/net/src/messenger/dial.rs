@@ -256,7 +256,8 @@ pub(super) async fn connect(
         .await
         .map_err(|e| Failure::of(&e))?;
     let entity = accept::peer_entity(&connection).map_err(fail)?;
-    if entity != *expected {
+    let is_any_monitor = matches!((expected, &entity), (EntityName::Mon(name), EntityName::Mon(_)) if name == MonAddress::ANY);
+    if entity != *expected && !is_any_monitor {
         let reason = format!("{entity} answers there, not {expected}");
         connection.close(explain::CODE_WRONG_PEER.into(), reason.as_bytes());
         // Whoever was expected cannot be listening on the same port.

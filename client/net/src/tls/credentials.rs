@@ -35,6 +35,11 @@ pub struct MonAddress {
     pub address: String,
 }
 
+impl MonAddress {
+    /// As a name, this accepts whichever monitor of the cluster is at the address.
+    pub const ANY: &str = "*";
+}
+
 /// Who we are, in which cluster, and where its monitors are.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Credentials {

@@ -56,6 +56,12 @@ fn followed() -> MutexGuard<'static, Vec<Followed>> {
 }
 
 impl Credentials {
+    /// Hold the result across `fork`, so that the child inherits no lock from another thread.
+    #[doc(hidden)]
+    pub fn lock_for_fork() -> Box<dyn std::any::Any> {
+        Box::new((crate::client::worker::threads(), followed()))
+    }
+
     /// Like [`Credentials::load`], and this process keeps the file's list of monitors current.
     pub fn load_and_follow(path: &Path) -> Result<Credentials, CredentialsError> {
         let mut credentials = Credentials::load(path)?;
