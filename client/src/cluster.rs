@@ -349,10 +349,7 @@ impl Cluster {
     pub async fn pool(&self, name: &str) -> Result<Pool> {
         let mut map = self.osdmap().await?;
         if map.pool_by_name(name).is_none() {
-            // It may be newer than the map here: any answer of the monitors tells their epoch.
-            let _ = self.ask(&osd::Stat {}).await;
-            let newest = self.shared.objecter.borrow().newest_epoch();
-            map = self.wait_for_map(newest).await?;
+            map = self.latest_osdmap().await?;
         }
         if let Some((id, pool)) = user_pools(&map).find(|(_, pool)| pool.name == name) {
             return Ok(Pool::new(self.clone(), id, &pool.name));
@@ -364,6 +361,25 @@ impl Cluster {
             false => format!("there are: {}", known.join(", ")),
         };
         Err(OpError::new(ErrorCode::NotFound, format!("there is no pool '{name}' ({hint})")))
+    }
+
+    /// Like [`Cluster::pool`], by the pool's number.
+    pub async fn pool_of_id(&self, id: PoolId) -> Result<Pool> {
+        let mut map = self.osdmap().await?;
+        if map.pool(id).is_none() {
+            map = self.latest_osdmap().await?;
+        }
+        let found = map.pool(id).filter(|pool| pool.shards_of().is_none());
+        let missing = || OpError::new(ErrorCode::NotFound, format!("there is no pool {}", id.0));
+        Ok(Pool::new(self.clone(), id, &found.ok_or_else(missing)?.name))
+    }
+
+    /// The osdmap that the monitors have now.
+    pub async fn latest_osdmap(&self) -> Result<Rc<OsdMap>> {
+        // Any answer of the monitors tells their epoch.
+        let _ = self.ask(&osd::Stat {}).await;
+        let newest = self.shared.objecter.borrow().newest_epoch();
+        self.wait_for_map(newest).await
     }
 
     /// Shuts a client out: OSDs refuse whatever it still sends. Answers once the map that says so

@@ -14,37 +14,53 @@
 //! where asked owns the image, by a lease that fences every former owner. Everything is durable
 //! when its future completes.
 
+mod address;
 mod announce;
 mod backoff;
 mod blocks;
 mod changes;
 mod clones;
+mod copy;
 mod data;
 mod directory;
+mod disk;
 mod families;
 mod gate;
 mod group;
+mod handover;
 mod header;
 mod io;
+mod labels;
 mod layout;
+mod lineage;
 mod manage;
 mod metadata;
 mod migrate;
+mod named_groups;
 mod namespaces;
 mod numbers;
 mod open;
 mod owner;
+mod protection;
+mod relocate;
 mod snapshots;
+mod sparsify;
+mod stored;
 mod succession;
 mod trash;
 mod usage;
 
 pub use changes::Changes;
+pub use copy::CopyOptions;
+pub use disk::Disk;
 pub use group::{GROUP_IMAGES_MAX, snapshot_together};
 pub use header::{Parent, SNAPSHOTS_MAX, Snapshot};
 pub use io::{ImageExtent, Segment};
+pub use labels::Labels;
+pub use lineage::Relative;
 pub use manage::CreateOptions;
 pub use metadata::Metadata;
+pub use named_groups::{Group, GroupSnapshot};
 pub use open::OpenOptions;
 pub use owner::{ImageOwner, OWNER_LEASE, Ownership};
 pub use trash::TrashedImage;
@@ -96,6 +112,10 @@ struct Inner {
     news: RefCell<Vec<Notice>>,
     /// Writes that wait for another header.
     held: RefCell<Vec<Waker>>,
+    stance: Cell<handover::Stance>,
+    /// Another client has asked this owner to release the image.
+    is_wanted: Cell<bool>,
+    stored: RefCell<Option<stored::Stored>>,
     gone: Cell<bool>,
     closed: Cell<bool>,
 }
@@ -173,6 +193,34 @@ impl Image {
     pub fn info(&self) -> ImageInfo {
         let state = self.inner.state.borrow();
         ImageInfo { size: state.size, ..state.header.info(&self.inner.id) }
+    }
+
+    /// Like [`Image::info`], after reading the header again.
+    pub async fn reload(&self) -> Result<ImageInfo> {
+        self.refresh().await?;
+        self.ready().await.map(|()| self.info())
+    }
+
+    /// The snapshot that this is opened at.
+    pub fn snapshot(&self) -> Option<&Snapshot> {
+        self.inner.snapshot.as_ref()
+    }
+
+    pub fn labels(&self) -> Labels {
+        self.pool().image_labels(self.id())
+    }
+
+    /// The header object, for advisory locks.
+    pub fn header_object(&self) -> crate::Object {
+        self.pool().object(layout::header_name(self.id()))
+    }
+
+    /// Wakes a task when the header is next read or changed.
+    pub fn wake_on_change(&self, cx: &std::task::Context<'_>) {
+        let mut wakers = self.inner.held.borrow_mut();
+        if !wakers.iter().any(|known| known.will_wake(cx.waker())) {
+            wakers.push(cx.waker().clone());
+        }
     }
 
     fn data(&self) -> Data {

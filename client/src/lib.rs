@@ -23,6 +23,8 @@ mod index;
 mod list;
 mod locks;
 mod objecter;
+#[doc(hidden)]
+pub mod order;
 mod osd_commands;
 mod pool;
 mod request;
@@ -44,6 +46,14 @@ pub use watch::{Notice, WatchStream};
 
 /// What every operation of this crate returns.
 pub type Result<T> = std::result::Result<T, OpError>;
+
+/// Turns `NotFound` into `None`.
+pub fn if_found<T>(result: Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(error) if error.code == ErrorCode::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
 
 /// So that the fake cluster of the tests names this crate as crates above do, which use it too.
 #[cfg(test)]

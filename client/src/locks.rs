@@ -147,10 +147,17 @@ impl Object {
 
     /// Who holds the lock of that name; `NotFound` if the object does not exist.
     pub async fn lock_holders(&self, name: &str) -> Result<Vec<LockHolder>> {
+        Ok(self.versioned_lock_holders(name).await?.0)
+    }
+
+    pub(crate) async fn versioned_lock_holders(
+        &self,
+        name: &str,
+    ) -> Result<(Vec<LockHolder>, nacre_types::EVersion)> {
         let key = Key { key: bytes::Bytes::copy_from_slice(name.as_bytes()) };
         let response = self.one(ObjectOpKind::GetLock(key)).await?;
         let info = LockInfo::decode(response.answer(0)).map_err(crate::request::undecodable)?;
-        Ok(info.holders)
+        Ok((info.holders, response.version()))
     }
 }
 

@@ -66,6 +66,10 @@ impl WatchStream {
     /// Ends the watch, and waits until the OSD knows: notifiers do not wait for it any more.
     /// Dropping it ends it too, but says so only if the driver still turns.
     pub async fn close(self) -> Result<()> {
+        self.end().await
+    }
+
+    pub(crate) async fn end(&self) -> Result<()> {
         let WatchStream { object, handle, .. } = self;
         let over = OpError::new(ErrorCode::Canceled, "the watch was closed");
         *handle.shared.lost.borrow_mut() = Some(over);

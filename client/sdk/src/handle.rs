@@ -2,11 +2,11 @@
 
 use crate::error::check_size;
 use crate::opening::{Backend, Device, Ticket};
-use crate::order::Access;
 use crate::reactor::{BUDGET_BYTES, Reactor};
 use crate::reply::Reply;
 use crate::{Error, Result};
 use bytes::Bytes;
+use nacre_client::order::Access;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;

@@ -45,7 +45,6 @@ mod handle;
 mod image;
 mod object;
 mod opening;
-mod order;
 mod pool;
 mod reactor;
 mod reply;

@@ -3,11 +3,11 @@
 //! The caller holds a [`Ticket`]. It is created on the connection's thread together with the
 //! opening, so wherever it is dropped, even inside a reply that nobody awaits, the opening closes.
 
-use crate::order::{Access, Order};
 use crate::reactor::{Sender, State};
 use crate::{Error, Result};
 use bytes::Bytes;
 use futures_util::future::join_all;
+use nacre_client::order::{Access, Order};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;

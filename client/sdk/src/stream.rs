@@ -5,10 +5,10 @@
 
 use crate::handle::Handle;
 use crate::opening::{Backend, Device};
-use crate::order::Access;
 use crate::reply::Reply;
 use crate::{Error, ErrorKind, Result};
 use bytes::Bytes;
+use nacre_client::order::Access;
 use std::io::SeekFrom;
 use std::pin::Pin;
 use std::rc::Rc;

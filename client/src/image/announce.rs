@@ -109,12 +109,20 @@ impl Image {
     }
 
     /// Has all openings read the header again, and says who did.
-    async fn notify(&self, word: &'static str, patience: Duration) -> Result<NotifyReply> {
+    pub(super) async fn notify(
+        &self,
+        word: impl Into<bytes::Bytes>,
+        patience: Duration,
+    ) -> Result<NotifyReply> {
         let header = self.pool().object(header_name(self.id()));
         // This opening watches too and must answer itself.
-        match select(pin!(header.notify(word, patience)), pin!(self.follow())).await {
-            Either::Left((told, _)) => told,
-            Either::Right(_) => unreachable!("following never ends"),
-        }
+        let told =
+            match select(pin!(header.notify(word.into(), patience)), pin!(self.follow())).await {
+                Either::Left((told, _)) => told,
+                Either::Right(_) => unreachable!("following never ends"),
+            };
+        // Another client's notice that was taken from the watch just now wakes no other follower.
+        let _ = self.ready().await;
+        told
     }
 }

@@ -5,7 +5,9 @@ use super::{Image, ImageExtent, WINDOW};
 use crate::{ErrorCode, Object, OpError, Result, concurrent};
 
 /// Objects that one call of `extents` looks at: the caller asks on from where it ended.
-const EXTENT_OBJECTS_MAX: u64 = 2048;
+const EXTENT_OBJECTS_MAX: usize = 2048;
+/// Up to so many objects are asked without finding out first which of them exist.
+const PROBED_OBJECTS_MAX: u64 = 64;
 /// Objects under way at once while discarding: most requests only find that nothing is there.
 const DISCARD_WINDOW: usize = 64;
 
@@ -61,8 +63,20 @@ impl Image {
     pub async fn extents(&self, offset: u64, length: u64) -> Result<Vec<ImageExtent>> {
         self.ready().await?;
         self.check_range(offset, length)?;
+        let (bytes, mut end) = (self.object_bytes(), offset + length);
+        let objects = offset / bytes..end.div_ceil(bytes);
+        let mut numbers: Vec<u64> = match objects.end - objects.start {
+            ..=PROBED_OBJECTS_MAX => objects.collect(),
+            _ => Box::pin(self.candidates(objects, EXTENT_OBJECTS_MAX + 1)).await?,
+        };
+        if numbers.len() > EXTENT_OBJECTS_MAX {
+            end = numbers.remove(EXTENT_OBJECTS_MAX) * bytes;
+        }
+        let pieces = numbers.into_iter().flat_map(|number| {
+            let start = offset.max(number * bytes);
+            self.inner.layout.pieces(start, end.min((number + 1) * bytes) - start)
+        });
         let data = self.data();
-        let length = length.min(EXTENT_OBJECTS_MAX * self.object_bytes());
         let map = |piece: Piece| {
             let object = data.object(piece.object);
             async move {
@@ -73,13 +87,12 @@ impl Image {
                 }
             }
         };
-        let parts = concurrent::all(self.inner.layout.pieces(offset, length), WINDOW, map).await?;
+        let parts = concurrent::all(pieces, WINDOW, map).await?;
         self.confirm_read().await?;
-        let mut all = Extents::default();
+        let (mut all, mut at) = (Extents::default(), offset);
         for (piece, extents) in parts {
             let base = piece.object * self.object_bytes();
             let end = base + piece.offset + piece.length;
-            let mut at = base + piece.offset;
             for (offset, length) in extents {
                 let start = base.saturating_add(offset).clamp(at, end);
                 let stop = base.saturating_add(offset).saturating_add(length).clamp(start, end);
@@ -87,8 +100,8 @@ impl Image {
                 all.push(start, stop, true);
                 at = stop;
             }
-            all.push(at, end, false);
         }
+        all.push(at, end, false);
         Ok(all.extents)
     }
 }

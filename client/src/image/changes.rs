@@ -28,6 +28,7 @@ pub struct Changes {
     /// Those that are being looked at.
     page: Vec<u64>,
     objects: u64,
+    inherits: bool,
 }
 
 /// An image at some time.
@@ -107,25 +108,50 @@ impl Image {
         if let Some(name) = since {
             self.require(|header| header.snapshot(name)).await?;
         }
+        let since = since.map(|name| self.inner.state.borrow().header.snapshot(name));
+        self.changed_from(since.transpose()?.as_ref()).await
+    }
+
+    pub(super) async fn changed_from(&self, since: Option<&Snapshot>) -> Result<Changes> {
         let (header, data) = {
             let state = self.inner.state.borrow();
             (state.header.clone(), state.data.clone())
         };
         let to = State::at(&header, self.inner.snapshot.as_ref());
-        let from = match since {
-            Some(name) => Some(State::at(&header, Some(&header.snapshot(name)?))),
-            None => None,
-        };
+        let from = since.map(|snapshot| State::at(&header, Some(snapshot)));
         let left = match &from {
             Some(from) => data.changed_since(changed_since(from, &to)).await?,
             None => data.all_stored().await?,
         };
         let objects = left.len();
-        Ok(Changes { image: self.clone(), from, to, left, page: Vec::new(), objects })
+        Ok(Changes {
+            image: self.clone(),
+            from,
+            to,
+            left,
+            page: Vec::new(),
+            objects,
+            inherits: true,
+        })
     }
 }
 
 impl Changes {
+    /// Skips the objects that lie outside a range of bytes.
+    #[must_use]
+    pub fn within(self, range: Range<u64>) -> Changes {
+        let (bytes, mut left) = (self.image.object_bytes(), Numbers::default());
+        let numbers = self.left.within(range.start / bytes..range.end.div_ceil(bytes));
+        numbers.for_each(|number| left.insert(number));
+        Changes { objects: left.len(), left, ..self }
+    }
+
+    /// Skips the objects that a clone only inherits from its parent.
+    #[must_use]
+    pub fn without_inherited(self) -> Changes {
+        Changes { inherits: false, ..self }
+    }
+
     /// Which share of what may have changed has been looked at.
     pub fn share(&self) -> f64 {
         1.0 - self.left.len() as f64 / self.objects.max(1) as f64
@@ -165,7 +191,8 @@ impl Changes {
         let inner = &self.image.inner;
         let missing = |error: &OpError| error.code == ErrorCode::NotFound;
         let Some(from) = &self.from else {
-            let object = self.image.data().object(number);
+            let data = self.image.data();
+            let object = if self.inherits { data.object(number) } else { data.own_object(number) };
             let mut stored = RangeSet::new();
             match object.extents(0, self.image.object_bytes()).await {
                 Err(error) if missing(&error) => {}

@@ -50,13 +50,13 @@ impl Pool {
         let origin = Parent { image: from, snapshot: header.snapshot(snapshot)?.id };
         if self.image_info(name).await.is_ok_and(|found| !found.incomplete) {
             // It is refused as any name that is taken, and must not use up a place in a family.
-            return self.share(&origin, &origin, name, metadata).await;
+            return self.share(&origin, (self, &origin), name, metadata).await;
         }
         loop {
             let metadata = metadata.clone();
             match Box::pin(families::place(self, &origin, name)).await? {
                 Placement::Share(parent) => {
-                    match self.share(&parent, &origin, name, metadata).await {
+                    match self.share(&parent, (self, &origin), name, metadata).await {
                         // The base was removed meanwhile.
                         Err(error) if error.code == ErrorCode::NotFound && parent != origin => {}
                         made => return made,
@@ -67,7 +67,7 @@ impl Pool {
                     let copy = self.start_family(&origin, name, places, metadata.clone());
                     return match Box::pin(copy).await {
                         Err(error) if no_space.contains(&error.code) => {
-                            self.share(&origin, &origin, name, metadata).await
+                            self.share(&origin, (self, &origin), name, metadata).await
                         }
                         made => made,
                     };
@@ -77,10 +77,10 @@ impl Pool {
     }
 
     /// Makes a clone that shares the data of `parent`, which is `origin` or a copy of it.
-    async fn share(
+    pub(super) async fn share(
         &self,
         parent: &Parent,
-        origin: &Parent,
+        (origin_pool, origin): (&Pool, &Parent),
         name: &str,
         metadata: Metadata,
     ) -> Result<ImageInfo> {
@@ -119,10 +119,12 @@ impl Pool {
             record.ok_or_else(families::snapshot_removed)?.clones.push(image.id().into());
             Ok(())
         });
-        let completed = match entered.await {
-            Ok(_) => image.complete().await,
-            Err(error) => Err(error),
+        let completed = async {
+            entered.await?;
+            origin_pool.image_labels(&origin.image).copy_to(&image.labels()).await?;
+            image.complete().await
         };
+        let completed = completed.await;
         self.finish_clone(image, name, completed).await
     }
 
@@ -181,7 +183,12 @@ impl Image {
             if fields.rollbacks.is_empty() {
                 fields.unsettled_bytes = 0;
             }
+            // No parent in another pool would ever close this image's base.
+            let closes_base = fields.metadata.remove(super::lineage::ORIGIN).is_some();
             for record in header.snaps.values_mut() {
+                if closes_base && record.is_base() {
+                    record.spread = None;
+                }
                 record.rollbacks.retain(|one| one.number > newest);
             }
             header.drop_unneeded();

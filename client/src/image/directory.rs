@@ -134,7 +134,17 @@ pub(super) async fn change(
     keys: &[String],
     decide: impl AsyncFn(Vec<Option<Bytes>>) -> Result<Option<ObjectRequest>>,
 ) -> Result<()> {
-    let object = pool.object(DIRECTORY);
+    change_in(pool, DIRECTORY, keys, decide).await
+}
+
+/// Like [`change`], in the omap of any object.
+pub(super) async fn change_in(
+    pool: &Pool,
+    name: &str,
+    keys: &[String],
+    decide: impl AsyncFn(Vec<Option<Bytes>>) -> Result<Option<ObjectRequest>>,
+) -> Result<()> {
+    let object = pool.object(name);
     for attempt in 0..UPDATE_ATTEMPTS {
         super::backoff::before_attempt(pool.cluster(), attempt).await;
         let (found, guard) = match object.run(ObjectRequest::new().omap_get(keys)).await {
@@ -147,7 +157,7 @@ pub(super) async fn change(
             Err(error) if error.code == ErrorCode::NotFound => {
                 let mut create = ObjectRequest::new().create(true);
                 // A namespace is removed only while its directory is empty.
-                if pool.namespace().is_empty() {
+                if name == DIRECTORY && pool.namespace().is_empty() {
                     create = create.omap_set([(FORMAT_KEY, "1")]);
                 }
                 (vec![None; keys.len()], create)

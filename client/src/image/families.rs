@@ -11,7 +11,7 @@
 use super::data::Data;
 use super::header::{Fields, Header, Parent, SnapshotRecord};
 use super::{CreateOptions, Image, ImageInfo, Metadata, OpenOptions};
-use crate::{ErrorCode, OpError, Pool, Result, concurrent};
+use crate::{ErrorCode, OpError, Pool, Result};
 use nacre_admin::status::Df;
 use nacre_types::{Feature, buggify, mutant};
 use prost::Message;
@@ -23,8 +23,7 @@ const PLACES_MIN: u32 = 16;
 const COPIED_BYTES_PER_CLONE: u64 = 128 << 20;
 /// A client that has claimed the copy has this long to open the new image.
 const CLAIM_MS: u64 = 10_000;
-const POLL_PERIOD: Duration = Duration::from_millis(250);
-const COPY_WINDOW: usize = 8;
+pub(super) const POLL_PERIOD: Duration = Duration::from_millis(250);
 
 /// Where the clones of a snapshot go.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -35,15 +34,15 @@ pub(super) struct Spread {
     pub(super) members: u32,
     /// How many there may be; 0 until [`PLACES_MIN`] is reached.
     #[prost(uint32, tag = "2")]
-    places: u32,
+    pub(super) places: u32,
     /// The base of the newest other family.
     #[prost(message, optional, tag = "3")]
-    base: Option<Parent>,
+    pub(super) base: Option<Parent>,
     /// The name of the clone that is being made as a copy, and since when.
     #[prost(string, tag = "4")]
-    copying: String,
+    pub(super) copying: String,
     #[prost(uint64, tag = "5")]
-    copying_since_ms: u64,
+    pub(super) copying_since_ms: u64,
 }
 
 impl Spread {
@@ -101,7 +100,7 @@ async fn update<T>(
 }
 
 /// Takes a place in the snapshot's own family. Without one, returns its state.
-async fn take_place(pool: &Pool, snapshot: &Parent) -> Result<Option<Spread>> {
+pub(super) async fn take_place(pool: &Pool, snapshot: &Parent) -> Result<Option<Spread>> {
     update(pool, snapshot, |spread| {
         let has_room = spread.has_room();
         spread.members += u32::from(has_room);
@@ -124,8 +123,7 @@ pub(super) async fn place(pool: &Pool, origin: &Parent, name: &str) -> Result<Pl
         };
         let mut next = seen.clone();
         if seen.places == 0 {
-            let places = stored_bytes(pool, origin).await? / COPIED_BYTES_PER_CLONE;
-            next.places = u32::try_from(places).unwrap_or(u32::MAX).max(PLACES_MIN);
+            next.places = places(pool, origin).await?;
         } else if seen.copying != name && is_copying(pool, &seen).await? {
             pool.cluster().sleep(POLL_PERIOD).await;
             continue;
@@ -152,6 +150,12 @@ pub(super) async fn place(pool: &Pool, origin: &Parent, name: &str) -> Result<Pl
             return Ok(Placement::Copy { places: next.places });
         }
     }
+}
+
+/// How many clones of a snapshot one family has room for.
+pub(super) async fn places(pool: &Pool, origin: &Parent) -> Result<u32> {
+    let places = stored_bytes(pool, origin).await? / COPIED_BYTES_PER_CLONE;
+    Ok(u32::try_from(places).unwrap_or(u32::MAX).max(PLACES_MIN))
 }
 
 /// At least what a copy takes.
@@ -197,7 +201,7 @@ async fn is_gone(pool: &Pool, base: &Parent) -> Result<bool> {
 }
 
 /// Whether the client that claimed the copy is still making it.
-async fn is_copying(pool: &Pool, spread: &Spread) -> Result<bool> {
+pub(super) async fn is_copying(pool: &Pool, spread: &Spread) -> Result<bool> {
     if spread.copying.is_empty() {
         return Ok(false);
     }
@@ -222,33 +226,14 @@ impl Pool {
         places: u32,
         metadata: Metadata,
     ) -> Result<ImageInfo> {
-        let made = async {
-            let header = Header::read(self, &origin.image).await?;
-            let record = header.snaps.get(&origin.snapshot).filter(|record| record.usable());
-            let record = record.ok_or_else(snapshot_removed)?;
-            let options = CreateOptions { size: record.size, order: header.fields.order };
-            let fields = Fields { origin: Some(origin.clone()), metadata, ..Fields::default() };
-            let image = self.begin(name, options, fields, OpenOptions::default()).await?;
-            let filled = async {
-                let at = OpenOptions::at(&record.name);
-                let source = self.open_found(&header.fields.name, origin.image.clone(), at).await?;
-                let copied = image.copy(&source).await;
-                source.close().await?;
-                copied?;
-                // Nothing has kept the snapshot meanwhile. If it is still there, so was its data.
-                update(self, origin, |_| ()).await?;
-                let base =
-                    Parent { image: image.id().into(), snapshot: image.take_base(places).await? };
-                update(self, origin, |spread| {
-                    (spread.base, spread.copying) = (Some(base.clone()), String::new());
-                })
-                .await?;
-                image.complete().await
-            };
-            let filled = filled.await;
-            self.finish_clone(image, name, filled).await
+        let publish = async |base: Option<Parent>| {
+            update(self, origin, |spread| {
+                (spread.base, spread.copying) = (base.clone(), String::new())
+            })
+            .await
         };
-        let made = made.await;
+        let made =
+            self.copy_clone((self, origin), name, None, Some(places), metadata, publish).await;
         if let Err(error) = &made {
             // If this fails too, the claim expires.
             let lacked_space = matches!(error.code, ErrorCode::NoSpace | ErrorCode::QuotaExceeded);
@@ -261,28 +246,47 @@ impl Pool {
         }
         made
     }
+
+    /// Makes a clone by copying. With `places` it gets a base, which `publish` receives.
+    pub(super) async fn copy_clone(
+        &self,
+        (from, origin): (&Pool, &Parent),
+        name: &str,
+        order: Option<u32>,
+        places: Option<u32>,
+        metadata: Metadata,
+        publish: impl AsyncFnOnce(Option<Parent>) -> Result<()>,
+    ) -> Result<ImageInfo> {
+        let parent = from.stored_image(&origin.image).await?;
+        let snapshot = parent.snapshots.iter().find(|one| one.id == origin.snapshot);
+        let snapshot = snapshot.ok_or_else(snapshot_removed)?;
+        let options = CreateOptions { size: snapshot.size, order: order.unwrap_or(parent.order) };
+        let fields = Fields { origin: Some(origin.clone()), metadata, ..Fields::default() };
+        let image = self.begin(name, options, fields, OpenOptions::default()).await?;
+        let filled = async {
+            let source = from.open_snapshot(&parent.id, snapshot).await?;
+            let copied = match mutant!(FamilyBaseEmpty) {
+                true => Ok(0),
+                false => image.copy_changes(&source, None, &|_| ()).await,
+            };
+            source.close().await?;
+            copied.map_err(
+                |it| if it.code == ErrorCode::Canceled { snapshot_removed() } else { it },
+            )?;
+            source.labels().copy_to(&image.labels()).await?;
+            let base = match places {
+                Some(places) => Some(image.take_base(places).await?),
+                None => None,
+            };
+            publish(base.map(|snapshot| Parent { image: image.id().into(), snapshot })).await?;
+            image.complete().await
+        };
+        let filled = filled.await;
+        self.finish_clone(image, name, filled).await
+    }
 }
 
 impl Image {
-    async fn copy(&self, source: &Image) -> Result<()> {
-        let (bytes, size) = (self.object_bytes(), self.size());
-        let stored = source.data().all_stored().await?;
-        let copy = |number: u64| async move {
-            let start = number * bytes;
-            for extent in source.extents(start, bytes.min(size - start)).await? {
-                if extent.allocated && !mutant!(FamilyBaseEmpty) {
-                    let data = source.read(extent.offset, extent.length).await?;
-                    self.write(extent.offset, data).await?;
-                }
-            }
-            Ok(())
-        };
-        let objects = self.inner.layout.objects(size);
-        concurrent::all(stored.take_while(|&number| number < objects), COPY_WINDOW, copy)
-            .await
-            .map(drop)
-    }
-
     /// The image is incomplete, so there is no other writer to tell.
     async fn take_base(&self, places: u32) -> Result<u64> {
         self.change_numbered(|header, number| {

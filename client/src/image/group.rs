@@ -122,7 +122,7 @@ impl Image {
                 return self.end_hold(hold).await;
             }
             let ended = poll_fn(|cx| {
-                self.inner.held.borrow_mut().push(cx.waker().clone());
+                self.wake_on_change(cx);
                 if self.held_by() == hold { Poll::Pending } else { Poll::Ready(()) }
             });
             select(ended, pin!(cluster.sleep(LOOK_PERIOD))).await;

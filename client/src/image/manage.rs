@@ -200,6 +200,7 @@ impl Pool {
                 let text = format!("image '{name}' is already complete, or was replaced");
                 Err(OpError::new(ErrorCode::AlreadyExists, text))
             }
+            _ if header.fields.incomplete => Ok(()),
             _ => match header.snapshots().len() {
                 0 => Ok(()),
                 count => {
@@ -231,6 +232,9 @@ impl Pool {
             Header::update(self, id, |header| {
                 may_go(header)?;
                 header.fields.removing = true;
+                if header.fields.incomplete {
+                    header.snaps.values_mut().for_each(|record| record.removed = true);
+                }
                 super::succession::forget_writers(header);
                 Ok(())
             })
@@ -297,6 +301,19 @@ impl Image {
     /// zeroes.
     pub async fn resize(&self, size: u64) -> Result<()> {
         self.resize_with_progress(size, &|_| ()).await
+    }
+
+    /// Like [`Image::resize`], but returns false instead of shrinking. It needs no ownership.
+    pub async fn grow(&self, size: u64) -> Result<bool> {
+        check_size(size)?;
+        let mut grows = false;
+        self.change(&mut |header| {
+            grows = size >= header.fields.size;
+            header.fields.size = header.fields.size.max(size);
+            Ok(())
+        })
+        .await?;
+        Ok(grows)
     }
 
     /// Like [`Image::resize`]. While the image shrinks, `progress` receives the completed fraction.

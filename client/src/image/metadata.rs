@@ -57,3 +57,18 @@ impl Pool {
         Ok(header.info(id))
     }
 }
+
+impl super::Image {
+    /// Like [`Pool::change_image_metadata`], and tells the other openings.
+    pub async fn change_metadata(
+        &self,
+        change: &mut dyn FnMut(&mut Metadata) -> Result<()>,
+    ) -> Result<()> {
+        self.change(&mut |header| change(&mut header.fields.metadata)).await
+    }
+
+    /// One value of [`ImageInfo::metadata`].
+    pub fn metadata(&self, key: &str) -> Option<String> {
+        self.inner.state.borrow().header.fields.metadata.get(key).cloned()
+    }
+}

@@ -20,6 +20,14 @@ impl Numbers {
         *word |= bit;
     }
 
+    /// Those in a range, lowest first.
+    pub(super) fn within(&self, range: std::ops::Range<u64>) -> impl Iterator<Item = u64> {
+        let numbers = self.words.range(range.start / 64..).flat_map(|(&at, &word)| {
+            (0..64).filter(move |bit| word >> bit & 1 == 1).map(move |bit| at * 64 + bit)
+        });
+        numbers.skip_while(move |&one| one < range.start).take_while(move |&one| one < range.end)
+    }
+
     /// Takes the lowest one out.
     pub(super) fn pop(&mut self) -> Option<u64> {
         let mut word = self.words.first_entry()?;

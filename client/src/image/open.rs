@@ -1,6 +1,7 @@
 //! Opening an image, and following what others do to its header.
 
 use super::data::Data;
+use super::handover::Stance;
 use super::header::Header;
 use super::{Gate, Image, Inner, Ownership, State, announce, check_name, directory};
 use crate::{ErrorCode, Notice, OpError, Pool, Result, WatchStream};
@@ -54,6 +55,22 @@ impl Pool {
     pub async fn open_image(&self, name: &str, options: OpenOptions) -> Result<Image> {
         check_name("image", name)?;
         let (id, header) = directory::find(self, name).await?;
+        self.open_whole(name, id, &header, options).await
+    }
+
+    /// Like [`Pool::open_image`], also for an image in the trash.
+    pub async fn open_image_by_id(&self, id: &str, options: OpenOptions) -> Result<Image> {
+        let header = Header::read(self, id).await?;
+        self.open_whole(&header.fields.name, id.into(), &header, options).await
+    }
+
+    async fn open_whole(
+        &self,
+        name: &str,
+        id: String,
+        header: &Header,
+        options: OpenOptions,
+    ) -> Result<Image> {
         header.must_stay()?;
         if header.fields.incomplete {
             let text = format!(
@@ -118,6 +135,9 @@ impl Pool {
             lease: RefCell::new(lease),
             news: RefCell::default(),
             held: RefCell::default(),
+            stance: Cell::default(),
+            is_wanted: Cell::new(false),
+            stored: RefCell::default(),
             gone: Cell::new(false),
             closed: Cell::new(false),
         };
@@ -179,7 +199,9 @@ impl Image {
     /// After a read. Only its watch keeps an image from being removed under a reader, which would then
     /// take the missing objects for zeroes.
     pub(super) async fn confirm_read(&self) -> Result<()> {
-        let Some(watch) = self.watch().filter(|_| self.inner.read_only) else { return Ok(()) };
+        let is_reader = self.inner.read_only
+            || self.inner.stance.get() != Stance::Plain && self.inner.lease.borrow().is_none();
+        let Some(watch) = self.watch().filter(|_| is_reader) else { return Ok(()) };
         if watch.may_have_lapsed() {
             self.inner.news.borrow_mut().push(Notice::Reconnected);
         }
@@ -219,10 +241,10 @@ impl Image {
                 self.inner.gone.set(true);
             }
         }
-        self.inner.news.borrow_mut().drain(..news.len());
         let me = self.inner.pool.cluster().run_name();
         for notice in news {
             if let Notice::Notified { notify_id, payload } = notice {
+                let special = self.handover_reply(&payload).await.map(Bytes::from);
                 let is_owner = self.inner.lease.borrow().is_some();
                 let answer = match payload == announce::TO_OWNERS && is_owner {
                     true => Bytes::from(announce::OWNER),
@@ -232,8 +254,9 @@ impl Image {
                     // Whoever wants to remove the image says with this who has it open.
                     false => Bytes::from(format!("{me} ({})", self.inner.place)),
                 };
-                watch.ack(notify_id, answer);
+                watch.ack(notify_id, special.unwrap_or(answer));
             }
+            self.inner.news.borrow_mut().remove(0);
         }
         Ok(())
     }
@@ -276,9 +299,9 @@ impl Image {
     pub async fn close(&self) -> Result<()> {
         self.inner.closed.set(true);
         self.inner.writes.drain().await;
-        let watch = self.inner.watch.take().and_then(Rc::into_inner);
+        let watch = self.inner.watch.take();
         if let Some(watch) = watch {
-            watch.close().await?;
+            watch.end().await?;
         }
         let lease = self.inner.lease.borrow_mut().take();
         match lease {

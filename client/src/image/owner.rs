@@ -315,3 +315,21 @@ mod tests {
         assert_eq!(shortened(&"ü".repeat(150), 151).len(), 150);
     }
 }
+
+impl super::Image {
+    /// Fences one owner, and breaks its lock. `NotFound` if it is no owner.
+    pub async fn evict_owner(&self, who: &Fence) -> Result<()> {
+        self.check_writable()?;
+        let header = self.header_object();
+        if *who == self.pool().cluster().run_name() {
+            return Err(OpError::new(ErrorCode::InvalidArgument, "a client cannot fence itself"));
+        }
+        for holder in header.lock_holders(OWNER_LOCK).await? {
+            if ImageOwner::of(&holder)?.who == *who {
+                shut_out(&header, who).await?;
+                return take(&header, &holder).await;
+            }
+        }
+        Err(OpError::new(ErrorCode::NotFound, format!("{who} does not own '{}'", self.name())))
+    }
+}

@@ -66,6 +66,7 @@ impl Image {
         let entered = self.change_numbered(|header, number| {
             header.must_lack_snapshot(name)?;
             header.must_have_room(1)?;
+            header.must_be_below_limit()?;
             change(header)?;
             header
                 .drop_pending(|_, old| created_ms.saturating_sub(old.created_ms) > PENDING_MS_MAX);
@@ -130,6 +131,7 @@ impl Image {
         let (pool, image) = (&self.inner.pool, &self.inner.id);
         let mut spread = None;
         let marked = Header::update(pool, image, |header| {
+            header.must_be_unprotected(name)?;
             // One whose removal was cut short is found too.
             let named = |record: &&mut SnapshotRecord| record.name == name;
             let found =

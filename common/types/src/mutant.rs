@@ -314,6 +314,12 @@ mutants! {
     ShardIdReused "shard-id-reused" "the copy of a shard has the ID of the original",
     #[cfg(feature = "mutants")]
     HalfMoveCommitted "half-move-committed" "the shards of a stripe move one at a time",
+    #[cfg(feature = "mutants")]
+    DisksShareImage "disks-share-image" "a disk writes without waiting for the image's owner",
+    #[cfg(feature = "mutants")]
+    MoveSkipsLastWrites "move-skips-last-writes" "a move copies nothing after its last snapshot",
+    #[cfg(feature = "mutants")]
+    StoredObjectsStale "stored-objects-stale" "block status misses the objects that others create",
 }
 
 /// Whether this is the bug that runs.

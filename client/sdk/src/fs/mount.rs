@@ -6,11 +6,11 @@
 use super::file::OpenFile;
 use crate::client::{Session, program_and_host};
 use crate::opening::{Backend, Openings};
-use crate::order::Order;
 use crate::reactor::{Reactor, State};
 use crate::{Error, ErrorKind, Result};
 use nacre_client::Cluster;
 use nacre_client::fs::{Errno, FileSystem, NewNode, layout};
+use nacre_client::order::Order;
 use rustix::process::{getegid, geteuid};
 use std::sync::Arc;
 use std::time::Duration;

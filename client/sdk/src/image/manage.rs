@@ -3,10 +3,10 @@
 use super::{Image, OTHERS_WAIT, OpenImage, check_not_empty};
 use crate::client::{Session, program_and_host};
 use crate::handle::Handle;
-use crate::order::Access;
 use crate::{ErrorKind, ImageInfo, Pool, Result, Snapshot};
 use nacre_client::OpenOptions;
 use nacre_client::image::{CreateOptions, Ownership};
+use nacre_client::order::Access;
 use nacre_net::client::process;
 use std::rc::Rc;
 use std::sync::Arc;

@@ -12,7 +12,7 @@ use std::sync::Weak;
 use std::task::{Poll, Waker};
 
 /// What a call touches.
-pub(crate) enum Access {
+pub enum Access {
     Read(Range<u64>),
     /// A read of a file, where a write beyond the range can move the end past it.
     ReadGrowing(Range<u64>),
@@ -57,14 +57,14 @@ impl Access {
 }
 
 #[derive(Default)]
-pub(crate) struct Order {
+pub struct Order {
     next: Cell<u64>,
     /// Running and waiting calls, each with the calls that wait for it.
     calls: RefCell<BTreeMap<u64, (Access, Vec<Waker>)>>,
 }
 
 /// A call's place in the order, until it is dropped.
-pub(crate) struct Turn<'a> {
+pub struct Turn<'a> {
     order: &'a Order,
     number: u64,
 }

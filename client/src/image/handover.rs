@@ -1,0 +1,125 @@
+//! Asking an image's owner to release it, and its openings to follow it to another pool.
+//!
+//! Only a [`Disk`](super::Disk) agrees to either. The replies decide how long to wait, and nothing
+//! else: the lock and its fence alone keep two writers apart.
+
+use super::address::Address;
+use super::layout::header_name;
+use super::{Image, OpenOptions, owner, printable};
+use crate::{ErrorCode, ObjectRequest, OpError, Result};
+use std::collections::BTreeMap;
+use std::task::Waker;
+use std::time::Duration;
+
+const RELEASE: &str = "release";
+/// The target's address follows.
+const FOLLOW: &str = "follow ";
+const AGREED: &str = "agreed";
+const REFUSED: &str = "refused";
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_PERIOD_MIN: Duration = Duration::from_millis(2);
+pub(super) const RETRY_PERIOD_MAX: Duration = Duration::from_millis(50);
+
+/// How an opening replies to these requests.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Stance {
+    /// As to any other notification.
+    #[default]
+    Plain,
+    Agrees,
+    Refuses,
+}
+
+impl Image {
+    /// The reply to a notification, if it is one of these requests.
+    pub(super) async fn handover_reply(&self, request: &[u8]) -> Option<&'static str> {
+        let request = std::str::from_utf8(request).ok()?;
+        let is_release = request == RELEASE && self.inner.lease.borrow().is_some();
+        match self.inner.stance.get() {
+            Stance::Refuses if is_release => Some(REFUSED),
+            Stance::Agrees if is_release => {
+                self.inner.is_wanted.set(true);
+                self.inner.held.take().into_iter().for_each(Waker::wake);
+                Some(AGREED)
+            }
+            Stance::Agrees if self.inner.snapshot.is_none() => {
+                let target = Address::parse(request.strip_prefix(FOLLOW)?)?;
+                Box::pin(self.check_access(&target)).await.ok().map(|()| AGREED)
+            }
+            _ => None,
+        }
+    }
+
+    /// Tries the rights that this opening would need at the target, without changing it.
+    async fn check_access(&self, target: &Address) -> Result<()> {
+        let pool = target.pool(self.pool().cluster()).await?.with_timeout(Some(RELEASE_TIMEOUT));
+        let header = pool.object(header_name(&target.id));
+        header.watch().await?.close().await?;
+        if !self.read_only() {
+            header.run(ObjectRequest::new().stat().omap_remove([FOLLOW])).await?;
+        }
+        Ok(())
+    }
+
+    /// `Busy` unless every opening can follow the image to `target`.
+    pub(super) async fn check_all_follow(&self, target: &Image) -> Result<()> {
+        let request = format!("{FOLLOW}{}", Address::new(target.pool(), target.id()));
+        let mut others = self.replies(request).await?;
+        others.retain(|(_, reply)| reply != AGREED);
+        let Some((_, who)) = others.first() else { return Ok(()) };
+        let text = format!(
+            "image '{}' is open in {who}, which cannot follow it to {}: close it there. Only a \
+             librbd client that may use that pool can follow, and not with a snapshot open",
+            self.name(),
+            target.pool().path()
+        );
+        Err(OpError::new(ErrorCode::Busy, text))
+    }
+
+    async fn replies(&self, request: String) -> Result<Vec<(u64, String)>> {
+        let told = self.notify(request, REPLY_TIMEOUT).await?;
+        let text = |reply: &[u8]| printable(&String::from_utf8_lossy(reply));
+        let silent = told.missed.iter().map(|&run| (run, format!("client {run:x} (no reply)")));
+        Ok(told.acks.iter().map(|ack| (ack.client, text(&ack.reply))).chain(silent).collect())
+    }
+
+    /// The client instances that have the image open, this one included, and what each says it is.
+    pub async fn watchers(&self) -> Result<BTreeMap<u64, String>> {
+        Ok(self.replies("who".into()).await?.into_iter().collect())
+    }
+
+    /// Opens the image again, as an owner. It waits for an owner that agrees to release the image,
+    /// and for the lease of a silent one. Any other owner makes it `Busy` after `options.wait`.
+    pub(super) async fn request_ownership(&self, options: &OpenOptions) -> Result<Image> {
+        let (pool, cluster) = (self.pool(), self.pool().cluster());
+        let (mut until, mut pause) = (cluster.now() + options.wait, RETRY_PERIOD_MIN);
+        loop {
+            let at_once = OpenOptions { wait: Duration::ZERO, ..options.clone() };
+            let busy = match Box::pin(pool.open_image_by_id(self.id(), at_once)).await {
+                Err(error) if error.code == ErrorCode::Busy => error,
+                opened => return opened.inspect(|image| image.inner.stance.set(Stance::Agrees)),
+            };
+            let owners = self.owners().await?;
+            let acks = self.notify(RELEASE, RELEASE_TIMEOUT).await?.acks;
+            self.inner.state.borrow().header.must_stay()?;
+            let is_silent = |owner: &owner::ImageOwner| {
+                acks.iter().all(|ack| owner.who.run != Some(ack.client))
+            };
+            if acks.iter().any(|ack| ack.reply == REFUSED) {
+                return Err(busy);
+            } else if acks.iter().any(|ack| ack.reply == AGREED) || owners.iter().any(is_silent) {
+                until = cluster.now() + options.wait;
+            } else if cluster.now() >= until && !owners.is_empty() {
+                return Err(busy);
+            }
+            cluster.sleep(pause).await;
+            pause = RETRY_PERIOD_MAX.min(pause * 2);
+        }
+    }
+
+    /// Who has the image open for writing.
+    pub async fn owners(&self) -> Result<Vec<owner::ImageOwner>> {
+        owner::owners(&self.header_object()).await
+    }
+}

@@ -1,0 +1,116 @@
+//! Renaming, protecting, limiting and purging snapshots.
+//!
+//! Protection and limit are metadata, which older clients keep but do not enforce. No clone's data
+//! depends on them.
+
+use super::header::Header;
+use super::{Image, ImageInfo, Snapshot, check_name};
+use crate::{ErrorCode, OpError, Result};
+
+pub(super) const PROTECTED: &str = "protected.";
+const LIMIT: &str = "snapshots.limit";
+
+pub(super) fn key(snapshot: u64) -> String {
+    format!("{PROTECTED}{snapshot:x}")
+}
+
+impl ImageInfo {
+    pub fn is_protected(&self, snapshot: &Snapshot) -> bool {
+        self.metadata.contains_key(&key(snapshot.id))
+    }
+
+    /// How many snapshots its user allows the image to have.
+    pub fn snapshot_limit(&self) -> Option<u64> {
+        self.metadata.get(LIMIT)?.parse().ok()
+    }
+
+    /// `NotFound` if there is no snapshot of that name.
+    pub fn snapshot(&self, name: &str) -> Result<&Snapshot> {
+        self.snapshots.iter().find(|snapshot| snapshot.name == name).ok_or_else(|| {
+            let text = format!("image {} has no snapshot '{name}'", self.name);
+            OpError::new(ErrorCode::NotFound, text)
+        })
+    }
+}
+
+impl Header {
+    pub(super) fn must_be_unprotected(&self, name: &str) -> Result<()> {
+        if !self.snapshot(name).is_ok_and(|one| self.fields.metadata.contains_key(&key(one.id))) {
+            return Ok(());
+        }
+        let text = format!("snapshot {}@{name} is protected: unprotect it first", self.fields.name);
+        Err(OpError::new(ErrorCode::Busy, text))
+    }
+
+    pub(super) fn must_be_below_limit(&self) -> Result<()> {
+        let limit = self.fields.metadata.get(LIMIT).and_then(|limit| limit.parse::<usize>().ok());
+        let Some(limit) = limit.filter(|&limit| self.snapshots().len() >= limit) else {
+            return Ok(());
+        };
+        let text =
+            format!("image {} is limited to {limit} snapshots: remove one", self.fields.name);
+        Err(OpError::new(ErrorCode::QuotaExceeded, text))
+    }
+}
+
+impl Image {
+    /// Changes the header, and tells the other openings.
+    pub(super) async fn change(
+        &self,
+        change: &mut dyn FnMut(&mut Header) -> Result<()>,
+    ) -> Result<()> {
+        self.check_writable()?;
+        self.ready().await?;
+        let update = Header::update(self.pool(), self.id(), |header| {
+            header.must_stay()?;
+            change(header)
+        });
+        self.set_header(update.await?)?;
+        self.tell_others().await
+    }
+
+    /// `AlreadyExists` if the new name is taken.
+    pub async fn rename_snapshot(&self, from: &str, to: &str) -> Result<()> {
+        check_name("snapshot", to)?;
+        self.change(&mut |header| {
+            let id = header.snapshot(from)?.id;
+            header.must_lack_snapshot(to)?;
+            header.snaps.entry(id).and_modify(|record| record.name = to.into());
+            Ok(())
+        })
+        .await
+    }
+
+    /// A protected snapshot cannot be removed.
+    pub async fn set_protected(&self, snapshot: &str, is_protected: bool) -> Result<()> {
+        self.change(&mut |header| {
+            let key = key(header.snapshot(snapshot)?.id);
+            header.fields.metadata.remove(&key);
+            header.fields.metadata.extend(is_protected.then_some((key, String::new())));
+            Ok(())
+        })
+        .await
+    }
+
+    pub async fn set_snapshot_limit(&self, limit: Option<u64>) -> Result<()> {
+        self.change_metadata(&mut |metadata| {
+            metadata.remove(LIMIT);
+            metadata.extend(limit.map(|limit| (LIMIT.into(), limit.to_string())));
+            Ok(())
+        })
+        .await
+    }
+
+    /// Removes all snapshots but those of a group. If one is protected, none is removed.
+    pub async fn purge_snapshots(&self) -> Result<()> {
+        let mut snapshots = self.reload().await?.snapshots;
+        snapshots.retain(|snapshot| !snapshot.is_of_group());
+        for snapshot in &snapshots {
+            self.inner.state.borrow().header.must_be_unprotected(&snapshot.name)?;
+        }
+        for snapshot in &snapshots {
+            crate::if_found(self.remove_snapshot(&snapshot.name).await)?;
+        }
+        Ok(())
+    }
+}

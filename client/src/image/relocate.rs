@@ -1,0 +1,214 @@
+//! Moves an image to another pool, with its snapshots, while disks write to it.
+//!
+//! ```text
+//!  copy up to a temporary snapshot, until little is left --> own the source, and copy the rest
+//!    --> complete the target --> mark the source as moved --> disks reopen --> remove the source
+//! ```
+//!
+//! The mark is the only step that decides. Before it, the source is whole and in use. It is stored
+//! together with the start of the source's removal, so that no client of any release opens that.
+
+use super::address::Address;
+use super::copy::Replay;
+use super::handover::Stance;
+use super::header::{Fields, Header};
+use super::{
+    CreateOptions, Image, ImageInfo, OpenOptions, Ownership, Snapshot, directory, lineage,
+    protection, succession,
+};
+use crate::{ErrorCode, OpError, Pool, Result, if_found};
+use futures_util::future::{Either, join_all, select};
+use nacre_types::mutant;
+use std::pin::pin;
+
+/// Metadata with the address that an image has moved to.
+pub(super) const MOVED: &str = "moved";
+const TEMPORARY: &str = ".move.";
+/// Writers pause for the rest after a pass has copied so little, or after so many passes.
+const SMALL_PASS_BYTES: u64 = 32 << 20;
+const PASSES_MAX: usize = 8;
+
+struct Move<'a> {
+    replay: Replay<'a>,
+    /// The source's snapshots that the target has.
+    copied: Vec<Snapshot>,
+}
+
+fn is_temporary(snapshot: &Snapshot) -> bool {
+    let number = snapshot.name.strip_prefix(TEMPORARY);
+    number.is_some_and(|number| number.len() == 16 && u64::from_str_radix(number, 16).is_ok())
+}
+
+fn changed_meanwhile(name: &str) -> OpError {
+    let text = format!("another client changed image '{name}' while it was moved: try again");
+    OpError::new(ErrorCode::TryAgain, text)
+}
+
+/// Runs `work` while the images reply to other clients.
+pub(super) async fn following<T>(images: &[&Image], work: impl Future<Output = T>) -> T {
+    match select(pin!(work), join_all(images.iter().map(|image| image.follow()))).await {
+        Either::Left((result, _)) => result,
+        Either::Right((_, work)) => work.await,
+    }
+}
+
+impl Pool {
+    /// Moves an image to another pool or namespace, where it has a new ID. Clones keep their data.
+    /// `Busy` if a client that cannot follow has it open. See [`Image::copy_to`] for `progress`.
+    pub async fn move_image(
+        &self,
+        name: &str,
+        (pool, new_name): (&Pool, &str),
+        options: &OpenOptions,
+        progress: &dyn Fn(f64),
+    ) -> Result<()> {
+        let info = self.image_info(name).await?;
+        if !(info.removing && info.metadata.contains_key(MOVED)) {
+            self.check_movable(&info).await?;
+            let beside = OpenOptions { owner: None, ..options.clone() };
+            let source = Box::pin(self.open_image_by_id(&info.id, beside)).await?;
+            source.inner.stance.set(Stance::Agrees);
+            let work = Box::pin(source.move_to(pool, new_name, options, progress));
+            let moved = following(&[&source], work).await;
+            if moved.is_err() {
+                let _ = source.remove_temporary(None).await;
+            }
+            moved.and(source.close().await)?;
+        }
+        let patient = OpenOptions { wait: 2 * super::OWNER_LEASE, ..options.clone() };
+        let removal = self.remove_all_but_name(&info.id, name, &|_| Ok(()), &patient, &|_| ());
+        Box::pin(removal).await.map_err(|error| {
+            let text = format!("the image has moved, but its old copy remains: {}", error.message);
+            OpError::new(error.code, text)
+        })?;
+        directory::remove(self, name, &info.id).await
+    }
+
+    async fn check_movable(&self, image: &ImageInfo) -> Result<()> {
+        let why = if let Some(group) = self.group_of(image).await? {
+            format!("is in the group '{}': remove it from that first", group.name())
+        } else if image.metadata.keys().any(|key| key.starts_with("csi.")) {
+            "is a Kubernetes volume, whose handle names its pool: clone the volume instead".into()
+        } else {
+            return Ok(());
+        };
+        Err(OpError::new(ErrorCode::Busy, format!("image '{}' {why}", image.name)))
+    }
+}
+
+impl Image {
+    async fn remove_temporary(&self, except: Option<u64>) -> Result<()> {
+        for old in self.snapshots().iter().filter(|one| is_temporary(one) && except != Some(one.id))
+        {
+            if_found(Box::pin(self.remove_snapshot(&old.name)).await)?;
+        }
+        Ok(())
+    }
+
+    async fn move_to(
+        &self,
+        pool: &Pool,
+        name: &str,
+        options: &OpenOptions,
+        progress: &dyn Fn(f64),
+    ) -> Result<()> {
+        let create = CreateOptions { size: self.size(), order: self.info().order };
+        let target = Box::pin(pool.begin(name, create, Fields::default(), options.clone())).await?;
+        target.inner.stance.set(Stance::Agrees);
+        let replay = Replay { source: self, target: &target, reached: None, progress };
+        let mut work = Move { replay, copied: Vec::new() };
+        let moved = following(&[&target], Box::pin(work.run(options))).await;
+        Box::pin(pool.finish_clone(target, name, moved)).await.map(drop)
+    }
+}
+
+impl Move<'_> {
+    async fn run(&mut self, options: &OpenOptions) -> Result<()> {
+        let Replay { source, target, .. } = self.replay;
+        source.check_all_follow(target).await?;
+        source.remove_temporary(None).await?;
+        for _ in 0..PASSES_MAX {
+            let name = format!("{TEMPORARY}{:016x}", source.pool().cluster().random());
+            let newest = Box::pin(source.create_snapshot(&name)).await?;
+            let written = self.catch_up(&source.snapshots()).await?;
+            source.remove_temporary(Some(newest.id)).await?;
+            if written <= SMALL_PASS_BYTES {
+                break;
+            }
+        }
+        let alone = OpenOptions { owner: Some(Ownership::Alone), ..options.clone() };
+        let owner = source.request_ownership(&alone).await?;
+        let switched = following(&[&owner], Box::pin(self.switch(&owner))).await;
+        switched.and(owner.close().await)
+    }
+
+    /// Copies the snapshots that are newer than the target. Returns the bytes written.
+    async fn catch_up(&mut self, snapshots: &[Snapshot]) -> Result<u64> {
+        let target = self.replay.target;
+        let is_gone = |old: &mut Snapshot| snapshots.iter().all(|one| one.id != old.id);
+        for old in self.copied.extract_if(.., is_gone) {
+            Box::pin(target.remove_snapshot(&old.name)).await?;
+        }
+        let (reached, mut written) = (self.replay.reached.as_ref().map(|one| one.id), 0);
+        for snapshot in snapshots.iter().filter(|one| Some(one.id) > reached) {
+            written += self.replay.reach_snapshot(snapshot).await?;
+            if !is_temporary(snapshot) {
+                Box::pin(target.create_snapshot(&snapshot.name)).await?;
+                self.copied.push(snapshot.clone());
+            }
+        }
+        Ok(written)
+    }
+
+    async fn switch(&mut self, owner: &Image) -> Result<()> {
+        let (info, target) = (owner.reload().await?, self.replay.target);
+        owner.pool().check_movable(&info).await?;
+        self.catch_up(&info.snapshots).await?;
+        if !mutant!(MoveSkipsLastWrites) {
+            self.replay.reach(owner).await?;
+        }
+        let wanted = info.snapshots.iter().filter(|one| !is_temporary(one));
+        if !wanted
+            .map(|one| (one.id, &one.name))
+            .eq(self.copied.iter().map(|one| (one.id, &one.name)))
+        {
+            return Err(changed_meanwhile(&info.name));
+        }
+        let describe = &mut |header: &mut Header| {
+            (header.fields.metadata, header.fields.created_ms) =
+                (info.metadata.clone(), info.created_ms);
+            let is_local =
+                |key: &str| key == lineage::ORIGIN || key.starts_with(protection::PROTECTED);
+            header.fields.metadata.retain(|key, _| !is_local(key));
+            succession::forget_writers(header);
+            Ok(())
+        };
+        target.change(describe).await?;
+        self.replay.describe_snapshots(&info).await?;
+        owner.labels().copy_to(&target.labels()).await?;
+        owner.check_all_follow(target).await?;
+        target.complete().await?;
+        let mut is_refused = false;
+        let marked = Header::update(owner.pool(), owner.id(), |header| {
+            is_refused = header.info(owner.id()) != info;
+            if is_refused {
+                return Err(changed_meanwhile(&info.name));
+            }
+            let address = Address::new(target.pool(), target.id());
+            header.fields.metadata.insert(MOVED.into(), address.to_string());
+            header.fields.removing = true;
+            header.snaps.values_mut().for_each(|record| record.removed = true);
+            Ok(())
+        });
+        let Err(error) = marked.await else { return owner.tell_others().await };
+        // After any other error the mark may be stored, so the target must stay.
+        if is_refused || matches!(error.code, ErrorCode::NoSpace | ErrorCode::QuotaExceeded) {
+            let withdraw = &mut |header: &mut Header| {
+                header.fields.incomplete = true;
+                Ok(())
+            };
+            target.change(withdraw).await?;
+        }
+        Err(error)
+    }
+}
