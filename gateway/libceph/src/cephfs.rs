@@ -1,0 +1,1 @@
+//! `libcephfs`: files by path, and by inode.

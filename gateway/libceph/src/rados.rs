@@ -1,0 +1,7 @@
+//! `librados`: clusters, pools and objects.
+
+mod cluster;
+mod context;
+
+pub use cluster::Rados;
+pub use context::{Context, Io, Place};

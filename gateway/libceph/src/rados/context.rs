@@ -1,0 +1,80 @@
+//! `rados_ioctx_t`: a pool, and where in it calls work.
+
+use super::Rados;
+use crate::connection::{Connection, Session, lock};
+use crate::pointers::{Handle, Ptr, Text};
+use nacre_ceph::Result;
+use nacre_client::Pool;
+use nacre_types::PoolId;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+pub type Io = Handle<Context>;
+
+pub struct Context {
+    pub rados: Arc<Rados>,
+    pub connection: Arc<Connection>,
+    pub pool: PoolId,
+    timeout: Option<Duration>,
+    /// Its setter cannot fail, so the calls that would use a bad name do.
+    namespace: Mutex<Result<String>>,
+}
+
+/// The pool and namespace of a context, as they were when a call began.
+#[derive(Clone)]
+pub struct Place {
+    pool: PoolId,
+    pub namespace: String,
+    timeout: Option<Duration>,
+}
+
+impl Place {
+    pub async fn pool(&self, session: &Session) -> Result<Pool> {
+        let pool = session.cluster.pool_of_id(self.pool).await?;
+        Ok(pool.with_namespace(&self.namespace).with_timeout(self.timeout))
+    }
+}
+
+impl Context {
+    fn new(rados: Arc<Rados>, pool: PoolId) -> Result<Context> {
+        let (connection, timeout) =
+            (rados.connection()?, rados.config().timeout("rados_osd_op_timeout"));
+        Ok(Context { rados, connection, pool, timeout, namespace: Mutex::new(Ok(String::new())) })
+    }
+
+    pub fn place(&self) -> Result<Place> {
+        Ok(Place {
+            pool: self.pool,
+            namespace: lock(&self.namespace).clone()?,
+            timeout: self.timeout,
+        })
+    }
+
+    /// Runs `work` on the connection's thread, and waits for it.
+    pub fn call<T: Send + 'static>(
+        &self,
+        work: impl AsyncFnOnce(Pool) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let place = self.place()?;
+        self.connection.call(async move |session| work(place.pool(&session).await?).await)
+    }
+}
+
+export!(
+    fn rados_ioctx_create(cluster: Handle<Rados>, name: Text, io: Ptr<Io>) -> i32 {
+        let (cluster, name) = (cluster.get()?, name.text()?);
+        let pool = cluster
+            .connection()?
+            .call(async move |session| Ok(session.cluster.pool(&name).await?.id()))?;
+        io.required()?.set(Handle::new(Context::new(cluster, pool)?))
+    }
+
+    fn rados_ioctx_destroy(io: Io) {
+        io.release()
+    }
+
+    fn rados_ioctx_set_namespace(io: Io, name: Text) {
+        *lock(&io.get()?.namespace) = name.optional().map(Option::unwrap_or_default);
+        Ok(())
+    }
+);

@@ -1,0 +1,1 @@
+//! `librbd`: block images.
