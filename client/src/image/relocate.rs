@@ -87,8 +87,8 @@ impl Pool {
     async fn check_movable(&self, image: &ImageInfo) -> Result<()> {
         let why = if let Some(group) = self.group_of(image).await? {
             format!("is in the group '{}': remove it from that first", group.name())
-        } else if image.metadata.keys().any(|key| key.starts_with("csi.")) {
-            "is a Kubernetes volume, whose handle names its pool: clone the volume instead".into()
+        } else if image.metadata.keys().any(|key| key.starts_with("volume.")) {
+            "is a volume of Kubernetes or Docker, which know it by its pool: clone the volume instead".into()
         } else {
             return Ok(());
         };
