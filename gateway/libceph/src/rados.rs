@@ -1,7 +1,11 @@
 //! `librados`: clusters, pools and objects.
 
+mod absent;
 mod cluster;
 mod context;
+mod pools;
 
+#[cfg(test)]
+pub use absent::ABSENT;
 pub use cluster::Rados;
 pub use context::{Context, Io, Place};

@@ -2,8 +2,9 @@
 
 use super::Rados;
 use crate::connection::{Connection, Session, lock};
-use crate::pointers::{Handle, Ptr, Text};
+use crate::pointers::{Buffer, Handle, Ptr, Text};
 use nacre_ceph::Result;
+use nacre_ceph::config::Config;
 use nacre_client::Pool;
 use nacre_types::PoolId;
 use std::sync::{Arc, Mutex};
@@ -63,10 +64,13 @@ impl Context {
 export!(
     fn rados_ioctx_create(cluster: Handle<Rados>, name: Text, io: Ptr<Io>) -> i32 {
         let (cluster, name) = (cluster.get()?, name.text()?);
-        let pool = cluster
-            .connection()?
-            .call(async move |session| Ok(session.cluster.pool(&name).await?.id()))?;
+        let pool = cluster.call(async move |cluster| Ok(cluster.pool(&name).await?.id()))?;
         io.required()?.set(Handle::new(Context::new(cluster, pool)?))
+    }
+
+    fn rados_ioctx_create2(cluster: Handle<Rados>, id: i64, io: Ptr<Io>) -> i32 {
+        let (pool, _) = super::pools::find(cluster, id)?;
+        io.required()?.set(Handle::new(Context::new(cluster.get()?, pool)?))
     }
 
     fn rados_ioctx_destroy(io: Io) {
@@ -76,5 +80,25 @@ export!(
     fn rados_ioctx_set_namespace(io: Io, name: Text) {
         *lock(&io.get()?.namespace) = name.optional().map(Option::unwrap_or_default);
         Ok(())
+    }
+
+    fn rados_ioctx_get_namespace(io: Io, buffer: Buffer, room: u32) -> i32 {
+        buffer.put_text(room as usize, &lock(&io.get()?.namespace).clone()?)
+    }
+
+    fn rados_ioctx_get_id(io: Io) -> i64 {
+        Ok(io.get()?.pool.0.into())
+    }
+
+    fn rados_ioctx_get_pool_name(io: Io, buffer: Buffer, room: u32) -> i32 {
+        io.get()?.call(async move |pool| buffer.put_text(room as usize, pool.name()))
+    }
+
+    fn rados_ioctx_get_cluster(io: Io) -> Handle<Rados> {
+        Ok(Handle::lend(&io.get()?.rados))
+    }
+
+    fn rados_ioctx_cct(io: Io) -> Handle<Mutex<Config>> {
+        Ok(Handle::lend(&io.get()?.rados.config))
     }
 );
