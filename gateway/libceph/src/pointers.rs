@@ -56,6 +56,10 @@ impl<T> Ptr<T> {
         if self.is_null() { Err(Error::invalid("a required pointer is null")) } else { Ok(self) }
     }
 
+    pub fn cast<U>(self) -> Ptr<U> {
+        Ptr(self.0.cast())
+    }
+
     pub fn add(self, count: usize) -> Ptr<T> {
         if self.is_null() { self } else { Ptr(self.0.wrapping_add(count)) }
     }

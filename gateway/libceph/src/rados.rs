@@ -9,3 +9,4 @@ mod pools;
 pub use absent::ABSENT;
 pub use cluster::Rados;
 pub use context::{Context, Io, Place};
+pub(crate) use pools::rados_application_enable;

@@ -89,6 +89,16 @@ impl Diff {
         Ok(Some(exact))
     }
 
+    /// Like [`Diff::next`], through another opening. An owner's knows which objects exist.
+    pub async fn next_through(&mut self, image: &Image) -> Result<Option<Vec<ImageExtent>>> {
+        let shown = |image: &Image| (image.id().to_owned(), image.snapshot().map(|one| one.id));
+        if shown(image) != shown(&self.image) {
+            return Err(Error::new(libc::ESTALE, "the image was moved while it was compared"));
+        }
+        self.image = image.clone();
+        self.next().await
+    }
+
     async fn extents(&self, mut range: Range<u64>) -> Result<Vec<ImageExtent>> {
         let mut all = Vec::new();
         while !range.is_empty() {

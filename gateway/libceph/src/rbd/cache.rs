@@ -1,0 +1,225 @@
+//! The I/O of an open image, and its write cache.
+//!
+//! A cached write is sent at once, and completes without waiting for the OSDs. Requests that overlap
+//! it, and flushes, wait until it is durable, so nothing is ever read from memory. If it is lost,
+//! every later request fails: a flush that was retried must not report success.
+
+use crate::completion::Promise;
+use crate::pointers::{IoVec, Ptr};
+use bytes::Bytes;
+use nacre_ceph::config::Config;
+use nacre_ceph::{Error, Result, warn_once};
+use nacre_client::image::{Disk, Segment};
+use nacre_client::order::{Access, Order};
+use nacre_client::{ErrorCode, Image};
+use std::cell::{Cell, OnceCell};
+use std::time::Duration;
+use tokio::sync::Semaphore;
+
+/// More would only lengthen the queues of the OSDs, and with them a flush.
+const CACHED_WRITES_MAX: u32 = 128;
+const FULL_RETRY_PERIOD: Duration = Duration::from_secs(1);
+/// How much of a repeated pattern is written at once.
+const PATTERN_BYTES: u64 = 4 << 20;
+
+pub enum Kind {
+    Read(Vec<IoVec>),
+    Write(Bytes),
+    /// Writes these bytes again and again.
+    Repeat(Bytes),
+    Discard,
+    CompareAndWrite {
+        expected: Bytes,
+        new: Bytes,
+        mismatch: Ptr<u64>,
+    },
+    /// It shows that the program flushes, which turns the cache on.
+    Flush,
+}
+
+pub struct Request {
+    pub kind: Kind,
+    pub offset: u64,
+    pub length: u64,
+    /// The write must be durable when it completes.
+    pub is_forced: bool,
+    /// The result counts the bytes. Without that, a write that is cut off would look whole.
+    pub returns_length: bool,
+}
+
+pub struct CachedDisk {
+    pub disk: Disk,
+    order: Order,
+    /// It is 0 without a cache.
+    dirty_bytes_max: u32,
+    room: Semaphore,
+    awaits_flush: Cell<bool>,
+    lost: OnceCell<Error>,
+}
+
+impl CachedDisk {
+    pub fn new(disk: Disk, config: &Config) -> CachedDisk {
+        let is_on = config.flag("rbd_cache") && config.text("rbd_cache_policy") != "writethrough";
+        let bytes = if is_on { config.number("rbd_cache_max_dirty").min(1 << 30) } else { 0 };
+        CachedDisk {
+            disk,
+            order: Order::default(),
+            dirty_bytes_max: bytes as u32,
+            room: Semaphore::new(bytes as usize),
+            awaits_flush: Cell::new(config.flag("rbd_cache_writethrough_until_flush")),
+            lost: OnceCell::new(),
+        }
+    }
+
+    fn check(&self) -> Result<()> {
+        self.lost.get().cloned().map_or(Ok(()), Err)
+    }
+
+    /// Waits until all earlier writes are durable.
+    pub async fn flush(&self) -> Result<()> {
+        self.order.enter(Access::AfterWrites).await;
+        self.check()
+    }
+
+    pub async fn close(&self) -> Result<()> {
+        self.order.enter(Access::AfterAll).await;
+        self.check().and(self.disk.close().await.map_err(Error::from))
+    }
+
+    pub async fn serve(&self, request: Request, promise: Promise) {
+        let access = match request.kind {
+            Kind::Read(_) => Access::read(request.offset, request.length as usize),
+            Kind::Flush => Access::AfterWrites,
+            _ => Access::write(request.offset, request.length),
+        };
+        let _turn = self.order.enter(access).await;
+        let mut promise = Some(promise);
+        match (self.perform(request, &mut promise).await, promise) {
+            (result, Some(promise)) => promise.finish(result),
+            (Ok(_), None) => {}
+            (Err(error), None) => {
+                let text = format!("a cached write was lost, so reopen the image: {error}");
+                warn_once(&self.lost.get_or_init(|| Error::new(error.errno, text)).message);
+            }
+        }
+    }
+
+    async fn perform(&self, request: Request, promise: &mut Option<Promise>) -> Result<i64> {
+        self.check()?;
+        let Request { kind, offset, length: asked, is_forced, returns_length } = request;
+        let length = asked.min(self.disk.view().size().saturating_sub(offset));
+        let may_be_cut = match kind {
+            Kind::Discard => true,
+            Kind::CompareAndWrite { .. } => false,
+            _ => returns_length,
+        };
+        if length < asked && (length == 0 || !may_be_cut) {
+            return Err(libc::EINVAL.into());
+        }
+        let result = if returns_length { length as i64 } else { 0 };
+        match kind {
+            Kind::Flush => self.awaits_flush.set(false),
+            _ if length == 0 => {}
+            Kind::Read(buffers) => {
+                let read =
+                    self.disk.reading(async |image| image.read_segments(offset, length).await);
+                scatter(&read.await?, buffers)?;
+            }
+            Kind::Write(mut data) => {
+                data.truncate(length as usize);
+                let cost = (length as u32).max(self.dirty_bytes_max / CACHED_WRITES_MAX);
+                let is_cached =
+                    !is_forced && !self.awaits_flush.get() && cost <= self.dirty_bytes_max;
+                let _room = self.room.acquire_many(if is_cached { cost } else { 0 }).await;
+                let write = async |image: &Image| {
+                    // Other writers of a shared image must see a write once it has completed.
+                    let is_early = is_cached && !self.disk.is_shared() && !image.pool().is_full();
+                    let Some(promise) = promise.take_if(|_| is_early) else {
+                        return image.write(offset, data).await;
+                    };
+                    promise.finish(Ok(result));
+                    write_back(image, offset, data).await
+                };
+                self.disk.writing(write).await?;
+            }
+            Kind::Discard => {
+                Box::pin(self.disk.writing(async |image| image.discard(offset, length).await))
+                    .await?;
+            }
+            Kind::Repeat(pattern) => Box::pin(self.repeat(&pattern, offset, length)).await?,
+            Kind::CompareAndWrite { expected, new, mismatch } => {
+                if let Some(at) = Box::pin(self.compare_and_write(offset, expected, new)).await? {
+                    mismatch.offer(offset + at as u64);
+                    return Err(libc::EILSEQ.into());
+                }
+            }
+        }
+        Ok(result)
+    }
+
+    async fn repeat(&self, pattern: &[u8], offset: u64, length: u64) -> Result<()> {
+        let piece = Bytes::from(
+            pattern.repeat(length.min(PATTERN_BYTES).div_ceil(pattern.len() as u64) as usize),
+        );
+        for at in (0..length).step_by(piece.len()) {
+            let data = piece.slice(..piece.len().min((length - at) as usize));
+            self.disk.writing(async |image| image.write(offset + at, data).await).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the position of the first byte that differs, if there is one.
+    async fn compare_and_write(
+        &self,
+        offset: u64,
+        expected: Bytes,
+        new: Bytes,
+    ) -> Result<Option<usize>> {
+        let work = async |image: &Image| match image
+            .compare_and_write(offset, expected.clone(), new)
+            .await
+        {
+            Err(error) if error.code == ErrorCode::Canceled => {
+                let found = image.read(offset, expected.len() as u64).await?;
+                Ok(Some(found.iter().zip(&expected).position(|(a, b)| a != b).unwrap_or(0)))
+            }
+            result => result.map(|()| None),
+        };
+        Ok(self.disk.writing(work).await?)
+    }
+}
+
+/// Nobody else has this data any more, so it waits for space.
+async fn write_back(image: &Image, offset: u64, data: Bytes) -> nacre_client::Result<()> {
+    loop {
+        match image.write(offset, data.clone()).await {
+            Err(error) if matches!(error.code, ErrorCode::NoSpace | ErrorCode::QuotaExceeded) => {
+                warn_once(&format!("cached writes to '{}' wait for free space", image.name()));
+                image.pool().cluster().sleep(FULL_RETRY_PERIOD).await;
+            }
+            result => return result,
+        }
+    }
+}
+
+fn scatter(segments: &[Segment], mut buffers: Vec<IoVec>) -> Result<()> {
+    let mut buffers = buffers.iter_mut().filter(|buffer| buffer.length > 0).peekable();
+    for segment in segments {
+        let (data, length) = match segment {
+            Segment::Data(data) => (Some(data), data.len()),
+            Segment::Zero(length) => (None, *length as usize),
+        };
+        let mut done = 0;
+        while let Some(buffer) = buffers.peek_mut().filter(|_| done < length) {
+            let count = buffer.length.min(length - done);
+            match data {
+                Some(data) => drop(buffer.base.put(count, &data[done..done + count])?),
+                None => buffer.base.zero(count)?,
+            }
+            (buffer.base, buffer.length, done) =
+                (buffer.base.add(count), buffer.length - count, done + count);
+            buffers.next_if(|buffer| buffer.length == 0);
+        }
+    }
+    Ok(())
+}

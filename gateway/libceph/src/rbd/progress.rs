@@ -1,0 +1,83 @@
+//! Long calls, which report their progress on the caller's thread.
+
+use crate::connection::{Connection, Session};
+use crate::pointers::Argument;
+use futures_util::future::{AbortHandle, Abortable};
+use nacre_ceph::Result;
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::mpsc;
+
+const STEPS: u64 = 1000;
+
+pub type Reporter = Option<extern "C" fn(u64, u64, Argument) -> i32>;
+/// Receives the completed fraction.
+pub type Report = Box<dyn Fn(f64)>;
+
+/// A negative result of the callback cancels the call, and becomes its result.
+pub struct Progress {
+    callback: Reporter,
+    argument: Argument,
+    is_interruptible: bool,
+}
+
+enum Event {
+    Reached(u64),
+    Done(Result<()>),
+}
+
+impl Progress {
+    pub fn new(callback: Reporter, argument: Argument) -> Progress {
+        Progress { callback, argument, is_interruptible: true }
+    }
+
+    /// For a call that changes what an open image holds. Only the first report can cancel it.
+    pub fn uninterruptible(self) -> Progress {
+        Progress { is_interruptible: false, ..self }
+    }
+
+    fn report(&self, step: u64) -> Result<()> {
+        match self.callback.map(|callback| callback(step, STEPS, self.argument)) {
+            Some(code) if code < 0 => Err(code.saturating_neg().into()),
+            _ => Ok(()),
+        }
+    }
+
+    pub fn run(
+        self,
+        connection: &Connection,
+        work: impl AsyncFnOnce(Rc<Session>, Report) -> Result<()> + Send + 'static,
+    ) -> Result<i32> {
+        self.report(0)?;
+        let ((events, received), (abort, registration)) =
+            (mpsc::channel(), AbortHandle::new_pair());
+        connection.spawn(async move |session| {
+            let (steps, last) = (events.clone(), Cell::new(0));
+            let report = Box::new(move |fraction: f64| {
+                let step = (fraction * STEPS as f64) as u64;
+                if last.replace(step) != step {
+                    let _ = steps.send(Event::Reached(step));
+                }
+            });
+            if let Ok(result) = Abortable::new(work(session, report), registration).await {
+                let _ = events.send(Event::Done(result));
+            }
+        })?;
+        self.wait(&received, &abort)
+    }
+
+    fn wait(self, events: &mpsc::Receiver<Event>, abort: &AbortHandle) -> Result<i32> {
+        let mut canceled = None;
+        for event in events {
+            match event {
+                Event::Done(result) => return result.map(|()| 0),
+                Event::Reached(_) if canceled.is_some() => {}
+                Event::Reached(step) => {
+                    let error = self.report(step).err().filter(|_| self.is_interruptible);
+                    canceled = error.inspect(|_| abort.abort());
+                }
+            }
+        }
+        Err(canceled.unwrap_or(libc::EIO.into()))
+    }
+}
