@@ -163,15 +163,17 @@ impl Pg {
     }
 
     fn end_survey(&mut self, ctx: &mut PgContext<'_>, survey: Survey) {
+        let mut lacking = survey.census.layouts.iter().flat_map(|layout| &layout.lacking);
+        let are_all_up = lacking.all(|&osd| ctx.map.is_up(OsdId(osd)));
         if survey.is_deep {
-            self.coding.wants_deep_survey = false;
-            let mut lacking = survey.census.layouts.iter().flat_map(|layout| &layout.lacking);
-            if lacking.all(|&osd| ctx.map.is_up(OsdId(osd))) {
+            (self.coding.wants_deep_survey, self.coding.owes_deep_survey) = (false, !are_all_up);
+            if are_all_up {
                 self.info.history.last_deep_scrub_ms = ctx.wall_ms;
                 self.store_scrub_times(ctx);
             }
         } else {
             self.coding.survey_took = ctx.now.since(survey.began);
+            self.coding.wants_deep_survey |= self.coding.owes_deep_survey && are_all_up;
         }
         if survey.census.is_partial || self.coding.wants_deep_survey {
             self.survey_soon(ctx.now);

@@ -43,6 +43,8 @@ pub(crate) struct Coding {
     pub survey_at: Option<Instant>,
     pub survey_took: Duration,
     pub wants_deep_survey: bool,
+    /// The last one could not read the shards of an OSD that was down, so it is to be repeated.
+    pub owes_deep_survey: bool,
     /// The last survey's result, unless a holder has changed since.
     pub census: Option<Census>,
     pub backlog: Backlog,
