@@ -35,10 +35,15 @@ impl Round<'_> {
             profile.map_or(Ok(()), |it| check_width(&map, it, wanted.failure_domain))?;
             // A smaller pool must still serve with one replica down.
             let majority = (wanted.size / 2 + 1).max(2);
-            if wanted.size < old.size && majority < old.min_size {
+            let lowers_min_size = wanted.size < old.size && majority < old.min_size;
+            if lowers_min_size {
                 cluster.ask(&pool::Set { yes: true, ..set("min_size", majority) }).await?;
             }
-            return Ok(cluster.ask(&set("size", wanted.size)).await?);
+            let resized = cluster.ask(&set("size", wanted.size)).await;
+            if resized.is_err() && lowers_min_size {
+                cluster.ask(&set("min_size", old.min_size)).await?;
+            }
+            return Ok(resized?);
         }
         let application = match self.pool_owner(name) {
             Some((Kind::Filesystem, _)) => "cephfs",
