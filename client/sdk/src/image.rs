@@ -1,8 +1,13 @@
 //! Open block images.
 
+mod copies;
+mod group;
 mod manage;
 
+pub use copies::ImagePath;
+pub use group::ImageGroup;
 pub use manage::ImageOptions;
+pub(crate) use manage::check_namespace;
 
 use crate::client::Session;
 use crate::error::check_size;

@@ -54,7 +54,7 @@ mod window;
 pub use bytes::Bytes;
 pub use client::{Client, ConnectOptions, connect, connect_with};
 pub use error::{Error, ErrorKind, Result};
-pub use image::{Image, ImageOptions};
+pub use image::{Image, ImageGroup, ImageOptions, ImagePath};
 pub use nacre_admin as admin;
 pub use nacre_client::image::{ImageInfo, Snapshot};
 pub use nacre_types::{EntityName, OsdId, PgId};

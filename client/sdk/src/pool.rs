@@ -3,7 +3,7 @@
 use crate::client::Session;
 use crate::error::check_size;
 use crate::reactor::Reactor;
-use crate::{Object, Result};
+use crate::{Error, ErrorKind, Object, Result};
 use nacre_client::ListCursor;
 use nacre_types::{NAMESPACE_BYTES_MAX, PoolId};
 use std::collections::VecDeque;
@@ -48,6 +48,16 @@ impl Pool {
         call.await
     }
 
+    pub(crate) fn image_pool_of(&self, other: &Pool) -> Result<ImagePool> {
+        if !Arc::ptr_eq(&self.reactor, &other.reactor) {
+            return Err(Error::new(
+                ErrorKind::InvalidInput,
+                "both pools must come from one client",
+            ));
+        }
+        Ok(ImagePool(other.id, other.namespace.clone()))
+    }
+
     /// The name that the pool was looked up by.
     pub fn name(&self) -> &str {
         &self.name
@@ -82,6 +92,16 @@ impl Pool {
     /// ```
     pub fn list(&self) -> Listing {
         Listing { pool: self.clone(), names: VecDeque::new(), cursor: Some(ListCursor::default()) }
+    }
+}
+
+/// The second pool of a call on images.
+pub(crate) struct ImagePool(PoolId, Arc<str>);
+
+impl ImagePool {
+    pub async fn find(&self, session: &Session) -> Result<nacre_client::Pool> {
+        let pool = session.pools.borrow()[&self.0].with_namespace(&self.1);
+        crate::image::check_namespace(&pool).await.map(|()| pool)
     }
 }
 

@@ -7,7 +7,7 @@ use crate::{ErrorCode, Object, OpError, Result, concurrent};
 /// Objects that one call of `extents` looks at: the caller asks on from where it ended.
 const EXTENT_OBJECTS_MAX: usize = 2048;
 /// Up to so many objects are asked without finding out first which of them exist.
-const PROBED_OBJECTS_MAX: u64 = 64;
+pub(super) const PROBED_OBJECTS_MAX: u64 = 64;
 /// Objects under way at once while discarding: most requests only find that nothing is there.
 const DISCARD_WINDOW: usize = 64;
 

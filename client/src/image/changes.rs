@@ -4,6 +4,7 @@
 //! Whatever differs is named; some of what is named may be equal. What is written while somebody
 //! compares the image as it is now is named or not.
 
+use super::blocks::PROBED_OBJECTS_MAX;
 use super::header::Header;
 use super::layout::data_name;
 use super::numbers::Numbers;
@@ -119,8 +120,11 @@ impl Image {
         };
         let to = State::at(&header, self.inner.snapshot.as_ref());
         let from = since.map(|snapshot| State::at(&header, Some(snapshot)));
+        let possible = self.inner.layout.objects(to.size);
         let left = match &from {
             Some(from) => data.changed_since(changed_since(from, &to)).await?,
+            // A listing would need every PG of the pool to be active.
+            None if possible <= PROBED_OBJECTS_MAX => (0..possible).collect(),
             None => data.all_stored().await?,
         };
         let objects = left.len();
@@ -140,9 +144,9 @@ impl Changes {
     /// Skips the objects that lie outside a range of bytes.
     #[must_use]
     pub fn within(self, range: Range<u64>) -> Changes {
-        let (bytes, mut left) = (self.image.object_bytes(), Numbers::default());
-        let numbers = self.left.within(range.start / bytes..range.end.div_ceil(bytes));
-        numbers.for_each(|number| left.insert(number));
+        let bytes = self.image.object_bytes();
+        let left: Numbers =
+            self.left.within(range.start / bytes..range.end.div_ceil(bytes)).collect();
         Changes { objects: left.len(), left, ..self }
     }
 
@@ -215,6 +219,7 @@ impl Changes {
 
     async fn must_exist(&self) -> Result<()> {
         let header = Header::read(&self.image.inner.pool, &self.image.inner.id).await?;
+        self.image.confirm_read().await?;
         let states = self.from.iter().chain([&self.to]).filter(|one| one.snap != SnapId::HEAD.0);
         for state in states {
             if header.snaps.get(&state.snap).is_none_or(|record| record.removing) {

@@ -129,6 +129,7 @@ impl Disk {
         let cluster = view.pool().cluster();
         if let Some(target) = self.destination() {
             let pool = target.pool(cluster).await?.with_timeout(view.pool().timeout());
+            relocate::complete_target(&pool, &target.id).await?;
             self.show(open_view(&pool, &target.id, self.options.clone()).await?).await?;
         } else if self.is_wanted() {
             self.release().await?;

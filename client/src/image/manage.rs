@@ -227,6 +227,7 @@ impl Pool {
         let object = self.object(header_name(id));
         let lease = owner::acquire(&object, name, Ownership::Alone, options).await?;
         let marked = async {
+            Box::pin(super::relocate::before_removal(self, id)).await?;
             // Those who only read are no owners, but would lose what they read.
             nobody_has_it_open(&object, name, options.wait).await?;
             Header::update(self, id, |header| {

@@ -42,6 +42,14 @@ impl Numbers {
     }
 }
 
+impl FromIterator<u64> for Numbers {
+    fn from_iter<I: IntoIterator<Item = u64>>(all: I) -> Numbers {
+        let mut numbers = Numbers::default();
+        all.into_iter().for_each(|number| numbers.insert(number));
+        numbers
+    }
+}
+
 /// Lowest first.
 impl Iterator for Numbers {
     type Item = u64;

@@ -2,11 +2,12 @@
 //!
 //! ```text
 //!  copy up to a temporary snapshot, until little is left --> own the source, and copy the rest
-//!    --> complete the target --> mark the source as moved --> disks reopen --> remove the source
+//!    --> mark the source as moved --> complete the target --> disks reopen --> remove the source
 //! ```
 //!
 //! The mark is the only step that decides. Before it, the source is whole and in use. It is stored
 //! together with the start of the source's removal, so that no client of any release opens that.
+//! Whoever finds the mark completes the target, and nobody removes a target that it names.
 
 use super::address::Address;
 use super::copy::Replay;
@@ -23,6 +24,10 @@ use std::pin::pin;
 
 /// Metadata with the address that an image has moved to.
 pub(super) const MOVED: &str = "moved";
+/// Metadata of an incomplete target that has all data, with the address of its source.
+const MOVED_FROM: &str = "moved.from";
+/// Metadata of a source, with the ID of the last target that was given up.
+const CANCELED: &str = "moved.not";
 const TEMPORARY: &str = ".move.";
 /// Writers pause for the rest after a pass has copied so little, or after so many passes.
 const SMALL_PASS_BYTES: u64 = 32 << 20;
@@ -63,7 +68,15 @@ impl Pool {
         progress: &dyn Fn(f64),
     ) -> Result<()> {
         let info = self.image_info(name).await?;
-        if !(info.removing && info.metadata.contains_key(MOVED)) {
+        let marked = info.metadata.get(MOVED).and_then(|text| Address::parse(text));
+        if let Some(target) = marked {
+            if if_found(pool.image_id(new_name).await)? != Some(target.id) {
+                let text = format!(
+                    "image '{name}' has already moved elsewhere: remove what is left of it"
+                );
+                return Err(OpError::new(ErrorCode::Busy, text));
+            }
+        } else {
             self.check_movable(&info).await?;
             let beside = OpenOptions { owner: None, ..options.clone() };
             let source = Box::pin(self.open_image_by_id(&info.id, beside)).await?;
@@ -177,21 +190,23 @@ impl Move<'_> {
         let describe = &mut |header: &mut Header| {
             (header.fields.metadata, header.fields.created_ms) =
                 (info.metadata.clone(), info.created_ms);
-            let is_local =
-                |key: &str| key == lineage::ORIGIN || key.starts_with(protection::PROTECTED);
+            let is_local = |key: &str| {
+                [lineage::ORIGIN, CANCELED].contains(&key) || key.starts_with(protection::PROTECTED)
+            };
             header.fields.metadata.retain(|key, _| !is_local(key));
             succession::forget_writers(header);
+            header
+                .fields
+                .metadata
+                .insert(MOVED_FROM.into(), Address::new(owner.pool(), owner.id()).to_string());
             Ok(())
         };
         target.change(describe).await?;
         self.replay.describe_snapshots(&info).await?;
         owner.labels().copy_to(&target.labels()).await?;
         owner.check_all_follow(target).await?;
-        target.complete().await?;
-        let mut is_refused = false;
         let marked = Header::update(owner.pool(), owner.id(), |header| {
-            is_refused = header.info(owner.id()) != info;
-            if is_refused {
+            if header.info(owner.id()) != info {
                 return Err(changed_meanwhile(&info.name));
             }
             let address = Address::new(target.pool(), target.id());
@@ -200,15 +215,43 @@ impl Move<'_> {
             header.snaps.values_mut().for_each(|record| record.removed = true);
             Ok(())
         });
-        let Err(error) = marked.await else { return owner.tell_others().await };
-        // After any other error the mark may be stored, so the target must stay.
-        if is_refused || matches!(error.code, ErrorCode::NoSpace | ErrorCode::QuotaExceeded) {
-            let withdraw = &mut |header: &mut Header| {
-                header.fields.incomplete = true;
-                Ok(())
-            };
-            target.change(withdraw).await?;
-        }
-        Err(error)
+        marked.await?;
+        complete_target(target.pool(), target.id()).await?;
+        owner.tell_others().await
     }
+}
+
+/// Call it once the source is marked.
+pub(super) async fn complete_target(pool: &Pool, id: &str) -> Result<()> {
+    let update = Header::update(pool, id, |header| {
+        header.fields.incomplete &= header.fields.metadata.remove(MOVED_FROM).is_none();
+        Ok(())
+    });
+    update.await.map(drop)
+}
+
+/// Before an image is removed: decides a move that was interrupted around its mark. The other image
+/// is then whole and usable.
+pub(super) async fn before_removal(pool: &Pool, id: &str) -> Result<()> {
+    let (metadata, cluster) = (Header::read(pool, id).await?.fields.metadata, pool.cluster());
+    let [target, source] = [MOVED, MOVED_FROM].map(|key| Address::parse(metadata.get(key)?));
+    if let Some(target) = target {
+        if_found(async { complete_target(&target.pool(cluster).await?, &target.id).await }.await)?;
+    }
+    let Some(source) = source else { return Ok(()) };
+    // The change makes a mark fail that is still on its way.
+    let cancel = |header: &mut Header| {
+        header.fields.metadata.insert(CANCELED.into(), id.into());
+        Ok(())
+    };
+    let found = if_found(
+        async { Header::update(&source.pool(cluster).await?, &source.id, cancel).await }.await,
+    )?;
+    let own = Address::new(pool, id).to_string();
+    if found.is_some_and(|source| source.fields.metadata.get(MOVED) != Some(&own)) {
+        return Ok(());
+    }
+    complete_target(pool, id).await?;
+    let text = "the image is the result of an interrupted move, and is complete now";
+    Err(OpError::new(ErrorCode::AlreadyExists, text))
 }

@@ -13,6 +13,7 @@ use std::time::Duration;
 mod changes;
 mod clones;
 mod contention;
+mod copies;
 mod families;
 mod killed;
 mod migration;

@@ -91,6 +91,7 @@ impl Pool {
         let object = self.object(header_name(&id));
         let lease = owner::acquire(&object, name, Ownership::Alone, options).await?;
         let moved = async {
+            Box::pin(super::relocate::before_removal(self, &id)).await?;
             nobody_has_it_open(&object, name, options.wait).await?;
             let since_ms = self.cluster().wall_ms();
             let image = TrashedImage {

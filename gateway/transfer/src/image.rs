@@ -12,6 +12,7 @@ use nacre_console::Context;
 use nacre_console::output::progress;
 use nacre_volumes::image_spec::ImageSpec;
 use nacre_volumes::opening::{to_read, to_write};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 /// Data moved per request of an import or export, and how many at once.
@@ -175,20 +176,33 @@ async fn export(cluster: &Cluster, spec: &ImageSpec, file: &Path) -> anyhow::Res
         let size = image.size();
         let mut out = Output::create(file, size)?;
         let bar = progress::bytes_to(file, size, "export");
-        let pieces = stream::iter((0..size).step_by(PIECE_BYTES as usize)).map(|offset| {
-            let image = image.clone();
-            async move { image.read_segments(offset, PIECE_BYTES.min(size - offset)).await }
-        });
-        let mut pieces = pieces.buffered(PIECES_AT_ONCE);
-        while let Some(segments) = pieces.try_next().await? {
-            for segment in segments {
-                match segment {
-                    Segment::Data(bytes) => out.write(&bytes)?,
-                    Segment::Zero(length) => out.write_zeroes(length),
+        let (mut stored, mut written) = (image.changed(None).await?, 0);
+        while let Some(ranges) = stored.next().await? {
+            let pieces =
+                ranges.iter().flat_map(|it| it.start / PIECE_BYTES..it.end.div_ceil(PIECE_BYTES));
+            let offsets = pieces
+                .map(|piece| piece * PIECE_BYTES)
+                .filter(|&offset| (written..size).contains(&offset));
+            let pieces = stream::iter(BTreeSet::from_iter(offsets)).map(|offset| async move {
+                image
+                    .read_segments(offset, PIECE_BYTES.min(size - offset))
+                    .await
+                    .map(|read| (offset, read))
+            });
+            let mut pieces = pieces.buffered(PIECES_AT_ONCE);
+            while let Some((offset, segments)) = pieces.try_next().await? {
+                out.write_zeroes(offset - written);
+                for segment in segments {
+                    match segment {
+                        Segment::Data(bytes) => out.write(&bytes)?,
+                        Segment::Zero(length) => out.write_zeroes(length),
+                    }
                 }
+                written = size.min(offset + PIECE_BYTES);
+                bar.set_position(written);
             }
-            bar.inc(PIECE_BYTES);
         }
+        out.write_zeroes(size - written);
         out.finish()?;
         bar.finish_and_clear();
         Ok(())

@@ -1,12 +1,12 @@
 //! `nacre image`: block images, named POOL/IMAGE, or POOL/IMAGE@SNAP for a snapshot.
 
 use super::image_args::{ImageCommand, SnapCommand};
-use super::{Context, image_fence, image_space};
+use super::{Context, image_copy, image_fence, image_space};
 use crate::output::{self, confirm, progress};
 use crate::units::warn_of_partial_sector;
 use anyhow::Context as _;
 use nacre_admin::text::human_bytes;
-use nacre_client::image::{CreateOptions, ImageOwner, Parent};
+use nacre_client::image::{CreateOptions, ImageInfo, ImageOwner, Parent};
 use nacre_client::{Cluster, ErrorCode, Image, Pool};
 use nacre_transfer::image::{NamedImage as _, run_bench, run_export, run_import};
 use nacre_volumes::fencing;
@@ -22,7 +22,10 @@ impl ImageCommand {
         match self {
             ImageCommand::Create { image, size } => {
                 let size = size.bytes;
-                anyhow::ensure!(size > 0, "the size of an image must not be 0: give a --size such as 10G");
+                anyhow::ensure!(
+                    size > 0,
+                    "the size of an image must not be 0: give a --size such as 10G"
+                );
                 context.with_cluster(async |cluster: Cluster| {
                     let pool = image.pool(&cluster).await?;
                     Ok(pool.create_image(&image.image, CreateOptions::new(size)).await?)
@@ -31,7 +34,9 @@ impl ImageCommand {
                 Ok(())
             }
             ImageCommand::Ls { pool } => list(context, &pool),
-            ImageCommand::Migrate { pool, force } => nacre_transfer::image_migration::run(context, &pool, force),
+            ImageCommand::Migrate { pool, force } => {
+                nacre_transfer::image_migration::run(context, &pool, force)
+            }
             ImageCommand::Info { image } => info(context, &image),
             ImageCommand::Du { images } => image_space::du(context, &images),
             ImageCommand::Diff { image, from } => {
@@ -44,7 +49,10 @@ impl ImageCommand {
             }
             ImageCommand::Resize { image, size: typed, allow_shrink } => {
                 let size = typed.bytes;
-                anyhow::ensure!(size > 0, "the size of an image must not be 0: to delete it, use `nacre image rm`");
+                anyhow::ensure!(
+                    size > 0,
+                    "the size of an image must not be 0: to delete it, use `nacre image rm`"
+                );
                 context.with_cluster(async |cluster: Cluster| {
                     let before = image.pool(&cluster).await?.image_info(&image.image).await?.size;
                     anyhow::ensure!(
@@ -82,7 +90,7 @@ impl ImageCommand {
                 anyhow::ensure!(to.snapshot.is_none(), "{to} is a snapshot's name");
                 anyhow::ensure!(
                     image.pool == to.pool,
-                    "an image cannot be renamed into another pool: export and import it"
+                    "an image cannot be renamed into another pool: use `nacre image mv`"
                 );
                 let (pool, wait) = (image.pool(&cluster).await?, to_write("image rename").wait);
                 let rename = pool.rename_closed_image(&image.image, &to.image, wait);
@@ -96,17 +104,20 @@ impl ImageCommand {
             ImageCommand::Snap(command) => command.run(context),
             ImageCommand::Namespace(command) => command.run(context),
             ImageCommand::Trash(command) => command.run(context),
-            ImageCommand::Clone { snapshot, image } => context.with_cluster(async |cluster: Cluster| {
-                anyhow::ensure!(
-                    snapshot.pool == image.pool,
-                    "a clone must be in its parent's pool and namespace: to copy into another one, export and import it"
-                );
-                let pool = image.pool(&cluster).await?;
-                pool.clone_image(&snapshot.image, snapshot.snapshot()?, &image.image).await?;
-                Ok(())
-            }),
+            ImageCommand::Clone { snapshot, image } => {
+                image_copy::clone(context, &snapshot, &image)
+            }
+            ImageCommand::Children { image } => image_copy::children(context, &image),
+            ImageCommand::Cp { image, to, deep } => image_copy::copy(context, &image, &to, deep),
+            ImageCommand::Mv { image, to } => image_copy::relocate(context, &image, &to),
+            ImageCommand::Sparsify { image } => image_copy::sparsify(context, &image),
+            ImageCommand::Meta(command) => command.run(context),
+            ImageCommand::Group(command) => command.run(context),
             ImageCommand::Flatten { image } => context.with_cluster(async |cluster: Cluster| {
-                anyhow::ensure!(image.snapshot.is_none(), "{image} is a snapshot; only images are flattened");
+                anyhow::ensure!(
+                    image.snapshot.is_none(),
+                    "{image} is a snapshot; only images are flattened"
+                );
                 let work = async |image: &Image| flatten(image, "flatten").await;
                 image.with(&cluster, beside_others("image flatten"), work).await
             }),
@@ -145,6 +156,29 @@ impl SnapCommand {
                 let work = async |image: &Image| Ok(image.remove_snapshot(name).await?);
                 image_of(&snapshot).with(&cluster, beside_others("image snap rm"), work).await
             }),
+            SnapCommand::Purge { image } => context.with_cluster(async |cluster: Cluster| {
+                image.pool(&cluster).await?;
+                let work = async |image: &Image| Ok(image.purge_snapshots().await?);
+                image.with(&cluster, beside_others("image snap purge"), work).await
+            }),
+            SnapCommand::Rename { snapshot, to } => {
+                context.with_cluster(async |cluster: Cluster| {
+                    let (name, image) = (snapshot.snapshot()?, image_of(&snapshot));
+                    let to = to.strip_prefix(&format!("{image}@")).unwrap_or(&to);
+                    let work = async |image: &Image| Ok(image.rename_snapshot(name, to).await?);
+                    image.with(&cluster, beside_others("image snap rename"), work).await
+                })
+            }
+            SnapCommand::Protect { ref snapshot } | SnapCommand::Unprotect { ref snapshot } => {
+                let (name, is_on) =
+                    (snapshot.snapshot()?, matches!(self, SnapCommand::Protect { .. }));
+                let work = async |image: &Image| Ok(image.set_protected(name, is_on).await?);
+                context.with_cluster(async |cluster: Cluster| {
+                    image_of(snapshot)
+                        .with(&cluster, beside_others("image snap protect"), work)
+                        .await
+                })
+            }
             SnapCommand::Rollback { snapshot } => context.with_cluster(async |cluster: Cluster| {
                 let name = snapshot.snapshot()?;
                 let work = async |image: &Image| {
@@ -165,7 +199,7 @@ impl SnapCommand {
                 let snapshot = |snapshot: &nacre_client::image::Snapshot| {
                     json!({
                         "id": snapshot.id, "name": snapshot.name, "size": snapshot.size,
-                        "clones": snapshot.clones.len(),
+                        "clones": snapshot.clones.len(), "protected": info.is_protected(snapshot),
                     })
                 };
                 let list: Vec<Value> = info.snapshots.iter().map(snapshot).collect();
@@ -227,8 +261,12 @@ async fn flatten(image: &Image, label: &str) -> anyhow::Result<()> {
 }
 
 /// What an image was cloned from. Names are null where they are gone.
-async fn parent(pool: &Pool, parent: &Parent) -> anyhow::Result<Value> {
-    let mut image = pool.image_names().await?.remove(&parent.image);
+async fn parent(pool: &Pool, child: &ImageInfo, parent: &Parent) -> anyhow::Result<Value> {
+    let pool = nacre_client::if_found(pool.parent_pool(child).await)?.unwrap_or(pool.clone());
+    let mut image = match pool.image_names().await {
+        Err(error) if error.code == ErrorCode::NotPermitted => None,
+        names => names?.remove(&parent.image),
+    };
     let mut snapshot = None;
     if let Some(name) = &image {
         match pool.image_info(name).await {
@@ -261,7 +299,7 @@ fn info(context: &Context, spec: &ImageSpec) -> anyhow::Result<()> {
                 info.objects = info.size.div_ceil(info.object_bytes.max(1));
             }
             let parent = match &info.parent {
-                Some(named) => parent(&pool, named).await?,
+                Some(named) => parent(&pool, &info, named).await?,
                 None => Value::Null,
             };
             let fenced = fencing::clients(&pool, &spec.image).await?.fenced;
@@ -315,7 +353,7 @@ fn remove(context: &Context, spec: &ImageSpec, yes: bool) -> anyhow::Result<()> 
     let snapshots: Vec<&str> =
         info.snapshots.iter().map(|snapshot| snapshot.name.as_str()).collect();
     anyhow::ensure!(
-        snapshots.is_empty(),
+        snapshots.is_empty() || info.incomplete,
         "{spec} has {} snapshots ({}): remove them first, with `nacre image snap rm`",
         snapshots.len(),
         snapshots.join(", ")

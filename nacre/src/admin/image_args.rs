@@ -121,13 +121,51 @@ pub enum ImageCommand {
     /// Create a copy-on-write clone of a snapshot.
     ///
     /// The clone shares the snapshot's data, so it is ready immediately and uses no space at first.
+    /// In another pool or namespace, the first clone copies the data, and the next ones share that.
     #[command(after_help = examples!("nacre image clone rbd/vm1@monday rbd/vm2"))]
     Clone {
         /// Snapshot, as POOL/IMAGE@SNAP.
         snapshot: ImageSpec,
-        /// New image, as POOL/IMAGE in the same pool and namespace.
+        /// New image, as POOL/IMAGE.
         image: ImageSpec,
     },
+    /// List the clones of a snapshot, or of all snapshots of an image.
+    Children {
+        /// Image or snapshot, as POOL/IMAGE or POOL/IMAGE@SNAP.
+        image: ImageSpec,
+    },
+    /// Copy an image or snapshot to a new image in any pool.
+    Cp {
+        /// Image or snapshot, as POOL/IMAGE or POOL/IMAGE@SNAP.
+        image: ImageSpec,
+        /// New image, as POOL/IMAGE.
+        to: ImageSpec,
+        /// Copy the snapshots too.
+        #[arg(long)]
+        deep: bool,
+    },
+    /// Move an image to another pool or namespace, with its snapshots.
+    ///
+    /// A virtual machine that uses librbd keeps running. Refused while the image is mapped or
+    /// exported. If the command is interrupted, repeat it.
+    #[command(after_help = examples!("nacre image mv rbd/vm1 fast/vm1"))]
+    Mv {
+        /// Image, as POOL/IMAGE.
+        image: ImageSpec,
+        /// New name, as POOL/IMAGE.
+        to: ImageSpec,
+    },
+    /// Free the blocks of an image that hold only zeroes. The image can stay in use.
+    Sparsify {
+        /// Image, as POOL/IMAGE.
+        image: ImageSpec,
+    },
+    /// Manage an image's metadata, which its clones and copies take along.
+    #[command(subcommand)]
+    Meta(super::image_meta::MetaCommand),
+    /// Manage groups of images that are snapshotted and rolled back together.
+    #[command(subcommand)]
+    Group(super::image_group::GroupCommand),
     /// Manage namespaces, which separate the tenants of a pool.
     #[command(subcommand)]
     Namespace(super::image_namespace::NamespaceCommand),
@@ -209,6 +247,28 @@ pub enum SnapCommand {
     ///
     /// Its clones keep their data. Unmap the snapshot first, or its device fails.
     Rm {
+        /// Snapshot, as POOL/IMAGE@SNAP.
+        snapshot: ImageSpec,
+    },
+    /// Delete all snapshots of an image, except those of its group.
+    Purge {
+        /// Image, as POOL/IMAGE.
+        image: ImageSpec,
+    },
+    /// Rename a snapshot.
+    Rename {
+        /// Snapshot, as POOL/IMAGE@SNAP.
+        snapshot: ImageSpec,
+        /// New name, as SNAP or POOL/IMAGE@SNAP.
+        to: String,
+    },
+    /// Keep a snapshot from being deleted. Clones do not need this.
+    Protect {
+        /// Snapshot, as POOL/IMAGE@SNAP.
+        snapshot: ImageSpec,
+    },
+    /// Allow a protected snapshot to be deleted.
+    Unprotect {
         /// Snapshot, as POOL/IMAGE@SNAP.
         snapshot: ImageSpec,
     },

@@ -55,7 +55,7 @@ impl ImageOptions {
         ImageOptions { take_over: true, ..self }
     }
 
-    fn into_client_options(self) -> OpenOptions {
+    pub(super) fn into_client_options(self) -> OpenOptions {
         let (program, host) = program_and_host();
         OpenOptions {
             read_only: self.read_only,
@@ -72,17 +72,17 @@ impl ImageOptions {
 }
 
 /// An image by its name, on the connection's thread.
-struct Named {
-    session: Rc<Session>,
-    pool: nacre_client::Pool,
-    name: String,
+pub(super) struct Named {
+    pub(super) session: Rc<Session>,
+    pub(super) pool: nacre_client::Pool,
+    pub(super) name: String,
     /// Unique among all pools and namespaces.
-    key: String,
+    pub(super) key: String,
 }
 
 impl Named {
     /// Runs `work` on the image without owning it.
-    async fn beside_owner<T>(
+    pub(super) async fn beside_owner<T>(
         &self,
         work: impl AsyncFnOnce(nacre_client::Image) -> nacre_client::Result<T>,
     ) -> Result<T> {
@@ -98,7 +98,7 @@ impl Named {
 /// Images. A namespace of images must first be created with `nacre image namespace create`.
 impl Pool {
     /// Runs `work` once the cancelled calls and dropped handles of that image have ended.
-    async fn call_on_image<T: Send + 'static>(
+    pub(super) async fn call_on_image<T: Send + 'static>(
         &self,
         name: &str,
         work: impl AsyncFnOnce(Named) -> Result<T> + Send + 'static,
@@ -211,7 +211,7 @@ impl Pool {
 }
 
 /// The command line would not find images in a namespace that was never created.
-async fn check_namespace(pool: &nacre_client::Pool) -> Result<()> {
+pub(crate) async fn check_namespace(pool: &nacre_client::Pool) -> Result<()> {
     if !pool.namespace().is_empty() {
         pool.cluster().image_pool(&pool.path()).await?;
     }
