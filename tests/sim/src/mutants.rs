@@ -641,6 +641,12 @@ fn options(bug: Mutant, seed: u64) -> Options {
         | MountedSubvolumeClosed
         | ShrinkUnchecked => subvolumes(30),
         SnapshotUnpaused | InheritedShowsThrough | ClonedSnapshotTrimmed => subvolumes(90),
+        DisksShareImage | MoveSkipsLastWrites | StoredObjectsStale => Options {
+            faults: faults("none"),
+            safety: Duration::from_secs(10),
+            work: Work { registers: false, disks: true, ..Work::REGISTERS },
+            ..busy
+        },
         HoldIgnored | SnapshotUntold => Options {
             faults: faults("none"),
             think: Duration::from_micros(100),

@@ -108,6 +108,8 @@ pub struct Work {
     pub buckets: bool,
     /// Snapshots of several images together.
     pub groups: bool,
+    /// An image that several disks write in turn, while it moves.
+    pub disks: bool,
     /// Lifecycle rules, applied by gateways that stall and die while clients write.
     pub lifecycle: bool,
     /// Buckets at their quotas, served by gateways that stall and die.
@@ -131,6 +133,7 @@ impl Work {
         files: false,
         buckets: false,
         groups: false,
+        disks: false,
         lifecycle: false,
         quotas: false,
         subvolumes: false,
@@ -309,6 +312,7 @@ impl Work {
             ("files", &mut self.files),
             ("buckets", &mut self.buckets),
             ("groups", &mut self.groups),
+            ("disks", &mut self.disks),
             ("lifecycle", &mut self.lifecycle),
             ("quotas", &mut self.quotas),
             ("subvolumes", &mut self.subvolumes),
@@ -461,6 +465,7 @@ impl Options {
             files: false,
             buckets: false,
             groups: false,
+            disks: false,
             lifecycle: false,
             quotas: false,
             subvolumes: false,
@@ -535,7 +540,10 @@ impl Options {
             "partitions" => self.partitions = number()? != 0,
             "dead_disk" => self.dead_disk = number()? != 0,
             "erasure" => self.erasure = number()? != 0,
-            "racks" => self.racks = number()? != 0,
+            "racks" => {
+                self.racks = number()? != 0;
+                self.erasure |= self.racks;
+            }
             "restores" => self.restores = number()? != 0,
             "movement" => self.movement = number()? != 0,
             "safety" => self.safety = Duration::from_secs(number()?),

@@ -24,7 +24,7 @@ use crate::workload::snapshots::SnapshotTask;
 use crate::workload::tree::{self, TreeTask};
 use crate::workload::watches::{self, WatchTask};
 use crate::workload::{
-    Shared, Task, Units, Worker, groups, lifecycle, patience, quotas, subvolumes,
+    Shared, Task, Units, Worker, disks, groups, lifecycle, patience, quotas, subvolumes,
 };
 use crate::world::entity;
 use bytes::Bytes;
@@ -317,6 +317,16 @@ fn safety(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
             let clones = options.work.clones.then(|| rng(0x0063_6c6f_6e65_7300));
             shift.begin(cluster, client, |worker| ImageTask { worker, discards, clones }.run());
         }
+    }
+    if options.work.disks {
+        let ledger = Rc::default();
+        for client in 0..options.clients.min(3) {
+            let ledger = Rc::clone(&ledger);
+            shift.begin(cluster, client, async |worker| drop(disks::write(worker, ledger).await));
+        }
+        shift.begin(cluster, options.clients - 1, async |worker| {
+            drop(disks::relocate(worker, ledger).await)
+        });
     }
     if options.work.groups {
         shift.begin(cluster, 0, async |worker| drop(groups::write(worker).await));

@@ -3,6 +3,7 @@
 
 pub mod buckets;
 pub mod compound;
+pub mod disks;
 pub mod files;
 pub mod filler;
 pub mod gateways;

@@ -11,6 +11,9 @@ use nacre_types::mutant::Mutant;
 const SEEDS: u64 = 40;
 
 const QUICK: &[&str] = &[
+    "disks-share-image",
+    "move-skips-last-writes",
+    "stored-objects-stale",
     "up-thru-skipped",
     "activated-before-durable",
     "pg-temp-kept",
