@@ -23,7 +23,8 @@ UP_PACKAGES=(libnbd-bin qemu-utils)
 DEB_PACKAGES=(binutils dpkg-dev git)
 LINT_PACKAGES=(git node-typescript pycodestyle pyflakes3 shellcheck)
 TEST_PACKAGES=(acl attr ceph-base curl fio git libnbd-bin openssl qemu-utils fuse3 e2fsprogs xfsprogs btrfs-progs mount
-    fdisk iproute2 libisal2 nftables python3 python3-boto3 python3-libnbd rclone restic rsync s3cmd sqlite3)
+    fdisk iproute2 libisal2 nftables python3 python3-boto3 python3-libnbd rclone restic rsync s3cmd sqlite3
+    libcephfs-dev librbd-dev python3-cephfs python3-rbd qemu-block-extra valgrind)
 OPTIONAL_TEST_PACKAGES=(awscli chromium chromium-driver python3-selenium)
 
 # The memory of one compiler process at its peak, and disk space in GB.
@@ -216,7 +217,7 @@ progress() {
 
 # build dev|release
 build() {
-    local seconds
+    local seconds folder=${NACRE%/*}
     need_machine "$UP_GB"
     need "${BUILD_PACKAGES[@]}" "${@:2}"
     xtask/own-target
@@ -228,12 +229,14 @@ build() {
     fi
     if [ "$1" = release ]; then
         rocksdb --release
-        progress cargo build --release -p nacre
+        progress cargo build --release -p nacre -p nacre-libceph
+        folder=${RELEASE%/*}
     else
         rocksdb
         # The tests need this feature, and would compile most dependencies again for it.
-        progress cargo build -p nacre --features tokio/test-util
+        progress cargo build -p nacre -p nacre-libceph --features tokio/test-util
     fi
+    gateway/libceph/link "$folder/libnacre_libceph.so" ../nacre "$folder/ceph"
 }
 
 # The program checks values exactly, but only once it is built.

@@ -1,7 +1,7 @@
 """A Nacre cluster and a Ceph cluster on loopback, which programs written for Ceph use alike.
 
-Both have the pool `rbd`, and with `files` the file system `files`. A program finds the cluster and
-its libraries through `env`. Nacre's libraries are in $NACRE_CEPH_LIBS, or in `ceph/` beside the binary.
+Both have the pool `rbd`, and on request the file system `files`. A program finds the cluster and
+its libraries through `env`. Nacre's are in $NACRE_CEPH_LIBS, or in `ceph/` beside the binary.
 """
 
 import base64
@@ -80,8 +80,10 @@ class Nacre(Cluster):
         self.nacre = harness.DevCluster(binary, self.dir / "cluster", timeout_s=300)
         self.libraries = Path(os.environ.get("NACRE_CEPH_LIBS") or Path(binary).parent / "ceph")
         assert (self.libraries / "librbd.so.1").exists(), f"{self.libraries} has no libraries"
-        self.env.update(LD_LIBRARY_PATH=str(self.libraries), PATH=f"{self.libraries}:{self.env['PATH']}")
+        self.env.update(LD_LIBRARY_PATH=str(self.libraries),
+                        PATH=f"{self.libraries}:{self.env['PATH']}")
         self.nacre.dev("up", "--mons", "1", "--osds", "3", "--size", "2G", *["--fs"] * self.files)
+        self.nacre.admin("pool", "create", "rbd")
         credential = self.nacre.admin_credential.read_bytes()
         self.monitor = tomllib.loads(credential.decode())["mon"][0]["address"]
         self.key = base64.b64encode(credential).decode()
@@ -116,12 +118,14 @@ class Ceph(Cluster):
             bluestore_block_size = {8 << 30}
             paxos_propose_interval = 0.05\n""")
         self.keyring.touch()
-        caps = [word for kind in ("mon", "osd", "mds", "mgr") for word in ("--cap", kind, "allow *")]
+        caps = [word for kind in ("mon", "osd", "mds", "mgr")
+                for word in ("--cap", kind, "allow *")]
         for name in ("mon.", "client.admin", "osd.0", "mds.a"):
             self.run("ceph-authtool", self.keyring, "--gen-key", "-n", name, *caps)
         self.key = self.run("ceph-authtool", self.keyring, "-p").strip()
         monmap = self.dir / "monmap"
-        self.run("monmaptool", "--create", "--fsid", fsid, "--addv", "a", f"[v2:{self.monitor}]", monmap)
+        self.run("monmaptool", "--create", "--fsid", fsid,
+                 "--addv", "a", f"[v2:{self.monitor}]", monmap)
         self.run("ceph-mon", "--mkfs", "-i", "a", "--monmap", monmap)
         self.spawn("mon", "ceph-mon", "-f", "-i", "a")
         self.run("ceph", "osd", "create", fsid)

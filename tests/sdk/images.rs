@@ -29,6 +29,8 @@ fn images_behave_like_a_local_file_and_have_one_owner() -> anyhow::Result<()> {
         random_operations(cluster, &pool).await?;
         // Spawned, which also proves that these futures are `Send`.
         tokio::spawn(snapshots_and_clones(pool.clone(), other.clone())).await??;
+        cluster.line("image namespace create rbd/far")?;
+        tokio::spawn(copies_and_groups(pool.clone(), other.clone())).await??;
         tokio::spawn(cancellation(pool.clone(), other.clone())).await??;
         tokio::spawn(bad_input(pool.clone())).await??;
         changes_by_others(cluster, &pool).await?;
@@ -295,4 +297,29 @@ fn a_stalled_cluster_bounds_memory_and_a_failover_loses_no_write() -> anyhow::Re
         }
         Ok(())
     })
+}
+
+async fn copies_and_groups(pool: Pool, foreign: Pool) -> anyhow::Result<()> {
+    let (far, group) = (pool.with_namespace("far"), pool.image_group("g"));
+    pool.create_image("gold", SIZE).await?;
+    pool.open_image("gold").await?.write_at(0, "old").await?;
+    pool.set_image_metadata("gold", "os", Some("linux")).await?;
+    pool.create_snapshot("gold", "s").await?;
+    pool.rename_snapshot("gold", "s", "t").await?;
+    pool.clone_image_to("gold", "t", &far, "clone").await?;
+    assert_eq!(pool.image_children("gold").await?[0].namespace, "far");
+    assert_eq!(pool.deep_copy_image("gold", None, &far, "copy").await?.snapshots.len(), 1);
+    fails(pool.move_image("gold", &foreign, "moved").await, InvalidInput, "one client");
+    pool.move_image("gold", &far, "moved").await?;
+    group.create().await?;
+    group.add_image(&far, "moved").await?;
+    group.create_snapshot("s").await?;
+    far.open_image("moved").await?.write_at(0, "new").await?;
+    far.purge_snapshots("moved").await?;
+    group.rollback("s").await?;
+    for name in ["clone", "copy", "moved"] {
+        assert_eq!(far.open_image(name).await?.read_at(0, 3).await?, "old");
+        assert_eq!(far.image_metadata(name).await?["os"], "linux");
+    }
+    Ok(())
 }

@@ -161,7 +161,11 @@ impl Builder {
     /// Builds the binary of `./x up`, which the end-to-end tests run.
     pub fn binary(&mut self) -> anyhow::Result<()> {
         self.rocksdb()?;
-        self.cargo(Command::new("cargo").args(["build", "--package=nacre", FEATURES])).map(drop)
+        let packages = ["--package=nacre", "--package=nacre-libceph"];
+        self.cargo(Command::new("cargo").args(["build", FEATURES]).args(packages))?;
+        let paths =
+            ["libnacre_libceph.so", "nacre", "ceph"].map(|it| self.target.join("debug").join(it));
+        output(Command::new(root().join("gateway/libceph/link")).args(paths)).map(drop)
     }
 
     /// Builds and lints the test programs of one part, or of all.

@@ -33,6 +33,11 @@ pub const SCRIPTS: &[Script] = &[
     script("seeds", false, r#""$CARGO_TARGET_DIR/debug/nacre-sim" --seeds 3 --minutes 10"#),
     script("docs", false, "RUSTC_WORKSPACE_WRAPPER=$CLIPPY cargo test --quiet --doc --workspace"),
     Script { needs_binary: true, ..script("metrics", true, "tests/metrics/run") },
+    Script { needs_binary: true, ..script("ceph", false, "tests/ceph/images") },
+    Script { needs_binary: true, ..script("ceph", true, "tests/ceph/objects") },
+    Script { needs_binary: true, ..script("ceph", true, "tests/ceph/files") },
+    Script { needs_binary: true, ..script("ceph", true, "tests/ceph/tools") },
+    Script { needs_binary: true, ..script("ceph", true, "tests/ceph/boundary") },
     script("semver", true, "tests/semver"),
     script(
         SWEEP,

@@ -158,16 +158,7 @@ impl Side for Ceph {
     }
 
     fn load(&self, load: &Load, seconds: f64) -> anyhow::Result<Sample> {
-        let mut fio = Command::new("fio");
-        fio.env("CEPH_CONF", &self.conf);
-        fio.args([
-            "--name=perf",
-            "--ioengine=rbd",
-            "--clientname=admin",
-            "--pool=rbd",
-            "--rbdname=bench",
-        ]);
-        run_fio(fio, load, seconds)
+        run_fio(rbd_fio(&self.conf, false), load, seconds)
     }
 
     fn kill_osd(&self, osd: u32) -> anyhow::Result<()> {
@@ -213,6 +204,21 @@ pub fn run_image_bench(mut nacre: Command, load: &Load, seconds: f64) -> anyhow:
         p50_us: number(&report, "/lat_us/p50")?,
         p99_us: number(&report, "/lat_us/p99")?,
     })
+}
+
+/// A `fio` for the benchmark's image, through librbd.
+pub fn rbd_fio(conf: &Path, is_cached: bool) -> Command {
+    let mut fio = Command::new("fio");
+    fio.env("CEPH_CONF", conf);
+    fio.args([
+        "--name=perf",
+        "--ioengine=rbd",
+        "--clientname=admin",
+        "--pool=rbd",
+        "--rbdname=bench",
+    ]);
+    fio.arg(format!("--direct={}", u8::from(!is_cached)));
+    fio
 }
 
 /// Runs a load with a `fio` whose job and engine are set.

@@ -4,7 +4,7 @@ use super::objects::Bucket;
 use super::options::Options;
 use super::run_in;
 use super::usage::Daemons;
-use crate::perf::side::{Ceph, Load, Sample, Side as _, run_image_bench};
+use crate::perf::side::{Load, Sample, rbd_fio, run_fio, run_image_bench};
 use anyhow::{Context as _, ensure};
 use nacre_tests::node::Process;
 use std::path::{Path, PathBuf};
@@ -26,6 +26,10 @@ pub enum System {
     Seaweed,
     CephCoded4k,
     CephCoded64k,
+    /// Nacre through fio and the libraries beside its binary, without and with their cache.
+    Librbd,
+    LibrbdCached,
+    CephCached,
 }
 
 impl System {
@@ -39,6 +43,7 @@ impl System {
             .into_iter()
             .chain(Self::PEERS)
             .chain([Self::CephCoded4k, Self::CephCoded64k])
+            .chain([Self::Librbd, Self::LibrbdCached, Self::CephCached])
     }
 
     /// On the command line and in `results.json`.
@@ -62,6 +67,9 @@ impl System {
             Self::Seaweed => ("seaweedfs", "SeaweedFS"),
             Self::CephCoded4k => ("ceph-4k", "Ceph EC (4 KiB)"),
             Self::CephCoded64k => ("ceph-64k", "Ceph EC (64 KiB)"),
+            Self::Librbd => ("librbd", "Nacre (fio)"),
+            Self::LibrbdCached => ("librbd-cached", "Nacre (cached)"),
+            Self::CephCached => ("ceph-cached", "Ceph (cached)"),
         }
     }
 
@@ -71,12 +79,13 @@ impl System {
             Self::Minio | Self::MinioNodes | Self::Garage => service == "s3",
             Self::Seaweed => service != "block",
             Self::CephCoded4k | Self::CephCoded64k => service == "block",
+            Self::Librbd | Self::LibrbdCached | Self::CephCached => service == "block",
         }
     }
 
     fn nacre_program(self, options: &Options) -> Option<&Path> {
         match self {
-            Self::Nacre => options.nacre.as_deref(),
+            Self::Nacre | Self::Librbd | Self::LibrbdCached => options.nacre.as_deref(),
             Self::Baseline => options.baseline.as_deref(),
             _ => None,
         }
@@ -84,9 +93,11 @@ impl System {
 
     fn start_command(self, options: &Options) -> Command {
         let (script, args) = match self {
-            Self::Nacre => ("nacre", options.settings.iter().map(String::as_str).collect()),
+            Self::Nacre | Self::Librbd | Self::LibrbdCached => {
+                ("nacre", options.settings.iter().map(String::as_str).collect())
+            }
             Self::Baseline => ("nacre", vec![]),
-            Self::Ceph => ("ceph", vec!["crc"]),
+            Self::Ceph | Self::CephCached => ("ceph", vec!["crc"]),
             Self::CephSecure => ("ceph", vec!["secure"]),
             Self::CephCoded4k => ("ceph", vec!["secure", "4K"]),
             Self::CephCoded64k => ("ceph", vec!["secure", "64K"]),
@@ -152,12 +163,19 @@ impl Cluster {
         seconds: f64,
         options: &Options,
     ) -> anyhow::Result<Sample> {
-        let Some(program) = self.system.nacre_program(options) else {
-            return Ceph::at(&self.dir.path().join("ceph.conf"))?.load(load, seconds);
-        };
-        let mut nacre = Command::new(program);
-        nacre.env("NACRE_CLUSTER", self.dir.path().join("cluster/admin.nacre"));
-        run_image_bench(nacre, load, seconds)
+        let (folder, program) = (self.dir.path(), self.system.nacre_program(options));
+        let credential = ("NACRE_CLUSTER", folder.join("cluster/admin.nacre"));
+        if let (Some(program), System::Nacre | System::Baseline) = (program, self.system) {
+            let mut nacre = Command::new(program);
+            nacre.envs([credential]);
+            return run_image_bench(nacre, load, seconds);
+        }
+        let is_cached = matches!(self.system, System::LibrbdCached | System::CephCached);
+        let conf = if program.is_some() { "/dev/null".into() } else { folder.join("ceph.conf") };
+        let mut fio = rbd_fio(&conf, is_cached);
+        fio.envs([credential]);
+        fio.envs(program.map(|program| ("LD_LIBRARY_PATH", program.with_file_name("ceph"))));
+        run_fio(fio, load, seconds)
     }
 }
 
