@@ -82,7 +82,7 @@ class Nacre(Cluster):
         assert (self.libraries / "librbd.so.1").exists(), f"{self.libraries} has no libraries"
         self.env.update(LD_LIBRARY_PATH=str(self.libraries),
                         PATH=f"{self.libraries}:{self.env['PATH']}")
-        self.nacre.dev("up", "--mons", "1", "--osds", "3", "--size", "2G", *["--fs"] * self.files)
+        self.nacre.dev("up", "--mons", "1", "--osds", "3", "--size", "1G", *["--fs"] * self.files)
         self.nacre.admin("pool", "create", "rbd")
         credential = self.nacre.admin_credential.read_bytes()
         self.monitor = tomllib.loads(credential.decode())["mon"][0]["address"]
