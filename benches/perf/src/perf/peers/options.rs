@@ -92,6 +92,7 @@ impl Options {
             }
             "--peers" if value == "none" => self.peers.clear(),
             "--peers" => {
+                self.peers.extend(System::ON_REQUEST);
                 for name in items() {
                     let exists = self.peers.iter().any(|peer| peer.name() == name);
                     ensure!(exists, "unknown peer '{name}'\n{}", usage());

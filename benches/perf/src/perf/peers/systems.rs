@@ -36,6 +36,7 @@ impl System {
     pub const PEERS: [System; 6] =
         [Self::Ceph, Self::CephSecure, Self::Minio, Self::MinioNodes, Self::Garage, Self::Seaweed];
 
+    pub const ON_REQUEST: [System; 3] = [Self::Librbd, Self::LibrbdCached, Self::CephCached];
     pub const CODED_PEERS: [System; 3] = [Self::CephCoded4k, Self::CephCoded64k, Self::MinioNodes];
 
     pub fn all() -> impl Iterator<Item = System> {
@@ -43,7 +44,7 @@ impl System {
             .into_iter()
             .chain(Self::PEERS)
             .chain([Self::CephCoded4k, Self::CephCoded64k])
-            .chain([Self::Librbd, Self::LibrbdCached, Self::CephCached])
+            .chain(Self::ON_REQUEST)
     }
 
     /// On the command line and in `results.json`.
