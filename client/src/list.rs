@@ -19,6 +19,16 @@ pub struct ListCursor {
 }
 
 impl ListCursor {
+    /// Continues with the objects whose [`ObjectId::key`] is greater than `key`.
+    pub fn after(key: Vec<u8>) -> ListCursor {
+        ListCursor { after: key }
+    }
+
+    /// Everything up to this key has been listed.
+    pub fn key(&self) -> &[u8] {
+        &self.after
+    }
+
     /// Which part of the pool has been listed, from 0 to 1.
     pub fn share(&self) -> f64 {
         match self.after.get(4..8) {

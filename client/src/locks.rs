@@ -150,7 +150,8 @@ impl Object {
         Ok(self.versioned_lock_holders(name).await?.0)
     }
 
-    pub(crate) async fn versioned_lock_holders(
+    /// Like [`Object::lock_holders`], with the object's version at that moment.
+    pub async fn versioned_lock_holders(
         &self,
         name: &str,
     ) -> Result<(Vec<LockHolder>, nacre_types::EVersion)> {

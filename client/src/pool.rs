@@ -203,8 +203,26 @@ impl Object {
         }
     }
 
+    /// Like [`Object::run`]. If one operation fails the request, `failed` receives its number.
+    pub async fn run_locating_failure(
+        &self,
+        request: ObjectRequest,
+        failed: &mut Option<usize>,
+    ) -> Result<Response> {
+        let reply = self.start(request, usize::MAX)?.await?;
+        if let Reply::Operation { reply, .. } = &reply {
+            let mut results = reply.results.iter().skip(usize::from(!self.sources.is_empty()));
+            *failed = results.position(|result| result.code != ErrorCode::Ok as i32);
+        }
+        self.response(reply)
+    }
+
     async fn answered(&self, call: CallFuture) -> Result<Response> {
-        let Reply::Operation { mut reply, data, .. } = call.await? else {
+        self.response(call.await?)
+    }
+
+    fn response(&self, reply: Reply) -> Result<Response> {
+        let Reply::Operation { mut reply, data, .. } = reply else {
             return Err(crate::cluster::mixed_up());
         };
         if !self.sources.is_empty() && !reply.results.is_empty() {

@@ -41,6 +41,13 @@ impl ObjectRequest {
         self
     }
 
+    /// Adds the operations of another request.
+    pub fn then(mut self, other: &ObjectRequest) -> ObjectRequest {
+        self.ops.extend_from_slice(&other.ops);
+        self.data.extend_from_slice(&other.data);
+        self
+    }
+
     fn with(mut self, kind: ObjectOpKind, offset: u64, bytes: Bytes) -> ObjectRequest {
         self.data.push(Data::checksummed(offset, bytes));
         self.ops.push(kind.into());

@@ -58,6 +58,16 @@ impl WatchStream {
         !self.handle.shared.notices.borrow().is_empty()
     }
 
+    /// The number that names this watch in the replies to a notification.
+    pub fn cookie(&self) -> u64 {
+        self.handle.id
+    }
+
+    /// Until when the OSD keeps the watch without another renewal, by [`Cluster::now`](crate::Cluster::now).
+    pub fn valid_until(&self) -> nacre_types::Instant {
+        self.handle.shared.valid_until.get()
+    }
+
     /// Whether the OSD may have forgotten the watch, so that notifiers do not wait for it.
     pub(crate) fn may_have_lapsed(&self) -> bool {
         self.handle.shared.valid_until.get() <= self.handle.cluster.now()
@@ -69,7 +79,8 @@ impl WatchStream {
         self.end().await
     }
 
-    pub(crate) async fn end(&self) -> Result<()> {
+    /// Like [`WatchStream::close`], for a stream that is shared.
+    pub async fn end(&self) -> Result<()> {
         let WatchStream { object, handle, .. } = self;
         let over = OpError::new(ErrorCode::Canceled, "the watch was closed");
         *handle.shared.lost.borrow_mut() = Some(over);

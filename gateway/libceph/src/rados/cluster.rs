@@ -62,7 +62,8 @@ export!(
         _flags: u64,
     ) -> i32 {
         let name = name.text()?;
-        if !name.contains('.') {
+        let kind = name.split_once('.').map(|(kind, _)| kind);
+        if !matches!(kind, Some("client" | "mon" | "osd" | "mds" | "mgr")) {
             return Err(Error::invalid(format!("'{name}' is not a name like client.admin")));
         }
         let config = Config::new(cluster_name.optional()?, Some(name));
@@ -81,7 +82,11 @@ export!(
 
     // I/O contexts and images that are still open keep the connection.
     fn rados_shutdown(cluster: Handle<Rados>) {
-        cluster.release()
+        if let Ok(connection) = cluster.take().and_then(|cluster| cluster.connection()) {
+            connection.call(async |session| super::calls::State::of(&session)?.close().await)?;
+            connection.callbacks()?.flush();
+        }
+        Ok(())
     }
 
     fn rados_conf_read_file(cluster: Handle<Rados>, paths: Text) -> i32 {

@@ -163,7 +163,7 @@ export!(
     }
 
     fn rados_ioctx_pool_stat(io: Io, result: Ptr<PoolStat>) -> i32 {
-        result.set(io.get()?.call(stat)?)
+        io.get()?.call_on_pool(async move |pool| result.set(stat(pool).await?))
     }
 
     // Erasure-coded pools take writes of any alignment too.
@@ -184,7 +184,7 @@ export!(
     }
 
     fn rados_application_enable(io: Io, name: Text, force: i32) -> i32 {
-        io.get()?.call(async move |pool| {
+        io.get()?.call_on_pool(async move |pool| {
             let (app, known) = (name.text()?, applications(&pool).await?);
             if force == 0 && !known.is_empty() && !known.contains(&app) {
                 return Err(Error::new(libc::EPERM, "the pool already has another application"));
@@ -195,6 +195,8 @@ export!(
     }
 
     fn rados_application_list(io: Io, names: Buffer, room: Ptr<usize>) -> i32 {
-        names.fill_texts(room, io.get()?.call(async |pool| applications(&pool).await)?).map(|_| 0)
+        io.get()?.call_on_pool(async move |pool| {
+            names.fill_texts(room, applications(&pool).await?).map(|_| 0)
+        })
     }
 );
