@@ -22,7 +22,8 @@ absent! {
     "calls that Ceph has deprecated":
         rados_pool_create_with_auid rados_pool_create_with_all rados_ioctx_pool_set_auid
         rados_ioctx_pool_get_auid rados_objects_list_open rados_objects_list_next
-        rados_objects_list_close rados_watch rados_unwatch rados_notify;
+        rados_objects_list_close rados_watch rados_unwatch rados_notify
+        rados_tmap_get rados_tmap_put rados_tmap_update;
     "tracing with Blkin": rados_aio_read_traced rados_aio_write_traced;
 }
 

@@ -250,7 +250,15 @@ impl Attempt<'_> {
     /// Finds the step that an operation of the request belongs to, and Ceph's number for its error.
     fn explain(&self, error: OpError, failed: Option<usize>) -> Stop {
         let Some(failed) = failed.filter(|&at| at > 0 || self.version.is_none()) else {
-            return if error.code == ErrorCode::Canceled { Stop::Conflict } else { error.into() };
+            // The reply to a resent write does not say which operation failed. A new request's does.
+            let may_be_tolerated =
+                matches!(error.code, ErrorCode::NotFound | ErrorCode::AlreadyExists)
+                    && self.steps.iter().any(|step| step.may_fail);
+            return if error.code == ErrorCode::Canceled || may_be_tolerated {
+                Stop::Conflict
+            } else {
+                error.into()
+            };
         };
         let at = self.ends.partition_point(|&end| end <= failed);
         // A step may begin by checking that the object exists.

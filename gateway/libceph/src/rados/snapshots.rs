@@ -77,6 +77,9 @@ export!(
     }
 
     fn rados_ioctx_selfmanaged_snap_rollback(io: Io, name: Text, id: u64) -> i32 {
+        if id == 0 {
+            return Err(Error::invalid("no snapshot has the number 0"));
+        }
         single(io, name, None, Action::Rollback(SnapId(id)))
     }
 

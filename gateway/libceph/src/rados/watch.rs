@@ -294,6 +294,8 @@ export!(
         data: Buffer,
         length: i32,
     ) -> i32 {
+        // Python's binding passes null with a length that it has not set.
+        let length = if data.is_null() { 0 } else { length };
         let reply = data.bytes(length.try_into().map_err(|_| libc::EINVAL)?)?;
         let ack = ObjectOpKind::NotifyAck(NotifyAck { notify_id, cookie, reply });
         on_object(io, name, None, Kind::Signal, async move |_, object| {
