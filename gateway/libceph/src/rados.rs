@@ -26,3 +26,4 @@ mod write_op;
 pub use absent::ABSENT;
 pub use cluster::Rados;
 pub use context::{Context, Io, Place};
+pub(crate) use pools::rados_application_enable;
