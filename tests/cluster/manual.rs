@@ -41,7 +41,7 @@ fn images() -> Result<()> {
         cluster.nacre(&["image", "import", "/etc/passwd", image])?;
     }
     type_page(&cluster, include_str!("../../docs/operations/images.md"))?;
-    cluster.nacre(&["image", "export", "rbd/test", "copy"])?;
+    cluster.nacre(&["image", "export", "fast/test", "copy"])?;
     assert!(fs::read(cluster.path("copy"))?.starts_with(&fs::read("/etc/passwd")?));
     says(&cluster.nacre(&["image", "ls", "rbd/web"])?, &["db"])
 }

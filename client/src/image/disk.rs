@@ -29,6 +29,8 @@ pub struct Disk {
     gate: Gate,
     /// Set for good by [`Disk::lock`].
     is_manual: Cell<bool>,
+    /// Whether the image was shared when this disk last became its owner.
+    was_shared: Cell<bool>,
     fenced: RefCell<Option<OpError>>,
     changes: Cell<u64>,
     runner: Cell<Option<Waker>>,
@@ -47,6 +49,7 @@ impl Disk {
             owner: RefCell::default(),
             gate: Gate::default(),
             is_manual: Cell::new(false),
+            was_shared: Cell::new(false),
             fenced: RefCell::default(),
             changes: Cell::new(0),
             runner: Cell::new(None),
@@ -62,7 +65,12 @@ impl Disk {
         self.owner.borrow().clone()
     }
 
+    /// Whether others may write at the same time as this disk.
     pub fn is_shared(&self) -> bool {
+        self.is_marked_shared() || self.was_shared.get() && self.owner.borrow().is_some()
+    }
+
+    fn is_marked_shared(&self) -> bool {
         self.view.borrow().inner.state.borrow().header.fields.metadata.contains_key(Disk::SHARED)
     }
 
@@ -113,7 +121,9 @@ impl Disk {
     }
 
     fn is_wanted(&self) -> bool {
-        !self.is_manual.get() && self.owner().is_some_and(|owner| owner.inner.is_wanted.get())
+        let is_outdated = self.was_shared.get() != self.is_marked_shared();
+        !self.is_manual.get()
+            && self.owner().is_some_and(|owner| is_outdated || owner.inner.is_wanted.get())
     }
 
     fn destination(&self) -> Option<Address> {
@@ -129,7 +139,8 @@ impl Disk {
         let cluster = view.pool().cluster();
         if let Some(target) = self.destination() {
             let pool = target.pool(cluster).await?.with_timeout(view.pool().timeout());
-            relocate::complete_target(&pool, &target.id).await?;
+            relocate::complete_target(&pool, &target.id, Address::new(view.pool(), view.id()))
+                .await?;
             self.show(open_view(&pool, &target.id, self.options.clone()).await?).await?;
         } else if self.is_wanted() {
             self.release().await?;
@@ -170,7 +181,8 @@ impl Disk {
         if self.owner().is_some() {
             return Ok(());
         }
-        let is_shared = self.is_shared() || mutant!(DisksShareImage);
+        self.was_shared.set(self.is_marked_shared());
+        let is_shared = self.was_shared.get() || mutant!(DisksShareImage);
         let owner = Some(if is_shared { Ownership::Shared } else { Ownership::Alone });
         match view.request_ownership(&OpenOptions { owner, ..self.options.clone() }).await {
             Ok(owner) => {
@@ -231,6 +243,9 @@ impl Disk {
 
     /// Shows a snapshot from now on, or the image itself again.
     pub async fn set_snapshot(&self, snapshot: Option<String>) -> Result<()> {
+        if snapshot.is_none() && self.view().snapshot().is_none() {
+            return Ok(());
+        }
         let _alone = self.gate.close().await;
         let (view, options) = (self.view(), OpenOptions { snapshot, ..self.options.clone() });
         self.show(open_view(view.pool(), view.id(), options).await?).await

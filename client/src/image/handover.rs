@@ -7,7 +7,9 @@ use super::address::Address;
 use super::layout::header_name;
 use super::{Image, OpenOptions, owner, printable};
 use crate::{ErrorCode, ObjectRequest, OpError, Result};
+use futures_util::future::{Either, select};
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::task::Waker;
 use std::time::Duration;
 
@@ -94,14 +96,34 @@ impl Image {
     pub(super) async fn request_ownership(&self, options: &OpenOptions) -> Result<Image> {
         let (pool, cluster) = (self.pool(), self.pool().cluster());
         let (mut until, mut pause) = (cluster.now() + options.wait, RETRY_PERIOD_MIN);
+        let mut may_retry = true;
         loop {
+            super::relocate::dismiss_dead_mover(self).await?;
             let at_once = OpenOptions { wait: Duration::ZERO, ..options.clone() };
             let busy = match Box::pin(pool.open_image_by_id(self.id(), at_once)).await {
                 Err(error) if error.code == ErrorCode::Busy => error,
+                // A mover's lease may have ended since the look above.
+                Err(error)
+                    if error.code == ErrorCode::NotPermitted && std::mem::take(&mut may_retry) =>
+                {
+                    continue;
+                }
                 opened => return opened.inspect(|image| image.inner.stance.set(Stance::Agrees)),
             };
             let owners = self.owners().await?;
-            let acks = self.notify(RELEASE, RELEASE_TIMEOUT).await?.acks;
+            // A dead reader delays the replies for longer than an owner leaves the image free.
+            let released = async {
+                cluster.sleep(RETRY_PERIOD_MAX / 2).await;
+                while self.owners().await.is_ok_and(|owners| !owners.is_empty()) {
+                    cluster.sleep(RETRY_PERIOD_MAX / 2).await;
+                }
+            };
+            let acks =
+                match select(pin!(self.notify(RELEASE, RELEASE_TIMEOUT)), pin!(released)).await {
+                    Either::Left((told, _)) => told?.acks,
+                    Either::Right(_) => Vec::new(),
+                };
+            self.reload().await?;
             self.inner.state.borrow().header.must_stay()?;
             let is_silent = |owner: &owner::ImageOwner| {
                 acks.iter().all(|ack| owner.who.run != Some(ack.client))
@@ -113,7 +135,7 @@ impl Image {
             } else if cluster.now() >= until && !owners.is_empty() {
                 return Err(busy);
             }
-            cluster.sleep(pause).await;
+            cluster.sleep(if acks.is_empty() { RETRY_PERIOD_MIN } else { pause }).await;
             pause = RETRY_PERIOD_MAX.min(pause * 2);
         }
     }

@@ -1,7 +1,7 @@
 //! Consistency groups: named sets of images that are snapshotted and rolled back together.
 //!
-//! A group is one record, which decides who its members are. A member's metadata only points back
-//! to it. A group snapshot is recorded first, and counts once the record says that it is complete.
+//! A group is one record. An image is a member if the record and the image's metadata name each
+//! other. A group snapshot is recorded first, and counts once the record says that it is complete.
 
 use super::address::Address;
 use super::relocate::following;
@@ -57,7 +57,14 @@ pub struct Group {
 }
 
 fn decode(bytes: &[u8]) -> Result<Record> {
-    Record::decode(bytes).map_err(|_| OpError::new(ErrorCode::Io, "a group's record is damaged"))
+    let is_sound = |record: &Record| {
+        !record.id.contains('/')
+            && record.snapshots.iter().all(|one| one.image_snapshot.starts_with(SNAPSHOT_PREFIX))
+    };
+    Record::decode(bytes)
+        .ok()
+        .filter(is_sound)
+        .ok_or_else(|| OpError::new(ErrorCode::Io, "a group's record is damaged"))
 }
 
 impl Pool {
@@ -168,13 +175,19 @@ impl Group {
 
     /// The members, except those that were removed or are in the trash.
     pub async fn images(&self) -> Result<Vec<(Pool, ImageInfo)>> {
-        let mut images = Vec::new();
-        for member in self.read().await?.members {
+        let (mut images, record) = (Vec::new(), self.read().await?);
+        for member in &record.members {
             if let Some(pool) = if_found(member.pool(self.pool.cluster()).await)? {
                 images.extend(if_found(pool.image_of_id(&member.id).await)?.map(|it| (pool, it)));
             }
         }
+        images.retain(|(_, image)| self.is_named_by(&record, image));
         Ok(images)
+    }
+
+    /// Whoever may write the group's pool can enter any image, so the image must name the group too.
+    fn is_named_by(&self, record: &Record, image: &ImageInfo) -> bool {
+        image.metadata.get(MEMBER_OF) == Some(&Address::new(&self.pool, &record.id).to_string())
     }
 
     /// `AlreadyExists` if the image is in a group.
@@ -212,6 +225,13 @@ impl Group {
         for snapshot in &record.snapshots {
             if_found(self.remove_part(&member, snapshot, options).await)?;
         }
+        let unlinked = super::Header::update(pool, id, |header| {
+            if self.is_named_by(&record, &header.info(id)) {
+                header.fields.metadata.remove(MEMBER_OF);
+            }
+            Ok(())
+        });
+        if_found(unlinked.await)?;
         self.change(&|record| {
             record.members.retain(|other| *other != member);
             Ok(())
@@ -226,6 +246,9 @@ impl Group {
         options: &OpenOptions,
     ) -> Result<()> {
         let pool = member.pool(self.pool.cluster()).await?;
+        if !self.is_named_by(&self.read().await?, &pool.stored_image(&member.id).await?) {
+            return Ok(());
+        }
         let options = OpenOptions { owner: None, ..options.clone() };
         let image = Box::pin(pool.open_image_by_id(&member.id, options)).await?;
         Box::pin(image.remove_snapshot(&of.image_snapshot)).await.and(image.close().await)

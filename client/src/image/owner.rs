@@ -68,7 +68,7 @@ pub struct ImageOwner {
 }
 
 impl ImageOwner {
-    fn of(holder: &LockHolder) -> Result<ImageOwner> {
+    pub(super) fn of(holder: &LockHolder) -> Result<ImageOwner> {
         let bad = |e| {
             OpError::new(ErrorCode::Io, format!("the holder of an image's lock is damaged: {e}"))
         };

@@ -13,6 +13,7 @@ use super::address::Address;
 use super::copy::Replay;
 use super::handover::Stance;
 use super::header::{Fields, Header};
+use super::owner::OWNER_LOCK;
 use super::{
     CreateOptions, Image, ImageInfo, OpenOptions, Ownership, Snapshot, directory, lineage,
     protection, succession,
@@ -24,10 +25,12 @@ use std::pin::pin;
 
 /// Metadata with the address that an image has moved to.
 pub(super) const MOVED: &str = "moved";
-/// Metadata of an incomplete target that has all data, with the address of its source.
+/// Metadata of a target that has all data, with the address of its source.
 const MOVED_FROM: &str = "moved.from";
-/// Metadata of a source, with the ID of the last target that was given up.
-const CANCELED: &str = "moved.not";
+/// A source that has this key, followed by the ID of a target, is never marked as moved there.
+const CANCELED: &str = "moved.not.";
+/// How a mover's place begins. The target's ID follows in the source's lock.
+const MOVER: &str = "move:";
 const TEMPORARY: &str = ".move.";
 /// Writers pause for the rest after a pass has copied so little, or after so many passes.
 const SMALL_PASS_BYTES: u64 = 32 << 20;
@@ -42,6 +45,11 @@ struct Move<'a> {
 fn is_temporary(snapshot: &Snapshot) -> bool {
     let number = snapshot.name.strip_prefix(TEMPORARY);
     number.is_some_and(|number| number.len() == 16 && u64::from_str_radix(number, 16).is_ok())
+}
+
+fn as_mover(options: &OpenOptions, target: &str) -> OpenOptions {
+    let place = format!("{MOVER}{target} {}", options.place);
+    OpenOptions { owner: Some(Ownership::Alone), place, ..options.clone() }
 }
 
 fn changed_meanwhile(name: &str) -> OpError {
@@ -126,7 +134,8 @@ impl Image {
         progress: &dyn Fn(f64),
     ) -> Result<()> {
         let create = CreateOptions { size: self.size(), order: self.info().order };
-        let target = Box::pin(pool.begin(name, create, Fields::default(), options.clone())).await?;
+        let target =
+            Box::pin(pool.begin(name, create, Fields::default(), as_mover(options, ""))).await?;
         target.inner.stance.set(Stance::Agrees);
         let replay = Replay { source: self, target: &target, reached: None, progress };
         let mut work = Move { replay, copied: Vec::new() };
@@ -149,8 +158,7 @@ impl Move<'_> {
                 break;
             }
         }
-        let alone = OpenOptions { owner: Some(Ownership::Alone), ..options.clone() };
-        let owner = source.request_ownership(&alone).await?;
+        let owner = source.request_ownership(&as_mover(options, target.id())).await?;
         let switched = following(&[&owner], Box::pin(self.switch(&owner))).await;
         switched.and(owner.close().await)
     }
@@ -191,7 +199,9 @@ impl Move<'_> {
             (header.fields.metadata, header.fields.created_ms) =
                 (info.metadata.clone(), info.created_ms);
             let is_local = |key: &str| {
-                [lineage::ORIGIN, CANCELED].contains(&key) || key.starts_with(protection::PROTECTED)
+                key == lineage::ORIGIN
+                    || key.starts_with(CANCELED)
+                    || key.starts_with(protection::PROTECTED)
             };
             header.fields.metadata.retain(|key, _| !is_local(key));
             succession::forget_writers(header);
@@ -206,7 +216,8 @@ impl Move<'_> {
         owner.labels().copy_to(&target.labels()).await?;
         owner.check_all_follow(target).await?;
         let marked = Header::update(owner.pool(), owner.id(), |header| {
-            if header.info(owner.id()) != info {
+            let is_canceled = info.metadata.contains_key(&format!("{CANCELED}{}", target.id()));
+            if is_canceled || header.info(owner.id()) != info {
                 return Err(changed_meanwhile(&info.name));
             }
             let address = Address::new(target.pool(), target.id());
@@ -216,42 +227,70 @@ impl Move<'_> {
             Ok(())
         });
         marked.await?;
-        complete_target(target.pool(), target.id()).await?;
+        complete_target(target.pool(), target.id(), Address::new(owner.pool(), owner.id())).await?;
         owner.tell_others().await
     }
 }
 
-/// Call it once the source is marked.
-pub(super) async fn complete_target(pool: &Pool, id: &str) -> Result<()> {
+/// Call it once the source is marked. Whoever may write the source can forge a mark, so this is
+/// `NotFound` unless the target names the source too.
+pub(super) async fn complete_target(pool: &Pool, id: &str, source: Address) -> Result<()> {
     let update = Header::update(pool, id, |header| {
-        header.fields.incomplete &= header.fields.metadata.remove(MOVED_FROM).is_none();
+        if header.fields.metadata.get(MOVED_FROM) != Some(&source.to_string()) {
+            return Err(OpError::new(ErrorCode::NotFound, "the image has moved, but not there"));
+        }
+        header.fields.incomplete = false;
         Ok(())
     });
     update.await.map(drop)
 }
 
+/// After this, the source is marked as moved to the target, or never will be.
+async fn cancel(pool: &Pool, source: &str, target: &str) -> Result<Header> {
+    let update = Header::update(pool, source, |header| {
+        header.fields.metadata.insert(format!("{CANCELED}{target}"), String::new());
+        Ok(())
+    });
+    update.await
+}
+
+/// Breaks the lock of a mover that has died. A guest's credential may not fence it, and need not: it
+/// writes no data to a source, nor to a complete target.
+pub(super) async fn dismiss_dead_mover(image: &Image) -> Result<()> {
+    let header = image.header_object();
+    for holder in header.lock_holders(OWNER_LOCK).await? {
+        let owner = super::ImageOwner::of(&holder)?;
+        let target = owner.place.strip_prefix(MOVER).and_then(|rest| rest.split(' ').next());
+        if let Some(target) =
+            target.filter(|_| holder.expired || owner.is_over(image.inner.is_over))
+        {
+            cancel(image.pool(), image.id(), target).await?;
+            if_found(header.break_lock(OWNER_LOCK, &holder).await)?;
+        }
+    }
+    Ok(())
+}
+
 /// Before an image is removed: decides a move that was interrupted around its mark. The other image
 /// is then whole and usable.
 pub(super) async fn before_removal(pool: &Pool, id: &str) -> Result<()> {
-    let (metadata, cluster) = (Header::read(pool, id).await?.fields.metadata, pool.cluster());
-    let [target, source] = [MOVED, MOVED_FROM].map(|key| Address::parse(metadata.get(key)?));
-    if let Some(target) = target {
-        if_found(async { complete_target(&target.pool(cluster).await?, &target.id).await }.await)?;
+    let (fields, own) = (Header::read(pool, id).await?.fields, Address::new(pool, id));
+    let [target, source] = [MOVED, MOVED_FROM].map(|key| Address::parse(fields.metadata.get(key)?));
+    if let Some(target) = target
+        && let Some(there) = if_found(target.pool(pool.cluster()).await)?
+    {
+        if_found(complete_target(&there, &target.id, own.clone()).await)?;
     }
-    let Some(source) = source else { return Ok(()) };
-    // The change makes a mark fail that is still on its way.
-    let cancel = |header: &mut Header| {
-        header.fields.metadata.insert(CANCELED.into(), id.into());
-        Ok(())
+    let Some(source) = source.filter(|_| fields.incomplete && !fields.removing) else {
+        return Ok(());
     };
-    let found = if_found(
-        async { Header::update(&source.pool(cluster).await?, &source.id, cancel).await }.await,
-    )?;
-    let own = Address::new(pool, id).to_string();
-    if found.is_some_and(|source| source.fields.metadata.get(MOVED) != Some(&own)) {
+    if let Some(there) = if_found(source.pool(pool.cluster()).await)?
+        && let Some(header) = if_found(cancel(&there, &source.id, id).await)?
+        && header.fields.metadata.get(MOVED) != Some(&own.to_string())
+    {
         return Ok(());
     }
-    complete_target(pool, id).await?;
+    complete_target(pool, id, source).await?;
     let text = "the image is the result of an interrupted move, and is complete now";
     Err(OpError::new(ErrorCode::AlreadyExists, text))
 }

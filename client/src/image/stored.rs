@@ -5,11 +5,16 @@
 //! which every new lock changes.
 
 use super::Image;
+use super::data::Data;
 use super::numbers::Numbers;
 use super::owner::OWNER_LOCK;
-use crate::Result;
+use crate::{ErrorCode, Result};
 use nacre_types::{EVersion, mutant};
 use std::ops::Range;
+use std::time::Duration;
+
+/// A PG that is down must not hold up a range that has no object in it.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub(super) struct Stored {
@@ -48,7 +53,14 @@ impl Image {
         if self.inner.stored.borrow_mut().get_or_insert_default().listed != Some(since) {
             // Writes are noted from here on, and the listing finds the earlier ones.
             self.inner.writes.drain().await;
-            let found = self.data().all_stored().await?;
+            let pool = self.pool().with_timeout(Some(LISTING_TIMEOUT));
+            let data = Data::of(&pool, self.id(), &self.inner.state.borrow().header)?;
+            let found = match data.all_stored().await {
+                Err(error) if error.code == ErrorCode::TimedOut => {
+                    return Ok(range.take(count).collect());
+                }
+                found => found?,
+            };
             let mut stored = self.inner.stored.borrow_mut();
             let stored = stored.get_or_insert_default();
             found.for_each(|number| stored.numbers.insert(number));

@@ -2,9 +2,10 @@
 
 mod credentials;
 mod file;
+mod key;
 mod settings;
 
-pub use credentials::{key_of, keyring_of};
+pub use key::{key_of, keyring_of};
 pub use settings::{boolean, check, normalized};
 
 use crate::{Error, Result};
@@ -16,6 +17,8 @@ pub struct Config {
     /// Such as `client.libvirt`, if the program has given one.
     name: Option<String>,
     cluster: Option<String>,
+    /// The file that the environment's arguments name.
+    conf: Option<String>,
     from_file: BTreeMap<String, String>,
     /// These take precedence, whenever the file is read.
     overrides: BTreeMap<String, String>,
@@ -92,8 +95,9 @@ impl Config {
 
     /// Reads the first of a list of files that exists. Without a list, having no file is no error.
     pub fn read_file(&mut self, paths: Option<&str>) -> Result<()> {
+        self.parse_env(None)?;
         let given = paths.filter(|it| !it.is_empty()).map(String::from);
-        let given = given.or_else(|| std::env::var("CEPH_CONF").ok());
+        let given = given.or(self.conf.clone()).or_else(|| std::env::var("CEPH_CONF").ok());
         let default = "/etc/ceph/$cluster.conf,$home/.ceph/$cluster.conf,$cluster.conf";
         match (file::read_first(&self.expand(given.as_deref().unwrap_or(default)))?, given) {
             (Some((path, text)), _) if file::is_credential(&text) => {
@@ -127,7 +131,12 @@ impl Config {
         }
         let text = std::env::var(variable.unwrap_or("CEPH_ARGS")).unwrap_or_default();
         let mut own = Config::default();
-        own.parse_arguments(&text.split_whitespace().map(String::from).collect::<Vec<_>>())?;
+        let words: Vec<String> = text.split_whitespace().map(String::from).collect();
+        let rest = own.parse_arguments(&words)?;
+        let mut rest = rest.iter().flat_map(|&at| words[at].splitn(2, '='));
+        if rest.any(|word| word == "-c" || word == "--conf") {
+            self.conf = rest.next().map(String::from);
+        }
         self.from_file.extend(own.overrides);
         self.name = self.name.take().or(own.name);
         self.cluster = self.cluster.take().or(own.cluster);

@@ -24,10 +24,10 @@ returned!(_ => (); ());
 
 /// Says why a call failed, if the number alone would leave an operator guessing.
 pub fn explain(function: &str, error: &Error) {
-    use libc::{EACCES, EINVAL, EIO, ENOTSUP, EPERM, EROFS, ESHUTDOWN, ETIMEDOUT};
+    use libc::{EACCES, EAGAIN, EINVAL, EIO, ENOTSUP, EPERM, EROFS, ESHUTDOWN, ETIMEDOUT};
     let is_obscure = matches!(
         error.errno,
-        EACCES | EINVAL | EIO | ENOTSUP | EPERM | EROFS | ESHUTDOWN | ETIMEDOUT
+        EACCES | EAGAIN | EINVAL | EIO | ENOTSUP | EPERM | EROFS | ESHUTDOWN | ETIMEDOUT
     );
     if is_obscure && !error.message.is_empty() {
         warn_once(&format!("{function}: {error}"));

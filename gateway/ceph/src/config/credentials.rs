@@ -1,9 +1,9 @@
 //! Finds a client's credential where Ceph would look for its key, and connects with it.
 
-use super::{Config, file};
+use super::{Config, file, key};
 use crate::{Error, Result};
 use nacre_net::client::Connection;
-use nacre_net::tls::{Credentials, MonAddress};
+use nacre_net::tls::Credentials;
 use std::net::Ipv6Addr;
 use std::path::Path;
 use std::time::Duration;
@@ -14,18 +14,8 @@ const KEYRINGS: &str =
 const CREDENTIAL_FILES: &str = "/etc/nacre/$id.nacre";
 const OWN_CREDENTIAL_FILE: &str = "$home/.config/nacre/$id.nacre";
 
-/// A whole credential as one line of base64, which fits wherever a key of Ceph does.
-pub fn key_of(credentials: &Credentials) -> String {
-    base64_simd::STANDARD.encode_to_string(credentials.to_toml())
-}
-
-pub fn keyring_of(credentials: &Credentials) -> String {
-    format!("[{}]\n\tkey = {}\n", credentials.entity, key_of(credentials))
-}
-
 fn from_key(key: &str, source: &str) -> Result<Credentials> {
-    let bytes = base64_simd::forgiving_decode_to_vec(key.as_bytes()).unwrap_or_default();
-    Credentials::from_toml(&String::from_utf8_lossy(&bytes)).map_err(|_| {
+    key::parse(key).ok_or_else(|| {
         Error::invalid(format!(
             "{source} is not a whole Nacre key: get one with `ceph auth get-key`"
         ))
@@ -118,10 +108,12 @@ impl Config {
             let text = format!("the key is for cluster {}, but fsid is set to {fsid}", found.fsid);
             return Err(Error::new(libc::EACCES, text));
         }
-        let named = |address: String| MonAddress { name: MonAddress::ANY.into(), address };
-        let given: Vec<_> = addresses(&self.text("mon_host")).into_iter().map(named).collect();
+        let given: Vec<_> =
+            addresses(&self.text("mon_host")).into_iter().map(key::any_monitor_at).collect();
         if !given.is_empty() {
             found.monitors = given;
+        } else if found.monitors.is_empty() {
+            return Err(Error::invalid("the key names no monitor: set mon_host"));
         }
         Ok(found)
     }

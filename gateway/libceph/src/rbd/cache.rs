@@ -81,6 +81,15 @@ impl CachedDisk {
         self.check()
     }
 
+    /// Like [`CachedDisk::flush`], but fails while cached writes wait for space.
+    pub async fn flush_unless_full(&self) -> Result<()> {
+        let is_dirty = self.room.available_permits() < self.dirty_bytes_max as usize;
+        if is_dirty && self.disk.view().pool().is_full() {
+            return Err(libc::ENOSPC.into());
+        }
+        self.flush().await
+    }
+
     pub async fn close(&self) -> Result<()> {
         self.order.enter(Access::AfterAll).await;
         self.check().and(self.disk.close().await.map_err(Error::from))
@@ -95,6 +104,10 @@ impl CachedDisk {
         let _turn = self.order.enter(access).await;
         let mut promise = Some(promise);
         match (self.perform(request, &mut promise).await, promise) {
+            // QEMU pauses a guest only for this number.
+            (Err(error), Some(promise)) if error.errno == libc::EDQUOT => {
+                promise.finish(Err(libc::ENOSPC.into()))
+            }
             (result, Some(promise)) => promise.finish(result),
             (Ok(_), None) => {}
             (Err(error), None) => {
@@ -128,9 +141,11 @@ impl CachedDisk {
             Kind::Write(mut data) => {
                 data.truncate(length as usize);
                 let cost = (length as u32).max(self.dirty_bytes_max / CACHED_WRITES_MAX);
-                let is_cached =
-                    !is_forced && !self.awaits_flush.get() && cost <= self.dirty_bytes_max;
-                let _room = self.room.acquire_many(if is_cached { cost } else { 0 }).await;
+                let is_cached = !is_forced
+                    && !self.awaits_flush.get()
+                    && cost <= self.dirty_bytes_max
+                    && !self.disk.view().pool().is_full();
+                let _room = if is_cached { self.room.acquire_many(cost).await.ok() } else { None };
                 let write = async |image: &Image| {
                     // Other writers of a shared image must see a write once it has completed.
                     let is_early = is_cached && !self.disk.is_shared() && !image.pool().is_full();

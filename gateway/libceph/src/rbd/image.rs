@@ -81,7 +81,7 @@ impl Image {
 
 async fn flushed(session: &Session, key: Key<CachedDisk>) -> Result<Rc<CachedDisk>> {
     let open = session.get(key)?;
-    open.flush().await.map(|()| open)
+    open.flush_unless_full().await.map(|()| open)
 }
 
 /// Runs an asynchronous call to its end.
