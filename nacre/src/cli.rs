@@ -181,6 +181,9 @@ enum Command {
     Nbd(nbd::NbdCommand),
     /// Run the S3 gateway and manage its accounts and buckets.
     S3(admin::s3::S3Args),
+    /// Run programs written for Ceph, such as QEMU and Samba, on Nacre.
+    #[command(subcommand)]
+    CephLibs(nacre_ceph_tools::LibsCommand),
     /// Run a daemon in the foreground, logging to stderr.
     #[command(subcommand)]
     Daemon(daemon::DaemonCommand),
@@ -269,6 +272,7 @@ impl Cli {
             Command::Pod(command) => command.run(&context).map(done),
             Command::Nbd(command) => command.run(&context).map(done),
             Command::S3(args) => args.run(&context).map(done),
+            Command::CephLibs(command) => command.run(&context).map(done),
             Command::Daemon(command) => command.run().map(done),
             Command::Completions(args) => args.run().map(done),
             Command::ManPages(args) => args.run().map(done),

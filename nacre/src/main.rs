@@ -29,6 +29,9 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    if let Some(program) = nacre_ceph_tools::Program::called() {
+        return program.run();
+    }
     completions::complete_if_requested();
     let mut arguments = std::env::args_os();
     if helper::is_called(arguments.next().as_ref()) {

@@ -27,6 +27,7 @@ use nacre_volumes::served_image::{ServedImage, Writers};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -48,6 +49,10 @@ pub struct ServeArgs {
     /// UNIX socket to create; repeat for more.
     #[arg(long, value_name = "PATH", group = "where")]
     unix: Vec<PathBuf>,
+    /// Group, by name or number, whose members may connect to the UNIX sockets. They can then read
+    /// and write every exported image.
+    #[arg(long, requires = "unix")]
+    group: Option<String>,
     /// TCP address to listen on; repeat for more. There is no encryption or authentication: any
     /// client that connects can read and write every exported image.
     #[arg(long, value_name = "IP:PORT", group = "where")]
@@ -71,6 +76,7 @@ impl NbdCommand {
         if let Some(warning) = exposure(&args.listen).filter(|_| !args.unencrypted) {
             tracing::warn!("{warning}");
         }
+        let group = args.group.as_deref().map(group_id).transpose()?;
         let settings = Settings {
             credentials: context.credentials()?,
             timeout: context.timeout,
@@ -89,6 +95,15 @@ impl NbdCommand {
             let server = Server::with_reactors(images.clone(), config, reactors)?;
             for path in &args.unix {
                 server.serve_unix(path).await?;
+                if let Some(group) = group {
+                    std::os::unix::fs::lchown(path, None, Some(group))
+                        .and_then(|()| {
+                            std::fs::set_permissions(path, PermissionsExt::from_mode(0o660))
+                        })
+                        .with_context(|| {
+                            format!("cannot give {} to group {group}", path.display())
+                        })?;
+                }
                 tracing::info!("serving on {}", path.display());
             }
             for address in &args.listen {
@@ -112,6 +127,17 @@ impl NbdCommand {
             Ok(())
         })?
     }
+}
+
+/// Asks `getent`, because the static binary cannot load the host's name services.
+fn group_id(group: &str) -> anyhow::Result<u32> {
+    if let Ok(id) = group.parse() {
+        return Ok(id);
+    }
+    let entry = std::process::Command::new("getent").args(["--", "group", group]).output();
+    let entry = entry.context("cannot run getent: give --group a number")?.stdout;
+    let id = String::from_utf8_lossy(&entry).split(':').nth(2).and_then(|id| id.parse().ok());
+    id.with_context(|| format!("there is no group '{group}'"))
 }
 
 /// The warning about an address that other machines reach, if there is one.

@@ -1,5 +1,7 @@
 //! `nacre image import`, `export` and `bench`, and opening the image that a command names.
 
+pub mod connected;
+
 use crate::bench::{self, BenchArgs, Workload};
 use crate::files::{Input, Output, Pieces};
 use anyhow::Context as _;

@@ -4,6 +4,7 @@ use crate::bench::{self, BenchArgs, Workload};
 use crate::files::{Input, Output};
 use bytes::Bytes;
 use clap::Args;
+use futures_util::future::LocalBoxFuture;
 use nacre_client::{Cluster, Object, ObjectRequest, Pool};
 use nacre_console::Context;
 use nacre_console::output::progress;
@@ -76,6 +77,18 @@ pub fn run_get(
     context.with_cluster(async |cluster: Cluster| {
         get(&object.open_in(&cluster, namespace).await?, file).await
     })
+}
+
+/// Like [`run_put`], for a caller that is connected.
+pub fn put_file<'a>(object: &'a Object, file: &'a Path) -> LocalBoxFuture<'a, anyhow::Result<()>> {
+    let file = file.to_owned();
+    let read = move || Input::open(&file)?.read_all(OBJECT_BYTES_MAX, "the largest object");
+    Box::pin(async { put(object, tokio::task::spawn_blocking(read).await??).await })
+}
+
+/// Like [`run_get`], for a caller that is connected.
+pub fn get_file<'a>(object: &'a Object, file: &'a Path) -> LocalBoxFuture<'a, anyhow::Result<()>> {
+    Box::pin(get(object, file))
 }
 
 /// Replaces an object. What needs several requests says so in an xattr until the last of them, and

@@ -8,6 +8,7 @@ use nacre_admin::text::printable;
 use std::fmt::Write;
 use std::io::IsTerminal as _;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 pub const REDRAW_PERIOD: Duration = Duration::from_millis(200);
@@ -15,6 +16,13 @@ pub const REDRAW_PERIOD: Duration = Duration::from_millis(200);
 const LABEL_BYTES_MAX: usize = 20;
 /// The length of a bar whose work has no unit.
 const STEPS: u64 = 10_000;
+
+static IS_HIDDEN: AtomicBool = AtomicBool::new(false);
+
+/// Shows no progress from now on, even on a terminal.
+pub fn hide() {
+    IS_HIDDEN.store(true, Relaxed);
+}
 
 /// Work on a known number of bytes.
 pub fn bytes(total: u64, label: &str) -> ProgressBar {
@@ -67,7 +75,7 @@ pub fn set_fraction(bar: &ProgressBar, fraction: f64) {
 }
 
 fn show(length: Option<u64>, label: &str, template: &str) -> ProgressBar {
-    if !std::io::stderr().is_terminal() {
+    if IS_HIDDEN.load(Relaxed) || !std::io::stderr().is_terminal() {
         return ProgressBar::hidden();
     }
     let field = |text: fn(&ProgressState) -> String| {

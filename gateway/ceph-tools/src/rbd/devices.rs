@@ -1,0 +1,123 @@
+//! Block devices, which `nacre image map` provides.
+//!
+//! OpenStack and Proxmox find a device by the links that udev creates for Ceph's. Ours lead to the
+//! node daemon's link for the image, so a leftover never leads to a device that has been reused.
+
+use super::spec::Spec;
+use crate::arguments::Arguments;
+use crate::program::{note, print};
+use nacre_admin::text::cell;
+use nacre_ceph::{Error, Result};
+use serde_json::{Value, json};
+use std::fs;
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+use std::process::Command;
+
+pub const COMMANDS: &[&str] = &[
+    "map|device map: IMAGE --snap --read-only --exclusive --options",
+    "unmap|device unmap: IMAGE --snap --options",
+    "showmapped|device list|device ls: --format",
+];
+/// The node daemon needs a credential file, also when it restarts.
+const CREDENTIALS: &str = "/run/nacre-rbd";
+const NODE_LINKS: &str = "/run/nacre/dev";
+const LINKS: &str = "/dev/rbd";
+const PROXMOX_LINKS: &str = "/dev/rbd-pve";
+
+pub fn run(arguments: &Arguments) -> Result<()> {
+    let mut flags = Vec::from_iter(arguments.has("read-only").then_some("--read-only"));
+    for option in arguments.get("options").into_iter().flat_map(|list| list.split(',')) {
+        match (arguments.command, option) {
+            ("map", "ro") => flags = vec!["--read-only"],
+            // Every device owns its image, and receives data into buffers of its own.
+            ("map", "exclusive" | "rxbounce") => {}
+            ("unmap", "force") => flags = vec!["--force"],
+            _ => return Err(Error::unsupported(format!("the option '{option}' is not supported"))),
+        }
+    }
+    match arguments.command {
+        "map" => map(arguments, &flags),
+        "unmap" => {
+            let image = match arguments.need("image")? {
+                path if path.starts_with('/') => fs::canonicalize(path)?.display().to_string(),
+                _ => Spec::of(arguments, "image")?.to_nacre().to_string(),
+            };
+            nacre_image(&[&["unmap"], &flags[..], &["--", &image]].concat())?;
+            remove_dead_links();
+            Ok(())
+        }
+        _ => list(arguments),
+    }
+}
+
+fn nacre_image(words: &[&str]) -> Result<Value> {
+    let mut command = Command::new(std::env::current_exe()?);
+    let output = command.arg0("nacre").args(["--json", "image"]).args(words).output()?;
+    let messages = String::from_utf8_lossy(&output.stderr);
+    if !output.status.success() {
+        return Err(Error::new(0, messages.trim().trim_start_matches("nacre: ")));
+    }
+    messages.lines().for_each(note);
+    Ok(serde_json::from_slice(&output.stdout).unwrap_or_default())
+}
+
+fn map(arguments: &Arguments, flags: &[&str]) -> Result<()> {
+    let image = Spec::of(arguments, "image")?.to_nacre().to_string();
+    if image.split('/').any(|part| part == "..") {
+        return Err(Error::invalid(format!("'{image}' cannot be the name of a link")));
+    }
+    // A key that the cluster refuses must not replace the daemon's.
+    crate::program::connected(arguments, |_, _| Box::pin(async { Ok(()) }))?;
+    let credentials = arguments.config.credentials()?;
+    let file = format!("{CREDENTIALS}/{}.{}.nacre", credentials.fsid, credentials.entity);
+    fs::create_dir_all(CREDENTIALS)?;
+    credentials.save(Path::new(&file)).map_err(|it| Error::new(libc::EACCES, it.to_string()))?;
+    remove_dead_links();
+    let target = Path::new(NODE_LINKS).join(&image);
+    let links = [
+        Path::new(LINKS).join(&image),
+        Path::new(PROXMOX_LINKS).join(&credentials.fsid).join(&image),
+    ];
+    if let Some(taken) = links.iter().find(|link| link.read_link().is_ok_and(|it| it != target)) {
+        return Err(Error::new(libc::EEXIST, format!("{} is a device of Ceph", taken.display())));
+    }
+    let device = nacre_image(&[&["map", "--cluster", &file], flags, &["--", &image]].concat())?;
+    for link in links.iter().filter(|link| !link.is_symlink()) {
+        link.parent().map_or(Ok(()), fs::create_dir_all)?;
+        std::os::unix::fs::symlink(&target, link)?;
+    }
+    print(&(cell(&device["path"]) + "\n"))
+}
+
+fn remove_dead_links() {
+    let mut paths = vec![Path::new(LINKS).to_owned(), PROXMOX_LINKS.into()];
+    while let Some(path) = paths.pop() {
+        match path.read_link() {
+            Ok(target) if target.starts_with(NODE_LINKS) && !target.exists() => {
+                drop(fs::remove_file(path))
+            }
+            Ok(_) => {}
+            Err(_) => {
+                paths.extend(path.read_dir().into_iter().flatten().flatten().map(|it| it.path()))
+            }
+        }
+    }
+}
+
+fn list(arguments: &Arguments) -> Result<()> {
+    let mut rows = Vec::new();
+    for device in nacre_image(&["showmapped"])?.as_array().into_iter().flatten() {
+        let (spec, path) = (Spec::default().named(&cell(&device["name"]))?, cell(&device["path"]));
+        rows.push(json!({
+            "id": path.trim_start_matches(|c: char| !c.is_ascii_digit()),
+            "pool": spec.pool,
+            "namespace": spec.namespace,
+            "name": spec.name,
+            "snap": spec.snapshot.as_deref().unwrap_or("-"),
+            "device": path,
+        }));
+    }
+    arguments
+        .show_table(rows, "id=id pool=pool namespace=namespace image=name snap=snap device=device")
+}
