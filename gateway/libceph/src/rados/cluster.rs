@@ -150,7 +150,11 @@ export!(
     }
 
     fn rados_cluster_fsid(cluster: Handle<Rados>, buffer: Buffer, room: usize) -> i32 {
-        buffer.put_text(room, &cluster.get()?.connection()?.fsid)
+        let cluster = cluster.get()?;
+        match cluster.connection() {
+            Ok(connection) => buffer.put_text(room, &connection.fsid),
+            Err(_) => buffer.put_text(room, &cluster.config().credentials()?.fsid),
+        }
     }
 
     fn rados_wait_for_latest_osdmap(cluster: Handle<Rados>) -> i32 {
