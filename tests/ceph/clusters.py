@@ -113,6 +113,7 @@ class Ceph(Cluster):
             mon_data = {self.dir}/mon
             osd_data = {self.dir}/osd
             mon_allow_pool_delete = true
+            mon_data_avail_crit = 0
             osd_pool_default_size = 1
             osd_pool_default_pg_num = 4
             bluestore_block_size = {8 << 30}
