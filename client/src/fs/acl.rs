@@ -1,6 +1,6 @@
 //! POSIX ACLs, in the format of Linux's `system.posix_acl_*` extended attributes (see acl(5)).
 //!
-//! The metadata server stores and inherits them. The kernel of each client enforces them.
+//! The metadata server stores and inherits them. Each client enforces them.
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 
@@ -101,6 +101,20 @@ impl Acl {
     /// The permission bits of an inode that inherits it, given its [`creation_mode`].
     pub fn inherited_permissions(&self, creation_mode: u32) -> u32 {
         self.permissions() & (creation_mode | creation_mode >> MASKED_SHIFT)
+    }
+
+    /// Whether it grants all `wanted` bits to a user who is not the owner. `group` is the inode's.
+    pub fn grants(&self, wanted: u32, uid: u32, group: u32, is_in: &dyn Fn(u32) -> bool) -> bool {
+        let suffices = |entry: &Entry| u32::from(entry.permissions) & wanted == wanted;
+        let tagged = |tag| self.0.iter().filter(move |entry| entry.tag == tag);
+        let named = tagged(NAMED_GROUP).filter(|entry| is_in(entry.id));
+        let mut groups = tagged(OWNING_GROUP).filter(|_| is_in(group)).chain(named).peekable();
+        let is_granted = match tagged(NAMED_USER).find(|entry| entry.id == uid) {
+            Some(entry) => suffices(entry),
+            None if groups.peek().is_some() => groups.any(suffices),
+            None => return tagged(OTHER).any(suffices),
+        };
+        is_granted && tagged(MASK).all(suffices)
     }
 
     /// The ACL after a chmod(2).

@@ -21,7 +21,8 @@ mod saved;
 mod served;
 mod space;
 mod writers;
-mod xattrs;
+pub mod xattrs;
 
 pub use pages::Pages;
 pub use served::Served;
+pub use space::Space;

@@ -10,8 +10,8 @@ use crate::owners::Owners;
 use bytes::Bytes;
 use nacre_client::fs::acl::{self, Acl};
 use nacre_client::fs::{Errno as FsErrno, FileSystem as Files};
-use nacre_fuse::Answer;
 use nacre_fuse::protocol::{Caller, Errno, SetXattr, XattrMode};
+use nacre_fuse::{Answer, has_sys_admin};
 use nacre_wire::errno::ENODATA;
 use quotas::Virtual;
 
@@ -41,21 +41,33 @@ pub async fn list(files: &Files, ino: u64) -> Answer<Vec<Bytes>> {
 }
 
 /// setxattr(2).
-pub async fn set(
+pub(crate) async fn set(
     files: &Files,
     owners: &Owners,
     by: Caller,
     ino: u64,
-    set: SetXattr,
+    mut set: SetXattr,
 ) -> Answer<()> {
-    if let Some(which) = Virtual::named(files, &set.name) {
-        return which.set(files, by, ino, &set.value, set.mode).await;
-    }
-    let flags = if acl::is_acl(&set.name) {
+    if acl::is_acl(&set.name) {
         let inode = files.attributes(ino).await.map_err(errno)?;
         owners.check(&inode, by.pid)?;
-        let clears = set.kill_sgid || owners.lacks_group(&inode, inode.gid, by.pid);
-        if clears { acl::CLEAR_SETGID } else { 0 }
+        set.kill_sgid = set.kill_sgid || owners.lacks_group(&inode, inode.gid, by.pid);
+    }
+    store(files, ino, set, &|| has_sys_admin(by.pid)).await
+}
+
+/// Sets an attribute for a caller whose permissions are checked. A quota also needs `is_admin`.
+pub async fn store(
+    files: &Files,
+    ino: u64,
+    set: SetXattr,
+    is_admin: &dyn Fn() -> bool,
+) -> Answer<()> {
+    if let Some(which) = Virtual::named(files, &set.name) {
+        return which.set(files, is_admin, ino, &set.value, set.mode).await;
+    }
+    let flags = if acl::is_acl(&set.name) {
+        if set.kill_sgid { acl::CLEAR_SETGID } else { 0 }
     } else {
         match (STORED_NAMESPACES.iter().find_map(|one| set.name.strip_prefix(*one)), set.mode) {
             (None, _) => return Err(Errno::OPNOTSUPP),
@@ -69,21 +81,31 @@ pub async fn set(
 }
 
 /// removexattr(2).
-pub async fn remove(
+pub(crate) async fn remove(
     files: &Files,
     owners: &Owners,
     by: Caller,
     ino: u64,
     name: &Bytes,
 ) -> Answer<()> {
+    if acl::is_acl(name) {
+        owners.check(&files.attributes(ino).await.map_err(errno)?, by.pid)?;
+    }
+    delete(files, ino, name, &|| has_sys_admin(by.pid)).await
+}
+
+/// Like [`store`], and removes the attribute.
+pub async fn delete(
+    files: &Files,
+    ino: u64,
+    name: &Bytes,
+    is_admin: &dyn Fn() -> bool,
+) -> Answer<()> {
     if let Some(which) = Virtual::named(files, name) {
-        return which.set(files, by, ino, b"0", XattrMode::Replace).await;
+        return which.set(files, is_admin, ino, b"0", XattrMode::Replace).await;
     }
     if !is_visible(name) {
         return Err(Errno::OPNOTSUPP);
-    }
-    if acl::is_acl(name) {
-        owners.check(&files.attributes(ino).await.map_err(errno)?, by.pid)?;
     }
     files.set_xattr(ino, name, None, 0).await.map_err(errno)
 }
@@ -102,7 +124,7 @@ pub async fn drop_capability(files: &Files, ino: u64) -> Answer<()> {
 
 /// Whether a file that is created in `dir` with `mode` gets the permissions of `found` from the
 /// directory's default ACL.
-pub async fn inherits(files: &Files, dir: u64, mode: u32, found: u32) -> bool {
+pub(crate) async fn inherits(files: &Files, dir: u64, mode: u32, found: u32) -> bool {
     let default = files.xattr(dir, acl::DEFAULT).await.ok().and_then(|acl| Acl::decode(&acl));
     default.is_some_and(|acl| acl.inherited_permissions(mode) == found & 0o777)
 }

@@ -17,8 +17,17 @@ use Kind::{Features, Flag, Number, OneOf, Seconds, Text};
 
 /// The name, default and kind of each setting that has an effect.
 pub const HONORED: &[(&str, &str, Kind)] = &[
+    ("client_acl_type", "", OneOf(&["", "posix_acl"])),
+    ("client_fs", "", Text),
+    ("client_mds_namespace", "", Text),
+    ("client_mount_gid", "-1", Text),
     ("client_mount_timeout", "300", Seconds),
+    ("client_mount_uid", "-1", Text),
+    ("client_mountpoint", "/", Text),
+    ("client_permissions", "true", OneOf(&["true", "1"])),
+    ("client_snapdir", ".snap", OneOf(&[".snap"])),
     ("fsid", "", Text),
+    ("fuse_default_permissions", "false", OneOf(&["false", "0"])),
     ("key", "", Text),
     ("keyfile", "", Text),
     ("keyring", "", Text),

@@ -3,8 +3,8 @@
 use crate::attributes::errno;
 use bytes::Bytes;
 use nacre_client::fs::{FileSystem as Files, layout};
-use nacre_fuse::protocol::{Caller, Errno, XattrMode};
-use nacre_fuse::{Answer, has_sys_admin};
+use nacre_fuse::Answer;
+use nacre_fuse::protocol::{Errno, XattrMode};
 use nacre_gateway::parse_size;
 
 const NS_PER_S: i64 = 1_000_000_000;
@@ -59,7 +59,7 @@ impl Virtual {
     pub async fn set(
         self,
         files: &Files,
-        by: Caller,
+        is_admin: &dyn Fn() -> bool,
         ino: u64,
         value: &[u8],
         mode: XattrMode,
@@ -70,7 +70,7 @@ impl Virtual {
             Virtual::MaxFiles => (None, Some(text.parse().map_err(|_| Errno::INVAL)?)),
             _ => return Err(Errno::PERM),
         };
-        if !has_sys_admin(by.pid) {
+        if !is_admin() {
             return Err(Errno::PERM);
         }
         match (mode, self.get(files, ino).await) {

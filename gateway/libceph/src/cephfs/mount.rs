@@ -1,0 +1,154 @@
+//! A session with the MDS and its open descriptors, on the connection's thread.
+
+use super::errno::{Errno, Outcome};
+use super::files::File;
+use super::permissions::User;
+use super::reclaim;
+use super::walk::Position;
+use futures_util::future::{Either, LocalBoxFuture, select};
+use nacre_ceph::{Error, Result, warn_once};
+use nacre_client::Cluster;
+use nacre_client::fs::FileSystem;
+use nacre_client::fs::layout::ROOT;
+use nacre_files::Space;
+use nacre_types::Epoch;
+use std::cell::{Cell, RefCell};
+use std::collections::hash_map::Entry;
+use std::collections::{HashMap, HashSet};
+use std::ops::Deref;
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+
+/// A program that passes one of our descriptors to the kernel must not hit a file of its own.
+const FIRST_DESCRIPTOR: i32 = 1 << 30;
+
+/// `FS` or `FS/SUBVOLUME`. The default is the oldest file system.
+pub struct TreeName(pub Option<String>);
+
+impl TreeName {
+    /// It does not contact the MDS.
+    pub async fn open(self, cluster: &Cluster, place: &str) -> Result<FileSystem> {
+        let map = cluster.fsmap_after(Epoch::ZERO, cluster.timeout()).await?;
+        let name = self.0.or_else(|| Some(map.without_subvolumes().next()?.1.name.clone()));
+        let name = name.ok_or(Error::new(libc::ENOENT, "the cluster has no file system"))?;
+        Ok(match name.split_once('/') {
+            Some((fs, subvolume)) => {
+                FileSystem::open_subvolume(cluster, fs, subvolume, place).await?
+            }
+            None => FileSystem::open(cluster, &name, place).await?,
+        })
+    }
+}
+
+pub struct Mount {
+    pub files: FileSystem,
+    pub space: Space,
+    pub root: Cell<u64>,
+    pub working_directory: RefCell<Position>,
+    /// Files with several names, of which one was found inside the root.
+    pub hard_links: RefCell<HashSet<u64>>,
+    open: RefCell<HashMap<i32, Rc<File>>>,
+    last_descriptor: Cell<i32>,
+    /// It has no permits, and is closed when the mount ends.
+    running: Semaphore,
+}
+
+/// A mount, and the user for whom one call runs.
+pub struct Call {
+    pub mount: Rc<Mount>,
+    pub user: User,
+}
+
+impl Deref for Call {
+    type Target = Mount;
+
+    fn deref(&self) -> &Mount {
+        &self.mount
+    }
+}
+
+impl Mount {
+    pub async fn start(
+        cluster: &Cluster,
+        name: TreeName,
+        root: &[u8],
+        uuid: Option<String>,
+        timeout: Option<Duration>,
+    ) -> Result<Rc<Mount>> {
+        let files = name.open(cluster, &reclaim::place(uuid.as_deref())?).await?;
+        if uuid.is_some() {
+            // The clients of this server outlive it, and do not repeat what it has acknowledged.
+            files.refuse_early_answers();
+        }
+        let mount = Rc::new(Mount {
+            files,
+            space: Space::default(),
+            root: Cell::new(ROOT),
+            working_directory: RefCell::new(Position::at(ROOT)),
+            hard_links: RefCell::default(),
+            open: RefCell::default(),
+            last_descriptor: Cell::new(0),
+            running: Semaphore::new(0),
+        });
+        let own = mount.clone();
+        tokio::task::spawn_local(async move {
+            select(pin!(own.running.acquire()), pin!(own.files.run())).await;
+        });
+        let call = Call { mount: mount.clone(), user: User::ROOT };
+        let entered =
+            tokio::time::timeout(timeout.unwrap_or(Duration::MAX), call.change_root(root));
+        let silent = "no metadata server responds: see 'nacre fs status'";
+        if let Err(errno) = entered.await.map_err(|_| Error::new(libc::ETIMEDOUT, silent))? {
+            let refusal = mount.files.refusal().map(|reason| Error::new(libc::EPERM, reason));
+            let _ = mount.end(true).await;
+            return Err(refusal.unwrap_or(errno.into()));
+        }
+        Ok(mount)
+    }
+
+    pub async fn end(&self, is_orderly: bool) -> Outcome<()> {
+        // No new write may follow the last write-back.
+        let _open = self.open.take();
+        let result = if is_orderly { self.files.unmount().await } else { Ok(()) };
+        self.running.close();
+        Ok(result?)
+    }
+
+    /// Runs a call until it returns or the mount ends.
+    pub async fn serve<T>(&self, work: LocalBoxFuture<'_, Outcome<T>>) -> Outcome<T> {
+        let Either::Right((result, _)) = select(pin!(self.running.acquire()), work).await else {
+            return Err(Errno(libc::ENOTCONN));
+        };
+        if self.files.is_lost() {
+            let reason = self.files.refusal().unwrap_or("the file system was removed".into());
+            warn_once(&format!("the mount has ended ({reason}): restart the program"));
+        }
+        result
+    }
+
+    /// A number is used again only after all others.
+    pub fn add_descriptor(&self, file: File) -> i32 {
+        let mut open = self.open.borrow_mut();
+        loop {
+            self.last_descriptor.update(|last| last.wrapping_add(1).max(FIRST_DESCRIPTOR));
+            if let Entry::Vacant(free) = open.entry(self.last_descriptor.get()) {
+                free.insert(Rc::new(file));
+                return self.last_descriptor.get();
+            }
+        }
+    }
+
+    pub fn file(&self, fd: i32) -> Outcome<Rc<File>> {
+        self.open.borrow().get(&fd).cloned().ok_or(Errno(libc::EBADF))
+    }
+
+    pub fn remove_descriptor(&self, fd: i32) -> Outcome<Rc<File>> {
+        self.open.borrow_mut().remove(&fd).ok_or(Errno(libc::EBADF))
+    }
+
+    pub fn is_open(&self, ino: u64) -> bool {
+        self.open.borrow().values().any(|file| file.ino == ino)
+    }
+}
