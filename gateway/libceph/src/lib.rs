@@ -17,6 +17,8 @@ mod boundary;
 mod cephfs;
 mod completion;
 mod connection;
+#[cfg(test)]
+mod manual;
 mod pointers;
 mod rados;
 mod rbd;
