@@ -5,7 +5,6 @@
 //! granted.
 
 use nacre_types::Instant;
-use rustix::time::{ClockId, clock_gettime};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// One driver's time.
@@ -15,8 +14,12 @@ pub struct Clock {
     start: Duration,
 }
 
+/// This uses libc, because rustix looks for the vDSO itself, and crashes on that under valgrind.
+#[allow(unsafe_code)]
 fn since_boot() -> Duration {
-    let time = clock_gettime(ClockId::Boottime);
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: `time` outlives the call.
+    assert_eq!(unsafe { libc::clock_gettime(libc::CLOCK_BOOTTIME, &mut time) }, 0);
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
