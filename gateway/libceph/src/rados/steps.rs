@@ -8,7 +8,7 @@ use nacre_ceph::{Error, Result};
 use nacre_client::{ObjectRequest, Response};
 use nacre_types::SnapId;
 use nacre_wire::op::Comparison;
-use nacre_wire::transaction::DATA_BYTES_MAX;
+use nacre_wire::transaction::{DATA_BYTES_MAX, OBJECT_BYTES_MAX};
 use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
@@ -78,27 +78,27 @@ pub fn array(items: Ptr<Buffer>, lengths: Option<Ptr<usize>>, count: usize) -> R
     items.slice(count)?.iter().enumerate().map(copy).collect()
 }
 
-/// A write is atomic, so it cannot be split into several requests.
-fn check_length(length: usize) -> Result<usize> {
-    match length {
-        ..=DATA_BYTES_MAX => Ok(length),
-        _ => {
-            Err(Error::new(libc::EFBIG, format!("one call writes at most {DATA_BYTES_MAX} bytes")))
-        }
+/// Returns the length, if it is worth copying. A write is atomic, so it must fit one request.
+fn checked(offset: u64, length: usize) -> Result<usize> {
+    if length > DATA_BYTES_MAX || offset > OBJECT_BYTES_MAX {
+        return Err(libc::EFBIG.into());
     }
+    Ok(length)
 }
 
 impl Action {
     pub fn write(data: Buffer, length: usize, offset: u64) -> Result<Action> {
-        Ok(Action::Change(ObjectRequest::new().write(offset, data.bytes(check_length(length)?)?)))
+        Ok(Action::Change(
+            ObjectRequest::new().write(offset, data.bytes(checked(offset, length)?)?),
+        ))
     }
 
     pub fn write_full(data: Buffer, length: usize) -> Result<Action> {
-        Ok(Action::Change(ObjectRequest::new().write_full(data.bytes(check_length(length)?)?)))
+        Ok(Action::Change(ObjectRequest::new().write_full(data.bytes(checked(0, length)?)?)))
     }
 
     pub fn append(data: Buffer, length: usize) -> Result<Action> {
-        Ok(Action::Change(ObjectRequest::new().append(data.bytes(check_length(length)?)?)))
+        Ok(Action::Change(ObjectRequest::new().append(data.bytes(checked(0, length)?)?)))
     }
 
     pub fn write_same(data: Buffer, length: usize, total: usize, offset: u64) -> Result<Action> {
@@ -107,7 +107,7 @@ impl Action {
         } else if total == 0 {
             return Ok(Action::Change(ObjectRequest::new().zero(0, 0)));
         }
-        let data = data.slice(length)?.repeat(check_length(total)? / length);
+        let data = data.slice(length)?.repeat(checked(offset, total)? / length);
         Ok(Action::Change(ObjectRequest::new().write(offset, data)))
     }
 
@@ -128,7 +128,7 @@ impl Action {
     }
 
     pub fn compare_data(data: Buffer, length: usize, offset: u64) -> Result<Action> {
-        Ok(Action::CompareData { offset, expected: data.bytes(check_length(length)?)? })
+        Ok(Action::CompareData { offset, expected: data.bytes(checked(offset, length)?)? })
     }
 
     /// Ceph has the stored value on the right of the operator, and Nacre has it on the left.
