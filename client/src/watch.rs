@@ -103,8 +103,13 @@ impl Object {
     /// The same, with a say in how long notifiers wait for this watcher should it die: the OSD
     /// forgets it after `timeout`. It is renewed three times as often.
     pub async fn watch_for(&self, timeout: Duration) -> Result<WatchStream> {
+        self.watch_with_cookie(timeout, self.pool().cluster().new_linger_id()).await
+    }
+
+    /// The client counts its own cookies up from 1. `id` must be far above those, and not in use.
+    #[doc(hidden)]
+    pub async fn watch_with_cookie(&self, timeout: Duration, id: u64) -> Result<WatchStream> {
         let cluster = self.pool().cluster();
-        let id = cluster.new_linger_id();
         let timeout_ms = timeout.as_millis().max(1) as u64;
         let kind = ObjectOpKind::Watch(Watch { cookie: id, unwatch: false, timeout_ms });
         let object = self.id()?;

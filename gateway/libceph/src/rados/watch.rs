@@ -13,8 +13,10 @@ use futures_util::future::{AbortHandle, Abortable};
 use nacre_ceph::Result;
 use nacre_client::{Notice, ObjectRequest, WatchStream};
 use nacre_wire::op::{NotifyAck, NotifyReply, ObjectOpKind};
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
 use std::rc::Rc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 /// Ceph's defaults.
@@ -22,6 +24,11 @@ const WATCH_TIMEOUT_SECONDS: u32 = 30;
 const NOTIFY_TIMEOUT_MS: u64 = 10_000;
 /// An OSD keeps no watch for longer without a renewal.
 const WATCH_TIMEOUT_SECONDS_MAX: u32 = 3600;
+/// A watch forgets older notifications that the program has not acknowledged.
+const UNACKED_MAX: usize = 256;
+
+/// Cookies are unique in the process, because go-ceph keeps those of all connections in one map.
+static NEXT_COOKIE: AtomicU64 = AtomicU64::new(1 << 48);
 
 type OnNotify = Option<extern "C" fn(Argument, u64, u64, u64, Buffer, usize)>;
 type OnError = Option<extern "C" fn(Argument, u64, i32)>;
@@ -31,6 +38,7 @@ pub struct Watch {
     stream: WatchStream,
     timeout: Duration,
     has_failed: Cell<bool>,
+    unacked: RefCell<VecDeque<u64>>,
     task: AbortHandle,
 }
 
@@ -47,9 +55,15 @@ pub struct Ack {
 type Watcher = [u64; 2];
 
 impl Watch {
-    /// No callback begins after this.
+    /// No callback begins after this. Notifiers that still wait get an empty reply, not a timeout.
     pub fn stop(&self) {
         self.task.abort();
+        self.unacked.take().into_iter().for_each(|id| self.stream.ack(id, ""));
+        while let Some(notice) = self.stream.try_next() {
+            if let Notice::Notified { notify_id, .. } = notice {
+                self.stream.ack(notify_id, "");
+            }
+        }
     }
 
     async fn forward(
@@ -60,7 +74,11 @@ impl Watch {
         loop {
             let (notice, cookie, task) =
                 (self.stream.next().await, self.stream.cookie(), self.task.clone());
-            if !matches!(notice, Notice::Notified { .. }) && self.has_failed.replace(true) {
+            if let Notice::Notified { notify_id, .. } = notice {
+                let mut unacked = self.unacked.borrow_mut();
+                unacked.push_front(notify_id);
+                unacked.truncate(UNACKED_MAX);
+            } else if self.has_failed.replace(true) {
                 continue;
             }
             // One notice is queued at a time, so that the stream's bound applies to a slow program.
@@ -99,9 +117,10 @@ fn watch(
     let seconds = if seconds == 0 { WATCH_TIMEOUT_SECONDS } else { seconds };
     let timeout = Duration::from_secs(seconds.min(WATCH_TIMEOUT_SECONDS_MAX).into());
     on_object(io, name, aio, Kind::Signal, async move |session, object| {
-        let (stream, (task, abort)) = (object.watch_for(timeout).await?, AbortHandle::new_pair());
+        let stream = object.watch_with_cookie(timeout, NEXT_COOKIE.fetch_add(1, Relaxed)).await?;
+        let ((task, abort), (has_failed, unacked)) = (AbortHandle::new_pair(), Default::default());
         cookie.set(stream.cookie())?;
-        let watch = Rc::new(Watch { stream, timeout, has_failed: Cell::new(false), task });
+        let watch = Rc::new(Watch { stream, timeout, has_failed, unacked, task });
         State::of(&session)?.watches.borrow_mut().insert(watch.stream.cookie(), watch.clone());
         let forward = watch.forward(session.callbacks.clone(), receiver);
         tokio::task::spawn_local(Abortable::new(forward, abort));
@@ -298,8 +317,11 @@ export!(
         let length = if data.is_null() { 0 } else { length };
         let reply = data.bytes(length.try_into().map_err(|_| libc::EINVAL)?)?;
         let ack = ObjectOpKind::NotifyAck(NotifyAck { notify_id, cookie, reply });
-        on_object(io, name, None, Kind::Signal, async move |_, object| {
+        on_object(io, name, None, Kind::Signal, async move |session, object| {
             object.run(ObjectRequest::new().op(ack)).await?;
+            if let Ok(watch) = find(&session, cookie) {
+                watch.unacked.borrow_mut().retain(|&id| id != notify_id);
+            }
             Ok(0)
         })
     }
