@@ -2,16 +2,18 @@
 //!
 //! ```text
 //!  copy up to a temporary snapshot, until little is left --> own the source, and copy the rest
-//!    --> complete the target --> mark the source as moved --> disks reopen --> remove the source
+//!    --> mark the source as moved --> complete the target --> disks reopen --> remove the source
 //! ```
 //!
 //! The mark is the only step that decides. Before it, the source is whole and in use. It is stored
 //! together with the start of the source's removal, so that no client of any release opens that.
+//! Whoever finds the mark completes the target, and nobody removes a target that it names.
 
 use super::address::Address;
 use super::copy::Replay;
 use super::handover::Stance;
 use super::header::{Fields, Header};
+use super::owner::OWNER_LOCK;
 use super::{
     CreateOptions, Image, ImageInfo, OpenOptions, Ownership, Snapshot, directory, lineage,
     protection, succession,
@@ -23,6 +25,12 @@ use std::pin::pin;
 
 /// Metadata with the address that an image has moved to.
 pub(super) const MOVED: &str = "moved";
+/// Metadata of a target that has all data, with the address of its source.
+const MOVED_FROM: &str = "moved.from";
+/// A source that has this key, followed by the ID of a target, is never marked as moved there.
+const CANCELED: &str = "moved.not.";
+/// How a mover's place begins. The target's ID follows in the source's lock.
+const MOVER: &str = "move:";
 const TEMPORARY: &str = ".move.";
 /// Writers pause for the rest after a pass has copied so little, or after so many passes.
 const SMALL_PASS_BYTES: u64 = 32 << 20;
@@ -37,6 +45,11 @@ struct Move<'a> {
 fn is_temporary(snapshot: &Snapshot) -> bool {
     let number = snapshot.name.strip_prefix(TEMPORARY);
     number.is_some_and(|number| number.len() == 16 && u64::from_str_radix(number, 16).is_ok())
+}
+
+fn as_mover(options: &OpenOptions, target: &str) -> OpenOptions {
+    let place = format!("{MOVER}{target} {}", options.place);
+    OpenOptions { owner: Some(Ownership::Alone), place, ..options.clone() }
 }
 
 fn changed_meanwhile(name: &str) -> OpError {
@@ -63,7 +76,15 @@ impl Pool {
         progress: &dyn Fn(f64),
     ) -> Result<()> {
         let info = self.image_info(name).await?;
-        if !(info.removing && info.metadata.contains_key(MOVED)) {
+        let marked = info.metadata.get(MOVED).and_then(|text| Address::parse(text));
+        if let Some(target) = marked {
+            if if_found(pool.image_id(new_name).await)? != Some(target.id) {
+                let text = format!(
+                    "image '{name}' has already moved elsewhere: remove what is left of it"
+                );
+                return Err(OpError::new(ErrorCode::Busy, text));
+            }
+        } else {
             self.check_movable(&info).await?;
             let beside = OpenOptions { owner: None, ..options.clone() };
             let source = Box::pin(self.open_image_by_id(&info.id, beside)).await?;
@@ -113,7 +134,8 @@ impl Image {
         progress: &dyn Fn(f64),
     ) -> Result<()> {
         let create = CreateOptions { size: self.size(), order: self.info().order };
-        let target = Box::pin(pool.begin(name, create, Fields::default(), options.clone())).await?;
+        let target =
+            Box::pin(pool.begin(name, create, Fields::default(), as_mover(options, ""))).await?;
         target.inner.stance.set(Stance::Agrees);
         let replay = Replay { source: self, target: &target, reached: None, progress };
         let mut work = Move { replay, copied: Vec::new() };
@@ -136,8 +158,7 @@ impl Move<'_> {
                 break;
             }
         }
-        let alone = OpenOptions { owner: Some(Ownership::Alone), ..options.clone() };
-        let owner = source.request_ownership(&alone).await?;
+        let owner = source.request_ownership(&as_mover(options, target.id())).await?;
         let switched = following(&[&owner], Box::pin(self.switch(&owner))).await;
         switched.and(owner.close().await)
     }
@@ -177,21 +198,26 @@ impl Move<'_> {
         let describe = &mut |header: &mut Header| {
             (header.fields.metadata, header.fields.created_ms) =
                 (info.metadata.clone(), info.created_ms);
-            let is_local =
-                |key: &str| key == lineage::ORIGIN || key.starts_with(protection::PROTECTED);
+            let is_local = |key: &str| {
+                key == lineage::ORIGIN
+                    || key.starts_with(CANCELED)
+                    || key.starts_with(protection::PROTECTED)
+            };
             header.fields.metadata.retain(|key, _| !is_local(key));
             succession::forget_writers(header);
+            header
+                .fields
+                .metadata
+                .insert(MOVED_FROM.into(), Address::new(owner.pool(), owner.id()).to_string());
             Ok(())
         };
         target.change(describe).await?;
         self.replay.describe_snapshots(&info).await?;
         owner.labels().copy_to(&target.labels()).await?;
         owner.check_all_follow(target).await?;
-        target.complete().await?;
-        let mut is_refused = false;
         let marked = Header::update(owner.pool(), owner.id(), |header| {
-            is_refused = header.info(owner.id()) != info;
-            if is_refused {
+            let is_canceled = info.metadata.contains_key(&format!("{CANCELED}{}", target.id()));
+            if is_canceled || header.info(owner.id()) != info {
                 return Err(changed_meanwhile(&info.name));
             }
             let address = Address::new(target.pool(), target.id());
@@ -200,15 +226,71 @@ impl Move<'_> {
             header.snaps.values_mut().for_each(|record| record.removed = true);
             Ok(())
         });
-        let Err(error) = marked.await else { return owner.tell_others().await };
-        // After any other error the mark may be stored, so the target must stay.
-        if is_refused || matches!(error.code, ErrorCode::NoSpace | ErrorCode::QuotaExceeded) {
-            let withdraw = &mut |header: &mut Header| {
-                header.fields.incomplete = true;
-                Ok(())
-            };
-            target.change(withdraw).await?;
-        }
-        Err(error)
+        marked.await?;
+        complete_target(target.pool(), target.id(), Address::new(owner.pool(), owner.id())).await?;
+        owner.tell_others().await
     }
+}
+
+/// Call it once the source is marked. Whoever may write the source can forge a mark, so this is
+/// `NotFound` unless the target names the source too.
+pub(super) async fn complete_target(pool: &Pool, id: &str, source: Address) -> Result<()> {
+    let update = Header::update(pool, id, |header| {
+        if header.fields.metadata.get(MOVED_FROM) != Some(&source.to_string()) {
+            return Err(OpError::new(ErrorCode::NotFound, "the image has moved, but not there"));
+        }
+        header.fields.incomplete = false;
+        Ok(())
+    });
+    update.await.map(drop)
+}
+
+/// After this, the source is marked as moved to the target, or never will be.
+async fn cancel(pool: &Pool, source: &str, target: &str) -> Result<Header> {
+    let update = Header::update(pool, source, |header| {
+        header.fields.metadata.insert(format!("{CANCELED}{target}"), String::new());
+        Ok(())
+    });
+    update.await
+}
+
+/// Breaks the lock of a mover that has died. A guest's credential may not fence it, and need not: it
+/// writes no data to a source, nor to a complete target.
+pub(super) async fn dismiss_dead_mover(image: &Image) -> Result<()> {
+    let header = image.header_object();
+    for holder in header.lock_holders(OWNER_LOCK).await? {
+        let owner = super::ImageOwner::of(&holder)?;
+        let target = owner.place.strip_prefix(MOVER).and_then(|rest| rest.split(' ').next());
+        if let Some(target) =
+            target.filter(|_| holder.expired || owner.is_over(image.inner.is_over))
+        {
+            cancel(image.pool(), image.id(), target).await?;
+            if_found(header.break_lock(OWNER_LOCK, &holder).await)?;
+        }
+    }
+    Ok(())
+}
+
+/// Before an image is removed: decides a move that was interrupted around its mark. The other image
+/// is then whole and usable.
+pub(super) async fn before_removal(pool: &Pool, id: &str) -> Result<()> {
+    let (fields, own) = (Header::read(pool, id).await?.fields, Address::new(pool, id));
+    let [target, source] = [MOVED, MOVED_FROM].map(|key| Address::parse(fields.metadata.get(key)?));
+    if let Some(target) = target
+        && let Some(there) = if_found(target.pool(pool.cluster()).await)?
+    {
+        if_found(complete_target(&there, &target.id, own.clone()).await)?;
+    }
+    let Some(source) = source.filter(|_| fields.incomplete && !fields.removing) else {
+        return Ok(());
+    };
+    if let Some(there) = if_found(source.pool(pool.cluster()).await)?
+        && let Some(header) = if_found(cancel(&there, &source.id, id).await)?
+        && header.fields.metadata.get(MOVED) != Some(&own.to_string())
+    {
+        return Ok(());
+    }
+    complete_target(pool, id, source).await?;
+    let text = "the image is the result of an interrupted move, and is complete now";
+    Err(OpError::new(ErrorCode::AlreadyExists, text))
 }
