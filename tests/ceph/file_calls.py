@@ -34,14 +34,21 @@ class Kernel:
     def write(self, fd, data, offset):
         return os.write(fd, data) if offset < 0 else os.pwrite(fd, data, offset)
 
+    def truncate(self, path, size):
+        # Ceph's binding does not follow a symlink here. A negative size gives the same error.
+        os.truncate(path, -1 if os.path.islink(path) else size)
+
     def readlink(self, path, _):
         return os.readlink(path).encode()
 
 
-class Library(cephfs.LibCephFS):
-    def __init__(self, root="/", **settings):
-        super().__init__(conffile="", conf={"client_acl_type": "posix_acl", **settings})
-        self.mount(root.encode())
+class Library:
+    def __init__(self, root):
+        self.fs = cephfs.LibCephFS(conffile="", conf={"client_acl_type": "posix_acl"})
+        self.fs.mount(root.encode())
+
+    def __getattr__(self, name):
+        return getattr(self.fs, name)
 
     def listdir(self, path):
         with self.opendir(path) as stream:

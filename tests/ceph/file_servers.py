@@ -69,5 +69,5 @@ def site(commands, *private_directories):
                 yield cluster, top
             except BaseException:
                 for log in cluster.dir.glob("*.log"):
-                    print(f"{log.name}:\n{log.read_text(errors='replace')[-4000:]}")
+                    print(f"{log.name}:\n{log.read_text(errors='replace')[-8000:]}")
                 raise

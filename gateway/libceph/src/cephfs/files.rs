@@ -103,8 +103,12 @@ impl Call {
         let has = |bits| flags & bits == bits;
         require(!has(libc::O_TMPFILE), libc::ENOTSUP)?;
         require(!has(O_CREAT | O_DIRECTORY), EINVAL)?;
+        let follows = match target.ends_in_slash() {
+            true => !has(O_CREAT),
+            false => !has(O_NOFOLLOW) && !has(O_CREAT | O_EXCL),
+        };
         for _ in 0..OPEN_ATTEMPTS_MAX {
-            let at = self.dentry(target, !has(O_NOFOLLOW) && !has(O_CREAT | O_EXCL)).await?;
+            let at = self.dentry(target, follows).await?;
             require(!(has(O_CREAT) && at.ends_in_slash), EISDIR)?;
             if at.inode.is_none() && has(O_CREAT) {
                 let new = self.prepare(&at.dir, node(libc::S_IFREG, mode), umask).await?;

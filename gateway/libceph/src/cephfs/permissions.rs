@@ -143,6 +143,9 @@ impl Call {
         require(self.user.sees_xattr(name), refusal)?;
         match (name.split(|&byte| byte == b'.').next().unwrap_or_default(), wanted) {
             (b"security" | b"system", READ) => return Ok(()),
+            (b"system", _) if name == acl::DEFAULT && !is_directory(inode) => {
+                return require(self.user.owns(inode), EACCES);
+            }
             (b"system", _) => return self.require_owner(inode),
             (b"security", _) => require(self.user.is_root(), EPERM)?,
             (b"user", WRITE) if is_directory(inode) && inode.mode & S_ISVTX != 0 => {

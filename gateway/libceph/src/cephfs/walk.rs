@@ -37,6 +37,10 @@ impl Target {
         Target::At(AT_FDCWD, path, 0)
     }
 
+    pub fn ends_in_slash(self) -> bool {
+        matches!(self, Target::At(_, path, _) if path.raw().is_ok_and(|path| path.ends_with(b"/")))
+    }
+
     /// A path whose last symlink is not followed.
     pub fn link(path: Text) -> Target {
         Target::At(AT_FDCWD, path, libc::AT_SYMLINK_NOFOLLOW)
@@ -96,9 +100,9 @@ fn stale_as_absent(errno: Errno) -> Errno {
 impl Call {
     pub async fn resolve(&self, target: Target) -> Outcome<FsInode> {
         let mut follows = false;
-        if let Target::At(_, path, flags) = target {
+        if let Target::At(.., flags) = target {
             require(flags & !AT_FLAGS == 0, EINVAL)?;
-            follows = flags & libc::AT_SYMLINK_NOFOLLOW == 0 || path.raw()?.ends_with(b"/");
+            follows = flags & libc::AT_SYMLINK_NOFOLLOW == 0 || target.ends_in_slash();
         }
         self.dentry(target, follows).await?.existing().cloned()
     }

@@ -88,7 +88,10 @@ export!(
         flags: i32,
         perms: Perms,
     ) -> i32 {
-        look(fs, Some(perms), Target::Child(parent, name), Reply::new(found, statx, want, flags)?)
+        // Samba passes the absolute path of its share here.
+        let is_path = name.raw()?.starts_with(b"/");
+        let at = if is_path { Target::link(name) } else { Target::Child(parent, name) };
+        look(fs, Some(perms), at, Reply::new(found, statx, want, flags)?)
     }
 
     fn ceph_ll_walk(

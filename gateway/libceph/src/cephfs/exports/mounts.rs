@@ -134,7 +134,7 @@ export!(
     fn ceph_get_instance_id(fs: Fs) -> u64 {
         let client = fs.get()?;
         let connection = client.connect(&mut lock(&client.state))?;
-        connection.call(async |session| Ok(session.cluster.run_name().run.unwrap_or(0)))
+        connection.call(async |session| Ok(session.cluster.client_id().number))
     }
 
     fn ceph_userperm_new(uid: u32, gid: u32, count: i32, groups: Ptr<u32>) -> Perms {
