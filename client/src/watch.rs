@@ -63,7 +63,7 @@ impl WatchStream {
         self.handle.id
     }
 
-    /// Until when the OSD keeps the watch without another renewal, by [`Cluster::now`](crate::Cluster::now).
+    /// Until when the OSD keeps the watch without another renewal, by the driver's clock.
     pub fn valid_until(&self) -> nacre_types::Instant {
         self.handle.shared.valid_until.get()
     }

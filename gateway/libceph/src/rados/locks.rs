@@ -1,7 +1,7 @@
 //! Advisory locks on objects.
 //!
-//! The OSD decides who gets a lock. This adds Ceph's rules that an expired lock is gone, and that the
-//! holders of a shared lock agree on a tag, which is stored as the first line of the description.
+//! The OSD decides who gets a lock. This adds Ceph's rules that an expired lock is gone, and that
+//! the holders of a shared lock agree on a tag, which is the first line of the description.
 
 use super::Io;
 use super::aio::Aio;

@@ -250,7 +250,7 @@ impl Attempt<'_> {
     /// Finds the step that an operation of the request belongs to, and Ceph's number for its error.
     fn explain(&self, error: OpError, failed: Option<usize>) -> Stop {
         let Some(failed) = failed.filter(|&at| at > 0 || self.version.is_none()) else {
-            // The reply to a resent write does not say which operation failed. A new request's does.
+            // The reply to a resent write does not say which operation failed.
             let may_be_tolerated =
                 matches!(error.code, ErrorCode::NotFound | ErrorCode::AlreadyExists)
                     && self.steps.iter().any(|step| step.may_fail);

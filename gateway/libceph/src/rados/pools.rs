@@ -9,7 +9,7 @@ use nacre_maps::OsdMap;
 use nacre_types::PoolId;
 use std::rc::Rc;
 
-/// `struct rados_pool_stat_t`. Nacre does not count clones, missing objects or transferred bytes here.
+/// `struct rados_pool_stat_t`. Clones, missing objects and transferred bytes stay 0.
 #[derive(Default)]
 #[repr(C)]
 pub struct PoolStat {

@@ -181,7 +181,7 @@ impl Action {
             || matches!(self, Read { length, .. } if *length > DATA_BYTES_MAX)
     }
 
-    /// Gives the program the result of operation `at`. Returns how many bytes a buffer has received.
+    /// Gives the program the result of operation `at`. Returns the number of bytes read.
     pub fn deliver(&self, response: &Response, at: usize) -> Result<i32> {
         match self {
             // The buffer has been filled piece by piece.

@@ -1,7 +1,7 @@
 //! Watches and notifications.
 //!
-//! A watch that may have missed a notification reports `ENOTCONN`, once. Unlike Ceph's, it continues
-//! to deliver notifications. OSDs do not send the notifier's id, so callbacks receive 0 for it.
+//! A watch that may have missed a notification reports `ENOTCONN`, once. Unlike Ceph's, it still
+//! delivers notifications. OSDs do not send the notifier's id, so callbacks receive 0 for it.
 
 use super::aio::Aio;
 use super::calls::{Kind, State, on_object, submit};
