@@ -36,6 +36,7 @@ const TESTS: &[(&str, &str, Runs)] = &[
         Runs::Section("Mount a subvolume or a directory"),
     ),
     ("guide/filesystem.md", "tests/files/quotas.rs", Runs::Section("Directory quotas")),
+    ("guide/openstack-proxmox.md", "tests/ceph/openstack", Runs::Numbers(&[2, 3])),
     ("guide/rust.md", "tests/outside-crate", Runs::Numbers(&[1, 2, 3])),
     ("guide/rust.md", "tests/sdk/examples.rs", Runs::Language("rust")),
     ("guide/s3.md", "tests/s3/main.rs", Runs::Plain),

@@ -104,7 +104,9 @@ pub fn connected(arguments: &Arguments, work: Work) -> Result<()> {
         let cluster = connection.cluster();
         let result = work(arguments, &cluster).await;
         if let (Ok(()), Some(report)) = (&result, &arguments.report)
-            && cluster.current_osdmap().is_some_and(|map| map.has(nacre_types::Feature::ClientAudit))
+            && cluster
+                .current_osdmap()
+                .is_some_and(|map| map.has(nacre_types::Feature::ClientAudit))
             && let Err(error) = cluster.ask_within::<Report>(report, AUDIT_TIMEOUT).await
         {
             note(&format!("warning: the command succeeded, but the audit log lacks it: {error}"));

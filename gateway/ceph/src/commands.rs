@@ -62,6 +62,16 @@ impl Format {
 
 /// Runs a command such as `{"prefix": "df", "format": "json"}`. An unknown one gives `EINVAL`.
 pub async fn run(cluster: &Cluster, json: &str, input: Bytes) -> Result<Output> {
+    send(cluster, json, input).await.map_err(|error| match error.errno {
+        // Ceph keeps `EPERM` for a missing confirmation. Nacre's monitors have one code for both.
+        libc::EPERM if error.message.contains("that needs mon") => {
+            Error { errno: libc::EACCES, ..error }
+        }
+        _ => error,
+    })
+}
+
+async fn send(cluster: &Cluster, json: &str, input: Bytes) -> Result<Output> {
     let mut given: Arguments = serde_json::from_str(json)
         .map_err(|error| Error::invalid(format!("the command is not a JSON object: {error}")))?;
     let format = Format::parse(take(&mut given, "format").as_deref())?;

@@ -21,7 +21,7 @@ pub const COMMANDS: &[&str] = &[
 ];
 /// The node daemon needs a credential file, also when it restarts.
 const CREDENTIALS: &str = "/run/nacre-rbd";
-const NODE_LINKS: &str = "/run/nacre/dev";
+const NODE_LINKS: &str = "/dev/nacre";
 const LINKS: &str = "/dev/rbd";
 const PROXMOX_LINKS: &str = "/dev/rbd-pve";
 
