@@ -61,7 +61,7 @@ pub async fn run(arguments: &Arguments, cluster: &Cluster) -> Result<()> {
 }
 
 pub fn size(arguments: &Arguments) -> Result<u64> {
-    arguments.size("size", 1 << 20)?.ok_or_else(|| misuse("the option '--size' is required"))
+    arguments.size("size", 1 << 20)?.ok_or_else(|| Error::invalid("--size was not specified"))
 }
 
 fn layout(arguments: &Arguments) -> Result<NewImage> {

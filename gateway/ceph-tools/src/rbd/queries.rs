@@ -61,7 +61,7 @@ async fn info(arguments: &Arguments, image: &Image) -> Result<()> {
         "order": info.order,
         "object_size": info.object_bytes,
         "snapshot_count": info.snapshots.len(),
-        "block_name_prefix": format!("rbd_data.{}", info.id),
+        "block_name_prefix": info.family,
         "format": 2,
         "features": features,
         "op_features": [],

@@ -118,6 +118,7 @@ impl Row {
                 self.parameters().find(|it| it.name == name.replace("blacklist", "blocklist"));
             arguments.insert(known.ok_or_else(|| self.unexpected(&name))?.ours.into(), value);
         }
+        arguments.retain(|_, value| !value.is_null());
         Ok(arguments)
     }
 }
