@@ -15,6 +15,7 @@ import cephfs
 
 ACCESS, DEFAULT = "system.posix_acl_access", "system.posix_acl_default"
 USERS = [(0, 0, []), (1, 1, []), (2, 2, [1]), (3, 2, [])]
+KINDS = {"E": "absent", "d": "directory", "l": "symlink", "-": "file"}
 CALLS_PER_DIRECTORY = 150
 
 
@@ -72,7 +73,7 @@ def perform(fs, name, path, *arguments):
     result = getattr(fs, name)(path, *arguments)
     if name.endswith("stat"):
         rest = () if stat.S_ISDIR(result.st_mode) else (result.st_size, result.st_nlink)
-        return oct(result.st_mode), result.st_uid, result.st_gid, *rest
+        return stat.filemode(result.st_mode), result.st_uid, result.st_gid, *rest
     return sorted(result) if name == "listdir" else result
 
 
@@ -106,6 +107,14 @@ def choose(rng, avoided):
     return name, path(), *arguments
 
 
+def kinds(attempt, path, *arguments):
+    """What a call would be applied to. A feature such as `read_directory` avoids that call."""
+    modes = [attempt(how, path)[0] for how in ("stat", "lstat")]
+    is_sticky = modes[0][0] == "d" and modes[0][-1] in "tT"
+    found = [KINDS[mode[0]] for mode in modes]
+    return found + ["itself"] * (path in arguments) + ["sticky"] * is_sticky
+
+
 def main(side, root, seed, count, *avoided):
     fs, rng = {"kernel": Kernel, "library": Library}[side](root), random.Random(int(seed))
     if side == "kernel":
@@ -119,9 +128,8 @@ def main(side, root, seed, count, *avoided):
             fs.chmod(".", rng.choice([0o777, 0o1777, 0o777 if "set_id" in avoided else 0o2777]))
             here = fs.open(".", os.O_RDONLY, 0)
         (uid, gid, groups), call = rng.choice(USERS), choose(rng, avoided)
-        found = attempt("stat", call[1])
-        if f"{call[0]}_directory" in avoided and found[0].startswith("0o4"):
-            continue
+        if avoided and any(f"{call[0]}_{kind}" in avoided for kind in kinds(attempt, *call[1:])):
+            call = "lstat", call[1]
         os.setgroups([] if "groups" in avoided else groups)
         os.setegid(gid)
         os.seteuid(uid)

@@ -27,6 +27,8 @@ const TESTS: &[(&str, &str, Runs)] = &[
     ("guide/block.md", "tests/systemd", Runs::Language("sh")),
     ("guide/docker.md", "tests/docker/page", Runs::Numbers(&[1, 2, 3])),
     ("guide/filesystem.md", "tests/files/two_mounts.rs", Runs::Section("Try it")),
+    ("guide/nfs-smb.md", "tests/ceph/nfs", Runs::Numbers(&[1, 2])),
+    ("guide/nfs-smb.md", "tests/ceph/smb", Runs::Numbers(&[3, 4, 5])),
     ("guide/kubernetes-volumes.md", "tests/kubernetes/life", Runs::Numbers(&[1, 2, 3, 4])),
     ("guide/kubernetes-rook.md", "tests/kubernetes/rook", Runs::Numbers(&[1, 2, 3, 4, 5])),
     ("guide/kubernetes.md", "tests/kubernetes/guide", Runs::Numbers(&[1, 2, 3, 4, 5, 6, 7, 8])),

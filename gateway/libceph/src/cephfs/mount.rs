@@ -92,10 +92,8 @@ impl Mount {
             last_descriptor: Cell::new(0),
             running: Semaphore::new(0),
         });
-        let own = mount.clone();
-        tokio::task::spawn_local(async move {
-            select(pin!(own.running.acquire()), pin!(own.files.run())).await;
-        });
+        let files = mount.files.clone();
+        tokio::task::spawn_local(async move { files.run().await });
         let call = Call { mount: mount.clone(), user: User::ROOT };
         let entered =
             tokio::time::timeout(timeout.unwrap_or(Duration::MAX), call.change_root(root));
@@ -109,11 +107,9 @@ impl Mount {
     }
 
     pub async fn end(&self, is_orderly: bool) -> Outcome<()> {
-        // No new write may follow the last write-back.
-        let _open = self.open.take();
-        let result = if is_orderly { self.files.unmount().await } else { Ok(()) };
+        // No write may succeed after the last write-back has begun.
         self.running.close();
-        Ok(result?)
+        if is_orderly { Ok(self.files.unmount().await?) } else { Ok(()) }
     }
 
     /// Runs a call until it returns or the mount ends.

@@ -121,7 +121,8 @@ impl Call {
         require(self.user.owns(inode), EPERM)
     }
 
-    /// Returns the changes with their effect on setuid and setgid.
+    /// Returns the changes with their effect on setuid and setgid. Unlike utimensat(2), this lets a
+    /// writer set just one time to the present, as an NFS client does when it truncates.
     pub async fn may_change(&self, inode: &FsInode, changes: Changes) -> Outcome<Changes> {
         let (Changes { mode, uid, gid, atime, mtime }, user) = (changes, &self.user);
         let sets_time = [atime, mtime].iter().any(|time| matches!(time, Some(When::At(_))));
