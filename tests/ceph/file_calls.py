@@ -107,12 +107,16 @@ def choose(rng, avoided):
     return name, path(), *arguments
 
 
-def kinds(attempt, path, *arguments):
+def kinds(attempt, name, path, *arguments):
     """What a call would be applied to. A feature such as `read_directory` avoids that call."""
     modes = [attempt(how, path)[0] for how in ("stat", "lstat")]
     is_sticky = modes[0][0] == "d" and modes[0][-1] in "tT"
     found = [KINDS[mode[0]] for mode in modes]
-    return found + ["itself"] * (path in arguments) + ["sticky"] * is_sticky
+    if name == "rename":
+        old = attempt("lstat", arguments[0])
+        is_free = old == "ENOENT" or old[0][0] in "-l" and found[1] != "directory"
+        found += ["conflict"] * (not is_free) + ["itself"] * arguments[0].startswith(path)
+    return found + ["sticky"] * is_sticky
 
 
 def main(side, root, seed, count, *avoided):
@@ -128,7 +132,7 @@ def main(side, root, seed, count, *avoided):
             fs.chmod(".", rng.choice([0o777, 0o1777, 0o777 if "set_id" in avoided else 0o2777]))
             here = fs.open(".", os.O_RDONLY, 0)
         (uid, gid, groups), call = rng.choice(USERS), choose(rng, avoided)
-        if avoided and any(f"{call[0]}_{kind}" in avoided for kind in kinds(attempt, *call[1:])):
+        if avoided and any(f"{call[0]}_{kind}" in avoided for kind in kinds(attempt, *call)):
             call = "lstat", call[1]
         os.setgroups([] if "groups" in avoided else groups)
         os.setegid(gid)
