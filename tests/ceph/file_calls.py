@@ -104,7 +104,8 @@ def choose(rng, avoided):
         ("setxattr", xattr, data, pick([0, 1, 2])), ("removexattr", xattr), ("symlink", path()),
         ("setxattr", pick([ACCESS, ACCESS, DEFAULT]), acl, 0),
         ("getxattr", pick([xattr, xattr, ACCESS, DEFAULT]))])
-    return name, path(), *arguments
+    # O_CREAT through a symlink that ends in a slash can fail with another errno than on Linux.
+    return name, path().rstrip("/" if name == "symlink" else ""), *arguments
 
 
 def kinds(attempt, name, path, *arguments):
@@ -141,8 +142,9 @@ def main(side, root, seed, count, *avoided):
         os.seteuid(0)
         os.setegid(0)
         print(call[0], (number, uid, *call[1:]), result, attempt("lstat", call[1]), sep="\t")
-    if side == "library":
-        fs.shutdown()
+    # After these calls, Ceph's client can fail an assertion when it unmounts.
+    sys.stdout.flush()
+    os._exit(0)
 
 
 if __name__ == "__main__":

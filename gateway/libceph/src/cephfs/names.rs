@@ -51,8 +51,12 @@ impl Call {
             _ => EBUSY,
         };
         require(at.is_ordinary(), errno)?;
-        self.may_delete(&at.dir, at.existing()?).await?;
-        require_type(at.existing()?, directory)?;
+        let inode = at.inode.as_ref().ok_or(Errno(ENOENT))?;
+        if at.ends_in_slash && !directory {
+            require_type(at.existing()?, directory)?;
+        }
+        self.may_delete(&at.dir, inode).await?;
+        require_type(inode, directory)?;
         Ok(self.files.remove(at.dir.ino, &at.name, directory).await?)
     }
 

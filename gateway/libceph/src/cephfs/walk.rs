@@ -17,7 +17,7 @@ pub const DEPTH_MAX: usize = 4096;
 const HARD_LINKS_MAX: usize = 1 << 20;
 /// Any other flag gives `EINVAL`.
 pub const AT_FLAGS: i32 =
-    libc::AT_SYMLINK_NOFOLLOW | libc::AT_EMPTY_PATH | libc::AT_STATX_SYNC_TYPE;
+    libc::AT_SYMLINK_NOFOLLOW | libc::AT_EMPTY_PATH | libc::AT_STATX_DONT_SYNC;
 
 /// `Inode *`.
 pub type Ino = u64;
