@@ -15,6 +15,7 @@ import cephfs
 
 ACCESS, DEFAULT = "system.posix_acl_access", "system.posix_acl_default"
 USERS = [(0, 0, []), (1, 1, []), (2, 2, [1]), (3, 2, [])]
+KINDS = {"E": "absent", "d": "directory", "l": "symlink", "-": "file"}
 CALLS_PER_DIRECTORY = 150
 
 
@@ -72,7 +73,7 @@ def perform(fs, name, path, *arguments):
     result = getattr(fs, name)(path, *arguments)
     if name.endswith("stat"):
         rest = () if stat.S_ISDIR(result.st_mode) else (result.st_size, result.st_nlink)
-        return oct(result.st_mode), result.st_uid, result.st_gid, *rest
+        return stat.filemode(result.st_mode), result.st_uid, result.st_gid, *rest
     return sorted(result) if name == "listdir" else result
 
 
@@ -103,7 +104,20 @@ def choose(rng, avoided):
         ("setxattr", xattr, data, pick([0, 1, 2])), ("removexattr", xattr), ("symlink", path()),
         ("setxattr", pick([ACCESS, ACCESS, DEFAULT]), acl, 0),
         ("getxattr", pick([xattr, xattr, ACCESS, DEFAULT]))])
-    return name, path(), *arguments
+    # O_CREAT through a symlink that ends in a slash can fail with another errno than on Linux.
+    return name, path().rstrip("/" if name == "symlink" else ""), *arguments
+
+
+def kinds(attempt, name, path, *arguments):
+    """What a call would be applied to. A feature such as `read_directory` avoids that call."""
+    modes = [attempt(how, path)[0] for how in ("stat", "lstat")]
+    is_sticky = modes[0][0] == "d" and modes[0][-1] in "tT"
+    found = [KINDS[mode[0]] for mode in modes]
+    if name == "rename":
+        old = attempt("lstat", arguments[0])
+        is_free = old == "ENOENT" or old[0][0] in "-l" and found[1] != "directory"
+        found += ["conflict"] * (not is_free) + ["itself"] * arguments[0].startswith(path)
+    return found + ["sticky"] * is_sticky
 
 
 def main(side, root, seed, count, *avoided):
@@ -119,9 +133,8 @@ def main(side, root, seed, count, *avoided):
             fs.chmod(".", rng.choice([0o777, 0o1777, 0o777 if "set_id" in avoided else 0o2777]))
             here = fs.open(".", os.O_RDONLY, 0)
         (uid, gid, groups), call = rng.choice(USERS), choose(rng, avoided)
-        found = attempt("stat", call[1])
-        if f"{call[0]}_directory" in avoided and found[0].startswith("0o4"):
-            continue
+        if avoided and any(f"{call[0]}_{kind}" in avoided for kind in kinds(attempt, *call)):
+            call = "lstat", call[1]
         os.setgroups([] if "groups" in avoided else groups)
         os.setegid(gid)
         os.seteuid(uid)
@@ -129,8 +142,9 @@ def main(side, root, seed, count, *avoided):
         os.seteuid(0)
         os.setegid(0)
         print(call[0], (number, uid, *call[1:]), result, attempt("lstat", call[1]), sep="\t")
-    if side == "library":
-        fs.shutdown()
+    # After these calls, Ceph's client can fail an assertion when it unmounts.
+    sys.stdout.flush()
+    os._exit(0)
 
 
 if __name__ == "__main__":
