@@ -141,6 +141,15 @@ impl Arguments {
                 "too many arguments"
             });
         }
+        // An unset variable in a script must not select the default namespace.
+        if ["pool", "dest-pool"]
+            .iter()
+            .any(|name| self.get(name).is_some_and(|it| it.ends_with('/')))
+        {
+            return refuse("the namespace after '/' is empty");
+        } else if self.has("order") && self.has("object-size") {
+            return refuse("give either --order or --object-size");
+        }
         if syntax.starts_with('!') {
             let named = self
                 .options

@@ -5,7 +5,7 @@ use crate::program::{Program, connected, note, print};
 use nacre_ceph::{Error, Result, commands};
 use nacre_client::Cluster;
 use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 
 pub const PROGRAM: Program = Program {
     name: "ceph",
@@ -66,6 +66,14 @@ async fn run(arguments: &Arguments, cluster: &Cluster) -> Result<()> {
     let mode = if arguments.words[0].starts_with("auth") { 0o600 } else { 0o666 };
     let file =
         std::fs::File::options().write(true).create(true).truncate(true).mode(mode).open(path);
-    let written = file.and_then(|mut file| file.write_all(&output.data)).map_err(Error::from);
+    let written = file
+        .and_then(|mut file| {
+            let old = file.metadata()?;
+            if mode == 0o600 && old.is_file() && old.permissions().mode() & 0o007 != 0 {
+                file.set_permissions(std::fs::Permissions::from_mode(mode))?;
+            }
+            file.write_all(&output.data)
+        })
+        .map_err(Error::from);
     written.map_err(|error| Error::new(error.errno, format!("cannot write {path}: {error}")))
 }

@@ -161,7 +161,9 @@ fn adapt(row: &table::Row, arguments: &mut Arguments) -> Result<table::Target> {
 pub fn parse_size(text: &str, bare_bytes: u64) -> Result<u64> {
     let bytes = match text.parse::<u64>() {
         Ok(number) => number.checked_mul(bare_bytes),
-        Err(_) => nacre_types::parse_size(text).ok().filter(|_| !text.contains('.')),
+        Err(_) => nacre_types::parse_size(text)
+            .ok()
+            .filter(|_| !text.contains('.') && text.ends_with(char::is_alphabetic)),
     };
     bytes.ok_or_else(|| Error::invalid(format!("'{text}' is not a size such as 512M or 10G")))
 }

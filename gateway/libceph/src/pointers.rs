@@ -217,8 +217,6 @@ impl<T> Returned for Handle<T> {
 }
 
 impl<T: Send + Sync> Handle<T> {
-    pub const NULL: Handle<T> = Handle(Ptr::NULL);
-
     pub fn new(value: T) -> Handle<T> {
         Handle::from_arc(Arc::new(value))
     }
@@ -230,10 +228,6 @@ impl<T: Send + Sync> Handle<T> {
     /// The handle that the program already has, without another reference.
     pub fn lend(value: &Arc<T>) -> Handle<T> {
         Handle(Ptr(Arc::as_ptr(value).cast_mut()))
-    }
-
-    pub fn is_null(self) -> bool {
-        self.0.is_null()
     }
 
     pub fn get(self) -> Result<Arc<T>> {

@@ -25,5 +25,5 @@ mod write_op;
 #[cfg(test)]
 pub use absent::ABSENT;
 pub use cluster::Rados;
-pub use context::{Context, Io, Place};
+pub use context::{Io, Place};
 pub(crate) use pools::rados_application_enable;

@@ -41,7 +41,17 @@ pub fn run(arguments: &Arguments) -> Result<()> {
         "unmap" => {
             let image = match arguments.need("image")? {
                 path if path.starts_with('/') => fs::canonicalize(path)?.display().to_string(),
-                _ => Spec::of(arguments, "image")?.to_nacre().to_string(),
+                // This link exists only if the image is mapped from the cluster that is meant.
+                _ => {
+                    let (name, fsid) = (
+                        Spec::of(arguments, "image")?.to_nacre(),
+                        arguments.config.credentials()?.fsid,
+                    );
+                    let device = fs::canonicalize(format!("{PROXMOX_LINKS}/{fsid}/{name}"));
+                    let missing =
+                        |_| Error::invalid(format!("{name}: not a mapped image or snapshot"));
+                    device.map_err(missing)?.display().to_string()
+                }
             };
             nacre_image(&[&["unmap"], &flags[..], &["--", &image]].concat())?;
             remove_dead_links();

@@ -39,7 +39,12 @@ impl Spec {
 
     pub fn of(arguments: &Arguments, operand: &str) -> Result<Spec> {
         let snapshot = arguments.get("snap").map(String::from);
-        Spec { snapshot, ..Spec::place(arguments) }.named(arguments.need(operand)?)
+        let spec = Spec { snapshot: snapshot.clone(), ..Spec::place(arguments) }
+            .named(arguments.need(operand)?)?;
+        if snapshot.is_some() && snapshot != spec.snapshot {
+            return Err(Error::invalid("two different snapshots were named"));
+        }
+        Ok(spec)
     }
 
     /// A destination, which is in this pool unless it or the options name another.

@@ -45,7 +45,18 @@ pub fn compound(op: Op, io: Io, name: Text, aio: Option<Aio>, flags: i32) -> Res
     let first_write = steps.iter().position(|step| step.action.is_write());
     // Ceph's comparisons see the object as it was before the operation.
     if let Some(at) = first_write {
-        steps[at..].sort_by_key(|step| !step.action.is_comparison());
+        // But one that follows a `create` sees an empty object in place of a missing one.
+        let creates = matches!(steps[at].action, Action::Create { .. });
+        for step in &mut steps[at..] {
+            if let Action::CompareOmap { is_created, .. } = &mut step.action {
+                *is_created = creates;
+            }
+        }
+        steps[at + usize::from(creates)..].sort_by_key(|step| !step.action.is_comparison());
+        if creates {
+            steps[at..]
+                .sort_by_key(|step| !(step.action.is_comparison() && step.action.needs_lookup()));
+        }
     }
     // Ceph returns 1 if the last step compares an xattr.
     let success = matches!(steps.last(), Some(Step { action: Action::CompareXattr(_), .. }));
@@ -205,9 +216,12 @@ impl Attempt<'_> {
                 }
                 Err(failure(errno.into()))
             }
-            Action::CompareOmap { key, order, value } => {
-                let response = self.send(request.clone().omap_get([key])).await?;
-                let (_, stored) = response.pairs(request.len())?.0.pop().unwrap_or_default();
+            Action::CompareOmap { key, order, value, is_created } => {
+                let mut stored = Bytes::new();
+                if !*is_created || self.version != Some(EVersion::ZERO) {
+                    let response = self.send(request.clone().omap_get([key])).await?;
+                    stored = response.pairs(request.len())?.0.pop().unwrap_or_default().1;
+                }
                 if stored.cmp(value) == *order {
                     Ok(request)
                 } else {

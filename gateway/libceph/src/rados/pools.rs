@@ -46,6 +46,10 @@ pub fn find(cluster: Handle<Rados>, id: i64) -> Result<(PoolId, String)> {
 fn create(cluster: Handle<Rados>, name: Text, rule: Option<u8>) -> Result<i32> {
     let (pool, rule) = (name.text()?, rule.map(|rule| rule.to_string()));
     cluster.get()?.call(async move |cluster| {
+        // NFS-Ganesha creates its pool at each start, with a credential that may not.
+        if cluster.pools().await?.iter().any(|(_, name)| *name == pool) {
+            return Err(libc::EEXIST.into());
+        }
         let created = cluster.ask(&pool::Create { pool, rule, ..Default::default() }).await?;
         Ok(created.pg_num.map(|_| 0).ok_or(libc::EEXIST)?)
     })

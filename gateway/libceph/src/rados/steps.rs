@@ -35,7 +35,7 @@ pub enum Action {
     AssertVersion(u64),
     CompareData { offset: u64, expected: Bytes },
     CompareXattr(ObjectRequest),
-    CompareOmap { key: Bytes, order: Ordering, value: Bytes },
+    CompareOmap { key: Bytes, order: Ordering, value: Bytes, is_created: bool },
     Read { offset: u64, length: usize, buffer: Buffer, count: Ptr<usize> },
     Stat { size: Ptr<u64>, seconds: Ptr<libc::time_t>, time: Ptr<libc::timespec> },
     GetXattr { name: Bytes, buffer: Buffer, room: usize },
@@ -154,7 +154,7 @@ impl Action {
             5 => Ordering::Less,
             _ => return Err(Error::invalid("omap values are compared with EQ, GT or LT")),
         };
-        Ok(Action::CompareOmap { key: key?, order, value: value? })
+        Ok(Action::CompareOmap { is_created: false, key: key?, order, value: value? })
     }
 
     pub fn read(buffer: Buffer, length: usize, offset: u64, count: Ptr<usize>) -> Result<Action> {

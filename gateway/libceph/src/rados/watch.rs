@@ -112,14 +112,14 @@ fn watch(
     seconds: u32,
     receiver: Receiver,
 ) -> Result<i32> {
-    cookie.required()?;
+    let number = NEXT_COOKIE.fetch_add(1, Relaxed);
+    cookie.set(number)?;
     receiver.0.ok_or(libc::EINVAL)?;
     let seconds = if seconds == 0 { WATCH_TIMEOUT_SECONDS } else { seconds };
     let timeout = Duration::from_secs(seconds.min(WATCH_TIMEOUT_SECONDS_MAX).into());
     on_object(io, name, aio, Kind::Signal, async move |session, object| {
-        let stream = object.watch_with_cookie(timeout, NEXT_COOKIE.fetch_add(1, Relaxed)).await?;
+        let stream = object.watch_with_cookie(timeout, number).await?;
         let ((task, abort), (has_failed, unacked)) = (AbortHandle::new_pair(), Default::default());
-        cookie.set(stream.cookie())?;
         let watch = Rc::new(Watch { stream, timeout, has_failed, unacked, task });
         State::of(&session)?.watches.borrow_mut().insert(watch.stream.cookie(), watch.clone());
         let forward = watch.forward(session.callbacks.clone(), receiver);
