@@ -101,6 +101,7 @@ impl Mount {
 impl Call {
     /// Nothing changes unless all of the update is permitted.
     pub async fn update(&self, target: Target, update: Update) -> Outcome<()> {
+        target.require_named()?;
         let (inode, mut changes) = (self.resolve(target).await?, None);
         let Changes { mode, uid, gid, atime, mtime } = update.changes;
         if update.touches || mode.or(uid).or(gid).is_some() || atime.or(mtime).is_some() {
@@ -134,6 +135,8 @@ impl Call {
         require_regular(inode.mode)?;
         match target {
             Target::Fd(fd) => drop(self.file_for(fd, WRITE)?),
+            // The owner may have opened it before it became read-only. Linux's NFS server agrees.
+            Target::Inode(_) if self.user.owns(inode) => self.require_owner(inode)?,
             _ => self.may(inode, WRITE).await?,
         }
         self.drop_privileges(inode.ino, true).await?;
@@ -170,6 +173,7 @@ impl Call {
         value: Option<&[u8]>,
         flags: i32,
     ) -> Outcome<()> {
+        target.require_named()?;
         let mode = match flags {
             0 => XattrMode::Either,
             libc::XATTR_CREATE => XattrMode::Create,

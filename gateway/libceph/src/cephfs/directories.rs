@@ -2,8 +2,8 @@
 
 use super::errno::Outcome;
 use super::files::Fh;
-use super::mount::{Call, Mount};
-use super::permissions::SEARCH;
+use super::mount::Call;
+use super::permissions::{SEARCH, User};
 use super::walk::Target;
 use nacre_client::fs::Entry;
 use nacre_client::fs::layout::NAME_BYTES_MAX;
@@ -16,7 +16,11 @@ const DOT_DOT: u64 = 2;
 const PAGE_ENTRIES: u32 = 512;
 
 pub struct Stream {
-    dir: u64,
+    pub dir: u64,
+    /// The calls that read a stream name no user.
+    opener: User,
+    /// The descriptor that was given to `ceph_fdopendir`. It is closed with the stream.
+    pub adopted: Option<i32>,
     /// Its user may see the inodes as well as the names.
     pub is_searchable: bool,
     pub position: u64,
@@ -40,14 +44,14 @@ impl Stream {
         }
     }
 
-    pub async fn next(&mut self, mount: &Mount) -> Outcome<Option<Entry>> {
-        self.peek(mount).await?;
+    pub async fn next(&mut self, call: &Call) -> Outcome<Option<Entry>> {
+        self.peek(call).await?;
         Ok(self.page.pop_front().inspect(|entry| self.position = entry.position))
     }
 
-    pub async fn peek(&mut self, mount: &Mount) -> Outcome<Option<&Entry>> {
+    pub async fn peek(&mut self, call: &Call) -> Outcome<Option<&Entry>> {
         if self.page.is_empty() && !self.is_last_page {
-            let mut entries = self.fetch(mount).await?;
+            let mut entries = self.fetch(call).await?;
             entries.retain(|entry| entry.position > self.position);
             entries.sort_by_key(|entry| entry.position);
             self.page = entries.into();
@@ -55,17 +59,18 @@ impl Stream {
         Ok(self.page.front())
     }
 
-    async fn fetch(&mut self, mount: &Mount) -> Outcome<Vec<Entry>> {
+    async fn fetch(&mut self, call: &Call) -> Outcome<Vec<Entry>> {
         if self.position < DOT_DOT {
-            let dir = mount.files.attributes(self.dir).await?;
+            let dir = call.files.attributes(self.dir).await?;
             let parent =
-                Entry { name: "..".into(), position: DOT_DOT, inode: mount.parent(&dir).await? };
+                Entry { name: "..".into(), position: DOT_DOT, inode: call.parent(&dir).await? };
             return Ok(vec![Entry { name: ".".into(), position: DOT, inode: dir }, parent]);
         }
-        mount.files.until_inodes_fit().await;
+        call.files.until_inodes_fit().await;
         let after = if self.position == DOT_DOT { 0 } else { self.position };
-        let (mut entries, more) = mount.files.list(self.dir, after, PAGE_ENTRIES).await?;
-        entries.extend(mount.inherited_snapshots(self.dir, None).await?);
+        let (mut entries, more) = call.files.list(self.dir, after, PAGE_ENTRIES).await?;
+        let opener = Call { mount: call.mount.clone(), user: self.opener.clone() };
+        entries.extend(opener.inherited_snapshots(self.dir, None).await?);
         self.is_last_page = !more;
         Ok(entries)
     }
@@ -76,6 +81,8 @@ impl Call {
         let mut file = self.open(target, libc::O_DIRECTORY, 0, 0).await?;
         *file.stream.get_mut() = Some(Box::new(Stream {
             dir: file.ino,
+            opener: self.user.clone(),
+            adopted: if let Target::Fd(fd) = target { Some(fd) } else { None },
             is_searchable: self.is_allowed(&self.files.attributes(file.ino).await?, SEARCH).await?,
             position: 0,
             page: VecDeque::new(),

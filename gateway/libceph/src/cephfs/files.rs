@@ -44,6 +44,7 @@ pub struct File {
     is_user_known: bool,
     offset: Mutex<u64>,
     losses_seen: Cell<u64>,
+    pub settled_losses: u64,
     /// The owners that have locked through it, and whether with `flock`.
     pub lock_owners: RefCell<BTreeSet<(u64, bool)>>,
     pub stream: Mutex<Option<Box<Stream>>>,
@@ -72,6 +73,10 @@ pub fn require_regular(mode: u32) -> Outcome<()> {
 impl File {
     pub fn is_only_path(&self) -> bool {
         access(self.flags) == 0
+    }
+
+    pub fn is_writable(&self) -> bool {
+        access(self.flags) & WRITE != 0
     }
 
     pub async fn sync(&self, data_only: bool) -> Outcome<()> {
@@ -121,7 +126,7 @@ impl Call {
             }
             require(!has(O_CREAT | O_EXCL), EEXIST)?;
             let inode = at.existing()?;
-            self.check_open(inode, flags).await?;
+            self.check_open(target, inode, flags).await?;
             match self.files.open_node(inode.ino).await.map_err(Errno::from) {
                 Err(Errno(ENOENT | ESTALE)) if at.is_ordinary() => continue,
                 opened => opened?,
@@ -136,13 +141,20 @@ impl Call {
         Err(Errno(ESTALE))
     }
 
-    async fn check_open(&self, inode: &FsInode, flags: i32) -> Outcome<()> {
+    async fn check_open(&self, target: Target, inode: &FsInode, flags: i32) -> Outcome<()> {
         let wanted = access(flags) | if flags & O_TRUNC == 0 { 0 } else { WRITE };
         match is_directory(inode) {
             true => require(wanted & WRITE == 0 && flags & O_CREAT == 0, EISDIR)?,
             false => require(flags & O_DIRECTORY == 0, libc::ENOTDIR)?,
         }
         require(wanted == 0 || !is_symlink(inode), libc::ELOOP)?;
+        // An owner reclaims and locks an open file whatever its mode. NFS-Ganesha checks other
+        // opens itself, but only after a truncation.
+        let may_be_reopen =
+            self.is_nfs_server && matches!(target, Target::Inode(_)) && flags & O_TRUNC == 0;
+        if may_be_reopen && is_file(inode) && self.user.owns(inode) {
+            return if wanted & WRITE == 0 { Ok(()) } else { self.require_owner(inode) };
+        }
         self.may(inode, wanted).await
     }
 
@@ -155,6 +167,7 @@ impl Call {
             is_user_known: matches!(target, Target::At(..)),
             offset: Mutex::default(),
             losses_seen: Cell::new(self.files.losses(inode.ino)),
+            settled_losses: self.settled_losses(inode.ino),
             lock_owners: RefCell::default(),
             stream: Mutex::default(),
         }
@@ -162,7 +175,7 @@ impl Call {
 
     pub async fn close(&self, fd: i32) -> Outcome<()> {
         let (file, mut result) = (self.remove_descriptor(fd)?, Ok(()));
-        if access(file.flags) & WRITE != 0 {
+        if file.is_writable() {
             let synced = self.files.sync_for_close(file.ino).await;
             result = synced.and(self.files.check_losses(file.ino, file.losses_seen.get()));
         }

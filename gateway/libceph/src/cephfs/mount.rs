@@ -5,6 +5,7 @@ use super::files::File;
 use super::permissions::User;
 use super::reclaim;
 use super::walk::Position;
+use bytes::Bytes;
 use futures_util::future::{Either, LocalBoxFuture, select};
 use nacre_ceph::{Error, Result, warn_once};
 use nacre_client::Cluster;
@@ -19,7 +20,7 @@ use std::ops::Deref;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{Mutex, Semaphore};
 
 /// A program that passes one of our descriptors to the kernel must not hit a file of its own.
 const FIRST_DESCRIPTOR: i32 = 1 << 30;
@@ -47,8 +48,14 @@ pub struct Mount {
     pub space: Space,
     pub root: Cell<u64>,
     pub working_directory: RefCell<Position>,
-    /// Files with several names, of which one was found inside the root.
-    pub hard_links: RefCell<HashSet<u64>>,
+    /// The directories and names under which hard links were found.
+    pub hard_links: RefCell<HashMap<u64, HashSet<(u64, Bytes)>>>,
+    /// For each inode, a hash of the attributes that were last returned, and their version.
+    pub versions: RefCell<HashMap<u64, (u64, u64)>>,
+    /// It is held from the lookup to the reply when a sticky directory loses a name.
+    pub sticky_names: Mutex<()>,
+    /// The program has set a UUID, as NFS-Ganesha does.
+    pub is_nfs_server: bool,
     open: RefCell<HashMap<i32, Rc<File>>>,
     last_descriptor: Cell<i32>,
     /// It has no permits, and is closed when the mount ends.
@@ -88,6 +95,9 @@ impl Mount {
             root: Cell::new(ROOT),
             working_directory: RefCell::new(Position::at(ROOT)),
             hard_links: RefCell::default(),
+            versions: RefCell::default(),
+            sticky_names: Mutex::default(),
+            is_nfs_server: uuid.is_some(),
             open: RefCell::default(),
             last_descriptor: Cell::new(0),
             running: Semaphore::new(0),
@@ -142,6 +152,17 @@ impl Mount {
 
     pub fn remove_descriptor(&self, fd: i32) -> Outcome<Rc<File>> {
         self.open.borrow_mut().remove(&fd).ok_or(Errno(libc::EBADF))
+    }
+
+    /// The count of losses when the file last had no writer. NFS-Ganesha shares and replaces
+    /// descriptors, so an error on one of them may not have reached the client that wrote.
+    pub fn settled_losses(&self, ino: u64) -> u64 {
+        let (open, losses) = (self.open.borrow(), self.files.losses(ino));
+        if losses == 0 {
+            return 0;
+        }
+        let writers = open.values().filter(|file| file.ino == ino && file.is_writable());
+        writers.map(|file| file.settled_losses).fold(losses, u64::min)
     }
 
     pub fn is_open(&self, ino: u64) -> bool {

@@ -3,11 +3,12 @@
 use super::errno::{Errno, Outcome, require};
 use super::mount::Call;
 use super::permissions::{SEARCH, WRITE};
-use super::walk::Dentry;
+use super::walk::{Dentry, Target};
 use libc::{EBUSY, EEXIST, EINVAL, EISDIR, ENOENT, ENOTDIR, ENOTEMPTY, S_IFDIR, S_IFMT};
 use nacre_client::fs::layout::is_directory;
 use nacre_client::fs::{NewNode, acl};
 use nacre_wire::messages::FsInode;
+use tokio::sync::MutexGuard;
 
 /// A new inode of the type `kind`.
 pub fn node(kind: u32, mode: u32) -> NewNode {
@@ -40,10 +41,26 @@ impl Call {
         self.may_link(inode, &at.dir).await?;
         require(!is_directory(inode), libc::EPERM)?;
         require(inode.nlink > 0, ENOENT)?;
+        self.note_link(inode, at.dir.ino, &at.name);
         Ok(self.files.link(inode.ino, at.dir.ino, &at.name).await.map(drop)?)
     }
 
-    pub async fn remove(&self, at: &Dentry, directory: bool) -> Outcome<()> {
+    /// In a sticky directory, a permission depends on the inode, but a request has only its name.
+    /// This keeps other calls from replacing the inode, and looks the names up again.
+    async fn lock_sticky(&self, names: &mut [&mut Dentry]) -> Outcome<Option<MutexGuard<'_, ()>>> {
+        if names.iter().all(|at| at.dir.mode & libc::S_ISVTX == 0) {
+            return Ok(None);
+        }
+        let guard = self.sticky_names.lock().await;
+        for at in names.iter_mut().filter(|at| at.is_ordinary()) {
+            at.inode = self.step(at.dir.clone(), at.name.clone()).await?.inode;
+        }
+        Ok(Some(guard))
+    }
+
+    pub async fn remove(&self, target: Target, directory: bool) -> Outcome<()> {
+        let mut at = self.dentry(target, false).await?;
+        let _guard = self.lock_sticky(&mut [&mut at]).await?;
         let errno = match &at.name[..] {
             _ if !directory => EISDIR,
             b"." => EINVAL,
@@ -60,13 +77,18 @@ impl Call {
         Ok(self.files.remove(at.dir.ino, &at.name, directory).await?)
     }
 
-    pub async fn rename(&self, from: &Dentry, mut to: Dentry) -> Outcome<()> {
+    pub async fn rename(&self, old: Target, new: Target) -> Outcome<()> {
+        let (mut from, mut to) = (self.dentry(old, false).await?, self.dentry(new, false).await?);
+        let _guard = self.lock_sticky(&mut [&mut from, &mut to]).await?;
         loop {
             require(from.is_ordinary() && to.is_ordinary(), EBUSY)?;
             if Some(from.existing()?.ino) == to.existing().ok().map(|old| old.ino) {
                 return Ok(());
             }
-            self.check_rename(from, &to).await?;
+            self.check_rename(&from, &to).await?;
+            if let Some(linked) = from.inode.as_ref().filter(|inode| inode.nlink > 1) {
+                self.note_link(linked, to.dir.ino, &to.name);
+            }
             // A file that appears after the check may be one that this user must not replace.
             let flags = if to.inode.is_none() { libc::RENAME_NOREPLACE } else { 0 };
             let renamed =

@@ -39,7 +39,7 @@ impl User {
         self.gid == gid || self.groups.contains(&gid)
     }
 
-    fn owns(&self, inode: &FsInode) -> bool {
+    pub fn owns(&self, inode: &FsInode) -> bool {
         self.is_root() || self.uid == inode.uid
     }
 

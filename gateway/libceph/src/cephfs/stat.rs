@@ -4,16 +4,22 @@ use super::errno::{Outcome, require};
 use super::mount::Mount;
 use super::walk::{AT_FLAGS, Ino};
 use crate::pointers::Ptr;
+use bytes::Bytes;
 use libc::timespec;
-use nacre_client::fs::layout::{DATA_OBJECT_BYTES, NAME_BYTES_MAX, Scope};
+use nacre_client::fs::layout::{DATA_OBJECT_BYTES, NAME_BYTES_MAX, Scope, is_file};
 use nacre_wire::messages::FsInode;
+use std::hash::BuildHasher;
 
 /// The MDS cannot change a birth time, as SMB clients do. This has it in decimal nanoseconds.
 pub const BIRTH_TIME: &[u8] = b"trusted.nacre.btime";
 pub const NS_PER_S: i64 = 1_000_000_000;
 const WANT_BLOCKS: u32 = 0x400;
 const WANT_BIRTH_TIME: u32 = 0x800;
+const WANT_VERSION: u32 = 0x1000;
+const WANT_FROM_XATTRS: u32 = WANT_BIRTH_TIME | WANT_VERSION;
 const WANT_ALL: u32 = 0x1fff;
+/// With more, all are forgotten, and NFS clients may read unchanged files again.
+const VERSIONS_MAX: usize = 1 << 20;
 /// No device of Linux has these bits in its number.
 const DEVICE_BASE: u64 = 0x4e41 << 48;
 
@@ -76,13 +82,27 @@ impl Mount {
         DEVICE_BASE | u64::from(self.files.id())
     }
 
-    /// The change attribute of NFS. The MDS counts its changes, and each buffered write advances
-    /// the ctime. Nothing counts the changes of a `.snap`.
-    fn version(&self, inode: &FsInode) -> u64 {
-        match Scope::split(inode.ino).0 {
-            Scope::SnapDir => self.files.cluster().wall_ns() as u64,
-            _ => inode.change.wrapping_add_signed(inode.ctime),
+    /// The change attribute of NFS. The MDS's count misses buffered writes and includes mere reports
+    /// of a file's size, and the ctime comes from several clocks. So their sum is taken only after
+    /// a visible change, and never lowers the result. Nothing counts the changes of a `.snap`.
+    fn version(&self, inode: &FsInode, xattrs: &[(Bytes, Bytes)]) -> u64 {
+        if Scope::split(inode.ino).0 == Scope::SnapDir {
+            return self.files.cluster().wall_ns() as u64;
         }
+        let mut known = self.versions.borrow_mut();
+        if known.len() >= VERSIONS_MAX {
+            known.clear();
+        }
+        let FsInode { mode, uid, gid, nlink, atime, mtime, ctime, change, .. } = *inode;
+        let content = if is_file(inode) { inode.size } else { change };
+        let hash =
+            known.hasher().hash_one((mode, uid, gid, nlink, atime, mtime, ctime, content, xattrs));
+        let sum = change.wrapping_add_signed(ctime);
+        let (seen, version) = known.entry(inode.ino).or_insert((hash, sum));
+        if *seen != hash {
+            (*seen, *version) = (hash, sum.max(version.wrapping_add(1)));
+        }
+        *version
     }
 
     async fn statx(&self, inode: &FsInode, want: u32) -> Outcome<Statx> {
@@ -90,15 +110,13 @@ impl Mount {
             0 => self.files.known_allocation(inode),
             _ => self.files.allocation(inode).await,
         };
-        let (mut mask, mut birth) = (WANT_ALL, None);
-        if inode.xattrs > 0 && want & WANT_BIRTH_TIME == 0 {
-            mask &= !WANT_BIRTH_TIME;
-        } else if inode.xattrs > 0 {
-            birth = self
-                .stored_xattr(inode.ino, BIRTH_TIME)
-                .await?
-                .and_then(|it| str::from_utf8(&it).ok()?.parse().ok());
-        }
+        let (mask, xattrs) = match (inode.xattrs, want & WANT_FROM_XATTRS) {
+            (0, _) => (WANT_ALL, Vec::new()),
+            (_, 0) => (WANT_ALL & !WANT_FROM_XATTRS, Vec::new()),
+            _ => (WANT_ALL, self.files.xattrs(inode.ino).await?),
+        };
+        let birth = xattrs.iter().find(|one| one.0 == BIRTH_TIME);
+        let birth = birth.and_then(|one| str::from_utf8(&one.1).ok()?.parse().ok());
         Ok(Statx {
             mask,
             blksize: DATA_OBJECT_BYTES as u32,
@@ -115,7 +133,7 @@ impl Mount {
             ctime: time(inode.ctime),
             mtime: time(inode.mtime),
             btime: time(birth.unwrap_or(inode.btime)),
-            version: self.version(inode),
+            version: if mask & WANT_VERSION == 0 { 0 } else { self.version(inode, &xattrs) },
         })
     }
 

@@ -15,6 +15,8 @@ const SYMLINKS_MAX: usize = 40;
 pub const DEPTH_MAX: usize = 4096;
 /// With more, all are forgotten, and are stale until the next lookup of their names.
 const HARD_LINKS_MAX: usize = 1 << 20;
+/// With more names of one file, the earlier ones are forgotten.
+const LINK_NAMES_MAX: usize = 64;
 /// Any other flag gives `EINVAL`.
 pub const AT_FLAGS: i32 =
     libc::AT_SYMLINK_NOFOLLOW | libc::AT_EMPTY_PATH | libc::AT_STATX_DONT_SYNC;
@@ -39,6 +41,12 @@ impl Target {
 
     pub fn ends_in_slash(self) -> bool {
         matches!(self, Target::At(_, path, _) if path.raw().is_ok_and(|path| path.ends_with(b"/")))
+    }
+
+    /// A change through an empty path needs `AT_EMPTY_PATH`.
+    pub fn require_named(self) -> Outcome<()> {
+        let Target::At(_, path, flags) = self else { return Ok(()) };
+        require(!path.raw()?.is_empty() || flags & libc::AT_EMPTY_PATH != 0, ENOENT)
     }
 
     /// A path whose last symlink is not followed.
@@ -122,7 +130,10 @@ impl Call {
                 .await
                 .map_err(stale_as_absent);
         }
-        let inode = self.files.attributes(ino).await?;
+        let inode = match target {
+            Target::Fd(_) => self.files.attributes(ino).await?,
+            _ => self.inside_root(ino).await?,
+        };
         match target {
             Target::Child(_, name) => {
                 Box::pin(self.step(inode, Bytes::copy_from_slice(name.raw()?))).await
@@ -161,7 +172,7 @@ impl Call {
         if path.starts_with(b"/") {
             *at = Position::at(self.root.get());
         }
-        Ok(Dentry::unnamed(self.files.attributes(at.ino).await?))
+        Ok(Dentry::unnamed(self.inside_root(at.ino).await?))
     }
 
     pub async fn step(&self, dir: FsInode, name: Bytes) -> Outcome<Dentry> {
@@ -174,7 +185,7 @@ impl Call {
                 None => {
                     self.inherited_snapshots(dir.ino, Some(&name)).await?.pop().map(|one| one.inode)
                 }
-                found => found.inspect(|inode| self.note_link(inode)),
+                found => found.inspect(|inode| self.note_link(inode, dir.ino, &name)),
             },
         };
         Ok(Dentry { dir, name, inode, ends_in_slash: false })
@@ -206,12 +217,31 @@ impl Mount {
     /// Finds the inode of an NFS file handle. `ESTALE` unless it is inside the root.
     pub async fn by_number(&self, ino: u64) -> Outcome<FsInode> {
         require((1..=i64::MAX as u64).contains(&ino), ESTALE)?;
-        let inode = self.files.attributes(ino).await?;
-        let is_known =
-            self.root.get() == ROOT && is_live(ino) || self.hard_links.borrow().contains(&ino);
-        let is_inside =
-            inode.nlink > 0 && (is_known || self.is_below(ino, self.root.get()).await?);
-        require(is_inside || !is_directory(&inode) && self.is_open(ino), ESTALE).map(|()| inode)
+        let inode = self.inside_root(ino).await?;
+        require(inode.nlink > 0 || !is_directory(&inode) && self.is_open(ino), ESTALE)
+            .map(|()| inode)
+    }
+
+    /// `ESTALE` if the inode is outside the root by now, unless it is an open file.
+    async fn inside_root(&self, ino: u64) -> Outcome<FsInode> {
+        let (inode, root) = (self.files.attributes(ino).await?, self.root.get());
+        if root == ROOT && is_live(ino)
+            || self.is_below(ino, root).await?
+            || !is_directory(&inode) && self.is_open(ino)
+        {
+            return Ok(inode);
+        }
+        let links = self.hard_links.borrow().get(&ino).cloned();
+        for (dir, name) in links.into_iter().flatten() {
+            if self.is_below(dir, root).await?
+                && Box::pin(self.files.lookup(dir, &name))
+                    .await?
+                    .is_some_and(|found| found.ino == ino)
+            {
+                return Ok(inode);
+            }
+        }
+        Err(Errno(ESTALE))
     }
 
     /// Whether an inode exists, and is `top` or below it.
@@ -229,10 +259,10 @@ impl Mount {
         Ok(ino == top)
     }
 
-    /// Call it for an inode that was found by name. It records only one of its directories, which
-    /// may be outside the root.
-    pub fn note_link(&self, inode: &FsInode) {
-        if inode.nlink > 1
+    /// Call it for each name that is found or given. An inode records only one directory, which
+    /// may be outside the root, and stays recorded after the name in it is removed.
+    pub fn note_link(&self, inode: &FsInode, dir: u64, name: &[u8]) {
+        if inode.parent != dir
             && !is_directory(inode)
             && (self.root.get() != ROOT || !is_live(inode.ino))
         {
@@ -240,7 +270,11 @@ impl Mount {
             if known.len() >= HARD_LINKS_MAX {
                 known.clear();
             }
-            known.insert(inode.ino);
+            let names = known.entry(inode.ino).or_default();
+            if names.len() >= LINK_NAMES_MAX {
+                names.clear();
+            }
+            names.insert((dir, Bytes::copy_from_slice(name)));
         }
     }
 }

@@ -6,7 +6,7 @@ use crate::cephfs::stat::{Reply, Statx};
 use crate::cephfs::walk::{Ino, Target};
 use crate::pointers::{Ptr, Text};
 use libc::{AT_FDCWD, timespec, timeval};
-use nacre_ceph::Result;
+use nacre_ceph::{Result, warn_once};
 use nacre_client::fs::Changes;
 
 fn look(fs: Fs, perms: Option<Perms>, at: Target, reply: Reply) -> Result<i32> {
@@ -135,8 +135,13 @@ export!(
         update(fs, None, Target::Fd(fd), Update::from_statx(statx.get()?, mask)?)
     }
 
+    // NFS-Ganesha 4.3 discards the error.
     fn ceph_ll_setattr(fs: Fs, ino: Ino, statx: Ptr<Statx>, mask: i32, perms: Perms) -> i32 {
-        update(fs, Some(perms), Target::Inode(ino), Update::from_statx(statx.get()?, mask)?)
+        let wanted = Update::from_statx(statx.get()?, mask)?;
+        update(fs, Some(perms), Target::Inode(ino), wanted).inspect_err(|error| {
+            let reason = std::io::Error::from_raw_os_error(error.errno);
+            warn_once(&format!("cannot set the attributes of inode {ino}: {reason}"));
+        })
     }
 
     fn ceph_truncate(fs: Fs, path: Text, length: i64) -> i32 {

@@ -1,6 +1,6 @@
 //! Listing directories.
 
-use super::files::ceph_ll_close;
+use super::files::{ceph_close, ceph_ll_close};
 use crate::cephfs::client::{Fs, Perms};
 use crate::cephfs::directories::{Stream, dirent};
 use crate::cephfs::errno::{Errno, Outcome, require, unsigned};
@@ -50,9 +50,9 @@ fn fill(
 }
 
 /// A listing's attributes lack what other clients have buffered, so they are requested again.
-async fn describe(call: &Call, ino: u64, reply: Reply) -> Outcome<i32> {
-    let inode = call.files.attributes(ino).await?;
-    call.note_link(&inode);
+async fn describe(call: &Call, dir: u64, entry: &Entry, reply: Reply) -> Outcome<i32> {
+    let inode = call.files.attributes(entry.inode.ino).await?;
+    call.note_link(&inode, dir, &entry.name);
     reply.send(call, &inode).await
 }
 
@@ -70,6 +70,10 @@ export!(
     }
 
     fn ceph_closedir(fs: Fs, dir: Fh) -> i32 {
+        if let Some(fd) = with_stream(fs, dir, async |_, stream| Ok(stream.adopted))? {
+            // A program that was written for Ceph 16 may have closed it already.
+            ceph_close(fs, fd);
+        }
         Ok(ceph_ll_close(fs, dir))
     }
 
@@ -108,7 +112,7 @@ export!(
             require(stream.is_searchable, libc::EACCES)?;
             while let Some(next) = stream.next(call).await? {
                 entry.set(dirent(&next))?;
-                match describe(call, next.inode.ino, reply).await {
+                match describe(call, stream.dir, &next, reply).await {
                     // It was removed after the listing. A damaged inode is listed without links.
                     Err(Errno(libc::ESTALE)) => require(next.inode.nlink > 0, libc::EIO)?,
                     result => return result.map(|_| 1),

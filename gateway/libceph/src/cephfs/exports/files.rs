@@ -206,7 +206,8 @@ export!(
     fn ceph_ll_sync_inode(fs: Fs, ino: Ino, data_only: i32) -> i32 {
         fs.call(async move |call| {
             let file = call.open(Target::Inode(ino), libc::O_PATH, 0, 0).await?;
-            file.sync(data_only != 0).await.map(|()| 0)
+            file.sync(data_only != 0).await?;
+            Ok(call.files.check_losses(ino, file.settled_losses).map(|()| 0)?)
         })
     }
 

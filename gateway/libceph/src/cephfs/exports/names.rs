@@ -76,17 +76,11 @@ fn link(fs: Fs, perms: Option<Perms>, old: Target, new: Target) -> Result<i32> {
 }
 
 fn remove(fs: Fs, perms: Option<Perms>, at: Target, directory: bool) -> Result<i32> {
-    fs.call_as(perms, async move |call| {
-        call.remove(&call.dentry(at, false).await?, directory).await.map(|()| 0)
-    })
+    fs.call_as(perms, async move |call| call.remove(at, directory).await.map(|()| 0))
 }
 
 fn rename(fs: Fs, perms: Option<Perms>, old: Target, new: Target) -> Result<i32> {
-    fs.call_as(perms, async move |call| {
-        call.rename(&call.dentry(old, false).await?, call.dentry(new, false).await?)
-            .await
-            .map(|()| 0)
-    })
+    fs.call_as(perms, async move |call| call.rename(old, new).await.map(|()| 0))
 }
 
 /// The result ends in a zero byte.
