@@ -8,7 +8,7 @@
 #   ./x check            only the lints
 #   ./x suites [NAME...] the long suites; `--list` names them
 #   ./x build            the release binary
-#   ./x package          a tarball and a Debian package of it, or of $NACRE_BIN; prints their paths last
+#   ./x package          a tarball and the Debian packages of it, or of $NACRE_BIN; prints their paths last
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")"
 
@@ -291,7 +291,7 @@ down() {
 }
 
 package() {
-    local static=${NACRE_BIN:-}
+    local static=${NACRE_BIN:-} library
     [[ -e .git || (${DEBFULLNAME:-} && ${DEBEMAIL:-}) ]] ||
         die "this is not a git checkout: name the package's maintainer in DEBFULLNAME and DEBEMAIL"
     if [ -n "$static" ]; then
@@ -307,7 +307,9 @@ package() {
     else
         deploy/tarball/build "$static" "$CARGO_TARGET_DIR/tarball"
     fi
-    deploy/debian/build "${NACRE_BIN:-$RELEASE}" "$CARGO_TARGET_DIR/debian"
+    library=$(dirname "${NACRE_BIN:-$RELEASE}")/libnacre_libceph.so
+    [ -f "$library" ] || { say "there is no package of Ceph's libraries, because $library is missing"; library=; }
+    deploy/debian/build "${NACRE_BIN:-$RELEASE}" "$CARGO_TARGET_DIR/debian" ${library:+"$library"}
 }
 
 # The names that `./x test` takes: crates, end-to-end programs and the commands in xtask/src/test_run/parts.rs.

@@ -104,7 +104,11 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
         system.insert(link.into(), File::Link(format!("usr/{link}")));
     }
     // A layer of its own: most upgrades bring nothing else.
-    let program = Files::from([("usr/bin/nacre".into(), File::Content(nacre, 0o755))]);
+    let mut program = Files::from([("usr/bin/nacre".into(), File::Content(nacre, 0o755))]);
+    program.extend(
+        ["ceph", "rados", "rbd"]
+            .map(|name| (format!("usr/bin/{name}"), File::Link("nacre".into()))),
+    );
     let digest = archive::write(Path::new(out), name, &packages.architecture, &[system, program])?;
     let megabytes = std::fs::metadata(out)?.len() / 1_000_000;
     println!("{out}: {name}, {megabytes} MB, {digest}");

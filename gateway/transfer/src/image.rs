@@ -3,12 +3,12 @@
 pub mod connected;
 
 use crate::bench::{self, BenchArgs, Workload};
-use crate::files::{Input, Output, Pieces};
+use crate::files::{Output, Pieces};
 use anyhow::Context as _;
 use clap::Args;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
-use nacre_client::image::{CreateOptions, Segment};
+use nacre_client::image::Segment;
 use nacre_client::{Cluster, ErrorCode, Image, OpenOptions, Pool};
 use nacre_console::Context;
 use nacre_console::output::progress;
@@ -113,34 +113,7 @@ pub fn run_bench(context: &Context, args: &ImageBenchArgs) -> anyhow::Result<()>
 
 async fn import(cluster: &Cluster, file: &Path, spec: &ImageSpec) -> anyhow::Result<u64> {
     let pool = spec.pool(cluster).await?;
-    let input = Input::open(file)?;
-    let size = input.size;
-    // The size of a pipe is known at its end: the image grows ahead of it.
-    let begun = CreateOptions::new(size.unwrap_or(PIECE_BYTES));
-    let image = pool.begin_image(&spec.image, begun, to_write("image import")).await?;
-    let bar =
-        size.map_or_else(|| progress::stream("import"), |size| progress::bytes(size, "import"));
-    let filled = async {
-        let bytes = fill(&image, input.pieces(PIECE_BYTES), &bar).await?;
-        anyhow::ensure!(bytes > 0, "{} is empty", file.display());
-        anyhow::ensure!(
-            size.is_none_or(|size| bytes >= size),
-            "{} became shorter meanwhile",
-            file.display()
-        );
-        if image.size() != bytes {
-            image.resize(bytes).await?;
-        }
-        Ok(image.complete().await?)
-    };
-    let filled = filled.await;
-    bar.finish_and_clear();
-    let closed = image.close().await;
-    if filled.is_err() {
-        // Where this fails too, the image stays incomplete: nobody takes it for a whole one.
-        let _ = pool.abandon_image(&spec.image, image.id(), &to_write("image import")).await;
-    }
-    filled.and(Ok(closed?)).map(|()| image.size())
+    connected::import(file, &pool, &spec.image, None, Default::default()).await
 }
 
 /// Writes all pieces into an image, one after the other from its start. Answers how many bytes
