@@ -177,7 +177,8 @@ impl FileSystem {
         if let Some(inode) = self.mount.begin_saved_removal(ino) {
             return Ok(inode);
         }
-        self.resize(ino, size, true).await
+        let inode = self.resize(ino, size, true).await?;
+        self.mount.tell_unopened_growth(ino).await.map(|()| inode)
     }
 
     /// Makes a file at least `size` bytes long. One that is longer stays as it is, also if somebody

@@ -158,6 +158,16 @@ impl Mount {
         self.tell_closing(ino, 0).await
     }
 
+    /// No `close` reports the size of a file that was extended by its path. Its removal would drop
+    /// that size, although another client may have the file open.
+    pub(super) async fn tell_unopened_growth(self: &Rc<Mount>, ino: u64) -> Result<(), Errno> {
+        let is_due = |node: &mut Node| {
+            let is_quiet = node.opens == 0 && node.queued == 0 && !node.is_leaving();
+            is_quiet && node.dirty.is_empty() && node.inode.size > node.told_size
+        };
+        if self.with_node(ino, is_due) == Some(true) { self.tell(ino).await } else { Ok(()) }
+    }
+
     /// Like [`tell`](Self::tell), where `closing` of the file's opens are about to end.
     pub(super) async fn tell_closing(
         self: &Rc<Mount>,

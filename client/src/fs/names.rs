@@ -449,6 +449,7 @@ impl Mount {
         };
         // Another client may have it open, and must find what was closed. A failure stays pending.
         let _ = self.finish_close(ino).await;
+        let _ = self.tell_unopened_growth(ino).await;
         let closing = {
             let mut nodes = self.nodes.borrow_mut();
             let node = nodes.get_mut(ino)?;
