@@ -24,7 +24,7 @@ DEB_PACKAGES=(binutils dpkg-dev git)
 LINT_PACKAGES=(git node-typescript pycodestyle pyflakes3 shellcheck)
 TEST_PACKAGES=(acl attr ceph-base curl fio git libnbd-bin openssl qemu-utils fuse3 e2fsprogs xfsprogs btrfs-progs mount
     fdisk iproute2 libisal2 nftables python3 python3-boto3 python3-libnbd rclone restic rsync s3cmd sqlite3
-    libcephfs-dev librbd-dev python3-cephfs python3-rbd qemu-block-extra valgrind)
+    libcephfs-dev librbd-dev python3-cephfs python3-rbd qemu-block-extra)
 OPTIONAL_TEST_PACKAGES=(awscli chromium chromium-driver python3-selenium)
 
 # The memory of one compiler process at its peak, and disk space in GB.

@@ -210,6 +210,9 @@ impl Image {
         self.pool().image_labels(self.id())
     }
 
+    /// The name of the lock that users take on the header object.
+    pub const ADVISORY_LOCK: &str = "advisory";
+
     /// The header object, for advisory locks.
     pub fn header_object(&self) -> crate::Object {
         self.pool().object(layout::header_name(self.id()))

@@ -1,6 +1,8 @@
-/* Uses librbd through Debian's headers, as a C program does: callbacks that call the library again,
+/* Uses the libraries through Debian's headers, as a C program does: callbacks that call them again,
  * short buffers, structures, signals and fork. The script `boundary` runs it under valgrind. */
 #include <assert.h>
+#include <cephfs/libcephfs.h>
+#include <dirent.h>
 #include <errno.h>
 #include <rbd/librbd.h>
 #include <semaphore.h>
@@ -119,6 +121,44 @@ static void structures(void) {
     free(info), free(snapshots), free(children), free(trashed);
 }
 
+static void read_object(rados_completion_t done, void *found) {
+    rados_aio_release(done);
+    assert(rados_read(io, "o", found, 3, 0) == 2 && !memcmp(found, "hi", 2));
+    sem_post(&finished);
+}
+
+static void objects(void) {
+    rados_completion_t done;
+    struct rados_pool_stat_t *pool = NEW(struct rados_pool_stat_t, 1);
+    char found[3];
+    OK(rados_aio_create_completion2(found, read_object, &done));
+    OK(rados_aio_write_full(io, "o", done, "hi", 2));
+    sem_wait(&finished);
+    OK(rados_ioctx_pool_stat(io, pool));
+    assert(pool->compressed_bytes_alloc == 0);
+    free(pool);
+}
+
+static void files(void) {
+    struct ceph_mount_info *mount;
+    struct ceph_dir_result *directory;
+    struct ceph_statx *stat = NEW(struct ceph_statx, 1);
+    struct dirent *entry = NEW(struct dirent, 1);
+    OK(ceph_create_from_rados(&mount, cluster));
+    OK(ceph_mount(mount, "/"));
+    int file = ceph_open(mount, "f", O_CREAT | O_RDWR, 0600);
+    assert(ceph_write(mount, file, "abc", 3, 0) == 3);
+    OK(ceph_close(mount, file));
+    OK(ceph_opendir(mount, "/", &directory));
+    do {
+        assert(ceph_readdirplus_r(mount, directory, entry, stat, CEPH_STATX_ALL_STATS, 0, NULL) == 1);
+    } while (strcmp(entry->d_name, "f"));
+    assert(stat->stx_size == 3 && stat->stx_ino == entry->d_ino && stat->stx_version != 0);
+    OK(ceph_closedir(mount, directory));
+    ceph_shutdown(mount);
+    free(stat), free(entry);
+}
+
 /* The child cannot use the parent's handles. With its own, it takes the image from the parent. */
 static void forking(void) {
     int status;
@@ -131,6 +171,7 @@ static void forking(void) {
         open_pool();
         OK(rbd_open(io, "c", &image, NULL));
         OK(rbd_write(image, 0, 5, "child"));
+        files();
         close_all();
         /* At an exit, the memory of the parent's threads would count as leaked. */
         execl("/bin/true", "true", NULL);
@@ -148,6 +189,8 @@ int main(void) {
     callbacks();
     vectors();
     structures();
+    objects();
+    files();
     forking();
     close_all();
     return 0;

@@ -210,7 +210,14 @@ pub(super) async fn is_copying(pool: &Pool, spread: &Spread) -> Result<bool> {
     }
     let is_open = async {
         let is_incomplete = pool.image_info(&spread.copying).await?.incomplete;
-        Ok::<_, OpError>(is_incomplete && !pool.image_owners(&spread.copying).await?.is_empty())
+        Ok::<_, OpError>(
+            is_incomplete
+                && pool
+                    .image_owners(&spread.copying)
+                    .await?
+                    .iter()
+                    .any(|it| !it.lease_left.is_zero()),
+        )
     };
     is_open
         .await

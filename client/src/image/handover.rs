@@ -16,6 +16,8 @@ use std::time::Duration;
 const RELEASE: &str = "release";
 /// The target's address follows.
 const FOLLOW: &str = "follow ";
+const WATCHERS: &str = "watchers";
+const READER: &str = "reader";
 const AGREED: &str = "agreed";
 const REFUSED: &str = "refused";
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -39,6 +41,7 @@ impl Image {
         let request = std::str::from_utf8(request).ok()?;
         let is_release = request == RELEASE && self.inner.lease.borrow().is_some();
         match self.inner.stance.get() {
+            Stance::Agrees if request == WATCHERS && self.read_only() => Some(READER),
             Stance::Refuses if is_release => Some(REFUSED),
             Stance::Agrees if is_release => {
                 self.inner.is_wanted.set(true);
@@ -72,11 +75,23 @@ impl Image {
         let Some((_, who)) = others.first() else { return Ok(()) };
         let text = format!(
             "image '{}' is open in {who}, which cannot follow it to {}: close it there. Only a \
-             librbd client that may use that pool can follow, and not with a snapshot open",
+             librbd client that may use that pool can follow, unless it shows a snapshot or keeps the lock",
             self.name(),
             target.pool().path()
         );
         Err(OpError::new(ErrorCode::Busy, text))
+    }
+
+    /// Waits until the OSD has forgotten clients that died with the image open.
+    pub(super) async fn outlast_dead_watchers(&self) -> Result<()> {
+        let cluster = self.pool().cluster();
+        let until = cluster.now() + super::OWNER_LEASE + REPLY_TIMEOUT;
+        while cluster.now() < until
+            && !self.notify(WATCHERS, REPLY_TIMEOUT).await?.missed.is_empty()
+        {
+            cluster.sleep(RELEASE_TIMEOUT).await;
+        }
+        Ok(())
     }
 
     async fn replies(&self, request: String) -> Result<Vec<(u64, String)>> {
@@ -87,8 +102,14 @@ impl Image {
     }
 
     /// The client instances that have the image open, this one included, and what each says it is.
+    /// A disk that only reads is left out, as in Ceph.
     pub async fn watchers(&self) -> Result<BTreeMap<u64, String>> {
-        Ok(self.replies("who".into()).await?.into_iter().collect())
+        Ok(self
+            .replies(WATCHERS.into())
+            .await?
+            .into_iter()
+            .filter(|(_, who)| who != READER)
+            .collect())
     }
 
     /// Opens the image again, as an owner. It waits for an owner that agrees to release the image,

@@ -15,7 +15,9 @@ const FIELDS_KEY: &str = "header";
 const SNAP_PREFIX: &str = "snap.";
 /// A feature that a client must know to open the image: clones and rollbacks.
 const FEATURE_CLONES: u64 = 1;
-const FEATURES_KNOWN: u64 = FEATURE_CLONES;
+/// Set only for the moment in which a move is decided: an older client could remove both images.
+const FEATURE_MOVING: u64 = 2;
+const FEATURES_KNOWN: u64 = FEATURE_CLONES | FEATURE_MOVING;
 /// Most snapshots of an image: a write to an object that has seen none of them carries them all.
 pub const SNAPSHOTS_MAX: usize = 4000;
 /// How often a change is tried again when others change the header at the same time.
@@ -232,6 +234,8 @@ impl Header {
         let fields = &self.fields;
         let needs_clones = !fields.family.is_empty() || !fields.rollbacks.is_empty();
         let features = if needs_clones { FEATURE_CLONES } else { 0 };
+        let features =
+            features | if super::relocate::is_undecided(fields) { FEATURE_MOVING } else { 0 };
         (FIELDS_KEY, Fields { features, ..fields.clone() }.encode_to_vec().into())
     }
 

@@ -14,7 +14,7 @@ use prost::Message as _;
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
-/// An omap from `IMAGE.SNAPSHOT.ORDER` to the [`Spread`] of that snapshot's clones here.
+/// An omap from `IMAGE.SNAPSHOT.ORDER.ADDRESS` to the [`Spread`] of that snapshot's clones here.
 const BASES: &str = "image_bases";
 /// Metadata with the address of the parent of such a clone.
 pub(super) const ORIGIN: &str = "origin";
@@ -54,7 +54,7 @@ impl Pool {
         }
         let origin = Parent { image: info.id.clone(), snapshot: info.snapshot(snapshot)?.id };
         metadata.insert(ORIGIN.into(), Address::new(from, &info.id).to_string());
-        let key = format!("{}.{:x}.{order}", info.id, origin.snapshot);
+        let key = format!("{}.{:x}.{order}.{}", info.id, origin.snapshot, metadata[ORIGIN]);
         loop {
             let seen = self.spread(&key).await?;
             if seen.copying != name && families::is_copying(self, &seen).await? {

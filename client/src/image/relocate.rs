@@ -13,6 +13,7 @@ use super::address::Address;
 use super::copy::Replay;
 use super::handover::Stance;
 use super::header::{Fields, Header};
+use super::layout::header_name;
 use super::owner::OWNER_LOCK;
 use super::{
     CreateOptions, Image, ImageInfo, OpenOptions, Ownership, Snapshot, directory, lineage,
@@ -31,7 +32,7 @@ const MOVED_FROM: &str = "moved.from";
 const CANCELED: &str = "moved.not.";
 /// How a mover's place begins. The target's ID follows in the source's lock.
 const MOVER: &str = "move:";
-const TEMPORARY: &str = ".move.";
+pub(super) const TEMPORARY: &str = ".move.";
 /// Writers pause for the rest after a pass has copied so little, or after so many passes.
 const SMALL_PASS_BYTES: u64 = 32 << 20;
 const PASSES_MAX: usize = 8;
@@ -45,6 +46,11 @@ struct Move<'a> {
 fn is_temporary(snapshot: &Snapshot) -> bool {
     let number = snapshot.name.strip_prefix(TEMPORARY);
     number.is_some_and(|number| number.len() == 16 && u64::from_str_radix(number, 16).is_ok())
+}
+
+/// A marked source is incomplete too, until its target is known to be complete.
+pub(super) fn is_undecided(fields: &Fields) -> bool {
+    fields.incomplete && [MOVED, MOVED_FROM].iter().any(|key| fields.metadata.contains_key(*key))
 }
 
 fn as_mover(options: &OpenOptions, target: &str) -> OpenOptions {
@@ -86,6 +92,15 @@ impl Pool {
             }
         } else {
             self.check_movable(&info).await?;
+            for snapshot in info.snapshots.iter().filter(|one| info.is_protected(one)) {
+                if !self.image_children(&info.id, Some(snapshot.id)).await?.is_empty() {
+                    let text = format!(
+                        "{name}@{} is protected and has clones: flatten them first",
+                        snapshot.name
+                    );
+                    return Err(OpError::new(ErrorCode::Busy, text));
+                }
+            }
             let beside = OpenOptions { owner: None, ..options.clone() };
             let source = Box::pin(self.open_image_by_id(&info.id, beside)).await?;
             source.inner.stance.set(Stance::Agrees);
@@ -110,6 +125,13 @@ impl Pool {
             format!("is in the group '{}': remove it from that first", group.name())
         } else if image.metadata.keys().any(|key| key.starts_with("volume.")) {
             "is a volume of Kubernetes or Docker, which know it by its pool: clone the volume instead".into()
+        } else if !self
+            .object(header_name(&image.id))
+            .lock_holders(Image::ADVISORY_LOCK)
+            .await?
+            .is_empty()
+        {
+            "has a lock, which would not move with it: see `rbd lock ls`".into()
         } else {
             return Ok(());
         };
@@ -147,6 +169,7 @@ impl Image {
 impl Move<'_> {
     async fn run(&mut self, options: &OpenOptions) -> Result<()> {
         let Replay { source, target, .. } = self.replay;
+        source.outlast_dead_watchers().await?;
         source.check_all_follow(target).await?;
         source.remove_temporary(None).await?;
         for _ in 0..PASSES_MAX {
@@ -222,7 +245,7 @@ impl Move<'_> {
             }
             let address = Address::new(target.pool(), target.id());
             header.fields.metadata.insert(MOVED.into(), address.to_string());
-            header.fields.removing = true;
+            (header.fields.removing, header.fields.incomplete) = (true, true);
             header.snaps.values_mut().for_each(|record| record.removed = true);
             Ok(())
         });
@@ -280,13 +303,18 @@ pub(super) async fn before_removal(pool: &Pool, id: &str) -> Result<()> {
         && let Some(there) = if_found(target.pool(pool.cluster()).await)?
     {
         if_found(complete_target(&there, &target.id, own.clone()).await)?;
+        let decide = |header: &mut Header| {
+            header.fields.incomplete = false;
+            Ok(())
+        };
+        Header::update(pool, id, decide).await?;
     }
     let Some(source) = source.filter(|_| fields.incomplete && !fields.removing) else {
         return Ok(());
     };
     if let Some(there) = if_found(source.pool(pool.cluster()).await)?
-        && let Some(header) = if_found(cancel(&there, &source.id, id).await)?
-        && header.fields.metadata.get(MOVED) != Some(&own.to_string())
+        && if_found(cancel(&there, &source.id, id).await)?
+            .is_none_or(|header| header.fields.metadata.get(MOVED) != Some(&own.to_string()))
     {
         return Ok(());
     }

@@ -66,7 +66,9 @@ impl Image {
         let entered = self.change_numbered(|header, number| {
             header.must_lack_snapshot(name)?;
             header.must_have_room(1)?;
-            header.must_be_below_limit()?;
+            if !name.starts_with(super::relocate::TEMPORARY) {
+                header.must_be_below_limit()?;
+            }
             change(header)?;
             header
                 .drop_pending(|_, old| created_ms.saturating_sub(old.created_ms) > PENDING_MS_MAX);

@@ -298,7 +298,7 @@ impl Work {
         self.named_mut().into_iter().map(|(name, on)| (name, *on)).collect()
     }
 
-    fn named_mut(&mut self) -> [(&'static str, &mut bool); 15] {
+    fn named_mut(&mut self) -> [(&'static str, &mut bool); 16] {
         [
             ("registers", &mut self.registers),
             ("compound", &mut self.compound),

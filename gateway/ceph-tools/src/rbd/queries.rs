@@ -99,11 +99,6 @@ async fn info(arguments: &Arguments, image: &Image) -> Result<()> {
 async fn status(arguments: &Arguments, image: &Image) -> Result<()> {
     let mut watchers = image.watchers().await?;
     watchers.remove(&image.pool().cluster().client_id().number);
-    // In Ceph a reader is no watcher, and Cinder asks while it has the image open for reading.
-    let (host, pid) = (nacre_net::host::host_name(), std::os::unix::process::parent_id());
-    let caller = nacre_types::wording::place("", &host, pid) + ")";
-    let owners: Vec<_> = image.owners().await?.iter().filter_map(|it| it.who.run).collect();
-    watchers.retain(|run, who| !who.ends_with(&caller) || owners.contains(run));
     let mut text =
         String::from(if watchers.is_empty() { "Watchers: none\n" } else { "Watchers:\n" });
     text.extend(watchers.values().map(|who| format!("\twatcher={who}\n")));

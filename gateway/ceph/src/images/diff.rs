@@ -95,8 +95,14 @@ impl Diff {
         if shown(image) != shown(&self.image) {
             return Err(Error::new(libc::ESTALE, "the image was moved while it was compared"));
         }
-        self.image = image.clone();
-        self.next().await
+        if self.first_pages.is_empty() {
+            return self.next().await;
+        }
+        // That opening may be closed before the next page.
+        let own = std::mem::replace(&mut self.image, image.clone());
+        let page = self.next().await;
+        self.image = own;
+        page
     }
 
     async fn extents(&self, mut range: Range<u64>) -> Result<Vec<ImageExtent>> {

@@ -6,7 +6,7 @@ use nacre_client::{Image, LockRequest};
 use nacre_maps::Fence;
 use std::time::Duration;
 
-const LOCK: &str = "advisory";
+const LOCK: &str = Image::ADVISORY_LOCK;
 /// The cookie and the tag that stand for an owner's lock.
 const OWNER: (&str, &str) = ("auto 0", "internal");
 const FENCE_DURATION: Duration = Duration::from_secs(3600);

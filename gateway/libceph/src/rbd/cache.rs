@@ -14,7 +14,7 @@ use nacre_client::order::{Access, Order};
 use nacre_client::{ErrorCode, Image};
 use std::cell::{Cell, OnceCell};
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 
 /// More would only lengthen the queues of the OSDs, and with them a flush.
 const CACHED_WRITES_MAX: u32 = 128;
@@ -53,6 +53,8 @@ pub struct CachedDisk {
     /// It is 0 without a cache.
     dirty_bytes_max: u32,
     room: Semaphore,
+    /// The number of cached writes that wait for space.
+    stalled: watch::Sender<usize>,
     awaits_flush: Cell<bool>,
     lost: OnceCell<Error>,
 }
@@ -67,6 +69,7 @@ impl CachedDisk {
             dirty_bytes_max: bytes as u32,
             room: Semaphore::new(bytes as usize),
             awaits_flush: Cell::new(config.flag("rbd_cache_writethrough_until_flush")),
+            stalled: watch::Sender::new(0),
             lost: OnceCell::new(),
         }
     }
@@ -77,17 +80,19 @@ impl CachedDisk {
 
     /// Waits until all earlier writes are durable.
     pub async fn flush(&self) -> Result<()> {
-        self.order.enter(Access::AfterWrites).await;
+        self.unless_stalled(self.order.enter(Access::AfterWrites)).await?;
         self.check()
     }
 
-    /// Like [`CachedDisk::flush`], but fails while cached writes wait for space.
-    pub async fn flush_unless_full(&self) -> Result<()> {
-        let is_dirty = self.room.available_permits() < self.dirty_bytes_max as usize;
-        if is_dirty && self.disk.view().pool().is_full() {
-            return Err(libc::ENOSPC.into());
+    /// Fails instead of waiting for writes that wait for space, because QEMU cannot pause a guest
+    /// with requests in flight.
+    async fn unless_stalled<T>(&self, wait: impl Future<Output = T>) -> Result<T> {
+        let stall = async { drop(self.stalled.subscribe().wait_for(|&writes| writes > 0).await) };
+        tokio::select! {
+            biased;
+            value = wait => Ok(value),
+            () = stall => Err(libc::ENOSPC.into()),
         }
-        self.flush().await
     }
 
     pub async fn close(&self) -> Result<()> {
@@ -101,7 +106,13 @@ impl CachedDisk {
             Kind::Flush => Access::AfterWrites,
             _ => Access::write(request.offset, request.length),
         };
-        let _turn = self.order.enter(access).await;
+        let turn = match request.kind {
+            Kind::Read(_) => Ok(self.order.enter(access).await),
+            _ => self.unless_stalled(self.order.enter(access)).await,
+        };
+        if let Err(error) = turn {
+            return promise.finish(Err(error));
+        }
         let mut promise = Some(promise);
         match (self.perform(request, &mut promise).await, promise) {
             // QEMU pauses a guest only for this number.
@@ -145,7 +156,11 @@ impl CachedDisk {
                     && !self.awaits_flush.get()
                     && cost <= self.dirty_bytes_max
                     && !self.disk.view().pool().is_full();
-                let _room = if is_cached { self.room.acquire_many(cost).await.ok() } else { None };
+                let _room = if is_cached {
+                    self.unless_stalled(self.room.acquire_many(cost)).await?.ok()
+                } else {
+                    None
+                };
                 let write = async |image: &Image| {
                     // Other writers of a shared image must see a write once it has completed.
                     let is_early = is_cached && !self.disk.is_shared() && !image.pool().is_full();
@@ -153,7 +168,7 @@ impl CachedDisk {
                         return image.write(offset, data).await;
                     };
                     promise.finish(Ok(result));
-                    write_back(image, offset, data).await
+                    self.write_back(image, offset, data).await
                 };
                 self.disk.writing(write).await?;
             }
@@ -202,17 +217,26 @@ impl CachedDisk {
         };
         Ok(self.disk.writing(work).await?)
     }
-}
 
-/// Nobody else has this data any more, so it waits for space.
-async fn write_back(image: &Image, offset: u64, data: Bytes) -> nacre_client::Result<()> {
-    loop {
-        match image.write(offset, data.clone()).await {
-            Err(error) if matches!(error.code, ErrorCode::NoSpace | ErrorCode::QuotaExceeded) => {
-                warn_once(&format!("cached writes to '{}' wait for free space", image.name()));
-                image.pool().cluster().sleep(FULL_RETRY_PERIOD).await;
+    /// Nobody else has this data any more, so it waits for space.
+    async fn write_back(
+        &self,
+        image: &Image,
+        offset: u64,
+        data: Bytes,
+    ) -> nacre_client::Result<()> {
+        loop {
+            match image.write(offset, data.clone()).await {
+                Err(error)
+                    if matches!(error.code, ErrorCode::NoSpace | ErrorCode::QuotaExceeded) =>
+                {
+                    warn_once(&format!("cached writes to '{}' wait for free space", image.name()));
+                    self.stalled.send_modify(|writes| *writes += 1);
+                    image.pool().cluster().sleep(FULL_RETRY_PERIOD).await;
+                    self.stalled.send_modify(|writes| *writes -= 1);
+                }
+                result => return result,
             }
-            result => return result,
         }
     }
 }

@@ -123,14 +123,7 @@ export!(
 
     fn rbd_watchers_list(image: Rbd, array: Ptr<Watcher>, room: Ptr<usize>) -> i32 {
         clear(array, room.get()?)?;
-        let watchers = image.get()?.view(async |image| {
-            let mut all = image.watchers().await?;
-            // In Ceph, a reader is no watcher, and programs count on not seeing themselves.
-            all.retain(|&run, _| {
-                !image.read_only() || run != image.pool().cluster().client_id().number
-            });
-            Ok(all)
-        })?;
+        let watchers = image.get()?.view(async |image| Ok(image.watchers().await?))?;
         let entry = |(run, who): (u64, String)| Watcher {
             address: Text::new(&who),
             id: run as i64,

@@ -7,8 +7,8 @@ use crate::connection::{Connection, Key, Session, lock};
 use crate::pointers::{Argument, Handle, Ptr, Text};
 use crate::rados::{Io, Rados};
 use nacre_ceph::{Result, images};
-use nacre_client::OpenOptions;
 use nacre_client::image::{Disk, ImageInfo};
+use nacre_client::{ErrorCode, OpError, OpenOptions};
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -81,7 +81,7 @@ impl Image {
 
 async fn flushed(session: &Session, key: Key<CachedDisk>) -> Result<Rc<CachedDisk>> {
     let open = session.get(key)?;
-    open.flush_unless_full().await.map(|()| open)
+    open.flush().await.map(|()| open)
 }
 
 /// Runs an asynchronous call to its end.
@@ -134,7 +134,11 @@ fn open(
     let work = async move |session: Rc<Session>| {
         let pool = place.pool(&session).await?;
         let id = if how.by_id { name } else { pool.image_id(&name).await? };
-        let disk = Disk::open(&pool, &id, options).await?;
+        // libvirt stops a pool that lists an image which fails to open with any other number.
+        let disk = Disk::open(&pool, &id, options).await.map_err(|error| match error.code {
+            ErrorCode::Busy => OpError::new(ErrorCode::NotFound, error.message),
+            _ => error,
+        })?;
         let config = images::settings::of_image(&rados.config(), &disk.view()).await?;
         let (open, watchers) = (Rc::new(CachedDisk::new(disk, &config)), Watchers::default());
         let (key, told) = (session.insert(open.clone()), watchers.clone());

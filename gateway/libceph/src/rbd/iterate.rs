@@ -25,7 +25,7 @@ fn diff(
     let (callback, open) = (callback.ok_or(libc::EINVAL)?, image.key);
     let key = image.connection.call(async move |session| {
         let open = session.get(open)?;
-        open.flush_unless_full().await?;
+        open.flush().await?;
         Ok(session.insert(Rc::new(Mutex::new(Diff::new(&open.disk.view(), question)?))))
     })?;
     let next = async move |session: Rc<crate::connection::Session>| {
