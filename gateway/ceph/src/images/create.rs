@@ -42,7 +42,7 @@ impl NewImage {
         let unit = self.stripe_unit.unwrap_or(config.number("rbd_default_stripe_unit"));
         if self.stripe_count.unwrap_or(config.number("rbd_default_stripe_count")) > 1 {
             return Err(Error::unsupported("striping is not supported: use a smaller object size"));
-        } else if unit != 0 && (1 << order) % unit != 0 {
+        } else if unit != 0 && !(1_u64 << order).is_multiple_of(unit) {
             return Err(Error::invalid("the stripe unit must divide the object size"));
         }
         let data_pool = self.data_pool.clone().unwrap_or(config.text("rbd_default_data_pool"));

@@ -1,6 +1,7 @@
 //! The simulator's tests. They are one program, so that the simulator is linked once.
 
 mod determinism;
+mod disks;
 mod erasure;
 mod explain;
 mod growth;
