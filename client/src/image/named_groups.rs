@@ -40,6 +40,9 @@ pub struct GroupSnapshot {
     /// False if its creation or removal is running, or was interrupted.
     #[prost(bool, tag = "3")]
     pub is_complete: bool,
+    /// How many images it was taken of.
+    #[prost(uint32, tag = "4")]
+    images: u32,
 }
 
 impl Snapshot {
@@ -298,12 +301,15 @@ impl Group {
     /// Takes a snapshot of all members at one moment. They may be in use.
     pub async fn create_snapshot(&self, name: &str, options: &OpenOptions) -> Result<()> {
         let image_snapshot = format!("{SNAPSHOT_PREFIX}{}", self.random_id());
-        let new = GroupSnapshot { name: name.into(), image_snapshot, is_complete: false };
+        let new =
+            GroupSnapshot { name: name.into(), image_snapshot, is_complete: false, images: 0 };
+        let mut count = 0;
         self.change(&|record| {
             self.must_lack(record, name).map(|()| record.snapshots.push(new.clone()))
         })
         .await?;
         let taken = self.with_members(options, None, async |images| {
+            count = images.len() as u32;
             let parts: Vec<_> =
                 images.iter().map(|it| (it.clone(), new.image_snapshot.clone())).collect();
             if parts.is_empty() { Ok(()) } else { snapshot_together(&parts).await.map(drop) }
@@ -313,7 +319,11 @@ impl Group {
             return Err(error);
         }
         self.change(&|record| {
-            self.find(record, name).map(|found| found.is_complete |= *found == new)
+            self.find(record, name).map(|found| {
+                if *found == new {
+                    (found.is_complete, found.images) = (true, count);
+                }
+            })
         })
         .await
     }
@@ -346,6 +356,14 @@ impl Group {
     pub async fn rollback(&self, name: &str, options: &OpenOptions) -> Result<()> {
         let snapshot = self.find(&mut self.read().await?, name)?.clone();
         self.with_members(options, Some(Ownership::Alone), async |images| {
+            if snapshot.is_complete && images.len() != snapshot.images as usize {
+                let problem = format!(
+                    "had {} images at snapshot '{name}', and now has {} outside the trash",
+                    snapshot.images,
+                    images.len()
+                );
+                return Err(self.error(ErrorCode::InvalidArgument, &problem));
+            }
             for image in images {
                 if !snapshot.is_complete || image.info().snapshot(&snapshot.image_snapshot).is_err()
                 {

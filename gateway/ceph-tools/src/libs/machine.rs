@@ -73,7 +73,12 @@ fn check_trusted(directory: &Path) -> anyhow::Result<()> {
     );
     for entry in directory.read_dir()? {
         let entry = entry?.path();
-        for path in entry.canonicalize().with_context(|| entry.display().to_string())?.ancestors() {
+        for path in entry
+            .canonicalize()
+            .with_context(|| entry.display().to_string())?
+            .ancestors()
+            .chain(directory.ancestors())
+        {
             let found = path.metadata()?;
             let is_sticky = found.is_dir() && found.mode() & 0o1000 != 0 && path != directory;
             ensure!(

@@ -43,11 +43,13 @@ pub fn run(arguments: &Arguments) -> Result<()> {
                 path if path.starts_with('/') => fs::canonicalize(path)?.display().to_string(),
                 // This link exists only if the image is mapped from the cluster that is meant.
                 _ => {
-                    let (name, fsid) = (
-                        Spec::of(arguments, "image")?.to_nacre(),
-                        arguments.config.credentials()?.fsid,
-                    );
-                    let device = fs::canonicalize(format!("{PROXMOX_LINKS}/{fsid}/{name}"));
+                    let name = Spec::of(arguments, "image")?.to_nacre();
+                    let device = fs::canonicalize(match arguments.config.credentials() {
+                        Ok(found) => format!("{PROXMOX_LINKS}/{}/{name}", found.fsid),
+                        // As in Ceph, unmapping needs no key.
+                        Err(error) if error.errno == libc::ENOENT => format!("{LINKS}/{name}"),
+                        Err(error) => return Err(error),
+                    });
                     let missing =
                         |_| Error::invalid(format!("{name}: not a mapped image or snapshot"));
                     device.map_err(missing)?.display().to_string()

@@ -63,17 +63,17 @@ pub fn caps(arguments: &mut Arguments) -> Result<Option<BTreeMap<String, String>
     let (words, mut caps) = (words.map_err(|_| malformed())?.unwrap_or_default(), BTreeMap::new());
     for pair in words.chunks(2) {
         let [service, cap] = pair else { return Err(malformed()) };
-        let mut quoted = cap.split(['"', '\'']).skip(1).step_by(2);
-        let has_both_quotes = cap.contains('"') && cap.contains('\'');
-        if has_both_quotes
-            || quoted.any(|name| name.contains(|c: char| c.is_whitespace() || ",;".contains(c)))
-        {
-            return Err(Error::invalid(
-                "a name in a cap cannot contain quotes, spaces, ',' or ';'",
-            ));
-        }
         // Nacre has no manager, so such a cap has nothing to grant.
         if service != "mgr" {
+            let mut quoted = cap.split(['"', '\'']).skip(1).step_by(2);
+            let has_both_quotes = cap.contains('"') && cap.contains('\'');
+            if has_both_quotes
+                || quoted.any(|name| name.contains(|c: char| c.is_whitespace() || ",;".contains(c)))
+            {
+                return Err(Error::invalid(
+                    "a name in a cap cannot contain quotes, spaces, ',' or ';'",
+                ));
+            }
             let grants: Result<Vec<_>> =
                 cap.split([',', ';']).map(|it| grant(service, it)).collect();
             caps.insert(service.clone(), grants?.join(", "));

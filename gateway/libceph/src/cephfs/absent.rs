@@ -17,6 +17,7 @@ absent! {
     "Differences between file system snapshots":
         ceph_open_snapdiff ceph_readdir_snapdiff ceph_close_snapdiff ceph_file_blockdiff_init
         ceph_file_blockdiff ceph_file_blockdiff_finish ceph_free_file_blockdiff_buffer;
+    "Nonblocking fsync of an inode": ceph_ll_nonblocking_fsync;
     "fscrypt":
         ceph_add_fscrypt_key ceph_remove_fscrypt_key ceph_get_fscrypt_key_status
         ceph_set_fscrypt_policy_v2 ceph_get_fscrypt_policy_v2 ceph_is_encrypted

@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 const DOT: u64 = 1;
 const DOT_DOT: u64 = 2;
 /// Entries in one request. All of a `.snap` fit.
-const PAGE_ENTRIES: u32 = 512;
+pub const PAGE_ENTRIES: u32 = 512;
 
 pub struct Stream {
     pub dir: u64,

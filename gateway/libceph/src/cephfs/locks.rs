@@ -23,7 +23,8 @@ fn range_lock(range: &libc::flock, owner: u64) -> Outcome<FsLock> {
         length @ 1.. => (start, start.saturating_add(length as u64 - 1)),
         length => (unsigned(range.l_start.saturating_add(length))?, start - 1),
     };
-    let (start, end) = (start.min(END), end.min(END));
+    require(start <= END, EINVAL)?;
+    let end = end.min(END);
     Ok(FsLock {
         owner,
         start,
@@ -44,6 +45,9 @@ impl Mount {
             false => self.files.lock(&lock, false).await?,
         }
         if lock.kind() == FsLockKind::Unlocked {
+            if lock.flock {
+                file.lock_owners.borrow_mut().remove(&(lock.owner, true));
+            }
             return Ok(());
         } else if self.file(fd).is_err() {
             // Another thread has closed it meanwhile.

@@ -42,6 +42,7 @@ impl Call {
         require(!is_directory(inode), libc::EPERM)?;
         require(inode.nlink > 0, ENOENT)?;
         self.note_link(inode, at.dir.ino, &at.name);
+        self.note_link(&FsInode { parent: at.dir.ino, ..inode.clone() }, inode.parent, b"");
         Ok(self.files.link(inode.ino, at.dir.ino, &at.name).await.map(drop)?)
     }
 

@@ -232,16 +232,32 @@ impl Mount {
             return Ok(inode);
         }
         let links = self.hard_links.borrow().get(&ino).cloned();
-        for (dir, name) in links.into_iter().flatten() {
-            if self.is_below(dir, root).await?
-                && Box::pin(self.files.lookup(dir, &name))
-                    .await?
-                    .is_some_and(|found| found.ino == ino)
-            {
+        let mut links = Vec::from_iter(links.into_iter().flatten());
+        links.sort_by_key(|(_, name)| name.is_empty());
+        for (dir, name) in links {
+            if self.is_below(dir, root).await? && Box::pin(self.has_link(dir, &name, ino)).await? {
                 return Ok(inode);
             }
         }
         Err(Errno(ESTALE))
+    }
+
+    /// An empty name is one that is not known, as of a file that was linked by its inode.
+    async fn has_link(&self, dir: u64, name: &Bytes, ino: u64) -> Outcome<bool> {
+        if !name.is_empty() {
+            return Ok(self.files.lookup(dir, name).await?.is_some_and(|found| found.ino == ino));
+        }
+        let mut after = Some(0);
+        while let Some(position) = after {
+            let (entries, more) =
+                self.files.list(dir, position, super::directories::PAGE_ENTRIES).await?;
+            if let Some(found) = entries.iter().find(|entry| entry.inode.ino == ino) {
+                self.note_link(&found.inode, dir, &found.name);
+                return Ok(true);
+            }
+            after = entries.last().map(|entry| entry.position).filter(|_| more);
+        }
+        Ok(false)
     }
 
     /// Whether an inode exists, and is `top` or below it.

@@ -33,6 +33,8 @@ absent! {
         rbd_migration_status rbd_migration_status_cleanup;
     "encryption in the library (use QEMU's)":
         rbd_encryption_format rbd_encryption_load rbd_encryption_load2;
+    "writes with the caller's checksum":
+        rbd_aio_write_with_crc32c;
     "quiesce callbacks":
         rbd_quiesce_complete rbd_quiesce_unwatch rbd_quiesce_watch;
     "access and modification times":

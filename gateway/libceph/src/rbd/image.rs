@@ -136,7 +136,7 @@ fn open(
         let id = if how.by_id { name } else { pool.image_id(&name).await? };
         // libvirt stops a pool that lists an image which fails to open with any other number.
         let disk = Disk::open(&pool, &id, options).await.map_err(|error| match error.code {
-            ErrorCode::Busy => OpError::new(ErrorCode::NotFound, error.message),
+            ErrorCode::Busy if how.read_only => OpError::new(ErrorCode::NotFound, error.message),
             _ => error,
         })?;
         let config = images::settings::of_image(&rados.config(), &disk.view()).await?;
