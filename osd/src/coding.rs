@@ -41,7 +41,7 @@ fn up_since(map: &OsdMap, osd: OsdId) -> Option<Epoch> {
 impl Pg {
     pub(crate) fn coding_reset(&mut self, ctx: &mut PgContext<'_>) {
         self.drop_job(ctx);
-        let wants_deep_survey = self.coding.wants_deep_survey;
+        let wants_deep_survey = self.coding.wants_deep_survey || self.coding.owes_deep_survey;
         *self.coding = Coding { wants_deep_survey, ..Coding::default() };
     }
 
