@@ -1,7 +1,8 @@
 //! MD5 (RFC 1321) for ETags. One stream cannot be vectorized, so [`update_all`] hashes several at
-//! once, one in each SIMD lane. A single stream uses the `md-5` crate's compression function.
+//! once, one in each SIMD lane.
 
 mod lanes;
+mod single;
 mod stream;
 
 pub use lanes::LANES;

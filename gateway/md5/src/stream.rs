@@ -1,8 +1,8 @@
 //! Cuts streams into blocks, assigns them to lanes, and pads their ends.
 
 use crate::lanes::{self, Block, LANES};
+use crate::single::compress;
 use fearless_simd::Level;
-use md5::block_api::compress;
 use std::array::from_fn;
 
 const BLOCK_BYTES: usize = size_of::<Block>();
