@@ -285,7 +285,8 @@ impl Mapper<'_> {
         if !self.map.compiled.rule_exists(pool.rule) {
             return Vec::new();
         }
-        let x = pg_to_x(pg.pool.0, pg.seed, pool.pgp_num);
+        // With the same input, a coded PG's primary is usually a target, and saves a hop.
+        let x = pg_to_x(pool.shards_of().unwrap_or(pg.pool).0, pg.seed, pool.pgp_num);
         self.out.clear();
         self.map.compiled.map(
             pool.rule,
