@@ -11,10 +11,13 @@ use nacre_wire::messages::LogLevel;
 use nacre_wire::op::ObjectOpKind;
 use nacre_wire::transaction::{DATA_BYTES_MAX, OBJECT_BYTES_MAX};
 use nacre_wire::{Data, ErrorCode};
+use std::ops::Range;
 use std::time::Duration;
 
 /// How long large writes are replicated after an upload has failed.
 const PAUSE: Duration = Duration::from_secs(5);
+/// A trial decodes so many rows at once, which stay in the CPU's cache.
+const TRIAL_ROWS: usize = 8;
 
 /// All shards of packed blocks. `None` if a trial decode fails, as it would with faulty memory.
 fn encode(data: &Data, k: usize, width: usize) -> Option<Vec<Data>> {
@@ -24,17 +27,21 @@ fn encode(data: &Data, k: usize, width: usize) -> Option<Vec<Data>> {
         let padding = Data::plain(vec![0; rows * BLOCK - part.bytes.len()].into());
         Data::concat(&[part, padding])
     }));
-    let compute = |shards: &[Data], first: usize, wanted: &[usize]| {
-        let sources = (first..first + k).map(|at| (at, &shards[at].bytes[..]));
-        nacre_reed_solomon::compute(&Vec::from_iter(sources), wanted)
+    let compute = |shards: &[Data], first: usize, wanted: Range<usize>, part: &Range<usize>| {
+        let sources = (first..first + k).map(|at| (at, &shards[at].bytes[part.clone()]));
+        nacre_reed_solomon::compute(&Vec::from_iter(sources), &Vec::from_iter(wanted))
     };
-    let parity = compute(&shards, 0, &Vec::from_iter(k..width));
+    let parity = compute(&shards, 0, k..width, &(0..rows * BLOCK));
     shards.extend(parity.into_iter().map(|bytes| Data::plain(bytes.into())));
-    let trial = compute(&shards, width - k, &Vec::from_iter(0..width - k));
+    let decodes = (0..rows).step_by(TRIAL_ROWS).all(|row| {
+        let part = row * BLOCK..rows.min(row + TRIAL_ROWS) * BLOCK;
+        let trial = compute(&shards, width - k, 0..width - k, &part);
+        trial.iter().zip(&shards).all(|(decoded, shard)| *decoded == shard.bytes[part.clone()])
+    });
     if mutant!(ParityWrong) {
         shards[width - 1] = shards[0].clone();
     }
-    trial.iter().zip(&shards).all(|(decoded, shard)| *decoded == shard.bytes).then_some(shards)
+    decodes.then_some(shards)
 }
 
 impl Pg {
