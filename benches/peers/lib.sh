@@ -80,4 +80,9 @@ restore_osd() {
 
 is_clean() { [ "$(pg_states | sort -u)" = active+clean ]; }
 
-is_degraded() { [[ $(pg_states) == *degraded* ]]; }
+# The failover has ended, as it has long before a cluster marks an OSD out.
+is_degraded() {
+    local states
+    states=$(pg_states)
+    [[ $states == *degraded* ]] && ! grep -qE 'peering|activating|\+wait' <<<"$states"
+}
