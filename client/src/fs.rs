@@ -33,6 +33,7 @@ mod nodes;
 mod open;
 mod overtaken;
 mod pages;
+mod parents;
 mod pins;
 mod quiesce;
 mod quota;

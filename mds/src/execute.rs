@@ -8,6 +8,7 @@ mod change;
 mod data;
 mod list;
 mod make;
+mod parents;
 mod quota;
 mod remove;
 mod rename;
@@ -96,6 +97,7 @@ pub fn execute(view: &mut View<'_>, op: &FsOp) -> Step<Done> {
 fn dispatch(view: &mut View<'_>, op: &FsOp) -> Step<Done> {
     match op {
         FsOp::Look(look) => Ok(Done::seen([view.current(look.ino)?])),
+        FsOp::Lookup(at) if at.name == ".." => parents::parents(view, at.parent),
         FsOp::Lookup(at) => lookup(view, at),
         FsOp::List(list) => list::list(view, list),
         FsOp::Make(make) => make::make(view, make),

@@ -495,6 +495,7 @@ fn learn_names(nodes: &mut Nodes, op: &FsOp, reply: &FsReply) {
     let ino = |at: usize| reply.seen.get(at).map(|seen| seen.inode.ino);
     let found = matches!(reply.errno, 0 | EEXIST);
     match op {
+        FsOp::Lookup(at) if at.name == ".." => {}
         FsOp::Lookup(at) if found || reply.errno == ENOENT && !reply.seen.is_empty() => {
             nodes.name(at.parent, &at.name, ino(1));
         }
