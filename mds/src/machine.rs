@@ -17,6 +17,7 @@ mod closing;
 mod counting;
 mod early;
 mod evict;
+mod grace;
 mod holding;
 mod inspect;
 mod lineage;
@@ -201,6 +202,7 @@ pub struct Mds {
     sessions: BTreeMap<u64, Session>,
     attaching: BTreeMap<u64, Attaching>,
     evictions: BTreeMap<u64, evict::Eviction>,
+    graces: BTreeMap<u64, grace::Grace>,
     /// Sessions whose queued change has failed in this step, with the errno.
     failed_queues: BTreeMap<u64, u32>,
     /// The writer of each file that the replayed journal names, until all clients have reconnected.
@@ -272,6 +274,7 @@ impl Mds {
             sessions: BTreeMap::new(),
             attaching: BTreeMap::new(),
             evictions: BTreeMap::new(),
+            graces: BTreeMap::new(),
             failed_queues: BTreeMap::new(),
             former_writers: BTreeMap::new(),
             losses: losses::Losses::default(),

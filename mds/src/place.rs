@@ -6,6 +6,7 @@
 //! | | `s` session | who it is |
 //! | | `a` session | its next inode number; the rest of that chunk is its own |
 //! | | `r` session, request | what a request did, until its answer has arrived |
+//! | | `g` session | the locks of an evicted NFS server, during its grace period |
 //! | | `q` | how far the tree is counted |
 //! | | `u` number | the charge of an unlinked file that is open |
 //! | | `w` number | the file has a reservation: which of its size stamps count |
@@ -106,6 +107,8 @@ pub mod key {
     pub const ANSWERS: u8 = b'r';
     /// The first byte of the keys that `numbers` makes.
     pub const NUMBERS: u8 = b'a';
+    /// The first byte of the keys that `grace` makes.
+    pub const GRACES: u8 = b'g';
     /// The row of `main` with the `CountRecord`. Without it, the tree has no totals.
     pub const COUNT: &[u8] = b"q";
     const XATTRS: u8 = b'x';
@@ -115,6 +118,11 @@ pub mod key {
     /// The row of `main` that says who a session is: a `SessionRecord`.
     pub fn session(session: u64) -> Bytes {
         joined(&[&[SESSIONS], &session.to_be_bytes()])
+    }
+
+    /// The row of `main` with a former session's `GraceRecord`.
+    pub fn grace(session: u64) -> Bytes {
+        joined(&[&[GRACES], &session.to_be_bytes()])
     }
 
     /// The row of `main` with a session's next inode number.

@@ -3,6 +3,7 @@
 use crate::usage::Amount;
 use bytes::Bytes;
 use nacre_types::mutant;
+use nacre_wire::messages::FsLock;
 use prost::Message as _;
 
 pub use nacre_client::fs::layout::*;
@@ -29,6 +30,19 @@ pub struct SessionRecord {
     /// It has announced a successor. Stored from level 2 on.
     #[prost(bool, tag = "5")]
     pub suspended: bool,
+}
+
+/// The locks that an NFS server had when it was evicted. Stored from level 3 on.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct GraceRecord {
+    #[prost(string, tag = "1")]
+    pub entity: String,
+    #[prost(string, tag = "2")]
+    pub uuid: String,
+    #[prost(message, repeated, tag = "3")]
+    pub locks: Vec<FsLock>,
+    #[prost(bool, tag = "4")]
+    pub has_unknown_locks: bool,
 }
 
 /// What a request did. It is answered from that when it comes again.

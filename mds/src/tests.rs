@@ -8,6 +8,7 @@ mod evictions;
 mod holding;
 mod limits;
 mod losses;
+mod nfs;
 mod quotas;
 mod scrub;
 mod snapshots;

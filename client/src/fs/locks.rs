@@ -6,6 +6,10 @@
 use nacre_wire::messages::{FsLock, FsLockKind};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The mount point that an NFS server reports ends with this and its UUID. If the MDS evicts the
+/// server, it keeps the locks for the next mount with that credential and UUID.
+pub const UUID_MARK: &str = "] uuid=";
+
 /// A session, and the number of its request.
 type Request = (u64, u64);
 /// Who may have a lock: a session and its owner; `flock` and `fcntl` do not know of each other.
@@ -198,6 +202,11 @@ impl Locks {
     /// Every lock that is held, with its session, in the order of inodes.
     pub fn held(&self) -> impl Iterator<Item = (u64, &FsLock)> {
         self.held.values().flatten().map(|held| (held.session, &held.lock))
+    }
+
+    /// Every lock that is held on a file, with its session.
+    pub fn of_file(&self, ino: u64) -> impl Iterator<Item = (u64, &FsLock)> {
+        self.held.get(&ino).into_iter().flatten().map(|held| (held.session, &held.lock))
     }
 
     /// Every lock that is waited for, with its session, oldest request first.

@@ -123,6 +123,14 @@ impl Mds {
                 self.evict(id, &format!("{entity} ordered to be evicted"), out);
                 self.await_eviction(id, caller, out);
             }
+            // A successor sends this command too, and must not lose the locks by it.
+            MdsCommand::EvictClient { id }
+                if self.graces.get(&id).is_some_and(|one| one.entity != entity.to_string()) =>
+            {
+                self.end_grace(id);
+                let text = format!("ended the grace period of {}", self.describe(id));
+                caller.reply(ErrorCode::Ok, &text, String::new(), out);
+            }
             MdsCommand::EvictClient { id } => {
                 let name = &self.name;
                 let text = format!(

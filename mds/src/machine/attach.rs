@@ -347,6 +347,7 @@ impl Mds {
         self.end_early_answers();
         self.look_at_delegations();
         self.continue_evictions(out);
+        self.expire_graces();
         self.sweep_abandoned();
         if !self.is_reclaiming() {
             self.wake(Wait::Reclaim);
@@ -391,9 +392,7 @@ impl Mds {
         for ino in self.holds.all(id, FsHold::Nothing) {
             self.release(ino, id, FsHold::Nothing);
         }
-        for ino in self.locks.end_session(id) {
-            self.grant_locks(ino);
-        }
+        self.release_locks(id);
         self.came_back(id);
         // Files that it could write and had not come back for.
         let waits: Vec<Wait> =

@@ -8,7 +8,8 @@ const NAMED_MAX: usize = 5;
 
 impl Mds {
     pub(crate) fn is_mounted(&self) -> bool {
-        !self.sessions.is_empty() && !nacre_types::mutant!(MountedSubvolumeClosed)
+        let is_used = !self.sessions.is_empty() || !self.graces.is_empty();
+        is_used && !nacre_types::mutant!(MountedSubvolumeClosed)
     }
 
     /// The first mounts, such as `client.web at h1:/mnt`.
@@ -20,6 +21,8 @@ impl Mds {
         if self.sessions.len() > NAMED_MAX {
             mounts.push(format!("and {} more", self.sessions.len() - NAMED_MAX));
         }
+        let failed = self.graces.keys().take(NAMED_MAX);
+        mounts.extend(failed.map(|id| format!("client {id}, an NFS server in its grace period")));
         mounts.join(", ")
     }
 

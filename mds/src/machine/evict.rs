@@ -108,9 +108,8 @@ impl Mds {
         self.epoch = self.epoch.max(epoch);
         let Some(eviction) = self.evictions.get_mut(&id) else { return };
         (eviction.state, eviction.refusal) = (State::Fenced, None);
-        for ino in self.locks.end_session(id) {
-            self.grant_locks(ino);
-        }
+        self.begin_grace(id, out);
+        self.release_locks(id);
         self.finish_eviction(id, out);
     }
 

@@ -109,11 +109,9 @@ impl Mds {
     }
 
     pub(super) fn lock(&mut self, request: Request, locking: &FsLocking) {
+        self.yield_to_successor(request.0, &locking.lock);
         match self.locks.set(request, &locking.lock, locking.wait) {
-            Ok(()) => {
-                self.reply(request, FsReply::default(), 0);
-                self.grant_locks(locking.lock.ino);
-            }
+            Ok(()) => self.reply(request, FsReply::default(), 0),
             Err(Refused::Waits) => {}
             Err(Refused::Cycle) => self.refuse(request, EDEADLK, 0),
             Err(Refused::Invalid) => self.refuse(request, EINVAL, 0),
@@ -123,6 +121,7 @@ impl Mds {
                 self.reply(request, reply, 0);
             }
         }
+        self.grant_locks(locking.lock.ino);
     }
 
     /// Some lock of a file went: whoever waited may have theirs now.

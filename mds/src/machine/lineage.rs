@@ -32,7 +32,10 @@ impl Mds {
             return;
         }
         let is_of_session = |key: &&Bytes| {
-            matches!(key.first(), Some(&(key::SESSIONS | key::ANSWERS | key::NUMBERS)))
+            matches!(
+                key.first(),
+                Some(&(key::SESSIONS | key::ANSWERS | key::NUMBERS | key::GRACES))
+            )
         };
         let removed = main.keys().filter(is_of_session).map(|key| (key.clone(), None));
         let rows = removed.chain([(SESSIONS_OWNER.into(), Some(own))]).collect();

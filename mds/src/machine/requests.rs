@@ -114,7 +114,7 @@ impl Mds {
         if self.serve_snapshot(request, &op, out) {
             return;
         }
-        if needs_all_locks(&op) && self.awaits_locks() {
+        if needs_all_locks(&op) && (self.awaits_locks() || self.awaits_grace(id, &op)) {
             return self.wait(Wait::Locks, request);
         }
         match &op {

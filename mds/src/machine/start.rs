@@ -196,6 +196,9 @@ impl Mds {
         for (id, _, value) in of(key::SESSIONS) {
             self.remember(id, value.clone(), out);
         }
+        for (id, _, value) in of(key::GRACES) {
+            self.restore_grace(id, value);
+        }
         for (id, key, _) in of(key::ANSWERS) {
             let seq = key.get(9..).and_then(key::number);
             if let (Some(session), Some(seq)) = (self.sessions.get_mut(&id), seq) {

@@ -97,6 +97,7 @@ impl Objects {
 #[derive(Default)]
 pub struct Client {
     pub number: u64,
+    pub place: String,
     connection: u64,
     seq: u64,
     open: BTreeMap<u64, FsOp>,
@@ -225,9 +226,8 @@ impl World {
         let again = client.was_attached;
         client.attached = false;
         let redo = client.kept.iter().map(|(_, redo)| redo.clone()).collect();
-        let locks = client.locks.clone();
-        let attach =
-            FsAttach { fs: FS, run: self.run, held, locks, again, redo, ..FsAttach::default() };
+        let (locks, place) = (client.locks.clone(), client.place.clone());
+        let attach = FsAttach { fs: FS, run: self.run, held, locks, again, redo, place };
         self.send(at, 0, attach.into());
         while !self.clients[at].attached && self.clients[at].refused == 0 {
             if self.objects.evicted.contains(&self.clients[at].number) {
