@@ -140,7 +140,7 @@ impl Call {
             _ => self.may(inode, WRITE).await?,
         }
         self.drop_privileges(inode.ino, true).await?;
-        Ok(self.files.truncate(inode.ino, size).await.map(drop)?)
+        self.resize(inode.ino, size).await
     }
 
     async fn xattr_inode(&self, target: Target, name: &[u8], wanted: u32) -> Outcome<FsInode> {

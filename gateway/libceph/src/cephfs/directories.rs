@@ -13,10 +13,10 @@ use std::collections::VecDeque;
 const DOT: u64 = 1;
 const DOT_DOT: u64 = 2;
 /// Entries in one request. All of a `.snap` fit.
-pub const PAGE_ENTRIES: u32 = 512;
+const PAGE_ENTRIES: u32 = 512;
 
 pub struct Stream {
-    pub dir: u64,
+    dir: u64,
     /// The calls that read a stream name no user.
     opener: User,
     /// The descriptor that was given to `ceph_fdopendir`. It is closed with the stream.

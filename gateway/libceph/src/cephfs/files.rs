@@ -13,10 +13,10 @@ use libc::{
 };
 use nacre_client::fs::FileSystem;
 use nacre_client::fs::layout::{FILE_BYTES_MAX, is_directory, is_file};
+use nacre_client::fs::locks::Locks;
 use nacre_wire::messages::FsInode;
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
 use std::rc::Rc;
 use tokio::sync::Mutex;
 
@@ -45,8 +45,8 @@ pub struct File {
     offset: Mutex<u64>,
     losses_seen: Cell<u64>,
     pub settled_losses: u64,
-    /// The owners that have locked through it, and whether with `flock`.
-    pub lock_owners: RefCell<BTreeSet<(u64, bool)>>,
+    /// The locks that were taken through it, as those of session 0.
+    pub locks: RefCell<Locks>,
     pub stream: Mutex<Option<Box<Stream>>>,
 }
 
@@ -134,7 +134,7 @@ impl Call {
             let file = self.opened(inode, target, flags);
             if has(O_TRUNC) && is_file(inode) {
                 self.drop_privileges(inode.ino, file.is_user_known).await?;
-                self.files.truncate(inode.ino, 0).await?;
+                self.resize(inode.ino, 0).await?;
             }
             return Ok(file);
         }
@@ -168,7 +168,7 @@ impl Call {
             offset: Mutex::default(),
             losses_seen: Cell::new(self.files.losses(inode.ino)),
             settled_losses: self.settled_losses(inode.ino),
-            lock_owners: RefCell::default(),
+            locks: RefCell::default(),
             stream: Mutex::default(),
         }
     }
@@ -178,11 +178,28 @@ impl Call {
         if file.is_writable() {
             let synced = self.files.sync_for_close(file.ino).await;
             result = synced.and(self.files.check_losses(file.ino, file.losses_seen.get()));
+            if let (Err(errno), true) = (result, self.is_nfs_server) {
+                self.failed_closes.borrow_mut().insert(file.ino, errno.into());
+            }
         }
-        for (owner, flock) in file.lock_owners.take() {
-            result = result.and(self.files.unlock_all(file.ino, owner, flock).await);
+        result.map_err(Errno::from).and(self.release_locks(&file).await)
+    }
+
+    /// An NFS commit. Opening the inode makes other clients write it back.
+    pub async fn commit(&self, ino: u64, data_only: bool) -> Outcome<()> {
+        let file = self.open(Target::Inode(ino), O_PATH, 0, 0).await?;
+        let synced = file.sync(data_only).await;
+        self.failed_closes.borrow_mut().remove(&ino).map_or(synced, Err)?;
+        Ok(self.files.check_losses(ino, file.settled_losses)?)
+    }
+
+    /// Data that a close has lost no longer matters once the file is emptied.
+    pub async fn resize(&self, ino: u64, size: u64) -> Outcome<()> {
+        self.files.truncate(ino, size).await?;
+        if size == 0 {
+            self.failed_closes.borrow_mut().remove(&ino);
         }
-        Ok(result?)
+        Ok(())
     }
 
     /// A regular file that is open for `READ` or `WRITE`.

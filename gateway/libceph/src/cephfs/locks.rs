@@ -1,6 +1,7 @@
-//! `flock` and `fcntl` locks. Closing a descriptor unlocks for the owners that locked through it.
+//! `flock` and `fcntl` locks. Closing a descriptor releases those that were taken through it.
 
 use super::errno::{Errno, Outcome, require, unsigned};
+use super::files::File;
 use super::mount::Mount;
 use libc::{EBADF, EINVAL, F_RDLCK, F_UNLCK, F_WRLCK};
 use nacre_wire::messages::{FsLock, FsLockKind};
@@ -44,18 +45,21 @@ impl Mount {
             true => self.files.lock_until(&lock, std::future::pending()).await?,
             false => self.files.lock(&lock, false).await?,
         }
-        if lock.kind() == FsLockKind::Unlocked {
-            if lock.flock {
-                file.lock_owners.borrow_mut().remove(&(lock.owner, true));
-            }
-            return Ok(());
-        } else if self.file(fd).is_err() {
+        file.locks.borrow_mut().reclaim(0, &lock);
+        if self.file(fd).is_err() {
             // Another thread has closed it meanwhile.
-            self.files.unlock_all(file.ino, lock.owner, lock.flock).await?;
+            self.release_locks(&file).await?;
             return Err(Errno(EBADF));
         }
-        file.lock_owners.borrow_mut().insert((lock.owner, lock.flock));
         Ok(())
+    }
+
+    pub async fn release_locks(&self, file: &File) -> Outcome<()> {
+        let (kind, mut result) = (FsLockKind::Unlocked as i32, Ok(()));
+        for lock in file.locks.take().of_session(0) {
+            result = result.and(self.files.lock(&FsLock { kind, ..lock }, false).await);
+        }
+        Ok(result?)
     }
 
     pub async fn lock_file(&self, fd: i32, operation: i32, owner: u64) -> Outcome<()> {

@@ -4,8 +4,7 @@ use super::errno::{Errno, Outcome};
 use super::files::File;
 use super::permissions::User;
 use super::reclaim;
-use super::walk::Position;
-use bytes::Bytes;
+use super::walk::{Parents, Position};
 use futures_util::future::{Either, LocalBoxFuture, select};
 use nacre_ceph::{Error, Result, warn_once};
 use nacre_client::Cluster;
@@ -14,8 +13,8 @@ use nacre_client::fs::layout::ROOT;
 use nacre_files::Space;
 use nacre_types::Epoch;
 use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::collections::{HashMap, HashSet};
 use std::ops::Deref;
 use std::pin::pin;
 use std::rc::Rc;
@@ -48,8 +47,9 @@ pub struct Mount {
     pub space: Space,
     pub root: Cell<u64>,
     pub working_directory: RefCell<Position>,
-    /// The directories and names under which hard links were found.
-    pub hard_links: RefCell<HashMap<u64, HashSet<(u64, Bytes)>>>,
+    pub parents: RefCell<Parents>,
+    /// NFS-Ganesha discards the error of a close, so the file's next commit returns it.
+    pub failed_closes: RefCell<HashMap<u64, Errno>>,
     /// For each inode, a hash of the attributes that were last returned, and their version.
     pub versions: RefCell<HashMap<u64, (u64, u64)>>,
     /// It is held from the lookup to the reply when a sticky directory loses a name.
@@ -94,7 +94,8 @@ impl Mount {
             space: Space::default(),
             root: Cell::new(ROOT),
             working_directory: RefCell::new(Position::at(ROOT)),
-            hard_links: RefCell::default(),
+            parents: RefCell::default(),
+            failed_closes: RefCell::default(),
             versions: RefCell::default(),
             sticky_names: Mutex::default(),
             is_nfs_server: uuid.is_some(),

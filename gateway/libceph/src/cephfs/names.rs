@@ -40,9 +40,8 @@ impl Call {
         require_free(at, 0)?;
         self.may_link(inode, &at.dir).await?;
         require(!is_directory(inode), libc::EPERM)?;
-        require(inode.nlink > 0, ENOENT)?;
-        self.note_link(inode, at.dir.ino, &at.name);
-        self.note_link(&FsInode { parent: at.dir.ino, ..inode.clone() }, inode.parent, b"");
+        // A file that is reachable only because it is open must not get a name in the root again.
+        require(inode.nlink > 0 && self.has_name_in_root(inode).await?, ENOENT)?;
         Ok(self.files.link(inode.ino, at.dir.ino, &at.name).await.map(drop)?)
     }
 
@@ -87,9 +86,6 @@ impl Call {
                 return Ok(());
             }
             self.check_rename(&from, &to).await?;
-            if let Some(linked) = from.inode.as_ref().filter(|inode| inode.nlink > 1) {
-                self.note_link(linked, to.dir.ino, &to.name);
-            }
             // A file that appears after the check may be one that this user must not replace.
             let flags = if to.inode.is_none() { libc::RENAME_NOREPLACE } else { 0 };
             let renamed =

@@ -5,7 +5,7 @@
 use super::mount::TreeName;
 use nacre_admin::fs_clients::{Client, Clients, MdsCommand};
 use nacre_ceph::{Error, Result};
-use nacre_client::fs::{admin, subvolume::mds_request};
+use nacre_client::fs::{admin, locks::UUID_MARK, subvolume::mds_request};
 use nacre_client::{Cluster, ErrorCode};
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ fn suffix(uuid: &str) -> Result<String> {
             "a UUID has at most {UUID_BYTES_MAX} visible ASCII characters"
         )));
     }
-    Ok(format!("] uuid={uuid}"))
+    Ok(format!("{UUID_MARK}{uuid}"))
 }
 
 /// The mount point to report to the MDS.

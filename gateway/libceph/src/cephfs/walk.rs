@@ -8,21 +8,28 @@ use bytes::Bytes;
 use libc::{AT_FDCWD, EINVAL, ENOENT, ENOTDIR, ESTALE};
 use nacre_client::fs::layout::{ROOT, SYMLINK, Scope, TYPE_MASK, is_directory, is_live};
 use nacre_wire::messages::FsInode;
+use std::collections::HashMap;
+use std::rc::Rc;
 
 /// As on Linux. More give `ELOOP`.
 const SYMLINKS_MAX: usize = 40;
 /// An inode that is deeper than this counts as outside the root.
 pub const DEPTH_MAX: usize = 4096;
-/// With more, all are forgotten, and are stale until the next lookup of their names.
-const HARD_LINKS_MAX: usize = 1 << 20;
-/// With more names of one file, the earlier ones are forgotten.
-const LINK_NAMES_MAX: usize = 64;
+/// With more files and directories in [`Parents`], all are forgotten and requested again.
+const PARENTS_MAX: usize = 1 << 18;
 /// Any other flag gives `EINVAL`.
 pub const AT_FLAGS: i32 =
     libc::AT_SYMLINK_NOFOLLOW | libc::AT_EMPTY_PATH | libc::AT_STATX_DONT_SYNC;
 
 /// `Inode *`.
 pub type Ino = u64;
+
+/// For each file, a change counter and the directories that contained the file at that count.
+#[derive(Default)]
+pub struct Parents {
+    known: HashMap<u64, (u64, Rc<[u64]>)>,
+    added: usize,
+}
 
 /// How a call names a file.
 #[derive(Clone, Copy)]
@@ -185,7 +192,7 @@ impl Call {
                 None => {
                     self.inherited_snapshots(dir.ino, Some(&name)).await?.pop().map(|one| one.inode)
                 }
-                found => found.inspect(|inode| self.note_link(inode, dir.ino, &name)),
+                found => found,
             },
         };
         Ok(Dentry { dir, name, inode, ends_in_slash: false })
@@ -224,40 +231,47 @@ impl Mount {
 
     /// `ESTALE` if the inode is outside the root by now, unless it is an open file.
     async fn inside_root(&self, ino: u64) -> Outcome<FsInode> {
-        let (inode, root) = (self.files.attributes(ino).await?, self.root.get());
-        if root == ROOT && is_live(ino)
-            || self.is_below(ino, root).await?
+        let inode = self.files.attributes(ino).await?;
+        let is_inside = self.is_unconfined(ino)
             || !is_directory(&inode) && self.is_open(ino)
-        {
-            return Ok(inode);
-        }
-        let links = self.hard_links.borrow().get(&ino).cloned();
-        let mut links = Vec::from_iter(links.into_iter().flatten());
-        links.sort_by_key(|(_, name)| name.is_empty());
-        for (dir, name) in links {
-            if self.is_below(dir, root).await? && Box::pin(self.has_link(dir, &name, ino)).await? {
-                return Ok(inode);
-            }
-        }
-        Err(Errno(ESTALE))
+            || self.has_name_in_root(&inode).await?;
+        require(is_inside, ESTALE).map(|()| inode)
     }
 
-    /// An empty name is one that is not known, as of a file that was linked by its inode.
-    async fn has_link(&self, dir: u64, name: &Bytes, ino: u64) -> Outcome<bool> {
-        if !name.is_empty() {
-            return Ok(self.files.lookup(dir, name).await?.is_some_and(|found| found.ino == ino));
+    fn is_unconfined(&self, ino: u64) -> bool {
+        self.root.get() == ROOT && is_live(ino)
+    }
+
+    pub async fn has_name_in_root(&self, inode: &FsInode) -> Outcome<bool> {
+        if self.is_unconfined(inode.ino) {
+            return Ok(true);
+        } else if is_directory(inode) {
+            return self.is_below(inode.ino, self.root.get()).await;
         }
-        let mut after = Some(0);
-        while let Some(position) = after {
-            let (entries, more) =
-                self.files.list(dir, position, super::directories::PAGE_ENTRIES).await?;
-            if let Some(found) = entries.iter().find(|entry| entry.inode.ino == ino) {
-                self.note_link(&found.inode, dir, &found.name);
+        for &dir in Box::pin(self.parents_of(inode)).await?.iter() {
+            if self.is_below(dir, self.root.get()).await? {
                 return Ok(true);
             }
-            after = entries.last().map(|entry| entry.position).filter(|_| more);
         }
+        // The list can be incomplete during an upgrade, so a refusal is not cached.
+        self.parents.borrow_mut().known.remove(&inode.ino);
         Ok(false)
+    }
+
+    /// Each link, rename and removal raises the file's change counter.
+    async fn parents_of(&self, file: &FsInode) -> Outcome<Rc<[u64]>> {
+        let cached = self.parents.borrow().known.get(&file.ino).cloned();
+        if let Some((_, dirs)) = cached.filter(|(change, _)| *change == file.change) {
+            return Ok(dirs);
+        }
+        let dirs = Rc::<[u64]>::from(self.files.parents(file).await?);
+        let mut parents = self.parents.borrow_mut();
+        if parents.added >= PARENTS_MAX {
+            *parents = Parents::default();
+        }
+        parents.added += 1 + dirs.len();
+        parents.known.insert(file.ino, (file.change, dirs.clone()));
+        Ok(dirs)
     }
 
     /// Whether an inode exists, and is `top` or below it.
@@ -273,24 +287,5 @@ impl Mount {
             }
         }
         Ok(ino == top)
-    }
-
-    /// Call it for each name that is found or given. An inode records only one directory, which
-    /// may be outside the root, and stays recorded after the name in it is removed.
-    pub fn note_link(&self, inode: &FsInode, dir: u64, name: &[u8]) {
-        if inode.parent != dir
-            && !is_directory(inode)
-            && (self.root.get() != ROOT || !is_live(inode.ino))
-        {
-            let mut known = self.hard_links.borrow_mut();
-            if known.len() >= HARD_LINKS_MAX {
-                known.clear();
-            }
-            let names = known.entry(inode.ino).or_default();
-            if names.len() >= LINK_NAMES_MAX {
-                names.clear();
-            }
-            names.insert((dir, Bytes::copy_from_slice(name)));
-        }
     }
 }

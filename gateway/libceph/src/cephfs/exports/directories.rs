@@ -50,10 +50,8 @@ fn fill(
 }
 
 /// A listing's attributes lack what other clients have buffered, so they are requested again.
-async fn describe(call: &Call, dir: u64, entry: &Entry, reply: Reply) -> Outcome<i32> {
-    let inode = call.files.attributes(entry.inode.ino).await?;
-    call.note_link(&inode, dir, &entry.name);
-    reply.send(call, &inode).await
+async fn describe(call: &Call, entry: &Entry, reply: Reply) -> Outcome<i32> {
+    reply.send(call, &call.files.attributes(entry.inode.ino).await?).await
 }
 
 export!(
@@ -112,7 +110,7 @@ export!(
             require(stream.is_searchable, libc::EACCES)?;
             while let Some(next) = stream.next(call).await? {
                 entry.set(dirent(&next))?;
-                match describe(call, stream.dir, &next, reply).await {
+                match describe(call, &next, reply).await {
                     // It was removed after the listing. A damaged inode is listed without links.
                     Err(Errno(libc::ESTALE)) => require(next.inode.nlink > 0, libc::EIO)?,
                     result => return result.map(|_| 1),

@@ -202,13 +202,8 @@ export!(
         Ok(ceph_fsync(fs, fh.fd(), data_only))
     }
 
-    // Opening the inode makes other clients write it back.
     fn ceph_ll_sync_inode(fs: Fs, ino: Ino, data_only: i32) -> i32 {
-        fs.call(async move |call| {
-            let file = call.open(Target::Inode(ino), libc::O_PATH, 0, 0).await?;
-            file.sync(data_only != 0).await?;
-            Ok(call.files.check_losses(ino, file.settled_losses).map(|()| 0)?)
-        })
+        fs.call(async move |call| call.commit(ino, data_only != 0).await.map(|()| 0))
     }
 
     fn ceph_fallocate(fs: Fs, fd: i32, mode: i32, offset: i64, length: i64) -> i32 {
