@@ -37,8 +37,8 @@ def wait_for_port(port):
 
 
 @contextlib.contextmanager
-def fuse_mount(cluster, *options):
-    path = cluster.dir / "mount"
+def fuse_mount(cluster, *options, at="mount"):
+    path = cluster.dir / at
     path.mkdir()
     cluster.nacre.admin("fs", "mount", "files", path, *options)
     try:
