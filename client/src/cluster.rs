@@ -349,7 +349,14 @@ impl Cluster {
     pub async fn pool(&self, name: &str) -> Result<Pool> {
         let mut map = self.osdmap().await?;
         if map.pool_by_name(name).is_none() {
-            map = self.latest_osdmap().await?;
+            map = match self.latest_osdmap().await {
+                // A client that may not ask learns the monitors' epoch from their refusal.
+                Err(error) if error.code == ErrorCode::NotPermitted => {
+                    let newest = self.shared.objecter.borrow().newest_epoch();
+                    self.wait_for_map(newest).await?
+                }
+                latest => latest?,
+            };
         }
         if let Some((id, pool)) = user_pools(&map).find(|(_, pool)| pool.name == name) {
             return Ok(Pool::new(self.clone(), id, &pool.name));
@@ -363,7 +370,7 @@ impl Cluster {
         Err(OpError::new(ErrorCode::NotFound, format!("there is no pool '{name}' ({hint})")))
     }
 
-    /// Like [`Cluster::pool`], by the pool's number.
+    /// Like [`Cluster::pool`], by the pool's number. `NotFound` only if the monitors confirm it.
     pub async fn pool_of_id(&self, id: PoolId) -> Result<Pool> {
         let mut map = self.osdmap().await?;
         if map.pool(id).is_none() {
@@ -374,12 +381,9 @@ impl Cluster {
         Ok(Pool::new(self.clone(), id, &found.ok_or_else(missing)?.name))
     }
 
-    /// The osdmap that the monitors have now.
+    /// The osdmap that the monitors have now. It fails if they do not reply.
     pub async fn latest_osdmap(&self) -> Result<Rc<OsdMap>> {
-        // Any answer of the monitors tells their epoch.
-        let _ = self.ask(&osd::Stat {}).await;
-        let newest = self.shared.objecter.borrow().newest_epoch();
-        self.wait_for_map(newest).await
+        self.wait_for_map(Epoch(self.ask(&osd::Stat {}).await?.epoch)).await
     }
 
     /// Shuts a client out: OSDs refuse whatever it still sends. Answers once the map that says so

@@ -43,6 +43,7 @@ mod open;
 mod owner;
 mod protection;
 mod relocate;
+mod schedule;
 mod snapshots;
 mod sparsify;
 mod stored;
@@ -115,7 +116,7 @@ struct Inner {
     stance: Cell<handover::Stance>,
     /// Another client has asked this owner to release the image.
     is_wanted: Cell<bool>,
-    stored: RefCell<Option<stored::Stored>>,
+    stored: RefCell<stored::Stored>,
     gone: Cell<bool>,
     closed: Cell<bool>,
 }
@@ -259,6 +260,16 @@ impl Image {
         );
         Err(OpError::new(ErrorCode::OutOfRange, text))
     }
+}
+
+/// Refuses an action that stores what the releases of the cluster's level do not know.
+async fn check_level(pool: &Pool, action: &str) -> Result<()> {
+    let (cluster, feature) = (pool.cluster(), nacre_types::Feature::ImageManagement);
+    if cluster.osdmap().await?.has(feature) || cluster.latest_osdmap().await?.has(feature) {
+        return Ok(());
+    }
+    let text = format!("{action} needs a finished upgrade: run `nacre upgrade finish` first");
+    Err(OpError::new(ErrorCode::NotSupported, text))
 }
 
 /// Refuses names that would be ambiguous in `pool/image@snapshot`.

@@ -70,6 +70,9 @@ pub(crate) struct ListPage {
     next: Option<ListCursor>,
 }
 
+/// A PG's seed, and the pool's number of PGs. It stands for the same objects after a split.
+pub(crate) type PoolPart = (u32, u32);
+
 impl Pool {
     /// The next objects of the pool (those of this handle's namespace, or of all with
     /// `all_namespaces`) and where to go on; `None` at the end. A page may be empty before that.
@@ -170,8 +173,20 @@ impl Pool {
     ) -> Result<()> {
         let map = self.cluster().osdmap().await?;
         let pg_num = map.pool(self.id()).map_or(1, |pool| pool.pg_num);
+        let parts = Vec::from_iter((0..pg_num).map(|seed| (seed, pg_num)));
+        self.list_parts(&parts, listing, progress, take).await
+    }
+
+    /// Like [`Pool::list_all`], for some parts of the pool. The PGs of the others may be down.
+    pub(crate) async fn list_parts<F: Future<Output = Result<()>>>(
+        &self,
+        parts: &[PoolPart],
+        listing: &Listing,
+        progress: &dyn Fn(f64),
+        take: impl Fn(ListPage) -> F,
+    ) -> Result<()> {
         let (done, take) = (&Cell::new(0), &take);
-        let list = |seed: u32| async move {
+        let list = |(seed, pg_num): PoolPart| async move {
             // A part of the pool, whichever PGs hold it by the time it is listed.
             let (first, end) = ObjectId::pg_key_range(PgId::new(self.id(), seed), pg_num);
             let mut cursor = Some(ListCursor { after: first });
@@ -182,10 +197,10 @@ impl Pool {
                 take(page).await?;
             }
             done.set(done.get() + 1);
-            progress(f64::from(done.get()) / f64::from(pg_num));
+            progress(f64::from(done.get()) / parts.len() as f64);
             Ok(())
         };
-        concurrent::all(0..pg_num, PGS_AT_ONCE, list).await.map(drop)
+        concurrent::all(parts.iter().copied(), PGS_AT_ONCE, list).await.map(drop)
     }
 
     /// Returns when the PG's primary knows the osdmap that is here: an OSD keeps every request

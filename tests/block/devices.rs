@@ -12,6 +12,7 @@ use nacre_tests::sample::noise;
 use nacre_tests::tool::run;
 use std::fs;
 use std::os::unix::fs::FileExt as _;
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
@@ -191,6 +192,24 @@ fn a_name_never_leads_to_another_images_device() -> Result<()> {
     assert_eq!(node.mapped()?[0]["path"], old.to_str().unwrap());
     node.unmap("rbd/b")?;
     cluster.nacre(&["image", "rename", "rbd/b", "rbd/c"]).map(drop)
+}
+
+#[test]
+fn rbd_renames_an_image_under_the_device_that_owns_it() -> Result<()> {
+    if !is_root() {
+        return Ok(());
+    }
+    let _alone = alone();
+    let mut cluster = cluster_with(&["rbd/a"])?;
+    let (socket, node) = (cluster.serve_nbd()?, node(&cluster, "host", &[])?);
+    let device = node.map("rbd/a")?;
+    run(cluster.command(&["rename", "rbd/a", "rbd/b"]).arg0("rbd"))?;
+    run(&mut write_block(&device))?;
+    let written = fs::read(&device)?;
+    node.unmap("rbd/a")?;
+    let mut export = NbdClient::connect(&socket, "rbd/b", TIMEOUT)?;
+    assert!(export.read(0, 4096)? == written[..4096]);
+    says(&fails(cluster.command(&["rename", "rbd/b", "rbd/c"]).arg0("rbd"))?, &["nbd serve"])
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod clients;
 mod files;
 mod full;
+mod images;
 mod load;
 mod mixed;
 mod rolling;

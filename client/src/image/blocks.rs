@@ -28,7 +28,7 @@ impl Image {
 
     /// Clears a range, through the open gate.
     pub(super) async fn clear(&self, offset: u64, length: u64) -> Result<()> {
-        self.clear_with_progress(offset, length, |_| ()).await
+        self.clear_with_progress(offset, length, |_| (), &|| false).await
     }
 
     /// `progress` receives the bytes of the range for which requests have been started.
@@ -37,6 +37,7 @@ impl Image {
         offset: u64,
         length: u64,
         progress: impl Fn(u64),
+        is_canceled: &dyn Fn() -> bool,
     ) -> Result<()> {
         let data = &self.data();
         let (size, bytes) = (self.size(), self.object_bytes());
@@ -53,9 +54,8 @@ impl Image {
                 }
             }
         };
-        concurrent::all(self.inner.layout.pieces(offset, length), DISCARD_WINDOW, clear)
-            .await
-            .map(drop)
+        let pieces = self.inner.layout.pieces(offset, length).take_while(|_| !is_canceled());
+        concurrent::all(pieces, DISCARD_WINDOW, clear).await.map(drop)
     }
 
     /// Which parts of a range are stored. Covers the range from `offset` on without gaps, but may

@@ -123,9 +123,8 @@ impl Image {
         let possible = self.inner.layout.objects(to.size);
         let left = match &from {
             Some(from) => data.changed_since(changed_since(from, &to)).await?,
-            // A listing would need every PG of the pool to be active.
             None if possible <= PROBED_OBJECTS_MAX => (0..possible).collect(),
-            None => data.all_stored().await?,
+            None => data.stored_in(Some(&data.parts_of(0..possible).await?)).await?,
         };
         let objects = left.len();
         Ok(Changes {

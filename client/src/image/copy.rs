@@ -2,6 +2,7 @@
 
 use super::header::Fields;
 use super::layout::Piece;
+use super::relocate::is_temporary;
 use super::{CreateOptions, Image, ImageInfo, Metadata, OpenOptions, Snapshot, protection};
 use crate::{ErrorCode, OpError, Pool, Result, concurrent};
 use std::cell::Cell;
@@ -81,7 +82,9 @@ impl Image {
         let fill = async {
             let mut replay = Replay { source: self, target: &target, reached: None, progress };
             let last = self.snapshot().map_or(u64::MAX, |snapshot| snapshot.id);
-            let is_copied = |one: &&Snapshot| options.deep && one.id <= last && !one.is_of_group();
+            let is_copied = |one: &&Snapshot| {
+                options.deep && one.id <= last && !one.is_of_group() && !is_temporary(one)
+            };
             for snapshot in info.snapshots.iter().filter(is_copied) {
                 replay.reach_snapshot(snapshot).await?;
                 target.create_snapshot(&snapshot.name).await?;

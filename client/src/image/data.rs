@@ -4,11 +4,12 @@ use super::header::{Fields, Header};
 use super::layout::{Layout, data_name, data_number};
 use super::numbers::Numbers;
 use super::{Snapshot, blocks};
-use crate::list::{ListPage, Listing, PGS_AT_ONCE};
+use crate::list::{ListPage, Listing, PGS_AT_ONCE, PoolPart};
 use crate::{ErrorCode, Object, OpError, Pool, Result, concurrent};
 use nacre_types::{ObjectId, SnapId, mutant};
 use nacre_wire::op::Source;
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::rc::Rc;
 
@@ -85,14 +86,18 @@ impl Data {
     }
 
     /// Removes objects as far as the image has them itself. `progress` is told the share that is
-    /// done.
+    /// done. Once `is_canceled`, the remaining objects stay.
     pub(super) async fn remove_own(
         &self,
         numbers: Range<u64>,
         progress: &dyn Fn(f64),
+        is_canceled: &dyn Fn() -> bool,
     ) -> Result<()> {
         let rolled_back = !self.fields.rollbacks.is_empty();
         let remove = |number: u64| async move {
+            if is_canceled() {
+                return Ok(());
+            }
             if rolled_back {
                 // What counts as removed since a rollback may yet be stored.
                 self.settle_object(number).await?;
@@ -123,20 +128,39 @@ impl Data {
     /// Objects that were written or removed by somebody who knew of a snapshot or of a newer one.
     pub(super) async fn changed_since(&self, snapshot: u64) -> Result<Numbers> {
         let numbers = RefCell::default();
-        self.gather(&self.pool, &self.id, snapshot, &numbers).await?;
+        self.gather(&self.pool, &self.id, snapshot, None, &numbers).await?;
         Ok(numbers.into_inner())
     }
 
     /// All objects that may hold something, now or at a snapshot: those of the image itself and of
     /// what it was cloned from.
     pub(super) async fn all_stored(&self) -> Result<Numbers> {
+        self.stored_in(None).await
+    }
+
+    /// The parts of the pool in which these objects would be stored.
+    pub(super) async fn parts_of(&self, numbers: Range<u64>) -> Result<Vec<PoolPart>> {
+        let map = self.pool.cluster().osdmap().await?;
+        let pg_num = map.pool(self.pool.id()).map_or(1, |pool| pool.pg_num);
+        let mut parts = BTreeSet::new();
+        for number in numbers {
+            parts.insert((self.own_object(number).id()?.pg(pg_num).seed, pg_num));
+            if parts.len() == pg_num as usize {
+                break;
+            }
+        }
+        Ok(parts.into_iter().collect())
+    }
+
+    /// Like [`Data::all_stored`]. With `parts`, it lists only those.
+    pub(super) async fn stored_in(&self, parts: Option<&[PoolPart]>) -> Result<Numbers> {
         let numbers = RefCell::default();
         // Farthest first: while others settle, objects only ever move towards this image.
         for source in self.fields.sources.iter().rev() {
             let pool = self.pool.with_namespace(&source.namespace);
-            self.gather(&pool, &source.series, 0, &numbers).await?;
+            self.gather(&pool, &source.series, 0, parts, &numbers).await?;
         }
-        self.gather(&self.pool, &self.id, 0, &numbers).await?;
+        self.gather(&self.pool, &self.id, 0, parts, &numbers).await?;
         Ok(numbers.into_inner())
     }
 
@@ -145,6 +169,7 @@ impl Data {
         pool: &Pool,
         series: &str,
         since: u64,
+        parts: Option<&[PoolPart]>,
         numbers: &RefCell<Numbers>,
     ) -> Result<()> {
         let (series, changed_since) = (Some(series.into()), Some(since));
@@ -155,7 +180,10 @@ impl Data {
             found.for_each(|number| numbers.insert(number));
             std::future::ready(Ok(()))
         };
-        pool.list_all(&listing, &|_| (), add).await
+        match parts {
+            Some(parts) => pool.list_parts(parts, &listing, &|_| (), add).await,
+            None => pool.list_all(&listing, &|_| (), add).await,
+        }
     }
 
     /// Which data object of the family it is; `None` for what is none.

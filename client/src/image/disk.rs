@@ -6,7 +6,7 @@
 
 use super::address::Address;
 use super::gate::Gate;
-use super::handover::{RETRY_PERIOD_MAX, Stance};
+use super::handover::Stance;
 use super::{Image, OpenOptions, Ownership, relocate};
 use crate::{ErrorCode, OpError, Pool, Result};
 use futures_util::future::{join_all, select};
@@ -144,8 +144,6 @@ impl Disk {
             self.show(open_view(&pool, &target.id, self.options.clone()).await?).await?;
         } else if self.is_wanted() {
             self.release().await?;
-            // Otherwise the next write would take the image back before the other client looks.
-            cluster.sleep(2 * RETRY_PERIOD_MAX).await;
         }
         Ok(())
     }

@@ -239,8 +239,7 @@ impl Pool {
             })
             .await
         };
-        let made =
-            self.copy_clone((self, origin), name, None, Some(places), metadata, publish).await;
+        let made = self.copy_clone((self, origin), name, None, places, metadata, publish).await;
         if let Err(error) = &made {
             // If this fails too, the claim expires.
             let lacked_space = matches!(error.code, ErrorCode::NoSpace | ErrorCode::QuotaExceeded);
@@ -254,13 +253,13 @@ impl Pool {
         made
     }
 
-    /// Makes a clone by copying. With `places` it gets a base, which `publish` receives.
+    /// Makes a clone by copying. It gets a base, which `publish` receives.
     pub(super) async fn copy_clone(
         &self,
         (from, origin): (&Pool, &Parent),
         name: &str,
         order: Option<u32>,
-        places: Option<u32>,
+        places: u32,
         metadata: Metadata,
         publish: impl AsyncFnOnce(Option<Parent>) -> Result<()>,
     ) -> Result<ImageInfo> {
@@ -281,11 +280,8 @@ impl Pool {
                 |it| if it.code == ErrorCode::Canceled { snapshot_removed() } else { it },
             )?;
             source.labels().copy_to(&image.labels()).await?;
-            let base = match places {
-                Some(places) => Some(image.take_base(places).await?),
-                None => None,
-            };
-            publish(base.map(|snapshot| Parent { image: image.id().into(), snapshot })).await?;
+            let snapshot = image.take_base(places).await?;
+            publish(Some(Parent { image: image.id().into(), snapshot })).await?;
             image.complete().await
         };
         let filled = filled.await;

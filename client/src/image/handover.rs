@@ -1,12 +1,13 @@
 //! Asking an image's owner to release it, and its openings to follow it to another pool.
 //!
 //! Only a [`Disk`](super::Disk) agrees to either. The replies decide how long to wait, and nothing
-//! else: the lock and its fence alone keep two writers apart.
+//! else: the lock and its fence alone keep two writers apart. A client that waits holds a ticket,
+//! and later ones let it go first, so a busy owner cannot take the image back before a slow client.
 
 use super::address::Address;
 use super::layout::header_name;
 use super::{Image, OpenOptions, owner, printable};
-use crate::{ErrorCode, ObjectRequest, OpError, Result};
+use crate::{ErrorCode, Lease, LockRequest, ObjectRequest, OpError, Result, if_found};
 use futures_util::future::{Either, select};
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -17,13 +18,18 @@ const RELEASE: &str = "release";
 /// The target's address follows.
 const FOLLOW: &str = "follow ";
 const WATCHERS: &str = "watchers";
+const PROTECTION: &str = "protection";
 const READER: &str = "reader";
 const AGREED: &str = "agreed";
 const REFUSED: &str = "refused";
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_PERIOD_MIN: Duration = Duration::from_millis(2);
-pub(super) const RETRY_PERIOD_MAX: Duration = Duration::from_millis(50);
+const RETRY_PERIOD_MAX: Duration = Duration::from_millis(50);
+/// A shared lock on the header, held by the clients that wait for the image.
+const TICKET_LOCK: &str = "waiting";
+/// A client that dies while it waits delays the others for this long.
+const TICKET_LEASE: Duration = Duration::from_secs(5);
 
 /// How an opening replies to these requests.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
@@ -41,6 +47,7 @@ impl Image {
         let request = std::str::from_utf8(request).ok()?;
         let is_release = request == RELEASE && self.inner.lease.borrow().is_some();
         match self.inner.stance.get() {
+            _ if request == PROTECTION => Some(AGREED),
             Stance::Agrees if request == WATCHERS && self.read_only() => Some(READER),
             Stance::Refuses if is_release => Some(REFUSED),
             Stance::Agrees if is_release => {
@@ -82,6 +89,18 @@ impl Image {
         Err(OpError::new(ErrorCode::Busy, text))
     }
 
+    /// `Busy` if a client has the image open whose I/O would fail once a snapshot is protected.
+    pub(super) async fn check_all_know_protection(&self) -> Result<()> {
+        let acks = self.notify(PROTECTION, REPLY_TIMEOUT).await?.acks;
+        let Some(old) = acks.iter().find(|ack| ack.reply != AGREED) else { return Ok(()) };
+        let text = format!(
+            "image '{}' is open in {}, which is too old for protected snapshots: upgrade or close it",
+            self.name(),
+            printable(&String::from_utf8_lossy(&old.reply))
+        );
+        Err(OpError::new(ErrorCode::Busy, text))
+    }
+
     /// Waits until the OSD has forgotten clients that died with the image open.
     pub(super) async fn outlast_dead_watchers(&self) -> Result<()> {
         let cluster = self.pool().cluster();
@@ -112,12 +131,37 @@ impl Image {
             .collect())
     }
 
+    /// Waits until each client that has a ticket now has got the image, has given up or has died.
+    async fn wait_for_turn(&self) -> Result<()> {
+        let (header, mut pause) = (self.header_object(), RETRY_PERIOD_MIN);
+        let mut ahead = header.lock_holders(TICKET_LOCK).await?;
+        while ahead.iter().any(|ticket| !ticket.expired) {
+            self.pool().cluster().sleep(pause).await;
+            pause = RETRY_PERIOD_MAX.min(pause * 2);
+            let mut left = header.lock_holders(TICKET_LOCK).await?;
+            left.retain(|ticket| ahead.iter().any(|earlier| earlier.cookie == ticket.cookie));
+            ahead = left;
+        }
+        for expired in &ahead {
+            if_found(header.break_lock(TICKET_LOCK, expired).await)?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn take_ticket(&self) -> Result<Lease> {
+        let cookie = format!("{:016x}", self.pool().cluster().random());
+        let request = LockRequest::exclusive(TICKET_LOCK, &cookie);
+        let request = LockRequest { shared: true, duration: Some(TICKET_LEASE), ..request };
+        self.header_object().lease(request).await
+    }
+
     /// Opens the image again, as an owner. It waits for an owner that agrees to release the image,
     /// and for the lease of a silent one. Any other owner makes it `Busy` after `options.wait`.
     pub(super) async fn request_ownership(&self, options: &OpenOptions) -> Result<Image> {
+        self.wait_for_turn().await?;
         let (pool, cluster) = (self.pool(), self.pool().cluster());
         let (mut until, mut pause) = (cluster.now() + options.wait, RETRY_PERIOD_MIN);
-        let mut may_retry = true;
+        let (mut may_retry, mut ticket) = (true, None::<Lease>);
         loop {
             super::relocate::dismiss_dead_mover(self).await?;
             let at_once = OpenOptions { wait: Duration::ZERO, ..options.clone() };
@@ -131,8 +175,11 @@ impl Image {
                 }
                 opened => return opened.inspect(|image| image.inner.stance.set(Stance::Agrees)),
             };
+            if ticket.as_ref().is_none_or(|ticket| ticket.lost().is_some()) {
+                ticket = Some(self.take_ticket().await?);
+            }
             let owners = self.owners().await?;
-            // A dead reader delays the replies for longer than an owner leaves the image free.
+            // A dead reader delays the replies even after the owner has released the image.
             let released = async {
                 cluster.sleep(RETRY_PERIOD_MAX / 2).await;
                 while self.owners().await.is_ok_and(|owners| !owners.is_empty()) {
@@ -159,6 +206,12 @@ impl Image {
             cluster.sleep(if acks.is_empty() { RETRY_PERIOD_MIN } else { pause }).await;
             pause = RETRY_PERIOD_MAX.min(pause * 2);
         }
+    }
+
+    /// The owner, unless there is none or it shares the image.
+    pub async fn sole_owner(&self) -> Result<Option<owner::ImageOwner>> {
+        let holders = self.header_object().lock_holders(owner::OWNER_LOCK).await?;
+        holders.iter().find(|holder| !holder.shared).map(owner::ImageOwner::of).transpose()
     }
 
     /// Who has the image open for writing.

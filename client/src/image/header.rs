@@ -17,7 +17,9 @@ const SNAP_PREFIX: &str = "snap.";
 const FEATURE_CLONES: u64 = 1;
 /// Set only for the moment in which a move is decided: an older client could remove both images.
 const FEATURE_MOVING: u64 = 2;
-const FEATURES_KNOWN: u64 = FEATURE_CLONES | FEATURE_MOVING;
+/// Set while a snapshot is protected: an older client would remove it.
+const FEATURE_PROTECTION: u64 = 4;
+const FEATURES_KNOWN: u64 = FEATURE_CLONES | FEATURE_MOVING | FEATURE_PROTECTION;
 /// Most snapshots of an image: a write to an object that has seen none of them carries them all.
 pub const SNAPSHOTS_MAX: usize = 4000;
 /// How often a change is tried again when others change the header at the same time.
@@ -233,9 +235,10 @@ impl Header {
     fn fields_pair(&self) -> (&'static str, Bytes) {
         let fields = &self.fields;
         let needs_clones = !fields.family.is_empty() || !fields.rollbacks.is_empty();
-        let features = if needs_clones { FEATURE_CLONES } else { 0 };
-        let features =
-            features | if super::relocate::is_undecided(fields) { FEATURE_MOVING } else { 0 };
+        let bit = |feature: u64, is_set: bool| if is_set { feature } else { 0 };
+        let features = bit(FEATURE_CLONES, needs_clones)
+            | bit(FEATURE_MOVING, super::relocate::is_undecided(fields))
+            | bit(FEATURE_PROTECTION, self.protected().next().is_some());
         (FIELDS_KEY, Fields { features, ..fields.clone() }.encode_to_vec().into())
     }
 

@@ -75,7 +75,6 @@ impl Image {
         self.ready().await?;
         let _pass = self.begin_write().await?;
         self.check_range(offset, bytes.len() as u64)?;
-        self.note_write(offset, bytes.len() as u64);
         let data = self.data();
         let mut pieces = self.inner.layout.pieces(offset, bytes.len() as u64);
         match (pieces.next(), pieces.next()) {
@@ -111,7 +110,6 @@ impl Image {
         let _pass = self.begin_write().await?;
         let length = expected.len().max(new.len()) as u64;
         self.check_range(offset, length)?;
-        self.note_write(offset, length);
         let mut pieces = self.inner.layout.pieces(offset, length);
         match (pieces.next(), pieces.next()) {
             (Some(only), None) => {

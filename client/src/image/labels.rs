@@ -41,6 +41,7 @@ impl Labels {
         if key.is_empty() {
             return Err(OpError::new(ErrorCode::InvalidArgument, "the key must not be empty"));
         }
+        super::check_level(self.0.pool(), "setting metadata").await?;
         // The `stat` keeps a removed header from coming back.
         let request = ObjectRequest::new();
         let request = if self.0.name() == POOL_OBJECT { request } else { request.stat() };

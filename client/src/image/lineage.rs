@@ -9,7 +9,6 @@ use super::families::{self, Spread};
 use super::header::{Header, Parent};
 use super::{ImageInfo, Metadata, WINDOW, check_name, directory};
 use crate::{ErrorCode, ObjectRequest, OpError, Pool, Result, concurrent, if_found};
-use nacre_types::Feature;
 use prost::Message as _;
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -49,6 +48,7 @@ impl Pool {
         }
         check_name("image", name)?;
         super::Layout::new(order)?;
+        super::check_level(self, "a clone in another pool, namespace or object size").await?;
         if let Some(found) = if_found(self.image_info(name).await)?.filter(|it| !it.incomplete) {
             directory::must_be_free(self, name, Some(&found.id)).await?;
         }
@@ -74,10 +74,7 @@ impl Pool {
             if !self.swap_spread(&key, &seen, &claim).await? {
                 continue;
             }
-            let places = match self.cluster().osdmap().await?.has(Feature::CloneFamilies) {
-                true => Some(families::places(from, &origin).await?),
-                false => None,
-            };
+            let places = families::places(from, &origin).await?;
             let publish = async |base: Option<Parent>| {
                 self.swap_spread(&key, &claim, &Spread { base, ..Spread::default() })
                     .await

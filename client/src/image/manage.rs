@@ -252,7 +252,7 @@ impl Pool {
         let reach = fields.size.max(fields.cloned_bytes).max(fields.unsettled_bytes);
         let objects = header.layout()?.objects(reach);
         let data = Data::of(&self.under_lease(&lease), id, &header)?;
-        data.remove_own(0..objects, progress).await?;
+        data.remove_own(0..objects, progress, &|| false).await?;
         clones::forget_rollbacks(self, fields).await?;
         let kept = Header::update(self, id, |header| {
             header.fields.rollbacks.clear();
@@ -319,6 +319,17 @@ impl Image {
 
     /// Like [`Image::resize`]. While the image shrinks, `progress` receives the completed fraction.
     pub async fn resize_with_progress(&self, size: u64, progress: &dyn Fn(f64)) -> Result<()> {
+        self.resize_unless(size, progress, &|| false).await
+    }
+
+    /// Like [`Image::resize_with_progress`], but a shrink ends with `Canceled` once `is_canceled`,
+    /// which must stay true. The image keeps its size, and any data beyond `size` may be zeroed.
+    pub async fn resize_unless(
+        &self,
+        size: u64,
+        progress: &dyn Fn(f64),
+        is_canceled: &dyn Fn() -> bool,
+    ) -> Result<()> {
         self.check_writable()?;
         check_size(size)?;
         self.ready().await?;
@@ -335,11 +346,14 @@ impl Image {
                 let whole = layout.objects(size.max(cloned)).min(layout.objects(before));
                 let edge = (whole * layout.object_bytes()).min(before);
                 let fraction = |bytes: u64| bytes as f64 / (before - size) as f64;
-                self.clear_with_progress(size, edge - size, |bytes| progress(fraction(bytes)))
-                    .await?;
+                let cleared = |bytes| progress(fraction(bytes));
+                self.clear_with_progress(size, edge - size, cleared, is_canceled).await?;
                 let removed =
                     |part| progress(fraction(edge - size) + part * fraction(before - edge));
-                data.remove_own(whole..layout.objects(before), &removed).await?;
+                data.remove_own(whole..layout.objects(before), &removed, is_canceled).await?;
+                if is_canceled() {
+                    return Err(OpError::new(ErrorCode::Canceled, "the shrink was canceled"));
+                }
             }
             let header = Header::update(&self.inner.pool, &self.inner.id, |header| {
                 header.fields.size = size;

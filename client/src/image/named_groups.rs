@@ -4,6 +4,7 @@
 //! other. A group snapshot is recorded first, and counts once the record says that it is complete.
 
 use super::address::Address;
+use super::protection::is_generated;
 use super::relocate::following;
 use super::{
     GROUP_IMAGES_MAX, Image, ImageInfo, OpenOptions, Ownership, Snapshot, check_name, directory,
@@ -48,7 +49,7 @@ pub struct GroupSnapshot {
 impl Snapshot {
     /// Whether it is a part of a [`GroupSnapshot`].
     pub fn is_of_group(&self) -> bool {
-        self.name.starts_with(SNAPSHOT_PREFIX)
+        is_generated(&self.name, SNAPSHOT_PREFIX)
     }
 }
 
@@ -62,7 +63,7 @@ pub struct Group {
 fn decode(bytes: &[u8]) -> Result<Record> {
     let is_sound = |record: &Record| {
         !record.id.contains('/')
-            && record.snapshots.iter().all(|one| one.image_snapshot.starts_with(SNAPSHOT_PREFIX))
+            && record.snapshots.iter().all(|one| is_generated(&one.image_snapshot, SNAPSHOT_PREFIX))
     };
     Record::decode(bytes)
         .ok()
@@ -161,6 +162,7 @@ impl Group {
     }
 
     pub async fn create(&self) -> Result<()> {
+        super::check_level(&self.pool, "a group of images").await?;
         self.enter(None).await
     }
 

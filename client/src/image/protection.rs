@@ -1,10 +1,11 @@
 //! Renaming, protecting, limiting and purging snapshots.
 //!
-//! Protection and limit are metadata, which older clients keep but do not enforce. No clone's data
-//! depends on them.
+//! Protection and limit are metadata. Older clients refuse an image with a protected snapshot, and
+//! ignore the limit. No clone's data depends on either.
 
 use super::header::Header;
-use super::{Image, ImageInfo, Snapshot, check_name};
+use super::relocate::{TEMPORARY, is_temporary};
+use super::{Image, ImageInfo, Snapshot, check_level, check_name};
 use crate::{ErrorCode, OpError, Result};
 
 pub(super) const PROTECTED: &str = "protected.";
@@ -12,6 +13,21 @@ const LIMIT: &str = "snapshots.limit";
 
 pub(super) fn key(snapshot: u64) -> String {
     format!("{PROTECTED}{snapshot:x}")
+}
+
+/// Whether a snapshot's name is `prefix` and a random number, as moves and groups create them.
+pub(super) fn is_generated(name: &str, prefix: &str) -> bool {
+    let number = name.strip_prefix(prefix);
+    number.is_some_and(|number| number.len() == 16 && u64::from_str_radix(number, 16).is_ok())
+}
+
+/// A user's snapshot with the name of a move's would pass the limit, and a move would remove it.
+pub(super) fn check_not_reserved(name: &str) -> Result<()> {
+    if !is_generated(name, TEMPORARY) {
+        return Ok(());
+    }
+    let text = format!("the snapshot name '{name}' is reserved for moves: choose another");
+    Err(OpError::new(ErrorCode::InvalidArgument, text))
 }
 
 impl ImageInfo {
@@ -34,8 +50,16 @@ impl ImageInfo {
 }
 
 impl Header {
+    /// The names of the protected snapshots.
+    pub(super) fn protected(&self) -> impl Iterator<Item = &str> {
+        self.fields.metadata.keys().filter_map(|key| {
+            let id = u64::from_str_radix(key.strip_prefix(PROTECTED)?, 16).ok()?;
+            self.snaps.get(&id).filter(|record| record.usable()).map(|record| record.name.as_str())
+        })
+    }
+
     pub(super) fn must_be_unprotected(&self, name: &str) -> Result<()> {
-        if !self.snapshot(name).is_ok_and(|one| self.fields.metadata.contains_key(&key(one.id))) {
+        if self.protected().all(|protected| protected != name) {
             return Ok(());
         }
         let text = format!("snapshot {}@{name} is protected: unprotect it first", self.fields.name);
@@ -44,7 +68,8 @@ impl Header {
 
     pub(super) fn must_be_below_limit(&self) -> Result<()> {
         let limit = self.fields.metadata.get(LIMIT).and_then(|limit| limit.parse::<usize>().ok());
-        let Some(limit) = limit.filter(|&limit| self.snapshots().len() >= limit) else {
+        let count = || self.snapshots().iter().filter(|one| !is_temporary(one)).count();
+        let Some(limit) = limit.filter(|&limit| count() >= limit) else {
             return Ok(());
         };
         let text =
@@ -72,6 +97,7 @@ impl Image {
     /// `AlreadyExists` if the new name is taken.
     pub async fn rename_snapshot(&self, from: &str, to: &str) -> Result<()> {
         check_name("snapshot", to)?;
+        check_not_reserved(from).and(check_not_reserved(to))?;
         self.change(&mut |header| {
             let id = header.snapshot(from)?.id;
             header.must_lack_snapshot(to)?;
@@ -81,8 +107,12 @@ impl Image {
         .await
     }
 
-    /// A protected snapshot cannot be removed.
+    /// A protected snapshot cannot be removed. `Busy` while an older client has the image open.
     pub async fn set_protected(&self, snapshot: &str, is_protected: bool) -> Result<()> {
+        if is_protected {
+            check_level(self.pool(), "protecting a snapshot").await?;
+            self.check_all_know_protection().await?;
+        }
         self.change(&mut |header| {
             let key = key(header.snapshot(snapshot)?.id);
             header.fields.metadata.remove(&key);
@@ -93,6 +123,7 @@ impl Image {
     }
 
     pub async fn set_snapshot_limit(&self, limit: Option<u64>) -> Result<()> {
+        check_level(self.pool(), "a limit on snapshots").await?;
         self.change_metadata(&mut |metadata| {
             metadata.remove(LIMIT);
             metadata.extend(limit.map(|limit| (LIMIT.into(), limit.to_string())));

@@ -17,7 +17,7 @@ use super::layout::header_name;
 use super::owner::OWNER_LOCK;
 use super::{
     CreateOptions, Image, ImageInfo, OpenOptions, Ownership, Snapshot, directory, lineage,
-    protection, succession,
+    protection, schedule, succession,
 };
 use crate::{ErrorCode, OpError, Pool, Result, if_found};
 use futures_util::future::{Either, join_all, select};
@@ -43,9 +43,8 @@ struct Move<'a> {
     copied: Vec<Snapshot>,
 }
 
-fn is_temporary(snapshot: &Snapshot) -> bool {
-    let number = snapshot.name.strip_prefix(TEMPORARY);
-    number.is_some_and(|number| number.len() == 16 && u64::from_str_radix(number, 16).is_ok())
+pub(super) fn is_temporary(snapshot: &Snapshot) -> bool {
+    protection::is_generated(&snapshot.name, TEMPORARY)
 }
 
 /// A marked source is incomplete too, until its target is known to be complete.
@@ -81,6 +80,7 @@ impl Pool {
         options: &OpenOptions,
         progress: &dyn Fn(f64),
     ) -> Result<()> {
+        super::check_level(self, "moving an image").await?;
         let info = self.image_info(name).await?;
         let marked = info.metadata.get(MOVED).and_then(|text| Address::parse(text));
         if let Some(target) = marked {
@@ -132,6 +132,8 @@ impl Pool {
             .is_empty()
         {
             "has a lock, which would not move with it: see `rbd lock ls`".into()
+        } else if !schedule::can_follow(self, image).await? {
+            "has scheduled snapshots, and moving a schedule needs the cap 'mon=allow rw'".into()
         } else {
             return Ok(());
         };
@@ -174,7 +176,7 @@ impl Move<'_> {
         source.remove_temporary(None).await?;
         for _ in 0..PASSES_MAX {
             let name = format!("{TEMPORARY}{:016x}", source.pool().cluster().random());
-            let newest = Box::pin(source.create_snapshot(&name)).await?;
+            let newest = Box::pin(source.take_snapshot(&name)).await?;
             let written = self.catch_up(&source.snapshots()).await?;
             source.remove_temporary(Some(newest.id)).await?;
             if written <= SMALL_PASS_BYTES {
@@ -302,7 +304,9 @@ pub(super) async fn before_removal(pool: &Pool, id: &str) -> Result<()> {
     if let Some(target) = target
         && let Some(there) = if_found(target.pool(pool.cluster()).await)?
     {
-        if_found(complete_target(&there, &target.id, own.clone()).await)?;
+        if if_found(complete_target(&there, &target.id, own.clone()).await)?.is_some() {
+            schedule::follow((pool, id), (&there, &target.id)).await?;
+        }
         let decide = |header: &mut Header| {
             header.fields.incomplete = false;
             Ok(())

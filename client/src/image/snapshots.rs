@@ -11,7 +11,7 @@
 //! were at the snapshot.
 
 use super::header::{Header, SnapshotRecord};
-use super::{Image, Snapshot, check_name, clones, families};
+use super::{Image, Snapshot, check_name, clones, families, protection};
 use crate::{ErrorCode, OpError, Result};
 use nacre_types::mutant;
 use nacre_wire::op::{ROLLBACKS_MAX, Rollback};
@@ -32,6 +32,12 @@ impl Image {
     /// Takes a snapshot of what is written now. `AlreadyExists` if the name is taken, `TryAgain` if
     /// the image's owner does not answer.
     pub async fn create_snapshot(&self, name: &str) -> Result<Snapshot> {
+        protection::check_not_reserved(name)?;
+        self.take_snapshot(name).await
+    }
+
+    /// Like [`Image::create_snapshot`], also with a reserved name.
+    pub(super) async fn take_snapshot(&self, name: &str) -> Result<Snapshot> {
         loop {
             let number = self.enter_snapshot(name, !mutant!(SnapshotUntold), |_| Ok(())).await?;
             let completed = self.complete_snapshot(name, number).await;
@@ -66,7 +72,7 @@ impl Image {
         let entered = self.change_numbered(|header, number| {
             header.must_lack_snapshot(name)?;
             header.must_have_room(1)?;
-            if !name.starts_with(super::relocate::TEMPORARY) {
+            if !protection::is_generated(name, super::relocate::TEMPORARY) {
                 header.must_be_below_limit()?;
             }
             change(header)?;

@@ -15,8 +15,11 @@ mod clones;
 mod contention;
 mod copies;
 mod families;
+mod groups;
+mod handover;
 mod killed;
 mod migration;
+mod protection;
 mod trash;
 
 const KB: u64 = 1024;

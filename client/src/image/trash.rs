@@ -8,7 +8,9 @@ use super::header::Header;
 use super::layout::header_name;
 use super::manage::nobody_has_it_open;
 use super::{ImageInfo, Ownership, check_name, directory, owner};
-use crate::{ErrorCode, Lease, LockRequest, ObjectRequest, OpError, OpenOptions, Pool, Result};
+use crate::{
+    ErrorCode, Lease, LockRequest, ObjectRequest, OpError, OpenOptions, Pool, Result, if_found,
+};
 use bytes::Bytes;
 use prost::Message;
 use std::time::Duration;
@@ -74,6 +76,16 @@ fn entered(image: &TrashedImage) -> ObjectRequest {
 fn absent(pool: &Pool, id: &str) -> OpError {
     let text = format!("there is no image of id {id} in the trash of pool '{}'", pool.path());
     OpError::new(ErrorCode::NotFound, text)
+}
+
+fn must_be_purgeable(header: &Header) -> Result<()> {
+    let protected = header.protected().next().filter(|_| !header.fields.incomplete);
+    let Some(snapshot) = protected else { return Ok(()) };
+    let text = format!(
+        "snapshot {}@{snapshot} is protected: restore the image, and unprotect it first",
+        header.fields.name
+    );
+    Err(OpError::new(ErrorCode::Busy, text))
 }
 
 impl Pool {
@@ -181,7 +193,9 @@ impl Pool {
                 None if other.as_deref() == Some(id) => return Ok(None),
                 None => return Err(absent(self, id)),
             };
-            if entry.removing {
+            // An older client marks the entry before a protected snapshot stops its purge.
+            let is_purgeable = |header: Header| must_be_purgeable(&header).is_ok();
+            if entry.removing && if_found(Header::read(self, id).await)?.is_none_or(is_purgeable) {
                 let text =
                     format!("image '{}' is partly removed and cannot be restored", entry.name);
                 return Err(OpError::new(ErrorCode::Busy, text));
@@ -199,7 +213,7 @@ impl Pool {
     }
 
     /// Removes an image in the trash for good, with its snapshots. What clones need stays until
-    /// they are gone or settled.
+    /// they are gone or settled. `Busy` if a snapshot is protected.
     pub async fn remove_trashed(
         &self,
         id: &str,
@@ -234,10 +248,12 @@ impl Pool {
             if listed.is_some_and(|listed| times(listed) != times(&entry)) {
                 return Err(absent(self, id));
             }
+            if_found(Header::read(self, id).await)?.iter().try_for_each(must_be_purgeable)?;
             Ok((!entry.removing).then(|| entered(&TrashedImage { removing: true, ..entry })))
         });
         marked.await?;
         let header = Header::update(self, id, |header| {
+            must_be_purgeable(header)?;
             for record in header.snaps.values_mut() {
                 record.removed = true;
             }

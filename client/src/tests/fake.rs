@@ -410,7 +410,12 @@ impl Fake {
                     false => CommandReply::default(),
                 };
             }
-            Ok(Request::Question(Question::Df(_))) => {
+            Ok(Request::Question(Question::OsdStat(_))) => {
+                let osds = r#""num_osds":3,"num_up_osds":3,"num_in_osds":3"#;
+                let json = format!("{{\"epoch\":{},{osds}}}", self.map.epoch().0);
+                return CommandReply { json, ..CommandReply::default() };
+            }
+            Ok(Request::Question(Question::Df(_) | Question::ScheduleLs(_))) => {
                 return refuse(ErrorCode::NotPermitted, "this client may not ask");
             }
             _ => return refuse(ErrorCode::InvalidArgument, "no such command"),

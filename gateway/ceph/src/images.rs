@@ -62,14 +62,18 @@ pub async fn remove(
     Ok(pool.remove_image(name, &removal_options(), progress).await?)
 }
 
-/// Renames an image, which may be open in librbd clients. Devices and exports go by their image's
-/// name, so they make this fail with `EBUSY`.
+/// Renames an image, which may be open in librbd clients, or owned by a device of this host: Proxmox
+/// unmaps that by its old name afterwards. Exports and shared devices reopen an image by its name,
+/// and another host would keep its link of the old name, so they make this fail with `EBUSY`.
 pub async fn rename(pool: &Pool, from: &str, to: &str) -> Result<()> {
     let image = pool.open_image(from, OpenOptions { read_only: true, ..open_options() }).await?;
-    let watchers = image.watchers().await;
+    let (watchers, owner) = (image.watchers().await, image.sole_owner().await);
     image.close().await?;
-    if let Some(who) =
-        watchers?.values().find(|who| who.contains("(nacre ") && !who.contains("(nacre on "))
+    let local_device = format!("nacre node serve on {},", nacre_net::host::host_name());
+    let device = owner?.filter(|it| it.place.starts_with(&local_device)).and_then(|it| it.who.run);
+    let mut others = watchers?.into_iter().filter(|&(client, _)| Some(client) != device);
+    if let Some((_, who)) =
+        others.find(|(_, who)| who.contains("(nacre ") && !who.contains("(nacre on "))
     {
         return Err(Error::new(
             libc::EBUSY,
@@ -87,6 +91,7 @@ pub async fn resize(
     size: u64,
     may_shrink: bool,
     progress: Progress<'_>,
+    is_canceled: &dyn Fn() -> bool,
 ) -> Result<()> {
     if disk.view().grow(size).await? {
         return Ok(());
@@ -94,7 +99,7 @@ pub async fn resize(
         return Err(Error::invalid("shrinking an image discards data, and was not allowed"));
     }
     disk.view().check_no_readers(READERS_WAIT).await?;
-    Ok(disk.writing(async |image| image.resize_with_progress(size, progress).await).await?)
+    Ok(disk.writing(async |image| image.resize_unless(size, progress, is_canceled).await).await?)
 }
 
 pub async fn rollback(disk: &Disk, snapshot: &str, progress: Progress<'_>) -> Result<()> {
@@ -151,14 +156,17 @@ pub async fn remove_snapshot(
     name: &str,
     unprotects: bool,
     flattens: bool,
+    progress: Progress<'_>,
 ) -> Result<()> {
     check_writable(image)?;
     let info = image.reload().await?;
     let snapshot = info.snapshot(name)?;
     if flattens {
-        for child in image.pool().image_children(&info.id, Some(snapshot.id)).await? {
+        let children = image.pool().image_children(&info.id, Some(snapshot.id)).await?;
+        for (done, child) in children.iter().enumerate() {
+            let report = |part: f64| progress((done as f64 + part) / children.len() as f64);
             let child = child.pool.open_image_by_id(&child.id, open_options()).await?;
-            child.settle(&|_| ()).await.and(child.close().await)?;
+            child.settle(&report).await.and(child.close().await)?;
         }
     }
     if unprotects && info.is_protected(snapshot) {

@@ -26,4 +26,5 @@ mod write_op;
 pub use absent::ABSENT;
 pub use cluster::Rados;
 pub use context::{Io, Place};
+pub use locks::put_lockers;
 pub(crate) use pools::rados_application_enable;

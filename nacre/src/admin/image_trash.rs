@@ -87,13 +87,18 @@ async fn find(pool: &Pool, meant: &ImageSpec) -> anyhow::Result<TrashedImage> {
 async fn remove(pool: &Pool, images: &[TrashedImage]) -> anyhow::Result<()> {
     let total = images.iter().map(|image| image.size).fold(0, u64::saturating_add);
     let (bar, mut done) = (progress::bytes(total, "rm"), 0_u64);
+    let mut refusal = Ok(());
     for image in images {
         let show =
             |share| bar.set_position(done.saturating_add((image.size as f64 * share) as u64));
-        pool.purge_trashed(image, &to_write("image trash rm"), &show).await?;
+        match pool.purge_trashed(image, &to_write("image trash rm"), &show).await {
+            // An image with a protected snapshot must not keep the others in the trash.
+            Err(error) if error.code == nacre_client::ErrorCode::Busy => refusal = Err(error),
+            purged => purged?,
+        }
         done = done.saturating_add(image.size);
     }
-    Ok(())
+    Ok(refusal?)
 }
 
 /// The images whose time is over. If this machine's clock is ahead of the monitors' newest stamp, a

@@ -1,7 +1,26 @@
 //! Copies, moves, sparsifying and block status agree with the model.
 
-use super::killed::ends_within;
+use super::address::Address;
+use super::killed::{SIZE, ends_within, fill, filling, open};
 use super::*;
+use nacre_types::{Level, PoolId};
+
+pub(super) fn upgraded() -> Fake {
+    let mut fake = Fake::new(1);
+    fake.change_map(|step, map| step.flags = Some(map.flags().with_level(Level::NEWEST)));
+    fake
+}
+
+/// Creates an image that holds twos, and ones at its snapshot `s`. Returns its ID.
+pub(super) async fn with_snapshot(pool: &Pool, name: &str) -> String {
+    pool.create_image(name, options(SIZE)).await.unwrap();
+    let image = open(pool, name).await;
+    fill(&image, 1).await;
+    image.create_snapshot("s").await.unwrap();
+    fill(&image, 2).await;
+    image.close().await.unwrap();
+    image.id().into()
+}
 
 /// Gives the image `i`, which is a clone, a random history.
 async fn with_history(pool: &Pool, seed: u64, steps: usize) -> (Image, Model) {
@@ -53,7 +72,7 @@ fn a_deep_copy_and_a_sparsified_image_have_every_state() {
 #[test]
 fn a_move_that_is_killed_can_be_repeated() {
     for steps in (0..).step_by(11) {
-        let (mut fake, text) = (Fake::new(1), &format!("after {steps} steps"));
+        let (mut fake, text) = (upgraded(), &format!("after {steps} steps"));
         let (cluster, options) = (fake.cluster(), OpenOptions::default());
         let pool = fake.run(pool(&cluster));
         let (image, mut model) = fake.run(with_history(&pool, 1, 2));
@@ -100,5 +119,116 @@ fn block_status_of_a_large_image_sees_every_writer() {
             writer.close().await.unwrap();
             assert_eq!(stored(&reader).await, written);
         }
+        let ownerless = open(&pool, "i").await;
+        for options in [OpenOptions::read_only(), OpenOptions::exclusive()] {
+            let other = pool.open_image("i", options).await.unwrap();
+            assert_eq!(stored(&other).await, written);
+            let offset = written.last().unwrap() + (1 << 30);
+            ownerless.write(offset, "x").await.unwrap();
+            written.push(offset);
+            assert_eq!(stored(&other).await, written);
+        }
     });
+}
+
+#[test]
+fn finding_the_data_of_an_image_needs_only_its_own_pgs_and_snapshot() {
+    let mut fake = Fake::new(1);
+    fake.change_map(|step, _| {
+        step.pools.insert(PoolId(1), Some(nacre_maps::Pool::new("rbd", 3, 2, 256, 0, step.epoch)));
+    });
+    let cluster = fake.cluster();
+    let image = fake.run(async {
+        let pool = pool(&cluster).await;
+        with_snapshot(&pool, "i").await;
+        let image = open(&pool, "i").await;
+        image.resize(70 * 4096).await.unwrap();
+        let mut stored = image.changed(None).await.unwrap();
+        image.remove_snapshot("s").await.unwrap();
+        assert_eq!(stored.next().await.unwrap().unwrap().pop(), Some(0..SIZE));
+        image
+    });
+    let pgs = (0..70).map(|number| image.data().object(number).id().unwrap().pg(256));
+    assert_eq!(fake.listings, std::collections::BTreeSet::from_iter(pgs).len() as u64);
+}
+
+#[test]
+fn a_clone_in_another_namespace_that_is_killed_is_whole_or_cannot_be_opened() {
+    // The first clone is a copy, and the second shares it.
+    for earlier in [None, Some("first")] {
+        for steps in 0.. {
+            let (mut fake, text) = (upgraded(), &format!("{earlier:?}, {steps} steps"));
+            let (one, two) = (fake.cluster(), fake.add_client(|_| {}));
+            let (dying, pool) = (fake.run(pool(&one)), fake.run(pool(&two)));
+            let clone = async |pool: &Pool, name: &str| {
+                let far = pool.with_namespace("far");
+                far.clone_image_from((pool, "i", "s"), name, None, Metadata::new()).await
+            };
+            fake.run(with_snapshot(&pool, "i"));
+            if let Some(name) = earlier {
+                fake.run(clone(&pool, name)).unwrap();
+            }
+            let has_ended = ends_within(&mut fake, steps, clone(&dying, "killed"));
+            fake.pass(Duration::from_millis(1));
+            fake.run(async {
+                let far = pool.with_namespace("far");
+                let is_there = filling(&far, "killed", None).await.is_ok();
+                clone(&pool, "next").await.expect(text);
+                assert_eq!(clone(&pool, "killed").await.is_err(), is_there, "{text}");
+                for name in earlier.into_iter().chain(["killed", "next"]) {
+                    assert_eq!(filling(&far, name, None).await, Ok(1), "{text}: {name}");
+                    remove(&far, name).await.expect(text);
+                }
+            });
+            let mut left = fake.store.objects.keys().filter(|object| object.namespace == "far");
+            let is_data = |name: &str| name.contains('\x1e') && !name.starts_with("header.");
+            assert_eq!(left.find(|object| is_data(&object.name)), None, "{text}");
+            if has_ended {
+                assert!(steps > 5);
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_forged_mark_of_a_move_does_not_reach_another_image() {
+    let mut fake = upgraded();
+    let cluster = fake.cluster();
+    fake.run(async {
+        let (pool, plain) = (pool(&cluster).await, OpenOptions::default());
+        let victim = pool.begin_image("victim", options(SIZE), plain.clone()).await.unwrap();
+        victim.close().await.unwrap();
+        let id = pool.create_image("forged", options(SIZE)).await.unwrap().id;
+        let disk = Disk::open(&pool, &id, plain).await.unwrap();
+        let forge = &mut |header: &mut Header| {
+            let address = Address::new(&pool, victim.id()).to_string();
+            header.fields.metadata.insert(relocate::MOVED.into(), address);
+            header.fields.removing = true;
+            Ok(())
+        };
+        disk.view().change(forge).await.unwrap();
+        let read = disk.reading(async |image| image.read(0, 1).await).await;
+        assert_eq!(read.unwrap_err().code, ErrorCode::NotFound);
+        disk.close().await.unwrap();
+        remove(&pool, "forged").await.unwrap();
+        assert!(pool.image_info("victim").await.unwrap().incomplete);
+    });
+}
+
+#[test]
+fn a_pool_counts_as_deleted_only_if_the_monitors_say_so() {
+    let mut fake = Fake::new(1);
+    let cluster = fake.add_client(|config| config.timeout = Some(Duration::from_secs(3)));
+    let look = async || {
+        [cluster.pool_of_id(PoolId(2)).await, cluster.pool("new").await]
+            .map(|found| found.err().map(|error| error.code))
+    };
+    assert_eq!(fake.run(look()), [Some(ErrorCode::NotFound); 2]);
+    let mut step = nacre_maps::Incremental::after(&fake.map, 0);
+    step.pools.insert(PoolId(2), Some(nacre_maps::Pool::new("new", 3, 2, 8, 0, step.epoch)));
+    (fake.map, fake.mon_answers) = (fake.map.apply(&step).unwrap(), false);
+    assert_eq!(fake.run(look()), [Some(ErrorCode::TimedOut); 2]);
+    fake.mon_answers = true;
+    assert_eq!(fake.run(look()), [None; 2]);
 }

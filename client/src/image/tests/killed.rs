@@ -3,7 +3,7 @@
 use super::*;
 use std::task::{Context, Waker};
 
-const SIZE: u64 = 12 * KB;
+pub(super) const SIZE: u64 = 12 * KB;
 
 /// Drops a task after so many messages and deadlines. Says whether it had ended by then.
 pub(super) fn ends_within(fake: &mut Fake, steps: usize, task: impl Future) -> bool {
@@ -15,12 +15,12 @@ pub(super) fn ends_within(fake: &mut Fake, steps: usize, task: impl Future) -> b
     })
 }
 
-async fn open(pool: &Pool, name: &str) -> Image {
+pub(super) async fn open(pool: &Pool, name: &str) -> Image {
     pool.open_image(name, OpenOptions::default()).await.unwrap()
 }
 
 /// The byte that an image or a snapshot is filled with.
-async fn filling(pool: &Pool, name: &str, snapshot: Option<&str>) -> Result<u8> {
+pub(super) async fn filling(pool: &Pool, name: &str, snapshot: Option<&str>) -> Result<u8> {
     let options = OpenOptions { snapshot: snapshot.map(String::from), ..OpenOptions::read_only() };
     let image = pool.open_image(name, options).await?;
     let bytes = image.read(0, SIZE).await?;
@@ -29,7 +29,7 @@ async fn filling(pool: &Pool, name: &str, snapshot: Option<&str>) -> Result<u8> 
     Ok(bytes[0])
 }
 
-async fn fill(image: &Image, byte: u8) {
+pub(super) async fn fill(image: &Image, byte: u8) {
     image.write(0, vec![byte; SIZE as usize]).await.unwrap();
 }
 

@@ -83,6 +83,7 @@ features! {
     3 HostMaintenance "Host maintenance"
     3 ChosenDeviceClass "Choosing the device class when a disk joins"
     3 ErasureCoding "Erasure coding"
+    3 ImageManagement "Moving and grouping images, clones across pools, users' metadata, and protecting or limiting snapshots"
 }
 
 #[cfg(test)]

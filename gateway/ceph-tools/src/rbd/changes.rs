@@ -38,13 +38,8 @@ async fn change(arguments: &Arguments, spec: &Spec, disk: &Disk) -> Result<()> {
         (&disk.view(), spec.snapshot(), &progress_bar(arguments.command));
     match arguments.command {
         "resize" => {
-            images::resize(
-                disk,
-                lifecycle::size(arguments)?,
-                arguments.has("allow-shrink"),
-                progress,
-            )
-            .await?
+            let (size, may_shrink) = (lifecycle::size(arguments)?, arguments.has("allow-shrink"));
+            images::resize(disk, size, may_shrink, progress, &|| false).await?;
         }
         "flatten" => images::flatten(image, progress).await?,
         "sparsify" => {
@@ -59,7 +54,7 @@ async fn change(arguments: &Arguments, spec: &Spec, disk: &Disk) -> Result<()> {
         "snap create" => drop(image.create_snapshot(snapshot?).await?),
         "snap rm" => {
             let force = arguments.has("force");
-            images::remove_snapshot(image, snapshot?, force, force).await?;
+            images::remove_snapshot(image, snapshot?, force, force, progress).await?;
         }
         "snap purge" => image.purge_snapshots().await?,
         "snap rename" => {

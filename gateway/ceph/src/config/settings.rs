@@ -49,8 +49,7 @@ pub const HONORED: &[(&str, &str, Kind)] = &[
     ("rbd_default_stripe_unit", "0", Number),
     ("rbd_move_to_trash_on_remove", "false", Flag),
     ("rbd_move_to_trash_on_remove_expire_seconds", "0", Number),
-    // It only allows a discard to skip data, which none does.
-    ("rbd_skip_partial_discard", "false", Flag),
+    ("rbd_skip_partial_discard", "false", OneOf(&["false", "0"])),
 ];
 
 /// Settings that begin with these change what a client does, so they may only be off.

@@ -158,7 +158,7 @@ export!(
     }
 
     fn rados_wait_for_latest_osdmap(cluster: Handle<Rados>) -> i32 {
-        cluster.get()?.call(async |cluster| super::pools::latest_map(&cluster).await.map(|_| 0))
+        cluster.get()?.call(async |cluster| Ok(cluster.latest_osdmap().await.map(|_| 0)?))
     }
 
     fn rados_get_instance_id(cluster: Handle<Rados>) -> u64 {

@@ -109,6 +109,20 @@ fn unlock(io: Io, object: Text, name: Text, cookie: Text, aio: Option<Aio>) -> R
     })
 }
 
+/// Fills the buffers for the tag, and for each locker's client, cookie and address. Each learns its
+/// size, also if an earlier one is too short. Returns the number of lockers.
+pub fn put_lockers(
+    [(tag_buffer, tag_room), columns @ ..]: [(Buffer, Ptr<usize>); 4],
+    tag: &str,
+    lockers: &[[String; 3]],
+) -> Result<i32> {
+    let mut result = tag_buffer.fill_texts(tag_room, [tag]);
+    for (at, (buffer, room)) in columns.into_iter().enumerate() {
+        result = result.and(buffer.fill_texts(room, lockers.iter().map(|locker| &locker[at])));
+    }
+    result.map(|_| lockers.len() as i32)
+}
+
 export!(
     fn rados_lock_exclusive(
         io: Io,
@@ -179,12 +193,17 @@ export!(
             let holders = holders(&object, &name.text()?).await?;
             let first = holders.first();
             exclusive.offer(first.is_some_and(|it| !it.shared).into());
-            // Each buffer learns its size, also if an earlier one is too short.
-            tag.fill_texts(tag_room, [first.map_or("", |it| tag_of(it.shared, &it.description))])
-                .and(clients.fill_texts(clients_room, holders.iter().map(client_of)))
-                .and(cookies.fill_texts(cookies_room, holders.iter().map(|it| &it.cookie)))
-                .and(addresses.fill_texts(addresses_room, holders.iter().map(address_of)))
-                .and(Ok(holders.len() as i32))
+            let row = |it: &LockHolder| [client_of(it), it.cookie.clone(), address_of(it)];
+            put_lockers(
+                [
+                    (tag, tag_room),
+                    (clients, clients_room),
+                    (cookies, cookies_room),
+                    (addresses, addresses_room),
+                ],
+                first.map_or("", |it| tag_of(it.shared, &it.description)),
+                &Vec::from_iter(holders.iter().map(row)),
+            )
         });
         Ok(count? as isize)
     }

@@ -2,12 +2,10 @@
 
 use super::{Io, Rados};
 use crate::pointers::{Buffer, Handle, Ptr, Text};
-use nacre_admin::{osd, pg, pool, status};
+use nacre_admin::{pg, pool, status};
 use nacre_ceph::{Error, Result};
 use nacre_client::{Cluster, Pool};
-use nacre_maps::OsdMap;
 use nacre_types::PoolId;
-use std::rc::Rc;
 
 /// `struct rados_pool_stat_t`. Clones, missing objects and transferred bytes stay 0.
 #[derive(Default)]
@@ -27,12 +25,6 @@ pub struct PoolStat {
     written_kb: u64,
     user_bytes: u64,
     compression: [u64; 3],
-}
-
-/// Unlike [`Cluster::latest_osdmap`], this fails if the monitors do not reply.
-pub async fn latest_map(cluster: &Cluster) -> Result<Rc<OsdMap>> {
-    let epoch = cluster.ask(&osd::Stat {}).await?.epoch;
-    Ok(cluster.wait_for_map(nacre_types::Epoch(epoch)).await?)
 }
 
 /// The number and name of a pool.

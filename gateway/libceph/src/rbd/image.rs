@@ -64,6 +64,19 @@ impl Image {
         })
     }
 
+    /// Like [`Image::manage`], with progress.
+    pub fn long_manage(
+        &self,
+        progress: Progress,
+        work: impl AsyncFnOnce(&nacre_client::Image, &Report) -> Result<()> + Send + 'static,
+    ) -> Result<i32> {
+        self.long_call(progress, async |_, disk, report| {
+            disk.managing(async |image| Ok(work(image, &report).await)).await??;
+            report(1.0);
+            Ok(())
+        })
+    }
+
     /// Looks at what the image shows, without waiting for writes.
     pub fn view<T: Send + 'static>(
         &self,
@@ -249,8 +262,9 @@ export!(
         argument: Argument,
     ) -> i32 {
         let progress = Progress::new(callback, argument).uninterruptible();
+        let is_canceled = progress.cancellation();
         image.get()?.long_call(progress, async move |_, disk, report| {
-            images::resize(disk, size, may_shrink, &report).await
+            images::resize(disk, size, may_shrink, &report, &is_canceled).await
         })
     }
 
@@ -288,8 +302,9 @@ export!(
     }
 
     // The OSDs' index takes the place of the object map, and is always exact.
-    fn rbd_rebuild_object_map(image: Rbd) -> i32 {
-        image.get()?.manage(async |image| images::check_writable(image))
+    fn rbd_rebuild_object_map(image: Rbd, callback: Reporter, argument: Argument) -> i32 {
+        let progress = Progress::new(callback, argument);
+        image.get()?.long_manage(progress, async |image, _| images::check_writable(image))
     }
 
     fn rbd_invalidate_cache(image: Rbd) -> i32 {

@@ -3,6 +3,7 @@
 use super::image::Rbd;
 use super::lists::{cleanup, clear};
 use crate::pointers::{Buffer, Ptr, Text};
+use crate::rados::put_lockers;
 use nacre_ceph::images::locks;
 use nacre_ceph::{Error, Result};
 
@@ -102,12 +103,19 @@ export!(
         addresses_room: Ptr<usize>,
     ) -> isize {
         let all = image.get()?.view(async |image| locks::list(&image).await)?;
-        let names = all.iter().map(|locker| locker.client.to_string());
         is_exclusive.set(all.first().is_some_and(|locker| !locker.is_shared).into())?;
-        tag.fill_texts(tag_room, [all.first().map_or("", |locker| &locker.tag)])
-            .and(clients.fill_texts(clients_room, names.clone()))
-            .and(cookies.fill_texts(cookies_room, all.iter().map(|locker| &locker.cookie)))
-            .and(addresses.fill_texts(addresses_room, names))?;
-        Ok(all.len() as isize)
+        let rows =
+            all.iter().map(|it| [it.client.to_string(), it.cookie.clone(), it.client.to_string()]);
+        let count = put_lockers(
+            [
+                (tag, tag_room),
+                (clients, clients_room),
+                (cookies, cookies_room),
+                (addresses, addresses_room),
+            ],
+            all.first().map_or("", |locker| &locker.tag),
+            &Vec::from_iter(rows),
+        );
+        Ok(count? as isize)
     }
 );

@@ -6,7 +6,8 @@ use futures_util::future::{AbortHandle, Abortable};
 use nacre_ceph::Result;
 use std::cell::Cell;
 use std::rc::Rc;
-use std::sync::mpsc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, mpsc};
 
 const STEPS: u64 = 1000;
 
@@ -19,6 +20,7 @@ pub struct Progress {
     callback: Reporter,
     argument: Argument,
     is_interruptible: bool,
+    is_canceled: Arc<AtomicBool>,
 }
 
 enum Event {
@@ -28,12 +30,19 @@ enum Event {
 
 impl Progress {
     pub fn new(callback: Reporter, argument: Argument) -> Progress {
-        Progress { callback, argument, is_interruptible: true }
+        Progress { callback, argument, is_interruptible: true, is_canceled: Arc::default() }
     }
 
-    /// For a call that changes what an open image holds. Only the first report can cancel it.
+    /// For a call that changes what an open image holds. It is never dropped, because its requests
+    /// could then overtake later writes. After the first report, only the call itself can stop.
     pub fn uninterruptible(self) -> Progress {
         Progress { is_interruptible: false, ..self }
+    }
+
+    /// Returns a test of whether the callback has asked to cancel the call.
+    pub fn cancellation(&self) -> impl Fn() -> bool + Send + use<> {
+        let is_canceled = self.is_canceled.clone();
+        move || is_canceled.load(Relaxed)
     }
 
     fn report(&self, step: u64) -> Result<()> {
@@ -70,11 +79,17 @@ impl Progress {
         let mut canceled = None;
         for event in events {
             match event {
+                Event::Done(Err(error)) if error.errno == libc::ECANCELED => {
+                    return Err(canceled.unwrap_or(error));
+                }
                 Event::Done(result) => return result.map(|()| 0),
                 Event::Reached(_) if canceled.is_some() => {}
                 Event::Reached(step) => {
-                    let error = self.report(step).err().filter(|_| self.is_interruptible);
-                    canceled = error.inspect(|_| abort.abort());
+                    canceled = self.report(step).err();
+                    self.is_canceled.store(canceled.is_some(), Relaxed);
+                    if canceled.is_some() && self.is_interruptible {
+                        abort.abort();
+                    }
                 }
             }
         }

@@ -23,13 +23,13 @@ pub fn check_create_flags(flags: u32) -> Result<()> {
     if flags <= 2 { Ok(()) } else { Err(Error::invalid("unknown or conflicting flags")) }
 }
 
-fn remove(image: Rbd, name: String, flags: u32) -> Result<i32> {
+fn remove(image: Rbd, name: String, flags: u32, progress: Progress) -> Result<i32> {
     if flags & !(UNPROTECT | FLATTEN) != 0 {
         return Err(Error::invalid("unknown flags"));
     }
     let (unprotects, flattens) = (flags & UNPROTECT != 0, flags & FLATTEN != 0);
-    image.get()?.manage(async move |image| {
-        images::remove_snapshot(image, &name, unprotects, flattens).await
+    image.get()?.long_manage(progress, async move |image, report| {
+        images::remove_snapshot(image, &name, unprotects, flattens, report).await
     })
 }
 
@@ -61,25 +61,38 @@ export!(
     }
 
     fn rbd_snap_create(image: Rbd, name: Text) -> i32 {
-        image
-            .get()?
-            .manage(async move |image| Ok(image.create_snapshot(&name.text()?).await.map(drop)?))
+        Ok(rbd_snap_create2(image, name, 0, None, Ptr::NULL))
     }
 
-    fn rbd_snap_create2(image: Rbd, name: Text, flags: u32) -> i32 {
-        check_create_flags(flags).map(|()| rbd_snap_create(image, name))
+    fn rbd_snap_create2(
+        image: Rbd,
+        name: Text,
+        flags: u32,
+        callback: Reporter,
+        argument: Argument,
+    ) -> i32 {
+        let name = check_create_flags(flags).and(name.text())?;
+        image.get()?.long_manage(Progress::new(callback, argument), async move |image, _| {
+            Ok(image.create_snapshot(&name).await.map(drop)?)
+        })
     }
 
     fn rbd_snap_remove(image: Rbd, name: Text) -> i32 {
-        remove(image, name.text()?, 0)
+        Ok(rbd_snap_remove2(image, name, 0, None, Ptr::NULL))
     }
 
-    fn rbd_snap_remove2(image: Rbd, name: Text, flags: u32) -> i32 {
-        remove(image, name.text()?, flags)
+    fn rbd_snap_remove2(
+        image: Rbd,
+        name: Text,
+        flags: u32,
+        callback: Reporter,
+        argument: Argument,
+    ) -> i32 {
+        remove(image, name.text()?, flags, Progress::new(callback, argument))
     }
 
     fn rbd_snap_remove_by_id(image: Rbd, id: u64) -> i32 {
-        remove(image, by_id(image, id)?.name, 0)
+        remove(image, by_id(image, id)?.name, 0, Progress::new(None, Ptr::NULL))
     }
 
     fn rbd_snap_rollback(image: Rbd, name: Text) -> i32 {
@@ -92,7 +105,8 @@ export!(
         callback: Reporter,
         argument: Argument,
     ) -> i32 {
-        let progress = Progress::new(callback, argument).uninterruptible();
+        // The rollback is one step. Later reports are of freeing space, which can be interrupted.
+        let progress = Progress::new(callback, argument);
         image.get()?.long_call(progress, async move |_, disk, report| {
             images::rollback(disk, &name.text()?, &report).await
         })

@@ -121,18 +121,16 @@ impl Catalogue {
     pub(super) async fn locate_any(&self, id: &str) -> Result<Found> {
         let (id, _) = parts(id);
         if let Ok(id) = id.parse::<VolumeId>() {
-            let map = self.cluster.osdmap().await.map_err(refusal)?;
             if !id.is_of(&self.cluster.fsid()) {
                 return invalid(format!(
                     "volume {id} is of another cluster: this one is {}",
                     self.cluster.fsid()
                 ));
             }
-            let pool = map.pool(PoolId(id.pool)).map(|pool| pool.name.clone());
+            let pool = nacre_client::if_found(self.cluster.pool_of_id(PoolId(id.pool)).await);
             let absent =
                 || Refusal::new(Kind::NotFound, format!("the pool of volume {id} does not exist"));
-            let pool = self.cluster.image_pool(&pool.ok_or_else(absent)?).await.map_err(refusal)?;
-            let pool = pool.with_namespace(&id.namespace);
+            let pool = pool.map_err(refusal)?.ok_or_else(absent)?.with_namespace(&id.namespace);
             let image = pool.image_of_id(&id.image).await.map_err(refusal)?;
             return Ok(Found { pool, image });
         }

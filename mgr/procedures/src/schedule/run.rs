@@ -43,18 +43,12 @@ async fn run(
 ) -> anyhow::Result<Option<String>> {
     match &rules.target.0 {
         Target::Image { pool, namespace, id } => {
-            let pools = cluster.pools().await?;
-            let Some((_, name)) = pools.iter().find(|(id, _)| *id == PoolId(*pool)) else {
-                return Ok(None);
-            };
-            of_image(
-                &cluster.pool(name).await?.with_namespace(namespace),
-                id,
-                rules,
-                snapshot,
-                options,
-            )
-            .await
+            match unless(ErrorCode::NotFound, cluster.pool_of_id(PoolId(*pool)).await)? {
+                Some(pool) => {
+                    of_image(&pool.with_namespace(namespace), id, rules, snapshot, options).await
+                }
+                None => Ok(None),
+            }
         }
         Target::Subvolume { filesystem, id } => {
             let name =
