@@ -7,7 +7,8 @@
 use super::address::Address;
 use super::gate::Gate;
 use super::handover::Stance;
-use super::{Image, OpenOptions, Ownership, relocate};
+use super::layout::header_name;
+use super::{Image, ImageInfo, OpenOptions, Ownership, relocate};
 use crate::{ErrorCode, OpError, Pool, Result};
 use futures_util::future::{join_all, select};
 use nacre_types::mutant;
@@ -182,7 +183,11 @@ impl Disk {
         self.was_shared.set(self.is_marked_shared());
         let is_shared = self.was_shared.get() || mutant!(DisksShareImage);
         let owner = Some(if is_shared { Ownership::Shared } else { Ownership::Alone });
-        match view.request_ownership(&OpenOptions { owner, ..self.options.clone() }).await {
+        let request = async {
+            view.pool().check_unlocked(&view.info()).await?;
+            view.request_ownership(&OpenOptions { owner, ..self.options.clone() }).await
+        };
+        match request.await {
             Ok(owner) => {
                 self.owner.replace(Some(owner));
                 self.changed();
@@ -270,6 +275,23 @@ impl Disk {
     pub async fn close(&self) -> Result<()> {
         let _alone = self.gate.close().await;
         self.release().await.and(self.view().close().await)
+    }
+}
+
+impl Pool {
+    /// `Busy` if another client has the [advisory lock](Image::ADVISORY_LOCK) of an image that is
+    /// not shared. In RBD, that lock keeps others from owning the image.
+    pub async fn check_unlocked(&self, image: &ImageInfo) -> Result<()> {
+        let holders =
+            self.object(header_name(&image.id)).lock_holders(Image::ADVISORY_LOCK).await?;
+        let own = self.cluster().run_name().run;
+        if image.metadata.contains_key(Disk::SHARED)
+            || holders.iter().all(|it| own == Some(it.client))
+        {
+            return Ok(());
+        }
+        let text = format!("image '{}' is locked: see `rbd lock ls`", image.name);
+        Err(OpError::new(ErrorCode::Busy, text))
     }
 }
 

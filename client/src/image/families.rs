@@ -139,7 +139,7 @@ pub(super) async fn place(pool: &Pool, origin: &Parent, name: &str) -> Result<Pl
                 },
             };
             // After a removed one, each short-lived clone beyond a full family would be a copy.
-            if is_removed || !has_space(pool, origin).await? {
+            if is_removed || !has_space(pool, (pool, origin)).await? {
                 next.admit_more();
             } else {
                 (next.copying, next.copying_since_ms) = (name.into(), pool.cluster().wall_ms());
@@ -167,7 +167,7 @@ async fn stored_bytes(pool: &Pool, origin: &Parent) -> Result<u64> {
 
 /// Whether a copy takes at most a quarter of the pool's free space and quota: nobody has asked for
 /// it, so it must not stop other writers. True if this client may not ask.
-async fn has_space(pool: &Pool, origin: &Parent) -> Result<bool> {
+pub(super) async fn has_space(pool: &Pool, (from, origin): (&Pool, &Parent)) -> Result<bool> {
     let Ok(space) = pool.cluster().ask(&Df::default()).await else { return Ok(true) };
     let Some(own) = space.pools.iter().find(|one| one.id == pool.id().0) else { return Ok(true) };
     let stats = &own.stats;
@@ -176,7 +176,7 @@ async fn has_space(pool: &Pool, origin: &Parent) -> Result<bool> {
     } else {
         stats.quota_bytes.saturating_sub(stats.stored)
     };
-    Ok(stored_bytes(pool, origin).await? <= stats.max_avail.min(quota) / 4)
+    Ok(stored_bytes(from, origin).await? <= stats.max_avail.min(quota) / 4)
 }
 
 /// Lets the newest base of a snapshot that was removed go with its last clone.

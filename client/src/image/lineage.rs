@@ -62,7 +62,8 @@ impl Pool {
                 continue;
             }
             if let Some(base) = &seen.base
-                && if_found(families::take_place(self, base).await)? == Some(None)
+                && let Some(full) = if_found(families::take_place(self, base).await)?
+                && (full.is_none() || !families::has_space(self, (from, &origin)).await?)
             {
                 let shared = Box::pin(self.share(base, (from, &origin), name, metadata.clone()));
                 if let Some(clone) = if_found(shared.await)? {
@@ -70,7 +71,7 @@ impl Pool {
                 }
             }
             let (copying, copying_since_ms) = (name.into(), self.cluster().wall_ms());
-            let claim = Spread { copying, copying_since_ms, ..Spread::default() };
+            let claim = Spread { copying, copying_since_ms, ..seen.clone() };
             if !self.swap_spread(&key, &seen, &claim).await? {
                 continue;
             }
@@ -80,9 +81,22 @@ impl Pool {
                     .await
                     .map(drop)
             };
-            let copy =
-                self.copy_clone((from, &origin), name, Some(order), places, metadata, publish);
-            return Box::pin(copy).await;
+            let copy = self.copy_clone(
+                (from, &origin),
+                name,
+                Some(order),
+                places,
+                metadata.clone(),
+                publish,
+            );
+            let no_space = [ErrorCode::NoSpace, ErrorCode::QuotaExceeded];
+            return match (Box::pin(copy).await, &seen.base) {
+                (Err(error), Some(base)) if no_space.contains(&error.code) => {
+                    let shared = Box::pin(self.share(base, (from, &origin), name, metadata));
+                    if_found(shared.await)?.ok_or(error)
+                }
+                (made, _) => made,
+            };
         }
     }
 

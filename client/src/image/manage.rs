@@ -272,10 +272,21 @@ impl Pool {
 
 /// Asks all who have the image open who they are. `Busy` if there is anybody after `wait`.
 pub(super) async fn nobody_has_it_open(object: &Object, name: &str, wait: Duration) -> Result<()> {
+    check_closed(object, name, wait, None).await
+}
+
+/// Like [`nobody_has_it_open`], but the client instance `except` may have it open.
+pub(super) async fn check_closed(
+    object: &Object,
+    name: &str,
+    wait: Duration,
+    except: Option<u64>,
+) -> Result<()> {
     let cluster = object.pool().cluster();
     let until = cluster.now() + wait;
     loop {
-        let reply = object.notify("who", WHO_TIMEOUT).await?;
+        let mut reply = object.notify("who", WHO_TIMEOUT).await?;
+        reply.acks.retain(|ack| Some(ack.client) != except);
         let told = reply.acks.iter().map(|ack| printable(&String::from_utf8_lossy(&ack.reply)));
         let silent = reply
             .missed

@@ -38,7 +38,7 @@ pub struct GroupSnapshot {
     /// The name of its snapshot in each member.
     #[prost(string, tag = "2")]
     pub image_snapshot: String,
-    /// False if its creation or removal is running, or was interrupted.
+    /// False if its creation or removal is running or was interrupted, or if a member has left.
     #[prost(bool, tag = "3")]
     pub is_complete: bool,
     /// How many images it was taken of.
@@ -97,6 +97,22 @@ impl Pool {
         let (own, records) = (Address::new(self, &image.id), pool.group_records().await?);
         let found = records.iter().find(|(_, record)| record.members.contains(&own));
         Ok(found.map(|(name, _)| pool.image_group(name)))
+    }
+}
+
+impl Image {
+    /// `NotFound`, as in RBD, if the snapshot is a part of a complete group snapshot.
+    pub(super) async fn check_not_of_group(&self, snapshot: &str) -> Result<()> {
+        if !is_generated(snapshot, SNAPSHOT_PREFIX) {
+            return Ok(());
+        }
+        let Some(group) = self.pool().group_of(&self.reload().await?).await? else { return Ok(()) };
+        let all = group.snapshots().await?;
+        let whole = all.iter().find(|one| one.is_complete && one.image_snapshot == snapshot);
+        whole.map_or(Ok(()), |whole| {
+            let problem = format!("needs {snapshot}: change its snapshot '{}' instead", whole.name);
+            Err(group.error(ErrorCode::NotFound, &problem))
+        })
     }
 }
 
@@ -227,6 +243,14 @@ impl Group {
         if !record.members.contains(&member) {
             return Err(self.error(ErrorCode::NotFound, "does not have that image"));
         }
+        let parts = if_found(pool.stored_image(id).await)?.map_or(Vec::new(), |it| it.snapshots);
+        self.change(&|record| {
+            for snapshot in &mut record.snapshots {
+                snapshot.is_complete &= parts.iter().all(|it| it.name != snapshot.image_snapshot);
+            }
+            Ok(())
+        })
+        .await?;
         for snapshot in &record.snapshots {
             if_found(self.remove_part(&member, snapshot, options).await)?;
         }
@@ -357,8 +381,12 @@ impl Group {
     /// interrupted, repeat it.
     pub async fn rollback(&self, name: &str, options: &OpenOptions) -> Result<()> {
         let snapshot = self.find(&mut self.read().await?, name)?.clone();
+        if !snapshot.is_complete {
+            let problem = format!("has no complete snapshot '{name}'");
+            return Err(self.error(ErrorCode::InvalidArgument, &problem));
+        }
         self.with_members(options, Some(Ownership::Alone), async |images| {
-            if snapshot.is_complete && images.len() != snapshot.images as usize {
+            if images.len() != snapshot.images as usize {
                 let problem = format!(
                     "had {} images at snapshot '{name}', and now has {} outside the trash",
                     snapshot.images,
@@ -367,12 +395,12 @@ impl Group {
                 return Err(self.error(ErrorCode::InvalidArgument, &problem));
             }
             for image in images {
-                if !snapshot.is_complete || image.info().snapshot(&snapshot.image_snapshot).is_err()
-                {
+                if image.info().snapshot(&snapshot.image_snapshot).is_err() {
                     let problem =
                         format!("has no complete snapshot '{name}' of '{}'", image.name());
                     return Err(self.error(ErrorCode::InvalidArgument, &problem));
                 }
+                image.pool().check_unlocked(&image.info()).await?;
                 image.check_no_readers(options.wait).await?;
             }
             for image in images {

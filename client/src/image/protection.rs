@@ -98,6 +98,7 @@ impl Image {
     pub async fn rename_snapshot(&self, from: &str, to: &str) -> Result<()> {
         check_name("snapshot", to)?;
         check_not_reserved(from).and(check_not_reserved(to))?;
+        self.check_not_of_group(from).await?;
         self.change(&mut |header| {
             let id = header.snapshot(from)?.id;
             header.must_lack_snapshot(to)?;
@@ -111,6 +112,8 @@ impl Image {
     pub async fn set_protected(&self, snapshot: &str, is_protected: bool) -> Result<()> {
         if is_protected {
             check_level(self.pool(), "protecting a snapshot").await?;
+            check_not_reserved(snapshot)?;
+            self.check_not_of_group(snapshot).await?;
             self.check_all_know_protection().await?;
         }
         self.change(&mut |header| {
@@ -134,8 +137,11 @@ impl Image {
 
     /// Removes all snapshots but those of a group. If one is protected, none is removed.
     pub async fn purge_snapshots(&self) -> Result<()> {
-        let mut snapshots = self.reload().await?.snapshots;
-        snapshots.retain(|snapshot| !snapshot.is_of_group());
+        let info = self.reload().await?;
+        // The parts outlive a group whose pool was deleted.
+        let has_no_group = matches!(self.pool().group_of(&info).await, Ok(None));
+        let mut snapshots = info.snapshots;
+        snapshots.retain(|snapshot| has_no_group || !snapshot.is_of_group());
         for snapshot in &snapshots {
             self.inner.state.borrow().header.must_be_unprotected(&snapshot.name)?;
         }

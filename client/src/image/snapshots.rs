@@ -136,6 +136,7 @@ impl Image {
     pub async fn remove_snapshot(&self, name: &str) -> Result<()> {
         self.check_writable()?;
         self.ready().await?;
+        Box::pin(self.check_not_of_group(name)).await?;
         let (pool, image) = (&self.inner.pool, &self.inner.id);
         let mut spread = None;
         let marked = Header::update(pool, image, |header| {

@@ -6,7 +6,7 @@
 
 use super::header::Header;
 use super::layout::header_name;
-use super::manage::nobody_has_it_open;
+use super::manage::check_closed;
 use super::{ImageInfo, Ownership, check_name, directory, owner};
 use crate::{
     ErrorCode, Lease, LockRequest, ObjectRequest, OpError, OpenOptions, Pool, Result, if_found,
@@ -97,6 +97,26 @@ impl Pool {
         keep: Duration,
         options: &OpenOptions,
     ) -> Result<TrashedImage> {
+        self.enter_trash(name, keep, options, None).await
+    }
+
+    /// Like [`Pool::trash_image`], but this client may have the image open, unless it owns it.
+    pub async fn trash_open_image(
+        &self,
+        name: &str,
+        keep: Duration,
+        options: &OpenOptions,
+    ) -> Result<TrashedImage> {
+        self.enter_trash(name, keep, options, self.cluster().run_name().run).await
+    }
+
+    async fn enter_trash(
+        &self,
+        name: &str,
+        keep: Duration,
+        options: &OpenOptions,
+        except: Option<u64>,
+    ) -> Result<TrashedImage> {
         check_name("image", name)?;
         let (id, header) = directory::find(self, name).await?;
         header.must_stay()?;
@@ -104,7 +124,7 @@ impl Pool {
         let lease = owner::acquire(&object, name, Ownership::Alone, options).await?;
         let moved = async {
             Box::pin(super::relocate::before_removal(self, &id)).await?;
-            nobody_has_it_open(&object, name, options.wait).await?;
+            check_closed(&object, name, options.wait, except).await?;
             let since_ms = self.cluster().wall_ms();
             let image = TrashedImage {
                 id: id.clone(),

@@ -56,7 +56,7 @@ impl Arguments {
                 this.words.push(word);
             }
         }
-        this.config.read_file(this.options.remove("conf").as_deref())?;
+        this.config.read_cluster_file(this.options.remove("conf").as_deref())?;
         this.format()?;
         Ok(this)
     }

@@ -95,15 +95,15 @@ pub fn from_anyhow(error: anyhow::Error) -> Error {
     Error::new(errno.unwrap_or(libc::EINVAL), format!("{error:#}"))
 }
 
-pub type Work = for<'a> fn(&'a Arguments, &'a Cluster) -> LocalBoxFuture<'a, Result<()>>;
+pub type Work<T = ()> = for<'a> fn(&'a Arguments, &'a Cluster) -> LocalBoxFuture<'a, Result<T>>;
 
 /// Connects, runs the command, and reports it to the audit log if its syntax says so.
-pub fn connected(arguments: &Arguments, work: Work) -> Result<()> {
+pub fn connected<T>(arguments: &Arguments, work: Work<T>) -> Result<T> {
     nacre_net::reactor::block_on(async {
         let connection = arguments.config.connect().await?;
         let cluster = connection.cluster();
         let result = work(arguments, &cluster).await;
-        if let (Ok(()), Some(report)) = (&result, &arguments.report)
+        if let (Ok(_), Some(report)) = (&result, &arguments.report)
             && cluster
                 .current_osdmap()
                 .is_some_and(|map| map.has(nacre_types::Feature::ClientAudit))

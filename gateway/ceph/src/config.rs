@@ -95,6 +95,16 @@ impl Config {
 
     /// Reads the first of a list of files that exists. Without a list, having no file is no error.
     pub fn read_file(&mut self, paths: Option<&str>) -> Result<()> {
+        self.read(paths, false)
+    }
+
+    /// Like [`Config::read_file`], but `NAME.conf` names the cluster, and so the default keyrings.
+    /// File servers do not use this, because they have a file for each share.
+    pub fn read_cluster_file(&mut self, paths: Option<&str>) -> Result<()> {
+        self.read(paths, true)
+    }
+
+    fn read(&mut self, paths: Option<&str>, names_cluster: bool) -> Result<()> {
         self.parse_env(None)?;
         let given = paths.filter(|it| !it.is_empty()).map(String::from);
         let given = given.or(self.conf.clone()).or_else(|| std::env::var("CEPH_CONF").ok());
@@ -104,6 +114,9 @@ impl Config {
                 self.from_file.insert("keyring".into(), path);
             }
             (Some((path, text)), _) => {
+                let stem = path.rsplit('/').next().and_then(|name| name.strip_suffix(".conf"));
+                self.cluster =
+                    self.cluster.take().or(stem.filter(|_| names_cluster).map(String::from));
                 let at = |error: Error| Error::new(error.errno, format!("{path}: {error}"));
                 for (name, value) in
                     file::parse(&text, &["global", "client", self.name()]).map_err(at)?
@@ -162,11 +175,17 @@ impl Config {
                 rest.push(at);
                 continue;
             }
-            let is_flag = matches!(default, Ok("true" | "false"));
-            let next = || words.next_if(|(_, word)| !is_flag || boolean(word).is_some());
+            let is_flag = settings::is_flag(&name);
+            // An option of unknown type may be a flag, and must not swallow a command or a pool.
+            let has_value = default.is_err() || settings::has_value(&name);
+            let is_value =
+                |word: &str| boolean(word).is_some() || has_value && !word.starts_with("--");
+            let next = || words.next_if(|(_, word)| is_value(word));
             let value = value.or_else(|| { next }().map(|(_, word)| word.as_str()));
             let value = value.or(is_flag.then_some("true"));
-            let value = value.ok_or_else(|| Error::invalid(format!("{option} needs a value")))?;
+            let value = value.ok_or_else(|| {
+                Error::invalid(format!("{option} needs a value: write {option}=VALUE"))
+            })?;
             match name.as_str() {
                 "name" => self.name = Some(value.into()),
                 "id" => self.name = Some(format!("client.{value}")),

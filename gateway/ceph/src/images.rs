@@ -55,6 +55,7 @@ pub async fn remove(
         ));
     }
     let is_whole = !info.removing && !info.incomplete;
+    pool.check_unlocked(&info).await?;
     if config.flag("rbd_move_to_trash_on_remove") && info.snapshots.is_empty() && is_whole {
         let delay = config.number("rbd_move_to_trash_on_remove_expire_seconds");
         return trash::move_in(pool, name, delay).await;

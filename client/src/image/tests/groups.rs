@@ -92,3 +92,24 @@ fn an_image_that_only_the_record_names_is_left_alone_and_nothing_rolls_back_with
         assert_eq!(group.pool().image_info("b").await.unwrap(), before);
     });
 }
+
+#[test]
+fn a_part_goes_only_with_its_member_or_its_group() {
+    let ((mut fake, group, _), options) = (grouped(), &OpenOptions::default());
+    fake.run(async {
+        let (pool, image) = (group.pool(), open(group.pool(), "a").await);
+        let part = &group.snapshots().await.unwrap()[0].image_snapshot;
+        image.remove_snapshot(part).await.unwrap_err();
+        image.rename_snapshot(part, "own").await.unwrap_err();
+        image.set_protected(part, true).await.unwrap_err();
+        image.purge_snapshots().await.unwrap();
+        assert_eq!(image.snapshots().len(), 1);
+
+        group.remove_image(pool, &pool.image_id("b").await.unwrap(), options).await.unwrap();
+        assert_eq!(pool.image_info("b").await.unwrap().snapshots.len(), 1);
+        assert!(!group.snapshots().await.unwrap()[0].is_complete);
+        pool.object("image_groups").remove().await.unwrap();
+        image.purge_snapshots().await.unwrap();
+        assert_eq!(image.snapshots(), []);
+    });
+}

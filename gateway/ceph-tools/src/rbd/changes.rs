@@ -29,6 +29,9 @@ pub const COMMANDS: &[&str] = &[
 
 pub async fn run(arguments: &Arguments, cluster: &Cluster) -> Result<()> {
     let spec = Spec::of(arguments, "image")?;
+    if arguments.command == "snap purge" && spec.is_partial(cluster).await? {
+        return Ok(());
+    }
     let disk = spec.open(cluster, false).await?;
     using(&disk, Box::pin(change(arguments, &spec, &disk))).await
 }

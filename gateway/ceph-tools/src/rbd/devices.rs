@@ -8,6 +8,7 @@ use crate::arguments::Arguments;
 use crate::program::{note, print};
 use nacre_admin::text::cell;
 use nacre_ceph::{Error, Result};
+use nacre_client::image::Disk;
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::process::CommandExt as _;
@@ -27,17 +28,19 @@ const PROXMOX_LINKS: &str = "/dev/rbd-pve";
 
 pub fn run(arguments: &Arguments) -> Result<()> {
     let mut flags = Vec::from_iter(arguments.has("read-only").then_some("--read-only"));
+    let mut is_exclusive = arguments.has("exclusive");
     for option in arguments.get("options").into_iter().flat_map(|list| list.split(',')) {
         match (arguments.command, option) {
             ("map", "ro") => flags = vec!["--read-only"],
-            // Every device owns its image, and receives data into buffers of its own.
-            ("map", "exclusive" | "rxbounce") => {}
+            ("map", "exclusive") => is_exclusive = true,
+            // Every device receives data into buffers of its own.
+            ("map", "rxbounce") => {}
             ("unmap", "force") => flags = vec!["--force"],
             _ => return Err(Error::unsupported(format!("the option '{option}' is not supported"))),
         }
     }
     match arguments.command {
-        "map" => map(arguments, &flags),
+        "map" => map(arguments, &flags, is_exclusive),
         "unmap" => {
             let image = match arguments.need("image")? {
                 path if path.starts_with('/') => fs::canonicalize(path)?.display().to_string(),
@@ -74,13 +77,20 @@ fn nacre_image(words: &[&str]) -> Result<Value> {
     Ok(serde_json::from_slice(&output.stdout).unwrap_or_default())
 }
 
-fn map(arguments: &Arguments, flags: &[&str]) -> Result<()> {
+fn map(arguments: &Arguments, flags: &[&str], is_exclusive: bool) -> Result<()> {
     let image = Spec::of(arguments, "image")?.to_nacre().to_string();
     if image.split('/').any(|part| part == "..") {
         return Err(Error::invalid(format!("'{image}' cannot be the name of a link")));
     }
     // A key that the cluster refuses must not replace the daemon's.
-    crate::program::connected(arguments, |_, _| Box::pin(async { Ok(()) }))?;
+    let is_shared = crate::program::connected(arguments, |arguments, cluster| {
+        Box::pin(async {
+            let spec = Spec::of(arguments, "image")?;
+            let info = spec.pool(cluster).await?.image_info(&spec.name).await?;
+            Ok(spec.snapshot.is_none() && info.metadata.contains_key(Disk::SHARED))
+        })
+    })?;
+    let flags = if is_shared && !is_exclusive && flags.is_empty() { &["--shared"] } else { flags };
     let credentials = arguments.config.credentials()?;
     let file = format!("{CREDENTIALS}/{}.{}.nacre", credentials.fsid, credentials.entity);
     fs::create_dir_all(CREDENTIALS)?;

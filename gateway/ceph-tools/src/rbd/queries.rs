@@ -21,7 +21,11 @@ pub const COMMANDS: &[&str] = &[
 ];
 
 pub async fn run(arguments: &Arguments, cluster: &Cluster) -> Result<()> {
-    let disk = Spec::of(arguments, "image")?.open(cluster, true).await?;
+    let spec = Spec::of(arguments, "image")?;
+    if arguments.command == "snap ls" && spec.is_partial(cluster).await? {
+        return arguments.show(json!([]), String::new());
+    }
+    let disk = spec.open(cluster, true).await?;
     let image = &disk.view();
     let query = async {
         match arguments.command {

@@ -104,6 +104,13 @@ impl Spec {
         Ok(pool.map_err(failed)?.with_timeout(self.timeout))
     }
 
+    /// Whether the image is partly copied or removed. It then counts as having no snapshots,
+    /// because Proxmox lists and purges those before it removes an image.
+    pub async fn is_partial(&self, cluster: &Cluster) -> Result<bool> {
+        let info = self.pool(cluster).await?.image_info(&self.name).await;
+        Ok(info.is_ok_and(|info| info.incomplete || info.removing))
+    }
+
     /// Opens the image itself for changes, or the image or snapshot for reading. Pass it to [`using`].
     pub async fn open(&self, cluster: &Cluster, read_only: bool) -> Result<Disk> {
         let (pool, snapshot) =

@@ -57,6 +57,7 @@ const REFUSED: &[&str] = &[
     "rbd_qos_",
     "rbd_persistent_cache_mode",
     "rbd_plugins",
+    "rbd_default_map_options",
     "rbd_move_parent_to_trash",
     "mon_dns_",
 ];
@@ -101,6 +102,18 @@ pub fn boolean(text: &str) -> Option<bool> {
 
 fn is_among(name: &str, prefixes: &[&str]) -> bool {
     prefixes.iter().any(|prefix| name.starts_with(prefix))
+}
+
+/// Whether the setting is known to need no value on a command line.
+pub fn is_flag(name: &str) -> bool {
+    matches!(default(name), Ok("true" | "false")) || is_among(name, &["log_to_", "err_to_"])
+}
+
+/// Whether the setting is known to need a value.
+pub fn has_value(name: &str) -> bool {
+    let others = ["admin_socket", "auth_client_required", "auth_supported", "log_file"];
+    let is_honored = HONORED.iter().any(|(known, ..)| *known == name);
+    others.contains(&name) || is_honored && !is_flag(name)
 }
 
 pub fn default(name: &str) -> Result<&'static str> {

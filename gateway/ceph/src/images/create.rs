@@ -47,8 +47,7 @@ impl NewImage {
         }
         let data_pool = self.data_pool.clone().unwrap_or(config.text("rbd_default_data_pool"));
         if !data_pool.is_empty() && data_pool != pool.name() {
-            let text =
-                "a separate data pool is not supported: an erasure-coded pool holds images itself";
+            let text = "a separate data pool (also by rbd_default_data_pool) is not supported: an erasure-coded pool holds images itself";
             return Err(Error::unsupported(text));
         }
         let bits = self.features.or(source.map(|it| it.1));

@@ -13,7 +13,9 @@ const CENTURY_MS: u64 = 100 * 365 * 86_400_000;
 pub async fn move_in(pool: &Pool, name: &str, delay_seconds: u64) -> Result<()> {
     let keep =
         Duration::from_millis(CENTURY_MS + delay_seconds.saturating_mul(1000).min(CENTURY_MS));
-    Ok(pool.trash_image(name, keep, &removal_options()).await.map(drop)?)
+    pool.check_unlocked(&pool.image_info(name).await?).await?;
+    // Glance does this while it has the image open.
+    Ok(pool.trash_open_image(name, keep, &removal_options()).await.map(drop)?)
 }
 
 /// From when on the image can be removed without force.

@@ -90,7 +90,7 @@ export!(
     }
 
     fn rados_conf_read_file(cluster: Handle<Rados>, paths: Text) -> i32 {
-        lock(&cluster.get()?.config).read_file(paths.optional()?.as_deref()).map(|()| 0)
+        lock(&cluster.get()?.config).read_cluster_file(paths.optional()?.as_deref()).map(|()| 0)
     }
 
     fn rados_conf_parse_env(cluster: Handle<Rados>, variable: Text) -> i32 {

@@ -147,9 +147,10 @@ fn open(
     let work = async move |session: Rc<Session>| {
         let pool = place.pool(&session).await?;
         let id = if how.by_id { name } else { pool.image_id(&name).await? };
-        // libvirt stops a pool that lists an image which fails to open with any other number.
+        // libvirt stops a pool that lists an image which fails to open with any other number,
+        // and Cinder could never delete its volume.
         let disk = Disk::open(&pool, &id, options).await.map_err(|error| match error.code {
-            ErrorCode::Busy if how.read_only => OpError::new(ErrorCode::NotFound, error.message),
+            ErrorCode::Busy => OpError::new(ErrorCode::NotFound, error.message),
             _ => error,
         })?;
         let config = images::settings::of_image(&rados.config(), &disk.view()).await?;
