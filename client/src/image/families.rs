@@ -139,7 +139,7 @@ pub(super) async fn place(pool: &Pool, origin: &Parent, name: &str) -> Result<Pl
                 },
             };
             // After a removed one, each short-lived clone beyond a full family would be a copy.
-            if is_removed || !has_space(pool, origin).await? {
+            if is_removed || !has_space(pool, (pool, origin)).await? {
                 next.admit_more();
             } else {
                 (next.copying, next.copying_since_ms) = (name.into(), pool.cluster().wall_ms());
@@ -167,7 +167,7 @@ async fn stored_bytes(pool: &Pool, origin: &Parent) -> Result<u64> {
 
 /// Whether a copy takes at most a quarter of the pool's free space and quota: nobody has asked for
 /// it, so it must not stop other writers. True if this client may not ask.
-async fn has_space(pool: &Pool, origin: &Parent) -> Result<bool> {
+pub(super) async fn has_space(pool: &Pool, (from, origin): (&Pool, &Parent)) -> Result<bool> {
     let Ok(space) = pool.cluster().ask(&Df::default()).await else { return Ok(true) };
     let Some(own) = space.pools.iter().find(|one| one.id == pool.id().0) else { return Ok(true) };
     let stats = &own.stats;
@@ -176,7 +176,7 @@ async fn has_space(pool: &Pool, origin: &Parent) -> Result<bool> {
     } else {
         stats.quota_bytes.saturating_sub(stats.stored)
     };
-    Ok(stored_bytes(pool, origin).await? <= stats.max_avail.min(quota) / 4)
+    Ok(stored_bytes(from, origin).await? <= stats.max_avail.min(quota) / 4)
 }
 
 /// Lets the newest base of a snapshot that was removed go with its last clone.
@@ -239,8 +239,7 @@ impl Pool {
             })
             .await
         };
-        let made =
-            self.copy_clone((self, origin), name, None, Some(places), metadata, publish).await;
+        let made = self.copy_clone((self, origin), name, None, places, metadata, publish).await;
         if let Err(error) = &made {
             // If this fails too, the claim expires.
             let lacked_space = matches!(error.code, ErrorCode::NoSpace | ErrorCode::QuotaExceeded);
@@ -254,13 +253,13 @@ impl Pool {
         made
     }
 
-    /// Makes a clone by copying. With `places` it gets a base, which `publish` receives.
+    /// Makes a clone by copying. It gets a base, which `publish` receives.
     pub(super) async fn copy_clone(
         &self,
         (from, origin): (&Pool, &Parent),
         name: &str,
         order: Option<u32>,
-        places: Option<u32>,
+        places: u32,
         metadata: Metadata,
         publish: impl AsyncFnOnce(Option<Parent>) -> Result<()>,
     ) -> Result<ImageInfo> {
@@ -281,11 +280,8 @@ impl Pool {
                 |it| if it.code == ErrorCode::Canceled { snapshot_removed() } else { it },
             )?;
             source.labels().copy_to(&image.labels()).await?;
-            let base = match places {
-                Some(places) => Some(image.take_base(places).await?),
-                None => None,
-            };
-            publish(base.map(|snapshot| Parent { image: image.id().into(), snapshot })).await?;
+            let snapshot = image.take_base(places).await?;
+            publish(Some(Parent { image: image.id().into(), snapshot })).await?;
             image.complete().await
         };
         let filled = filled.await;

@@ -9,7 +9,6 @@ use super::families::{self, Spread};
 use super::header::{Header, Parent};
 use super::{ImageInfo, Metadata, WINDOW, check_name, directory};
 use crate::{ErrorCode, ObjectRequest, OpError, Pool, Result, concurrent, if_found};
-use nacre_types::Feature;
 use prost::Message as _;
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -49,6 +48,7 @@ impl Pool {
         }
         check_name("image", name)?;
         super::Layout::new(order)?;
+        super::check_level(self, "a clone in another pool, namespace or object size").await?;
         if let Some(found) = if_found(self.image_info(name).await)?.filter(|it| !it.incomplete) {
             directory::must_be_free(self, name, Some(&found.id)).await?;
         }
@@ -62,7 +62,8 @@ impl Pool {
                 continue;
             }
             if let Some(base) = &seen.base
-                && if_found(families::take_place(self, base).await)? == Some(None)
+                && let Some(full) = if_found(families::take_place(self, base).await)?
+                && (full.is_none() || !families::has_space(self, (from, &origin)).await?)
             {
                 let shared = Box::pin(self.share(base, (from, &origin), name, metadata.clone()));
                 if let Some(clone) = if_found(shared.await)? {
@@ -70,22 +71,32 @@ impl Pool {
                 }
             }
             let (copying, copying_since_ms) = (name.into(), self.cluster().wall_ms());
-            let claim = Spread { copying, copying_since_ms, ..Spread::default() };
+            let claim = Spread { copying, copying_since_ms, ..seen.clone() };
             if !self.swap_spread(&key, &seen, &claim).await? {
                 continue;
             }
-            let places = match self.cluster().osdmap().await?.has(Feature::CloneFamilies) {
-                true => Some(families::places(from, &origin).await?),
-                false => None,
-            };
+            let places = families::places(from, &origin).await?;
             let publish = async |base: Option<Parent>| {
                 self.swap_spread(&key, &claim, &Spread { base, ..Spread::default() })
                     .await
                     .map(drop)
             };
-            let copy =
-                self.copy_clone((from, &origin), name, Some(order), places, metadata, publish);
-            return Box::pin(copy).await;
+            let copy = self.copy_clone(
+                (from, &origin),
+                name,
+                Some(order),
+                places,
+                metadata.clone(),
+                publish,
+            );
+            let no_space = [ErrorCode::NoSpace, ErrorCode::QuotaExceeded];
+            return match (Box::pin(copy).await, &seen.base) {
+                (Err(error), Some(base)) if no_space.contains(&error.code) => {
+                    let shared = Box::pin(self.share(base, (from, &origin), name, metadata));
+                    if_found(shared.await)?.ok_or(error)
+                }
+                (made, _) => made,
+            };
         }
     }
 

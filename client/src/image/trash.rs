@@ -6,9 +6,11 @@
 
 use super::header::Header;
 use super::layout::header_name;
-use super::manage::nobody_has_it_open;
+use super::manage::check_closed;
 use super::{ImageInfo, Ownership, check_name, directory, owner};
-use crate::{ErrorCode, Lease, LockRequest, ObjectRequest, OpError, OpenOptions, Pool, Result};
+use crate::{
+    ErrorCode, Lease, LockRequest, ObjectRequest, OpError, OpenOptions, Pool, Result, if_found,
+};
 use bytes::Bytes;
 use prost::Message;
 use std::time::Duration;
@@ -76,6 +78,16 @@ fn absent(pool: &Pool, id: &str) -> OpError {
     OpError::new(ErrorCode::NotFound, text)
 }
 
+fn must_be_purgeable(header: &Header) -> Result<()> {
+    let protected = header.protected().next().filter(|_| !header.fields.incomplete);
+    let Some(snapshot) = protected else { return Ok(()) };
+    let text = format!(
+        "snapshot {}@{snapshot} is protected: restore the image, and unprotect it first",
+        header.fields.name
+    );
+    Err(OpError::new(ErrorCode::Busy, text))
+}
+
 impl Pool {
     /// Puts an image into the trash for at least so long: its name is free at once, its snapshots
     /// and clones stay. `Busy` while somebody has it open; `options` say how long to wait for them.
@@ -85,6 +97,26 @@ impl Pool {
         keep: Duration,
         options: &OpenOptions,
     ) -> Result<TrashedImage> {
+        self.enter_trash(name, keep, options, None).await
+    }
+
+    /// Like [`Pool::trash_image`], but this client may have the image open, unless it owns it.
+    pub async fn trash_open_image(
+        &self,
+        name: &str,
+        keep: Duration,
+        options: &OpenOptions,
+    ) -> Result<TrashedImage> {
+        self.enter_trash(name, keep, options, self.cluster().run_name().run).await
+    }
+
+    async fn enter_trash(
+        &self,
+        name: &str,
+        keep: Duration,
+        options: &OpenOptions,
+        except: Option<u64>,
+    ) -> Result<TrashedImage> {
         check_name("image", name)?;
         let (id, header) = directory::find(self, name).await?;
         header.must_stay()?;
@@ -92,7 +124,7 @@ impl Pool {
         let lease = owner::acquire(&object, name, Ownership::Alone, options).await?;
         let moved = async {
             Box::pin(super::relocate::before_removal(self, &id)).await?;
-            nobody_has_it_open(&object, name, options.wait).await?;
+            check_closed(&object, name, options.wait, except).await?;
             let since_ms = self.cluster().wall_ms();
             let image = TrashedImage {
                 id: id.clone(),
@@ -181,7 +213,9 @@ impl Pool {
                 None if other.as_deref() == Some(id) => return Ok(None),
                 None => return Err(absent(self, id)),
             };
-            if entry.removing {
+            // An older client marks the entry before a protected snapshot stops its purge.
+            let is_purgeable = |header: Header| must_be_purgeable(&header).is_ok();
+            if entry.removing && if_found(Header::read(self, id).await)?.is_none_or(is_purgeable) {
                 let text =
                     format!("image '{}' is partly removed and cannot be restored", entry.name);
                 return Err(OpError::new(ErrorCode::Busy, text));
@@ -199,7 +233,7 @@ impl Pool {
     }
 
     /// Removes an image in the trash for good, with its snapshots. What clones need stays until
-    /// they are gone or settled.
+    /// they are gone or settled. `Busy` if a snapshot is protected.
     pub async fn remove_trashed(
         &self,
         id: &str,
@@ -234,10 +268,12 @@ impl Pool {
             if listed.is_some_and(|listed| times(listed) != times(&entry)) {
                 return Err(absent(self, id));
             }
+            if_found(Header::read(self, id).await)?.iter().try_for_each(must_be_purgeable)?;
             Ok((!entry.removing).then(|| entered(&TrashedImage { removing: true, ..entry })))
         });
         marked.await?;
         let header = Header::update(self, id, |header| {
+            must_be_purgeable(header)?;
             for record in header.snaps.values_mut() {
                 record.removed = true;
             }

@@ -29,6 +29,9 @@ pub const COMMANDS: &[&str] = &[
 
 pub async fn run(arguments: &Arguments, cluster: &Cluster) -> Result<()> {
     let spec = Spec::of(arguments, "image")?;
+    if arguments.command == "snap purge" && spec.is_partial(cluster).await? {
+        return Ok(());
+    }
     let disk = spec.open(cluster, false).await?;
     using(&disk, Box::pin(change(arguments, &spec, &disk))).await
 }
@@ -38,13 +41,8 @@ async fn change(arguments: &Arguments, spec: &Spec, disk: &Disk) -> Result<()> {
         (&disk.view(), spec.snapshot(), &progress_bar(arguments.command));
     match arguments.command {
         "resize" => {
-            images::resize(
-                disk,
-                lifecycle::size(arguments)?,
-                arguments.has("allow-shrink"),
-                progress,
-            )
-            .await?
+            let (size, may_shrink) = (lifecycle::size(arguments)?, arguments.has("allow-shrink"));
+            images::resize(disk, size, may_shrink, progress, &|| false).await?;
         }
         "flatten" => images::flatten(image, progress).await?,
         "sparsify" => {
@@ -59,7 +57,7 @@ async fn change(arguments: &Arguments, spec: &Spec, disk: &Disk) -> Result<()> {
         "snap create" => drop(image.create_snapshot(snapshot?).await?),
         "snap rm" => {
             let force = arguments.has("force");
-            images::remove_snapshot(image, snapshot?, force, force).await?;
+            images::remove_snapshot(image, snapshot?, force, force, progress).await?;
         }
         "snap purge" => image.purge_snapshots().await?,
         "snap rename" => {
