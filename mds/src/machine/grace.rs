@@ -82,7 +82,7 @@ impl Mds {
     }
 
     fn store_grace(&mut self, id: u64, row: Option<Bytes>) {
-        if row.is_none() || self.level.has(Feature::HostMaintenance) {
+        if row.is_none() || self.level.has(Feature::StoredLockGrace) {
             let rows = [(Place::Main, [(key::grace(id), row)].into())].into();
             self.commit(Outcome { rows, ..Outcome::default() });
         }

@@ -82,6 +82,7 @@ features! {
     3 FullPools "Full OSDs that stop only the pools which use them"
     3 HostMaintenance "Host maintenance"
     3 ChosenDeviceClass "Choosing the device class when a disk joins"
+    3 StoredLockGrace "Locks of a failed NFS server that outlast a metadata server's restart"
     3 ErasureCoding "Erasure coding"
     3 ImageManagement "Moving and grouping images, clones across pools, users' metadata, and protecting or limiting snapshots"
 }

@@ -243,6 +243,7 @@ pub enum FsOp {
     #[prost(message, tag = "2")]
     Look(FsLook),
     /// Answers directory and inode; `ENOENT` with the directory.
+    /// The name `..` asks for the directories in which the inode has a name.
     #[prost(message, tag = "3")]
     Lookup(FsName),
     #[prost(message, tag = "4")]
