@@ -3,6 +3,7 @@
 
 mod client;
 mod doors;
+mod erasure;
 mod faults;
 mod lost_copies;
 mod mem_store;

@@ -31,8 +31,8 @@ def replace_disk(scene: Scene) -> None:
     _swap(scene, host, osd, device)
 
 
-def lose_disks(scene: Scene) -> None:
-    """As many disks die at once as a stripe has parity shards."""
+def lose_disks(scene: Scene, held_by: str = "") -> None:
+    """As many disks die at once as a stripe has parity shards. Then the flag `held_by` is unset."""
     assert scene.site.profile
     hosts = scene.random.sample(scene.site.having("osd"), scene.site.profile[1])
     osds = [scene.any_osd([host])[1] for host in hosts]
@@ -40,6 +40,8 @@ def lose_disks(scene: Scene) -> None:
     say(f"the disks of {', '.join(osds)} fail")
     for host, _, device in victims:
         host.disks[device].fail()
+    if held_by:
+        scene.site.console().run(f"nacre osd unset {held_by}")
     # Two of them can leave a PG below `min_size`.
     scene.clients_go_on = len(victims) == 1
     for osd in osds:
@@ -54,8 +56,11 @@ def lose_disks_converting(scene: Scene) -> None:
     """The same, while the pools change to another number of data shards."""
     assert scene.site.profile
     k, m = scene.site.profile
+    # So little data would be converted before the disks die.
+    scene.site.console().run("nacre osd set norecover")
     code_pools(scene.site.console(), k - 1 if k > 2 else k + 1, m)
-    lose_disks(scene)
+    scene.applications.verify()
+    lose_disks(scene, held_by="norecover")
     scene.health.expect_ok(scene.event)
     code_pools(scene.site.console(), k, m)
 
