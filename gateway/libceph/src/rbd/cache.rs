@@ -1,8 +1,8 @@
 //! The I/O of an open image, and its write cache.
 //!
 //! A cached write is sent at once, and completes without waiting for the OSDs. Requests that overlap
-//! it, and flushes, wait until it is durable, so nothing is ever read from memory. If it is lost,
-//! every later request fails: a flush that was retried must not report success.
+//! it, and flushes, wait until it is durable. Only while it waits for space is it read from memory.
+//! If it is lost, every later request fails: a flush that was retried must not report success.
 
 use crate::completion::Promise;
 use crate::pointers::{IoVec, Ptr};
@@ -12,7 +12,8 @@ use nacre_ceph::{Error, Result, warn_once};
 use nacre_client::image::{Disk, Segment};
 use nacre_client::order::{Access, Order};
 use nacre_client::{ErrorCode, Image};
-use std::cell::{Cell, OnceCell};
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
 
@@ -53,6 +54,8 @@ pub struct CachedDisk {
     /// It is 0 without a cache.
     dirty_bytes_max: u32,
     room: Semaphore,
+    /// The cached writes by their offsets. They do not overlap, since each has its turn.
+    dirty: RefCell<BTreeMap<u64, Bytes>>,
     /// The number of cached writes that wait for space.
     stalled: watch::Sender<usize>,
     awaits_flush: Cell<bool>,
@@ -69,6 +72,7 @@ impl CachedDisk {
             dirty_bytes_max: bytes as u32,
             room: Semaphore::new(bytes as usize),
             awaits_flush: Cell::new(config.flag("rbd_cache_writethrough_until_flush")),
+            dirty: RefCell::default(),
             stalled: watch::Sender::new(0),
             lost: OnceCell::new(),
         }
@@ -106,11 +110,10 @@ impl CachedDisk {
             Kind::Flush => Access::AfterWrites,
             _ => Access::write(request.offset, request.length),
         };
-        let turn = match request.kind {
-            Kind::Read(_) => Ok(self.order.enter(access).await),
-            _ => self.unless_stalled(self.order.enter(access)).await,
-        };
-        if let Err(error) = turn {
+        let turn = self.unless_stalled(self.order.enter(access)).await;
+        if !matches!(request.kind, Kind::Read(_))
+            && let Err(error) = turn
+        {
             return promise.finish(Err(error));
         }
         let mut promise = Some(promise);
@@ -145,9 +148,16 @@ impl CachedDisk {
             Kind::Flush => self.awaits_flush.set(false),
             _ if length == 0 => {}
             Kind::Read(buffers) => {
+                let cached = self.cached(offset, length);
                 let read =
                     self.disk.reading(async |image| image.read_segments(offset, length).await);
-                scatter(&read.await?, buffers)?;
+                let mut at = 0;
+                for segment in read.await? {
+                    at += scatter(&segment, &buffers, at)?;
+                }
+                for (at, data) in cached {
+                    scatter(&Segment::Data(data), &buffers, at)?;
+                }
             }
             Kind::Write(mut data) => {
                 data.truncate(length as usize);
@@ -168,9 +178,12 @@ impl CachedDisk {
                         return image.write(offset, data).await;
                     };
                     promise.finish(Ok(result));
-                    self.write_back(image, offset, data).await
+                    self.dirty.borrow_mut().insert(offset, data.clone());
+                    let written = self.write_back(image, offset, data).await;
+                    self.dirty.borrow_mut().remove(&offset);
+                    written
                 };
-                self.disk.writing(write).await?;
+                Box::pin(self.disk.writing(write)).await?;
             }
             Kind::Discard => {
                 Box::pin(self.disk.writing(async |image| image.discard(offset, length).await))
@@ -185,6 +198,16 @@ impl CachedDisk {
             }
         }
         Ok(result)
+    }
+
+    /// The cached parts of a range, with their positions in it.
+    fn cached(&self, offset: u64, length: u64) -> Vec<(usize, Bytes)> {
+        let part = |(&at, data): (&u64, &Bytes)| {
+            let (start, end) = (at.max(offset), (at + data.len() as u64).min(offset + length));
+            let inside = (start - at) as usize..(end - at) as usize;
+            (start < end).then(|| ((start - offset) as usize, data.slice(inside)))
+        };
+        self.dirty.borrow().range(..offset + length).rev().map_while(part).collect()
     }
 
     async fn repeat(&self, pattern: &[u8], offset: u64, length: u64) -> Result<()> {
@@ -241,24 +264,22 @@ impl CachedDisk {
     }
 }
 
-fn scatter(segments: &[Segment], mut buffers: Vec<IoVec>) -> Result<()> {
-    let mut buffers = buffers.iter_mut().filter(|buffer| buffer.length > 0).peekable();
-    for segment in segments {
-        let (data, length) = match segment {
-            Segment::Data(data) => (Some(data), data.len()),
-            Segment::Zero(length) => (None, *length as usize),
-        };
-        let mut done = 0;
-        while let Some(buffer) = buffers.peek_mut().filter(|_| done < length) {
-            let count = buffer.length.min(length - done);
-            match data {
-                Some(data) => drop(buffer.base.put(count, &data[done..done + count])?),
-                None => buffer.base.zero(count)?,
-            }
-            (buffer.base, buffer.length, done) =
-                (buffer.base.add(count), buffer.length - count, done + count);
-            buffers.next_if(|buffer| buffer.length == 0);
+/// Puts a segment `skip` bytes into the buffers, and returns its length.
+fn scatter(segment: &Segment, buffers: &[IoVec], mut skip: usize) -> Result<usize> {
+    let (data, length) = match segment {
+        Segment::Data(data) => (Some(data), data.len()),
+        Segment::Zero(length) => (None, *length as usize),
+    };
+    let mut done = 0;
+    for buffer in buffers {
+        let at = skip.min(buffer.length);
+        let count = (buffer.length - at).min(length - done);
+        match data {
+            _ if count == 0 => {}
+            Some(data) => drop(buffer.base.add(at).put(count, &data[done..done + count])?),
+            None => buffer.base.add(at).zero(count)?,
         }
+        (skip, done) = (skip - at, done + count);
     }
-    Ok(())
+    Ok(length)
 }
