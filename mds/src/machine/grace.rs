@@ -32,6 +32,8 @@ pub(super) struct Grace {
     successor: Option<u64>,
     /// When it began, or when `successor` last changed.
     since: Instant,
+    /// A successor that keeps restarting postpones the end no further.
+    latest_start: Instant,
 }
 
 fn uuid_of(session: &Session) -> Option<&str> {
@@ -77,7 +79,8 @@ impl Mds {
 
     fn add_grace(&mut self, id: u64, record: GraceRecord) {
         let GraceRecord { entity, uuid, has_unknown_locks, .. } = record;
-        let grace = Grace { entity, uuid, has_unknown_locks, successor: None, since: self.now };
+        let (since, latest_start) = (self.now, self.now + SUCCESSOR_TIMEOUT);
+        let grace = Grace { entity, uuid, has_unknown_locks, successor: None, since, latest_start };
         self.graces.insert(id, grace);
     }
 
@@ -129,7 +132,7 @@ impl Mds {
         for (&id, grace) in &mut self.graces {
             let successor = self.sessions.iter().rfind(|one| grace.is_for(one.1)).map(|one| *one.0);
             if std::mem::replace(&mut grace.successor, successor) != successor {
-                grace.since = self.now;
+                grace.since = self.now.min(grace.latest_start);
             }
             let timeout = if successor.is_some() { RECLAIM_TIMEOUT } else { SUCCESSOR_TIMEOUT };
             let has_locks = grace.has_unknown_locks || self.locks.held().any(|one| one.0 == id);

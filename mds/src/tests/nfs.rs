@@ -90,6 +90,16 @@ fn all_locks_wait_if_the_server_fails_with_the_mds() {
 }
 
 #[test]
+fn a_successor_that_keeps_restarting_does_not_keep_the_locks() {
+    let mut world = with_failed_server();
+    for _ in 0..5 {
+        start_server(&mut world, SERVER, "a");
+        run_for(&mut world, 100);
+    }
+    assert_eq!(try_bytes(&mut world, OTHER), [0; 4]);
+}
+
+#[test]
 fn an_administrator_ends_the_grace_period() {
     let mut world = with_failed_server();
     for errno in [EAGAIN, 0] {
