@@ -18,7 +18,11 @@ use nacre_wire::messages::FsInode;
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
+
+/// The first commit after a failed close need not come from the NFS client whose data is lost.
+const REPORT_PERIOD: Duration = Duration::from_secs(120);
 
 /// How often other clients may create or remove a name while it is opened. Then `ESTALE`.
 const OPEN_ATTEMPTS_MAX: usize = 100;
@@ -179,7 +183,7 @@ impl Call {
             let synced = self.files.sync_for_close(file.ino).await;
             result = synced.and(self.files.check_losses(file.ino, file.losses_seen.get()));
             if let (Err(errno), true) = (result, self.is_nfs_server) {
-                self.failed_closes.borrow_mut().insert(file.ino, errno.into());
+                self.failed_closes.borrow_mut().insert(file.ino, (errno.into(), None));
             }
         }
         result.map_err(Errno::from).and(self.release_locks(&file).await)
@@ -189,7 +193,13 @@ impl Call {
     pub async fn commit(&self, ino: u64, data_only: bool) -> Outcome<()> {
         let file = self.open(Target::Inode(ino), O_PATH, 0, 0).await?;
         let synced = file.sync(data_only).await;
-        self.failed_closes.borrow_mut().remove(&ino).map_or(synced, Err)?;
+        let (mut failed, now) = (self.failed_closes.borrow_mut(), Instant::now());
+        failed.retain(|_, (_, until)| until.is_none_or(|until| now < until));
+        if let Some((errno, until)) = failed.get_mut(&ino) {
+            until.get_or_insert(now + REPORT_PERIOD);
+            return Err(*errno);
+        }
+        synced?;
         Ok(self.files.check_losses(ino, file.settled_losses)?)
     }
 

@@ -48,8 +48,8 @@ pub struct Mount {
     pub root: Cell<u64>,
     pub working_directory: RefCell<Position>,
     pub parents: RefCell<Parents>,
-    /// NFS-Ganesha discards the error of a close, so the file's next commit returns it.
-    pub failed_closes: RefCell<HashMap<u64, Errno>>,
+    /// NFS-Ganesha discards the error of a close, so the file's commits return it, until this time.
+    pub failed_closes: RefCell<HashMap<u64, (Errno, Option<std::time::Instant>)>>,
     /// For each inode, a hash of the attributes that were last returned, and their version.
     pub versions: RefCell<HashMap<u64, (u64, u64)>>,
     /// It is held from the lookup to the reply when a sticky directory loses a name.
