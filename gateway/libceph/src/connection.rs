@@ -3,6 +3,8 @@
 //! Both block all signals. The child of a `fork` has neither, so there every call on an inherited
 //! connection fails with `ENOTCONN`, and new connections work.
 
+use crate::allocator::ALLOCATOR;
+use crate::callbacks::Callbacks;
 use futures_util::future::LocalBoxFuture;
 use nacre_ceph::config::Config;
 use nacre_ceph::{Error, Result};
@@ -16,10 +18,12 @@ use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError, mpsc};
 use std::thread::JoinHandle;
+use std::time::Duration;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// The futures of long calls are large. Only the pages that are touched take memory.
 const STACK_BYTES: usize = 8 << 20;
+const TRIM_PERIOD: Duration = Duration::from_secs(5);
 
 /// How many forks lie between the first process and this one.
 static FORKS: AtomicU64 = AtomicU64::new(0);
@@ -39,25 +43,6 @@ pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// Whether the caller is a thread of the library, such as in a callback.
 pub fn is_library_thread() -> bool {
     IS_OURS.get()
-}
-
-/// Queues closures for the callback thread, which runs them in order.
-#[derive(Clone)]
-pub struct Callbacks(mpsc::Sender<Box<dyn FnOnce() + Send>>);
-
-impl Callbacks {
-    pub fn run(&self, callback: impl FnOnce() + Send + 'static) {
-        let _ = self.0.send(Box::new(callback));
-    }
-
-    /// Waits for the callbacks that are queued, unless the caller is one.
-    pub fn flush(&self) {
-        if !is_library_thread() {
-            let (done, wait) = mpsc::channel::<()>();
-            self.run(move || drop(done));
-            let _ = wait.recv();
-        }
-    }
 }
 
 /// Names a value that lives on the connection's thread.
@@ -119,11 +104,9 @@ struct Running {
 impl Connection {
     pub fn start(config: Config) -> Result<Arc<Connection>> {
         watch_forks();
-        let (callbacks, queued) = mpsc::channel::<Box<dyn FnOnce() + Send>>();
-        let caller =
-            spawn("nacre-callback", move || queued.iter().for_each(|callback| callback()))?;
+        let (callbacks, call_back) = Callbacks::new();
+        let (caller, own) = (spawn("nacre-callback", call_back)?, callbacks.clone());
         let ((jobs, received), (report, started)) = (unbounded_channel(), mpsc::channel());
-        let (own, callbacks) = (Callbacks(callbacks.clone()), Callbacks(callbacks));
         let client = spawn("nacre-client", move || {
             let served = nacre_net::reactor::block_on(async {
                 let connection = config.connect().await?;
@@ -189,10 +172,17 @@ impl Drop for Connection {
         for thread in threads.into_iter().flatten().filter(|_| !is_library_thread()) {
             let _ = thread.join();
         }
+        ALLOCATOR.trim();
     }
 }
 
 async fn serve(session: Rc<Session>, mut jobs: UnboundedReceiver<Job>) {
+    tokio::task::spawn_local(async {
+        loop {
+            tokio::time::sleep(TRIM_PERIOD).await;
+            ALLOCATOR.trim();
+        }
+    });
     while let Some(job) = jobs.recv().await {
         tokio::task::spawn_local(job(session.clone()));
     }

@@ -14,6 +14,8 @@
 #[macro_use]
 mod boundary;
 
+mod allocator;
+mod callbacks;
 mod cephfs;
 mod completion;
 mod connection;

@@ -6,7 +6,8 @@
 use super::aio::Aio;
 use super::calls::{Kind, State, on_object, submit};
 use super::{Io, Rados};
-use crate::connection::{Callbacks, Session};
+use crate::callbacks::Callbacks;
+use crate::connection::Session;
 use crate::pointers::{Argument, Buffer, Handle, Ptr, Text};
 use bytes::{Buf as _, BufMut as _};
 use futures_util::future::{AbortHandle, Abortable};
