@@ -349,14 +349,7 @@ impl Cluster {
     pub async fn pool(&self, name: &str) -> Result<Pool> {
         let mut map = self.osdmap().await?;
         if map.pool_by_name(name).is_none() {
-            map = match self.latest_osdmap().await {
-                // A client that may not ask learns the monitors' epoch from their refusal.
-                Err(error) if error.code == ErrorCode::NotPermitted => {
-                    let newest = self.shared.objecter.borrow().newest_epoch();
-                    self.wait_for_map(newest).await?
-                }
-                latest => latest?,
-            };
+            map = self.latest_osdmap().await?;
         }
         if let Some((id, pool)) = user_pools(&map).find(|(_, pool)| pool.name == name) {
             return Ok(Pool::new(self.clone(), id, &pool.name));
@@ -370,11 +363,11 @@ impl Cluster {
         Err(OpError::new(ErrorCode::NotFound, format!("there is no pool '{name}' ({hint})")))
     }
 
-    /// Like [`Cluster::pool`], by the pool's number. `NotFound` only if the monitors confirm it.
+    /// Like [`Cluster::pool`], by the pool's number. An outdated map never causes `NotFound`.
     pub async fn pool_of_id(&self, id: PoolId) -> Result<Pool> {
         let mut map = self.osdmap().await?;
-        if map.pool(id).is_none() {
-            map = self.latest_osdmap().await?;
+        if id > map.last_pool() {
+            map = self.confirmed_osdmap().await?;
         }
         let found = map.pool(id).filter(|pool| pool.shards_of().is_none());
         let missing = || OpError::new(ErrorCode::NotFound, format!("there is no pool {}", id.0));
@@ -383,6 +376,17 @@ impl Cluster {
 
     /// The osdmap that the monitors have now. It fails if they do not reply.
     pub async fn latest_osdmap(&self) -> Result<Rc<OsdMap>> {
+        match self.confirmed_osdmap().await {
+            // A client that may not ask learns the monitors' epoch from their refusal.
+            Err(error) if error.code == ErrorCode::NotPermitted => {
+                let newest = self.shared.objecter.borrow().newest_epoch();
+                self.wait_for_map(newest).await
+            }
+            latest => latest,
+        }
+    }
+
+    async fn confirmed_osdmap(&self) -> Result<Rc<OsdMap>> {
         self.wait_for_map(Epoch(self.ask(&osd::Stat {}).await?.epoch)).await
     }
 

@@ -7,7 +7,7 @@
 use super::address::Address;
 use super::layout::header_name;
 use super::{Image, OpenOptions, owner, printable};
-use crate::{ErrorCode, Lease, LockRequest, ObjectRequest, OpError, Result, if_found};
+use crate::{ErrorCode, Lease, LockRequest, ObjectRequest, OpError, Pool, Result, if_found};
 use futures_util::future::{Either, select};
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -69,7 +69,7 @@ impl Image {
         let header = pool.object(header_name(&target.id));
         header.watch().await?.close().await?;
         if !self.read_only() {
-            header.run(ObjectRequest::new().stat().omap_remove([FOLLOW])).await?;
+            check_may_write(&pool, &target.id).await?;
         }
         Ok(())
     }
@@ -91,12 +91,12 @@ impl Image {
 
     /// `Busy` if a client has the image open whose I/O would fail once a snapshot is protected.
     pub(super) async fn check_all_know_protection(&self) -> Result<()> {
-        let acks = self.notify(PROTECTION, REPLY_TIMEOUT).await?.acks;
-        let Some(old) = acks.iter().find(|ack| ack.reply != AGREED) else { return Ok(()) };
+        let mut others = self.replies(PROTECTION.into()).await?;
+        others.retain(|(_, reply)| reply != AGREED);
+        let Some((_, who)) = others.first() else { return Ok(()) };
         let text = format!(
-            "image '{}' is open in {}, which is too old for protected snapshots: upgrade or close it",
-            self.name(),
-            printable(&String::from_utf8_lossy(&old.reply))
+            "image '{}' is open in {who}, which may be too old for protected snapshots: upgrade or close it",
+            self.name()
         );
         Err(OpError::new(ErrorCode::Busy, text))
     }
@@ -218,4 +218,10 @@ impl Image {
     pub async fn owners(&self) -> Result<Vec<owner::ImageOwner>> {
         owner::owners(&self.header_object()).await
     }
+}
+
+/// Tries a write to an image's header that changes nothing.
+pub(super) async fn check_may_write(pool: &Pool, id: &str) -> Result<()> {
+    let request = ObjectRequest::new().stat().omap_remove([FOLLOW]);
+    pool.object(header_name(id)).run(request).await.map(drop)
 }

@@ -243,6 +243,8 @@ impl Group {
         if !record.members.contains(&member) {
             return Err(self.error(ErrorCode::NotFound, "does not have that image"));
         }
+        // A refusal must come before the group's snapshots are marked.
+        if_found(super::handover::check_may_write(pool, id).await)?;
         let parts = if_found(pool.stored_image(id).await)?.map_or(Vec::new(), |it| it.snapshots);
         self.change(&|record| {
             for snapshot in &mut record.snapshots {

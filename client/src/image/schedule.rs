@@ -3,7 +3,7 @@
 //! The mover becomes the schedule's owner, because the former one may lack rights in the new pool.
 
 use super::ImageInfo;
-use crate::{ErrorCode, Pool, Result, if_found};
+use crate::{ErrorCode, OpError, Pool, Result, if_found};
 use nacre_admin::Word;
 use nacre_admin::schedule::{Add, Ls, Rm, Schedule, Target};
 
@@ -31,11 +31,16 @@ pub(super) async fn follow(from: (&Pool, &str), (pool, id): (&Pool, &str)) -> Re
         namespace: pool.namespace().into(),
         id: id.into(),
     });
+    let image = pool.stored_image(id).await?;
+    if !can_follow(pool, &image).await? {
+        let text = "finishing the move of an image with a schedule needs the cap 'mon=allow rw'";
+        return Err(OpError::new(ErrorCode::NotPermitted, text));
+    }
     let all = list(pool).await?.unwrap_or_default();
     let find = |target: &Target| all.iter().find(|one| one.rules.target.0 == *target);
     let Some(schedule) = find(&old) else { return Ok(()) };
     if find(&new).is_none() {
-        let name = format!("image {}/{}", pool.path(), pool.stored_image(id).await?.name);
+        let name = format!("image {}/{}", pool.path(), image.name);
         pool.cluster().ask(&Add { target: Word(new), name, ..schedule.rules.clone() }).await?;
     }
     if_found(pool.cluster().ask(&Rm { target: Word(old) }).await).map(drop)
