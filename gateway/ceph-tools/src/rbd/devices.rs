@@ -29,7 +29,10 @@ const PROXMOX_LINKS: &str = "/dev/rbd-pve";
 pub fn run(arguments: &Arguments) -> Result<()> {
     let mut flags = Vec::from_iter(arguments.has("read-only").then_some("--read-only"));
     let mut is_exclusive = arguments.has("exclusive");
-    for option in arguments.get("options").into_iter().flat_map(|list| list.split(',')) {
+    let defaults = arguments.config.text("rbd_default_map_options");
+    let defaults = (arguments.command == "map").then_some(&defaults[..]);
+    let lists = defaults.into_iter().chain(arguments.get("options"));
+    for option in lists.flat_map(|list| list.split_terminator(',')) {
         match (arguments.command, option) {
             ("map", "ro") => flags = vec!["--read-only"],
             ("map", "exclusive") => is_exclusive = true,

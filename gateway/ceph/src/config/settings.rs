@@ -43,13 +43,14 @@ pub const HONORED: &[(&str, &str, Kind)] = &[
     ("rbd_default_data_pool", "", Text),
     ("rbd_default_features", "61", Features),
     ("rbd_default_format", "2", OneOf(&["2"])),
+    ("rbd_default_map_options", "", Text),
     ("rbd_default_order", "22", Number),
     ("rbd_default_pool", "rbd", Text),
     ("rbd_default_stripe_count", "0", Number),
     ("rbd_default_stripe_unit", "0", Number),
     ("rbd_move_to_trash_on_remove", "false", Flag),
     ("rbd_move_to_trash_on_remove_expire_seconds", "0", Number),
-    ("rbd_skip_partial_discard", "false", OneOf(&["false", "0"])),
+    ("rbd_skip_partial_discard", "false", Flag),
 ];
 
 /// Settings that begin with these change what a client does, so they may only be off.
@@ -57,7 +58,6 @@ const REFUSED: &[&str] = &[
     "rbd_qos_",
     "rbd_persistent_cache_mode",
     "rbd_plugins",
-    "rbd_default_map_options",
     "rbd_move_parent_to_trash",
     "mon_dns_",
 ];
@@ -148,5 +148,9 @@ pub fn check(name: &str, value: &str) -> Result<String> {
             Some(value.into())
         }
     };
+    // It is Ceph's default, and only allows a discard to do less.
+    if name == "rbd_skip_partial_discard" && boolean(value) == Some(true) {
+        warn_once(&format!("the setting {name} has no effect: a discard always zeroes"));
+    }
     checked.ok_or_else(|| Error::invalid(format!("'{value}' is not a valid value of {name}")))
 }

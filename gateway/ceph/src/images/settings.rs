@@ -13,6 +13,9 @@ pub async fn set_label(labels: &Labels, key: &str, value: &str) -> Result<()> {
         if !name.starts_with("rbd_") {
             return Err(Error::invalid(format!("{name} is not a setting of images")));
         }
+        if name == "rbd_default_map_options" {
+            return Err(Error::unsupported(format!("set {name} in ceph.conf instead")));
+        }
         config::check(name, value)?;
     }
     Ok(labels.set(key, value).await?)
