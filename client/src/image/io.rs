@@ -73,8 +73,12 @@ impl Image {
         let bytes = bytes.into();
         self.check_writable()?;
         self.ready().await?;
+        if self.must_mark_ownerless() {
+            Box::pin(self.mark_ownerless()).await?;
+        }
         let _pass = self.begin_write().await?;
         self.check_range(offset, bytes.len() as u64)?;
+        self.note_write(offset, bytes.len() as u64);
         let data = self.data();
         let mut pieces = self.inner.layout.pieces(offset, bytes.len() as u64);
         match (pieces.next(), pieces.next()) {
@@ -107,9 +111,13 @@ impl Image {
         let (expected, new) = (expected.into(), new.into());
         self.check_writable()?;
         self.ready().await?;
+        if self.must_mark_ownerless() {
+            Box::pin(self.mark_ownerless()).await?;
+        }
         let _pass = self.begin_write().await?;
         let length = expected.len().max(new.len()) as u64;
         self.check_range(offset, length)?;
+        self.note_write(offset, length);
         let mut pieces = self.inner.layout.pieces(offset, length);
         match (pieces.next(), pieces.next()) {
             (Some(only), None) => {

@@ -99,7 +99,14 @@ fn a_move_that_is_killed_can_be_repeated() {
 
 #[test]
 fn block_status_of_a_large_image_sees_every_writer() {
-    let mut fake = Fake::new(1);
+    for options in [OpenOptions::read_only(), OpenOptions::exclusive()] {
+        let listings = [upgraded(), Fake::new(1)].map(|fake| check_block_status(fake, &options));
+        assert!(listings[0] < listings[1], "a listing is used again after the upgrade");
+    }
+}
+
+/// Returns the number of listings. `beside` is how the image is open beside a writer without a lock.
+fn check_block_status(mut fake: Fake, beside: &OpenOptions) -> u64 {
     let cluster = fake.cluster();
     let stored = async |image: &Image| {
         let all = image.extents(0, image.size()).await.unwrap();
@@ -120,8 +127,8 @@ fn block_status_of_a_large_image_sees_every_writer() {
             assert_eq!(stored(&reader).await, written);
         }
         let ownerless = open(&pool, "i").await;
-        for options in [OpenOptions::read_only(), OpenOptions::exclusive()] {
-            let other = pool.open_image("i", options).await.unwrap();
+        let other = pool.open_image("i", beside.clone()).await.unwrap();
+        for _ in 0..2 {
             assert_eq!(stored(&other).await, written);
             let offset = written.last().unwrap() + (1 << 30);
             ownerless.write(offset, "x").await.unwrap();
@@ -129,6 +136,7 @@ fn block_status_of_a_large_image_sees_every_writer() {
             assert_eq!(stored(&other).await, written);
         }
     });
+    fake.listings
 }
 
 #[test]

@@ -89,13 +89,20 @@ impl Diff {
         Ok(Some(exact))
     }
 
-    /// Like [`Diff::next`], but `ESTALE` if the disk now shows another `image`.
-    pub async fn next_of(&mut self, image: &Image) -> Result<Option<Vec<ImageExtent>>> {
+    /// Like [`Diff::next`], through another opening. An owner's knows which objects exist.
+    pub async fn next_through(&mut self, image: &Image) -> Result<Option<Vec<ImageExtent>>> {
         let shown = |image: &Image| (image.id().to_owned(), image.snapshot().map(|one| one.id));
         if shown(image) != shown(&self.image) {
             return Err(Error::new(libc::ESTALE, "the image was moved while it was compared"));
         }
-        self.next().await
+        if self.first_pages.is_empty() {
+            return self.next().await;
+        }
+        // That opening may be closed before the next page.
+        let own = std::mem::replace(&mut self.image, image.clone());
+        let page = self.next().await;
+        self.image = own;
+        page
     }
 
     async fn extents(&self, mut range: Range<u64>) -> Result<Vec<ImageExtent>> {

@@ -30,7 +30,7 @@ fn diff(
     })?;
     let next = async move |session: Rc<crate::connection::Session>| {
         let (open, diff) = (session.get(open)?, session.get(key)?);
-        open.disk.reading(async |image| Ok(diff.lock().await.next_of(image).await)).await?
+        open.disk.reading(async |image| Ok(diff.lock().await.next_through(image).await)).await?
     };
     let walk = || {
         while let Some(page) = image.connection.call(next)? {
