@@ -1,6 +1,7 @@
 //! The upkeep of shards, where a fault costs time or space that the simulator does not judge.
 
 use crate::objects::stripes;
+use crate::pg::state::coding::CallFor;
 use crate::testing::{Cluster, PG, POOL, object};
 use nacre_erasure::Shard;
 use nacre_maps::Pool;
@@ -66,7 +67,10 @@ fn a_read_that_was_decoded_is_not_sent_to_the_slow_holder_again() {
     let primary = c.primary(PG);
     c.deaf = shards(&c, "o").iter().map(Shard::holder).find(|&osd| osd != primary);
     assert_eq!(c.read(&object("o")), vec![1; BYTES]);
-    let calls = |c: &Cluster| c.osds[&primary].pg(PG).unwrap().coding.calls.len();
+    let calls = |c: &Cluster| {
+        let calls = c.osds[&primary].pg(PG).unwrap().coding.calls.values();
+        calls.filter(|call| matches!(call.purpose, CallFor::Fetch { .. })).count()
+    };
     assert_eq!(calls(&c), 1);
     c.wait(2);
     assert_eq!(calls(&c), 0);

@@ -16,6 +16,9 @@ use nacre_wire::op::{BreakLock, Lock, LockHolder, LockInfo};
 use nacre_wire::{ErrorCode, OpError};
 use prost::Message;
 
+/// A renewal of a shared lock needs nobody's place, so it leaves expired holders this long to return.
+const SHARED_GRACE_MS: u64 = 300_000;
+
 /// What leases are measured by. Milliseconds of the primary's monotonic clock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LeaseClock {
@@ -107,7 +110,10 @@ impl LockState {
         }
         let mut others: Vec<StoredHolder> =
             self.holders.iter().filter(|h| !mine(h)).cloned().collect();
-        others.retain(|holder| !holder.expired(clock) && holder.is_known(auth));
+        let is_shared_renewal = lock.shared && self.holders.iter().any(mine);
+        let grace_ms = if is_shared_renewal { SHARED_GRACE_MS } else { 0 };
+        let earlier = LeaseClock { now_ms: clock.now_ms.saturating_sub(grace_ms), ..clock };
+        others.retain(|holder| !holder.expired(earlier) && holder.is_known(auth));
         if let Some(other) = others.iter().find(|other| !(other.shared && lock.shared)) {
             return fail(
                 ErrorCode::Busy,
@@ -206,4 +212,24 @@ fn check_lock(lock: &Lock) -> Result<(), OpError> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shared_holder_outlasts_a_gap_while_another_renews() {
+        let (name, entity) = ("owner".into(), EntityName::Client("guest".into()));
+        let lock =
+            Lock { name, shared: true, may_renew: true, duration_ms: 30_000, ..Lock::default() };
+        let mut state = LockState::default();
+        let holders =
+            [(1, 0), (2, 0), (1, 60), (2, 70), (1, 399), (1, 400)].map(|(client, second)| {
+                let clock = LeaseClock { now_ms: second * 1000, ..LeaseClock::default() };
+                state.lock(&lock, ClientId::claimed(client), &entity, clock, None).unwrap();
+                state.holders.len()
+            });
+        assert_eq!(holders, [1, 2, 2, 2, 2, 1]);
+    }
 }
