@@ -4,8 +4,7 @@
 //! in its callback.
 
 use crate::boundary::explain;
-use crate::callbacks::Callbacks;
-use crate::connection::{Connection, is_library_thread, lock};
+use crate::connection::{Callbacks, Connection, is_library_thread, lock};
 use crate::pointers::{Argument, Handle};
 use nacre_ceph::Result;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};

@@ -4,7 +4,6 @@
 //! connection fails with `ENOTCONN`, and new connections work.
 
 use crate::allocator::ALLOCATOR;
-use crate::callbacks::Callbacks;
 use futures_util::future::LocalBoxFuture;
 use nacre_ceph::config::Config;
 use nacre_ceph::{Error, Result};
@@ -43,6 +42,25 @@ pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// Whether the caller is a thread of the library, such as in a callback.
 pub fn is_library_thread() -> bool {
     IS_OURS.get()
+}
+
+/// Queues closures for the callback thread, which runs them in order.
+#[derive(Clone)]
+pub struct Callbacks(mpsc::Sender<Box<dyn FnOnce() + Send>>);
+
+impl Callbacks {
+    pub fn run(&self, callback: impl FnOnce() + Send + 'static) {
+        let _ = self.0.send(Box::new(callback));
+    }
+
+    /// Waits for the callbacks that are queued, unless the caller is one.
+    pub fn flush(&self) {
+        if !is_library_thread() {
+            let (done, wait) = mpsc::channel::<()>();
+            self.run(move || drop(done));
+            let _ = wait.recv();
+        }
+    }
 }
 
 /// Names a value that lives on the connection's thread.
@@ -104,9 +122,11 @@ struct Running {
 impl Connection {
     pub fn start(config: Config) -> Result<Arc<Connection>> {
         watch_forks();
-        let (callbacks, call_back) = Callbacks::new();
-        let (caller, own) = (spawn("nacre-callback", call_back)?, callbacks.clone());
+        let (callbacks, queued) = mpsc::channel::<Box<dyn FnOnce() + Send>>();
+        let caller =
+            spawn("nacre-callback", move || queued.iter().for_each(|callback| callback()))?;
         let ((jobs, received), (report, started)) = (unbounded_channel(), mpsc::channel());
+        let (own, callbacks) = (Callbacks(callbacks.clone()), Callbacks(callbacks));
         let client = spawn("nacre-client", move || {
             let served = nacre_net::reactor::block_on(async {
                 let connection = config.connect().await?;

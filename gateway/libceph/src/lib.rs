@@ -15,7 +15,6 @@
 mod boundary;
 
 mod allocator;
-mod callbacks;
 mod cephfs;
 mod completion;
 mod connection;

@@ -6,8 +6,7 @@
 use super::aio::Aio;
 use super::calls::{Kind, State, on_object, submit};
 use super::{Io, Rados};
-use crate::callbacks::Callbacks;
-use crate::connection::Session;
+use crate::connection::{Callbacks, Session};
 use crate::pointers::{Argument, Buffer, Handle, Ptr, Text};
 use bytes::{Buf as _, BufMut as _};
 use futures_util::future::{AbortHandle, Abortable};

@@ -1,6 +1,5 @@
 //! Opening, reading, writing and locking.
 
-use crate::callbacks::Callbacks;
 use crate::cephfs::client::{Fs, Perms};
 use crate::cephfs::errno::{Errno, Outcome, require, unsigned};
 use crate::cephfs::files::Fh;
@@ -8,7 +7,7 @@ use crate::cephfs::mount::Call;
 use crate::cephfs::permissions::{READ, User, WRITE};
 use crate::cephfs::stat::{Reply, Statx};
 use crate::cephfs::walk::{Ino, Target};
-use crate::connection::lock;
+use crate::connection::{Callbacks, lock};
 use crate::pointers::{Argument, Buffer, IoVec, Ptr, Text};
 use libc::{AT_FDCWD, EINVAL};
 use nacre_ceph::Result;
