@@ -208,6 +208,15 @@ impl Image {
         }
     }
 
+    /// Asks the owner to release the image. `ReadOnly` if it has locked it by hand.
+    pub async fn request_release(&self) -> Result<()> {
+        if self.replies(RELEASE.into()).await?.iter().all(|(_, reply)| reply != REFUSED) {
+            return Ok(());
+        }
+        let text = format!("a client keeps the lock of image '{}': release it first", self.name());
+        Err(OpError::new(ErrorCode::ReadOnly, text))
+    }
+
     /// The owner, unless there is none or it shares the image.
     pub async fn sole_owner(&self) -> Result<Option<owner::ImageOwner>> {
         let holders = self.header_object().lock_holders(owner::OWNER_LOCK).await?;

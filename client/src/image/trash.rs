@@ -233,7 +233,7 @@ impl Pool {
     }
 
     /// Removes an image in the trash for good, with its snapshots. What clones need stays until
-    /// they are gone or settled. `Busy` if a snapshot is protected.
+    /// they are gone or settled. `Busy` if a snapshot is protected, or a part of a group's.
     pub async fn remove_trashed(
         &self,
         id: &str,
@@ -268,7 +268,19 @@ impl Pool {
             if listed.is_some_and(|listed| times(listed) != times(&entry)) {
                 return Err(absent(self, id));
             }
-            if_found(Header::read(self, id).await)?.iter().try_for_each(must_be_purgeable)?;
+            if let Some(header) = if_found(Header::read(self, id).await)? {
+                must_be_purgeable(&header)?;
+                let info = header.info(id);
+                if info.snapshots.iter().any(|one| one.is_of_group())
+                    && self.group_of(&info).await?.is_some()
+                {
+                    let text = format!(
+                        "image '{}' has parts of its group's snapshots: restore it, and take it out of the group first",
+                        info.name
+                    );
+                    return Err(OpError::new(ErrorCode::Busy, text));
+                }
+            }
             Ok((!entry.removing).then(|| entered(&TrashedImage { removing: true, ..entry })))
         });
         marked.await?;

@@ -44,7 +44,7 @@ pub fn take_over(context: &Context, spec: &ImageSpec, yes: bool) -> anyhow::Resu
     let who = sentences.chain(names(&clients)).collect::<Vec<_>>().join("; ");
     anyhow::ensure!(!who.is_empty(), "no client has {spec} open for writing");
     confirm(
-        &format!("{spec} is open for writing by {who}. That client will lose access. Continue?"),
+        &format!("{spec} is open for writing by {who}. Every writer will lose access. Continue?"),
         yes,
     )?;
     context.with_cluster(async |cluster: Cluster| {

@@ -82,6 +82,9 @@ pub async fn update(image: &Image, bits: u64, enables: bool) -> Result<()> {
     }
     let bits = if bits & maps == 0 { bits } else { bits | maps };
     let new = checked(if enables { old | bits } else { old & !bits })?;
+    if bits & EXCLUSIVE_LOCK != 0 {
+        image.request_release().await?;
+    }
     let change = &mut |metadata: &mut Metadata| {
         store(metadata, new);
         Ok(())
