@@ -565,7 +565,7 @@ fn options(bug: Mutant, seed: u64) -> Options {
             ..refilling
         },
         FamilyBaseEmpty => Options {
-            faults: faults("crash,buggify"),
+            faults: faults("buggify"),
             images: true,
             work: Work { registers: false, clones: true, ..Work::REGISTERS },
             ..busy
