@@ -105,8 +105,8 @@ export!(
         callback: Reporter,
         argument: Argument,
     ) -> i32 {
-        // The rollback is one step. Later reports are of freeing space, which can be interrupted.
-        let progress = Progress::new(callback, argument);
+        // The rollback is one step. Once that is done, the call must not report a cancellation.
+        let progress = Progress::new(callback, argument).uninterruptible();
         image.get()?.long_call(progress, async move |_, disk, report| {
             images::rollback(disk, &name.text()?, &report).await
         })
