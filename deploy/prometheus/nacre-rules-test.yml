@@ -46,6 +46,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="NacreQuorumLost"}', value: 1}
 
+  - name: a late backup
+    interval: 1m
+    input_series:
+      - {series: 'up{job="nacre"}', values: '1x20'}
+      - {series: 'ceph_health_detail{name="BACKUP_LATE"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="NacreSecondCopyStale"}', value: 1}
+
   - name: an election
     interval: 1m
     input_series:

@@ -198,13 +198,22 @@ groups:
           name!~"MON_DOWN|OSD_DOWN|OSD_HOST_DOWN|OSD_FULL|OSD_NEARFULL|OSD_BACKFILLFULL",
           name!~"POOL_FULL|POOL_NEAR_FULL|PG_AVAILABILITY|OBJECT_UNFOUND|OSD_SCRUB_ERRORS",
           name!~"PG_DAMAGED|SLOW_OPS|MDS_ALL_DOWN|FS_FAILED|FS_DATA_LOST|RECENT_CRASH",
-          name!~"OSD_TOO_MANY_REPAIRS"}
+          name!~"OSD_TOO_MANY_REPAIRS|BACKUP_LATE|MIRROR_LAGGING|MIRROR_SPLIT_BRAIN"}
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "The health check {{ $labels.name }} fails"
           description: >-
             `nacre health detail` shows the cause and the fix.
+
+      - alert: NacreSecondCopyStale
+        expr: nacre:health_failing{name=~"BACKUP_LATE|MIRROR_LAGGING|MIRROR_SPLIT_BRAIN"}
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "A backup or mirror is out of date: {{ $labels.name }}"
+          description: >-
+            Recent changes exist only in one cluster. `nacre job ls` shows the cause.
 
       - alert: NacreDaemonSilent
         expr: nacre_daemon_up == 0

@@ -12,6 +12,7 @@ pub(crate) mod drain;
 pub(crate) mod fence;
 mod fs;
 pub(crate) mod host;
+pub(crate) mod job;
 pub(crate) mod maintenance;
 mod margin;
 mod mon;
@@ -31,7 +32,7 @@ mod stretch;
 pub(crate) mod subvolume;
 pub(crate) mod upgrade;
 
-pub(crate) use order::{Order, Parsed};
+pub(crate) use order::{Order, Parsed, Query};
 pub(crate) use reply::{Done, Failure, Reply};
 
 use crate::census::Census;
@@ -41,7 +42,7 @@ use crate::plans;
 use crate::service::Service;
 use nacre_admin::crush::MapEpoch;
 use nacre_admin::status::{ClusterId, Running};
-use nacre_admin::table::LaterChange;
+use nacre_admin::table::{LaterChange, LaterQuestion};
 use nacre_admin::{Change, Command, Question, Request, Rules};
 use nacre_maps::Access;
 use nacre_types::wording::Phrase;
@@ -238,6 +239,23 @@ pub(crate) fn execute(
     Ok(reply)
 }
 
+fn look_later(
+    state: &Service,
+    context: &Context<'_>,
+    question: &LaterQuestion,
+) -> Result<Reply, Failure> {
+    match question {
+        LaterQuestion::JobLs(asked) => told(asked, &job::ls(state, context.wall_ms)),
+        LaterQuestion::RemoteLs(asked) => told(asked, &job::remotes(state)),
+        LaterQuestion::RemoteGet(asked) => told(asked, &job::remote(state, context, &asked.id)?),
+        _ => Err(Failure::invalid(format!(
+            "'{}' {}",
+            question.rules().words,
+            Phrase::UnknownCommand
+        ))),
+    }
+}
+
 fn dispatch_later(
     draft: &mut Draft<'_>,
     context: &Context<'_>,
@@ -252,6 +270,13 @@ fn dispatch_later(
             did(order, crate::erasure::create(draft, context, order))
         }
         LaterChange::ExitMaintenance(order) => did(order, maintenance::exit(draft, order)),
+        LaterChange::JobAdd(order) => did(order, job::add(draft, context, order)),
+        LaterChange::JobRm(order) => did(order, job::rm(draft, &order.id)),
+        LaterChange::JobPause(order) => did(order, job::pause(draft, &order.id)),
+        LaterChange::JobStart(order) => did(order, job::start(draft, &order.id)),
+        LaterChange::JobReport(order) => did(order, job::report(draft, order)),
+        LaterChange::RemoteSet(order) => did(order, job::set_remote(draft, context, order)),
+        LaterChange::RemoteRm(order) => did(order, job::rm_remote(draft, &order.id)),
         _ => Err(Failure::invalid(format!("'{}' {}", order.rules().words, Phrase::UnknownCommand))),
     }
 }

@@ -7,6 +7,7 @@ mod fences;
 mod files;
 pub(crate) mod history;
 mod hosts;
+mod jobs;
 mod layout;
 mod levels;
 mod limits;
@@ -121,6 +122,7 @@ pub(crate) fn checks(state: &Service, context: &Context<'_>) -> Vec<Check> {
     risks::unscrubbed(state, context, &mut found);
     crashes::recent(state, context, &mut found);
     schedules::failed(state, context, &mut found);
+    jobs::check(state, context, &mut found);
     mutes::mark(state, context, &mut found.0);
     found.0
 }

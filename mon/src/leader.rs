@@ -37,8 +37,8 @@ use crate::service::{AUDIT, Batch, Service};
 use crate::survivor::Decision;
 use background::{Finished, Remainder, Running};
 use bytes::Bytes;
+use nacre_admin::Change;
 use nacre_admin::fs::Beacon;
-use nacre_admin::{Change, Question};
 use nacre_history::Mark;
 use nacre_maps::OsdMap;
 use nacre_types::{EntityName, Instant, OsdId, RequestId};
@@ -169,7 +169,7 @@ pub(crate) struct ReadWork {
     pub origin: Origin,
     pub entity: EntityName,
     pub request: RequestId,
-    pub question: Question,
+    pub question: commands::Query,
 }
 
 pub(crate) struct Leader {

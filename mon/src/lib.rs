@@ -50,6 +50,7 @@ pub use error::OpenError;
 pub use event::{LogLevel, MonEffect, MonEvent, Write};
 pub use health::codes as health_codes;
 pub use leader::PlanningJob;
+pub use mon::schedules::RunnableJob;
 pub use mon::{Bootstrap, Mon};
 pub use recovery::{RecoveryKey, StateCopy};
 pub use survivor::Survivor;

@@ -20,7 +20,7 @@ mod removal;
 mod reports;
 mod reseed;
 mod rollback;
-mod schedules;
+pub(crate) mod schedules;
 
 pub use first_records::Bootstrap;
 

@@ -103,6 +103,7 @@ fn planned(state: &Service, context: &Context<'_>, json: &str) -> Result<Order, 
         }
         Parsed::Order(order) => order.rules().words.into(),
         Parsed::Question(question) => question.rules().words.into(),
+        Parsed::LaterQuestion(question) => question.rules().words.into(),
     };
     Err(Failure::invalid(format!(
         "nothing was done: '{words}' does not change placement, so it has no plan. Run it without --plan"

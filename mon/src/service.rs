@@ -6,6 +6,7 @@ mod batch;
 pub(crate) mod catalogue;
 mod encode;
 mod history;
+pub(crate) mod job;
 pub(crate) mod movement;
 mod parse;
 pub(crate) mod schedule;
@@ -110,7 +111,19 @@ impl Service {
         let (version, hash, at_ms) = (self.version, self.hash, self.at_ms);
         let (catalogue, movement) = (self.catalogue.clone(), self.movement.essentials());
         let timeline = self.timeline.essentials();
-        Service { version, hash, at_ms, config, fsmap, catalogue, movement, timeline, ..maps }
+        let support = self.support.essentials();
+        Service {
+            version,
+            hash,
+            at_ms,
+            config,
+            fsmap,
+            catalogue,
+            movement,
+            timeline,
+            support,
+            ..maps
+        }
     }
 
     /// Another state's essentials, with this one's logs, schedules and crash reports.

@@ -12,6 +12,7 @@ mod garbage;
 mod growth;
 mod harness;
 mod history;
+mod jobs;
 mod layout;
 mod levels;
 mod members;

@@ -142,6 +142,17 @@ enum Command {
     /// Take periodic snapshots of images and subvolumes.
     #[command(subcommand)]
     Schedule(crate::schedule::ScheduleCommand),
+    /// Back up images, files, buckets or the whole cluster to a restic repository.
+    #[command(subcommand)]
+    Backup(nacre_backup::BackupCommand),
+    /// Restore a file, an image or the whole cluster from a backup.
+    Restore(nacre_backup::RestoreArgs),
+    /// Mirror images and subvolumes to another cluster, and fail over to it.
+    #[command(subcommand)]
+    Mirror(nacre_mirror::MirrorCommand),
+    /// Watch and control scheduled backups, mirrors and bucket replication.
+    #[command(subcommand)]
+    Job(crate::job::JobCommand),
     /// Show the cluster log.
     Log(admin::status::LogArgs),
     /// Show who changed what, and when.
@@ -260,6 +271,10 @@ impl Cli {
             Command::Auth(command) => command.run(&context).map(done),
             Command::Log(args) => admin::status::log(&context, &args).map(done),
             Command::Schedule(command) => command.run(&context).map(done),
+            Command::Backup(command) => command.run(&context).map(done),
+            Command::Restore(args) => args.run(&context).map(done),
+            Command::Mirror(command) => command.run(&context).map(done),
+            Command::Job(command) => command.run(&context).map(done),
             Command::Audit(args) => args.run(&context).map(done),
             Command::Crash(command) => command.run(&context).map(done),
             Command::SupportBundle(args) => args.run(&context).map(done),

@@ -9,6 +9,7 @@ mod cpu;
 mod crash;
 mod daemon;
 mod dashboard;
+mod job;
 mod man_pages;
 mod operator;
 mod prometheus;

@@ -2,7 +2,8 @@
 
 pub mod audit;
 pub mod follow;
-pub mod times;
+
+pub use nacre_console::times;
 
 use crate::admin::Context;
 use anyhow::Context as _;

@@ -61,6 +61,10 @@ metrics! {
         nacre_balancer_active Gauge [] "1 if the balancer is on";
         nacre_balancer_queued_pgs Gauge [] "PGs whose planned move has not started";
         nacre_balancer_queued_bytes Gauge [] "Bytes that the queued moves will copy";
+        nacre_job_copy_age_seconds Gauge [kind name]
+            "Age of the last good backup, or lag of a mirror";
+        nacre_job_interval_seconds Gauge [kind name] "Interval of a backup or mirror";
+        nacre_job_failed Gauge [kind name] "1 if the job's last run failed";
         nacre_osd_used_ratio Gauge [ceph_daemon]
             "Usage of the data device or of the index, whichever is fuller";
         nacre_osd_commit_latency_seconds Gauge [ceph_daemon]

@@ -10,6 +10,7 @@ mod help;
 pub mod monitor_host;
 pub mod output;
 mod plan;
+pub mod times;
 
 pub use context::{ADMIN, Context, daemons_dir, dev_dir, run_new_command};
 pub use error::{explain_old_leader, sentence};

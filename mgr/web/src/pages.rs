@@ -7,6 +7,7 @@ mod filesystems;
 mod findings;
 mod hosts;
 mod images;
+mod jobs;
 mod latency;
 mod log;
 mod overview;

@@ -182,7 +182,7 @@ impl<'a> View<'a> {
         caps.iter().flat_map(|caps| caps.split(',')).filter_map(path).collect()
     }
 
-    fn may(&self, needs: Needs) -> bool {
+    pub fn may(&self, needs: Needs) -> bool {
         let Some(own) = &self.own_entity.value else { return false };
         let (service, access) = match needs {
             Needs::MonWrite => ("mon", Access::WRITE),

@@ -1,8 +1,10 @@
-//! A command that changes the state, from either of the two tables of commands.
+//! A command from any of the tables of commands.
 
-use super::Failure;
-use nacre_admin::table::{CONFIRMED, LaterChange};
+use super::{Context, Failure, Reply};
+use crate::service::Service;
+use nacre_admin::table::{CONFIRMED, LaterChange, LaterQuestion};
 use nacre_admin::{Change, Question, Request, Rules};
+use nacre_types::EntityName;
 use serde_json::{Map, Value};
 
 #[derive(Clone)]
@@ -12,8 +14,36 @@ pub(crate) enum Order {
     Later(LaterChange),
 }
 
+#[derive(Clone)]
+pub(crate) enum Query {
+    Released(Question),
+    Later(LaterQuestion),
+}
+
+impl Query {
+    pub fn released(&self) -> Option<&Question> {
+        if let Query::Released(question) = self { Some(question) } else { None }
+    }
+
+    pub fn permit(&self, state: &Service, entity: &EntityName) -> Result<(), Failure> {
+        match self {
+            Query::Released(question) => super::permit_question(state, entity, question),
+            Query::Later(question) if super::has_right(state, entity, question.rules())? => Ok(()),
+            Query::Later(question) => Err(super::refused(entity, question.rules())),
+        }
+    }
+
+    pub fn answer(&self, state: &Service, context: &Context<'_>) -> Result<Reply, Failure> {
+        match self {
+            Query::Released(question) => super::look(state, context, question),
+            Query::Later(question) => super::look_later(state, context, question),
+        }
+    }
+}
+
 pub(crate) enum Parsed {
     Question(Question),
+    LaterQuestion(LaterQuestion),
     Order(Order),
 }
 
@@ -30,6 +60,9 @@ impl Parsed {
         let mut given: Map<String, Value> = serde_json::from_str(json).unwrap_or_default();
         if let Some(later) = LaterChange::parse(given.clone()) {
             return Ok(Parsed::Order(Order::Later(later.map_err(refuse)?)));
+        }
+        if let Some(later) = LaterQuestion::parse(given.clone()) {
+            return later.map(Parsed::LaterQuestion).map_err(refuse);
         }
         if given.remove(CONFIRMED) == Some(Value::Bool(true))
             && let Request::Change(change) =

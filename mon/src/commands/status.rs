@@ -46,6 +46,7 @@ pub(super) fn status(state: &Service, context: &Context<'_>) -> FullOverview {
     full.movement = crate::plans::progress::report(state, context.memory, context.now);
     full.splits = crate::pg_count::splits(&state.osdmap, context.memory);
     full.coded_pools = coded_pools(state, context);
+    full.copies = nacre_admin::job::Summary::of(&super::job::ls(state, context.wall_ms));
     full
 }
 

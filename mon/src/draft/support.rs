@@ -1,6 +1,7 @@
-//! Crash reports, mutes and schedules as a draft leaves them.
+//! Crash reports, mutes, schedules and jobs as a draft leaves them.
 
 use super::Draft;
+use crate::service::job::{StoredJob, StoredRemote};
 use crate::service::schedule::StoredSchedule;
 use crate::service::support::{Effect, StoredCrash, StoredMute, SupportChange};
 use nacre_types::Feature;
@@ -53,6 +54,30 @@ impl Draft<'_> {
             _ => None,
         });
         last.next().unwrap_or_else(|| self.state.support.schedules.get(target))
+    }
+
+    pub fn jobs(&self) -> BTreeMap<&String, &StoredJob> {
+        let mut all: BTreeMap<_, _> = self.state.support.jobs.iter().collect();
+        for SupportChange { key, effect } in &self.support {
+            match effect {
+                Some(Effect::SetJob(job)) => all.insert(key, job),
+                Some(Effect::RemoveJob(())) => all.remove(key),
+                _ => None,
+            };
+        }
+        all
+    }
+
+    pub fn remotes(&self) -> BTreeMap<&String, &StoredRemote> {
+        let mut all: BTreeMap<_, _> = self.state.support.remotes.iter().collect();
+        for SupportChange { key, effect } in &self.support {
+            match effect {
+                Some(Effect::SetRemote(remote)) => all.insert(key, remote),
+                Some(Effect::RemoveRemote(())) => all.remove(key),
+                _ => None,
+            };
+        }
+        all
     }
 
     pub fn schedule_count(&self) -> usize {

@@ -34,6 +34,14 @@ macro_rules! codes {
 }
 
 codes! {
+    BACKUP_FAILED Warning "operations/jobs.md#failures"
+        "The last run of a scheduled backup or verification failed"
+        "Recent changes are in no backup, or the repository is damaged"
+        "read the cause with `nacre job ls`";
+    BACKUP_LATE Warning "operations/jobs.md#failures"
+        "The last good backup or verification is older than one and a half intervals"
+        "A restore would lose more changes than planned"
+        "see whether the job is paused, slow or failing with `nacre job ls`";
     BLOCKLIST_NEAR_FULL Warning "operations/filesystem-clients.md#blocklist-limits"
         "The blocklist, or one entity's share of it, is half full"
         "At the limit, takeovers and evictions fail"
@@ -108,6 +116,18 @@ codes! {
         "start another metadata server with `nacre host start` on its host, or create one first \
          with `nacre mds create NAME --dir /var/lib/nacre/mds.NAME --address IP:6900`; to run \
          without a standby: `nacre config set mon mon_mds_standby_wanted 0`";
+    MIRROR_FAILED Warning "operations/jobs.md#failures"
+        "The last run of a mirror or of bucket replication failed"
+        "The second copy falls behind"
+        "read the cause with `nacre job ls`";
+    MIRROR_LAGGING Warning "operations/jobs.md#failures"
+        "A mirror or a replicated bucket lags by more than one and a half intervals and two minutes"
+        "A forced failover would lose more changes than planned"
+        "see whether the job is paused, slow or failing with `nacre job ls`";
+    MIRROR_SPLIT_BRAIN Warning "operations/jobs.md#failures"
+        "Two clusters have changed their copies of an image or subvolume independently"
+        "It is not mirrored until you choose a side"
+        "compare both sides with `nacre mirror status`";
     MON_AWAITS_OSDS Warning "operations/restored-machines.md#when-the-monitors-wait"
         "The monitors have restarted, and the OSDs have not yet confirmed their state"
         "The monitors accept no changes"

@@ -8,7 +8,7 @@ use super::{
     CommandWork, Frame, InFlight, Leader, Memory, Origin, Proposal, ReadWork, Work, run_command,
 };
 use crate::balancer::{Balancer, Task};
-use crate::commands::{Failure, Order, look, reply_of};
+use crate::commands::{Failure, Order, reply_of};
 use crate::draft::{Draft, DraftOn};
 use crate::service::Service;
 use nacre_admin::{Change, Question};
@@ -105,7 +105,8 @@ impl Leader {
 
     /// Whether the answer needs a plan for a large cluster.
     pub fn is_long_read(&self, state: &Service, read: &ReadWork) -> bool {
-        matches!(read.question, Question::HostPlan(_)) && self.is_large(&Draft::new(state, 0), 0)
+        matches!(read.question.released(), Some(Question::HostPlan(_)))
+            && self.is_large(&Draft::new(state, 0), 0)
     }
 
     /// One runs at a time. [`Self::poll_jobs`] returns its answer.
@@ -120,7 +121,7 @@ impl Leader {
         }
         let (entity, question) = (read.entity.clone(), read.question.clone());
         let job = self.spawn(state, frame, move |state, memory, frame| {
-            reply_of(look(state, &frame.context(memory, &entity, None), &question))
+            reply_of(question.answer(state, &frame.context(memory, &entity, None)))
         });
         self.long_read = Some((read, job));
         Ok(())

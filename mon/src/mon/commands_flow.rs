@@ -191,7 +191,15 @@ impl Mon {
         }
         let order = match given {
             Parsed::Question(question) => {
-                return self.queue_read(origin, entity, request, question);
+                return self.queue_read(
+                    origin,
+                    entity,
+                    request,
+                    commands::Query::Released(question),
+                );
+            }
+            Parsed::LaterQuestion(question) => {
+                return self.queue_read(origin, entity, request, commands::Query::Later(question));
             }
             Parsed::Order(order) => order,
         };

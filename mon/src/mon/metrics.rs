@@ -40,7 +40,7 @@ impl Mon {
         let (wall_ms, quorum) = (self.wall_ms(now), self.quorum_view(now));
         let frame = Frame { now, wall_ms, quorum, version: &self.config.version, me: &self.me };
         let context = frame.context(&leader.memory, &self.me, None);
-        for collect in [health_checks, monitors, osds, balancer, totals, pools] {
+        for collect in [health_checks, monitors, osds, balancer, totals, pools, jobs] {
             collect(&self.service, &context, &mut samples);
         }
         file_systems(&self.service, &mut samples);
@@ -80,6 +80,17 @@ fn balancer(state: &Service, context: &Context<'_>, samples: &mut Samples) {
     samples.add(table::nacre_balancer_active, &[], status::is_on(state));
     samples.add_u64(table::nacre_balancer_queued_pgs, &[], pgs);
     samples.add_u64(table::nacre_balancer_queued_bytes, &[], bytes);
+}
+
+fn jobs(state: &Service, context: &Context<'_>, samples: &mut Samples) {
+    for job in commands::job::ls(state, context.wall_ms) {
+        let labels: [&str; 2] = [&job.rules.id.kind.to_string(), &job.rules.id.name];
+        samples.add(table::nacre_job_failed, &labels, job.problem.is_some());
+        samples.add_u64(table::nacre_job_interval_seconds, &labels, job.rules.every_seconds);
+        if let Some(age) = job.age_seconds() {
+            samples.add_u64(table::nacre_job_copy_age_seconds, &labels, age);
+        }
+    }
 }
 
 fn ratio(permille: u32) -> f64 {

@@ -3,7 +3,7 @@
 //! answers with an old state.
 
 use super::{Mon, Out};
-use crate::commands::{self, reply_of};
+use crate::commands::{Query, reply_of};
 use crate::leader::{Frame, Origin, ReadWork};
 use nacre_admin::Question;
 use nacre_types::{EntityName, Instant, RequestId};
@@ -21,7 +21,7 @@ impl Mon {
         origin: Origin,
         entity: EntityName,
         request: RequestId,
-        question: Question,
+        question: Query,
     ) {
         if let Some(leader) = &mut self.leader {
             // A proof asked for earlier says nothing about what happened since.
@@ -78,17 +78,18 @@ impl Mon {
 
     fn serve_read(&mut self, now: Instant, read: ReadWork, out: Out<'_>) {
         // It may have lost its rights while it waited.
-        let mut permitted = commands::permit_question(&self.service, &read.entity, &read.question);
+        let mut permitted = read.question.permit(&self.service, &read.entity);
+        let question = read.question.released();
         let Some(leader) = &mut self.leader else { return };
-        if let (Ok(()), Question::MdsBeacon(beacon)) = (&permitted, &read.question) {
+        if let (Ok(()), Some(Question::MdsBeacon(beacon))) = (&permitted, question) {
             let wait = Duration::from_millis(self.config.batch.wait_ms);
             permitted = leader.hear(now, &self.service, &read.entity, beacon, wait);
         }
-        if let (Ok(()), Question::MdsReport(report)) = (&permitted, &read.question) {
+        if let (Ok(()), Some(Question::MdsReport(report))) = (&permitted, question) {
             let reports = &mut leader.memory.mds_reports;
             permitted = reports.receive(now, &self.service.fsmap, &read.entity, report);
         }
-        if let (Ok(()), Question::S3Report(report)) = (&permitted, &read.question) {
+        if let (Ok(()), Some(Question::S3Report(report))) = (&permitted, question) {
             leader.memory.s3_reports.receive(now, &self.service.osdmap, report);
         }
         let frame = Frame {
@@ -107,8 +108,7 @@ impl Mon {
             return;
         }
         let context = frame.context(&leader.memory, &read.entity, None);
-        let result =
-            permitted.and_then(|()| commands::look(&self.service, &context, &read.question));
+        let result = permitted.and_then(|()| read.question.answer(&self.service, &context));
         self.answer(read.origin, reply_of(result), out);
     }
 }

@@ -8,6 +8,10 @@ const EPOCH_SINCE_MONDAY_MS: u64 = 3 * 86_400_000;
 /// A schedule is overdue if nothing ran for this much longer than its interval.
 const GRACE_MS: u64 = 15 * MINUTE_MS;
 
+pub(super) fn interval_start_ms(wall_ms: u64, interval_ms: u64) -> u64 {
+    wall_ms.saturating_sub((wall_ms + EPOCH_SINCE_MONDAY_MS) % interval_ms)
+}
+
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct StoredSchedule {
     #[prost(string, tag = "1")]
@@ -44,7 +48,7 @@ impl StoredSchedule {
     }
 
     pub fn slot_ms(&self, wall_ms: u64) -> u64 {
-        wall_ms.saturating_sub((wall_ms + EPOCH_SINCE_MONDAY_MS) % self.interval_ms())
+        interval_start_ms(wall_ms, self.interval_ms())
     }
 
     /// Also if the last run lies in the future: a clock that was wrong must not stop a schedule.

@@ -1,7 +1,8 @@
 //! Replicated state from level 2: crash reports, health mutes, snapshot schedules, and the changes
 //! that clients report to the audit log. At level 1 it is empty, and adds no byte to a batch or a
-//! checkpoint.
+//! checkpoint. Level 3 adds jobs and their remotes.
 
+use super::job::{StoredJob, StoredRemote};
 use super::schedule::StoredSchedule;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
@@ -70,10 +71,10 @@ pub(crate) struct Claim {
 /// One effect of a batch. A checkpoint holds the changes that build the state from nothing.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct SupportChange {
-    /// A crash ID, a health code or a schedule's target; empty for a claim.
+    /// The ID of a crash, job or remote, a health code or a schedule's target; empty for a claim.
     #[prost(string, tag = "1")]
     pub key: String,
-    #[prost(oneof = "Effect", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "Effect", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
     pub effect: Option<Effect>,
 }
 
@@ -95,6 +96,14 @@ pub(crate) enum Effect {
     SetSchedule(StoredSchedule),
     #[prost(message, tag = "9")]
     RemoveSchedule(()),
+    #[prost(message, tag = "10")]
+    SetJob(StoredJob),
+    #[prost(message, tag = "11")]
+    RemoveJob(()),
+    #[prost(message, tag = "12")]
+    SetRemote(StoredRemote),
+    #[prost(message, tag = "13")]
+    RemoveRemote(()),
 }
 
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -102,6 +111,8 @@ pub(crate) struct Support {
     pub crashes: BTreeMap<String, StoredCrash>,
     pub mutes: BTreeMap<String, StoredMute>,
     pub schedules: BTreeMap<String, StoredSchedule>,
+    pub jobs: BTreeMap<String, StoredJob>,
+    pub remotes: BTreeMap<String, StoredRemote>,
     /// Indexed by `Claim::by_admin`, then by entity.
     claims: [BTreeMap<String, VecDeque<Claim>>; 2],
 }
@@ -119,9 +130,23 @@ impl Support {
             Some(Effect::AddClaim(claim)) => self.add_claim(claim),
             Some(Effect::SetSchedule(schedule)) => drop(self.schedules.insert(key, schedule)),
             Some(Effect::RemoveSchedule(())) => drop(self.schedules.remove(&key)),
+            Some(Effect::SetJob(job)) => drop(self.jobs.insert(key, job)),
+            Some(Effect::RemoveJob(())) => drop(self.jobs.remove(&key)),
+            Some(Effect::SetRemote(remote)) => drop(self.remotes.insert(key, remote)),
+            Some(Effect::RemoveRemote(())) => drop(self.remotes.remove(&key)),
             // `Service::parse` and `Service::decode` refuse it.
             None => {}
         }
+    }
+
+    /// What the OSDs keep a copy of. It has the jobs but not the remotes' secrets, so after a
+    /// recovery the jobs fail visibly until their remotes are added again.
+    pub fn essentials(&self) -> Support {
+        let jobs = self
+            .jobs
+            .iter()
+            .map(|(id, job)| (id.clone(), StoredJob { runs: Default::default(), ..job.clone() }));
+        Support { jobs: jobs.collect(), ..Support::default() }
     }
 
     /// At the limit, the entity with the most claims loses its oldest.
@@ -150,7 +175,10 @@ impl Support {
         let claims = self.claims().map(|claim| (String::new(), Effect::AddClaim(claim.clone())));
         let schedules =
             self.schedules.clone().into_iter().map(|(id, one)| (id, Effect::SetSchedule(one)));
-        let all = crashes.chain(mutes).chain(claims).chain(schedules);
+        let jobs = self.jobs.clone().into_iter().map(|(id, one)| (id, Effect::SetJob(one)));
+        let remotes =
+            self.remotes.clone().into_iter().map(|(id, one)| (id, Effect::SetRemote(one)));
+        let all = crashes.chain(mutes).chain(claims).chain(schedules).chain(jobs).chain(remotes);
         all.map(|(key, effect)| SupportChange { key, effect: Some(effect) }).collect()
     }
 }

@@ -264,6 +264,7 @@ fn every_code_is_named_by_a_test_that_raises_it() {
         include_str!("fences.rs"),
         include_str!("file_health.rs"),
         include_str!("history.rs"),
+        include_str!("jobs.rs"),
         include_str!("layout.rs"),
         include_str!("members.rs"),
         include_str!("osds.rs"),

@@ -34,6 +34,8 @@ pub struct FullOverview {
     pub splits: Vec<Split>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub coded_pools: Vec<CodedPool>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub copies: Vec<crate::job::Summary>,
 }
 
 /// A pool whose PG count is rising.
@@ -52,6 +54,7 @@ impl From<Overview> for FullOverview {
             movement: None,
             splits: Vec::new(),
             coded_pools: Vec::new(),
+            copies: Vec::new(),
         }
     }
 }
@@ -73,7 +76,8 @@ impl Answer for FullOverview {
         let coded = self.coded_pools.iter();
         let coded =
             coded.map(|one| format!("    erasure: pool '{}': {}\n", one.pool, one.summary()));
-        let lines: String = coded.chain(splits).chain(moving).collect();
+        let copies = self.copies.iter().map(|one| format!("    copy:    {one}\n"));
+        let lines: String = coded.chain(splits).chain(moving).chain(copies).collect();
         self.overview.text_with(&self.next_failure, &lines)
     }
 }

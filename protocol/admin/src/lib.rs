@@ -27,6 +27,7 @@ pub mod growth;
 pub mod guard;
 pub mod history;
 pub mod host;
+pub mod job;
 pub mod mon;
 pub mod mute;
 pub mod osd;

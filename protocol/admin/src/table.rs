@@ -4,7 +4,7 @@
 use crate::arguments::{Arguments, shown};
 use crate::{
     Answer, Misread, audit, auth, balancer, config, crash, crush, erasure, explain, fence, follow,
-    fs, fs_tree, growth, host, mon, mute, osd, osd_perf, pg, plan, pool, s3, schedule, sites,
+    fs, fs_tree, growth, host, job, mon, mute, osd, osd_perf, pg, plan, pool, s3, schedule, sites,
     stale, status, subvolume, upgrade,
 };
 use nacre_maps::Access;
@@ -262,6 +262,20 @@ commands! {
         "host maintenance enter"           WRITE LOG EnterMaintenance(sites::EnterMaintenance) -> ();
         "host maintenance exit"            WRITE LOG ExitMaintenance(sites::ExitMaintenance) -> ();
         "osd pool create-erasure"          WRITE LOG CreateCoded(erasure::Create) -> pool::Created;
+        "job add"                          ALL   LOG JobAdd(job::Add) -> ();
+        "job rm"                           ALL   LOG JobRm(job::Rm) -> ();
+        "job pause"                        ALL   LOG JobPause(job::Pause) -> ();
+        "job start"                        ALL   LOG JobStart(job::Start) -> ();
+        "job report"                       ALL   MUM JobReport(job::Report) -> ();
+        "remote set"                       ALL   LOG RemoteSet(job::Remote) -> ();
+        "remote rm"                        ALL   LOG RemoteRm(job::RmRemote) -> ();
+    }
+    /// The questions that were added after 0.2.0.
+    #[non_exhaustive]
+    LaterQuestion {
+        "job ls"                           WRITE MUM JobLs(job::Ls) -> Vec<job::Job>;
+        "remote ls"                        WRITE MUM RemoteLs(job::LsRemotes) -> Vec<job::Remote>;
+        "remote get"                       ALL   MUM RemoteGet(job::GetRemote) -> job::Remote;
     }
 }
 
@@ -320,11 +334,22 @@ impl LaterChange {
     }
 }
 
+impl LaterQuestion {
+    /// Like [`LaterChange::parse`].
+    pub fn parse(
+        mut given: serde_json::Map<String, Value>,
+    ) -> Option<Result<LaterQuestion, Misread>> {
+        given.remove("format");
+        let words = given.remove("prefix")?;
+        LaterQuestion::read(Arguments { words: words.as_str()?, given: &given })
+    }
+}
+
 fn describe(change: &impl Serialize) -> String {
     let arguments = serde_json::to_value(change).unwrap_or_default();
     let mut text = String::new();
     for (name, value) in arguments.as_object().into_iter().flatten() {
-        let is_told = !matches!(name.as_str(), "csr" | "proof");
+        let is_told = !matches!(name.as_str(), "csr" | "proof" | "secret");
         if is_told && !matches!(value, Value::Null | Value::Bool(false)) {
             let value: String = value.to_string().chars().take(200).collect();
             text.push_str(&format!(" {name}={value}"));
@@ -337,7 +362,8 @@ fn describe(change: &impl Serialize) -> String {
 fn unknown(words: &str) -> Misread {
     let given: Vec<&str> = words.split_whitespace().collect();
     let shared = |known: &&&str| known.split(' ').zip(&given).take_while(|(a, b)| a == *b).count();
-    let all = || Question::WORDS.iter().chain(Change::WORDS).chain(LaterChange::WORDS);
+    let tables = [Question::WORDS, Change::WORDS, LaterChange::WORDS, LaterQuestion::WORDS];
+    let all = || tables.into_iter().flatten();
     let most = all().map(|known| shared(&known)).max().unwrap_or(0);
     let next =
         all().filter(|known| shared(known) == most).filter_map(|known| known.split(' ').nth(most));

@@ -85,6 +85,10 @@ features! {
     3 StoredLockGrace "Locks of a failed NFS server that outlast a metadata server's restart"
     3 ErasureCoding "Erasure coding"
     3 ImageManagement "Moving and grouping images, clones across pools, users' metadata, and protecting or limiting snapshots"
+    3 Jobs "Scheduled backups, and other jobs that keep a second copy"
+    3 Mirroring "Mirroring images and subvolumes"
+    3 BucketReplication "Bucket replication"
+    3 SnapshotControl "Limits and schedules for directory snapshots, and rolling back or flattening subvolumes"
 }
 
 #[cfg(test)]

@@ -24,6 +24,7 @@ const NAME: Field = field("name", "Name", "", Required);
 const SIZE: Field = field("size", "Size", "Such as 500M, 20G or 2T", Required);
 const IMAGE: Field = field("image", "Image", "POOL/IMAGE", Required);
 const SNAPSHOT: Field = field("snapshot", "Snapshot", "POOL/IMAGE@SNAPSHOT", Required);
+const JOB: Field = field("job", "Job", "Such as backup/nightly", Required);
 const PG: Field = field("pg", "PG", "Such as 1.0", Required);
 const ENTITY: Field = field("entity", "Entity", "Such as client.web", Required);
 
@@ -65,6 +66,12 @@ actions! {
     UNMUTE "unmute" "." MonWrite PLAIN "Unmute health check"
         "The finding counts towards the cluster's health again."
         "health unmute {code}" [CODE];
+    JOB_START "job-start" "." MonAll PLAIN "Start job"
+        "The job runs now, and then at its interval."
+        "job start {job}" [JOB];
+    JOB_PAUSE "job-pause" "." MonAll PLAIN "Pause job"
+        "The job stops, and copies nothing until you start it."
+        "job pause {job}" [JOB];
     CRASH_ARCHIVE "crash-archive" "log" MonWrite PLAIN "Archive crash report"
         "The report is kept, and no longer raises RECENT_CRASH."
         "crash archive {id}" [field("id", "Report", "", Required)];

@@ -1,6 +1,6 @@
 //! The first page: health, load, capacity, hosts, and the latest events.
 
-use super::{findings, hosts, log, pgs};
+use super::{findings, hosts, jobs, log, pgs};
 use crate::chart::Chart;
 use crate::format::{self, bytes, count, number};
 use crate::layout::Page;
@@ -40,11 +40,12 @@ const CHARTS: [Chart; 4] = [
 ];
 
 pub async fn page(view: &View<'_>) -> Page {
-    let (findings, map, events) =
-        tokio::join!(findings::all(view), hosts::worst(view), log::latest(view));
+    let (findings, map, events, jobs) =
+        tokio::join!(findings::all(view), hosts::worst(view), log::latest(view), jobs::all(view));
     let body = html! {
         (view.status.show(|status| tiles(status, view.unresponsive_count())))
         div { (findings) }
+        (jobs)
         (charts(view))
         .columns { (card("Hosts and disks", map)) (card("Latest events", events)) }
     };

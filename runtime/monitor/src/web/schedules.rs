@@ -39,11 +39,20 @@ async fn run_and_log(mon: MonHandle, owner: EntityName) {
 }
 
 async fn run(mon: &MonHandle, owner: EntityName) -> anyhow::Result<()> {
+    timeout(RUN_TIMEOUT, run_as(mon, owner, &["schedule", "run"])).await?
+}
+
+/// Runs the command line. Dropping the future kills the process.
+pub(super) async fn run_as(
+    mon: &MonHandle,
+    owner: EntityName,
+    words: &[&str],
+) -> anyhow::Result<()> {
     let entity = owner.clone();
     let incarnation = mon.with(move |mon, _| Incarnation::of(mon.authmap(), &entity)).await;
     let credentials = issue(mon, owner, incarnation.context("it was removed")?).await?;
-    let arguments = ["schedule".into(), "run".into()];
-    let output = timeout(RUN_TIMEOUT, nacre_web::run_nacre(&credentials, &arguments)).await??;
+    let arguments: Vec<String> = words.iter().map(ToString::to_string).collect();
+    let output = nacre_web::run_nacre(&credentials, &arguments).await?;
     let errors = String::from_utf8_lossy(&output.stderr);
     anyhow::ensure!(output.status.success(), "{} ({})", errors.trim(), output.status);
     Ok(())

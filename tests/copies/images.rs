@@ -1,0 +1,1 @@
+//! Images that move in and out as streams and virtual disks.

@@ -1,0 +1,7 @@
+//! A second copy: backup, mirroring, and moving in and out.
+
+mod backup;
+mod buckets;
+mod images;
+mod jobs;
+mod mirror;

@@ -1,0 +1,1 @@
+//! Mirroring between two clusters.
