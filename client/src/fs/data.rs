@@ -444,7 +444,9 @@ impl Mount {
             is_open && (!data_only || node.inode.size != node.told_size)
         });
         if needs_word && !self.rely_on_stamp(ino, !data_only && closing == 0) {
-            self.tell_closing(ino, closing).await?;
+            // Lost data matters more to the caller than a refused size or time.
+            let told = self.tell_closing(ino, closing).await;
+            told.or_else(|refusal| self.lost_since(ino, losses).and(Err(refusal)))?;
         }
         self.until_durable(early).await?;
         self.lost_since(ino, losses)
