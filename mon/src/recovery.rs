@@ -84,7 +84,11 @@ impl fmt::Display for RecoveryKey {
 pub(crate) fn offer(state: &Service, wall_ms: u64, asked: &RecoveryCopy) -> (CopyTag, Vec<u8>) {
     let epochs = [state.monmap.epoch, state.auth.epoch, state.config.epoch, state.fsmap.epoch];
     let booted = state.osdmap.osds().map(|(_, info)| info.up_from()).max().unwrap_or_default();
-    let catalogue = state.catalogue.digest();
+    let jobs = state.support.jobs.values();
+    let jobs = jobs
+        .flat_map(|job| [job.added_ms, job.every_seconds, job.offset_seconds, job.paused.into()]);
+    let catalogue =
+        jobs.fold(state.catalogue.digest(), |digest, word| digest.rotate_left(7) ^ word);
     let prefix = format!("{:?} {} {catalogue:x} ", epochs.map(|epoch| epoch.0), booted.0);
     let (epoch, period) =
         (format!("{} ", state.osdmap.epoch().0), (wall_ms / OSDMAP_PERIOD_MS).to_string());

@@ -29,7 +29,7 @@ pub(super) fn check(state: &Service, context: &Context<'_>, found: &mut Found) {
 
 fn item(job: &Job) -> String {
     match job.age_seconds() {
-        Some(age) => format!("{} was last complete {} ago", job.rules.id, duration(age)),
-        None => format!("{} was never complete", job.rules.id),
+        Some(age) => format!("job {} was last complete {} ago", job.rules.id, duration(age)),
+        None => format!("job {} was never complete", job.rules.id),
     }
 }

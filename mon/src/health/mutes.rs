@@ -18,7 +18,7 @@ const REPORTS_COMPLETE_MS: u64 = 60_000;
 pub(super) fn subject(item: &str) -> Option<&str> {
     let mut words = item.split([' ', '\'', ':']).filter(|word| !word.is_empty());
     match words.next()? {
-        "host" | "pool" => words.next(),
+        "host" | "job" | "pool" => words.next(),
         word => Some(word).filter(|word| word.parse::<EntityName>().is_ok()),
     }
 }
