@@ -24,10 +24,16 @@ impl Mon {
             self.is_leader() && !job.paused && job.owner_may_run(&self.service.auth)
         });
         let runnable = allowed.filter_map(|(id, job)| {
+            let id: Id = id.parse().ok()?;
+            let is_due = if id.kind.is_continuous() {
+                job.may_restart(wall_ms)
+            } else {
+                job.is_due(wall_ms)
+            };
             Some(RunnableJob {
-                id: id.parse().ok()?,
+                id,
                 owner: job.owner.parse().ok()?,
-                is_due: job.is_due(wall_ms),
+                is_due,
                 added_ms: job.added_ms,
                 reported_ms: job.runs.reported_ms,
             })

@@ -79,6 +79,11 @@ impl StoredJob {
         self.runs.done_ms.map(slot) != Some(slot(wall_ms))
     }
 
+    /// Whether a continuous job whose process has ended starts again.
+    pub fn may_restart(&self, wall_ms: u64) -> bool {
+        self.runs.failures == 0 || wall_ms.abs_diff(self.runs.reported_ms) >= RETRY_MS
+    }
+
     pub fn is_late(&self, wall_ms: u64) -> bool {
         let age_ms = wall_ms.abs_diff(self.runs.point_ms.unwrap_or(self.added_ms));
         age_ms > self.interval_ms() * 3 / 2 + GRACE_MS

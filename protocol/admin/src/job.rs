@@ -25,6 +25,11 @@ pub enum Kind {
 
 impl Kind {
     pub const ALL: &[Kind] = &[Kind::Backup, Kind::Verify, Kind::Mirror, Kind::Replication];
+
+    /// Whether its process stays, keeps the interval itself, and reports after each round.
+    pub fn is_continuous(self) -> bool {
+        self == Kind::Mirror
+    }
 }
 
 impl fmt::Display for Kind {

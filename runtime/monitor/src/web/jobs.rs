@@ -16,7 +16,7 @@ const CHECK_PERIOD: Duration = Duration::from_millis(500);
 /// A run that reports no progress for this long is killed, and counts as failed.
 const SILENCE_MAX: Duration = Duration::from_secs(3_600);
 const PAUSE_AFTER_CRASH: Duration = Duration::from_secs(10);
-/// Each kind has its own limit, so that long backups do not hold up mirrors.
+/// Each kind has its own limit, so that long backups do not hold up replication.
 const PROCESSES_PER_KIND_MAX: usize = 2;
 
 async fn runnable(mon: &MonHandle) -> Vec<RunnableJob> {
@@ -30,7 +30,7 @@ pub async fn run_forever(mon: MonHandle) {
         running.retain(|_, task| !task.is_finished());
         for job in runnable(&mon).await {
             let of_kind = running.keys().filter(|id| id.kind == job.id.kind).count();
-            if job.is_due && of_kind < PROCESSES_PER_KIND_MAX {
+            if job.is_due && (job.id.kind.is_continuous() || of_kind < PROCESSES_PER_KIND_MAX) {
                 running.entry(job.id.clone()).or_insert_with(|| spawn_local(run(mon.clone(), job)));
             }
         }
