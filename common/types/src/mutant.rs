@@ -320,6 +320,16 @@ mutants! {
     MoveSkipsLastWrites "move-skips-last-writes" "a move copies nothing after its last snapshot",
     #[cfg(feature = "mutants")]
     StoredObjectsStale "stored-objects-stale" "block status misses the objects that others create",
+    #[cfg(feature = "mutants")]
+    MirrorPointUnchecked "mirror-point-unchecked" "a point that was removed while it was copied counts as complete",
+    #[cfg(feature = "mutants")]
+    MirrorKeepsPartial "mirror-keeps-partial" "a forced promotion keeps a half-copied point",
+    #[cfg(feature = "mutants")]
+    MirrorSkipsLastPoint "mirror-skips-last-point" "a demotion takes no last point",
+    #[cfg(feature = "mutants")]
+    MirrorIgnoresLineage "mirror-ignores-lineage" "a copy follows a peer whose history has parted from its own",
+    #[cfg(feature = "mutants")]
+    MirrorPrunesBase "mirror-prunes-base" "retention removes the last common point",
 }
 
 /// Whether this is the bug that runs.
