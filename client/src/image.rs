@@ -36,6 +36,8 @@ mod lineage;
 mod manage;
 mod metadata;
 mod migrate;
+#[doc(hidden)]
+pub mod mirror;
 mod named_groups;
 mod namespaces;
 mod numbers;
@@ -96,6 +98,7 @@ struct Inner {
     layout: Layout,
     state: RefCell<State>,
     read_only: bool,
+    purpose: mirror::Purpose,
     /// What this opening says of itself to whoever finds the image in use.
     place: String,
     /// See [`OpenOptions::is_over`].
@@ -204,7 +207,7 @@ impl Image {
 
     /// The snapshot that this is opened at.
     pub fn snapshot(&self) -> Option<&Snapshot> {
-        self.inner.snapshot.as_ref()
+        self.inner.snapshot.as_ref().filter(|snapshot| !mirror::is_point(&snapshot.name))
     }
 
     pub fn labels(&self) -> Labels {
@@ -233,6 +236,7 @@ impl Image {
 
     fn check_writable(&self) -> Result<()> {
         match (&self.inner.snapshot, self.inner.read_only) {
+            (Some(point), _) if mirror::is_point(&point.name) => Err(mirror::refusal(&self.name())),
             (Some(snapshot), _) => {
                 let text = format!(
                     "image {}@{} is a snapshot: it cannot be changed",

@@ -65,10 +65,10 @@ impl JobCommand {
             JobCommand::Run { job, supervised: true } => {
                 set_parent_process_death_signal(Some(Signal::KILL))?;
                 nice(NICENESS)?;
-                run_and_report(context, &job.find(context)?).map(drop)
+                run_and_report(context, &job.find(context)?, true).map(drop)
             }
             JobCommand::Run { job, supervised: false } => {
-                let outcome = run_and_report(context, &job.find(context)?)?;
+                let outcome = run_and_report(context, &job.find(context)?, false)?;
                 output::print(context.format, &serde_json::to_value(&outcome)?, |_| {
                     outcome.summary.clone()
                 });
@@ -85,10 +85,10 @@ fn failure(cause: String) -> Outcome {
     outcome
 }
 
-fn run_and_report(context: &Context, job: &Job) -> anyhow::Result<Outcome> {
+fn run_and_report(context: &Context, job: &Job, supervised: bool) -> anyhow::Result<Outcome> {
     let result = match job.rules.id.kind {
         Kind::Backup | Kind::Verify => nacre_backup::run_job(context, job),
-        Kind::Mirror => nacre_mirror::run_job(context, job),
+        Kind::Mirror => nacre_mirror::run_job(context, job, supervised),
         Kind::Replication => nacre_replication::run_job(context, job),
         kind => Err(anyhow::anyhow!("this release cannot run a job of the kind '{kind}'")),
     };

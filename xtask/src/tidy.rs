@@ -25,6 +25,7 @@ pub const PURE: &[&str] = &[
     "client",
     "mds",
     "client/bucket",
+    "client/mirroring",
     "mgr/explain",
     "common/metrics",
 ];
@@ -86,6 +87,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("client", &["types", "crush", "maps", "index", "wire", "history", "admin"]),
     ("mds", &["types", "maps", "wire", "admin", "client", "metrics"]),
     ("bucket", &["types", "index", "client"]),
+    ("mirroring", &["types", "wire", "admin", "client"]),
     ("explain", &["types", "maps", "admin", "client"]),
 ];
 const FILE_LINES_MAX: usize = 700;

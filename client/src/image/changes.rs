@@ -25,7 +25,7 @@ pub struct Changes {
     from: Option<State>,
     to: State,
     /// Objects that were not looked at yet.
-    left: Numbers,
+    pub(super) left: Numbers,
     /// Those that are being looked at.
     page: Vec<u64>,
     objects: u64,
@@ -190,7 +190,7 @@ impl Changes {
         Ok(Some(ranges.iter().map(|(start, end)| start..end).collect()))
     }
 
-    async fn look_at(&self, number: u64) -> Result<RangeSet> {
+    pub(super) async fn look_at(&self, number: u64) -> Result<RangeSet> {
         let inner = &self.image.inner;
         let missing = |error: &OpError| error.code == ErrorCode::NotFound;
         let Some(from) = &self.from else {

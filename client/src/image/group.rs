@@ -38,7 +38,7 @@ pub async fn snapshot_together(members: &[(Image, String)]) -> Result<Vec<Snapsh
         let text = format!("a group must have 1 to {GROUP_IMAGES_MAX} different images");
         return Err(OpError::new(ErrorCode::InvalidArgument, text));
     }
-    members.iter().try_for_each(|(_, name)| super::protection::check_not_reserved(name))?;
+    members.iter().try_for_each(|(image, name)| image.check_may_name(name))?;
     let hold = members[0].0.pool().cluster().random().max(1);
     let held = join_all(members.iter().map(|(image, _)| image.hold(hold))).await;
     let mut taken = Vec::new();
@@ -107,7 +107,7 @@ impl Image {
         loop {
             let pass = self.inner.writes.enter().await;
             if self.held_by() == 0 || mutant!(HoldIgnored) {
-                return Ok(pass);
+                return self.check_view(&self.inner.state.borrow().header).map(|()| pass);
             }
             drop(pass);
             // Boxed, as the future of every write would be as large.

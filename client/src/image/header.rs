@@ -4,6 +4,8 @@ use super::ImageInfo;
 use super::families::Spread;
 use super::layout::{Layout, header_name};
 use super::metadata::{self, Metadata};
+use super::mirror::Seal;
+use super::protection::is_hidden;
 use crate::{ErrorCode, Object, ObjectRequest, OpError, Pool, Result, SnapContext};
 use bytes::Bytes;
 use nacre_types::EVersion;
@@ -19,7 +21,9 @@ const FEATURE_CLONES: u64 = 1;
 const FEATURE_MOVING: u64 = 2;
 /// Set while a snapshot is protected: an older client would remove it.
 const FEATURE_PROTECTION: u64 = 4;
-const FEATURES_KNOWN: u64 = FEATURE_CLONES | FEATURE_MOVING | FEATURE_PROTECTION;
+/// Set on a mirrored image that is not the primary: an older client would write to it.
+const FEATURE_SEALED: u64 = 8;
+const FEATURES_KNOWN: u64 = FEATURE_CLONES | FEATURE_MOVING | FEATURE_PROTECTION | FEATURE_SEALED;
 /// Most snapshots of an image: a write to an object that has seen none of them carries them all.
 pub const SNAPSHOTS_MAX: usize = 4000;
 /// How often a change is tried again when others change the header at the same time.
@@ -79,6 +83,8 @@ pub(super) struct Fields {
     /// The snapshot that it was cloned from, if it is in another family than that. It only informs.
     #[prost(message, optional, tag = "18")]
     pub(super) origin: Option<Parent>,
+    #[prost(message, optional, tag = "19")]
+    pub(super) seal: Option<Seal>,
 }
 
 impl Fields {
@@ -237,6 +243,7 @@ impl Header {
         let needs_clones = !fields.family.is_empty() || !fields.rollbacks.is_empty();
         let bit = |feature: u64, is_set: bool| if is_set { feature } else { 0 };
         let features = bit(FEATURE_CLONES, needs_clones)
+            | bit(FEATURE_SEALED, fields.seal.is_some())
             | bit(FEATURE_MOVING, super::relocate::is_undecided(fields))
             | bit(FEATURE_PROTECTION, self.protected().next().is_some());
         (FIELDS_KEY, Fields { features, ..fields.clone() }.encode_to_vec().into())
@@ -307,6 +314,10 @@ impl Header {
 
     /// Snapshots that can be used, oldest first.
     pub(super) fn snapshots(&self) -> Vec<Snapshot> {
+        self.snapshots_and_points().into_iter().filter(|one| !is_hidden(&one.name)).collect()
+    }
+
+    pub(super) fn snapshots_and_points(&self) -> Vec<Snapshot> {
         let usable = self.snaps.iter().filter(|(_, record)| record.usable());
         let snapshot = |(&id, record): (&u64, &SnapshotRecord)| Snapshot {
             id,
@@ -319,7 +330,7 @@ impl Header {
     }
 
     pub(super) fn snapshot(&self, name: &str) -> Result<Snapshot> {
-        self.snapshots().into_iter().find(|snapshot| snapshot.name == name).ok_or_else(|| {
+        self.snapshots_and_points().into_iter().find(|one| one.name == name).ok_or_else(|| {
             let text = format!("image {} has no snapshot '{name}'", self.fields.name);
             OpError::new(ErrorCode::NotFound, text)
         })
@@ -389,7 +400,8 @@ impl Header {
             objects: layout.map_or(0, |layout| layout.objects(self.fields.size)),
             created_ms: self.fields.created_ms,
             snapshots: self.snapshots(),
-            incomplete: self.fields.incomplete,
+            incomplete: self.fields.incomplete
+                || self.fields.seal.as_ref().is_some_and(|seal| seal.point.is_none()),
             removing: self.fields.removing,
             family: self.fields.family(id).into(),
             parent: self.fields.origin.clone().or_else(|| self.fields.parent.clone()),

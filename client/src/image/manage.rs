@@ -8,6 +8,7 @@
 use super::data::Data;
 use super::header::{Fields, Header};
 use super::layout::{Layout, ORDER_DEFAULT, header_name};
+use super::protection::is_hidden;
 use super::{
     IMAGE_BYTES_MAX, Image, ImageInfo, ImageOwner, Metadata, Ownership, check_name, clones,
     directory, owner, printable,
@@ -233,8 +234,8 @@ impl Pool {
             Header::update(self, id, |header| {
                 may_go(header)?;
                 header.fields.removing = true;
-                if header.fields.incomplete {
-                    header.snaps.values_mut().for_each(|record| record.removed = true);
+                for record in header.snaps.values_mut() {
+                    record.removed |= header.fields.incomplete || is_hidden(&record.name);
                 }
                 super::succession::forget_writers(header);
                 Ok(())

@@ -3,8 +3,9 @@
 use super::data::Data;
 use super::handover::Stance;
 use super::header::Header;
-use super::{Gate, Image, Inner, Ownership, State, announce, check_name, directory};
-use crate::{ErrorCode, Notice, OpError, Pool, Result, WatchStream};
+use super::mirror::{self, Purpose};
+use super::{Gate, Image, Inner, Ownership, Snapshot, State, announce, check_name, directory};
+use crate::{ErrorCode, Lease, Notice, OpError, Pool, Result, WatchStream};
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -78,6 +79,7 @@ impl Pool {
             );
             return Err(OpError::new(ErrorCode::Busy, text));
         }
+        mirror::shown(header, &options)?;
         let image = self.open_found(name, id, options).await?;
         // Whoever owned it may have removed it while this waited.
         let stays = image.inner.state.borrow().header.must_stay();
@@ -113,10 +115,22 @@ impl Pool {
         if let Some(ownership) = options.owner.filter(|_| writes) {
             header = super::succession::count_owner(&pool, &id, header, ownership).await?;
         }
-        let snapshot = match &options.snapshot {
-            Some(name) => Some(header.snapshot(name)?),
-            None => None,
-        };
+        let view = mirror::shown(&header, &options)?;
+        let image = Image::new((pool, id), header, view, options, lease)?;
+        image.inner.watch.replace(Some(Rc::new(watch)));
+        Ok(image)
+    }
+}
+
+impl Image {
+    /// An opening that does not watch its header yet.
+    pub(super) fn new(
+        (pool, id): (Pool, String),
+        header: Header,
+        (snapshot, purpose): (Option<Snapshot>, Purpose),
+        options: OpenOptions,
+        lease: Option<Lease>,
+    ) -> Result<Image> {
         let layout = header.layout()?;
         let read_only = options.read_only || snapshot.is_some();
         let state = RefCell::new(State::new(&pool, &id, header, snapshot.as_ref())?);
@@ -126,12 +140,13 @@ impl Pool {
             layout,
             state,
             read_only,
+            purpose,
             place: options.place,
             is_over: options.is_over,
             snapshot,
             writes: Gate::default(),
             refreshes: Gate::default(),
-            watch: RefCell::new(Some(Rc::new(watch))),
+            watch: RefCell::default(),
             lease: RefCell::new(lease),
             news: RefCell::default(),
             held: RefCell::default(),
@@ -146,12 +161,7 @@ impl Pool {
 }
 
 impl State {
-    fn new(
-        pool: &Pool,
-        id: &str,
-        header: Header,
-        snapshot: Option<&super::Snapshot>,
-    ) -> Result<State> {
+    fn new(pool: &Pool, id: &str, header: Header, snapshot: Option<&Snapshot>) -> Result<State> {
         let data = Data::of(pool, id, &header)?;
         let (data, size) = match snapshot {
             Some(snapshot) => (data.at(&header, snapshot), snapshot.size),
@@ -188,7 +198,7 @@ impl Image {
             Box::pin(self.handle()).await?;
         }
         let problem = match (self.inner.gone.get(), self.inner.closed.get()) {
-            (false, false) => return Ok(()),
+            (false, false) => return self.check_view(&self.inner.state.borrow().header),
             (true, _) if self.inner.read_only => "was removed, or rolled back unnoticed",
             (true, _) => "was removed",
             (false, true) => "was closed here",
@@ -245,6 +255,7 @@ impl Image {
         for notice in news {
             if let Notice::Notified { notify_id, payload } = notice {
                 let special = self.handover_reply(&payload).await.map(Bytes::from);
+                let special = special.or_else(|| self.point_reply(&payload));
                 let is_owner = self.inner.lease.borrow().is_some();
                 let answer = match payload == announce::TO_OWNERS && is_owner {
                     true => Bytes::from(announce::OWNER),

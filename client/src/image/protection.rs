@@ -21,12 +21,24 @@ pub(super) fn is_generated(name: &str, prefix: &str) -> bool {
     number.is_some_and(|number| number.len() == 16 && u64::from_str_radix(number, 16).is_ok())
 }
 
+/// Whether a snapshot is the base of the next backup: `.backup.`, anything, and a random number.
+pub(super) fn is_backup_point(name: &str) -> bool {
+    name.starts_with(".backup.") && name.rsplit('.').next().is_some_and(|end| is_generated(end, ""))
+}
+
+/// Users do not see such a snapshot. No limit counts it, and it goes with its image.
+pub(super) fn is_hidden(name: &str) -> bool {
+    super::mirror::is_point(name) || is_backup_point(name)
+}
+
 /// A user's snapshot with the name of a move's would pass the limit, and a move would remove it.
 pub(super) fn check_not_reserved(name: &str) -> Result<()> {
-    if !is_generated(name, TEMPORARY) {
-        return Ok(());
-    }
-    let text = format!("the snapshot name '{name}' is reserved for moves: choose another");
+    let user = match name {
+        _ if is_generated(name, TEMPORARY) => "moves",
+        _ if super::mirror::is_point(name) => "mirroring",
+        _ => return Ok(()),
+    };
+    let text = format!("the snapshot name '{name}' is reserved for {user}: choose another");
     Err(OpError::new(ErrorCode::InvalidArgument, text))
 }
 
@@ -103,6 +115,22 @@ impl Image {
             let id = header.snapshot(from)?.id;
             header.must_lack_snapshot(to)?;
             header.snaps.entry(id).and_modify(|record| record.name = to.into());
+            Ok(())
+        })
+        .await
+    }
+
+    /// The snapshots that backups keep as their bases, oldest first. No other listing has them.
+    pub fn backup_points(&self) -> Vec<Snapshot> {
+        let all = self.inner.state.borrow().header.snapshots_and_points();
+        all.into_iter().filter(|snapshot| is_backup_point(&snapshot.name)).collect()
+    }
+
+    /// Gives a restored snapshot the time of its original.
+    pub async fn set_snapshot_time(&self, name: &str, created_ms: u64) -> Result<()> {
+        self.change(&mut |header| {
+            let id = header.snapshot(name)?.id;
+            header.snaps.entry(id).and_modify(|record| record.created_ms = created_ms);
             Ok(())
         })
         .await

@@ -123,6 +123,10 @@ impl Pool {
     async fn check_movable(&self, image: &ImageInfo) -> Result<()> {
         let why = if let Some(group) = self.group_of(image).await? {
             format!("is in the group '{}': remove it from that first", group.name())
+        } else if if_found(super::mirror::inspect(self, &image.id).await)?
+            .is_some_and(|it| !it.points.is_empty())
+        {
+            "is mirrored: run `nacre mirror disable` first".into()
         } else if image.metadata.keys().any(|key| key.starts_with("volume.")) {
             "is a volume of Kubernetes or Docker, which know it by its pool: clone the volume instead".into()
         } else if !self

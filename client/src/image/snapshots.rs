@@ -11,6 +11,7 @@
 //! were at the snapshot.
 
 use super::header::{Header, SnapshotRecord};
+use super::mirror::{Purpose, is_point};
 use super::{Image, Snapshot, check_name, clones, families, protection};
 use crate::{ErrorCode, OpError, Result};
 use nacre_types::mutant;
@@ -32,7 +33,7 @@ impl Image {
     /// Takes a snapshot of what is written now. `AlreadyExists` if the name is taken, `TryAgain` if
     /// the image's owner does not answer.
     pub async fn create_snapshot(&self, name: &str) -> Result<Snapshot> {
-        protection::check_not_reserved(name)?;
+        self.check_may_name(name)?;
         self.take_snapshot(name).await
     }
 
@@ -72,7 +73,9 @@ impl Image {
         let entered = self.change_numbered(|header, number| {
             header.must_lack_snapshot(name)?;
             header.must_have_room(1)?;
-            if !protection::is_generated(name, super::relocate::TEMPORARY) {
+            if !protection::is_generated(name, super::relocate::TEMPORARY)
+                && !protection::is_hidden(name)
+            {
                 header.must_be_below_limit()?;
             }
             change(header)?;
@@ -118,7 +121,8 @@ impl Image {
     }
 
     pub(super) fn snapshot_numbered(&self, name: &str, number: u64) -> Result<Snapshot> {
-        self.snapshots().into_iter().find(|snapshot| snapshot.id == number).ok_or_else(|| {
+        let all = self.inner.state.borrow().header.snapshots_and_points();
+        all.into_iter().find(|snapshot| snapshot.id == number).ok_or_else(|| {
             let text = format!("snapshot '{name}' was removed by another client");
             OpError::new(ErrorCode::NotFound, text)
         })
@@ -134,7 +138,12 @@ impl Image {
 
     /// Removes a snapshot; `NotFound` if there is none of that name. Its clones keep their content.
     pub async fn remove_snapshot(&self, name: &str) -> Result<()> {
-        self.check_writable()?;
+        if self.inner.purpose != Purpose::ManageCopy {
+            self.check_writable()?;
+        }
+        if is_point(name) {
+            self.check_may_name(name)?;
+        }
         self.ready().await?;
         Box::pin(self.check_not_of_group(name)).await?;
         let (pool, image) = (&self.inner.pool, &self.inner.id);
@@ -207,7 +216,8 @@ impl Image {
                     return Ok(());
                 }
                 header.fields.snap_seq = number;
-                let changed = header.must_stay().and_then(|()| change(header, number));
+                let changed = header.must_stay().and(self.check_view(header));
+                let changed = changed.and_then(|()| change(header, number));
                 refused = changed.is_err();
                 changed
             });

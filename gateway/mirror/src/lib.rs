@@ -1,19 +1,12 @@
-//! Mirroring of images and subvolumes to another cluster.
+//! `nacre mirror` and its job. They drive the protocol of `nacre-mirroring` between real clusters.
 //!
 //! This crate is internal: its items can change in any release.
 
-use nacre_admin::job::{Job, Outcome};
-use nacre_console::Context;
+mod command;
+mod pairing;
+pub mod peer;
+mod status;
+mod worker;
 
-pub fn run_job(_: &Context, _: &Job) -> anyhow::Result<Outcome> {
-    anyhow::bail!("this is not supported yet")
-}
-
-#[derive(clap::Subcommand)]
-pub enum MirrorCommand {}
-
-impl MirrorCommand {
-    pub fn run(self, _: &Context) -> anyhow::Result<()> {
-        anyhow::bail!("this is not supported yet")
-    }
-}
+pub use command::MirrorCommand;
+pub use worker::run_job;

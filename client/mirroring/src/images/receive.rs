@@ -1,0 +1,193 @@
+//! Brings one image from the base to a point, by way of the users' snapshots that it lacks.
+//!
+//! The peer keeps only the two points for this transfer, and its users may remove a snapshot at any
+//! time. A first copy therefore goes straight to the point and keeps that as an *anchor*. A snapshot
+//! that disappears then costs one step, and never the whole copy.
+
+use super::{WINDOW, own_sealed, seal_of};
+use crate::follow::Transfer;
+use crate::link::REQUEST_BYTES_MAX;
+use crate::record::{Cursor, Kind, Member, Partial};
+use crate::site::lost_point;
+use nacre_client::image::Snapshot;
+use nacre_client::image::mirror::{self, Delta, Inspected, concurrently, inspect, point_name};
+use nacre_client::{ErrorCode, Image, Result, if_found};
+use nacre_types::mutant;
+use std::ops::Range;
+use std::time::Duration;
+
+const REQUEST_RANGES_MAX: usize = 32;
+/// No further object is begun after this time until the cursor is stored.
+const CURSOR_PERIOD: Duration = Duration::from_secs(10);
+/// A request waits behind all others that are in flight on a slow link.
+const READ_TIMEOUT: Duration = Duration::from_secs(120);
+
+async fn original(transfer: &Transfer<'_>, index: usize) -> Result<Inspected> {
+    transfer.turn.remote(inspect(&transfer.peer.pool, &transfer.source.members[index])).await
+}
+
+pub(crate) async fn create(transfer: &Transfer<'_>, index: usize) -> Result<Member> {
+    let (source, turn) = (original(transfer, index).await?.info, &*transfer.turn);
+    mirror::create_copy(&turn.site.pool, &source, seal_of(&turn.record, index)).await
+}
+
+pub(crate) async fn receive(
+    transfer: &mut Transfer<'_>,
+    index: usize,
+    partial: Partial,
+) -> Result<()> {
+    let source = &original(transfer, index).await?;
+    let image = &own_sealed(&transfer.turn.site, &transfer.turn.record.members[index]).await?;
+    let received = Box::pin(Receiver { transfer, index, source, image }.run(partial)).await;
+    received.and(image.close().await)
+}
+
+struct Receiver<'a, 'b> {
+    transfer: &'a mut Transfer<'b>,
+    index: usize,
+    source: &'a Inspected,
+    image: &'a Image,
+}
+
+impl<'a> Receiver<'a, '_> {
+    async fn run(mut self, partial: Partial) -> Result<()> {
+        let (source, image, record) = (self.source, self.image, &self.transfer.turn.record);
+        if source.info.object_bytes != image.object_bytes() {
+            return Err(record.error(ErrorCode::Io, "has another object size on the peer"));
+        }
+        mirror::retire_snapshots(image, &source.info, record.resync).await?;
+        if record.point(partial.point).is_some() {
+            return Ok(());
+        }
+        let point = source.points.get(&partial.point).ok_or_else(lost_point)?;
+        let mut reached = self.resume(partial).await?;
+        let own = image.info();
+        let is_missing = |one: &&Snapshot| {
+            one.id < point.id && mirror::is_mirrored(one) && own.snapshot(&one.name).is_err()
+        };
+        for snapshot in source.info.snapshots.iter().filter(is_missing) {
+            if partial.base.is_none() && reached.is_none_or(|state| state == point) {
+                self.step(reached.replace(point), point, 0).await?;
+                mirror::record_snapshot(image, &point_name(!partial.point), 0).await?;
+            }
+            self.step(reached.replace(snapshot), snapshot, 0).await?;
+            mirror::record_snapshot(image, &snapshot.name, snapshot.created_ms).await?;
+        }
+        self.step(reached, point, 0).await?;
+        mirror::record_snapshot(image, &point_name(partial.point), point.created_ms).await
+    }
+
+    /// Finishes or undoes an interrupted step. Returns the peer's snapshot that the head then equals.
+    async fn resume(&mut self, partial: Partial) -> Result<Option<&'a Snapshot>> {
+        let source = self.source;
+        let point = |id: u64| source.points.get(&id).ok_or_else(lost_point);
+        let base = partial.base.map(point).transpose()?;
+        let Some(cursor) = partial.cursor else { return Ok(base) };
+        let all = || source.info.snapshots.iter().chain(source.points.values());
+        let find = |id: u64| all().find(|one| one.id == id);
+        let from = cursor.from.and_then(find);
+        if let Some(to) = find(cursor.to).filter(|_| from.is_some() == cursor.from.is_some()) {
+            return self.step(from, to, cursor.position).await.map(|()| Some(to));
+        }
+        self.image.rollback(&point_name(partial.base.unwrap_or(!partial.point))).await?;
+        Ok(Some(base.unwrap_or(point(partial.point)?)))
+    }
+
+    async fn step(&mut self, from: Option<&Snapshot>, to: &Snapshot, position: u64) -> Result<()> {
+        if from == Some(to) {
+            return Ok(());
+        }
+        let member = self.index as u32;
+        let mut cursor = Cursor { member, from: from.map(|one| one.id), to: to.id, position };
+        self.transfer.save_cursor(cursor).await?;
+        if self.image.size() != to.size {
+            Box::pin(self.image.resize(to.size)).await?;
+        }
+        let peer = self.transfer.peer.pool.with_timeout(Some(READ_TIMEOUT));
+        let delta = Delta::new(&peer, &self.source.info.id, from, Some(to));
+        let delta = self.transfer.turn.remote(Box::pin(delta)).await?;
+        let cluster = self.image.pool().cluster();
+        loop {
+            let until = cluster.now() + CURSOR_PERIOD;
+            let objects = delta.objects(cursor.position).take_while(|_| cluster.now() < until);
+            let objects = objects.fuse().inspect(|object| cursor.position = object + 1);
+            concurrently(objects, WINDOW, |object| self.copy(&delta, object)).await?;
+            if !mutant!(MirrorPointUnchecked) {
+                self.transfer.turn.remote(delta.verify()).await?;
+            }
+            self.transfer.save_cursor(cursor).await?;
+            if delta.objects(cursor.position).next().is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn copy(&self, delta: &Delta, object: u64) -> Result<()> {
+        let turn = &*self.transfer.turn;
+        let copy = async |(bytes, ranges): (u64, Vec<Range<u64>>)| {
+            let _permit = self.transfer.admit(bytes).await?;
+            let parts = turn.remote(delta.read(object, &ranges)).await?;
+            mirror::write_ranges(self.image, object, &ranges, parts).await
+        };
+        concurrently(requests(turn.remote(delta.ranges(object)).await?), 4, copy).await.map(drop)
+    }
+}
+
+/// Packs ranges into requests, each with its size.
+fn requests(ranges: Vec<Range<u64>>) -> Vec<(u64, Vec<Range<u64>>)> {
+    let mut all: Vec<(u64, Vec<Range<u64>>)> = Vec::new();
+    for range in ranges {
+        for start in range.clone().step_by(REQUEST_BYTES_MAX as usize) {
+            let length = REQUEST_BYTES_MAX.min(range.end - start);
+            let is_full = |(bytes, parts): &(u64, Vec<_>)| {
+                bytes + length > REQUEST_BYTES_MAX || parts.len() == REQUEST_RANGES_MAX
+            };
+            let (bytes, mut parts) = all.pop_if(|last| !is_full(last)).unwrap_or_default();
+            parts.push(start..start + length);
+            all.push((bytes + length, parts));
+        }
+    }
+    all
+}
+
+/// Copies names, labels and metadata. A conflict of names so never holds up the data.
+pub(crate) async fn describe(transfer: &Transfer<'_>) -> Result<()> {
+    let (turn, pool) = (&*transfer.turn, &transfer.turn.site.pool);
+    let mut renames = Vec::new();
+    for (index, id) in turn.record.members.iter().enumerate() {
+        let source = original(transfer, index).await?.info;
+        mirror::describe(pool, id, &source).await?;
+        let wanted = turn.remote(transfer.peer.pool.image_labels(&source.id).all()).await?;
+        let labels = pool.image_labels(id);
+        let present = labels.all().await?;
+        for key in present.keys().filter(|key| !wanted.contains_key(*key)) {
+            labels.remove(key).await?;
+        }
+        for (key, value) in wanted.iter().filter(|(key, value)| present.get(*key) != Some(value)) {
+            labels.set(key, value).await?;
+        }
+        renames.push((pool.image_of_id(id).await?.name, source.name));
+    }
+    for (from, to) in renames.iter().filter(|(from, to)| from != to) {
+        pool.rename_image(from, to).await?;
+    }
+    if turn.record.kind() == Kind::Group { form_group(transfer).await } else { Ok(()) }
+}
+
+async fn form_group(transfer: &Transfer<'_>) -> Result<()> {
+    let (record, pool) = (&transfer.turn.record, &transfer.turn.site.pool);
+    let group = pool.image_group(&transfer.source.name);
+    match pool.group_of(&pool.image_of_id(&record.members[0]).await?).await? {
+        Some(old) if old.name() == group.name() => {}
+        Some(old) => old.rename(group.name()).await?,
+        None if if_found(group.images().await)?.is_some_and(|images| images.is_empty()) => {}
+        None => group.create().await?,
+    }
+    for id in &record.members {
+        let image = pool.image_of_id(id).await?;
+        if pool.group_of(&image).await?.is_none() {
+            group.add_image(pool, &image.name).await?;
+        }
+    }
+    Ok(())
+}

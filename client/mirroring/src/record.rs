@@ -1,0 +1,239 @@
+//! What a site stores about one mirror. Storing it is the only step that decides anything.
+
+use nacre_client::image::GROUP_IMAGES_MAX;
+use nacre_client::{ErrorCode, OpError, Result};
+use prost::{Enumeration, Message};
+
+/// Raise it for a change that a peer of an older release must not ignore.
+const FORMAT: u32 = 0;
+const BYTES_MAX: usize = 16 << 10;
+pub(crate) const POINTS_MAX: usize = 6;
+/// A point from before so many promotions is no longer known to be an ancestor.
+pub(crate) const TERMS_MAX: usize = 64;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Enumeration)]
+pub enum Kind {
+    Image = 0,
+    Group = 1,
+    Subvolume = 2,
+}
+
+/// ```text
+///  Primary <--> Switching --> Demoted --> Copy --> Switching        any --> Leaving
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Enumeration)]
+pub enum Role {
+    Primary = 0,
+    /// A promotion or a demotion is under way. If it is interrupted, the site becomes the primary.
+    Switching = 1,
+    /// The former primary. Its newest point is final, and the peer may take over from there.
+    Demoted = 2,
+    Copy = 3,
+    /// Mirroring is being disabled.
+    Leaving = 4,
+    /// The same for a copy whose source is gone. It goes to the trash.
+    Discarded = 5,
+}
+
+/// The result of the last comparison with the peer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Enumeration)]
+pub enum State {
+    Unknown = 0,
+    /// The copy has no point of this lineage yet.
+    Copying = 1,
+    Following = 2,
+    /// The primary is demoted, and the copy lacks its last point.
+    Finishing = 3,
+    /// The primary is demoted, and the copy has all of its data.
+    Promotable = 4,
+    SplitBrain = 5,
+    Unreachable = 6,
+    /// This is a copy, and the peer has nothing to follow.
+    NoPrimary = 7,
+}
+
+/// A consistent state of all members.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Point {
+    /// Random. It names the snapshots on both sites.
+    #[prost(fixed64, tag = "1")]
+    pub id: u64,
+    #[prost(fixed64, tag = "2")]
+    pub term: u64,
+    /// One more than that of the point before.
+    #[prost(uint64, tag = "3")]
+    pub number: u64,
+    /// It has every write that was acknowledged before this time, on the primary's clock.
+    #[prost(uint64, tag = "4")]
+    pub as_of_ms: u64,
+}
+
+/// The time from one promotion to the next.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
+pub(crate) struct Term {
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    #[prost(fixed64, tag = "2")]
+    pub id: u64,
+    /// The number of the point that it continues from.
+    #[prost(uint64, tag = "3")]
+    pub after: u64,
+}
+
+/// The ID of an image or a subvolume on its site.
+pub type Member = String;
+
+/// A transfer that has begun. The members' heads are undefined while there is one.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(crate) struct Partial {
+    #[prost(fixed64, tag = "1")]
+    pub point: u64,
+    #[prost(fixed64, optional, tag = "2")]
+    pub base: Option<u64>,
+    /// The heads must first be set to the base.
+    #[prost(bool, tag = "3")]
+    pub must_revert: bool,
+    #[prost(message, optional, tag = "4")]
+    pub cursor: Option<Cursor>,
+}
+
+/// A member's head is on its way between two of the peer's snapshots, and is done below `position`.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(crate) struct Cursor {
+    #[prost(uint32, tag = "1")]
+    pub member: u32,
+    #[prost(uint64, optional, tag = "2")]
+    pub from: Option<u64>,
+    #[prost(uint64, tag = "3")]
+    pub to: u64,
+    #[prost(uint64, tag = "4")]
+    pub position: u64,
+}
+
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Record {
+    #[prost(uint32, tag = "1")]
+    pub(crate) format: u32,
+    /// The same on both sites.
+    #[prost(string, tag = "2")]
+    pub id: String,
+    #[prost(enumeration = "Kind", tag = "3")]
+    pub kind: i32,
+    #[prost(string, tag = "4")]
+    pub name: String,
+    /// In the same order on both sites.
+    #[prost(string, repeated, tag = "5")]
+    pub members: Vec<Member>,
+    #[prost(enumeration = "Role", tag = "6")]
+    pub role: i32,
+    #[prost(enumeration = "State", tag = "7")]
+    pub state: i32,
+    /// The lineage, oldest first.
+    #[prost(message, repeated, tag = "8")]
+    pub(crate) terms: Vec<Term>,
+    /// The complete points that this site keeps, oldest first.
+    #[prost(message, repeated, tag = "9")]
+    pub points: Vec<Point>,
+    #[prost(message, optional, tag = "10")]
+    pub(crate) partial: Option<Partial>,
+    /// The point that the peer is receiving.
+    #[prost(fixed64, optional, tag = "11")]
+    pub(crate) pinned: Option<u64>,
+    /// Of names, sizes, labels and snapshots at the newest point. Absent until a copy has them.
+    #[prost(fixed32, optional, tag = "12")]
+    pub(crate) digest: Option<u32>,
+    /// The members' seals and snapshots may not match `points` yet.
+    #[prost(bool, tag = "13")]
+    pub(crate) must_prune: bool,
+    /// The peer's term at the last comparison.
+    #[prost(fixed64, tag = "14")]
+    pub(crate) peer_term: u64,
+    /// The user has decided the split brain in favour of `peer_term`.
+    #[prost(bool, tag = "15")]
+    pub(crate) resync: bool,
+    /// The last point that was kept as the losing side of a split brain.
+    #[prost(fixed64, optional, tag = "16")]
+    pub(crate) kept: Option<u64>,
+    /// The cluster that a copy comes from.
+    #[prost(string, tag = "17")]
+    pub(crate) source: String,
+    /// Both sites have the data as of this time. 0 if they never had.
+    #[prost(uint64, tag = "18")]
+    pub synced_ms: u64,
+    /// The size and the duration of the last transfer, or of its part since it was resumed.
+    #[prost(uint64, tag = "19")]
+    pub sent_bytes: u64,
+    #[prost(uint64, tag = "20")]
+    pub sent_in_ms: u64,
+    /// The mirror's own interval on this site. It counts if it is shorter than the pool's.
+    #[prost(uint64, optional, tag = "21")]
+    pub every_seconds: Option<u64>,
+}
+
+impl Record {
+    /// Decodes a record, which may be the peer's.
+    pub(crate) fn parse(key: &[u8], bytes: &[u8]) -> Result<Record> {
+        match (bytes.len() <= BYTES_MAX).then(|| Record::decode(bytes)) {
+            Some(Ok(record)) if record.format > FORMAT => {
+                let text = "a mirror was set up by a newer release: upgrade this cluster";
+                Err(OpError::new(ErrorCode::NotSupported, text))
+            }
+            Some(Ok(record)) if record.id.as_bytes() == key && record.is_sound() => Ok(record),
+            _ => Err(OpError::new(ErrorCode::Io, "the record of a mirror is damaged")),
+        }
+    }
+
+    fn is_sound(&self) -> bool {
+        let is_id =
+            |id: &String| (1..=16).contains(&id.len()) && id.bytes().all(|c| c.is_ascii_hexdigit());
+        let members_max = if self.kind() == Kind::Group { GROUP_IMAGES_MAX } else { 1 };
+        self.members.iter().chain([&self.id]).all(is_id)
+            && (usize::from(!self.points.is_empty())..=members_max).contains(&self.members.len())
+            && Kind::try_from(self.kind).is_ok()
+            && Role::try_from(self.role).is_ok()
+            && self.name.len() <= 255
+            && !self.name.contains(char::is_control)
+            && self.terms.len() <= TERMS_MAX
+            && self.points.len() <= POINTS_MAX
+            && self.points.is_sorted_by(|older, newer| older.number < newer.number)
+            && self.newest().is_none_or(|point| point.number < u64::MAX)
+    }
+
+    pub fn is_primary(&self) -> bool {
+        self.role() == Role::Primary
+    }
+
+    /// Whether clients may write now, or as soon as an interrupted command is cleared up.
+    pub(crate) fn is_writable(&self) -> bool {
+        matches!(self.role(), Role::Primary | Role::Switching)
+    }
+
+    pub(crate) fn is_leaving(&self) -> bool {
+        matches!(self.role(), Role::Leaving | Role::Discarded)
+    }
+
+    pub fn is_resyncing(&self) -> bool {
+        self.resync
+    }
+
+    /// Whether an interrupted step waits for [`Site::advance`](crate::Site::advance).
+    pub fn is_interrupted(&self) -> bool {
+        self.must_prune || self.is_leaving() || self.role() == Role::Switching
+    }
+
+    pub fn newest(&self) -> Option<Point> {
+        self.points.last().copied()
+    }
+
+    pub(crate) fn newest_id(&self) -> Option<u64> {
+        self.newest().map(|point| point.id)
+    }
+
+    pub(crate) fn point(&self, id: u64) -> Option<Point> {
+        self.points.iter().find(|point| point.id == id).copied()
+    }
+
+    pub(crate) fn error(&self, code: ErrorCode, problem: &str) -> OpError {
+        OpError::new(code, format!("'{}' {problem}", self.name))
+    }
+}

@@ -1,0 +1,263 @@
+//! What a site does without its peer: it takes points, and changes its role on a user's command.
+//!
+//! Every call can be repeated.
+
+use crate::record::{Kind, Point, Record, Role, State};
+use crate::site::{MIRRORS_MAX, Site, Survey, covering};
+use crate::turn::{POLL_PERIOD, Priority, Turn};
+use nacre_client::{ErrorCode, OpError, Result};
+use nacre_types::mutant;
+use std::time::Duration;
+
+/// The lock that keeps two new mirrors from claiming one member.
+const ENABLING: &str = "enabling";
+
+impl Site {
+    /// Starts to mirror something, with this site as its primary.
+    pub async fn enable(&self, kind: Kind, name: &str) -> Result<()> {
+        self.check_level().await?;
+        let id = format!("{:016x}", self.pool.cluster().random());
+        let create = async |turn: &mut Turn| {
+            let members = storage!(self, resolve(self, kind, name))?;
+            let all = self.list().await?;
+            match covering(&all, kind, &members)? {
+                Some(old) if old.is_leaving() => self.advance(&old.id).await?,
+                Some(_) => return Ok(()),
+                None => {}
+            }
+            if all.len() >= MIRRORS_MAX {
+                let text = format!("there are {MIRRORS_MAX} mirrors here: use another pool");
+                return Err(OpError::new(ErrorCode::TooLarge, text));
+            }
+            let (id, kind, name) = (id.clone(), kind.into(), name.into());
+            turn.record = Record { id, kind, name, members, ..Record::default() };
+            storage!(self, check_ordinary(self, &turn.record))?;
+            turn.record.begin_term(self.pool.cluster().random());
+            turn.save().await
+        };
+        self.in_turn(ENABLING, Priority::Command, create).await?;
+        self.in_turn(&id, Priority::Command, Turn::advance).await
+    }
+
+    /// Ends mirroring. The peer then moves its copy to the trash.
+    pub async fn disable(&self, id: &str) -> Result<()> {
+        let leave = async |turn: &mut Turn| {
+            let role = match &turn.record {
+                _ if !turn.exists() => return Ok(()),
+                record if record.is_primary() => Role::Leaving,
+                record if record.points.is_empty() => Role::Discarded,
+                record => {
+                    let problem = "is not the primary: disable it on the peer, or promote it first";
+                    return Err(record.error(ErrorCode::InvalidArgument, problem));
+                }
+            };
+            turn.record.set_role(role);
+            turn.commit().await
+        };
+        self.in_turn(id, Priority::Command, leave).await
+    }
+
+    /// Sets [`Record::every_seconds`].
+    pub async fn set_interval(&self, id: &str, seconds: u64) -> Result<()> {
+        if self.get(id).await?.every_seconds == Some(seconds) {
+            return Ok(());
+        }
+        let set = async |turn: &mut Turn| {
+            turn.must_exist()?;
+            turn.record.every_seconds = Some(seconds);
+            turn.save().await
+        };
+        self.in_turn(id, Priority::Command, set).await
+    }
+
+    /// Completes an interrupted step, forgets what was removed, and on the primary takes a point.
+    pub async fn advance(&self, id: &str) -> Result<()> {
+        self.in_turn(id, Priority::Job, Turn::advance).await
+    }
+
+    /// Closes the primary to writes, and takes its last point. `Busy` while it is in use.
+    pub async fn demote(&self, id: &str) -> Result<()> {
+        self.in_turn(id, Priority::Command, Turn::demote).await
+    }
+
+    /// Makes this site the primary, at its newest point. Without `force` it fails with `TryAgain`
+    /// while the peer's last point is on its way, and `InvalidArgument` unless the peer is demoted.
+    pub async fn promote(&self, id: &str, force: bool) -> Result<()> {
+        // A refusal should not interrupt the transfer that it waits for.
+        self.get(id).await?.check_promotable(force)?;
+        let promote = async |turn: &mut Turn| {
+            turn.must_exist().and(turn.record.check_promotable(force))?;
+            if turn.record.is_primary() {
+                return Ok(());
+            }
+            let record = &mut turn.record;
+            record.begin_term(self.pool.cluster().random());
+            record.set_role(Role::Switching);
+            record.set_state(State::Unknown);
+            (record.resync, record.must_prune) = (false, record.partial.is_some());
+            turn.commit().await
+        };
+        self.in_turn(id, Priority::Command, promote).await
+    }
+
+    /// Decides a recorded split brain in the peer's favour. Without one it does nothing.
+    pub async fn resync(&self, id: &str) -> Result<()> {
+        let is_needed = |record: &Record| {
+            if record.is_writable() {
+                let problem = "is a primary: to give up its changes, demote it first";
+                return Err(record.error(ErrorCode::InvalidArgument, problem));
+            }
+            Ok(record.state() == State::SplitBrain)
+        };
+        if !is_needed(&self.get(id).await?)? {
+            return Ok(());
+        }
+        let order = async |turn: &mut Turn| {
+            turn.must_exist()?;
+            turn.record.resync |= is_needed(&turn.record)?;
+            turn.save().await
+        };
+        self.in_turn(id, Priority::Command, order).await
+    }
+
+    /// For a caller without access to the peer: waits until the job has looked at it anew.
+    pub async fn recheck(&self, id: &str, wait: Duration) -> Result<()> {
+        let (cluster, record) = (self.pool.cluster(), self.get(id).await?);
+        let is_known = record.role() == Role::Copy
+            && matches!(record.state(), State::Finishing | State::Promotable);
+        if is_known || record.is_writable() || record.state() == State::NoPrimary {
+            return Ok(());
+        }
+        let forget = async |turn: &mut Turn| {
+            turn.must_exist()?;
+            if turn.record.role() == Role::Demoted || !turn.record.state().is_lasting() {
+                turn.record.set_state(State::Unknown);
+            }
+            turn.save().await
+        };
+        self.in_turn(id, Priority::Command, forget).await?;
+        let until = cluster.now() + wait;
+        while self.get(id).await?.state() == State::Unknown {
+            if cluster.now() >= until {
+                let problem = "has not been compared with its peer: see `nacre job ls`";
+                return Err(record.error(ErrorCode::TimedOut, problem));
+            }
+            cluster.sleep(POLL_PERIOD).await;
+        }
+        Ok(())
+    }
+}
+
+impl Record {
+    fn check_promotable(&self, force: bool) -> Result<()> {
+        let (code, problem) = match (self.role(), self.state()) {
+            _ if self.is_writable() || force && !self.points.is_empty() => return Ok(()),
+            (Role::Copy, State::Promotable) => return Ok(()),
+            (Role::Copy, State::Finishing) => {
+                (ErrorCode::TryAgain, "is still receiving the peer's last point: try again")
+            }
+            _ if self.points.is_empty() => {
+                (ErrorCode::InvalidArgument, "has no complete point yet, and cannot be promoted")
+            }
+            (_, State::SplitBrain) => (
+                ErrorCode::InvalidArgument,
+                "has a split brain: run `nacre mirror resync` on the losing site, or add --force",
+            ),
+            (Role::Demoted, _) => (
+                ErrorCode::InvalidArgument,
+                "was handed over to the peer: promote it there, or take it back with --force",
+            ),
+            _ => (
+                ErrorCode::InvalidArgument,
+                "is not known to be demoted on the peer: run `nacre mirror demote` there. If the \
+                 peer is lost, --force continues from the last complete point",
+            ),
+        };
+        Err(self.error(code, problem))
+    }
+}
+
+impl Turn {
+    /// `None` if the mirror does not exist, or has ended because its members are gone.
+    pub async fn survey(&mut self) -> Result<Option<Survey>> {
+        if !self.exists() {
+            return Ok(None);
+        }
+        let survey = storage!(self.site, survey(&self.site, &self.record))?;
+        if survey.missing == 0 {
+            return Ok(Some(survey));
+        }
+        if survey.missing < self.record.members.len() {
+            let problem = "has lost an image: restore it from the trash, or disable mirroring";
+            return Err(self.record.error(ErrorCode::NotFound, problem));
+        }
+        self.record.set_role(Role::Leaving);
+        self.commit().await.map(|()| None)
+    }
+
+    async fn advance(&mut self) -> Result<()> {
+        let Some(survey) = self.survey().await?.filter(|_| self.record.is_primary()) else {
+            return Ok(());
+        };
+        let is_whole = self.check_whole(&survey);
+        self.take_point(survey).await?;
+        self.commit().await.and(is_whole)
+    }
+
+    fn check_whole(&self, survey: &Survey) -> Result<()> {
+        let problem = "has other members than the mirrored ones: undo that change, or disable \
+                       mirroring and enable it again";
+        let name = survey.name.as_ref();
+        name.map(drop).ok_or_else(|| self.record.error(ErrorCode::InvalidArgument, problem))
+    }
+
+    /// If nothing has changed, it only moves the time of the newest point. The record is not stored.
+    async fn take_point(&mut self, mut survey: Survey) -> Result<()> {
+        let Turn { site, record, .. } = self;
+        let as_of_ms = site.pool.cluster().wall_ms();
+        record.name = survey.name.take().unwrap_or(record.name.clone());
+        let digest = Some(survey.digest.finalize());
+        let newest = record.newest().unwrap_or_default();
+        let is_same = record.digest == digest
+            && !survey.lost.contains(&newest.id)
+            && !storage!(site, has_changed(site, record, newest.id))?;
+        record.retain_points(|point| !survey.lost.contains(&point.id));
+        if let Some(newest) = record.points.last_mut().filter(|_| is_same) {
+            newest.as_of_ms = as_of_ms;
+            return Ok(());
+        }
+        let id = site.pool.cluster().random();
+        storage!(site, snapshot(site, record, id))?;
+        record.add_point(Point { id, term: record.term().id, number: newest.number + 1, as_of_ms });
+        record.digest = digest;
+        Ok(())
+    }
+
+    async fn demote(&mut self) -> Result<()> {
+        self.must_exist()?;
+        if !self.record.is_primary() {
+            return Ok(());
+        }
+        self.survey().await?.map_or(self.must_exist(), |survey| self.check_whole(&survey))?;
+        self.record.set_role(Role::Switching);
+        self.save().await?;
+        let before = self.record.clone();
+        let closed = self.close().await;
+        if closed.is_err() {
+            self.record = before;
+        }
+        let committed = self.commit().await;
+        closed.and(committed)
+    }
+
+    async fn close(&mut self) -> Result<()> {
+        storage!(self.site, seal(&self.site, &self.record))?;
+        if !mutant!(MirrorSkipsLastPoint) {
+            let survey = storage!(self.site, survey(&self.site, &self.record))?;
+            self.take_point(survey).await?;
+        }
+        self.record.set_role(Role::Demoted);
+        self.record.set_state(State::Unknown);
+        Ok(())
+    }
+}

@@ -1,0 +1,136 @@
+//! One end of mirroring: a pool, a namespace or a file system, and its records.
+
+use crate::record::{Kind, Member, Record};
+use nacre_client::{ErrorCode, Object, OpError, OpenOptions, Pool, Result, if_found};
+use nacre_types::Feature;
+
+/// An omap from a mirror's ID to its [`Record`]. It also carries the mirrors' locks.
+const REGISTRY: &str = "mirrors";
+pub(crate) const MIRRORS_MAX: usize = 5_000;
+
+#[derive(Clone)]
+pub struct Site {
+    pub(crate) pool: Pool,
+    pub(crate) options: OpenOptions,
+}
+
+/// The present state of a mirror's members.
+#[derive(Default)]
+pub(crate) struct Survey {
+    /// How many are removed or in the trash.
+    pub missing: usize,
+    /// Absent if they no longer form a group.
+    pub name: Option<String>,
+    /// The listed points whose snapshots a member lacks.
+    pub lost: Vec<u64>,
+    pub digest: crc32fast::Hasher,
+}
+
+impl Survey {
+    pub fn add(&mut self, texts: &[&str]) {
+        for text in texts {
+            self.digest.update(text.as_bytes());
+            self.digest.update(&[0]);
+        }
+    }
+}
+
+impl Site {
+    /// The images and groups of a pool or a namespace. `options` name this process, and say how long
+    /// it waits for an image's users.
+    pub fn images(pool: &Pool, options: OpenOptions) -> Site {
+        Site { pool: pool.clone(), options: OpenOptions { owner: None, ..options } }
+    }
+
+    pub fn pool(&self) -> &Pool {
+        &self.pool
+    }
+
+    pub(crate) fn registry(&self) -> Object {
+        self.pool.object(REGISTRY)
+    }
+
+    pub(crate) async fn check_level(&self) -> Result<()> {
+        if self.pool.cluster().latest_osdmap().await?.has(Feature::Mirroring) {
+            return Ok(());
+        }
+        let text = "mirroring needs a finished upgrade: run `nacre upgrade finish` first";
+        Err(OpError::new(ErrorCode::NotSupported, text))
+    }
+
+    /// All records, sorted by ID.
+    pub async fn list(&self) -> Result<Vec<Record>> {
+        let mut all: Vec<Record> = Vec::new();
+        while all.len() <= 2 * MIRRORS_MAX {
+            let after = all.last().map_or("", |record| &record.id);
+            let page = if_found(self.registry().omap_page(after, "", 0).await)?;
+            let (pairs, has_more) = page.unwrap_or_default();
+            for (key, value) in &pairs {
+                all.push(Record::parse(key, value)?);
+            }
+            if !has_more || pairs.is_empty() {
+                return Ok(all);
+            }
+        }
+        Err(OpError::new(ErrorCode::TooLarge, "the list of mirrors is longer than it can be"))
+    }
+
+    /// `NotFound` if this site has never had a mirror.
+    pub(crate) async fn read(&self, id: &str) -> Result<Option<Record>> {
+        let found = self.registry().omap_get([id]).await?.pop();
+        found.map(|(_, value)| Record::parse(id.as_bytes(), &value)).transpose()
+    }
+
+    pub async fn get(&self, id: &str) -> Result<Record> {
+        if_found(self.read(id).await)?.flatten().ok_or_else(not_mirrored)
+    }
+
+    /// `None` if it is not mirrored. A member of a mirrored group is refused.
+    pub async fn find(&self, kind: Kind, name: &str) -> Result<Option<Record>> {
+        let (all, members) = (self.list().await?, storage!(self, resolve(self, kind, name)));
+        let named = all.iter().find(|record| record.kind() == kind && record.name == name);
+        match members {
+            // A group that was dissolved is known only by its record.
+            Err(error) if error.code == ErrorCode::NotFound && named.is_some() => {
+                Ok(named.cloned())
+            }
+            members => covering(&all, kind, &members?),
+        }
+    }
+
+    /// What could be mirrored and is not. A group stands for its members.
+    pub async fn unmirrored(&self, records: &[Record]) -> Result<Vec<(Kind, String)>> {
+        let mirrored = records.iter().flat_map(|record| &record.members).collect();
+        storage!(self, unmirrored(self, &mirrored))
+    }
+
+    /// The bytes that differ between a point, or else nothing, and the newest one.
+    pub async fn bytes_since(&self, record: &Record, point: Option<u64>) -> Result<u64> {
+        let mut bytes = 0;
+        for (member, newest) in record.members.iter().zip(record.newest_id().iter().cycle()) {
+            bytes += storage!(self, bytes_between(self, member, point, *newest))?;
+        }
+        Ok(bytes)
+    }
+}
+
+pub(crate) fn not_mirrored() -> OpError {
+    OpError::new(ErrorCode::NotFound, "it is not mirrored: see `nacre mirror status`")
+}
+
+pub(crate) fn lost_point() -> OpError {
+    let text = "the snapshot of a point was removed: mirroring continues with the next point";
+    OpError::new(ErrorCode::Canceled, text)
+}
+
+pub(crate) fn covering(all: &[Record], kind: Kind, members: &[Member]) -> Result<Option<Record>> {
+    let found = || all.iter().filter(|record| record.members.iter().any(|id| members.contains(id)));
+    if let Some(record) = found().find(|record| record.kind() == kind) {
+        return Ok(Some(record.clone()));
+    }
+    let problem = match kind {
+        Kind::Group => "is mirrored by itself: disable that before you mirror its group",
+        _ => "is the group in which this image is mirrored: name the group, with --group",
+    };
+    found().next().map_or(Ok(None), |other| Err(other.error(ErrorCode::InvalidArgument, problem)))
+}

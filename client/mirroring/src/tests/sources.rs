@@ -1,0 +1,120 @@
+//! What can happen to a source between two points.
+
+use super::*;
+use nacre_client::image::mirror::{self, inspect};
+
+#[test]
+fn a_clone_that_shrinks_rolls_back_and_is_flattened_and_renamed_is_followed() {
+    mirrored(async |a, b, _| {
+        owning(a, "i", async |image| image.create_snapshot("base").await).await;
+        a.pool.clone_image("i", "base", "c").await?;
+        write(a, "c", 1..2, 2).await;
+        owning(a, "c", async |image| image.create_snapshot("s").await).await;
+        let id = &enable(a, Kind::Image, "c").await;
+        for step in 0..9 {
+            let change = async |image: &Image| match step {
+                0 | 1 => image.discard(step * 7 * BLOCK, 5 * BLOCK).await,
+                2 => image.resize(6 * BLOCK).await.and(image.resize(20 * BLOCK).await),
+                3 | 6 => image.resize(3 * BLOCK).await,
+                4 | 7 => image.rollback("s").await,
+                5 => image.settle(&|_| ()).await,
+                _ => image.labels().set("key", "value").await,
+            };
+            owning(a, "c", change).await;
+            round(a, b, id).await;
+            assert_same(a, b, "c").await;
+            assert_same(a, b, "c@s").await;
+        }
+        a.pool.rename_image("c", "d").await?;
+        owning(a, "d", async |image| image.remove_snapshot("s").await).await;
+        assert_eq!(round(a, b, id).await, 0);
+        let copy = b.pool.image_info("d").await?;
+        assert_eq!((&copy.id, copy.snapshots), (&a.pool.image_id("d").await?, vec![]));
+        assert_eq!(b.pool.image_labels(&copy.id).get("key").await?, "value");
+        Ok(())
+    });
+}
+
+#[test]
+fn the_common_point_outlasts_an_absent_or_unseen_receiver() {
+    mirrored(async |a, b, id| {
+        let image = a.pool.image_id("i").await?;
+        for byte in 2..40 {
+            write(a, "i", 0..1, byte).await;
+            a.advance(id).await?;
+            if byte % 13 == 0 {
+                assert_eq!(sync(b, a, id).await?, 1);
+                assert_same(a, b, "i").await;
+            }
+        }
+        assert_eq!(inspect(&a.pool, &image).await?.points.len(), record::POINTS_MAX);
+        round(a, b, id).await;
+        assert_eq!(inspect(&a.pool, &image).await?.points.len(), 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_source_that_lost_all_points_is_copied_again() {
+    mirrored(async |a, b, id| {
+        owning(a, "i", async |image| image.discard(0, 4 * BLOCK).await).await;
+        remove_points(a).await?;
+        assert_eq!(round(a, b, id).await, BLOCKS - 4);
+        assert_same(a, b, "i").await;
+        Ok(())
+    });
+}
+
+/// A client of an older release sees points as snapshots, and can purge them.
+pub(super) async fn remove_points(site: &Site) -> Result<()> {
+    let id = site.pool.image_id("i").await?;
+    mirror::prune(&mirror::open(&site.pool, &id, OpenOptions::default()).await?, &[], false).await
+}
+
+#[test]
+fn a_removed_source_leaves_its_copy_in_the_trash() {
+    mirrored(async |a, b, id| {
+        a.pool.remove_image("i", &OpenOptions::default(), &|_| ()).await?;
+        round(a, b, id).await;
+        assert!(a.list().await?.is_empty() && b.list().await?.is_empty());
+        b.pool.restore_image(&b.pool.trash().await?[0].id, None).await?;
+        write(b, "i", 0..1, 2).await;
+        assert_eq!(content(b, "i").await?[..2], [2, 1]);
+        Ok(())
+    });
+}
+
+#[test]
+fn an_empty_replacement_of_the_peer_removes_nothing() {
+    mirrored(async |a, b, id| {
+        let new = &Site::images(&a.pool.with_namespace("new"), OpenOptions::default());
+        for _ in 0..2 {
+            sync(b, new, id).await?;
+            sync(new, b, id).await?;
+        }
+        assert_eq!(b.get(id).await?.state(), State::NoPrimary);
+        b.promote(id, true).await?;
+        round(b, new, id).await;
+        assert_same(a, new, "i").await;
+        Ok(())
+    });
+}
+
+#[test]
+fn an_image_of_the_same_name_or_id_is_never_overwritten() {
+    mirrored(async |a, b, id| {
+        a.disable(id).await?;
+        round(a, b, id).await;
+        create(b, "i").await;
+        write(a, "i", 0..1, 2).await;
+        let id = &enable(a, Kind::Image, "i").await;
+        assert_eq!(code(sync(b, a, id).await), ErrorCode::AlreadyExists);
+        b.pool.rename_image("i", "own").await?;
+        round(a, b, id).await;
+        b.pool.restore_image(&a.pool.image_id("i").await?, Some("old")).await?;
+        for (name, byte) in [("i", 2), ("own", 1), ("old", 1)] {
+            assert_eq!(content(b, name).await?[0], byte);
+        }
+        Ok(())
+    });
+}
