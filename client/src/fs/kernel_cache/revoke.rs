@@ -10,13 +10,16 @@ use super::{Cached, LEASE_MARGIN, Name, Subject};
 use crate::fs::work::Work;
 use crate::fs::{FileSystem, Mount};
 use futures_util::future::select;
-use nacre_types::mutant;
+use nacre_types::{Instant, mutant};
 use nacre_wire::messages::{FsName, FsOp, FsReply};
 use std::collections::BTreeSet;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
+/// After a revocation of this length, a directory stays uncached for so many ordinary backoffs.
+const STALL_MIN: Duration = Duration::from_millis(500);
+const STALL_BACKOFFS: u32 = 60;
 /// How often a revocation checks whether a reply has been applied.
 pub(super) const APPLY_POLL: Duration = Duration::from_millis(1);
 /// How long after a reply it does so. Most threads need less, and a suspect name slows its directory.
@@ -63,6 +66,17 @@ impl Mount {
         let mut kernel = self.kernel.borrow_mut();
         let until = self.cluster.now() + kernel.backoff;
         kernel.block(ino, until);
+    }
+
+    /// A slow revocation has waited for a timeout, because both clients change the directory. A
+    /// lightly used one would stall like that after each ordinary backoff.
+    pub(in crate::fs) fn back_off_if_stalled(&self, ino: u64, began: Instant) {
+        let (mut kernel, now) = (self.kernel.borrow_mut(), self.cluster.now());
+        // Without room for the inode, the block would cover all inodes.
+        if now.since(began) >= STALL_MIN && kernel.blocked.len() < super::ENTRIES_MAX / 2 {
+            let until = now + kernel.backoff * STALL_BACKOFFS;
+            kernel.block(ino, until);
+        }
     }
 
     /// Resolves when the kernel has no name under an inode's capability. False if it had none.
