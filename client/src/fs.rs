@@ -42,6 +42,7 @@ mod snap_dir;
 mod stamps;
 pub mod subvolume;
 mod times;
+pub mod tree;
 mod work;
 mod write_back;
 mod write_behind;

@@ -10,6 +10,7 @@ use crate::subvolume;
 use futures_util::future::{AbortHandle, Abortable, LocalBoxFuture, abortable};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
+use nacre_admin::fs_control::{Control, Controlled};
 use nacre_admin::fs_tree::Tree;
 use nacre_client::{Beacons, Cluster, Duty, ErrorCode, OpError};
 use nacre_types::{Epoch, Instant};
@@ -180,15 +181,24 @@ async fn keep_serving(cluster: Cluster, term: Term, reporter: Rc<Reporter>) {
     let fail = |why: &str| reporter.fail(term.config.fs, &term.name, cluster.now(), why);
     let close = loop {
         match open(&cluster, &term).await {
-            Ok((tree, storage)) if tree.subvolume.as_ref().is_some_and(|one| one.purging) => {
+            Ok((tree, _, storage)) if tree.subvolume.as_ref().is_some_and(|one| one.purging) => {
                 match subvolume::purge(&cluster, &storage, &term).await {
                     Ok(()) => return,
                     Err(error) => fail(&format!("its purge failed: {error}")),
                 }
             }
-            Ok((tree, storage)) => {
-                let why = match serve(&cluster, &storage, &term, &tree, &reporter).await {
-                    Ok(close) => break close,
+            Ok((tree, control, storage)) => {
+                let ended = match control.rewrite {
+                    Some(work) => subvolume::rewrite(&cluster, &storage, &term, &tree, work)
+                        .await
+                        .map(|()| None),
+                    None => serve(&cluster, &storage, &term, &tree, control.read_only, &reporter)
+                        .await
+                        .map(Some),
+                };
+                let why = match ended {
+                    Ok(Some(close)) => break close,
+                    Ok(None) => continue,
                     Err(why) => why,
                 };
                 fail(&why);
@@ -208,11 +218,12 @@ async fn keep_serving(cluster: Cluster, term: Term, reporter: Rc<Reporter>) {
     subvolume::commit(&cluster, &close).await;
 }
 
-async fn open(cluster: &Cluster, term: &Term) -> Result<(Tree, Storage), OpError> {
+async fn open(cluster: &Cluster, term: &Term) -> Result<(Tree, Control, Storage), OpError> {
     // What this server reads tells the OSDs of that epoch.
     cluster.wait_for_map(term.config.fenced_in).await?;
-    let tree = nacre_client::fs::subvolume::tree(cluster, term.config.fs).await?;
+    let Controlled { tree, control, .. } =
+        nacre_client::fs::subvolume::controlled_tree(cluster, term.config.fs).await?;
     cluster.wait_for_map(Epoch(tree.osdmap_epoch)).await?;
     let storage = Storage::open_tree(cluster, &tree).await?;
-    Ok((tree, storage))
+    Ok((tree, control, storage))
 }

@@ -31,6 +31,7 @@ mod machine;
 mod metrics;
 mod paths;
 mod place;
+mod queries;
 mod record;
 mod report;
 mod scrub;

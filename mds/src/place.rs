@@ -7,6 +7,7 @@
 //! | | `a` session | its next inode number; the rest of that chunk is its own |
 //! | | `r` session, request | what a request did, until its answer has arrived |
 //! | | `g` session | the locks of an evicted NFS server, during its grace period |
+//! | | `f` | the least `rctime` of all directories |
 //! | | `q` | how far the tree is counted |
 //! | | `u` number | the charge of an unlinked file that is open |
 //! | | `w` number | the file has a reservation: which of its size stamps count |
@@ -66,6 +67,23 @@ impl Place {
         }
     }
 
+    /// The inverse of [`object_name`](Self::object_name), also for an object that has moved.
+    pub(crate) fn of_object(name: &str) -> Option<Place> {
+        let hex = |digits: &str| u64::from_str_radix(digits, 16).ok();
+        Some(match name.split('~').next()?.split('.').collect::<Vec<_>>()[..] {
+            ["main"] => Place::Main,
+            ["inodes", chunk] => Place::Inodes(hex(chunk)?),
+            ["names", dir, layer, fragment] => Place::Names {
+                dir: hex(dir)?,
+                layer: layer.parse().ok()?,
+                fragment: hex(fragment)?,
+            },
+            ["purge", shard] => Place::Purge(hex(shard)?),
+            ["undo", page] => Place::Undo(hex(page)?),
+            _ => return None,
+        })
+    }
+
     /// As a journal has it.
     pub fn to_numbers(self) -> (u32, u64, u32, u64) {
         match self {
@@ -111,9 +129,16 @@ pub mod key {
     pub const GRACES: u8 = b'g';
     /// The row of `main` with the `CountRecord`. Without it, the tree has no totals.
     pub const COUNT: &[u8] = b"q";
+    /// The row of `main` with a time that counts for the `rctime` of every directory. Level 3.
+    pub const CTIME_FLOOR: &[u8] = b"f";
     const XATTRS: u8 = b'x';
     const BACK_LINKS: u8 = b'l';
     const TOTALS: u8 = b't';
+
+    /// Whether a row of `main` belongs to a session.
+    pub fn is_of_session(key: &[u8]) -> bool {
+        matches!(key.first(), Some(&(SESSIONS | ANSWERS | NUMBERS | GRACES)))
+    }
 
     /// The row of `main` that says who a session is: a `SessionRecord`.
     pub fn session(session: u64) -> Bytes {
@@ -240,6 +265,11 @@ mod tests {
         let names = Place::Names { dir: 5, layer: 1, fragment: 7 };
         let places = [Place::Main, Place::of_inode(70_000), Place::of_purge(9), names];
         assert_eq!(places.map(Place::object_name).join(" "), "main inodes.88 purge.9 names.5.1.7");
+        for place in places.into_iter().chain([Place::Undo(26)]) {
+            assert_eq!(Place::of_object(&place.object_name()), Some(place));
+            assert_eq!(Place::of_object(&format!("{}~1f", place.object_name())), Some(place));
+        }
+        assert_eq!(["journal.1.0", "~main", "inodes.x"].map(Place::of_object), [None; 3]);
         let keys = [
             key::session(1),
             key::numbers(2),

@@ -3,9 +3,10 @@
 use crate::budget::CacheBudget;
 use crate::event::{Answer, Effect, Event, Task};
 use crate::machine::{Config, Mds};
+use crate::queries::Queries;
 use crate::report::Reporter;
 use crate::storage::Storage;
-use crate::subvolume::Control;
+use crate::subvolume::{Control, refuses_place};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use nacre_admin::fs_tree::{Tree, Update};
@@ -52,6 +53,7 @@ pub(crate) async fn serve(
     storage: &Storage,
     term: &Term,
     tree: &Tree,
+    is_read_only: bool,
     reporter: &Reporter,
 ) -> Result<Update, String> {
     let service = Service::open(cluster, term.config.fs);
@@ -61,6 +63,7 @@ pub(crate) async fn serve(
     let size = tree.subvolume.as_ref().map(|layout| layout.size);
     let mut control =
         size.map(|size| Control::new(cluster, storage, &service, term, size, &mut mds));
+    let mut queries = Queries::new(cluster, storage, &service);
     let mut cache = term.cache.join();
     let (mut was_active, mut problems_at) = (false, cluster.now());
     let mut tasks: FuturesUnordered<Running<'_>> = FuturesUnordered::new();
@@ -127,15 +130,18 @@ pub(crate) async fn serve(
                 {
                     mds.set_client_level(from.session, packet.level);
                 }
-                if control.as_mut().is_some_and(|control| control.intercepts(&heard, &mut mds)) {
+                if control.as_mut().is_some_and(|control| control.intercepts(&heard, &mut mds))
+                    || queries.intercepts(&heard, &mds)
+                {
                     events.push(tick());
                     continue;
                 }
-                match refusal(storage, &heard, &mut warned) {
+                match refusal(storage, is_read_only, &heard, &mut warned) {
                     Some((session, seq, refused)) => service.send(session, seq, refused.into()),
                     None => events.push(event_of(storage, heard)),
                 }
             }
+            queries.poll(cx);
             if let Some(control) = &mut control {
                 control.poll(cx, &mut mds);
             }
@@ -176,14 +182,19 @@ async fn carry_out(
     }
 }
 
-/// The reply to a client that attaches while it is fenced or of too low a level, and where it goes.
+/// The reply to a client that may not attach, and where it goes.
 fn refusal(
     storage: &Storage,
+    is_read_only: bool,
     heard: &Heard,
     warned: &mut VecDeque<SessionId>,
 ) -> Option<(SessionId, u64, FsAttached)> {
     let Heard::Packet { from, packet } = heard else { return None };
-    packet.message.fs_attachment()?;
+    let place = &packet.message.fs_attachment()?.place;
+    if let Some(message) = refuses_place(storage, is_read_only, &from.entity, place) {
+        let refused = FsAttached { errno: EPERM, message, ..FsAttached::default() };
+        return Some((from.session, packet.request.seq, refused));
+    }
     // The server before may have fenced it, and died before it had recorded the eviction.
     let (mut errno, message) = match storage.is_fenced(&from.entity, packet.request.client) {
         true => (ESTALE, "this client is on the blocklist".into()),

@@ -1,5 +1,6 @@
 //! Clients that have the file system mounted.
 
+use nacre_client::fs::tree::READER_PLACE;
 use nacre_types::{EntityName, Instant};
 use nacre_wire::SessionId;
 use nacre_wire::messages::FsOp;
@@ -105,6 +106,7 @@ impl Session {
 
     /// Applies what its caps allow now.
     pub fn set_writable(&mut self, is_writable: bool) {
+        let is_writable = is_writable && self.place != READER_PLACE;
         self.read_only = !is_writable;
         self.was_writable |= is_writable;
     }

@@ -1,6 +1,8 @@
 //! Carries out what the machine asks of the cluster.
 
 mod moved;
+pub(crate) mod reader;
+mod rewrite;
 mod snapshots;
 
 use crate::event::{Answer, Rights, Task};
@@ -8,6 +10,7 @@ use crate::place::Place;
 use crate::record::namespace;
 use bytes::Bytes;
 use nacre_admin::fs_tree::{RequireLevel, Tree};
+use nacre_admin::subvolume::manager_refusal;
 use nacre_client::fs::{Content, Naming};
 use nacre_client::{Cluster, ErrorCode, Object, ObjectRequest, OpError, Pool};
 use nacre_maps::{Access, Fence};
@@ -94,6 +97,15 @@ impl Storage {
         let may =
             |access| map.allow_object(entity, access, self.data.name(), self.data.namespace());
         Rights { read: may(Access::READ), write: may(Access::WRITE) }
+    }
+
+    /// Fails unless an entity may manage the file system's subvolumes and snapshots.
+    pub fn check_manager(&self, entity: &EntityName) -> Result<(), OpError> {
+        let pool = self.data_pool();
+        match self.cluster.authmap().is_some_and(|map| map.manages_subvolumes(entity, pool)) {
+            true => Ok(()),
+            false => Err(OpError::new(ErrorCode::NotPermitted, manager_refusal(entity, pool))),
+        }
     }
 
     pub fn is_fenced(&self, entity: &EntityName, client: nacre_types::ClientId) -> bool {

@@ -12,10 +12,11 @@ pub(crate) use control::Control;
 use crate::serve::Term;
 use crate::storage::Storage;
 use nacre_admin::Command;
-use nacre_admin::fs_tree::{Purged, TreeCommand, Update};
-use nacre_admin::subvolume::manager_refusal;
+use nacre_admin::fs_control::{Rewrite, Rewritten};
+use nacre_admin::fs_tree::{Purged, Tree, TreeCommand, Update};
 use nacre_client::fs::Service;
 use nacre_client::fs::subvolume::delete_objects;
+use nacre_client::fs::tree::{MIRROR_PLACE, READER_PLACE};
 use nacre_client::{Cluster, ErrorCode, Heard, OpError};
 use nacre_types::EntityName;
 use nacre_wire::errno::EAGAIN;
@@ -31,13 +32,13 @@ const RETRY: Duration = Duration::from_millis(500);
 
 /// Where the reply to a command goes.
 #[derive(Clone, Copy)]
-struct Caller {
-    session: SessionId,
-    seq: u64,
+pub(crate) struct Caller {
+    pub session: SessionId,
+    pub seq: u64,
 }
 
 impl Caller {
-    fn reply(self, service: &Service, result: Result<String, OpError>) {
+    pub fn reply(self, service: &Service, result: Result<String, OpError>) {
         let reply = match result {
             Ok(json) => FsAdminReply { json, ..FsAdminReply::default() },
             Err(error) => FsAdminReply {
@@ -51,18 +52,57 @@ impl Caller {
 }
 
 fn check_rights(
-    cluster: &Cluster,
     storage: &Storage,
     entity: &EntityName,
     command: &TreeCommand,
 ) -> Result<(), OpError> {
-    let pool = storage.data_pool();
-    if cluster.authmap().is_some_and(|map| map.manages_subvolumes(entity, pool))
-        || matches!(command, TreeCommand::Usage {}) && storage.rights(entity).read
-    {
+    if matches!(command, TreeCommand::Usage {}) && storage.rights(entity).read {
         return Ok(());
     }
-    Err(OpError::new(ErrorCode::NotPermitted, manager_refusal(entity, pool)))
+    storage.check_manager(entity)
+}
+
+/// Why a session at this mount place is refused. A mirror's copy can be half written, so it has no
+/// ordinary mounts.
+pub(crate) fn refuses_place(
+    storage: &Storage,
+    is_read_only: bool,
+    entity: &EntityName,
+    place: &str,
+) -> Option<String> {
+    match (place, is_read_only) {
+        (MIRROR_PLACE, true) => storage.check_manager(entity).err().map(|error| error.message),
+        (MIRROR_PLACE, false) => Some("this subvolume is not a mirror's copy".into()),
+        (READER_PLACE, _) | (_, false) => None,
+        (_, true) => {
+            Some("this subvolume is a mirror's copy: promote it, or clone a snapshot".into())
+        }
+    }
+}
+
+/// Rolls a subvolume back or flattens it, and reports the result. Fails if it cannot be served.
+pub(crate) async fn rewrite(
+    cluster: &Cluster,
+    storage: &Storage,
+    term: &Term,
+    tree: &Tree,
+    rewrite: Rewrite,
+) -> Result<(), String> {
+    let result = match rewrite {
+        Rewrite::Rollback { snapshot, marker } => {
+            match tree.snapshots.iter().find(|one| one.id == snapshot) {
+                Some(snapshot) => storage.roll_back(snapshot, marker).await,
+                None => Err(OpError::new(ErrorCode::NotFound, "the snapshot was removed")),
+            }
+        }
+        Rewrite::Flatten => storage.flatten().await,
+        _ => return Err("upgrade this metadata server".into()),
+    };
+    let failure = result.err().map(|error| error.message);
+    let continues =
+        failure.is_some() && rewrite != Rewrite::Flatten && storage.is_rolling_back().await;
+    commit(cluster, &Rewritten::new(tree.id, term.config.run, failure.clone(), continues)).await;
+    failure.filter(|_| continues).map_or(Ok(()), |why| Err(format!("its rollback failed: {why}")))
 }
 
 /// Repeats a command until the monitors accept it. If they refuse it because this run is over, the
@@ -109,9 +149,7 @@ pub(crate) async fn wait_after_failure(
             service.send(caller.session, caller.seq, refused.into());
         } else if let Message::FsAdmin(admin) = packet.message {
             let result = match TreeCommand::parse(&admin.json) {
-                Some(close @ TreeCommand::Close {}) => {
-                    check_rights(cluster, storage, &from.entity, &close)
-                }
+                Some(close @ TreeCommand::Close {}) => check_rights(storage, &from.entity, &close),
                 _ => Err(OpError::new(ErrorCode::TryAgain, message)),
             };
             let close = result.is_ok();

@@ -13,6 +13,7 @@ mod charges;
 mod count;
 mod growth;
 mod ledger;
+mod links;
 
 pub use charges::{account, account_within_quotas, release_closed};
 pub use count::{count_some, is_counted, recount};
@@ -53,6 +54,8 @@ pub struct Accounting {
     pub subvolume_bytes: Option<u64>,
     /// No level 1 client can mount the tree.
     pub excludes_old_clients: bool,
+    /// The level allows the row [`key::CTIME_FLOOR`].
+    pub has_ctime_floor: bool,
     /// Directories whose reservations are being taken back. Writers get only what they need.
     pub scarce: Vec<u64>,
     /// Those for which that has been done on behalf of this request.

@@ -52,7 +52,7 @@ use nacre_wire::frame::BODY_BYTES_MAX;
 use nacre_wire::messages::CommandReply;
 use prost::Message as _;
 use std::sync::Arc;
-use subvolume::{access, create, removal, serving, snapshots};
+use subvolume::{access, control, create, removal, serving, snapshots};
 
 /// Longest answer. The rest of a message's body is for what another monitor wraps it in.
 const ANSWER_BYTES_MAX: usize = BODY_BYTES_MAX - (64 << 10);
@@ -183,7 +183,7 @@ pub(crate) fn look(
         Question::SubvolumeSnapshots(asked) => {
             told(asked, &snapshots::ls(&draft(), context, asked)?)
         }
-        Question::TreeGet(asked) => told(asked, &serving::get(&draft(), context, asked)?),
+        Question::TreeGet(asked) => Reply::of(&control::get(&draft(), context, asked)?),
         // The leader has taken it in by now: see `Leader::hear`.
         Question::MdsBeacon(asked) => told(asked, &()),
         Question::MdsReport(asked) => told(asked, &()),
@@ -263,6 +263,12 @@ fn dispatch_later(
 ) -> Result<Reply, Failure> {
     match order {
         LaterChange::Stretch(order) => did(order, stretch::stretch(draft, context, order)),
+        LaterChange::TreeLimitSnapshots(order) => did(order, control::limit(draft, order)),
+        LaterChange::TreeSetReadOnly(order) => did(order, control::set_read_only(draft, order)),
+        LaterChange::TreeRename(order) => did(order, control::rename(draft, order)),
+        LaterChange::TreeRollback(order) => did(order, control::rollback(draft, context, order)),
+        LaterChange::TreeFlatten(order) => did(order, control::flatten(draft, context, order)),
+        LaterChange::TreeRewritten(order) => did(order, control::rewritten(draft, context, order)),
         LaterChange::EnterMaintenance(order) => {
             did(order, maintenance::enter(draft, context, order))
         }
@@ -424,8 +430,13 @@ pub(crate) fn permit_change(
 ) -> Result<(), Failure> {
     let rules = order.rules();
     let allowed = has_right(service, entity, rules)?;
-    let Some(order) = order.released() else {
-        return if allowed { Ok(()) } else { Err(refused(entity, rules)) };
+    let order = match order {
+        Order::Released(order, _) => order,
+        Order::Later(order) => {
+            let draft = Draft::new(service, service.at_ms);
+            let allowed = allowed || access::permits_later(&draft, entity, order)?;
+            return if allowed { Ok(()) } else { Err(refused(entity, rules)) };
+        }
     };
     if let Change::HostJoin(order) = order {
         host::knows(service, order)?;

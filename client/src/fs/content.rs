@@ -4,6 +4,9 @@ use super::layout::{DATA_OBJECT_BYTES, data_object, data_prefix};
 use super::naming::{Naming, unless_absent};
 use crate::{ErrorCode, ListCursor, Object, ObjectRequest, Pool, Result};
 use futures_util::{StreamExt as _, stream};
+use nacre_types::{RangeSet, SnapId};
+use nacre_wire::op::SnapList;
+use nacre_wire::snapshots::Resolved;
 use std::borrow::Cow;
 use std::ops::Range;
 
@@ -11,6 +14,7 @@ use std::ops::Range;
 const REMOVALS_AT_ONCE: usize = 16;
 /// A longer range of objects may be mostly holes: a listing says which exist.
 const BLIND_REMOVALS_MAX: u64 = 1024;
+const COMPARISONS_AT_ONCE: usize = 16;
 const PAGE_NAMES: u32 = 1000;
 /// A page of a listing costs about as much as so many removals.
 const PAGE_COST: u64 = 16;
@@ -84,6 +88,53 @@ impl Content<'_> {
             Err(error) if error.code == ErrorCode::NotFound => Ok(Vec::new()),
             extents => Ok(extents?.into_iter().map(in_file).collect()),
         }
+    }
+
+    /// The bytes within a range that may differ between two snapshots of the data pool. Fails with
+    /// `Canceled` if that is unknown because one was removed.
+    pub async fn differences(&self, from: u64, to: u64, within: Range<u64>) -> Result<RangeSet> {
+        let objects = within.start / DATA_OBJECT_BYTES..within.end.div_ceil(DATA_OBJECT_BYTES);
+        let compare = |index| async move { (index, self.differences_in(index, from, to).await) };
+        let mut compared = stream::iter(objects).map(compare).buffered(COMPARISONS_AT_ONCE);
+        let mut all = RangeSet::new();
+        while let Some((index, ranges)) = compared.next().await {
+            let in_file =
+                |at: u64| (index * DATA_OBJECT_BYTES + at).max(within.start).min(within.end);
+            ranges?.iter().for_each(|(start, end)| all.insert(in_file(start), in_file(end)));
+        }
+        Ok(all)
+    }
+
+    /// The first change of an inherited object preserves it, so the tree's own objects suffice.
+    async fn differences_in(&self, index: u64, from: u64, to: u64) -> Result<RangeSet> {
+        let name = data_object(self.ino, self.generation, index);
+        let at = |snap| self.naming.own(&self.pool.at_snap(SnapId(snap)), &name);
+        let states = match at(to).list_snaps().await {
+            Err(error) if error.code == ErrorCode::NotFound => SnapList::default(),
+            states => states?,
+        };
+        let position = |snap| match states.resolve(snap, &[]) {
+            Resolved::Head => Some(states.clones.len()),
+            Resolved::Clone(id) => states.clones.iter().position(|clone| clone.id == id),
+            Resolved::Nothing => None,
+        };
+        let mut ranges = RangeSet::new();
+        match (position(from), position(to)) {
+            // A trimmed snapshot looks the same, and the OSD refuses this request for it.
+            (None, None) => unless_absent(at(from).stat().await.map(drop))?,
+            (Some(one), Some(other)) => {
+                for clone in &states.clones[one.min(other)..one.max(other)] {
+                    let mut start = 0;
+                    for same in &clone.overlap {
+                        ranges.insert(start, same.offset.min(DATA_OBJECT_BYTES));
+                        start = same.offset.saturating_add(same.length).min(DATA_OBJECT_BYTES);
+                    }
+                    ranges.insert(start, DATA_OBJECT_BYTES);
+                }
+            }
+            _ => ranges.insert(0, DATA_OBJECT_BYTES),
+        }
+        Ok(ranges)
     }
 
     async fn remove(&self, objects: Range<u64>) -> Result<()> {

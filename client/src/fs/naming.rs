@@ -7,6 +7,8 @@
 //! `FAMILY.NAME 0x1e copiedID`. The marker is the object's first source, so a lost copy reads as
 //! empty and never as the ancestor's version.
 
+mod listing;
+
 use super::layout::namespace;
 use crate::{ErrorCode, Object, ObjectRequest, Pool, Result};
 use futures_util::future::join;

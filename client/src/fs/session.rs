@@ -6,10 +6,12 @@
 //!        +----- session closed, other server, other run --------------------+
 //! ```
 
+use super::naming::Naming;
 use super::{Answer, Errno, Link, Mount, subvolume};
 use crate::ErrorCode;
 use crate::fs::nodes::Node;
 use crate::fs::work::Work;
+use nacre_admin::fs_control::Rewrite;
 use nacre_types::{Epoch, Instant, mutant};
 use nacre_wire::errno::{EAGAIN, EIO};
 use nacre_wire::messages::{
@@ -189,7 +191,11 @@ impl Mount {
             let map = self.cluster.current_fsmap();
             let epoch = map.as_ref().map_or(Epoch::ZERO, |map| map.epoch);
             match self.server() {
-                Some(server) => self.speak(server, epoch).await,
+                Some(server) => {
+                    if self.confirm_ancestors().await {
+                        self.speak(server, epoch).await;
+                    }
+                }
                 None if map.is_some_and(|map| !map.file_systems.contains_key(&self.fs)) => {
                     self.reopen().await;
                 }
@@ -198,6 +204,33 @@ impl Mount {
             }
             self.link.take();
         }
+    }
+
+    /// Whether a clone still has the ancestors that it was opened with. A later flattening would
+    /// start a new run, which refuses the attachment that follows this check.
+    async fn confirm_ancestors(&self) -> bool {
+        if self.was_attached.get() || !self.naming.inherits() {
+            return true;
+        }
+        let refusal = match subvolume::controlled_tree(&self.cluster, self.fs).await {
+            Ok(now)
+                if now.control.rewrite == Some(Rewrite::Flatten)
+                    || !Naming::data(&now.tree).inherits() =>
+            {
+                "the subvolume was flattened meanwhile: mount it again".into()
+            }
+            Ok(_) => return true,
+            Err(error) if matches!(error.code, ErrorCode::NotFound | ErrorCode::NotPermitted) => {
+                error.message
+            }
+            Err(_) => {
+                self.cluster.sleep(RETRY).await;
+                return false;
+            }
+        };
+        *self.refusal.borrow_mut() = Some(refusal);
+        self.die(Errno(EIO));
+        false
     }
 
     /// For a tree that is not in the fsmap: a file system was removed, a subvolume may be closed.

@@ -9,7 +9,8 @@ mod server;
 mod snapshots;
 
 pub use purge::delete_objects;
-pub use server::{mds_request, open, tree};
+pub(super) use server::Retries;
+pub use server::{controlled_tree, mds_request, open, tree};
 
 use crate::{Cluster, ErrorCode, OpError, Result};
 use nacre_admin::Command;
@@ -20,7 +21,7 @@ use nacre_admin::subvolume::{
 };
 use nacre_types::EntityName;
 use nacre_types::wording::Phrase;
-use server::{Retries, request_if_open};
+use server::request_if_open;
 use std::time::Duration;
 
 /// The settings of a new subvolume.
@@ -189,12 +190,22 @@ impl Subvolumes {
         keep: Duration,
         retain_snapshots: bool,
     ) -> Result<Subvolume> {
-        let (id, mut retries) = (self.get(name).await?.id, Retries::new(&self.cluster));
+        let id = self.get(name).await?.id;
         let keep_seconds = keep.as_secs().saturating_add(u64::from(keep.subsec_nanos() > 0));
         let command = Rm { fs: self.fs.clone(), name: by_id(id), keep_seconds, retain_snapshots };
+        self.close_and_ask(id, &command).await
+    }
+
+    /// Sends a command that needs a closed subvolume. Fails with `Busy` while it is mounted.
+    pub(super) async fn close_and_ask<C: Command>(
+        &self,
+        id: u32,
+        command: &C,
+    ) -> Result<C::Answer> {
+        let mut retries = Retries::new(&self.cluster);
         loop {
-            if let Some(removed) = self.ask_if_closed(&command).await? {
-                return Ok(removed);
+            if let Some(reply) = self.ask_if_closed(command).await? {
+                return Ok(reply);
             }
             request_if_open(&mut retries, id, &TreeCommand::Close {}.to_json()).await?;
             retries.pause(id, "its metadata server has not finished its writes").await?;

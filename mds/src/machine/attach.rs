@@ -8,6 +8,7 @@ use crate::record::is_directory;
 use crate::sessions::{LEASE, LEASE_OVER, Session};
 use crate::stamps;
 use crate::view::{Outcome, Stop};
+use nacre_client::fs::tree::MIRROR_PLACE;
 use nacre_types::mutant;
 use nacre_types::{EntityName, Instant, Outbox};
 use nacre_wire::errno::{EAGAIN, EINVAL, EPERM, ESTALE};
@@ -106,6 +107,9 @@ impl Mds {
                 if self.sessions.len() >= SESSIONS_MAX {
                     return refuse(EAGAIN, "too many clients have this file system mounted");
                 }
+                if place == MIRROR_PLACE && self.sessions.values().any(|one| one.place == place) {
+                    return refuse(EAGAIN, "another run of the mirror job has this subvolume");
+                }
                 self.begin_session(from.entity.clone(), client, place)
             }
             _ => {
@@ -120,8 +124,8 @@ impl Mds {
         let session = self.sessions.get_mut(&id).expect("it was found or begun");
         session.connection = Some(from.session);
         session.heard = self.now;
-        session.set_writable(rights.write);
         session.place = place.into();
+        session.set_writable(rights.write);
         // All that was not answered is asked again, and what was on its way is void.
         session.waiting.clear();
         session.queue.clear();

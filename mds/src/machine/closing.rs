@@ -35,6 +35,11 @@ impl Mds {
             && !self.has_snapshot_work()
     }
 
+    /// Whether it has started, and what it wrote at its start, such as a new root, is durable.
+    pub(crate) fn is_stored(&self) -> bool {
+        self.is_active() && (self.durable > 0 || self.open.is_empty() && self.writing.is_empty())
+    }
+
     /// Whether the next server has no journal to replay.
     pub(crate) fn is_written_back(&self) -> bool {
         self.settling.is_none() && !self.table.has_changes()

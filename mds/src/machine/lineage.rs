@@ -31,13 +31,8 @@ impl Mds {
         if !is_clone || main.get(SESSIONS_OWNER) == Some(&own) {
             return;
         }
-        let is_of_session = |key: &&Bytes| {
-            matches!(
-                key.first(),
-                Some(&(key::SESSIONS | key::ANSWERS | key::NUMBERS | key::GRACES))
-            )
-        };
-        let removed = main.keys().filter(is_of_session).map(|key| (key.clone(), None));
+        let removed =
+            main.keys().filter(|key| key::is_of_session(key)).map(|key| (key.clone(), None));
         let rows = removed.chain([(SESSIONS_OWNER.into(), Some(own))]).collect();
         self.commit(Outcome { rows: [(Place::Main, rows)].into(), ..Outcome::default() });
         self.former_writers.clear();

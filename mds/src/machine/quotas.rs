@@ -68,6 +68,7 @@ impl Mds {
         Accounting {
             subvolume_bytes: self.quotas.subvolume_bytes,
             excludes_old_clients: self.quotas.excludes_old_clients,
+            has_ctime_floor: self.level.has(Feature::SnapshotControl),
             scarce: self.quotas.reservations.scarce(),
             undurably_freed: undurable.fold(Amount::default(), Amount::plus),
             ..Accounting::default()

@@ -19,6 +19,7 @@ use super::admin::Caller;
 use super::{Effect, Mds, Purpose, Request, Wait};
 use crate::event::{Answer, SnapshotTask, Task};
 use crate::record::ROOT;
+use nacre_admin::fs_snapshots::SnapshotCommand;
 use nacre_admin::fs_tree::TreeCommand;
 use nacre_admin::subvolume::{Snapshot, SnapshotState};
 use nacre_admin::text::printable;
@@ -116,6 +117,12 @@ impl Mds {
         self.snapshots.job.is_some() || !self.snapshots.commands.is_empty()
     }
 
+    pub(crate) fn ready_snapshot(&self, id: u64) -> Result<Snapshot, OpError> {
+        let missing =
+            || OpError::new(ErrorCode::NotFound, format!("'{}' has no snapshot {id}", self.name));
+        self.snapshots.ready().find(|one| one.id == id).cloned().ok_or_else(missing)
+    }
+
     /// Queues a command whose sender's rights the driver has checked. False if it is not about
     /// snapshots.
     pub(super) fn snapshot_command(
@@ -124,13 +131,19 @@ impl Mds {
         json: &str,
         out: &mut Outbox<Effect>,
     ) -> bool {
+        let managed = Snapshot { managed: true, ..Snapshot::default() };
         let order = match TreeCommand::parse(json).filter(|_| self.layout.is_some()) {
             Some(TreeCommand::CreateSnapshot { name, metadata }) => {
-                let managed = Snapshot { managed: true, ..Snapshot::default() };
                 Order::Create(Box::new(Snapshot { ino: ROOT, name, metadata, ..managed }))
             }
             Some(TreeCommand::RemoveSnapshot { id }) => Order::Remove { id },
-            _ => return false,
+            _ => match SnapshotCommand::parse(json) {
+                Some(SnapshotCommand::Create { dir, name }) => {
+                    Order::Create(Box::new(Snapshot { ino: dir, name, ..managed }))
+                }
+                Some(SnapshotCommand::Remove { id }) => Order::Remove { id },
+                _ => return false,
+            },
         };
         if self.snapshots.commands.len() >= COMMANDS_MAX {
             caller.refuse(ErrorCode::TryAgain, "too many snapshot commands are waiting", out);
@@ -157,7 +170,7 @@ impl Mds {
 
     fn start_order(&mut self, caller: Caller, order: Order, out: &mut Outbox<Effect>) {
         match order {
-            Order::Create(new) => match self.snapshots.by_name(ROOT, new.name.as_bytes()) {
+            Order::Create(new) => match self.snapshots.by_name(new.ino, new.name.as_bytes()) {
                 None => self.begin_snapshot(Requester::Admin(caller), *new, out),
                 Some(old) if old.managed => caller.reply(ErrorCode::Ok, "", String::new(), out),
                 Some(_) => {

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-const MOVED: &str = "moved";
+pub(super) const MOVED: &str = "moved";
 const OBSOLETE: &str = "~";
 const POLL_PERIOD: Duration = Duration::from_millis(5);
 
@@ -56,6 +56,14 @@ impl Storage {
         let name = place.object_name();
         let rows = found(self.metadata_naming.object(pool, MOVED).omap_get([&name]).await)?;
         Ok(rows.unwrap_or_default().first().map_or(name, |(_, moved)| text(moved)))
+    }
+
+    /// All places that have moved at the snapshot that `pool` reads, with their plain names.
+    pub(super) async fn moved_at(&self, pool: &Pool) -> Result<BTreeMap<Place, String>, OpError> {
+        let rows = found(self.metadata_naming.object(pool, MOVED).omap("").await)?;
+        let parse =
+            |(key, name): (Bytes, Bytes)| Some((Place::of_object(&text(&key))?, text(&name)));
+        Ok(rows.into_iter().flatten().filter_map(parse).collect())
     }
 
     pub(super) async fn save_rows(

@@ -78,7 +78,7 @@ impl Storage {
     }
 
     /// The changes that only the journal had at the snapshot that `pool` reads.
-    async fn replay(&self, pool: &Pool) -> Result<Batch, OpError> {
+    pub(super) async fn replay(&self, pool: &Pool) -> Result<Batch, OpError> {
         let damaged = |why: String| OpError::new(ErrorCode::Io, why);
         let head = self.metadata_naming.object(pool, HEAD).read(0, HEAD_BYTES_MAX).await?;
         if head.is_empty() {

@@ -10,6 +10,7 @@ use crate::storage::Storage;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use nacre_admin::fs_clients::MdsCommand;
+use nacre_admin::fs_snapshots::SnapshotCommand;
 use nacre_admin::fs_tree::{SetSize, TreeCommand, Update, Usage};
 use nacre_admin::subvolume::{shrink_refusal, shrinks};
 use nacre_client::fs::Service;
@@ -81,6 +82,9 @@ impl<'a> Control<'a> {
         let Heard::Packet { from, packet } = heard else { return false };
         let Message::FsAdmin(admin) = &packet.message else { return false };
         let Some(command) = TreeCommand::parse(&admin.json) else {
+            if SnapshotCommand::parse(&admin.json).is_some() {
+                self.used_at = self.cluster.now();
+            }
             // Monitoring must not keep a subvolume open.
             if let Ok(command) = MdsCommand::parse(&admin.json)
                 && !matches!(command, MdsCommand::ListClients { .. } | MdsCommand::Top { .. })
@@ -90,31 +94,27 @@ impl<'a> Control<'a> {
             return false;
         };
         let caller = Caller { session: from.session, seq: packet.request.seq };
-        let result =
-            match (check_rights(self.cluster, self.storage, &from.entity, &command), command) {
-                (Err(refusal), _) => Err(refusal),
-                (_, TreeCommand::CreateSnapshot { .. } | TreeCommand::RemoveSnapshot { .. }) => {
-                    return false;
-                }
-                _ if !mds.is_active() || self.cluster.now() >= self.term.speaks_until.get() => {
-                    Err(try_again(
-                        "the metadata server is starting, or has no contact with the monitors",
-                    ))
-                }
-                (_, TreeCommand::Usage {}) => usage(mds).map(|usage| usage.to_json()),
-                (_, TreeCommand::Close {}) => self.begin_close(mds).map(|()| String::new()),
-                (_, TreeCommand::Resize { .. }) if self.resizing.is_some() => {
-                    Err(try_again("another resize is in progress"))
-                }
-                (_, TreeCommand::Resize { size, no_shrink: true }) if shrinks(self.size, size) => {
-                    Ok(String::new())
-                }
-                (_, TreeCommand::Resize { size, .. }) => match self.begin_resize(caller, size, mds)
-                {
-                    Ok(()) => return true,
-                    Err(refusal) => Err(refusal),
-                },
-            };
+        let result = match (check_rights(self.storage, &from.entity, &command), command) {
+            (Err(refusal), _) => Err(refusal),
+            (_, TreeCommand::CreateSnapshot { .. } | TreeCommand::RemoveSnapshot { .. }) => {
+                return false;
+            }
+            _ if !mds.is_active() || self.cluster.now() >= self.term.speaks_until.get() => Err(
+                try_again("the metadata server is starting, or has no contact with the monitors"),
+            ),
+            (_, TreeCommand::Usage {}) => usage(mds).map(|usage| usage.to_json()),
+            (_, TreeCommand::Close {}) => self.begin_close(mds).map(|()| String::new()),
+            (_, TreeCommand::Resize { .. }) if self.resizing.is_some() => {
+                Err(try_again("another resize is in progress"))
+            }
+            (_, TreeCommand::Resize { size, no_shrink: true }) if shrinks(self.size, size) => {
+                Ok(String::new())
+            }
+            (_, TreeCommand::Resize { size, .. }) => match self.begin_resize(caller, size, mds) {
+                Ok(()) => return true,
+                Err(refusal) => Err(refusal),
+            },
+        };
         caller.reply(self.service, result);
         true
     }
@@ -124,7 +124,7 @@ impl<'a> Control<'a> {
         let reason = if mds.is_mounted() {
             format!(
                 "is mounted by {}: unmount it, or evict the clients that `nacre fs client ls {fs} \
-                 --subvolume {name}` lists",
+                 --subvolume {name}` lists. A container's mount namespace can keep a mount alive",
                 mds.describe_mounts()
             )
         } else if mds.is_scrubbing() {

@@ -6,8 +6,8 @@ use crate::place::{Place, key};
 use crate::record::{DIRECTORY, FIRST_LIMIT, NameRecord, REGULAR, ROOT, is_directory};
 use nacre_wire::errno::{EDQUOT, EPERM};
 use nacre_wire::messages::{
-    FsExtend, FsGive, FsHold, FsInode, FsLink, FsLook, FsMake, FsName, FsOp, FsRemove, FsRename,
-    FsSetQuota, FsUnreserve, FsUsage, FsWritten,
+    FsChange, FsExtend, FsGive, FsHold, FsInode, FsLink, FsLook, FsMake, FsName, FsOp, FsRemove,
+    FsRename, FsSetQuota, FsUnreserve, FsUsage, FsWritten,
 };
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
@@ -270,4 +270,27 @@ fn golden_bytes() {
     let floor = Some(StampFloor { size: 1, mtime: 2, writer: 3, has_failed: true });
     let unlinked = UnlinkedRecord { generation, home: 2, size: 3, reserved: 4, floor };
     assert_eq!(unlinked.encode_to_vec(), [&fields[..8], &[42, 8], &fields[..6], &[32, 1]].concat());
+}
+
+#[test]
+fn a_change_moves_the_rctime_above_every_name_of_a_file() {
+    for links in [1, 70] {
+        let mut world = upgraded(1);
+        let mut create = |parent, name: &'static str, mode| {
+            let make =
+                FsMake { at: FsName { parent, name: name.into() }, mode, ..FsMake::default() };
+            world.ask(0, FsOp::Make(make)).seen[1].inode.ino
+        };
+        let [home, top, other] = ["home", "top", "other"].map(|name| create(ROOT, name, DIRECTORY));
+        let (parent, ino) = (create(top, "sub", DIRECTORY), create(home, "file", REGULAR));
+        for at in 0..links {
+            let to = FsName { parent, name: format!("{at}").into() };
+            assert_eq!(world.ask(0, FsOp::Link(FsLink { ino, to })).errno, 0);
+        }
+        world.tick(std::time::Duration::from_millis(100));
+        let change = FsChange { ino, mode: Some(0o600), ..FsChange::default() };
+        let ctime = world.ask(0, FsOp::Change(change)).seen[0].inode.ctime;
+        let moved = [home, top, other].map(|dir| usage(&mut world, dir).ctime == ctime);
+        assert_eq!(moved, [true, true, links == 70]);
+    }
 }

@@ -4,7 +4,7 @@
 //! one file then wait for the same objects, so none overtakes another.
 
 use super::ledger::Ledger;
-use super::{first_counted, former_parent, home, home_of_unlinked, unlinked};
+use super::{first_counted, former_parent, home, home_of_unlinked, links, unlinked};
 use crate::place::{Place, key};
 use crate::record::{ROOT, TotalsRecord, UnlinkedRecord, is_directory, is_file};
 use crate::stamps;
@@ -133,6 +133,7 @@ fn file(
             to = home(view, new)?;
             floor = stamps::floor(view, old, new)?;
             ledger.add(view, to, charge_of(new))?;
+            links::spread_ctime(view, ledger, new)?;
         }
         Some(new) if is_file(new) && view.accounting.closed != ino => {
             let home = from.map_or_else(|| home_of_unlinked(view, new), Ok)?;

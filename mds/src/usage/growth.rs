@@ -2,13 +2,14 @@
 //!
 //! An announcement is kept in memory only, and decides nothing. Its bytes are reserved already.
 
-use super::{ancestors, totals};
+use super::{ancestors, links, totals};
 use crate::record::TotalsRecord;
 use crate::view::{Step, View};
 
 /// The totals of a directory. A growing file whose inode is not cached shows with its report.
 pub fn shown_totals(view: &mut View<'_>, dir: u64) -> Step<TotalsRecord> {
     let (mut totals, holds) = (totals(view, dir)?, view.holds);
+    totals.ctime = totals.ctime.max(links::ctime_floor(view)?);
     for growth in holds.growing() {
         if let Ok(inode) = view.inode(growth.ino)
             && ancestors(view, &inode).is_ok_and(|all| all.contains(&dir))

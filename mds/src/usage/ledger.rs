@@ -42,6 +42,11 @@ impl Ledger {
         })
     }
 
+    /// How many directories the request has reached.
+    pub fn directories(&self) -> usize {
+        self.accounts.len()
+    }
+
     /// Charges an amount to a directory and all above it.
     pub fn add(&mut self, view: &mut View<'_>, dir: Option<u64>, sum: TotalsRecord) -> Step<()> {
         self.apply(view, dir, sum, u64::saturating_add)

@@ -23,6 +23,9 @@ pub(super) fn add(
     order: &Add,
 ) -> Result<Done, Failure> {
     upgrade::require_finished(draft, Feature::SnapshotSchedules, "a snapshot schedule")?;
+    if order.target.0.as_directory().is_some() {
+        upgrade::require_finished(draft, Feature::SnapshotControl, "a directory's schedule")?;
+    }
     let Add { every_minutes, keep, keep_daily, keep_weekly, keep_monthly, .. } = *order;
     if !matches!(context.entity, EntityName::Client(_)) {
         return Err(Failure::invalid("only a client can own a schedule"));

@@ -4,6 +4,7 @@
 //! monitors then refuse what depends on those, in the same batch order in which they open it.
 
 pub(super) mod access;
+pub(super) mod control;
 pub(super) mod create;
 pub(crate) mod removal;
 pub(super) mod serving;

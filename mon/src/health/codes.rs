@@ -269,7 +269,7 @@ codes! {
     POOL_FULL Warning ""
         "A pool has reached its quota, or has a full OSD"
         "Writes to it are refused"
-        "delete data, add OSDs, or raise the quota with `nacre pool set POOL quota_max_bytes N` or `quota_max_objects N`";
+        "delete data and the snapshots that keep it, add OSDs, or raise the quota with `nacre pool set POOL quota_max_bytes N` or `quota_max_objects N`";
     POOL_NEAR_FULL Warning ""
         "A pool is at 80 % of its quota"
         "At 100 %, writes to it are refused"

@@ -3,6 +3,7 @@
 //! A batch carries only the records that change. The catalogue is read by commands and sent to no
 //! subscriber, so an idle subvolume costs clients and metadata servers nothing.
 
+use nacre_admin::fs_control::Rewrite;
 use nacre_admin::fs_tree::Source;
 use nacre_admin::subvolume::{CLONE_DEPTH_MAX, Metadata};
 use nacre_maps::FsMap;
@@ -137,11 +138,38 @@ pub(crate) struct StoredSnapshot {
     pub root: Vec<u8>,
 }
 
+/// See [`nacre_admin::fs_control::Control`].
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct StoredControl {
+    #[prost(bool, tag = "1")]
+    pub read_only: bool,
+    #[prost(uint32, optional, tag = "2")]
+    pub mkdir_snapshots_max: Option<u32>,
+    #[prost(uint64, optional, tag = "3")]
+    pub rollback_to: Option<u64>,
+    #[prost(uint64, tag = "4")]
+    pub rollback_marker: u64,
+    /// It stays after the rollback, so that a delayed duplicate discards no later writes.
+    #[prost(fixed64, optional, tag = "5")]
+    pub rollback_token: Option<u64>,
+    #[prost(bool, tag = "6")]
+    pub is_flattening: bool,
+    #[prost(string, optional, tag = "7")]
+    pub failure: Option<String>,
+}
+
+impl StoredControl {
+    pub fn rewrite(&self) -> Option<Rewrite> {
+        let rollback = |snapshot| Rewrite::Rollback { snapshot, marker: self.rollback_marker };
+        self.rollback_to.map(rollback).or(self.is_flattening.then_some(Rewrite::Flatten))
+    }
+}
+
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct CatalogueChange {
     #[prost(uint32, tag = "1")]
     pub tree: u32,
-    #[prost(oneof = "Edit", tags = "2, 3, 4, 5, 6")]
+    #[prost(oneof = "Edit", tags = "2, 3, 4, 5, 6, 7")]
     pub edit: Option<Edit>,
 }
 
@@ -159,6 +187,9 @@ pub(crate) enum Edit {
     /// Removes all records of the tree.
     #[prost(message, tag = "6")]
     RemoveTree(()),
+    /// Level 3.
+    #[prost(message, tag = "7")]
+    PutControl(StoredControl),
 }
 
 /// Fails for changes of a later release.
@@ -179,6 +210,7 @@ struct TreeRecords {
     subvolume: Option<StoredSubvolume>,
     snapshots: BTreeMap<u64, StoredSnapshot>,
     last_number: u32,
+    control: Option<StoredControl>,
 }
 
 /// Sums over all records.
@@ -236,7 +268,12 @@ impl Catalogue {
                 totals.replace(records.snapshots.remove(&id).as_ref(), None)
             }
             Edit::LastNumber(number) => records.last_number = number,
+            Edit::PutControl(record) => {
+                totals.replace(records.control.as_ref(), Some(&record));
+                records.control = Some(record);
+            }
             Edit::RemoveTree(()) => {
+                totals.replace(records.control.as_ref(), None);
                 totals.replace_subvolume(records.subvolume.as_ref(), None);
                 records.snapshots.values().for_each(|record| totals.replace(Some(record), None));
                 self.trees.remove(&tree);
@@ -251,6 +288,7 @@ impl Catalogue {
             let subvolume = records.subvolume.iter().cloned().map(Edit::PutSubvolume);
             let snapshots = records.snapshots.values().cloned().map(Edit::PutSnapshot);
             let edits = subvolume.chain(snapshots).chain([Edit::LastNumber(records.last_number)]);
+            let edits = edits.chain(records.control.clone().map(Edit::PutControl));
             changes.extend(edits.map(|edit| CatalogueChange { tree, edit: Some(edit) }));
         }
         changes
@@ -292,6 +330,10 @@ impl Catalogue {
     /// Oldest first.
     pub fn snapshots(&self, tree: u32) -> impl Iterator<Item = &StoredSnapshot> {
         self.trees.get(&tree).into_iter().flat_map(|records| records.snapshots.values())
+    }
+
+    pub fn control(&self, tree: u32) -> StoredControl {
+        self.trees.get(&tree).and_then(|records| records.control.clone()).unwrap_or_default()
     }
 
     pub fn last_number(&self, tree: u32) -> u32 {

@@ -1,5 +1,6 @@
 //! The subvolume catalogue: who decides what while a subvolume is open or closed, and its bounds.
 
+mod control;
 mod lifetimes;
 mod rights;
 

@@ -18,14 +18,22 @@ pub struct Quota {
 
 impl Answer for Quota {
     fn text(&self) -> String {
+        vec![self.clone()].text()
+    }
+}
+
+impl Answer for Vec<Quota> {
+    fn text(&self) -> String {
         let mut table = Table::new(&["PATH", "USED", "MAX BYTES", "FILES", "MAX FILES"]);
-        table.row([
-            printable(&self.path, 1000),
-            human_bytes(self.bytes),
-            self.max_bytes.map_or("-".into(), human_bytes),
-            self.files.to_string(),
-            self.max_files.map_or("-".into(), |max| max.to_string()),
-        ]);
+        for one in self {
+            table.row([
+                printable(&one.path, 1000),
+                human_bytes(one.bytes),
+                one.max_bytes.map_or("-".into(), human_bytes),
+                one.files.to_string(),
+                one.max_files.map_or("-".into(), |max| max.to_string()),
+            ]);
+        }
         table.render()
     }
 }

@@ -1,4 +1,4 @@
-//! Snapshot schedules of images and subvolumes.
+//! Snapshot schedules of images, subvolumes and directories.
 
 use crate::text::{Table, utc};
 use crate::{Answer, Word};
@@ -17,6 +17,20 @@ pub const MINUTES_MAX: u64 = 28 * 24 * 60;
 pub enum Target {
     Image { pool: u32, namespace: String, id: String },
     Subvolume { filesystem: String, id: u32 },
+}
+
+impl Target {
+    /// A directory of a tree, by its inode number. Released programs must be able to read every
+    /// schedule, so it is written as a subvolume of `#INODE`, which no file system can be named.
+    pub fn directory(tree: u32, ino: u64) -> Target {
+        Target::Subvolume { filesystem: format!("#{ino}"), id: tree }
+    }
+
+    /// The inverse of [`directory`](Self::directory).
+    pub fn as_directory(&self) -> Option<(u32, u64)> {
+        let Target::Subvolume { filesystem, id } = self else { return None };
+        Some((*id, filesystem.strip_prefix('#')?.parse().ok()?))
+    }
 }
 
 impl fmt::Display for Target {

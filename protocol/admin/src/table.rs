@@ -4,8 +4,8 @@
 use crate::arguments::{Arguments, shown};
 use crate::{
     Answer, Misread, audit, auth, balancer, config, crash, crush, erasure, explain, fence, follow,
-    fs, fs_tree, growth, host, job, mon, mute, osd, osd_perf, pg, plan, pool, s3, schedule, sites,
-    stale, status, subvolume, upgrade,
+    fs, fs_control, fs_tree, growth, host, job, mon, mute, osd, osd_perf, pg, plan, pool, s3,
+    schedule, sites, stale, status, subvolume, upgrade,
 };
 use nacre_maps::Access;
 use nacre_types::wording::Phrase;
@@ -259,6 +259,12 @@ commands! {
     #[non_exhaustive]
     LaterChange {
         "stretch"                          WRITE LOG Stretch(sites::Stretch) -> ();
+        "fs tree limit-snapshots"          WRITE LOG TreeLimitSnapshots(fs_control::LimitSnapshots) -> ();
+        "fs tree set-read-only"            WRITE LOG TreeSetReadOnly(fs_control::SetReadOnly) -> ();
+        "fs tree rename"                   WRITE LOG TreeRename(fs_control::Rename) -> ();
+        "fs tree rollback"                 WRITE LOG TreeRollback(fs_control::Rollback) -> ();
+        "fs tree flatten"                  WRITE LOG TreeFlatten(fs_control::Flatten) -> ();
+        "fs tree rewritten"                WRITE MUM TreeRewritten(fs_control::Rewritten) -> ();
         "host maintenance enter"           WRITE LOG EnterMaintenance(sites::EnterMaintenance) -> ();
         "host maintenance exit"            WRITE LOG ExitMaintenance(sites::ExitMaintenance) -> ();
         "osd pool create-erasure"          WRITE LOG CreateCoded(erasure::Create) -> pool::Created;

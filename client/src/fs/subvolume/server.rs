@@ -2,7 +2,8 @@
 
 use crate::objecter::LinkShared;
 use crate::{Cluster, ErrorCode, OpError, Result};
-use nacre_admin::fs_tree::{Get, Open, Tree};
+use nacre_admin::fs_control::{Control, Controlled, GetControlled};
+use nacre_admin::fs_tree::{Open, Tree};
 use nacre_maps::FsMap;
 use nacre_types::{Epoch, Feature, Instant};
 use nacre_wire::messages::{FsAdmin, FsAdminReply};
@@ -21,15 +22,21 @@ const RESEND_AFTER: Duration = Duration::from_secs(10);
 
 /// The layout and the snapshots of a file system or a subvolume. At level 1 there are neither.
 pub async fn tree(cluster: &Cluster, id: u32) -> Result<Tree> {
+    Ok(controlled_tree(cluster, id).await?.tree)
+}
+
+/// Like [`tree`], with the tree's settings.
+pub async fn controlled_tree(cluster: &Cluster, id: u32) -> Result<Controlled> {
     let map = cluster.fsmap_after(Epoch::ZERO, cluster.timeout()).await?;
     if let Some(fs) = map.file_systems.get(&id).filter(|fs| !fs.is_subvolume()) {
         // If an earlier server took a snapshot, the map that fences it has level 2.
         if !cluster.wait_for_map(fs.fenced_in).await?.has(Feature::FsSnapshots) {
             let (metadata_pool, data_pool) = (fs.metadata_pool.0, fs.data_pool.0);
-            return Ok(Tree { id, metadata_pool, data_pool, ..Tree::default() });
+            let tree = Tree { id, metadata_pool, data_pool, ..Tree::default() };
+            return Ok(Controlled::new(tree, Control::default()));
         }
     }
-    cluster.ask(&Get { tree: id }).await
+    cluster.ask(&GetControlled::new(id)).await
 }
 
 /// Opens a subvolume, and waits for an fsmap that has seen this. `NotFound` if it was removed.
@@ -51,7 +58,7 @@ pub async fn mds_request(cluster: &Cluster, id: u32, json: &str) -> Result<FsAdm
 }
 
 /// The pauses and the deadline of one operation.
-pub(super) struct Retries<'a> {
+pub(in crate::fs) struct Retries<'a> {
     cluster: &'a Cluster,
     started: Instant,
     pause: Duration,

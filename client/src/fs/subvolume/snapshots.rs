@@ -75,6 +75,10 @@ impl Subvolumes {
     /// Removes a snapshot. Its data stays until its last clone is purged.
     pub async fn remove_snapshot(&self, name: &str, snapshot: &str) -> Result<()> {
         let Snapshot { tree, id, .. } = self.snapshot(name, snapshot).await?;
+        self.remove_snapshot_by_id(tree, id).await
+    }
+
+    pub(in crate::fs) async fn remove_snapshot_by_id(&self, tree: u32, id: u64) -> Result<()> {
         let remove = RmSnapshot { fs: self.fs.clone(), name: by_id(tree), id };
         self.change(tree, &remove, &TreeCommand::RemoveSnapshot { id }).await
     }

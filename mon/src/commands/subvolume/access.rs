@@ -4,10 +4,12 @@ use super::{data_pool_name, file_system_id, find, find_active, namespace, record
 use crate::commands::{Done, Failure, auth};
 use crate::draft::Draft;
 use nacre_admin::Change;
+use nacre_admin::fs_tree::Source;
 use nacre_admin::subvolume::{
     Authorize, CloneSnapshot, Create, CreateSnapshot, Deauthorize, Purge, Resize, Restore, Rm,
     RmSnapshot, SetMetadata,
 };
+use nacre_admin::table::LaterChange;
 use nacre_maps::{Access, AuthEntry, Caps};
 use nacre_types::EntityName;
 use nacre_wire::ErrorCode;
@@ -60,12 +62,7 @@ pub(crate) fn permits(
         | Change::SubvolumeRmSnapshot(RmSnapshot { fs, name, .. }) => {
             let tree =
                 if fs.is_empty() { find(draft, fs, name) } else { file_system_id(draft, fs) };
-            let pool = data_pool_name(draft, tree?)?;
-            if draft.state.auth.manages_subvolumes(entity, pool) {
-                return Ok(true);
-            }
-            let text = nacre_admin::subvolume::manager_refusal(entity, pool);
-            Err(Failure::new(ErrorCode::NotPermitted, text))
+            check_manager(draft, entity, tree?).map(|()| true)
         }
         Change::TreeOpen(order) => check_reader(draft, entity, order.tree).map(|()| true),
         // Each of these checks that the sender serves the tree.
@@ -78,6 +75,33 @@ pub(crate) fn permits(
         | Change::TreeDropSnapshot(_) => Ok(matches!(entity, EntityName::Mds(_))),
         _ => Ok(false),
     }
+}
+
+/// The same for the commands that were added after 0.2.0.
+pub(crate) fn permits_later(
+    draft: &Draft<'_>,
+    entity: &EntityName,
+    order: &LaterChange,
+) -> Result<bool, Failure> {
+    let tree = match order {
+        LaterChange::TreeLimitSnapshots(order) => order.tree,
+        LaterChange::TreeSetReadOnly(order) => order.tree,
+        LaterChange::TreeRename(order) => order.tree,
+        LaterChange::TreeRollback(order) => order.tree,
+        LaterChange::TreeFlatten(order) => order.tree,
+        LaterChange::TreeRewritten(_) => return Ok(matches!(entity, EntityName::Mds(_))),
+        _ => return Ok(false),
+    };
+    check_manager(draft, entity, tree).map(|()| true)
+}
+
+fn check_manager(draft: &Draft<'_>, entity: &EntityName, tree: u32) -> Result<(), Failure> {
+    let pool = data_pool_name(draft, tree)?;
+    if draft.state.auth.manages_subvolumes(entity, pool) {
+        return Ok(());
+    }
+    let text = nacre_admin::subvolume::manager_refusal(entity, pool);
+    Err(Failure::new(ErrorCode::NotPermitted, text))
 }
 
 pub(crate) fn authorize(draft: &mut Draft<'_>, order: &Authorize) -> Result<Done, Failure> {
@@ -134,11 +158,7 @@ fn revoke(draft: &mut Draft<'_>, entity: &EntityName, pool: &str, id: u32) {
     let Some(before) = entry.caps.get("osd").filter(|caps| names(caps, id)) else { return };
     let (mut caps, catalogue) = (before.clone(), draft.catalogue());
     caps.revoke(pool, &namespace(id), None);
-    let kept = catalogue.subvolumes().filter(|(id, one)| one.origin.is_some() && names(&caps, *id));
-    let needed: Vec<_> = kept.flat_map(|(id, _)| catalogue.sources(id)).collect();
-    for source in catalogue.sources(id).iter().filter(|source| !needed.contains(source)) {
-        caps.revoke(pool, &namespace(source.tree), Some(source.data_snap));
-    }
+    revoke_unneeded(draft, &mut caps, pool, &catalogue.sources(id));
     let mut entry = entry.clone();
     match caps.is_empty() {
         true => entry.caps.remove("osd"),
@@ -153,4 +173,35 @@ pub(super) fn revoke_all(draft: &mut Draft<'_>, id: u32) {
     for entity in draft.entities() {
         revoke(draft, &entity, &pool, id);
     }
+}
+
+/// Removes the grants for those of `sources` that no clone in the caps needs.
+fn revoke_unneeded(draft: &Draft<'_>, caps: &mut Caps, pool: &str, sources: &[Source]) {
+    let catalogue = draft.catalogue();
+    let kept = catalogue
+        .subvolumes()
+        .filter(|(id, one)| one.origin.is_some() && caps.names(pool, &namespace(*id)));
+    let needed: Vec<_> = kept.flat_map(|(id, _)| catalogue.sources(id)).collect();
+    for source in sources.iter().filter(|source| !needed.contains(source)) {
+        caps.revoke(pool, &namespace(source.tree), Some(source.data_snap));
+    }
+}
+
+/// Takes the former ancestors of a flattened subvolume out of its tenants' caps.
+pub(super) fn revoke_sources(
+    draft: &mut Draft<'_>,
+    id: u32,
+    sources: &[Source],
+) -> Result<(), Failure> {
+    let pool = data_pool_name(draft, id)?.to_string();
+    for entity in draft.entities() {
+        let Some(mut entry) = draft.auth(&entity).cloned() else { continue };
+        if let Some(caps) =
+            entry.caps.get_mut("osd").filter(|caps| caps.names(&pool, &namespace(id)))
+        {
+            revoke_unneeded(draft, caps, &pool, sources);
+            draft.set_auth(entity, Some(entry));
+        }
+    }
+    Ok(())
 }

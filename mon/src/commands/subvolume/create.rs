@@ -120,7 +120,10 @@ fn check_limits(draft: &Draft<'_>, new: &StoredSubvolume) -> Result<(), String> 
     let Some(origin) = new.origin else { return Ok(()) };
     let advice = "copy the files into a new subvolume, and clone that";
     if catalogue.sources(origin.tree).len() >= CLONE_DEPTH_MAX {
-        return Err(format!("a clone has at most {CLONE_DEPTH_MAX} ancestors: {advice}"));
+        return Err(format!(
+            "a clone has at most {CLONE_DEPTH_MAX} ancestors: flatten one with `nacre fs subvolume \
+             flatten`, or {advice}"
+        ));
     }
     if catalogue.subvolumes().filter(|(_, one)| one.family == new.family).count() >= FAMILY_MAX {
         return Err(format!(

@@ -127,6 +127,7 @@ fn begin_purge(draft: &mut Draft<'_>, id: u32) {
         record.set_stage(Stage::Purging);
         record.expires_ms = None;
     });
+    super::control::edit(draft, id, |control| *control = Default::default());
     access::revoke_all(draft, id);
     remove_snapshots(draft, id, |one| !(retains && one.managed));
 }
@@ -239,7 +240,7 @@ fn release(draft: &mut Draft<'_>, id: u32) {
     }
 }
 
-fn release_snapshot(draft: &mut Draft<'_>, key: SnapshotKey) {
+pub(super) fn release_snapshot(draft: &mut Draft<'_>, key: SnapshotKey) {
     remove_snapshots(draft, key.tree, |one| {
         one.id == key.id && one.stage() == SnapshotStage::Hidden
     });

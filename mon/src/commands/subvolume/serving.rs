@@ -68,6 +68,11 @@ pub(crate) fn open(
     if draft.catalogue().subvolume(id).is_some() {
         check_active(draft, id)?;
     }
+    // A mount would keep the ancestors that it reads next.
+    if is_open(draft, id) && draft.catalogue().control(id).is_flattening {
+        let text = "the subvolume is being flattened: repeat this afterwards";
+        return Err(Failure::new(ErrorCode::Busy, text));
+    }
     if !is_open(draft, id) {
         if draft.fsmap().open_subvolumes() >= OPEN_MAX {
             let text = format!("{OPEN_MAX} subvolumes are open, which is the limit: unmount some");

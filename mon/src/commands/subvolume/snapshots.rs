@@ -28,9 +28,9 @@ const NAME_BYTES_MAX: usize = 255;
 const OPAQUE_BYTES_MAX: usize = 512;
 /// `mkdir` leaves the last quarter of the catalogue to subvolumes and managed snapshots.
 const MKDIR_BYTES_MAX: usize = CATALOGUE_BYTES_MAX / 4 * 3;
-/// The names of scheduled snapshots, and of those that volume drivers clone from, are predictable.
+/// The names that schedules, volume drivers, backups and mirrors give snapshots are predictable.
 /// A tenant could block them by taking them first.
-const RESERVED_PREFIXES: [&str; 2] = ["scheduled-", "cloning-to-"];
+const RESERVED_PREFIXES: [&str; 4] = ["scheduled-", "cloning-to-", ".backup.", ".mirror."];
 
 /// The ready snapshots of a tree's root.
 pub(super) fn of_root(catalogue: &Catalogue, tree: u32) -> impl Iterator<Item = &StoredSnapshot> {
@@ -159,6 +159,9 @@ fn add(
         return Err(Failure::new(ErrorCode::AlreadyExists, text));
     }
     check_room(draft)?;
+    if !new.managed {
+        super::control::check_limit(draft, tree)?;
+    }
     if !new.managed && draft.catalogue().bytes() >= MKDIR_BYTES_MAX {
         let text = "the records of all subvolumes and snapshots take three quarters of their \
                     space, and mkdir may not use the rest: remove some snapshots";
@@ -207,6 +210,9 @@ pub(crate) fn create(
 
 pub(crate) fn rm(draft: &mut Draft<'_>, order: &RmSnapshot) -> Result<Done, Failure> {
     let id = find(draft, &order.fs, &order.name)?;
+    if draft.catalogue().control(id).rollback_to == Some(order.id) {
+        return Err(Failure::invalid("the subvolume is being rolled back to this snapshot"));
+    }
     check_closed(draft, id)?;
     removal::remove_snapshots(draft, id, |one| one.id == order.id);
     Ok(Done::new(""))
