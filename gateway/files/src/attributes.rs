@@ -1,5 +1,6 @@
 //! Inodes as the kernel has them, and back.
 
+use nacre_client::fs::layout::Scope;
 use nacre_client::fs::{Errno as FsErrno, When};
 use nacre_fuse::protocol::{Attributes, Entry, Errno, SetTime, Stat, Time};
 use nacre_wire::messages::FsInode;
@@ -29,10 +30,17 @@ pub fn when(set: SetTime) -> When {
     }
 }
 
+/// The inode number that programs see on a mount of `root`. A mount of one snapshot has the live
+/// numbers, by which backup tools recognize files. Elsewhere `cp` and `diff` would take two
+/// versions of a file for the same one.
+pub fn number(ino: u64, root: u64) -> u64 {
+    if matches!(Scope::split(root).0, Scope::Snapshot(_)) { Scope::split(ino).1 } else { ino }
+}
+
 /// What stat(2) shows of an inode that takes `allocated` bytes.
-fn attributes(inode: &FsInode, allocated: u64) -> Attributes {
+fn attributes(inode: &FsInode, allocated: u64, root: u64) -> Attributes {
     Attributes {
-        inode: inode.ino,
+        inode: number(inode.ino, root),
         size: inode.size,
         blocks: allocated.div_ceil(512),
         accessed: time(inode.atime),
@@ -48,15 +56,15 @@ fn attributes(inode: &FsInode, allocated: u64) -> Attributes {
 }
 
 /// For no time: somebody else may change it in the next moment.
-pub fn stat(inode: &FsInode, allocated: u64) -> Stat {
-    Stat { attributes: attributes(inode, allocated), valid: Duration::ZERO }
+pub fn stat(inode: &FsInode, allocated: u64, root: u64) -> Stat {
+    Stat { attributes: attributes(inode, allocated, root), valid: Duration::ZERO }
 }
 
 /// The answer for a name that leads to this inode. The kernel may keep neither name nor attributes.
-pub fn entry(inode: &FsInode, allocated: u64) -> Entry {
+pub fn entry(inode: &FsInode, allocated: u64, root: u64) -> Entry {
     Entry {
         node: inode.ino,
-        attributes: attributes(inode, allocated),
+        attributes: attributes(inode, allocated, root),
         entry_valid: Duration::ZERO,
         attributes_valid: Duration::ZERO,
     }

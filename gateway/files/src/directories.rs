@@ -6,7 +6,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::rc::Rc;
 
-/// Names asked for at once.
+/// Names asked for at once. All of a `.snap` fit.
 const NAMES: u32 = 1000;
 /// Names in the pages of all handles. Beyond it, the oldest handles request their pages again.
 const KEPT_NAMES_MAX: usize = 32_000;
@@ -120,7 +120,8 @@ impl Directories {
             return Ok(page);
         }
         files.until_inodes_fit().await;
-        let (entries, more) = files.list(ino, after, NAMES).await?;
+        let (mut entries, more) = files.list(ino, after, NAMES).await?;
+        crate::ancestors::extend(files, ino, &mut entries).await?;
         let page = Rc::new(Page { after, entries, more });
         if self.is_open(handle) {
             self.keep_page(handle, page.clone());

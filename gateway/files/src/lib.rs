@@ -8,6 +8,7 @@
 //! The kernel caches names, attributes and pages under this client's capabilities. They are
 //! invalidated before another client changes them.
 
+mod ancestors;
 mod attributes;
 mod directories;
 mod failed_writes;

@@ -5,7 +5,8 @@ mod replies;
 mod sessions;
 mod undo;
 
-use crate::attributes::{errno, when};
+use crate::ancestors;
+use crate::attributes::{errno, number, when};
 use crate::directories::Directories;
 use crate::failed_writes::{Attempt, KernelSizes};
 use crate::locks::{of_lock, to_lock};
@@ -20,7 +21,7 @@ use nacre_client::fs::{
     Changes, Errno as FsErrno, FileSystem as Files, NewNode, WriteMode, WriteSource, acl, layout,
 };
 use nacre_fuse::protocol::open_flags::{
-    O_APPEND, O_DIRECT, O_DSYNC, O_EXCL, O_SYNC_METADATA, O_TRUNC,
+    O_ACCMODE, O_APPEND, O_DIRECT, O_DSYNC, O_EXCL, O_SYNC_METADATA, O_TRUNC,
 };
 use nacre_fuse::protocol::{
     Caller, DATA_BYTES_MAX, DirectoryEntry, Entry, Errno, Found, KEEP_SIZE, Lock, Opened,
@@ -203,7 +204,12 @@ impl FileSystem for Served {
                 let above = files.attributes(parent).await.map_err(errno)?.parent;
                 Some(files.attributes(above).await.map_err(errno)?)
             }
-            _ => files.lookup_for_use(parent, &name).await.map_err(errno)?,
+            _ => match files.lookup_for_use(parent, &name).await.map_err(errno)? {
+                None => {
+                    ancestors::lookup(&files, parent, &name, caller.uid).await.map_err(errno)?
+                }
+                found => found,
+            },
         };
         match self.found(caller, parent, &name, found) {
             Found::Nothing { valid } if valid.is_zero() => Err(Errno::NOENT),
@@ -351,7 +357,14 @@ impl FileSystem for Served {
 
     async fn remove_directory(&self, _: Caller, parent: u64, name: Bytes) -> Answer<()> {
         let _locked = self.locking(parent);
-        self.files().remove(parent, &name, true).await.map_err(errno)
+        let files = self.files();
+        match files.remove(parent, &name, true).await {
+            Err(FsErrno(ENOENT)) => {
+                let inherited = ancestors::lookup(&files, parent, &name, 0).await.map_err(errno)?;
+                Err(if inherited.is_some() { Errno::PERM } else { Errno::NOENT })
+            }
+            result => result.map_err(errno),
+        }
     }
 
     async fn rename(
@@ -436,6 +449,9 @@ impl FileSystem for Served {
     }
 
     async fn open(&self, node: u64, flags: u32) -> Answer<Opened> {
+        if flags & O_ACCMODE != 0 && !layout::is_live(node) {
+            return Err(Errno::ROFS);
+        }
         let files = self.files();
         // A file that has lost its name was replaced or removed: a new lookup will tell which.
         let stale = |error| errno(if error == FsErrno(ENOENT) { FsErrno(ESTALE) } else { error });
@@ -520,7 +536,7 @@ impl FileSystem for Served {
         if offset < DOT_DOT {
             let inode = self.files().attributes(node).await.map_err(errno)?;
             let dot = |name: &'static [u8], inode, next| DirectoryEntry {
-                inode,
+                inode: number(inode, self.root),
                 mode: layout::DIRECTORY,
                 name: Bytes::from_static(name),
                 next,
@@ -544,7 +560,7 @@ impl FileSystem for Served {
                 }
                 left -= bytes;
                 listed.push(DirectoryEntry {
-                    inode: listing.inode.ino,
+                    inode: number(listing.inode.ino, self.root),
                     mode: listing.inode.mode,
                     name: listing.name.clone(),
                     next: listing.position,

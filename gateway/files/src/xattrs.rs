@@ -9,7 +9,8 @@ use crate::attributes::errno;
 use crate::owners::Owners;
 use bytes::Bytes;
 use nacre_client::fs::acl::{self, Acl};
-use nacre_client::fs::{Errno as FsErrno, FileSystem as Files};
+use nacre_client::fs::layout::Scope;
+use nacre_client::fs::{Errno as FsErrno, FileSystem as Files, subvolume};
 use nacre_fuse::protocol::{Caller, Errno, SetXattr, XattrMode};
 use nacre_fuse::{Answer, has_sys_admin};
 use nacre_wire::errno::ENODATA;
@@ -29,9 +30,20 @@ fn is_visible(name: &[u8]) -> bool {
 pub async fn get(files: &Files, ino: u64, name: &[u8]) -> Answer<Bytes> {
     match Virtual::named(files, name) {
         Some(which) => which.get(files, ino).await,
+        None if matches!(name, b"ceph.snap.btime" | b"nacre.snap.btime") => {
+            snapshot_time(files, ino).await
+        }
         None if is_visible(name) => files.xattr(ino, name).await.map_err(errno),
         None => Err(Errno::OPNOTSUPP),
     }
+}
+
+/// When the snapshot of an inode was taken, in seconds since 1970.
+async fn snapshot_time(files: &Files, ino: u64) -> Answer<Bytes> {
+    let Scope::Snapshot(number) = Scope::split(ino).0 else { return Err(Errno::NODATA) };
+    let tree = subvolume::tree(files.cluster(), files.id()).await.map_err(|_| Errno::IO)?;
+    let ms = tree.snapshots.iter().find(|one| one.number == number).ok_or(Errno::STALE)?.created_ms;
+    Ok(format!("{}.{:03}000000", ms / 1000, ms % 1000).into())
 }
 
 /// listxattr(2). It omits the attributes for quotas, so that copies do not carry them along.

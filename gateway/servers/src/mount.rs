@@ -9,7 +9,7 @@ use crate::gateways;
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use futures_util::future::{FutureExt as _, maybe_done};
-use nacre_client::fs::layout::{ROOT, is_directory};
+use nacre_client::fs::layout::{ROOT, Scope, is_directory};
 use nacre_client::fs::{Errno, FileSystem};
 use nacre_console::Context;
 use nacre_files::Served;
@@ -99,7 +99,13 @@ pub struct UmountArgs {
 impl MountArgs {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
         // A mount whose process has died is replaced.
-        let is_usable = self.dir.metadata().map_or_else(|error| is_dead(&error), |of| of.is_dir());
+        let found = self.dir.metadata();
+        ensure!(
+            !found.as_ref().is_err_and(is_stale),
+            "{} is a mount of a removed directory or snapshot: unmount it first",
+            self.dir.display()
+        );
+        let is_usable = found.map_or_else(|error| is_dead(&error), |of| of.is_dir());
         ensure!(is_usable, "the mount point {} is not a directory", self.dir.display());
         if self.foreground { self.serve(context) } else { self.start() }
     }
@@ -139,6 +145,9 @@ impl MountArgs {
             dirsync: self.dirsync,
             write_behind: self.write_behind,
         };
+        // The working directory is left below, and may then be removed.
+        let shown = std::path::absolute(&self.dir)?;
+        let dir = self.dir.canonicalize().unwrap_or_else(|_| shown.clone());
         block_on(async move {
             let mut session = target.attach().await?;
             let root = tokio::time::timeout(timeout, self.open_root(&session.files)).await;
@@ -146,7 +155,9 @@ impl MountArgs {
             // The first poll installs the handlers. Without them, a signal would leave a dead mount.
             let mut stop = Box::pin(maybe_done(shutdown()));
             let _ = stop.as_mut().now_or_never();
-            let options = self.options(&session.files);
+            let mut options = self.options(&session.files);
+            options.read_only |=
+                root.as_ref().is_ok_and(|&root| matches!(Scope::split(root).0, Scope::Snapshot(_)));
             let mounted = root.and_then(|root| Ok((root, mount_with_syncfs(&self.dir, &options)?)));
             if mounted.is_err() {
                 // A session that is left open would be reported as a client that lost writes.
@@ -165,7 +176,6 @@ impl MountArgs {
                      process is killed, it may hang until 'nacre fs umount --force'"
                 );
             }
-            let dir = self.dir.clone();
             spawn_local(async move {
                 stop.await;
                 // Whoever has files open may go on until they are closed.
@@ -184,7 +194,7 @@ impl MountArgs {
             }
             let never = std::future::pending();
             let push = |session: &FsSession, evictions| {
-                gateways::mount(session.connection.cluster(), &self.dir, &self.name, evictions)
+                gateways::mount(session.connection.cluster(), &shown, &self.name, evictions)
             };
             let (mut pusher, mut evictions) = (push(&session, 0), 0);
             let resuming = async {
@@ -258,17 +268,25 @@ fn is_dead(error: &std::io::Error) -> bool {
     matches!(error.kind(), std::io::ErrorKind::NotConnected | std::io::ErrorKind::ConnectionAborted)
 }
 
+/// Whether the directory that is mounted has been removed, and with it all that was written there.
+fn is_stale(error: &std::io::Error) -> bool {
+    error.kind() == std::io::ErrorKind::StaleNetworkFileHandle
+}
+
 fn log_path(path: &Option<PathBuf>) -> &Path {
     path.as_deref().unwrap_or(Path::new("/dev/null"))
 }
 
 /// Whoever waits for this mount need not any longer, and its terminal is its own again.
 fn tell_mounted() -> anyhow::Result<()> {
+    let open = |path| File::options().create(true).append(true).open(path);
+    let log = std::env::var_os("NACRE_MOUNT_LOG").map(open).transpose()?;
+    // The caller's working directory would stay busy.
+    std::env::set_current_dir("/")?;
     let mut output = std::io::stdout();
     writeln!(output, "{MOUNTED}")?;
     output.flush()?;
-    if let Some(path) = std::env::var_os("NACRE_MOUNT_LOG") {
-        let log = File::options().create(true).append(true).open(path)?;
+    if let Some(log) = log {
         rustix::stdio::dup2_stdout(&log)?;
         rustix::stdio::dup2_stderr(&log)?;
     }
@@ -284,7 +302,10 @@ fn unmount_when_idle(dir: &Path, how: Unmount) -> std::io::Result<std::io::Resul
     loop {
         // The kernel does not wait for the process that serves it, which may have more to write.
         if matches!(how, Unmount::Unused) && !is_read_only(dir)? {
-            written = written.and(File::open(dir).and_then(|dir| dir.sync_all()));
+            written = written.and(match File::open(dir) {
+                Err(error) if is_stale(&error) => Ok(()),
+                dir => dir.and_then(|dir| dir.sync_all()),
+            });
         }
         match unmount(dir, how) {
             Err(error)

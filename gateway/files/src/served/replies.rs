@@ -42,7 +42,7 @@ impl Served {
 
     pub(super) fn entry(&self, inode: &FsInode) -> Entry {
         self.note_attributes(inode);
-        entry(inode, self.files().known_allocation(inode))
+        entry(inode, self.files().known_allocation(inode), self.root)
     }
 
     /// The reply to a call that has created a name.
@@ -88,7 +88,7 @@ impl Served {
 
     pub(super) fn stat(&self, inode: &FsInode) -> Stat {
         self.note_attributes(inode);
-        stat(inode, self.files().known_allocation(inode))
+        stat(inode, self.files().known_allocation(inode), self.root)
     }
 
     /// The reply to a `GETATTR`.
@@ -96,9 +96,9 @@ impl Served {
         self.note_attributes(inode);
         // A read through a lost handle fails only if the kernel requests attributes for it.
         if self.open_files.has_lost(inode.ino) {
-            return stat(inode, allocated);
+            return stat(inode, allocated, self.root);
         }
         let valid = self.files().attributes_timeout(inode, allocated, thread);
-        Stat { valid, ..stat(inode, allocated) }
+        Stat { valid, ..stat(inode, allocated, self.root) }
     }
 }
