@@ -1,13 +1,14 @@
-//! `nacre schedule`: periodic snapshots of images and subvolumes.
+//! `nacre schedule`: periodic snapshots of images, subvolumes and directories.
 
 use crate::admin::Context;
 use crate::cli::examples;
 use crate::support::times;
 use anyhow::Context as _;
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use nacre_admin::Word;
 use nacre_admin::schedule::{Add, Ls, Rm, Target};
-use nacre_client::fs::Subvolumes;
+use nacre_client::fs::layout::ROOT;
+use nacre_client::fs::tree::Tree;
 use nacre_client::{Cluster, ErrorCode, OpError};
 use nacre_console::run_new_command;
 use nacre_procedures::schedule::run::all_due;
@@ -45,7 +46,7 @@ pub enum ScheduleCommand {
 }
 
 #[derive(Args)]
-#[group(required = true, multiple = false)]
+#[command(group(ArgGroup::new("target").required(true).args(["image", "subvolume", "fs"])))]
 pub struct TargetArgs {
     /// The image, as POOL/IMAGE or POOL/NAMESPACE/IMAGE.
     #[arg(long, value_name = "POOL/IMAGE")]
@@ -53,6 +54,12 @@ pub struct TargetArgs {
     /// The subvolume, after the name of its file system.
     #[arg(long, value_name = "FS/NAME")]
     subvolume: Option<String>,
+    /// The file system's own tree, without its subvolumes.
+    #[arg(long, value_name = "FS")]
+    fs: Option<String>,
+    /// A directory of that subvolume or file system, in place of its root.
+    #[arg(long, conflicts_with = "image")]
+    path: Option<String>,
 }
 
 impl ScheduleCommand {
@@ -100,20 +107,36 @@ fn remove(context: &Context, target: &TargetArgs) -> anyhow::Result<()> {
 
 impl TargetArgs {
     fn path(&self) -> &str {
-        self.image.as_deref().or(self.subvolume.as_deref()).unwrap_or_default()
+        self.image
+            .as_deref()
+            .or(self.subvolume.as_deref())
+            .or(self.fs.as_deref())
+            .unwrap_or_default()
+    }
+
+    fn directory(&self) -> &str {
+        self.path.as_deref().unwrap_or("/")
     }
 
     fn name(&self) -> String {
+        if self.fs.is_some() || self.directory() != "/" {
+            return format!("directory {}:{}", self.path(), self.directory());
+        }
         format!("{} {}", if self.image.is_some() { "image" } else { "subvolume" }, self.path())
     }
 
     fn resolve(&self, context: &Context) -> anyhow::Result<Target> {
-        let parts = self.path().rsplit_once('/');
+        let parts = self.fs.as_deref().map(|fs| (fs, "")).or(self.path().rsplit_once('/'));
         let (parent, name) = parts.context("write --image POOL/IMAGE or --subvolume FS/NAME")?;
         context.with_cluster(async |cluster: Cluster| {
             if self.image.is_none() {
-                let id = Subvolumes::new(&cluster, parent).get(name).await?.id;
-                return Ok(Target::Subvolume { filesystem: parent.into(), id });
+                let tree = Tree::find(&cluster, parent, self.fs.is_none().then_some(name)).await?;
+                return Ok(match tree.directory(self.directory()).await? {
+                    ROOT if self.fs.is_none() => {
+                        Target::Subvolume { filesystem: parent.into(), id: tree.id() }
+                    }
+                    dir => Target::directory(tree.id(), dir),
+                });
             }
             let pool = cluster.image_pool(parent).await?;
             let id = pool.image_info(name).await?.id;

@@ -20,7 +20,7 @@ use nacre_wire::op::{Rollback, Source};
 use std::future::poll_fn;
 use std::time::Duration;
 
-fn as_client<T>(
+pub fn as_client<T>(
     cluster: &Cluster,
     credential: &str,
     work: impl AsyncFnOnce(nacre_client::Cluster) -> anyhow::Result<T>,
@@ -39,7 +39,7 @@ fn info(cluster: &Cluster, name: &str) -> anyhow::Result<Subvolume> {
 }
 
 /// Waits until the pools count only the objects of the file system's own tree.
-fn wait_for_purge(cluster: &Cluster) -> anyhow::Result<()> {
+pub fn wait_for_purge(cluster: &Cluster) -> anyhow::Result<()> {
     wait_for("the trash to empty", TIMEOUT, || {
         Ok(cluster.json(&["fs", "trash", "ls", "files"])?[0].is_null())
     })?;

@@ -3,6 +3,7 @@
 //!
 //! This crate is internal: its items can change in any release.
 
+pub mod fs_snapshots;
 pub mod mon_removal;
 pub mod osd_removal;
 pub mod pg;

@@ -4,6 +4,7 @@ mod clients;
 pub mod helper;
 mod quota;
 mod scrub;
+mod snapshot;
 mod subvolume;
 
 use super::Context;
@@ -46,6 +47,15 @@ pub enum FsCommand {
     /// Manage subvolumes: trees with a size, credentials and snapshots of their own.
     #[command(subcommand)]
     Subvolume(subvolume::SubvolumeCommand),
+    /// Create, list, limit and remove the snapshots of any directory.
+    #[command(subcommand)]
+    Snapshot(snapshot::SnapshotCommand),
+    /// List what differs between two snapshots of a directory, without walking it.
+    ///
+    /// Lines start with `+` (created), `-` (removed) or `M` (modified). `<` and `>` mark a name
+    /// that a file or directory has lost or gained, as in a rename.
+    #[command(after_help = examples!("nacre fs diff files monday tuesday --path /home"))]
+    Diff(snapshot::DiffArgs),
     /// List, restore and purge removed subvolumes.
     #[command(subcommand)]
     Trash(subvolume::trash::TrashCommand),
@@ -77,6 +87,8 @@ impl FsCommand {
             FsCommand::Umount(args) => args.run(),
             FsCommand::Client(command) => command.run(context),
             FsCommand::Subvolume(command) => command.run(context),
+            FsCommand::Snapshot(command) => command.run(context),
+            FsCommand::Diff(args) => args.run(context),
             FsCommand::Trash(command) => command.run(context),
             FsCommand::Quota(command) => command.run(context),
             FsCommand::Scrub(command) => command.run(context),

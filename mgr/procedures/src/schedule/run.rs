@@ -6,6 +6,7 @@ use futures_util::{StreamExt as _, stream};
 use nacre_admin::schedule::{Add, Ls, Report, Schedule, Target};
 use nacre_admin::subvolume::{Metadata, State, by_id};
 use nacre_client::fs::Subvolumes;
+use nacre_client::fs::tree::Tree;
 use nacre_client::{Cluster, ErrorCode, Image, OpenOptions, Pool, Result};
 use nacre_types::PoolId;
 
@@ -41,6 +42,10 @@ async fn run(
     snapshot: &str,
     options: &OpenOptions,
 ) -> anyhow::Result<Option<String>> {
+    if let Some((tree, dir)) = rules.target.0.as_directory() {
+        let found = of_directory(&Tree::of_id(cluster, tree), dir, rules, snapshot).await;
+        return Ok(unless(ErrorCode::NotFound, found)?.flatten());
+    }
     match &rules.target.0 {
         Target::Image { pool, namespace, id } => {
             match unless(ErrorCode::NotFound, cluster.pool_of_id(PoolId(*pool)).await)? {
@@ -100,6 +105,23 @@ async fn of_subvolume(
         unless(ErrorCode::NotFound, all.remove_snapshot(id, &old).await)?;
     }
     Ok(Some(subvolume.name))
+}
+
+async fn of_directory(
+    tree: &Tree,
+    dir: u64,
+    rules: &Add,
+    snapshot: &str,
+) -> Result<Option<String>> {
+    let Some(path) = tree.paths(&[dir]).await?.remove(&dir) else { return Ok(None) };
+    tree.create_snapshot(dir, snapshot).await?;
+    let mut own = tree.snapshots().await?;
+    own.retain(|one| one.managed && one.ino == dir);
+    let expired = retention::expired(rules, snapshot, own.iter().map(|one| one.name.clone()));
+    for old in own.iter().filter(|one| expired.contains(&one.name)) {
+        tree.remove_snapshot(old.id).await?;
+    }
+    Ok(Some(format!("{}:{path}", rules.name.split(':').next().unwrap_or_default())))
 }
 
 fn unless<T>(expected: ErrorCode, result: Result<T>) -> Result<Option<T>> {

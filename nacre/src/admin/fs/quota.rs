@@ -16,6 +16,8 @@ pub enum QuotaCommand {
     /// Show a directory's quota, and the bytes and files below it.
     #[command(after_help = examples!("nacre fs quota get files /team"))]
     Get(Directory),
+    /// List the directories that have a quota. This reads all inodes.
+    Ls(super::snapshot::TreeArgs),
     /// Limit the bytes or the files below a directory.
     #[command(after_help = examples!("nacre fs quota set files /team --max-bytes 10G"))]
     #[command(group(ArgGroup::new("limits").required(true).multiple(true)))]
@@ -45,6 +47,10 @@ pub struct Directory {
 impl QuotaCommand {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
         let (command, Directory { fs, subvolume, .. }) = match self {
+            QuotaCommand::Ls(tree) => {
+                let all = tree.with(context, async |tree| Ok(tree.quotas().await?))?;
+                return super::subvolume::print(context, &all, all.text());
+            }
             QuotaCommand::Get(dir) => (MdsCommand::GetQuota { path: dir.path.clone() }, dir),
             QuotaCommand::Set { directory: dir, max_bytes, max_files } => {
                 (MdsCommand::SetQuota { path: dir.path.clone(), max_bytes, max_files }, dir)

@@ -3,6 +3,7 @@
 mod snapshot;
 pub mod trash;
 
+use super::snapshot::TreeArgs;
 use crate::admin::Context;
 use crate::cli::examples;
 use crate::output;
@@ -16,6 +17,7 @@ use nacre_client::{Cluster, ErrorCode};
 use nacre_console::auth;
 use nacre_types::EntityName;
 use serde::Serialize;
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -31,6 +33,12 @@ pub struct Target {
     fs: String,
     /// Subvolume name, or its ID, such as @7.
     name: String,
+}
+
+impl Target {
+    fn tree(&self) -> TreeArgs {
+        TreeArgs { fs: self.fs.clone(), subvolume: Some(self.name.clone()) }
+    }
 }
 
 #[derive(Subcommand)]
@@ -73,6 +81,17 @@ pub enum SubvolumeCommand {
         #[arg(value_parser = parse_limit)]
         size: u64,
     },
+    /// Rename a subvolume that is not mounted. Its credentials and schedules follow it.
+    Rename {
+        #[command(flatten)]
+        target: Target,
+        /// New name.
+        to: String,
+    },
+    /// Make a clone independent of its source, without copying data.
+    ///
+    /// The clone must have no snapshots, and cannot be mounted meanwhile.
+    Flatten(Target),
     /// Give a client access to one subvolume, and create the client if necessary.
     ///
     /// The client keeps its access to other subvolumes.
@@ -116,7 +135,7 @@ pub enum SubvolumeCommand {
         #[arg(long)]
         retain_snapshots: bool,
     },
-    /// Create, list, clone and remove the snapshots of a subvolume.
+    /// Create, list, clone, roll back to and remove the snapshots of a subvolume.
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotCommand),
 }
@@ -164,7 +183,7 @@ async fn remove(
     }
 }
 
-fn print(context: &Context, json: &impl Serialize, text: String) -> anyhow::Result<()> {
+pub(super) fn print(context: &Context, json: &impl Serialize, text: String) -> anyhow::Result<()> {
     output::print(context.format, &serde_json::to_value(json)?, |_| text);
     Ok(())
 }
@@ -213,6 +232,19 @@ impl SubvolumeCommand {
                     .with_context(|| format!("cannot write {}", path.display()))?;
                 eprintln!("wrote the credentials of {entity} to {}", path.display());
                 Ok(())
+            }
+            SubvolumeCommand::Rename { target, to } => {
+                target.tree().with(context, async |tree| Ok(tree.rename(&to).await?))?;
+                print(
+                    context,
+                    &json!({"subvolume": to}),
+                    format!("renamed '{}' to '{to}'", target.name),
+                )
+            }
+            SubvolumeCommand::Flatten(target) => {
+                target.tree().with(context, async |tree| Ok(tree.flatten().await?))?;
+                let text = format!("subvolume '{}' depends on no other", target.name);
+                print(context, &json!({"subvolume": target.name}), text)
             }
             SubvolumeCommand::Deauthorize { target: Target { fs, name }, entity } => {
                 context.run(&Deauthorize { fs, name, entity: entity.into() })

@@ -6,6 +6,8 @@ use crate::cli::examples;
 use clap::Subcommand;
 use nacre_admin::Answer as _;
 use nacre_admin::subvolume::{Metadata, SnapshotPage};
+use nacre_client::fs::layout::ROOT;
+use nacre_client::{ErrorCode, OpError};
 use serde_json::json;
 
 #[derive(Subcommand)]
@@ -18,7 +20,7 @@ pub enum SnapshotCommand {
         /// Name of the new snapshot.
         snapshot: String,
     },
-    /// List the snapshots of a subvolume's root directory.
+    /// List the snapshots of a subvolume's root directory. `nacre fs snapshot ls` lists all.
     Ls(Target),
     /// Create a writable subvolume from a snapshot, without copying data.
     #[command(after_help = examples!("nacre fs subvolume snapshot clone files web monday staging"))]
@@ -32,6 +34,17 @@ pub enum SnapshotCommand {
         /// Size of the clone, or `unlimited`. Default: the source's size at the snapshot.
         #[arg(long, value_parser = parse_limit)]
         size: Option<u64>,
+    },
+    /// Return a subvolume that is not mounted to a snapshot. All its snapshots stay.
+    #[command(after_help = examples!("nacre fs subvolume snapshot rollback files web monday"))]
+    Rollback {
+        #[command(flatten)]
+        target: Target,
+        /// Snapshot name.
+        snapshot: String,
+        /// Do not ask before discarding the present files.
+        #[arg(long)]
+        yes: bool,
     },
     /// Remove a snapshot. If it has clones, its space is freed with the last of them.
     Rm {
@@ -67,9 +80,31 @@ impl SnapshotCommand {
             }
             SnapshotCommand::Clone { source: Target { fs, name }, snapshot, target, size } => {
                 let clone = call(context, &fs, async |all| {
+                    // The call would return an old clone, with all its changes.
+                    match all.get(&target).await {
+                        Ok(_) => {
+                            let text =
+                                format!("subvolume '{target}' already exists: remove it first");
+                            return Err(OpError::new(ErrorCode::AlreadyExists, text));
+                        }
+                        Err(error) if error.code != ErrorCode::NotFound => return Err(error),
+                        Err(_) => {}
+                    }
                     all.clone_snapshot(&name, &snapshot, &target, size, Metadata::new()).await
                 })?;
                 print_ready(context, &clone)
+            }
+            SnapshotCommand::Rollback { target, snapshot, yes } => {
+                let name = &target.name;
+                crate::output::confirm(
+                    &format!("Discard the changes to '{name}' that no snapshot has?"),
+                    yes,
+                )?;
+                target.tree().with(context, async |tree| {
+                    Ok(tree.rollback(tree.snapshot(ROOT, &snapshot).await?.id, false).await?)
+                })?;
+                let text = format!("rolled '{name}' back to snapshot '{snapshot}'");
+                print(context, &json!({"subvolume": name, "snapshot": snapshot}), text)
             }
             SnapshotCommand::Rm { target: Target { fs, name }, snapshot } => {
                 call(context, &fs, async |all| all.remove_snapshot(&name, &snapshot).await)?;

@@ -1,0 +1,128 @@
+//! Rolling subvolumes back, flattening clones, and the read-only copies of a mirror.
+
+use crate::snapshot_control::{diff, with_small_cluster};
+use crate::subvolumes::{as_client, wait_for_purge};
+use anyhow::Result;
+use nacre_admin::fs_control::Rollback;
+use nacre_client::fs::layout::{DIRECTORY, ROOT};
+use nacre_client::fs::tree::{MIRROR_PLACE, READER_PLACE, Tree};
+use nacre_client::fs::{FileSystem, NewNode, admin};
+use nacre_tests::cluster::{Cluster, says, wait_for};
+use nacre_tests::files::{ADMIN, Mounted, TIMEOUT, restart_mds};
+use nacre_wire::errno::{EIO, EROFS};
+
+const FILL: &str = "mkdir -p d/e; echo 1 > d/e/f; ln d/e/f twin; head -c 5M /dev/urandom > cut
+                    for f in holed emptied gone kept; do cp cut $f; done";
+const CHANGE: &str = "truncate -s 1M cut; truncate -s 5M cut; fallocate -p -o 3M -l 2M holed
+                      echo 2 > emptied; rm -r d gone; mkdir new; echo 3 > new/f; chmod 600 twin";
+const DESCRIBE: &str = "find . -printf '%p %m %n %T@\\n' -type f -exec cksum {} + | sort";
+
+fn in_subvolume(cluster: &Cluster, name: &str, script: &str) -> Result<String> {
+    let mount = Mounted::subvolume(cluster, name, name)?;
+    let printed = mount.sh(script)?;
+    mount.unmount().map(|()| printed)
+}
+
+fn check_scrub(cluster: &Cluster, name: &str) -> Result<()> {
+    as_client(cluster, ADMIN, async |client| {
+        let tree = Tree::find(&client, "files", Some(name)).await?;
+        let findings = admin::scrub(&client, tree.id(), false).await?.findings;
+        assert!(findings.is_empty(), "{findings:?}");
+        Ok(())
+    })
+}
+
+#[test]
+fn a_rollback_goes_both_ways_and_keeps_all_snapshots() -> Result<()> {
+    with_small_cluster(|cluster| {
+        cluster.line("fs subvolume create files a")?;
+        let mount = Mounted::subvolume(cluster, "a", "a")?;
+        let first = mount.sh(&format!("{FILL}; mkdir .snap/first; {DESCRIBE}"))?;
+        let second = mount.sh(&format!("{CHANGE}; mkdir .snap/second; {DESCRIBE}; rm kept"))?;
+        let back = "fs subvolume snapshot rollback files a first";
+        cluster.line_fails(back, &["--yes"])?;
+        cluster.line_fails(&format!("{back} --yes"), &["is mounted by client.a"])?;
+        mount.unmount()?;
+        cluster.line(&format!("{back} --yes"))?;
+        let script = format!("{DESCRIBE}; mkdir .snap/third; touch later; mkdir .snap/fourth");
+        assert_eq!(in_subvolume(cluster, "a", &script)?, first);
+        assert_eq!(diff(cluster, "first third --subvolume a")?, [""; 0]);
+        says(&diff(cluster, "second fourth --subvolume a")?.join(","), &["+ /later", "- /new/f"])?;
+        check_scrub(cluster, "a")?;
+
+        // The rename closes it. Its servers are killed as soon as the rollback has begun.
+        cluster.line("fs subvolume rename files a b")?;
+        as_client(cluster, ADMIN, async |client| {
+            let id = Tree::of_id(&client, 2).snapshot(ROOT, "second").await?.id;
+            Ok(client.ask(&Rollback::new(2, id, false, 7)).await?)
+        })?;
+        restart_mds(cluster)?;
+        let script = format!("{DESCRIBE}; cd .snap/third; {DESCRIBE}");
+        assert_eq!(in_subvolume(cluster, "b", &script)?, second + &first);
+        check_scrub(cluster, "b")
+    })
+}
+
+#[test]
+fn a_flattened_clone_outlives_the_objects_of_its_ancestors() -> Result<()> {
+    with_small_cluster(|cluster| {
+        cluster.line("fs subvolume create files a")?;
+        let first = in_subvolume(cluster, "a", &format!("{FILL}; mkdir .snap/s; {DESCRIBE}"))?;
+        cluster.line("fs subvolume snapshot clone files a s b")?;
+        cluster.line_fails("fs subvolume snapshot clone files a s b", &["already exists"])?;
+        let script = format!("mkdir .snap/new; {CHANGE}; mkdir .snap/s; {DESCRIBE}");
+        let second = in_subvolume(cluster, "b", &script)?;
+        cluster.line("fs subvolume snapshot clone files b s c")?;
+        cluster.line("fs subvolume snapshot rollback files b new --yes")?;
+        cluster.line_fails("fs subvolume flatten files b", &["has snapshots"])?;
+        cluster.line("fs subvolume flatten files c")?;
+        assert_eq!(in_subvolume(cluster, "b", &format!("rmdir .snap/*; {DESCRIBE}"))?, first);
+        cluster.line("fs subvolume flatten files b")?;
+        assert!(!cluster.line("auth ls")?.contains("snap="));
+        cluster.line("fs subvolume rm files a --now")?;
+        wait_for("the source to go", TIMEOUT, || {
+            Ok(cluster.json(&["fs", "trash", "ls", "files"])?[0].is_null())
+        })?;
+        for (name, expected) in [("b", first), ("c", second)] {
+            assert_eq!(in_subvolume(cluster, name, DESCRIBE)?, expected);
+            check_scrub(cluster, name)?;
+            cluster.line(&format!("fs subvolume rm files {name} --now"))?;
+        }
+        wait_for_purge(cluster)
+    })
+}
+
+/// The errno of a `mkdir` in a session with this credential and mount place, or 0.
+fn mkdir_at(cluster: &Cluster, credential: &str, place: &str) -> Result<u32> {
+    as_client(cluster, credential, async |client| {
+        let files = FileSystem::open_subvolume(&client, "files", "a", place).await?;
+        let session = files.clone();
+        tokio::task::spawn_local(async move { session.run().await });
+        let node = NewNode { mode: DIRECTORY, ..NewNode::default() };
+        let made = files.make(ROOT, &place.to_owned().into(), node).await;
+        Ok(made.and(files.unmount().await).err().map_or(0, |errno| errno.0))
+    })
+}
+
+#[test]
+fn only_the_mirror_job_writes_a_read_only_subvolume() -> Result<()> {
+    with_small_cluster(|cluster| {
+        let set = |to| {
+            as_client(cluster, ADMIN, async |client| {
+                Ok(Tree::of_id(&client, 2).set_read_only(to).await?)
+            })
+        };
+        cluster.line("fs subvolume create files a")?;
+        in_subvolume(cluster, "a", "mkdir .snap/s")?;
+        set(true)?;
+        assert_eq!(mkdir_at(cluster, ADMIN, "host:mnt")?, EIO);
+        assert_eq!(mkdir_at(cluster, "a.nacre", MIRROR_PLACE)?, EIO);
+        assert_eq!(mkdir_at(cluster, ADMIN, READER_PLACE)?, EROFS);
+        assert_eq!(mkdir_at(cluster, ADMIN, MIRROR_PLACE)?, 0);
+        cluster.line_fails("fs subvolume snapshot rollback files a s --yes", &["promote it"])?;
+        set(false)?;
+        assert_eq!(mkdir_at(cluster, ADMIN, MIRROR_PLACE)?, EIO);
+        assert_eq!(in_subvolume(cluster, "a", "touch own; ls")?, "mirror job\nown\n");
+        Ok(())
+    })
+}
