@@ -647,6 +647,13 @@ fn options(bug: Mutant, seed: u64) -> Options {
             work: Work { registers: false, disks: true, ..Work::REGISTERS },
             ..busy
         },
+        MirrorPointUnchecked | MirrorKeepsPartial | MirrorSkipsLastPoint | MirrorIgnoresLineage
+        | MirrorPrunesBase => Options {
+            faults: faults("none"),
+            safety: Duration::from_secs(30),
+            work: Work { registers: false, mirrors: true, ..Work::REGISTERS },
+            ..busy
+        },
         HoldIgnored | SnapshotUntold => Options {
             faults: faults("none"),
             think: Duration::from_micros(100),

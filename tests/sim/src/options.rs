@@ -110,6 +110,8 @@ pub struct Work {
     pub groups: bool,
     /// An image that several disks write in turn, while it moves.
     pub disks: bool,
+    /// A mirrored group that moves between two sites.
+    pub mirrors: bool,
     /// Lifecycle rules, applied by gateways that stall and die while clients write.
     pub lifecycle: bool,
     /// Buckets at their quotas, served by gateways that stall and die.
@@ -134,6 +136,7 @@ impl Work {
         buckets: false,
         groups: false,
         disks: false,
+        mirrors: false,
         lifecycle: false,
         quotas: false,
         subvolumes: false,
@@ -298,7 +301,7 @@ impl Work {
         self.named_mut().into_iter().map(|(name, on)| (name, *on)).collect()
     }
 
-    fn named_mut(&mut self) -> [(&'static str, &mut bool); 16] {
+    fn named_mut(&mut self) -> [(&'static str, &mut bool); 17] {
         [
             ("registers", &mut self.registers),
             ("compound", &mut self.compound),
@@ -313,6 +316,7 @@ impl Work {
             ("buckets", &mut self.buckets),
             ("groups", &mut self.groups),
             ("disks", &mut self.disks),
+            ("mirrors", &mut self.mirrors),
             ("lifecycle", &mut self.lifecycle),
             ("quotas", &mut self.quotas),
             ("subvolumes", &mut self.subvolumes),
@@ -466,6 +470,7 @@ impl Options {
             buckets: false,
             groups: false,
             disks: false,
+            mirrors: false,
             lifecycle: false,
             quotas: false,
             subvolumes: false,
@@ -510,6 +515,7 @@ impl Options {
         }
         // It needs level 2 too, and its model has no full pools.
         self.work.subvolumes &= !self.upgrade && !self.faults.full;
+        self.work.mirrors &= !self.upgrade && !self.faults.full;
         self
     }
 

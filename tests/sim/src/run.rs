@@ -328,6 +328,7 @@ fn safety(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
             drop(disks::relocate(worker, ledger).await)
         });
     }
+    options.work.mirrors.then(|| shift.begin(cluster, 0, crate::workload::mirrors::run));
     if options.work.groups {
         shift.begin(cluster, 0, async |worker| drop(groups::write(worker).await));
         shift.begin(cluster, options.clients - 1, groups::take);

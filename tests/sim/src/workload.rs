@@ -12,6 +12,7 @@ pub mod image;
 pub mod index;
 pub mod lifecycle;
 pub mod listings;
+pub mod mirrors;
 pub mod quotas;
 pub mod ranges;
 pub mod snapshots;

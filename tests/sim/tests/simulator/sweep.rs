@@ -102,6 +102,22 @@ fn quotas_acls_snapshots_and_clones_match_their_model() {
 }
 
 #[test]
+fn a_mirror_shows_only_complete_points_and_moves_without_loss() {
+    let mut marks = Vec::new();
+    for seed in 1..=6 {
+        let mut options = Options::draw(seed);
+        let faults = if seed % 3 == 0 { "faults=none" } else { "faults=crash,partition,pause" };
+        for setting in ["work=mirrors", "images=0", "safety=30", faults] {
+            options.set(setting).expect("a setting");
+        }
+        marks.extend(check(options));
+    }
+    for mark in ["mirrors: a planned move", "mirrors: a split brain", "mirrors: a killed step"] {
+        assert!(marks.contains(&mark), "no run has '{mark}'");
+    }
+}
+
+#[test]
 fn osds_of_one_disk_never_serve_a_pg_together() {
     let settings = "osds=8 shared_disks=4 safety=20 faults=crash,partition,reweight,upmap,crush";
     let mut marks = Vec::new();
