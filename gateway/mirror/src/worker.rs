@@ -141,7 +141,8 @@ impl Worker {
             let records = self.settings.records(&self.pool).await?;
             self.start_tasks(&mut tasks, &records);
             let outcome = self.outcome(&tasks, &records);
-            let gist = Some((outcome.point_ms, outcome.split_brains, outcome.problems.clone()));
+            let counts = (records.len(), outcome.split_brains);
+            let gist = Some((outcome.point_ms, counts, outcome.problems.clone()));
             let period = if gist == reported { REPORT_PERIOD_MAX } else { REPORT_PERIOD_MIN };
             if reported_at.elapsed() >= period && !matches!(*self.view(), View::Pending) {
                 let mut jobs = cluster.ask(&Ls::default()).await?.into_iter();

@@ -154,3 +154,26 @@ fn a_slow_transfer_keeps_its_rate_gives_way_and_continues_from_its_cursor() {
         Ok(())
     });
 }
+
+#[test]
+fn a_destination_that_fills_up_keeps_its_point_and_later_catches_up() {
+    at_every_step(|fake, Pair { a, b, id }, steps| {
+        fake.run(async {
+            round(&a, &b, &id).await;
+            write(&a, "i", 0..BLOCKS, 2).await;
+            a.advance(&id).await.unwrap();
+        });
+        let mut transfer = Box::pin(sync(&b, &a, &id));
+        if ends_within(fake, steps, transfer.as_mut()) {
+            return true;
+        }
+        fake.full = true;
+        assert!(matches!(code(fake.run(transfer)), ErrorCode::Ok | ErrorCode::NoSpace));
+        fake.run(filling(&b, &["i"]));
+        fake.full = false;
+        fake.pass(Duration::from_secs(60));
+        fake.run(round(&a, &b, &id));
+        assert_eq!(fake.run(filling(&b, &["i"])), 2);
+        false
+    });
+}
