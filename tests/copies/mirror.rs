@@ -1,5 +1,7 @@
 //! Mirroring between two real clusters. The protocol's own traps are in `client/mirroring`.
 
+mod subvolumes;
+
 use anyhow::{Result, ensure};
 use nacre_tests::cluster::{Cluster, alone, says, wait_for};
 use nacre_tests::nbd::NbdClient;

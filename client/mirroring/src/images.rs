@@ -117,7 +117,7 @@ async fn group_name(site: &Site, record: &Record, member: &ImageInfo) -> Result<
     Ok(is_same.then(|| group.name().into()))
 }
 
-pub(crate) async fn has_changed(site: &Site, record: &Record, point: u64) -> Result<bool> {
+async fn has_changed(site: &Site, record: &Record, point: u64) -> Result<bool> {
     for id in &record.members {
         let image = inspect(&site.pool, id).await?;
         let point = image.points.get(&point).filter(|point| point.size == image.info.size);
@@ -151,14 +151,25 @@ pub(crate) async fn bytes_between(
     Ok(concurrently(delta.objects(0), WINDOW, count).await?.iter().sum())
 }
 
-pub(crate) async fn snapshot(site: &Site, record: &Record, point: u64) -> Result<()> {
+/// Takes the snapshots of a point. Returns false instead if the data is still that of `last`.
+pub(crate) async fn snapshot(
+    site: &Site,
+    record: &Record,
+    point: u64,
+    last: Option<u64>,
+) -> Result<bool> {
+    if let Some(last) = last
+        && !has_changed(site, record, last).await?
+    {
+        return Ok(false);
+    }
     let mut parts = Vec::new();
     for id in &record.members {
         parts.push((open(site, id).await?, point_name(point)));
     }
     match &parts[..] {
-        [(image, name)] => image.create_snapshot(name).await.map(drop),
-        parts => snapshot_together(parts).await.map(drop),
+        [(image, name)] => image.create_snapshot(name).await.map(|_| true),
+        parts => snapshot_together(parts).await.map(|_| true),
     }
 }
 

@@ -8,7 +8,10 @@
 /// Calls the function of that name for the kind of data that a site stores.
 macro_rules! storage {
     ($site:expr, $function:ident($($argument:expr),*)) => {
-        Box::pin(crate::images::$function($($argument),*)).await
+        match $site.fs.is_some() {
+            true => Box::pin(crate::subvolumes::$function($($argument),*)).await,
+            false => Box::pin(crate::images::$function($($argument),*)).await,
+        }
     };
 }
 
@@ -19,11 +22,12 @@ mod link;
 mod record;
 mod roles;
 mod site;
+mod subvolumes;
 #[cfg(test)]
 mod tests;
 mod turn;
 
 pub use link::Link;
 pub use record::{Kind, Member, Point, Record, Role, State};
-pub use site::Site;
+pub use site::{Connect, MIRRORS_MAX, Site};
 pub use turn::is_contention;

@@ -218,16 +218,15 @@ impl Turn {
         record.name = survey.name.take().unwrap_or(record.name.clone());
         let digest = Some(survey.digest.finalize());
         let newest = record.newest().unwrap_or_default();
-        let is_same = record.digest == digest
-            && !survey.lost.contains(&newest.id)
-            && !storage!(site, has_changed(site, record, newest.id))?;
+        let is_described = record.digest == digest && !survey.lost.contains(&newest.id);
+        let id = site.pool.cluster().random();
+        let is_same =
+            !storage!(site, snapshot(site, record, id, is_described.then_some(newest.id)))?;
         record.retain_points(|point| !survey.lost.contains(&point.id));
         if let Some(newest) = record.points.last_mut().filter(|_| is_same) {
             newest.as_of_ms = as_of_ms;
             return Ok(());
         }
-        let id = site.pool.cluster().random();
-        storage!(site, snapshot(site, record, id))?;
         record.add_point(Point { id, term: record.term().id, number: newest.number + 1, as_of_ms });
         record.digest = digest;
         Ok(())

@@ -1,17 +1,26 @@
 //! One end of mirroring: a pool, a namespace or a file system, and its records.
 
 use crate::record::{Kind, Member, Record};
-use nacre_client::{ErrorCode, Object, OpError, OpenOptions, Pool, Result, if_found};
+use futures_util::future::LocalBoxFuture;
+use nacre_client::{Cluster, ErrorCode, Object, OpError, OpenOptions, Pool, Result, if_found};
 use nacre_types::Feature;
+use std::any::Any;
+use std::rc::Rc;
 
 /// An omap from a mirror's ID to its [`Record`]. It also carries the mirrors' locks.
 const REGISTRY: &str = "mirrors";
-pub(crate) const MIRRORS_MAX: usize = 5_000;
+pub const MIRRORS_MAX: usize = 5_000;
+
+/// Starts another client of a site, which runs until the second value is dropped. Each mount needs
+/// its own, because an eviction fences a whole client.
+pub type Connect = Rc<dyn Fn() -> LocalBoxFuture<'static, Result<(Cluster, Box<dyn Any>)>>>;
 
 #[derive(Clone)]
 pub struct Site {
     pub(crate) pool: Pool,
     pub(crate) options: OpenOptions,
+    pub(crate) fs: Option<String>,
+    pub(crate) connect: Option<Connect>,
 }
 
 /// The present state of a mirror's members.
@@ -39,7 +48,23 @@ impl Site {
     /// The images and groups of a pool or a namespace. `options` name this process, and say how long
     /// it waits for an image's users.
     pub fn images(pool: &Pool, options: OpenOptions) -> Site {
-        Site { pool: pool.clone(), options: OpenOptions { owner: None, ..options } }
+        Site {
+            pool: pool.clone(),
+            options: OpenOptions { owner: None, ..options },
+            fs: None,
+            connect: None,
+        }
+    }
+
+    /// The subvolumes of a file system.
+    pub fn subvolumes(data_pool: &Pool, fs: &str, options: OpenOptions) -> Site {
+        Site { fs: Some(fs.into()), ..Site::images(data_pool, options) }
+    }
+
+    /// [`Site::sync`] of a subvolume needs this on both sites.
+    #[must_use]
+    pub fn connecting(self, connect: Connect) -> Site {
+        Site { connect: Some(connect), ..self }
     }
 
     pub fn pool(&self) -> &Pool {

@@ -23,6 +23,8 @@ const POINT: &str = ".nacre-mirror.";
 /// The question of which points are open. The reply is a point's name.
 const WHICH_POINT: &str = "point";
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+/// Beyond so many points, a reader that does not reply loses its own, and gets an error.
+const SILENT_POINTS_MAX: usize = 16;
 /// How the names of the snapshots begin that keep the losing side of a split brain.
 pub const KEPT: &str = "split-brain-";
 
@@ -170,11 +172,12 @@ pub async fn set_seal(pool: &Pool, id: &str, seal: Option<Seal>) -> Result<()> {
 pub async fn prune(image: &Image, keep: &[u64], spares_open: bool) -> Result<()> {
     let is_unlisted = |name: &str| point_of(name).is_some_and(|point| !keep.contains(&point));
     let header = image.inner.state.borrow().header.clone();
-    if header.snaps.values().any(|record| !record.removed && is_unlisted(&record.name)) {
+    let count = header.snaps.values().filter(|it| !it.removed && is_unlisted(&it.name)).count();
+    if count > 0 {
         let told = image.notify(WHICH_POINT, REPLY_TIMEOUT).await?;
         // A silent reader may show any point. Its watch expires if it is dead.
-        let is_open =
-            |name: &str| !told.missed.is_empty() || told.acks.iter().any(|ack| ack.reply == name);
+        let spares_all = !told.missed.is_empty() && count <= SILENT_POINTS_MAX;
+        let is_open = |name: &str| spares_all || told.acks.iter().any(|ack| ack.reply == name);
         let remove = &mut |header: &mut Header| {
             for record in header.snaps.values_mut().filter(|record| is_unlisted(&record.name)) {
                 record.removed |= !(spares_open && is_open(&record.name));

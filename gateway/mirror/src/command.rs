@@ -129,7 +129,8 @@ impl MirrorCommand {
                 MirrorCommand::Promote { target, force: true } => (target, Change::Force),
                 MirrorCommand::Resync(target) => (target, Change::Resync),
             };
-            Box::pin(change.apply_to_all(&cluster, &target)).await
+            let connect = crate::mounts::connector(context.credentials()?);
+            Box::pin(change.apply_to_all(&cluster, &target, connect)).await
         })?;
         output::print(context.format, &value, |_| text);
         Ok(())

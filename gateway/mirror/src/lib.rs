@@ -3,6 +3,7 @@
 //! This crate is internal: its items can change in any release.
 
 mod command;
+mod mounts;
 mod pairing;
 pub mod peer;
 mod status;

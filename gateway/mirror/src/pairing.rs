@@ -220,6 +220,11 @@ impl Session {
         Session::open(credentials, local.name(), timeout).await.map(Some)
     }
 
+    pub fn site(&self, settings: &Settings, namespace: &str) -> nacre_mirroring::Site {
+        let connect = crate::mounts::connector(self.credentials.clone());
+        settings.site(&self.pool, namespace).connecting(connect)
+    }
+
     /// Stores the peer's present monitors, unless they are those of `known`.
     pub async fn follow_monitors(&self, local: &Pool, known: &mut Vec<MonAddress>) -> Result<()> {
         let monitors = self.pool.cluster().monitors().into_iter();

@@ -68,7 +68,10 @@ impl Settings {
     }
 
     pub(crate) fn site(&self, pool: &Pool, namespace: &str) -> Site {
-        Site::images(&pool.with_namespace(namespace), to_write("mirror"))
+        match &self.fs {
+            Some(fs) => Site::subvolumes(pool, fs, to_write("mirror")),
+            None => Site::images(&pool.with_namespace(namespace), to_write("mirror")),
+        }
     }
 
     pub(crate) async fn namespaces(&self, pool: &Pool) -> Result<Vec<String>> {

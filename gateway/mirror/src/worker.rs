@@ -11,7 +11,7 @@ use nacre_admin::job::{Job, Ls, Outcome};
 use nacre_admin::text::human_bytes;
 use nacre_client::{Cluster, ErrorCode, OpError, Pool, if_found};
 use nacre_console::{Context, sentence};
-use nacre_mirroring::{Link, Record, Site, State, is_contention};
+use nacre_mirroring::{Connect, Link, MIRRORS_MAX, Record, Site, State, is_contention};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -44,6 +44,7 @@ struct Worker {
     settings: Settings,
     pool: Pool,
     link: Link,
+    connect: Connect,
     view: RefCell<Rc<View>>,
     polled: Notify,
     /// Each kind of work has its own places, so that the longer ones hold up no shorter one.
@@ -70,6 +71,7 @@ pub fn run_job(context: &Context, job: &Job, continuous: bool) -> Result<Outcome
     context.with_cluster(async |cluster: Cluster| {
         let worker = Rc::new(Worker {
             pool: cluster.pool(&settings.pool).await?,
+            connect: crate::mounts::connector(context.credentials()?),
             link: Link::new(settings.bytes_per_second),
             settings,
             view: RefCell::new(Rc::new(View::Pending)),
@@ -160,7 +162,10 @@ impl Worker {
         let mut keys: BTreeSet<&Key> = records.keys().collect();
         keys.extend(self.settings.all.then_some(&enrolling));
         if let View::Reached(_, theirs) = &*view {
-            keys.extend(theirs.iter().filter(|(_, record)| record.is_offered()).map(|it| it.0));
+            let new =
+                theirs.iter().filter(|(key, it)| it.is_offered() && !records.contains_key(key));
+            // A peer must not fill this site with more records than it can list.
+            keys.extend(new.take(MIRRORS_MAX.saturating_sub(records.len())).map(|it| it.0));
         }
         tasks.0.retain(|key, task| task.running.is_some() || keys.contains(key));
         for key in keys {
@@ -229,7 +234,8 @@ impl Worker {
         if own.is_none() && !namespace.is_empty() {
             self.pool.create_image_namespace(namespace).await?;
         }
-        let peer = self.settings.site(&session.pool, namespace);
+        let peer = session.site(&self.settings, namespace);
+        let site = site.clone().connecting(self.connect.clone());
         Ok(Box::pin(site.sync(id, &peer, &self.link)).await?)
     }
 

@@ -8,7 +8,7 @@ use anyhow::{Result, bail, ensure};
 use nacre_admin::text::utc;
 use nacre_client::{Cluster, ErrorCode};
 use nacre_console::sentence;
-use nacre_mirroring::{Link, Record, Role, Site, State, is_contention};
+use nacre_mirroring::{Connect, Link, Record, Role, Site, State, is_contention};
 use serde_json::json;
 use std::time::Duration;
 
@@ -38,7 +38,12 @@ pub async fn enable(cluster: &Cluster, target: &Target) -> Result<Output> {
 }
 
 impl Change {
-    pub async fn apply_to_all(self, cluster: &Cluster, target: &Target) -> Result<Output> {
+    pub async fn apply_to_all(
+        self,
+        cluster: &Cluster,
+        target: &Target,
+        connect: Connect,
+    ) -> Result<Output> {
         let mut settings = target.place().defaults(cluster).await?;
         let pool = cluster.pool(&settings.pool).await?;
         if !matches!(self, Change::Demote | Change::Force) {
@@ -65,9 +70,11 @@ impl Change {
             if target.is_whole() && !self.concerns(record) {
                 continue;
             }
-            let (site, path) =
-                (settings.site(&pool, namespace), settings.path(namespace, &record.name));
-            let peer = session.as_ref().map(|session| settings.site(&session.pool, namespace));
+            let (site, path) = (
+                settings.site(&pool, namespace).connecting(connect.clone()),
+                settings.path(namespace, &record.name),
+            );
+            let peer = session.as_ref().map(|session| session.site(&settings, namespace));
             match Box::pin(self.apply(&site, &record.id, peer.as_ref(), &link)).await {
                 Ok(result) => {
                     lines.push(format!("{path} {result}."));

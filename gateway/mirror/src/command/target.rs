@@ -53,7 +53,7 @@ impl Place {
         let found = all.find(|fs| fs.name == *name);
         let fs = found.context(format!("there is no file system '{name}': see `nacre fs ls`"))?;
         let pool = cluster.pool_of_id(fs.data_pool).await?;
-        bail!("mirroring of subvolumes is not supported: {}", pool.name())
+        Ok(Settings { fs: Some(name.clone()), ..Settings::new(pool.name()) })
     }
 
     /// The stored settings. It fails unless there is a peer or a token.

@@ -1,0 +1,248 @@
+//! The steps of the protocol for subvolumes. Each can be repeated.
+
+mod apply;
+mod inodes;
+mod mounts;
+mod walk;
+
+pub(crate) use mounts::receive;
+
+use crate::follow::{TRASH_TIME, Transfer};
+use crate::record::{Kind, Member, Record, Role};
+use crate::site::{Site, Survey, lost_point};
+use nacre_admin::fs_clients::{Clients, MdsCommand};
+use nacre_admin::subvolume::{Metadata, Snapshot, State, Subvolume, by_id};
+use nacre_client::fs::layout::ROOT;
+use nacre_client::fs::subvolume::NewSubvolume;
+use nacre_client::fs::tree::{READER_PLACE, Tree};
+use nacre_client::fs::{Subvolumes, admin};
+use nacre_client::{ErrorCode, OpError, Result, if_found};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+const POINT: &str = ".mirror.";
+/// A label with the mirror's ID, on a copy that has no point yet.
+const NEW_COPY: &str = "mirror.new";
+/// A dead reader is evicted within this time.
+const READERS_WAIT: Duration = Duration::from_secs(45);
+
+fn point_name(point: u64) -> String {
+    format!("{POINT}{point:016x}")
+}
+
+fn catalogue(site: &Site) -> Subvolumes {
+    Subvolumes::new(site.pool.cluster(), site.fs.as_deref().unwrap_or_default())
+}
+
+/// A record is only as trustworthy as the data pool, so it must not reach another file system.
+async fn find(site: &Site, member: &str) -> Result<(Subvolume, Tree)> {
+    let found = catalogue(site).get(&format!("@{member}")).await?;
+    if site.fs.as_ref() != Some(&found.filesystem) {
+        return Err(OpError::new(ErrorCode::NotFound, "the subvolume is in another file system"));
+    }
+    let tree = Tree::of_id(site.pool.cluster(), found.id);
+    Ok((found, tree))
+}
+
+/// The member, if anything is left of it.
+async fn stored(site: &Site, record: &Record) -> Result<Option<(Subvolume, Tree)>> {
+    let Some(member) = record.members.first() else { return Ok(None) };
+    let found = if_found(find(site, member).await)?;
+    check_lease(site).await.map(|()| found)
+}
+
+/// Monitors and metadata servers know nothing of the mirror's lease, so check it before a change.
+async fn check_lease(site: &Site) -> Result<()> {
+    site.registry().stat().await.map(drop)
+}
+
+async fn points(tree: &Tree) -> Result<BTreeMap<u64, Snapshot>> {
+    let numbered =
+        |one: Snapshot| Some((u64::from_str_radix(one.name.strip_prefix(POINT)?, 16).ok()?, one));
+    let all = tree.snapshots().await?.into_iter().filter(|one| one.managed && one.ino == ROOT);
+    Ok(all.filter_map(numbered).filter(|(id, one)| one.name == point_name(*id)).collect())
+}
+
+pub(crate) async fn resolve(site: &Site, _: Kind, name: &str) -> Result<Vec<Member>> {
+    Ok(vec![catalogue(site).get(name).await?.id.to_string()])
+}
+
+pub(crate) async fn check_ordinary(site: &Site, record: &Record) -> Result<()> {
+    let (found, tree) = find(site, &record.members[0]).await?;
+    if found.metadata.contains_key(NEW_COPY) || tree.control().await?.read_only {
+        return Err(record.error(ErrorCode::Busy, "is being created as the copy of a mirror"));
+    }
+    Ok(())
+}
+
+pub(crate) async fn unmirrored(
+    site: &Site,
+    mirrored: &BTreeSet<&Member>,
+) -> Result<Vec<(Kind, String)>> {
+    let mut all = catalogue(site).list().await?;
+    all.retain(|one| {
+        !mirrored.contains(&one.id.to_string()) && !one.metadata.contains_key(NEW_COPY)
+    });
+    Ok(all.into_iter().map(|one| (Kind::Subvolume, one.name)).collect())
+}
+
+pub(crate) async fn survey(site: &Site, record: &Record) -> Result<Survey> {
+    let mut survey = Survey::default();
+    let active = stored(site, record).await?.filter(|(found, _)| found.state == State::Active);
+    let Some((found, tree)) = active else {
+        return Ok(Survey { missing: record.members.len(), ..survey });
+    };
+    let (points, listed) = (points(&tree).await?, record.points.iter().map(|point| point.id));
+    survey.lost.extend(listed.filter(|point| !points.contains_key(point)));
+    survey.add(&[&found.name, &found.size.to_string()]);
+    found.metadata.iter().for_each(|(key, value)| survey.add(&[key, value]));
+    Ok(Survey { name: Some(found.name), ..survey })
+}
+
+pub(crate) async fn snapshot(
+    site: &Site,
+    record: &Record,
+    point: u64,
+    last: Option<u64>,
+) -> Result<bool> {
+    let (_, tree) = find(site, &record.members[0]).await?;
+    let (new, points) =
+        (tree.create_snapshot(ROOT, &point_name(point)).await?, points(&tree).await?);
+    let Some(old) = last.and_then(|last| points.get(&last)) else { return Ok(true) };
+    let mut diff = tree.diff(old, &new);
+    loop {
+        match diff.next().await {
+            Ok(Some(changes)) if changes.is_empty() => {}
+            Ok(None) => break,
+            // What cannot be compared counts as changed.
+            _ => return Ok(true),
+        }
+    }
+    let listed: Vec<u64> = record.points.iter().map(|point| point.id).collect();
+    prune(site, record, &listed).await.map(|()| false)
+}
+
+/// A changed file counts with its whole size.
+pub(crate) async fn bytes_between(
+    site: &Site,
+    id: &str,
+    from: Option<u64>,
+    to: u64,
+) -> Result<u64> {
+    let (_, tree) = find(site, id).await?;
+    let points = points(&tree).await?;
+    let point = |id: u64| points.get(&id).ok_or_else(lost_point);
+    let Some(from) = from else { return Ok(point(to)?.bytes_used) };
+    let (mut diff, mut bytes) = (tree.diff(point(from)?, point(to)?), 0);
+    while let Some(mut changes) = diff.next().await? {
+        changes.dedup_by_key(|change| change.ino);
+        let files = changes.into_iter().filter(|it| it.data_changed).filter_map(|it| it.after);
+        bytes = files.map(|file| file.size).fold(bytes, u64::saturating_add);
+    }
+    Ok(bytes)
+}
+
+/// It waits for the peer's transfer, and fails with `Busy` for any other mount.
+async fn set_read_only(site: &Site, tree: &Tree, read_only: bool) -> Result<()> {
+    let cluster = site.pool.cluster();
+    let until = cluster.now() + READERS_WAIT;
+    loop {
+        check_lease(site).await?;
+        let busy = match tree.set_read_only(read_only).await {
+            Err(error) if error.code == ErrorCode::Busy && cluster.now() < until => error,
+            result => return result,
+        };
+        let all: Clients = admin::ask(cluster, tree.id(), &MdsCommand::ListClients {}).await?;
+        if read_only && all.clients.iter().any(|client| client.mount != READER_PLACE) {
+            return Err(busy);
+        }
+    }
+}
+
+pub(crate) async fn seal(site: &Site, record: &Record) -> Result<()> {
+    set_read_only(site, &find(site, &record.members[0]).await?.1, true).await
+}
+
+/// A sealed subvolume has no readers.
+pub(crate) async fn show(_: &Site, _: &Record) -> Result<()> {
+    Ok(())
+}
+
+pub(crate) async fn unseal(site: &Site, record: &Record) -> Result<()> {
+    let Some((found, tree)) = stored(site, record).await? else { return Ok(()) };
+    if matches!(found.state, State::Active | State::Trashed) && tree.control().await?.read_only {
+        set_read_only(site, &tree, false).await?;
+    }
+    if record.role() == Role::Discarded && found.state == State::Active {
+        let keep = if record.points.is_empty() { Duration::ZERO } else { TRASH_TIME };
+        catalogue(site).remove(&by_id(found.id), keep, false).await?;
+    }
+    Ok(())
+}
+
+/// Without a point there is nothing to do: a first copy empties the tree itself.
+pub(crate) async fn revert(site: &Site, record: &Record, point: Option<u64>) -> Result<()> {
+    let Some((found, tree)) = stored(site, record).await? else { return Ok(()) };
+    match (found.state, point) {
+        (State::Active, Some(point)) => {
+            tree.evict_mirror_writer().await?;
+            let snapshot = points(&tree).await?.remove(&point).ok_or_else(lost_point)?;
+            set_size(site, &tree, 0).await?;
+            check_lease(site).await?;
+            tree.rollback(snapshot.id, true).await?;
+            set_size(site, &tree, snapshot.size).await
+        }
+        (State::Trashed, Some(_)) => {
+            let problem = "went to the trash during a transfer: restore it, or purge it";
+            Err(record.error(ErrorCode::Busy, problem))
+        }
+        _ => Ok(()),
+    }
+}
+
+async fn set_size(site: &Site, tree: &Tree, size: u64) -> Result<()> {
+    let (all, name) = (catalogue(site), by_id(tree.id()));
+    if all.get(&name).await?.size != size {
+        all.resize(&name, size).await?;
+    }
+    Ok(())
+}
+
+pub(crate) async fn keep(site: &Site, record: &Record, name: &str) -> Result<()> {
+    find(site, &record.members[0]).await?.1.create_snapshot(ROOT, name).await.map(drop)
+}
+
+pub(crate) async fn prune(site: &Site, record: &Record, keep: &[u64]) -> Result<()> {
+    let Some((_, tree)) = stored(site, record).await? else { return Ok(()) };
+    let points = if_found(points(&tree).await)?.unwrap_or_default();
+    check_lease(site).await?;
+    for (_, snapshot) in points.iter().filter(|(point, _)| !keep.contains(point)) {
+        if_found(tree.remove_snapshot(snapshot.id).await)?;
+    }
+    Ok(())
+}
+
+pub(crate) async fn create(transfer: &Transfer<'_>, _: usize) -> Result<Member> {
+    let (site, record) = (&transfer.turn.site, &transfer.turn.record);
+    let metadata = Metadata::from([(NEW_COPY.into(), record.id.clone())]);
+    let new = NewSubvolume { metadata, ..NewSubvolume::default() };
+    let found = catalogue(site).create(&transfer.source.name, new).await?;
+    if found.metadata.get(NEW_COPY) != Some(&record.id) {
+        return Err(record.error(ErrorCode::AlreadyExists, "is the name of another subvolume here"));
+    }
+    set_read_only(site, &Tree::of_id(site.pool.cluster(), found.id), true).await?;
+    Ok(found.id.to_string())
+}
+
+pub(crate) async fn describe(transfer: &Transfer<'_>) -> Result<()> {
+    let turn = &*transfer.turn;
+    let (source, _) = turn.remote(find(transfer.peer, &transfer.source.members[0])).await?;
+    let (own, tree) = find(&turn.site, &turn.record.members[0]).await?;
+    if own.metadata != source.metadata {
+        let mut labels: Metadata =
+            own.metadata.into_keys().map(|key| (key, String::new())).collect();
+        labels.extend(source.metadata);
+        catalogue(&turn.site).set_metadata(&by_id(own.id), labels).await?;
+    }
+    if own.name == source.name { Ok(()) } else { tree.rename(&source.name).await }
+}

@@ -1,0 +1,80 @@
+//! A tree moves over and back, as the kernel's tools see it.
+
+use super::*;
+use nacre_tests::files::{ADMIN, Mounted};
+use nacre_tests::mounts::can_mount;
+
+const CREATE: &str = "
+    mkdir -p a/b/c gone/deep limited; seq 500000 > a/b/big; echo 1 > one; echo 2 > two
+    echo x > gone/deep/saved; echo y > gone/deep/lost; echo z > a/b/c/single; echo t > becomes-dir
+    ln one a/link; ln -s a/b symlink; mkfifo fifo; truncate -s 70M sparse; echo end >> sparse
+    setfattr -n user.old -v 1 one; setfacl -d -m u:7:rwx a; chown 5:6 two; chmod 4711 two
+    setfattr -n nacre.quota.max_bytes -v 50000000 limited; seq 9000 > limited/cut";
+const CHANGE: &str = "
+    mv a/b b; mv a b/c/a; mv one swap; mv two one; mv swap two; ln b/c/single second
+    mkdir -p new/dir; mv gone/deep/saved new/dir; rm -r gone becomes-dir; mkdir becomes-dir
+    echo n > new/file; ln new/file b/c/a/new; truncate -s 10 limited/cut; chmod 700 .
+    echo patch | dd of=b/big bs=4096 seek=300 conv=notrunc; fallocate -p -o 8192 -l 8192 b/big
+    setfattr -x user.old two; setfattr -n user.new -v 2 b; setfacl -m u:8:r second";
+const DESCRIBE: &str = "
+    find . -printf '%p %y %m %U %G %n %T@ %l\\n' | sort; find . -type f | sort | xargs cksum
+    find . | sort | xargs getfattr -h -d -m -; getfattr -n nacre.quota.max_bytes limited";
+
+/// Runs a script in a subvolume, and returns a description of the whole tree.
+fn visit(site: &Cluster, subvolume: &str, script: &str) -> Result<String> {
+    let mount = Mounted::with_credential(site, "mnt", ADMIN, &["--subvolume", subvolume])?;
+    mount.sh(script)?;
+    let description = mount.sh(DESCRIBE)?;
+    mount.unmount().map(|()| description)
+}
+
+fn expect(site: &Cluster, subvolume: &str, expected: &str) -> Result<()> {
+    let found = visit(site, subvolume, "true")?;
+    ensure!(found == expected, "found\n{found}\ninstead of\n{expected}");
+    Ok(())
+}
+
+#[test]
+fn a_tree_moves_as_planned_and_by_force() -> Result<()> {
+    if !can_mount() {
+        return Ok(());
+    }
+    let options = [&SMALL[..], &["--fs"]].concat();
+    let (_alone, east, west) = (alone(), Cluster::up(&options)?, Cluster::up(&options)?);
+    east.line("fs subvolume create files home --size 1G")?;
+    visit(&east, "home", CREATE)?;
+    pair(&east, &west, "--fs files")?;
+    east.line("mirror enable --fs files/home")?;
+    wait_state(&east, "mirroring")?;
+    ensure!(visit(&west, "home", "true").is_err(), "a copy was mounted");
+
+    // All changes must fall into one diff.
+    west.line("job pause mirror/files.data")?;
+    let changed = visit(&east, "home", CHANGE)?;
+    east.line("mirror demote --fs files/home")?;
+    west.line("mirror promote --fs files/home")?;
+    expect(&west, "home", &changed)?;
+    let sent = west.json(&["mirror", "status"])?[0]["last_transfer_bytes"].as_u64();
+    ensure!(sent.is_some_and(|bytes| bytes < 100_000), "{sent:?} bytes were sent");
+
+    east.line("mirror promote --fs files/home --force")?;
+    let winner = visit(&east, "home", "echo east > b/c/side")?;
+    let loser = visit(&west, "home", "mv b west; echo west > one")?;
+    west.line("mirror demote --fs files/home")?;
+    west.line("mirror resync --fs files/home")?;
+    east.line("mirror demote --fs files/home")?;
+    west.line("mirror promote --fs files/home")?;
+    expect(&west, "home", &winner)?;
+    let snapshots = west.line("fs subvolume snapshot ls files home")?;
+    let kept = snapshots.split_whitespace().find(|word| word.starts_with("split-brain-"));
+    west.line(&format!("fs subvolume snapshot clone files home {} kept", kept.unwrap_or("none")))?;
+    expect(&west, "kept", &loser)?;
+
+    west.line("job start mirror/files.data")?;
+    wait_state(&east, "mirroring")?;
+    west.line("fs subvolume rm files home")?;
+    wait_says(&east, "mirror status", &["Nothing is mirrored"])?;
+    east.line("fs trash restore files home")?;
+    expect(&east, "home", &winner)?;
+    east.assert_no_panic().and(west.assert_no_panic())
+}
