@@ -33,6 +33,7 @@ ACTIONS = [
     ("s3-key-create", dict(name="team", pool="s3")),
     ("auth-caps", dict(entity="client.web", mon="allow r", osd="allow r pool=vms")),
     ("auth-revoke", dict(entity="client.web", confirm="client.web")),
+    ("pool-convert", dict(pool="vms", profile="2+1", confirm="vms")),
     ("pool-delete", dict(pool="vms", confirm="vms")),
     ("osd-reweight", dict(osd="osd.0", weight="0.9")),
     ("osd-out", dict(osd="osd.0")),
@@ -41,6 +42,8 @@ ACTIONS = [
 # Their commands are accepted, and say that the subject named "absent" does not exist.
 WITHOUT_SUBJECT = [
     ("crash-archive", dict(id="absent")),
+    ("job-start", dict(job="backup/absent")),
+    ("job-pause", dict(job="backup/absent")),
     ("fs-evict", dict(fs="absent", id="1", confirm="1")),
     ("bucket-quota", dict(bucket="absent", size="1G", objects="5", pool="s3")),
     ("bucket-quota-remove", dict(bucket="absent", pool="s3")),

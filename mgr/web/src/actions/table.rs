@@ -11,8 +11,7 @@ const fn field(name: &'static str, label: &'static str, hint: &'static str, inpu
 
 const FLAGS: &[&str] =
     &["noout", "noin", "norebalance", "nobackfill", "norecover", "noscrub", "nodeep-scrub"];
-const SETTINGS: &[&str] =
-    &["quota_max_bytes", "quota_max_objects", "size", "min_size", "erasure", "nodelete"];
+const SETTINGS: &[&str] = &["quota_max_bytes", "quota_max_objects", "size", "min_size", "nodelete"];
 
 const CODE: Field = field("code", "Health check", "Such as OSD_DOWN", Required);
 const OSD: Field = field("osd", "OSD", "Such as osd.3", Required);
@@ -105,14 +104,18 @@ actions! {
             field("erasure", "Erasure coding", "Such as 4+2. Leave empty for replicas", Optional),
         ];
     POOL_SET "pool-set" "pools" MonWrite PLAIN "Change pool setting"
-        "Changing the size, which is the number of replicas, copies or deletes replicas. \
-         Changing erasure rewrites all data."
+        "Changing the size, which is the number of replicas, copies or deletes replicas."
         "pool set {pool} {key} {value}"
         [
             POOL,
             field("key", "Setting", "", Choice(SETTINGS)),
-            field("value", "Value", "Such as 3, 500G, 4+2 or true. 0 removes a quota", Required),
+            field("value", "Value", "Such as 3, 500G or true. 0 removes a quota", Required),
         ];
+    POOL_CONVERT "pool-convert" "pools" MonWrite CONFIRM "Change erasure coding"
+        "Rewrites all data while the pool is in use. With K+M, data survives the loss of M hosts: \
+         2+1 survives one, where three replicas survive two."
+        "pool set {pool} erasure {profile} --yes-i-really-mean-it"
+        [POOL, field("profile", "Profile", "Such as 4+2, or none for replicas", Required)];
     POOL_DELETE "pool-delete" "pools" MonWrite CONFIRM "Delete pool"
         "Deletes the pool and all its images, buckets and objects. This cannot be undone, \
          and needs the setting mon_allow_pool_delete."

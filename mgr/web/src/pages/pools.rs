@@ -1,6 +1,6 @@
 //! Pools: replicas, usage and quotas.
 
-use crate::actions::table::{POOL_CREATE, POOL_DELETE, POOL_SET};
+use crate::actions::table::{POOL_CONVERT, POOL_CREATE, POOL_DELETE, POOL_SET};
 use crate::format::{bytes, count, number, or_dash};
 use crate::layout::Page;
 use crate::query::link;
@@ -68,6 +68,7 @@ pub async fn list(view: &View<'_>) -> Page {
             td { (stats.map_or_else(|| usage(0, 0), fullness)) }
             td.n {
                 (view.button("Change", &POOL_SET, &name))
+                " " (view.button("Erasure", &POOL_CONVERT, &name))
                 " " (view.button("Delete", &POOL_DELETE, &name))
             }
         }
