@@ -1,3 +1,21 @@
-//! A client for other S3 stores.
+//! A client for other S3 stores, with Signature Version 4 and path-style addresses.
 //!
-//! This crate is internal: its items can change in any release.
+//! It connects only to the endpoint that it is given: it follows no redirect, and asks no metadata
+//! service for credentials. This crate is internal: its items can change in any release.
+
+mod client;
+mod config;
+mod error;
+mod objects;
+mod request;
+mod xml;
+
+pub use client::{Client, Download, Reply};
+pub use config::{AccessArgs, Config, split_url};
+pub use error::{Error, Result};
+pub use objects::{Entry, Page, VersionMarker, parse_time_ms};
+pub use request::{Request, escape};
+pub use xml::{Element, element};
+
+#[cfg(test)]
+mod tests;
