@@ -52,6 +52,23 @@ impl Store {
         made.map(drop).ok_or_else(|| Error::UserExists(name.into()))
     }
 
+    /// The names of removed accounts, which [`Store::create_user`] refuses.
+    pub async fn removed_users(&self) -> Result<Vec<String>> {
+        let mut names = Vec::new();
+        for listed in self.shared.accounts.all().await? {
+            let known = self.shared.accounts.get(&listed.name).await?;
+            if known.is_some_and(|(known, _)| known.was_removed) {
+                names.push(listed.name);
+            }
+        }
+        Ok(names)
+    }
+
+    /// Adds a name to [`Store::removed_users`]. An account that has it stays.
+    pub async fn reserve_user(&self, name: &str) -> Result<()> {
+        self.shared.accounts.update(name, |record| record.was_removed = true).await.map(drop)
+    }
+
     /// Whether there is an account of that name; never for the empty one.
     pub async fn has_user(&self, name: &str) -> Result<bool> {
         Ok(!name.is_empty() && self.shared.users.get(name).await?.is_some())

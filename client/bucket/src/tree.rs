@@ -119,7 +119,7 @@ impl Tree {
     }
 
     /// The same, and tells which range it is.
-    async fn ask_range<R: Request + Clone>(
+    pub async fn ask_range<R: Request + Clone>(
         &self,
         key: &[u8],
         request: R,

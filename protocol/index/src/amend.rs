@@ -1,7 +1,7 @@
 //! Changes of a version that exists: its tags, its lock, who gets at it, and that its blob is
 //! shared.
 
-use crate::call::{Amend, Reason, Share, Shared, Stored};
+use crate::call::{Amend, LogEntry, Reason, Share, Shared, Stored};
 use crate::check::OBJECT_BYTES_MAX;
 use crate::lock;
 use crate::put::answer;
@@ -9,7 +9,7 @@ use crate::record::Version;
 use crate::table::{Result, Table};
 use prost::Message as _;
 
-pub(crate) fn amend(table: &mut Table<'_>, amend: &Amend) -> Result<Stored> {
+pub(crate) fn amend(table: &mut Table<'_>, amend: &Amend, is_logged: bool) -> Result<Stored> {
     table.header.admit(&amend.key)?;
     let version = table.version(&amend.key, amend.version)?.filter(|version| !version.marker);
     let mut version = version.ok_or(Reason::NotFound)?;
@@ -29,6 +29,12 @@ pub(crate) fn amend(table: &mut Table<'_>, amend: &Amend) -> Result<Stored> {
     kept.hold = amend.hold.unwrap_or(kept.hold);
     version.lock = Some(kept).filter(|lock| *lock != Default::default());
     store(table, &amend.key, &version)?;
+    if is_logged {
+        let events = amend.tags.as_ref().map_or(0, |_| LogEntry::TAGGED)
+            | amend.retention.map_or(0, |_| LogEntry::RETAINED)
+            | amend.hold.map_or(0, |_| LogEntry::HELD);
+        table.log(&amend.key, version.order, events)?;
+    }
     Ok(answer(&version))
 }
 

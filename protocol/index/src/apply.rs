@@ -1,12 +1,12 @@
 //! A call on the rows of a range: what changes, and what is answered.
 
-use crate::call::{Ask, Call, Done, Outcome, Reason, Reply};
+use crate::call::{Ask, Call, Done, LogAsk, Outcome, Reason, Reply};
 use crate::check::Invalid;
 use crate::moves::{backlog, source, target};
 use crate::rows::Rows;
 use crate::table::{Result, Stop, Table};
 use crate::{
-    amend, delete, expire, garbage, get, intents, list, parts, put, quota, range, uploads,
+    amend, delete, expire, garbage, get, intents, list, log, parts, put, quota, range, uploads,
 };
 use bytes::Bytes;
 use prost::Message;
@@ -58,8 +58,12 @@ pub fn apply(rows: &dyn Rows, now_ms: u64, call: &Call) -> std::result::Result<A
     }
 }
 
-fn encoded(answer: impl Message) -> Bytes {
+pub(crate) fn encoded(answer: impl Message) -> Bytes {
     answer.encode_to_vec().into()
+}
+
+fn run_log(table: &mut Table<'_>, ask: std::result::Result<LogAsk, Invalid>) -> Result<Bytes> {
+    log::run(table, &ask.map_err(|_| Reason::Unknown)?)
 }
 
 fn run(table: &mut Table<'_>, call: &Call) -> Result<Bytes> {
@@ -71,11 +75,13 @@ fn run(table: &mut Table<'_>, call: &Call) -> Result<Bytes> {
         Ask::CreateRange(ask) => encoded(range::create(table, ask)?),
         Ask::StatRange(_) => encoded(table.header.clone()),
         Ask::CloseRange(ask) => encoded(range::close(table, ask)?),
+        Ask::Get(ask) if ask.key.is_empty() => run_log(table, LogAsk::in_get(ask))?,
+        Ask::Amend(ask) if ask.key.is_empty() => run_log(table, LogAsk::in_amend(ask))?,
         Ask::Get(ask) => encoded(get::get(table, ask)?),
         Ask::Put(ask) => encoded(put::put(table, ask, None)?),
         Ask::Delete(ask) => encoded(delete::delete(table, ask)?),
         Ask::List(ask) => encoded(list::list(table, ask)?),
-        Ask::Amend(ask) => encoded(amend::amend(table, ask)?),
+        Ask::Amend(ask) => encoded(amend::amend(table, ask, true)?),
         Ask::Share(ask) => encoded(amend::share(table, ask)?),
         Ask::Intend(ask) => encoded(intents::intend(table, ask)?),
         Ask::Renew(ask) => encoded(intents::renew(table, ask)?),

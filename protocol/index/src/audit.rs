@@ -32,6 +32,7 @@ pub fn audit(rows: &Rows) -> Result<(), String> {
     let mut versions: BTreeMap<Bytes, Vec<(bool, Version)>> = BTreeMap::new();
     let mut data = BTreeSet::new();
     let mut nulls = BTreeMap::new();
+    let mut logged = BTreeSet::new();
     for (row, value) in rows {
         let kind = Kind::of(row).ok_or(format!("no kind has row {}", row.escape_ascii()))?;
         if !kind.is_of_keys() {
@@ -49,6 +50,7 @@ pub fn audit(rows: &Rows) -> Result<(), String> {
                 let version: Version = decode(row, value)?;
                 versions.entry(key).or_default().push((kind == Kind::Object, version));
             }
+            Kind::Entry | Kind::Copied => drop(logged.insert(row.to_vec())),
             Kind::Null => drop(nulls.insert(key, value.to_vec())),
             Kind::Data => {
                 data.insert((key, rest.to_vec(), value.len()));
@@ -64,6 +66,15 @@ pub fn audit(rows: &Rows) -> Result<(), String> {
     for (key, versions) in &versions {
         of_key(&header, key, versions, &mut data, &mut nulls)
             .map_err(|why| format!("key '{}': {why}", key.escape_ascii()))?;
+    }
+    for (key, versions) in &versions {
+        for (_, version) in versions {
+            logged.remove(&keys::entry(key, version.order));
+            logged.remove(&keys::copy(key, version.order));
+        }
+    }
+    if let Some(row) = logged.first() {
+        return Err(format!("{}: the log has a version that is gone", row.escape_ascii()));
     }
     match (data.first(), nulls.first_key_value()) {
         (None, None) => Ok(()),

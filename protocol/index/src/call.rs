@@ -6,6 +6,7 @@
 mod backlog;
 mod expire;
 mod garbage;
+mod log;
 mod moves;
 mod objects;
 mod quota;
@@ -15,6 +16,7 @@ mod uploads;
 pub use backlog::*;
 pub use expire::*;
 pub use garbage::*;
+pub use log::*;
 pub use moves::*;
 pub use objects::*;
 pub use quota::*;

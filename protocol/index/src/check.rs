@@ -4,6 +4,7 @@ use crate::call::*;
 use crate::header::{Moved, ORDER_MAX};
 use crate::keys::{GARBAGE_BYTES, ID_BYTES, KEY_BYTES_MAX, Kind, split};
 use crate::record::{Blob, Field, Lock, Object, Retention, Version};
+use crate::stamp::Stamp;
 use bytes::Bytes;
 use prost::Message as _;
 
@@ -133,7 +134,7 @@ fn changes(rows: &[Change]) -> Checks {
     let bytes = |row: &Change| row.key.len() + row.value.as_ref().map_or(0, Bytes::len);
     most("bytes of rows", rows.iter().map(bytes).sum(), BYTES_MAX)?;
     for row in rows {
-        let kind = Kind::of(&row.key).filter(|kind| kind.is_of_keys());
+        let kind = Kind::of(&row.key).filter(|kind| kind.is_of_keys() || *kind == Kind::LogState);
         let (Some(kind), Some((of, rest))) = (kind, split(&row.key)) else {
             return Err(Invalid("a row that belongs to no key does not move".into()));
         };
@@ -173,8 +174,27 @@ macro_rules! free {
 free! { CreateRange StatRange CloseRange GetSealed GetNotes HandOver Tidy Withdraw }
 free! { GetBacklog HandOverBacklog }
 
+impl Checked for LogAsk {
+    fn check(&self) -> Checks {
+        match self {
+            LogAsk::ReadLog(ask) => part_of_key(&ask.key),
+            LogAsk::GetLogged(ask) => key(&ask.key),
+            LogAsk::SwitchLog(ask) => part_of_key(&ask.key),
+            LogAsk::Enqueue(ask) => key(&ask.key),
+            LogAsk::Acknowledge(ask) => {
+                key(&ask.entry.key)?;
+                most("bytes of a copy's name", ask.copy.len(), 2 * KEY_BYTES_MAX)
+            }
+            LogAsk::AmendReplica(ask) => key(&ask.amend.key).and_then(|()| ask.amend.check()),
+        }
+    }
+}
+
 impl Checked for Get {
     fn check(&self) -> Checks {
+        if self.key.is_empty() {
+            return LogAsk::in_get(self)?.check();
+        }
         key(&self.key)?;
         condition(&self.condition)
     }
@@ -187,13 +207,19 @@ impl Checked for Put {
         condition(&self.condition)?;
         object(&self.object)?;
         lock(&self.lock)?;
-        invocation(&self.invocation)?;
         most("bytes of a small object", self.bytes.len(), SMALL_BYTES_MAX)?;
         self.blob.iter().try_for_each(|blob| id(&blob.id))?;
         self.completes.iter().try_for_each(|completes| id(&completes.upload))?;
         let places = usize::from(!self.bytes.is_empty())
             + usize::from(self.blob.is_some())
             + usize::from(self.completes.is_some());
+        match Stamp::in_put(self) {
+            None => invocation(&self.invocation)?,
+            Some(stamp) => {
+                ensure((1..=ORDER_MAX / 2).contains(&stamp.order), "no version has that order")?;
+                ensure(!stamp.marker || places == 0, "a delete marker has no content")?;
+            }
+        }
         ensure(places <= 1, "an object's content lies in one place")
     }
 
@@ -268,6 +294,9 @@ impl Checked for List {
 
 impl Checked for Amend {
     fn check(&self) -> Checks {
+        if self.key.is_empty() {
+            return LogAsk::in_amend(self)?.check();
+        }
         key(&self.key)?;
         lock(&self.retention)?;
         let tags = self.tags.iter().map(|tags| &tags.tags);

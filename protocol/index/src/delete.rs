@@ -1,6 +1,6 @@
 //! Removing versions, and hiding keys under delete markers.
 
-use crate::call::{Delete, Deleted, Deletion, Reason, Target, Versioning};
+use crate::call::{Delete, Deleted, Deletion, LogEntry, Reason, Target, Versioning};
 use crate::condition;
 use crate::lock;
 use crate::put::{remember, served_before};
@@ -26,7 +26,7 @@ pub(crate) fn delete(table: &mut Table<'_>, delete: &Delete) -> Result<Deleted> 
         } else if table.affordable() < ROWS_OF_ONE {
             (Deletion::Later, 0)
         } else {
-            match delete_one(table, delete, target) {
+            match delete_one(table, delete, target, LogEntry::CREATED) {
                 Ok(done) => done,
                 Err(Stop::Refused(refused)) => match Reason::try_from(refused.reason) {
                     Ok(Reason::NotFound) => (Deletion::NotFound, 0),
@@ -42,11 +42,12 @@ pub(crate) fn delete(table: &mut Table<'_>, delete: &Delete) -> Result<Deleted> 
     Ok(deleted)
 }
 
-/// Refuses before it has changed anything, or does all of it.
+/// Refuses before it has changed anything, or does all of it. A new marker is logged as `event`.
 pub(crate) fn delete_one(
     table: &mut Table<'_>,
     delete: &Delete,
     target: &Target,
+    event: u32,
 ) -> Result<(Deletion, u64)> {
     let key = &target.key;
     if target.version.is_some() {
@@ -89,6 +90,7 @@ pub(crate) fn delete_one(
     };
     let marker = remember(marker, newest.as_ref(), &delete.invocation, table.now_ms);
     table.push(key, &marker)?;
+    table.log(key, marker.order, event)?;
     Ok((Deletion::Marked, marker.order))
 }
 

@@ -1,7 +1,7 @@
 //! Expiry by lifecycle rules. The caller finds a version that is due; the range checks again, in the
 //! transaction that deletes it, everything that can have changed since.
 
-use crate::call::{Delete, Done, Expire, Expiring, Reason, Target};
+use crate::call::{Delete, Done, Expire, Expiring, LogEntry, Reason, Target};
 use crate::keys::{self, Kind};
 use crate::table::{Result, Table};
 use crate::{delete, lock};
@@ -25,13 +25,15 @@ pub(crate) fn expire(table: &mut Table<'_>, expire: &Expire) -> Result<Done> {
             version.marker && (is_alone || mutant!(LiveMarkerExpired))
         }
     };
+    let is_due = is_due && !table.is_pending(key, version.order)?;
     if !is_due || !expire.tags.iter().all(|tag| version.object.tags.contains(tag)) {
         return Err(Reason::ConditionFailed.into());
     }
     if expiring == Expiring::Current {
         let (versioning, owner) = (expire.versioning, expire.owner.clone());
         let target = Target { key: key.clone(), ..Target::default() };
-        delete::delete_one(table, &Delete { versioning, owner, ..Delete::default() }, &target)?;
+        let delete = Delete { versioning, owner, ..Delete::default() };
+        delete::delete_one(table, &delete, &target, LogEntry::EXPIRED)?;
         return Ok(Done {});
     }
     if !mutant!(LockedExpired) {

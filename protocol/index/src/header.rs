@@ -78,6 +78,7 @@ pub struct Header {
     /// Puts that were charged in earlier epochs are refused. Absent until a quota is set.
     #[prost(message, optional, tag = "22")]
     pub quota_epochs: Option<QuotaEpochs>,
+    // The tags 23 and 24 belong to `LogState`.
 }
 
 /// All rows but the header, dead ones too. They equal a recount at any time.
@@ -274,6 +275,7 @@ impl Counters {
             Some(Kind::Garbage) => Counters { garbage: 1, ..one },
             Some(Kind::Note) => Counters { notes: 1, ..one },
             Some(Kind::Header | Kind::Null | Kind::Data | Kind::Sealed) | None => one,
+            Some(Kind::Entry | Kind::Copied | Kind::LogState) => one,
         }
     }
 

@@ -37,15 +37,23 @@ pub enum Kind {
     Note = b'm',
     /// LIST PART: a part that a completion chose; LIST alone: the list.
     Sealed = b's',
+    /// KEY ORDER: a version's entry in the change log.
+    Entry = b'p',
+    /// KEY ~ORDER: where a version has been copied to.
+    Copied = b'q',
+    /// KEY: whether the change log is on. It is only sent in a move, and never stored.
+    LogState = b'c',
 }
 
 impl Kind {
     /// Those that belong to an S3 key, and move with it; in the order of their rows.
-    pub const OF_KEYS: [Kind; 7] = [
+    pub const OF_KEYS: [Kind; 9] = [
         Kind::Data,
         Kind::Intent,
         Kind::Null,
         Kind::Object,
+        Kind::Entry,
+        Kind::Copied,
         Kind::Receipt,
         Kind::Upload,
         Kind::Version,
@@ -55,7 +63,9 @@ impl Kind {
     pub fn of(row: &[u8]) -> Option<Kind> {
         use Kind::*;
         let all = [Header, Object, Version, Null, Data, Upload, Receipt, Intent, Garbage, Note];
-        all.into_iter().chain([Sealed]).find(|kind| row.first() == Some(&(*kind as u8)))
+        all.into_iter()
+            .chain([Sealed, Entry, Copied, LogState])
+            .find(|kind| row.first() == Some(&(*kind as u8)))
     }
 
     /// Whether rows of this kind belong to an S3 key, and so move with it to another range.
@@ -110,6 +120,16 @@ pub fn version(key: &[u8], order: u64) -> Vec<u8> {
 /// The key of the row that holds the bytes of a small object's version.
 pub fn data(key: &[u8], order: u64) -> Vec<u8> {
     [&row(Kind::Data, key)[..], &order.to_be_bytes()].concat()
+}
+
+/// The key of a version's entry in the change log. Older versions sort first.
+pub fn entry(key: &[u8], order: u64) -> Vec<u8> {
+    [&row(Kind::Entry, key)[..], &order.to_be_bytes()].concat()
+}
+
+/// The key of the row that says where a version's copy is. Newer versions sort first.
+pub fn copy(key: &[u8], order: u64) -> Vec<u8> {
+    [&row(Kind::Copied, key)[..], &(!order).to_be_bytes()].concat()
 }
 
 /// An upload's own row, or its receipt.

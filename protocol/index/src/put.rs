@@ -1,10 +1,13 @@
 //! Putting an object. One transaction does all of it: the condition is judged, the version gets its
 //! order and takes the first place, what it consists of is taken over from whoever wrote it.
 
-use crate::call::{Amount, BlobName, Completion, Put, QuotaEpochs, Reason, Stored, Versioning};
+use crate::call::{
+    Amount, BlobName, Completion, LogEntry, Put, QuotaEpochs, Reason, Stored, Versioning,
+};
 use crate::condition;
 use crate::keys::{self, Kind};
 use crate::record::{Blob, Intent, Receipt, Served, Upload, Version};
+use crate::stamp::Stamp;
 use crate::table::{Result, Table};
 use bytes::Bytes;
 use nacre_types::mutant;
@@ -26,6 +29,12 @@ pub(crate) fn put(
     if let Some(first) = completed_before(table, put)? {
         return Ok(first);
     }
+    let stamp = Stamp::in_put(put);
+    if let Some(stamp) = stamp
+        && let Some(first) = stamp.existing(table, put)?
+    {
+        return Ok(first);
+    }
     let newest = table.newest(&put.key)?;
     if let Some(first) = served_before(newest.as_ref(), &put.invocation, table.now_ms) {
         // What was written a second time is not needed.
@@ -37,23 +46,32 @@ pub(crate) fn put(
         return Ok(first);
     }
     condition::allows(&put.condition, newest.as_ref())?;
-    crate::quota::check(table, put, charged, is_null(table, put.versioning))?;
+    let null = stamp.map_or(is_null(table, put.versioning), |stamp| stamp.null);
+    crate::quota::check(table, put, charged, null)?;
     if newest.is_none() {
         table.header.added(&put.key);
     }
-    let version = Version {
-        order: table.header.next_order(table.now_ms),
-        modified_ms: table.now_ms,
-        null: is_null(table, put.versioning),
-        marker: false,
+    let mut version = Version {
+        order: stamp.map_or_else(|| table.header.next_order(table.now_ms), |stamp| stamp.order),
+        modified_ms: stamp.map_or(table.now_ms, |stamp| stamp.modified_ms),
+        null,
+        marker: stamp.is_some_and(|stamp| stamp.marker),
         object: put.object.clone(),
         small_bytes: put.bytes.len() as u32,
         blob: take_blob(table, put)?,
         lock: put.lock,
         recent: Vec::new(),
     };
-    let version = remember(version, newest.as_ref(), &put.invocation, table.now_ms);
-    table.push(&put.key, &version)?;
+    if stamp.is_some() {
+        version = remember(version, newest.as_ref(), &Bytes::new(), table.now_ms);
+        table.insert(&put.key, &version)?;
+    } else {
+        version = remember(version, newest.as_ref(), &put.invocation, table.now_ms);
+        table.push(&put.key, &version)?;
+    }
+    if stamp.is_none_or(|stamp| !stamp.replica) {
+        table.log(&put.key, version.order, LogEntry::CREATED)?;
+    }
     if !put.bytes.is_empty() {
         table.set_bytes(keys::data(&put.key, version.order), put.bytes.clone())?;
     }

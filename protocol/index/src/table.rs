@@ -5,6 +5,7 @@ use crate::call::{Reason, Refused};
 use crate::check::{BYTES_MAX, ROW_BYTES_MAX, ROWS_MAX};
 use crate::header::{Counters, Header};
 use crate::keys::{self, Kind};
+use crate::log::LogState;
 use crate::rows::{Row, Rows, Unreadable};
 use bytes::Bytes;
 use prost::Message;
@@ -53,6 +54,8 @@ pub(crate) struct Table<'a> {
     pub header: Header,
     /// As it is stored; `None` if there is no range yet.
     stored: Option<Header>,
+    pub log: LogState,
+    stored_log: LogState,
     changes: BTreeMap<Bytes, Option<Bytes>>,
     /// What was read of single rows, so that none is read twice.
     read: RefCell<BTreeMap<Vec<u8>, Option<Bytes>>>,
@@ -64,15 +67,17 @@ impl<'a> Table<'a> {
     /// Reads the range's header for one call. Where there is none, `exists` is false.
     pub fn load(rows: &'a dyn Rows, now_ms: u64) -> Result<Table<'a>> {
         let row = [Kind::Header as u8];
-        let stored = match rows.get(&row)? {
-            Some(value) => Some(decode::<Header>(&row, &value)?),
-            None => None,
+        let (stored, log) = match rows.get(&row)? {
+            Some(value) => (Some(decode::<Header>(&row, &value)?), decode(&row, &value)?),
+            None => (None, LogState::default()),
         };
         Ok(Table {
             rows,
             now_ms,
             header: stored.clone().unwrap_or_default(),
             stored,
+            log,
+            stored_log: log,
             changes: BTreeMap::new(),
             read: RefCell::default(),
             spent: Cell::new((1, 0)),
@@ -192,7 +197,10 @@ impl<'a> Table<'a> {
     /// What is to be written. Rows of keys that are offered to another range are noted.
     /// `may_wait`: the caller asks again if it is told that the mover is behind.
     pub fn finish(mut self, may_wait: bool) -> Result<Vec<(Bytes, Option<Bytes>)>> {
-        if self.changes.is_empty() && self.stored.as_ref() == Some(&self.header) {
+        if self.changes.is_empty()
+            && self.stored.as_ref() == Some(&self.header)
+            && self.stored_log == self.log
+        {
             return Ok(Vec::new());
         }
         if let Some(offer) = self.header.offer.clone() {
@@ -210,8 +218,9 @@ impl<'a> Table<'a> {
                 self.set_bytes(keys::note(&row), number.to_be_bytes().to_vec().into())?;
             }
         }
-        let header = self.header.encode_to_vec().into();
-        self.changes.insert(Bytes::from_static(b"h"), Some(header));
+        let mut header = self.header.encode_to_vec();
+        header.extend(self.log.encode_to_vec());
+        self.changes.insert(Bytes::from_static(b"h"), Some(header.into()));
         Ok(self.changes.into_iter().collect())
     }
 }

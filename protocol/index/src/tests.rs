@@ -2,6 +2,7 @@
 
 mod expiry;
 mod golden;
+mod log;
 mod moves;
 mod objects;
 mod quotas;

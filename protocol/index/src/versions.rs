@@ -88,6 +88,21 @@ impl Table<'_> {
         }
     }
 
+    /// Like `push`, for a version that may be older than others.
+    pub fn insert(&mut self, key: &[u8], version: &Version) -> Result<()> {
+        if version.null
+            && let Some(old) = self.version(key, Some(NULL))?
+        {
+            lock::may_remove(&old, self.now_ms, false)?;
+            self.take_out(key, &[old])?;
+        }
+        self.header.last_order = self.header.last_order.max(version.order);
+        match self.newest(key)?.is_some_and(|newest| newest.order > version.order) {
+            true => self.shelve(key, version.clone()),
+            false => self.push(key, version),
+        }
+    }
+
     /// Puts a version into `v`.
     fn shelve(&mut self, key: &[u8], version: Version) -> Result<()> {
         if version.null {
@@ -104,6 +119,7 @@ impl Table<'_> {
             self.remove(keys::row(Kind::Null, key))?;
         }
         self.remove(place)?;
+        self.unlog(key, version.order)?;
         if let Some(blob) = &version.blob {
             return self.discard(blob.clone(), false);
         }

@@ -16,6 +16,9 @@ impl Call {
     /// which range answers for a key, and that is a hint: who follows it asks there.
     pub fn rows_read(&self) -> Option<Vec<Bytes>> {
         let Some(Ask::Get(get)) = &self.ask else { return None };
+        if get.key.is_empty() {
+            return None;
+        }
         // Its bytes are in a row that is written together with this one, and never again.
         let newest = keys::row(Kind::Object, &get.key).into();
         match get.version {

@@ -31,6 +31,9 @@ pub(crate) fn offer(table: &mut Table<'_>, offer: &OfferKeys) -> Result<Done> {
 /// Rows are read here even after they were handed over: the other range may need the last ones.
 pub(crate) fn export(table: &Table<'_>, export: &ExportRows) -> Result<Page> {
     let mut page = Page::default();
+    if export.after.is_empty() {
+        page.rows.extend(table.log.export(&export.from));
+    }
     for kind in Kind::OF_KEYS {
         let mut after = keys::from(kind, &export.from).max(export.after.to_vec());
         loop {

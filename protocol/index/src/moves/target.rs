@@ -3,6 +3,7 @@
 
 use crate::call::{Change, Done, FillRange, ImportRows, OpenRange, Reason};
 use crate::header::{Filling, SIGNPOSTS_MAX};
+use crate::keys::Kind;
 use crate::table::{Result, Table};
 use nacre_types::mutant;
 
@@ -46,6 +47,7 @@ fn take_over(table: &mut Table<'_>, token: u64, rows: &[Change]) -> Result<()> {
     }
     for row in rows {
         match &row.value {
+            Some(value) if Kind::of(&row.key) == Some(Kind::LogState) => table.log.import(value),
             Some(value) => table.set_bytes(row.key.to_vec(), value.clone())?,
             None => table.remove(row.key.to_vec())?,
         }

@@ -1,0 +1,181 @@
+//! The calls of the change log. They need level 3.
+//!
+//! The released [`Call`] cannot gain a variant. So these travel in a `Get` or an `Amend` without
+//! a key, which earlier releases refuse.
+
+use super::{Amend, Call, Condition, Done, Get, Request, Stored};
+use crate::check::{Invalid, ROW_BYTES_MAX};
+use bytes::Bytes;
+use prost::Message as _;
+
+/// What has happened to one version since a reader last acknowledged it.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+#[non_exhaustive]
+pub struct LogEntry {
+    /// It is not stored, because the row's name has it.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: Bytes,
+    #[prost(uint64, tag = "2")]
+    pub order: u64,
+    /// It grows with each change of the key.
+    #[prost(uint64, tag = "3")]
+    pub sequence: u64,
+    /// The time of the first of these changes.
+    #[prost(uint64, tag = "4")]
+    pub since_ms: u64,
+    /// A set of [`LogEntry::CREATED`] and the other bits.
+    #[prost(uint32, tag = "5")]
+    pub events: u32,
+    /// The reader has tried, and failed.
+    #[prost(bool, tag = "6")]
+    pub failed: bool,
+}
+
+impl LogEntry {
+    pub const CREATED: u32 = 1;
+    pub const TAGGED: u32 = 2;
+    pub const RETAINED: u32 = 4;
+    pub const HELD: u32 = 8;
+    /// It is a delete marker that a lifecycle rule created.
+    pub const EXPIRED: u32 = 16;
+    /// [`Enqueue`] has added it.
+    pub const ENQUEUED: u32 = 32;
+
+    /// Whether any of these has happened.
+    pub fn has(&self, events: u32) -> bool {
+        self.events & events != 0
+    }
+}
+
+/// The reply to [`ReadLog`].
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+#[non_exhaustive]
+pub struct LogPage {
+    /// By key, and the oldest version first.
+    #[prost(message, repeated, tag = "1")]
+    pub entries: Vec<LogEntry>,
+    /// This range has more after the last entry.
+    #[prost(bool, tag = "2")]
+    pub more: bool,
+    /// Where the next range begins. It is empty in the last.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub high: Bytes,
+    #[prost(bool, tag = "4")]
+    pub is_on: bool,
+}
+
+/// The reply to [`GetLogged`].
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+#[non_exhaustive]
+pub struct Logged {
+    #[prost(message, optional, tag = "1")]
+    pub entry: Option<LogEntry>,
+    /// Where the reader has copied the version, in its own words.
+    #[prost(string, tag = "2")]
+    pub copy: String,
+    /// The order of the key's newest version that has a copy, or 0.
+    #[prost(uint64, tag = "3")]
+    pub newest_copied: u64,
+}
+
+macro_rules! log_calls {
+    ($($(#[$doc:meta])* $name:ident = $tag:tt in $carrier:ident -> $answer:ident {
+        $(#[prost $encoding:tt] $field:ident: $type:ty,)*
+    })*) => {
+        #[derive(Clone, PartialEq, prost::Oneof)]
+        pub(crate) enum LogAsk {
+            $(#[prost(message, tag = $tag)] $name($name),)*
+        }
+
+        $($(#[$doc])*
+        #[derive(Clone, PartialEq, Eq, prost::Message)]
+        #[non_exhaustive]
+        pub struct $name {
+            $(#[prost $encoding] pub(crate) $field: $type,)*
+        }
+
+        impl $name {
+            pub fn new($($field: $type),*) -> $name {
+                $name { $($field),* }
+            }
+        }
+
+        impl From<$name> for Call {
+            fn from(call: $name) -> Call {
+                $carrier(LogCall { ask: Some(LogAsk::$name(call)) }.encode_to_vec().into())
+            }
+        }
+
+        impl Request for $name {
+            type Answer = $answer;
+        })*
+    };
+}
+
+log_calls! {
+    /// Reads the entries that follow this version, in the range of its key.
+    ReadLog = "1" in get -> LogPage {
+        #[prost(bytes = "bytes", tag = "1")] key: Bytes,
+        #[prost(uint64, tag = "2")] order: u64,
+    }
+    /// Reads the entry and the copy of one version.
+    GetLogged = "2" in get -> Logged {
+        #[prost(bytes = "bytes", tag = "1")] key: Bytes,
+        #[prost(uint64, tag = "2")] order: u64,
+    }
+    /// Turns the log on or off in the range of a key. Refused with `Overtaken` unless the range
+    /// ends at `high`, and with `NotNow` while keys move.
+    SwitchLog = "3" in amend -> Done {
+        #[prost(bytes = "bytes", tag = "1")] key: Bytes,
+        #[prost(bytes = "bytes", tag = "2")] high: Bytes,
+        #[prost(bool, tag = "3")] is_on: bool,
+    }
+    /// Adds an entry for an existing version, and forgets its copy.
+    Enqueue = "4" in amend -> Done {
+        #[prost(bytes = "bytes", tag = "1")] key: Bytes,
+        #[prost(uint64, tag = "2")] order: u64,
+    }
+    /// Records a version's copy, if one is given. Unless the version has changed again, it removes
+    /// the entry, or marks it if that says `failed`.
+    Acknowledge = "5" in amend -> Done {
+        #[prost(message, required, tag = "1")] entry: LogEntry,
+        #[prost(string, tag = "2")] copy: String,
+    }
+    /// A change that was replicated from elsewhere, and so is not logged.
+    AmendReplica = "6" in amend -> Stored {
+        #[prost(message, required, tag = "1")] amend: Amend,
+    }
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct LogCall {
+    #[prost(oneof = "LogAsk", tags = "1, 2, 3, 4, 5, 6")]
+    ask: Option<LogAsk>,
+}
+
+fn get(call: Bytes) -> Call {
+    let condition = Some(Condition { if_match: vec![call], ..Condition::default() });
+    Get { condition, ..Get::default() }.into()
+}
+
+fn amend(call: Bytes) -> Call {
+    Amend { extra: Some(call), ..Amend::default() }.into()
+}
+
+impl LogAsk {
+    pub fn in_get(get: &Get) -> Result<LogAsk, Invalid> {
+        LogAsk::decode(get.condition.as_ref().and_then(|it| it.if_match.first()), true)
+    }
+
+    pub fn in_amend(amend: &Amend) -> Result<LogAsk, Invalid> {
+        LogAsk::decode(amend.extra.as_ref(), false)
+    }
+
+    /// The OSD checks capabilities by the carrier, so a `Get` must carry no change.
+    fn decode(call: Option<&Bytes>, reads: bool) -> Result<LogAsk, Invalid> {
+        call.filter(|call| call.len() <= ROW_BYTES_MAX)
+            .and_then(|call| LogCall::decode(call.clone()).ok()?.ask)
+            .filter(|ask| reads == matches!(ask, LogAsk::ReadLog(_) | LogAsk::GetLogged(_)))
+            .ok_or_else(|| Invalid("a key has at least one byte".into()))
+    }
+}
