@@ -20,6 +20,12 @@ pub struct Attributes {
     /// Of a part: the checksum that its request gave, if that is not the upload's kind.
     #[prost(message, optional, tag = "4")]
     pub sent_checksum: Option<Checksum>,
+    /// Replication has created the version.
+    #[prost(bool, tag = "5")]
+    pub replica: bool,
+    /// What identifies the version in the store that it was imported from.
+    #[prost(string, tag = "6")]
+    pub origin: String,
 }
 
 /// The headers of `CreateMultipartUpload` that policies can test. Parts are judged by them.

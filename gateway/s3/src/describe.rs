@@ -34,7 +34,7 @@ pub fn value(headers: &HeaderMap, name: &str) -> Option<String> {
     headers.get(name).map(|value| text(value.as_bytes()))
 }
 
-fn field(name: impl Into<String>, value: impl Into<Bytes>) -> Field {
+pub fn field(name: impl Into<String>, value: impl Into<Bytes>) -> Field {
     Field { name: Bytes::from(name.into()), value: value.into() }
 }
 
@@ -50,12 +50,7 @@ pub fn object(sent: &HeaderMap, metadata: Option<Metadata>) -> S3Result<Object> 
     }
     let class =
         value(sent, "x-amz-storage-class").filter(|class| class != "STANDARD").unwrap_or_default();
-    if !class.is_empty() && !CLASSES.split(' ').any(|known| known == class) {
-        return Err(s3_error!(
-            InvalidStorageClass,
-            "the storage class '{class}' does not exist: use STANDARD"
-        ));
-    }
+    check_class(&class)?;
     let stored = |name: &str| match (name, sent.get(name)?.as_bytes()) {
         ("content-encoding", value) => Some(field(name, without_framing(&text(value))?)),
         (_, value) => Some(field(name, value.to_vec())),
@@ -70,6 +65,17 @@ pub fn object(sent: &HeaderMap, metadata: Option<Metadata>) -> S3Result<Object> 
         tags: tags_of_header(&value(sent, "x-amz-tagging").unwrap_or_default())?,
         ..Object::default()
     })
+}
+
+/// Refuses a storage class that S3 does not have.
+pub fn check_class(class: &str) -> S3Result<()> {
+    if !matches!(class, "" | "STANDARD") && !CLASSES.split(' ').any(|known| known == class) {
+        return Err(s3_error!(
+            InvalidStorageClass,
+            "the storage class '{class}' does not exist: use STANDARD"
+        ));
+    }
+    Ok(())
 }
 
 /// `aws-chunked` says how a body was sent, not what it is.

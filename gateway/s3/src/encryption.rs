@@ -5,10 +5,12 @@
 mod chunks;
 mod cipher;
 mod master_keys;
+mod transfer;
 
 pub use chunks::{Decryptor, Encryptor, stored_length};
 pub use cipher::Secret;
 pub use master_keys::{DEFAULT_KEY, KeyError, MasterKeys};
+pub use transfer::{FORMER_IDS, bound_ids};
 
 use crate::access::Asker;
 use crate::attributes::Attributes;
@@ -25,8 +27,8 @@ use s3s::crypto::{Checksum as _, Md5};
 use s3s::dto::ServerSideEncryptionConfiguration;
 use s3s::{S3Error, S3Result, s3_error};
 
-const SSE: &str = "x-amz-server-side-encryption";
-const KEY_ID: &str = "x-amz-server-side-encryption-aws-kms-key-id";
+pub const SSE: &str = "x-amz-server-side-encryption";
+pub const KEY_ID: &str = "x-amz-server-side-encryption-aws-kms-key-id";
 const CONTEXT: &str = "x-amz-server-side-encryption-context";
 /// What the three headers of a customer's key begin with.
 pub const CUSTOMER: &str = "x-amz-server-side-encryption-customer-";
@@ -64,9 +66,9 @@ pub struct Protection {
     wrapping_key: Secret,
 }
 
-fn binding(bucket: &Bucket, key: &str, context: &str) -> Vec<u8> {
+fn binding(bucket_id: &[u8], key: &[u8], context: &str) -> Vec<u8> {
     // A bucket's ID has a fixed length, and a context is base64.
-    [&bucket.record.id[..], context.as_bytes(), b"\0", key.as_bytes()].concat()
+    [bucket_id, context.as_bytes(), b"\0", key].concat()
 }
 
 /// A master key's name, from itself, `alias/NAME`, or an ARN that ends with it.
@@ -103,8 +105,8 @@ impl Protection {
 
     /// The envelope of the object `key` in `bucket`.
     pub fn envelope(&self, data_key: &Secret, bucket: &Bucket, key: &str) -> S3Result<Envelope> {
-        let wrapped =
-            self.wrapping_key.wrap(data_key, &binding(bucket, key, &self.envelope.context));
+        let binding = binding(&bucket.record.id, key.as_bytes(), &self.envelope.context);
+        let wrapped = self.wrapping_key.wrap(data_key, &binding);
         Ok(Envelope { data_key: wrapped.ok_or_else(random_failed)?, ..self.envelope.clone() })
     }
 }
@@ -359,7 +361,7 @@ impl Inner {
                     .map_err(key_error)?
             }
         };
-        match wrapping_key.unwrap(&envelope.data_key, &binding(bucket, key, &envelope.context)) {
+        match envelope.open_with(&wrapping_key, bucket, key.as_bytes()) {
             Some(data_key) => Ok(Some((envelope, data_key))),
             None if envelope.is_of_customer() => Err(s3_error!(
                 InvalidArgument,

@@ -6,8 +6,8 @@ use crate::config::Config;
 use crate::encryption::MasterKeys;
 use crate::error::internal;
 use crate::requests::{
-    acls, buckets, complete, copy, delete, encryption, get, lifecycle, list, locks, put, settings,
-    tags, uploads,
+    acls, buckets, complete, copy, delete, encryption, get, lifecycle, list, locks, put,
+    replication, settings, tags, uploads,
 };
 use crate::seal::Seal;
 use crate::shared::SharedState;
@@ -164,6 +164,12 @@ requests! {
             PutBucketLifecycleConfigurationInput -> PutBucketLifecycleConfigurationOutput,
         delete_bucket_lifecycle in lifecycle:
             DeleteBucketLifecycleInput -> DeleteBucketLifecycleOutput,
+        get_bucket_replication in replication:
+            GetBucketReplicationInput -> GetBucketReplicationOutput,
+        put_bucket_replication in replication:
+            PutBucketReplicationInput -> PutBucketReplicationOutput,
+        delete_bucket_replication in replication:
+            DeleteBucketReplicationInput -> DeleteBucketReplicationOutput,
         get_object_attributes in get: GetObjectAttributesInput -> GetObjectAttributesOutput,
         get_object_tagging in tags: GetObjectTaggingInput -> GetObjectTaggingOutput,
         put_object_tagging in tags: PutObjectTaggingInput -> PutObjectTaggingOutput,

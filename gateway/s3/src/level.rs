@@ -35,6 +35,11 @@ pub async fn require_level(pool: &Pool) -> nacre_client::Result<()> {
     cluster.ask(&order).await
 }
 
+/// Whether the OSDs have the change log, and accept versions with their IDs and times.
+pub fn has_replication(pool: &Pool) -> bool {
+    pool.cluster().current_osdmap().is_some_and(|map| map.has(Feature::BucketReplication))
+}
+
 /// The name that a pool has now.
 pub fn pool_name(pool: &Pool) -> String {
     let map = pool.cluster().current_osdmap();

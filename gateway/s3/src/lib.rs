@@ -60,6 +60,12 @@ mod tls;
 mod version;
 mod xml;
 
+// These two serve other crates of Nacre, and can change in any release.
+#[doc(hidden)]
+pub mod archive;
+#[doc(hidden)]
+pub mod replication;
+
 pub use access_log::AccessLog;
 pub use config::Config;
 pub use encryption::{DEFAULT_KEY, KeyError, MasterKeys};

@@ -127,6 +127,7 @@ const NEW_BUCKET: Names = &["x-amz-bucket-object-lock-enabled", "x-amz-object-ow
 const RESTORES: Names = &["x-amz-optional-object-attributes"];
 /// AWS no longer requires the token.
 const LOCK_TOKEN: Names = &["x-amz-bucket-object-lock-token"];
+const REPLICA: Names = &[crate::replication::REPLICA];
 const SELF_ACCESS: Names = &["x-amz-confirm-remove-self-bucket-access"];
 const TRANSITIONS: Names = &["x-amz-transition-default-minimum-object-size"];
 
@@ -214,6 +215,10 @@ operations! {
     PutBucketLifecycleConfiguration PUT Bucket ["lifecycle"] PutLifecycleConfiguration Document
         [] [CHECKSUMS TRANSITIONS];
     DeleteBucketLifecycle DELETE Bucket ["lifecycle"] PutLifecycleConfiguration Empty [] [];
+    GetBucketReplication GET Bucket ["replication"] GetReplicationConfiguration Empty [] [];
+    PutBucketReplication PUT Bucket ["replication"] PutReplicationConfiguration Document []
+        [CHECKSUMS LOCK_TOKEN];
+    DeleteBucketReplication DELETE Bucket ["replication"] PutReplicationConfiguration Empty [] [];
 
     ListObjects GET Bucket [] ListBucket Empty
         ["delimiter" "encoding-type" "marker" "max-keys" "prefix"] [RESTORES];
@@ -230,7 +235,8 @@ operations! {
         [] [ACL TAGGING METADATA RETENTION LEGAL_HOLD SSE SSE_C CHECKSUMS ALGORITHM];
 
     PutObject PUT Object [] PutObject Content
-        [] [ACL TAGGING METADATA RETENTION LEGAL_HOLD SSE SSE_C CHECKSUMS ALGORITHM IF_ETAG];
+        []
+        [ACL TAGGING METADATA RETENTION LEGAL_HOLD SSE SSE_C CHECKSUMS ALGORITHM IF_ETAG REPLICA];
     CopyObject PUT Object ["x-amz-copy-source"] PutObject Empty
         [] [ACL TAGGING METADATA RETENTION LEGAL_HOLD SSE SSE_C SOURCE DIRECTIVES ALGORITHM
             IF_ETAG ANNOTATIONS];
@@ -238,18 +244,19 @@ operations! {
     HeadObject HEAD Object [] GetObject Empty ["partNumber" "versionId"] [IF_ETAG READING SSE_C];
     GetObjectAttributes GET Object ["attributes"] GetObjectAttributes Empty
         ["versionId"] [ATTRIBUTES SSE_C];
-    DeleteObject DELETE Object [] DeleteObject Empty ["versionId"] [BYPASS IF_SAME];
+    DeleteObject DELETE Object [] DeleteObject Empty ["versionId"] [BYPASS IF_SAME REPLICA];
     GetObjectAcl GET Object ["acl"] GetObjectAcl Empty ["versionId"] [];
     PutObjectAcl PUT Object ["acl"] PutObjectAcl Document ["versionId"] [ACL CHECKSUMS];
     GetObjectTagging GET Object ["tagging"] GetObjectTagging Empty ["versionId"] [];
-    PutObjectTagging PUT Object ["tagging"] PutObjectTagging Document ["versionId"] [CHECKSUMS];
+    PutObjectTagging PUT Object ["tagging"] PutObjectTagging Document ["versionId"]
+        [CHECKSUMS REPLICA];
     DeleteObjectTagging DELETE Object ["tagging"] DeleteObjectTagging Empty ["versionId"] [];
     GetObjectRetention GET Object ["retention"] GetObjectRetention Empty ["versionId"] [];
     PutObjectRetention PUT Object ["retention"] PutObjectRetention Document
-        ["versionId"] [BYPASS CHECKSUMS];
+        ["versionId"] [BYPASS CHECKSUMS REPLICA];
     GetObjectLegalHold GET Object ["legal-hold"] GetObjectLegalHold Empty ["versionId"] [];
     PutObjectLegalHold PUT Object ["legal-hold"] PutObjectLegalHold Document
-        ["versionId"] [CHECKSUMS];
+        ["versionId"] [CHECKSUMS REPLICA];
 
     CreateMultipartUpload POST Object ["uploads"] PutObject Empty
         [] [ACL TAGGING METADATA RETENTION LEGAL_HOLD SSE SSE_C ALGORITHM CHECKSUM_TYPE];
@@ -257,7 +264,7 @@ operations! {
     UploadPartCopy PUT Object ["partNumber" "uploadId" "x-amz-copy-source"] PutObject Empty
         [] [SOURCE SOURCE_RANGE SSE SSE_C];
     CompleteMultipartUpload POST Object ["uploadId"] PutObject List
-        [] [CHECKSUMS CHECKSUM_TYPE TOTAL_SIZE IF_ETAG SSE SSE_C];
+        [] [CHECKSUMS CHECKSUM_TYPE TOTAL_SIZE IF_ETAG SSE SSE_C REPLICA];
     AbortMultipartUpload DELETE Object ["uploadId"] AbortMultipartUpload Empty [] [];
     ListParts GET Object ["uploadId"] ListMultipartUploadParts Empty
         ["max-parts" "part-number-marker"] [SSE_C];

@@ -11,6 +11,7 @@ pub mod lifecycle;
 pub mod list;
 pub mod locks;
 pub mod put;
+pub mod replication;
 pub mod settings;
 pub mod tags;
 pub mod uploads;

@@ -49,6 +49,12 @@ pub fn read<T: for<'a> Deserialize<'a>>(record: &BucketRecord, name: &str) -> Op
     T::deserialize(&mut Deserializer::new(document.as_bytes())).ok()
 }
 
+/// Reads a document, or says what is wrong with it.
+pub fn parse<T: for<'a> Deserialize<'a>>(document: &str) -> S3Result<T> {
+    T::deserialize(&mut Deserializer::new(document.as_bytes()))
+        .map_err(|error| s3_error!(MalformedXML, "the XML is not that of S3: {error}"))
+}
+
 /// A document as the XML that is kept in a bucket's record, and that `read` takes.
 pub fn write(document: &impl Serialize) -> S3Result<String> {
     let mut bytes = Vec::new();

@@ -7,7 +7,7 @@ use quick_xml::events::{BytesEnd, BytesStart, BytesText, Event};
 use quick_xml::{Reader, Writer};
 use s3s::{S3Error, S3Result, s3_error};
 
-const INTEGERS: [&str; 10] = [
+const INTEGERS: [&str; 11] = [
     "Days",
     "DaysAfterInitiation",
     "MaxAgeSeconds",
@@ -16,6 +16,7 @@ const INTEGERS: [&str; 10] = [
     "ObjectSizeGreaterThan",
     "ObjectSizeLessThan",
     "PartNumber",
+    "Priority",
     "Size",
     "Years",
 ];
@@ -54,6 +55,7 @@ fn children(parent: &str) -> Option<&'static [&'static str]> {
         "PublicAccessBlockConfiguration" => {
             &["BlockPublicAcls", "BlockPublicPolicy", "IgnorePublicAcls", "RestrictPublicBuckets"]
         }
+        "ReplicationConfiguration" => &["Role", "Rule"],
         "Retention" => &["Mode", "RetainUntilDate"],
         "TagSet" | "Tags" => &["Tag"],
         "Tagging" => &["TagSet"],

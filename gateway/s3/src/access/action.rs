@@ -85,6 +85,11 @@ actions! {
     PutEncryptionConfiguration,
     GetLifecycleConfiguration,
     PutLifecycleConfiguration,
+    GetReplicationConfiguration,
+    PutReplicationConfiguration,
+    ReplicateObject,
+    ReplicateDelete,
+    ReplicateTags,
 }
 
 impl Action {

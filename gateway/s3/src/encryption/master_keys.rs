@@ -48,6 +48,7 @@ type Result<T> = std::result::Result<T, KeyError>;
 /// The master keys of one pool.
 pub struct MasterKeys {
     store: Store,
+    uses_disabled: bool,
     root: RefCell<Option<Secret>>,
     cache: RefCell<HashMap<String, (Instant, MasterKey)>>,
 }
@@ -68,7 +69,16 @@ fn binding(name: &str, version: usize) -> Vec<u8> {
 impl MasterKeys {
     /// Reads nothing yet.
     pub fn new(store: Store) -> MasterKeys {
-        MasterKeys { store, root: RefCell::default(), cache: RefCell::default() }
+        MasterKeys {
+            store,
+            root: RefCell::default(),
+            cache: RefCell::default(),
+            uses_disabled: false,
+        }
+    }
+
+    pub(crate) fn with_disabled(self) -> MasterKeys {
+        MasterKeys { uses_disabled: true, ..self }
     }
 
     /// The root key, from the monitors the first time.
@@ -166,7 +176,11 @@ impl MasterKeys {
                 key
             }
         };
-        if key.disabled { Err(KeyError::Disabled(name.into())) } else { Ok(key) }
+        if key.disabled && !self.uses_disabled {
+            Err(KeyError::Disabled(name.into()))
+        } else {
+            Ok(key)
+        }
     }
 
     async fn open(&self, name: &str, key: &MasterKey, version: usize) -> Result<Secret> {

@@ -13,11 +13,11 @@ const KEY_POLICY_BYTES_MAX: usize = 8 << 10;
 /// Actions of AWS for features that the gateway does not have. Policies that name them are common.
 const ABSENT: &str = "\
     GetObjectTorrent GetObjectVersionTorrent GetObjectVersionForReplication RestoreObject \
-    ReplicateObject ReplicateDelete ReplicateTags InitiateReplication UpdateObjectEncryption \
+    InitiateReplication UpdateObjectEncryption \
     ObjectOwnerOverrideToBucketOwner GetBucketLogging PutBucketLogging GetBucketNotification \
     PutBucketNotification GetBucketWebsite PutBucketWebsite DeleteBucketWebsite \
     GetBucketRequestPayment PutBucketRequestPayment GetAccelerateConfiguration \
-    PutAccelerateConfiguration GetReplicationConfiguration PutReplicationConfiguration \
+    PutAccelerateConfiguration \
     GetAnalyticsConfiguration PutAnalyticsConfiguration GetInventoryConfiguration \
     PutInventoryConfiguration GetMetricsConfiguration PutMetricsConfiguration \
     GetIntelligentTieringConfiguration PutIntelligentTieringConfiguration";

@@ -9,7 +9,7 @@ use crate::error::to_s3;
 use crate::gateway::Inner;
 use crate::settings::{self, LOCATION, OBJECT_LOCK, OWNERSHIP, TAGS};
 use crate::version::time;
-use nacre_bucket::{BucketRecord, Error};
+use nacre_bucket::{BucketRecord, Error, REPLICATION};
 use nacre_index::Versioning;
 use s3s::dto::*;
 use s3s::xml::Deserializer;
@@ -217,7 +217,7 @@ pub async fn get_bucket_versioning(
 }
 
 /// Answers `PutBucketVersioning`. Versioning can be enabled or suspended, but never turned off;
-/// with object lock it cannot be suspended.
+/// with object lock or replication it cannot be suspended.
 pub async fn put_bucket_versioning(
     gateway: &Inner,
     asker: &Asker,
@@ -244,10 +244,11 @@ pub async fn put_bucket_versioning(
     };
     let edit = |record: &mut BucketRecord| {
         record.versioning = versioning as i32;
-        versioning == Versioning::Enabled || record.setting(OBJECT_LOCK).is_none()
+        versioning == Versioning::Enabled
+            || record.setting(OBJECT_LOCK).or(record.setting(REPLICATION)).is_none()
     };
     if !bucket.change(edit).await.map_err(to_s3)? {
-        let text = "versioning cannot be suspended on a bucket with object lock enabled";
+        let text = "versioning cannot be suspended on a bucket with object lock or replication";
         return Err(s3_error!(InvalidBucketState, "{text}"));
     }
     Ok(PutBucketVersioningOutput::default())

@@ -1,7 +1,7 @@
 //! CompleteMultipartUpload.
 
 use super::uploads::{Open, READS_MAX, id_of, no_upload};
-use crate::access::Asker;
+use crate::access::{Action, Asker};
 use crate::acl::check_public;
 use crate::attributes::Attributes;
 use crate::describe::{escape, stored, text, value};
@@ -179,6 +179,8 @@ pub async fn complete_multipart_upload(
     };
     let (key, id, expected) =
         (asker.key()?, id_of(&input.upload_id)?, Expected::of(&asker.headers)?);
+    let stamp = super::replication::stamp(asker, &bucket, Action::ReplicateObject)?;
+    let invocation = stamp.map_or(invocation, |stamp| stamp.to_invocation());
     let put = Put {
         key: key.clone(),
         condition: asker.write_condition(&bucket).await?,
@@ -216,7 +218,8 @@ pub async fn complete_multipart_upload(
         check_size(input.mpu_object_size, size)?;
         let (checksum, extra) = (
             join(&sealed.parts, &wanted).1,
-            Attributes { creation: None, ..open.attributes.clone() }.to_bytes(),
+            Attributes { creation: None, replica: stamp.is_some(), ..open.attributes.clone() }
+                .to_bytes(),
         );
         let object = Object { size, etag: etag.clone().into(), checksum, extra, ..begun.clone() };
         let put = Put { object: object.clone(), lock: lock(&open, asker.now_ms), ..put };

@@ -2,6 +2,7 @@
 
 use super::list::find_version;
 use super::locks::bypass;
+use super::replication;
 use crate::access::{Action, Asker, Deed};
 use crate::describe::{key, wanted};
 use crate::error::{LOCKED, locked, to_s3};
@@ -96,6 +97,12 @@ pub async fn delete_object(
         ..condition(&asker.headers, "", true)?.unwrap_or_default()
     };
     let condition = (condition != Condition::default()).then_some(condition);
+    if let Some(stamp) = replication::stamp(asker, &bucket, Action::ReplicateDelete)? {
+        if version.is_some() || condition.is_some() {
+            return Err(s3_error!(InvalidRequest, "only a plain delete marker can be replicated"));
+        }
+        return Box::pin(replication::mark(asker, &bucket, stamp)).await;
+    }
     let target = Target { key: key(&input.key)?, version, condition };
     asker.check_comparison(&bucket, &target).await?;
     let delete = Delete {

@@ -7,14 +7,10 @@ use crate::settings::{self, ENCRYPTION};
 use s3s::dto::*;
 use s3s::{S3Result, s3_error};
 
-/// Answers `PutBucketEncryption`. The key must be usable now. Existing objects stay as they are.
-pub async fn put_bucket_encryption(
-    gateway: &Inner,
-    asker: &Asker,
-    input: PutBucketEncryptionInput,
-) -> S3Result<PutBucketEncryptionOutput> {
-    let (bucket, configuration) =
-        (gateway.bucket(asker).await?, &input.server_side_encryption_configuration);
+/// The one rule that a configuration must have.
+pub fn default_of(
+    configuration: &ServerSideEncryptionConfiguration,
+) -> S3Result<&ServerSideEncryptionByDefault> {
     let [ServerSideEncryptionRule { apply_server_side_encryption_by_default: Some(default), .. }] =
         &configuration.rules[..]
     else {
@@ -26,6 +22,18 @@ pub async fn put_bucket_encryption(
     if !matches!(default.sse_algorithm.as_str(), "AES256" | "aws:kms" | "aws:kms:dsse") {
         return Err(s3_error!(MalformedXML, "SSEAlgorithm must be AES256 or aws:kms"));
     }
+    Ok(default)
+}
+
+/// Answers `PutBucketEncryption`. The key must be usable now. Existing objects stay as they are.
+pub async fn put_bucket_encryption(
+    gateway: &Inner,
+    asker: &Asker,
+    input: PutBucketEncryptionInput,
+) -> S3Result<PutBucketEncryptionOutput> {
+    let (bucket, configuration) =
+        (gateway.bucket(asker).await?, &input.server_side_encryption_configuration);
+    let default = default_of(configuration)?;
     let key_id = default.kms_master_key_id.as_deref().unwrap_or_default();
     gateway.master_protection(default.sse_algorithm.as_str(), key_id, String::new()).await?;
     keep(gateway, &bucket, ENCRYPTION, Some(settings::write(configuration)?)).await?;

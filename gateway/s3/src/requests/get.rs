@@ -166,6 +166,7 @@ async fn reading(gateway: &Inner, asker: &Asker) -> S3Result<(Bucket, Got)> {
         (asker.operation.method == "HEAD", condition(&asker.headers, "", false)?);
     let get = Get { key: asker.key()?, version: asker.version()?, condition, head };
     let got = find(asker, &bucket, (asker.operation.action, None), get).await?;
+    super::replication::announce_status(asker, &bucket, &got.version).await?;
     Ok((bucket, got))
 }
 

@@ -1,6 +1,7 @@
 //! Object lock: of a bucket, and of its versions.
 
 use super::get::head;
+use super::replication;
 use crate::access::{Action, Asker, Deed};
 use crate::error::{locked, to_s3};
 use crate::gateway::Inner;
@@ -104,7 +105,7 @@ pub async fn put_object_retention(
     if got.version.lock.is_some_and(|lock| !lock.may_become(new, asker.now_ms, amend.bypass)) {
         return Err(locked());
     }
-    bucket.amend(amend).await.map_err(to_s3)?;
+    replication::amend(asker, &bucket, amend).await?;
     Ok(PutObjectRetentionOutput::default())
 }
 
@@ -138,7 +139,7 @@ pub async fn put_object_legal_hold(
     let (bucket, got) = version(gateway, asker).await?;
     let (key, version) = (asker.key()?, Some(got.version.order));
     let hold = Some(hold(status.as_str())?);
-    bucket.amend(Amend { key, version, hold, ..Amend::default() }).await.map_err(to_s3)?;
+    replication::amend(asker, &bucket, Amend { key, version, hold, ..Amend::default() }).await?;
     Ok(PutObjectLegalHoldOutput::default())
 }
 

@@ -1,6 +1,6 @@
 //! PutObject, also for forms, and what all requests share that create objects.
 
-use crate::access::Asker;
+use crate::access::{Action, Asker};
 use crate::attributes::Attributes;
 use crate::digest::{Sums, kind, show_checksum};
 use crate::encryption::{Protection, Secret};
@@ -82,11 +82,16 @@ pub async fn store(
     body: impl Stream<Item = S3Result<Bytes>> + Unpin,
 ) -> S3Result<PutObjectOutput> {
     let mut draft = Draft::of(gateway, asker, bucket, metadata).await?;
+    let stamp = super::replication::stamp(asker, bucket, Action::ReplicateObject)?;
+    draft.attributes.replica = stamp.is_some();
     let incoming = Incoming { data_key: draft.seal(asker, bucket, None)?, ..incoming };
     let make = |sums: &Sums| Put {
         object: sums.object(draft.object.clone()),
         lock: draft.lock,
-        invocation: invocation(&asker.headers, asker.name(), &sums.etag),
+        invocation: match stamp {
+            Some(stamp) => stamp.to_invocation(),
+            None => invocation(&asker.headers, asker.name(), &sums.etag),
+        },
         ..Put::default()
     };
     let (stored, sums) =

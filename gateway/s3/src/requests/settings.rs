@@ -35,14 +35,9 @@ pub async fn keep(
     gateway: &Inner,
     bucket: &Bucket,
     name: &str,
-    mut document: Option<String>,
+    document: Option<String>,
 ) -> S3Result<()> {
-    if let Some(large) = document.as_mut().filter(|document| document.len() > INLINE_BYTES_MAX)
-        && gateway.may_store_new_fields()
-        && crate::require_level(gateway.store.pool()).await.is_ok()
-    {
-        *large = bucket.store_document(large).await.map_err(too_large)?;
-    }
+    let document = place(gateway, bucket, document).await?;
     let edit = |record: &mut BucketRecord| {
         record.set(name, document.clone());
         true
@@ -50,7 +45,22 @@ pub async fn keep(
     bucket.change(edit).await.map(drop).map_err(too_large)
 }
 
-fn too_large(error: nacre_bucket::Error) -> s3s::S3Error {
+/// Stores a large document outside the bucket's record, and returns what that is to contain.
+pub async fn place(
+    gateway: &Inner,
+    bucket: &Bucket,
+    mut document: Option<String>,
+) -> S3Result<Option<String>> {
+    if let Some(large) = document.as_mut().filter(|document| document.len() > INLINE_BYTES_MAX)
+        && gateway.may_store_new_fields()
+        && crate::require_level(gateway.store.pool()).await.is_ok()
+    {
+        *large = bucket.store_document(large).await.map_err(too_large)?;
+    }
+    Ok(document)
+}
+
+pub fn too_large(error: nacre_bucket::Error) -> s3s::S3Error {
     match error.reason() {
         Some(nacre_index::Reason::TooLarge) => s3_error!(
             InvalidArgument,
@@ -85,13 +95,20 @@ pub async fn put_bucket_policy(
             "a bucket's owner cannot give up access to its policy"
         ));
     }
-    if input.policy.len() > POLICY_BYTES_MAX {
+    check_policy(&bucket, &input.policy).await?;
+    keep(gateway, &bucket, POLICY, Some(input.policy)).await?;
+    Ok(PutBucketPolicyOutput::default())
+}
+
+/// Refuses a policy that this bucket cannot have.
+pub async fn check_policy(bucket: &Bucket, text: &str) -> S3Result<()> {
+    if text.len() > POLICY_BYTES_MAX {
         return Err(s3_error!(MalformedPolicy, "the policy exceeds 64 KiB"));
     }
-    let policy = Policy::parse_new(&input.policy, &bucket.name);
+    let policy = Policy::parse_new(text, &bucket.name);
     let policy = policy.map_err(|why| s3_error!(MalformedPolicy, "{why}"))?;
     for account in policy.accounts() {
-        if account.len() > 128 || !gateway.store.has_user(account).await.map_err(to_s3)? {
+        if account.len() > 128 || !bucket.store().has_user(account).await.map_err(to_s3)? {
             return Err(s3_error!(
                 MalformedPolicy,
                 "Invalid principal in policy: there is no account '{account}'"
@@ -105,8 +122,7 @@ pub async fn put_bucket_policy(
             "the bucket's public access block forbids public policies"
         ));
     }
-    keep(gateway, &bucket, POLICY, Some(input.policy)).await?;
-    Ok(PutBucketPolicyOutput::default())
+    Ok(())
 }
 
 /// Answers `GetBucketPolicy` with the text as it was sent, or `NoSuchBucketPolicy`.
@@ -152,7 +168,14 @@ pub async fn put_bucket_cors(
     asker: &Asker,
     input: PutBucketCorsInput,
 ) -> S3Result<PutBucketCorsOutput> {
-    let rules = &input.cors_configuration.cors_rules;
+    let document = cors_document(&input.cors_configuration)?;
+    set(gateway, asker, CORS, Some(document)).await?;
+    Ok(PutBucketCorsOutput::default())
+}
+
+/// A bucket's CORS rules as they are stored, if S3 allows them.
+pub fn cors_document(configuration: &CORSConfiguration) -> S3Result<String> {
+    let rules = &configuration.cors_rules;
     if rules.is_empty() || rules.len() > CORS_RULES_MAX {
         return Err(s3_error!(
             MalformedXML,
@@ -173,12 +196,11 @@ pub async fn put_bucket_cors(
             ));
         }
     }
-    let document = settings::write(&input.cors_configuration)?;
+    let document = settings::write(configuration)?;
     if document.len() > CORS_BYTES_MAX {
         return Err(s3_error!(MalformedXML, "the CORS configuration exceeds 64 KiB"));
     }
-    set(gateway, asker, CORS, Some(document)).await?;
-    Ok(PutBucketCorsOutput::default())
+    Ok(document)
 }
 
 /// Answers `GetBucketCors`; `NoSuchCORSConfiguration` if the bucket has no rules.

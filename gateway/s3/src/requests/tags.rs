@@ -1,9 +1,9 @@
 //! Tags of objects.
 
 use super::get::head;
+use super::replication::amend;
 use crate::access::Asker;
 use crate::describe::{TAGS_MAX, check_tags, text};
-use crate::error::to_s3;
 use crate::gateway::Inner;
 use crate::version::told;
 use nacre_index::{Amend, Field, Tags};
@@ -30,8 +30,7 @@ async fn set(gateway: &Inner, asker: &Asker, tags: Vec<Field>) -> S3Result<Optio
     let (bucket, key) = (gateway.unchecked_bucket(asker).await?, asker.key()?);
     let got = head(asker, &bucket, Some(&tags)).await?;
     let (version, tags) = (Some(got.version.order), Some(Tags { tags }));
-    let amended = bucket.amend(Amend { key, version, tags, ..Amend::default() }).await;
-    let stored = amended.map_err(to_s3)?;
+    let stored = amend(asker, &bucket, Amend { key, version, tags, ..Amend::default() }).await?;
     Ok(told(bucket.record.versioning, stored.order, stored.null))
 }
 
