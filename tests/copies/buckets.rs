@@ -1,1 +1,75 @@
-//! Bucket replication and import.
+//! Bucket replication and import, with boto3. The other store is a second pool's gateway, or MinIO.
+
+use nacre_tests::cluster::{Cluster, alone, says};
+use nacre_tests::daemon::free_port;
+use nacre_tests::page::type_page;
+use nacre_tests::tool::{installed, nacre, run};
+use std::process::Command;
+
+fn cluster() -> anyhow::Result<Cluster> {
+    Cluster::up(&["--osds", "1", "--size", "1G"])
+}
+
+/// Runs a module of `s3/api/`.
+fn boto3(module: &str) -> anyhow::Result<()> {
+    let _alone = alone();
+    let cluster = cluster()?;
+    run(Command::new("/usr/bin/python3")
+        .args(["-B", "-Wignore::ResourceWarning", "-m", "unittest", module])
+        .env_clear()
+        .env("PATH", std::env::var_os("PATH").unwrap_or_default())
+        .env("LANG", "C.UTF-8")
+        .env("PYTHONPATH", format!("{0}/s3/api:{0}/harness", env!("CARGO_MANIFEST_DIR")))
+        .env("HOME", cluster.path(""))
+        .env("AWS_EC2_METADATA_DISABLED", "true")
+        .env("NACRE_BIN", nacre())
+        .env("NACRE_CLUSTER", cluster.dir().join("admin.nacre"))
+        .current_dir(cluster.path("")))?;
+    cluster.assert_alive()
+}
+
+#[test]
+fn a_bucket_is_replicated_and_fails_over_and_back() -> anyhow::Result<()> {
+    boto3("replication")
+}
+
+#[test]
+fn buckets_and_keys_are_imported() -> anyhow::Result<()> {
+    boto3("importing")
+}
+
+#[test]
+#[ignore = "needs minio and mc in PATH"]
+fn minio_is_a_source_and_a_destination() -> anyhow::Result<()> {
+    boto3("with_minio")
+}
+
+/// What the pages assume: two stores, in each of which alice has a versioned bucket.
+const TWO_STORES: &str = r#"```
+export AWS_DEFAULT_REGION=us-east-1
+store() {
+  eval "$(nacre s3 --pool $1 user create alice)"
+  nacre s3 --pool $1 serve --listen ${2#http://} > $1.log 2>&1 &
+  until grep -q serving $1.log; do kill -0 $!; sleep 0.1; done
+  aws --endpoint-url $2 s3api create-bucket --bucket photos --object-lock-enabled-for-bucket
+}
+store other https://s3.west.example
+nacre s3 --pool other key create alice --json > west-key.json
+store s3 https://s3.east.example
+aws --endpoint-url https://s3.east.example s3api put-object --bucket photos --key a
+```"#;
+
+#[test]
+fn the_commands_of_the_pages_work() -> anyhow::Result<()> {
+    if !installed("/usr/bin/aws") {
+        return Ok(());
+    }
+    let _alone = alone();
+    let replication = include_str!("../../docs/operations/s3-replication.md");
+    let import = include_str!("../../docs/operations/s3-import.md");
+    let mut pages = [TWO_STORES, replication, import].concat();
+    for site in ["https://s3.east.example", "https://s3.west.example"] {
+        pages = pages.replace(site, &format!("http://127.0.0.1:{}", free_port()?));
+    }
+    says(&type_page(&cluster()?, &pages)?, &["1 objects are equal", "1 versions copied"])
+}

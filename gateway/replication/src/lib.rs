@@ -1,10 +1,15 @@
-//! Bucket replication, and the import of buckets from other stores.
+//! Bucket replication, and the import of buckets and access keys from other stores.
 //!
 //! This crate is internal: its items can change in any release.
 
-use nacre_admin::job::{Job, Outcome};
-use nacre_console::Context;
+mod check;
+mod command;
+mod import;
+pub mod keys;
+mod listing;
+mod run;
+mod send;
 
-pub fn run_job(_: &Context, _: &Job) -> anyhow::Result<Outcome> {
-    anyhow::bail!("this is not supported yet")
-}
+pub use command::ReplicationCommand;
+pub use import::ImportArgs;
+pub use run::run_job;

@@ -38,6 +38,14 @@ enum S3Command {
     /// List and delete buckets.
     #[command(subcommand)]
     Bucket(buckets::BucketCommand),
+    /// Copy a bucket from another S3 store, with its versions, metadata, tags and settings.
+    ///
+    /// Repeat it to copy what has changed since. It names what it cannot carry.
+    #[command(after_help = examples!("nacre s3 import https://old.example/photos --user alice"))]
+    Import(Box<nacre_replication::ImportArgs>),
+    /// Manage the replication of buckets to other S3 stores.
+    #[command(subcommand)]
+    Replication(nacre_replication::ReplicationCommand),
     /// Apply lifecycle rules, and free the space of deleted and overwritten objects.
     ///
     /// Gateways do this automatically, 15 to 30 minutes after the deletion. Exits with an error if
@@ -72,6 +80,8 @@ impl S3Args {
             S3Command::User(command) => command.run(context, &self.pool),
             S3Command::Key(command) => command.run(context, &self.pool),
             S3Command::Bucket(command) => command.run(context, &self.pool),
+            S3Command::Import(args) => args.run(context, &self.pool),
+            S3Command::Replication(command) => command.run(context, &self.pool),
             S3Command::Gc(args) => args.run(context, &self.pool),
             S3Command::Status => buckets::status(context, &self.pool),
             S3Command::Quota(command) => command.run(context, &self.pool),

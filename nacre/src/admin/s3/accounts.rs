@@ -8,6 +8,7 @@ use anyhow::Context as _;
 use clap::Subcommand;
 use nacre_bucket::Store;
 use nacre_client::Cluster;
+use nacre_replication::keys;
 use nacre_s3::{KeyPair, Seal};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -45,6 +46,19 @@ pub enum KeyCommand {
         /// Account name.
         user: String,
         /// Limit the key to what this JSON policy allows. It cannot exceed the account's rights.
+        #[arg(long, value_name = "FILE")]
+        policy: Option<PathBuf>,
+    },
+    /// Import access keys from another store, and create their accounts.
+    #[command(after_help = examples!("nacre s3 key import users.json"))]
+    Import {
+        /// JSON from `radosgw-admin user info` or `mc admin cluster iam export`, or objects with
+        /// user, access_key and secret_key. `-` is standard input.
+        file: PathBuf,
+        /// Give all keys to this account.
+        #[arg(long, value_parser = name)]
+        user: Option<String>,
+        /// Limit the keys that have no policy of their own to what this JSON policy allows.
         #[arg(long, value_name = "FILE")]
         policy: Option<PathBuf>,
     },
@@ -138,13 +152,20 @@ impl UserCommand {
 impl KeyCommand {
     pub fn run(self, context: &Context, pool: &str) -> anyhow::Result<()> {
         context.with_cluster(async |cluster: Cluster| {
-            let store = open(&cluster, pool).await?;
+            let store = match self {
+                KeyCommand::Import { .. } => open_or_make(&cluster, pool).await?,
+                _ => open(&cluster, pool).await?,
+            };
+            let read = |path: PathBuf| {
+                read_policy(&path)
+                    .with_context(|| format!("cannot use the policy {}", path.display()))
+            };
             match self {
+                KeyCommand::Import { file, user, policy } => {
+                    let found = keys::read(&file, user, policy.map(read).transpose()?)?;
+                    keys::import(context, &store, found, name).await?;
+                }
                 KeyCommand::Create { user, policy } => {
-                    let read = |path: PathBuf| {
-                        read_policy(&path)
-                            .with_context(|| format!("cannot use the policy {}", path.display()))
-                    };
                     let policy = policy.map(read).transpose()?;
                     output::print(
                         context.format,

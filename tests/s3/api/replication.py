@@ -1,0 +1,120 @@
+"""Replication between two Nacre gateways."""
+from gateway import fails, nacre, new_account, policy, refusal, serve, wait_for
+from stores import ON, Side, TwoStores
+
+OFF = {"Status": "Disabled"}
+IDENTITY = ("VersionId", "LastModified")
+
+
+class Replication(TwoStores):
+    def test_fail_over_and_back(self):
+        here, there = self.here, self.there
+        self.connect()
+        there.allow(here)
+        for side in (here, there):
+            side.replicate({"SourceSelectionCriteria": {"ReplicaModifications": ON}})
+        locked = here.fill(ServerSideEncryption="AES256")
+        self.assertEqual(here.status(locked), "PENDING")
+        self.assertIn("14 changes are pending", fails(*here.command("check")))
+        here.sync()
+        self.assertEqual((here.status(locked), there.status(locked)), ("COMPLETED", "REPLICA"))
+        self.assert_same(*IDENTITY)
+        for source, target, hours in ((here, there, 1), (there, here, -1)):
+            source.amend(locked, hours)
+            source.sync()
+            self.assertEqual(nacre(*target.command("check"))["equal"], 6)
+            self.assert_same(*IDENTITY)
+
+        # Both sides write while they are apart.
+        here.put("history", b"before the failure")
+        here.delete_object(Key="history")
+        last = there.put("history", b"after the failover")
+        there.sync()
+        here.sync()
+        self.assert_same(*IDENTITY)
+        self.assertEqual(there.get("history"), b"after the failover")
+
+        there.delete_object(**last)
+        self.assertEqual(there.sync(), "0 changes, 0 MiB sent")
+        self.assertIn("1 objects differ", fails(*here.command("check")))
+        nacre(*here.command("resync"))
+        here.sync()
+        self.assert_same(*IDENTITY)
+        self.assertNotIn("Uploads", there.list_multipart_uploads())
+
+    def test_rules_select_versions(self):
+        here, there = self.here, self.there
+        versions = [here.put("all/unversioned"), here.put("new/old")]
+        self.connect()
+        rules = ({"Filter": {"Prefix": "all/"}, "ExistingObjectReplication": ON},
+                 {"Filter": {"Prefix": "new/"}, "DeleteMarkerReplication": OFF},
+                 {"Filter": {"Tag": {"Key": "a", "Value": "b"}}, "DeleteMarkerReplication": OFF,
+                  "SourceSelectionCriteria": {"SseKmsEncryptedObjects": ON},
+                  "Destination": {"Bucket": f"arn:aws:s3:::{self.bucket}",
+                                  "EncryptionConfiguration": {"ReplicaKmsKeyID": "default"}}}, OFF)
+        here.replicate(*rules)
+        self.assertEqual(
+            here.get_bucket_replication()["ReplicationConfiguration"], here.rules(*rules))
+        kms = {"ServerSideEncryption": "aws:kms"}
+        versions += [here.put("new/new"), here.put("all/kms", **kms),
+                     here.put("tagged", Tagging="a=b", **kms), here.put("untagged")]
+        here.delete_object(Key="new/new")
+        nacre("job", "start", here.job)
+        wait_for("the monitor's run", lambda: here.status(versions[0]) == "COMPLETED")
+        here.sync()
+        self.assertEqual([here.status(version) for version in versions], ["COMPLETED", None] * 3)
+        self.assertEqual([(item["Key"], item["ServerSideEncryption"]) for item in there.history()],
+                         [("all/unversioned", None), ("new/new", None), ("tagged", "aws:kms")])
+        self.assertIn("--delete-rules", fails("s3", "replication", "rm", here.name))
+        here.delete_bucket_replication()
+        self.refused("ReplicationConfigurationNotFoundError", "get_bucket_replication")
+        nacre("s3", "replication", "rm", here.name)
+        self.assertEqual(refusal(lambda: here.replicate({})), "AccessDenied")
+
+    def test_failures_are_shown_and_retried(self):
+        here, there = self.here, self.there
+        self.connect()
+        with serve("--pool", "other", "--workers", "1") as temporary:
+            here.allow(Side(temporary, there.key, self.bucket, "other"))
+        here.replicate({})
+        denied, allowed = here.put("denied"), here.put("allowed")
+        self.assertIn("connection", fails("job", "run", here.job))
+        self.assertEqual(here.status(allowed), "PENDING")
+        here.allow(there)
+        here.replicate({})
+        there.put_bucket_policy(Policy=policy({
+            "Effect": "Deny", "Principal": "*", "Action": "s3:ReplicateObject",
+            "Resource": f"arn:aws:s3:::{self.bucket}/denied"}))
+        secret = here.put("secret", SSECustomerAlgorithm="AES256", SSECustomerKey="k" * 32)
+        self.assertIn("SSE-C", fails("job", "run", here.job))
+        self.assertEqual((here.status(denied), here.status(allowed)), ("FAILED", "COMPLETED"))
+        there.delete_bucket_policy()
+        here.delete_object(**secret)
+        here.sync()
+        self.assert_same(*IDENTITY)
+
+    def test_refusals(self):
+        here = self.here
+        here.allow(here)
+        self.assertEqual(refusal(lambda: here.replicate({})), "InvalidRequest")
+        here.put_bucket_versioning(VersioningConfiguration=ON)
+        to = {"Bucket": "arn:aws:s3:::elsewhere"}
+        for code, *rules in (("NotImplemented", {}, {"Destination": to}),
+                             ("NotImplemented", {"Destination": {**to, "Metrics": ON}}),
+                             ("InvalidArgument", {"Destination": {"Bucket": "name"}}),
+                             ("InvalidRequest", {}, {"Priority": 0}),
+                             ("InvalidRequest", {"Filter": {"Tag": {"Key": "a", "Value": "b"}}}),
+                             ("MalformedXML", {"Status": "On"})):
+            self.assertEqual(refusal(lambda: here.replicate(*rules)), code, rules)
+        stranger = Side(self.gateway, new_account(), "strangers", "s3")
+        stranger.create_bucket(ObjectLockEnabledForBucket=True)
+        stranger.name = here.name
+        self.assertEqual(refusal(lambda: stranger.replicate({})), "AccessDenied")
+        here.replicate({})
+        self.refused("InvalidBucketState", "put_bucket_versioning",
+                     VersioningConfiguration={"Status": "Suspended"})
+        here.put("key")
+        self.assertIn("to itself", fails("job", "run", here.job))
+        self.assertIn("InvalidAccessKeyId", fails(
+            "s3", "replication", "add", "x", self.other.endpoint, "--user", self.user,
+            *here.access))
