@@ -1,28 +1,33 @@
 //! Backup to a restic repository, and restore from it.
 //!
+//! `repository` stores blobs and snapshots. `image`, `tree`, `bucket`, `objects` and `cluster` each
+//! turn one kind of data into a restic tree and back, and `backup` and `restore` drive them.
+//!
 //! This crate is internal: its items can change in any release.
 
-use nacre_admin::job::{Job, Outcome};
-use nacre_console::Context;
+#![recursion_limit = "256"]
 
-pub fn run_job(_: &Context, _: &Job) -> anyhow::Result<Outcome> {
-    anyhow::bail!("this is not supported yet")
-}
+mod backup;
+mod bucket;
+mod catalog;
+mod cli;
+mod cluster;
+mod folder;
+mod image;
+mod job;
+mod objects;
+mod pages;
+mod repository;
+mod restore;
+mod retention;
+mod session;
+mod source;
+mod tree;
 
-#[derive(clap::Subcommand)]
-pub enum BackupCommand {}
-
-impl BackupCommand {
-    pub fn run(self, _: &Context) -> anyhow::Result<()> {
-        anyhow::bail!("this is not supported yet")
-    }
-}
-
-#[derive(clap::Args)]
-pub struct RestoreArgs {}
-
-impl RestoreArgs {
-    pub fn run(self, _: &Context) -> anyhow::Result<()> {
-        anyhow::bail!("this is not supported yet")
-    }
-}
+pub use cli::BackupCommand;
+pub use job::{Schedule, run_job};
+pub use repository::Access;
+pub use restore::RestoreArgs;
+pub use retention::Retention;
+pub use session::add_repository;
+pub use source::Source;

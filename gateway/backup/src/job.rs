@@ -1,0 +1,136 @@
+//! Scheduled work: `backup/NAME` saves and applies retention, and `verify/REPOSITORY` checks and prunes.
+
+use crate::catalog::Backup;
+use crate::cli::RateLimit;
+use crate::repository::{FileKind, Intent};
+use crate::session::{Session, checked_id};
+use crate::{Retention, Source, backup};
+use anyhow::{Context as _, Result, ensure};
+use nacre_admin::job::{Add, Job, Kind, Outcome};
+use nacre_admin::text::human_bytes;
+use nacre_console::{Context, times};
+use serde::{Deserialize, Serialize};
+
+const DAY_SECONDS: u64 = 86_400;
+const VERIFY_PERCENT_DEFAULT: u64 = 4;
+
+#[derive(Default, clap::Args)]
+pub struct Schedule {
+    /// The repository's name.
+    pub repository: String,
+    /// What to back up, as for `nacre backup run`. Default: the whole cluster.
+    #[arg(value_name = "SOURCE")]
+    pub sources: Vec<Source>,
+    /// The job's name. A job of that name is replaced.
+    #[arg(long)]
+    pub name: String,
+    /// The interval, such as 1h or 1d. Intervals begin at midnight UTC.
+    #[arg(long = "every", value_name = "DURATION", value_parser = times::seconds)]
+    pub every_seconds: u64,
+    /// Start this long after the beginning of each interval, such as 3h.
+    #[arg(long = "offset", value_name = "DURATION", value_parser = times::seconds)]
+    pub offset_seconds: Option<u64>,
+    #[command(flatten)]
+    pub retention: Retention,
+    /// The share of the repository's data that is read back each day. Default: 4.
+    #[arg(long, value_name = "PERCENT")]
+    pub verify_percent: Option<u64>,
+    #[command(flatten)]
+    pub limit: RateLimit,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Spec {
+    sources: Vec<Source>,
+    retention: Retention,
+    verify_percent: u64,
+    bytes_per_second: Option<u64>,
+}
+
+impl Schedule {
+    /// The backup job, and the repository's daily verification.
+    pub fn jobs(&self) -> Result<[Add; 2]> {
+        let Retention { keep, keep_daily, keep_weekly, keep_monthly } = self.retention;
+        ensure!(
+            [keep, keep_daily, keep_weekly, keep_monthly] != [0; 4],
+            "keep at least one backup"
+        );
+        ensure!(self.every_seconds >= 60, "the interval must be at least 1m");
+        let verify_percent = self.verify_percent.unwrap_or(VERIFY_PERCENT_DEFAULT);
+        ensure!(verify_percent <= 100, "the share to verify must be from 0 to 100 percent");
+        let job = |kind, name: &str, spec, every_seconds, offset_seconds| {
+            let spec =
+                serde_json::to_string(&Spec { bytes_per_second: self.limit.rate_limit, ..spec })?;
+            let remote = checked_id(Kind::Backup, &self.repository)?;
+            let mut add = Add::new(checked_id(kind, name)?, Some(remote), spec, every_seconds);
+            add.offset_seconds = offset_seconds;
+            anyhow::Ok(add)
+        };
+        let (sources, retention) = (self.sources.clone(), self.retention.clone());
+        let saving = Spec { sources, retention, ..Spec::default() };
+        let checking = Spec { verify_percent, ..Spec::default() };
+        let offset = self.offset_seconds.unwrap_or(0);
+        let opposite = (offset % DAY_SECONDS + DAY_SECONDS / 2) % DAY_SECONDS;
+        Ok([
+            job(Kind::Backup, &self.name, saving, self.every_seconds, offset)?,
+            job(Kind::Verify, &self.repository, checking, DAY_SECONDS, opposite)?,
+        ])
+    }
+}
+
+pub fn run_job(context: &Context, job: &Job) -> Result<Outcome> {
+    let spec: Spec =
+        serde_json::from_str(&job.rules.spec).context("cannot read the job's settings")?;
+    let remote = job.rules.remote.as_ref().context("the job has no repository")?;
+    Session::run(context, &remote.name, Some(job), async |session| {
+        session.repository.backend.bytes_per_second.set(spec.bytes_per_second);
+        let (is_good, summary) = match job.rules.id.kind {
+            Kind::Verify => verify_and_prune(session, job, spec.verify_percent).await?,
+            _ => save_and_expire(session, &job.rules.id.name, &spec).await?,
+        };
+        let mut outcome = Outcome::default();
+        (outcome.summary, outcome.problems) = (summary, session.problems.take());
+        outcome.point_ms = is_good.then_some(job.listed_ms);
+        Ok(outcome)
+    })
+}
+
+async fn save_and_expire(session: &Session, name: &str, spec: &Spec) -> Result<(bool, String)> {
+    let (new, repository) =
+        (backup::run(session, &spec.sources, Some(name), false).await?, &session.repository);
+    let expire = async {
+        let mut series = Backup::among(repository.snapshots().await?.snapshots);
+        series.retain(|one| {
+            let (its, own) = (&one.snapshot, &new.snapshot);
+            let is_covered = its.paths.iter().all(|path| own.paths.contains(path));
+            let is_same = its.hostname == own.hostname && (is_covered || new.is_whole_cluster());
+            is_same && one.job() == Some(name) && its.time <= own.time
+        });
+        for old in spec.retention.expired(&series) {
+            repository.backend.remove(FileKind::Snapshot, old.id).await?;
+        }
+        Ok(())
+    };
+    session.attempt("retention", repository.locked(Intent::Append, expire).await);
+    let notes = match session.notes.borrow().len() {
+        0 => String::new(),
+        count => format!(", notes: {count}"),
+    };
+    Ok((new.is_complete(), backup::summary(session, &new) + &notes))
+}
+
+async fn verify_and_prune(session: &Session, job: &Job, percent: u64) -> Result<(bool, String)> {
+    // The share moves on only after a success, so that damage stays reported until it is repaired.
+    let (repository, day) = (&session.repository, job.point_ms.unwrap_or(0) / 1000 / DAY_SECONDS);
+    let verified = repository.locked(Intent::Read, repository.verify(percent, day)).await?;
+    let read = human_bytes(repository.backend.read_bytes.get());
+    let (is_good, mut summary) = (verified.problems.is_empty(), format!("{read} verified"));
+    session.problems.replace(verified.problems);
+    // The first run starts beside the first backup, whose data looks unused until it has ended.
+    if is_good && verified.needs_prune && job.point_ms.is_some() {
+        let freed = session.attempt("prune", session.prune().await);
+        summary += &format!(", {} freed", human_bytes(freed.unwrap_or(0)));
+    }
+    Ok((is_good, summary))
+}

@@ -1,0 +1,287 @@
+//! The files of a repository, in a directory or an S3 store. A file appears whole or not at all.
+
+use super::blocking;
+use anyhow::{Context as _, Result, ensure};
+use bytes::Bytes;
+use nacre_restic::{BLOB_BYTES_MAX, Id};
+use nacre_s3_client::{Client, Config, split_url};
+use serde::{Deserialize, Serialize};
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, ErrorKind};
+use std::ops::Range;
+use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
+
+/// Where a repository is, and its secrets. What does not apply is empty.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Access {
+    /// `/DIRECTORY` or `s3:https://HOST/BUCKET/PREFIX`.
+    pub location: String,
+    pub password: String,
+    pub access_key: String,
+    pub secret_key: String,
+    pub region: String,
+    pub ca_pem: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum FileKind {
+    Config,
+    Key,
+    Lock,
+    Snapshot,
+    Index,
+    Pack,
+}
+
+/// In the order of [`FileKind`].
+const NAMES: [&str; 6] = ["config", "keys", "locks", "snapshots", "index", "data"];
+
+impl FileKind {
+    pub fn path(self, id: Id) -> String {
+        match (self, NAMES[self as usize]) {
+            (FileKind::Config, name) => name.into(),
+            (FileKind::Pack, name) => format!("{name}/{:02x}/{id}", id.0[0]),
+            (_, name) => format!("{name}/{id}"),
+        }
+    }
+}
+
+enum Store {
+    Directory(PathBuf),
+    S3 { client: Client, bucket: String, prefix: String },
+}
+
+pub struct Backend {
+    store: Store,
+    location: String,
+    /// It limits the average rate of packs.
+    pub bytes_per_second: Cell<Option<u64>>,
+    pub read_bytes: Cell<u64>,
+    pub written_bytes: Cell<u64>,
+    next_transfer: Cell<Instant>,
+}
+
+fn connect(url: &str, access: &Access) -> Result<Store> {
+    let (endpoint, bucket, prefix) = split_url(url)?;
+    let client = Client::new(&Config {
+        endpoint,
+        region: if access.region.is_empty() { "us-east-1".into() } else { access.region.clone() },
+        access_key: access.access_key.clone(),
+        secret_key: access.secret_key.clone(),
+        session_token: None,
+        ca_pem: Some(access.ca_pem.clone()).filter(|pem| !pem.is_empty()),
+    })?;
+    Ok(Store::S3 { client, bucket, prefix: if prefix.is_empty() { prefix } else { prefix + "/" } })
+}
+
+impl Backend {
+    pub fn new(access: &Access) -> Result<Backend> {
+        let location = access.location.clone();
+        let store = match location.strip_prefix("s3:") {
+            Some(url) => connect(url, access)?,
+            None => {
+                let forms = "give a directory's absolute path, or s3:https://HOST/BUCKET/PREFIX";
+                ensure!(location.starts_with('/'), "the location is not supported: {forms}");
+                Store::Directory(location.clone().into())
+            }
+        };
+        let (bytes_per_second, read_bytes, written_bytes) = Default::default();
+        let next_transfer = Cell::new(Instant::now());
+        Ok(Backend { store, location, bytes_per_second, read_bytes, written_bytes, next_transfer })
+    }
+
+    fn failure(&self, verb: &str, path: &str) -> String {
+        format!("cannot {verb} {}/{path}", self.location)
+    }
+
+    async fn pace(&self, kind: FileKind, bytes: usize, counter: &Cell<u64>) {
+        if matches!(kind, FileKind::Pack | FileKind::Index) {
+            counter.update(|sum| sum + bytes as u64);
+        }
+        if let (FileKind::Pack, Some(rate @ 1..)) = (kind, self.bytes_per_second.get()) {
+            let start = self.next_transfer.get().max(Instant::now());
+            self.next_transfer.set(start + Duration::from_secs_f64(bytes as f64 / rate as f64));
+            sleep_until(start).await;
+        }
+    }
+
+    pub async fn prepare(&self) -> Result<()> {
+        let prepared = match &self.store {
+            Store::S3 { client, bucket, .. } => {
+                client.ensure_bucket(bucket).await.map_err(Into::into)
+            }
+            Store::Directory(root) => {
+                let root = root.clone();
+                blocking(move || {
+                    DirBuilder::new().recursive(true).mode(0o700).create(&root)?;
+                    Ok(NAMES[1..].iter().try_for_each(|name| create_directory(&root.join(name)))?)
+                })
+                .await
+            }
+        };
+        prepared.with_context(|| self.failure("create", ""))
+    }
+
+    /// `None` if there is no such file.
+    pub async fn read(
+        &self,
+        kind: FileKind,
+        id: Id,
+        range: Option<Range<u64>>,
+    ) -> Result<Option<Bytes>> {
+        let path = kind.path(id);
+        let bytes_max = match kind {
+            _ if range.is_some() => BLOB_BYTES_MAX,
+            FileKind::Pack | FileKind::Index => 256 << 20,
+            _ => 16 << 20,
+        };
+        let content = match &self.store {
+            Store::Directory(root) => {
+                let path = root.join(&path);
+                blocking(move || read_local(&path, range, bytes_max)).await
+            }
+            Store::S3 { client, bucket, prefix } => {
+                match client.get(bucket, &format!("{prefix}{path}"), range, bytes_max).await {
+                    Err(error) if error.is_not_found() => Ok(None),
+                    result => result.map(Some).map_err(Into::into),
+                }
+            }
+        };
+        let content = content.with_context(|| self.failure("read", &path))?;
+        self.pace(kind, content.as_ref().map_or(0, Bytes::len), &self.read_bytes).await;
+        Ok(content)
+    }
+
+    pub async fn write(&self, kind: FileKind, id: Id, content: Vec<u8>) -> Result<()> {
+        self.pace(kind, content.len(), &self.written_bytes).await;
+        let path = kind.path(id);
+        let written = match &self.store {
+            Store::Directory(root) => {
+                let path = root.join(&path);
+                blocking(move || Ok(write_local(&path, &content)?)).await
+            }
+            Store::S3 { client, bucket, prefix } => {
+                let key = format!("{prefix}{path}");
+                client.put(bucket, &key, content.into()).await.map_err(Into::into)
+            }
+        };
+        written.with_context(|| self.failure("write", &path))
+    }
+
+    pub async fn remove(&self, kind: FileKind, id: Id) -> Result<()> {
+        let path = kind.path(id);
+        let removed = match &self.store {
+            Store::Directory(root) => {
+                let path = root.join(&path);
+                let remove = move || fs::remove_file(&path).and_then(|()| sync_parent(&path));
+                blocking(move || Ok(if_present(remove()).map(drop)?)).await
+            }
+            Store::S3 { client, bucket, prefix } => {
+                client.delete(bucket, &format!("{prefix}{path}")).await.map_err(Into::into)
+            }
+        };
+        removed.with_context(|| self.failure("remove", &path))
+    }
+
+    /// The files of a kind, with their sizes.
+    pub async fn list(&self, kind: FileKind) -> Result<BTreeMap<Id, u64>> {
+        let name = NAMES[kind as usize];
+        let files = match &self.store {
+            Store::Directory(root) => {
+                let path = root.join(name);
+                blocking(move || Ok(list_local(&path, kind == FileKind::Pack)?)).await
+            }
+            Store::S3 { client, bucket, prefix } => {
+                list_remote(client, bucket, &format!("{prefix}{name}/")).await
+            }
+        };
+        files.map(BTreeMap::from_iter).with_context(|| self.failure("list", name))
+    }
+}
+
+async fn list_remote(client: &Client, bucket: &str, prefix: &str) -> Result<Vec<(Id, u64)>> {
+    let (mut files, mut token) = (Vec::new(), None::<String>);
+    loop {
+        let page = client.list(bucket, prefix, token.as_deref()).await?;
+        for entry in page.entries {
+            files.extend(entry.key.rsplit('/').next().and_then(Id::parse).zip(Some(entry.size)));
+        }
+        let Some(next) = page.next else { return Ok(files) };
+        ensure!(token.replace(next.clone()) != Some(next), "the store repeats a page");
+    }
+}
+
+fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+fn parent(path: &Path) -> &Path {
+    path.parent().unwrap_or(path)
+}
+
+fn sync_parent(path: &Path) -> io::Result<()> {
+    match File::open(parent(path))?.sync_all() {
+        // Some network file systems cannot sync a directory.
+        Err(error) if error.kind() == ErrorKind::InvalidInput => Ok(()),
+        result => result,
+    }
+}
+
+/// What root writes by hand must stay readable for jobs, which run as the monitor's user. Other
+/// users and some network file systems cannot change an owner.
+fn follow_owner(path: &Path) -> io::Result<()> {
+    let owner = fs::metadata(parent(path))?;
+    let _ = std::os::unix::fs::lchown(path, Some(owner.uid()), Some(owner.gid()));
+    Ok(())
+}
+
+fn create_directory(path: &Path) -> io::Result<()> {
+    match DirBuilder::new().mode(0o700).create(path) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
+        result => result.and_then(|()| follow_owner(path)).and_then(|()| sync_parent(path)),
+    }
+}
+
+fn write_local(path: &Path, content: &[u8]) -> io::Result<()> {
+    create_directory(parent(path))?;
+    nacre_os::file::replace(path, content, nacre_os::file::Access::Private)?;
+    follow_owner(path)
+}
+
+fn read_local(path: &Path, range: Option<Range<u64>>, bytes_max: usize) -> Result<Option<Bytes>> {
+    let Some(file) = if_present(File::open(path))? else { return Ok(None) };
+    let size = file.metadata()?.len();
+    let range = range.unwrap_or(0..size);
+    ensure!(range.end <= size, "it is damaged: it has only {size} bytes");
+    ensure!(range.end - range.start <= bytes_max as u64, "it exceeds {bytes_max} bytes");
+    let mut content = vec![0; (range.end - range.start) as usize];
+    file.read_exact_at(&mut content, range.start)?;
+    Ok(Some(content.into()))
+}
+
+fn list_local(path: &Path, is_nested: bool) -> io::Result<Vec<(Id, u64)>> {
+    let mut files = Vec::new();
+    for entry in if_present(fs::read_dir(path))?.into_iter().flatten() {
+        let name = entry?.file_name().to_string_lossy().into_owned();
+        let Some(metadata) = if_present(fs::metadata(path.join(&name)))? else { continue };
+        let is_old = metadata.modified()?.elapsed().is_ok_and(|age| age.as_secs() > 3_600);
+        if let Some(id) = Id::parse(&name) {
+            files.push((id, metadata.len()));
+        } else if is_nested && metadata.is_dir() {
+            files.extend(list_local(&path.join(name), false)?);
+        } else if let Some(id) = name.get(1..65).and_then(Id::parse).filter(|_| is_old) {
+            // No name is written twice, so no later write would remove what a killed one left.
+            nacre_os::file::remove_leftovers(&path.join(id.to_string()));
+        }
+    }
+    Ok(files)
+}

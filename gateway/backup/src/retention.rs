@@ -1,0 +1,70 @@
+//! Which backups of a job stay. The rules count backups, never their age, so an outage loses none.
+
+use crate::catalog::Backup;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use time::{Date, Duration, OffsetDateTime};
+
+#[derive(Clone, Default, clap::Args, Serialize, Deserialize)]
+pub struct Retention {
+    /// Number of newest backups to keep.
+    #[arg(long, value_name = "COUNT")]
+    pub keep: u32,
+    /// Also keep the last backup of this many days (UTC).
+    #[arg(long, value_name = "COUNT", default_value_t = 0)]
+    pub keep_daily: u32,
+    /// Also keep the last backup of this many weeks.
+    #[arg(long, value_name = "COUNT", default_value_t = 0)]
+    pub keep_weekly: u32,
+    /// Also keep the last backup of this many months.
+    #[arg(long, value_name = "COUNT", default_value_t = 0)]
+    pub keep_monthly: u32,
+}
+
+impl Retention {
+    /// The times to keep, of those that are given newest first.
+    fn kept(&self, times_ns: Vec<i64>) -> BTreeSet<i64> {
+        let mut kept =
+            BTreeSet::from_iter(times_ns.iter().copied().take(self.keep.max(1) as usize));
+        let mut keep_last_of = |count: u32, period: fn(Date) -> i32| {
+            let date = |ns| (OffsetDateTime::UNIX_EPOCH + Duration::nanoseconds(ns)).date();
+            let mut seen = BTreeSet::new();
+            let last = times_ns.iter().filter(|ns| seen.insert(period(date(**ns))));
+            kept.extend(last.take(count as usize));
+        };
+        keep_last_of(self.keep_daily, Date::to_julian_day);
+        keep_last_of(self.keep_weekly, |date| date.to_julian_day() / 7);
+        keep_last_of(self.keep_monthly, |date| date.year() * 12 + date.month() as i32);
+        kept
+    }
+
+    /// Takes backups newest first. An incomplete one never displaces a complete one.
+    pub(crate) fn expired<'a>(&self, all: &'a [Backup]) -> Vec<&'a Backup> {
+        let time = |backup: &Backup| backup.snapshot.time;
+        let mut kept = self.kept(all.iter().map(time).collect());
+        kept.extend(self.kept(all.iter().filter(|one| one.is_complete()).map(time).collect()));
+        all.iter().filter(|one| !kept.contains(&time(one))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nacre_restic::{Id, Snapshot};
+
+    #[test]
+    fn failing_runs_displace_no_complete_backup() {
+        const HOUR: i64 = 3_600_000_000_000;
+        let rules = Retention { keep: 2, keep_daily: 2, ..Retention::default() };
+        let mut all = Vec::new();
+        for hour in 0..200 {
+            let tags = Vec::from_iter((hour > 50).then(|| crate::catalog::INCOMPLETE_TAG.into()));
+            let snapshot = Snapshot { time: hour * HOUR, tags, ..Snapshot::default() };
+            all.insert(0, Backup { id: Id::of(&hour.to_le_bytes()), snapshot });
+            let gone = Vec::from_iter(rules.expired(&all).iter().map(|one| one.id));
+            all.retain(|one| !gone.contains(&one.id));
+        }
+        let hours = Vec::from_iter(all.iter().map(|one| one.snapshot.time / HOUR));
+        assert_eq!(hours, [199, 198, 191, 50, 49, 47]);
+    }
+}

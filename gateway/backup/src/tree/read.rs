@@ -1,0 +1,218 @@
+//! Saves the files of a snapshot. With a base, it visits only the paths that their diff names.
+
+use super::{Budget, FILES, FILES_AT_ONCE, list, os, shown};
+use crate::repository::Chunks;
+use crate::session::Session;
+use anyhow::{Context as _, Result};
+use futures_util::future::LocalBoxFuture;
+use futures_util::{StreamExt as _, stream};
+use nacre_admin::subvolume::Snapshot;
+use nacre_client::fs::FileSystem;
+use nacre_client::fs::layout::{ROOT, Scope, is_directory, is_file};
+use nacre_client::fs::tree::{Change, ChangeKind, Tree};
+use nacre_restic::{Attribute, Id, Node, Quota};
+use nacre_wire::messages::FsInode;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A file up to this size is read whole, without a search for holes or changed ranges.
+const SMALL_BYTES: u64 = 4 << 20;
+/// Further large files that have changed are read whole.
+const LARGE_FILES_MAX: usize = 20_000;
+const COMPARED_BYTES: u64 = 1 << 30;
+
+/// Inodes by their stored numbers.
+#[derive(Default)]
+struct Changed {
+    /// Those that have changed, and the directories above them.
+    visited: BTreeSet<u64>,
+    /// Directories that have gained or lost a name.
+    relisted: BTreeSet<u64>,
+    rewritten: BTreeSet<u64>,
+    large: BTreeMap<u64, Change>,
+}
+
+struct Reader<'a> {
+    session: &'a Session,
+    files: &'a FileSystem,
+    tree: &'a Tree,
+    point: &'a Snapshot,
+    since: Option<&'a Snapshot>,
+    changed: Changed,
+}
+
+/// A name to save. `inode` is known if its directory was listed, and `old` if the base has it there.
+struct Child {
+    name: Vec<u8>,
+    ino: u64,
+    inode: Option<FsInode>,
+    old: Option<Box<Node>>,
+}
+
+async fn diff(session: &Session, tree: &Tree, from: &Snapshot, to: &Snapshot) -> Result<Changed> {
+    let (mut changed, mut diff) = (Changed::default(), tree.diff(from, to));
+    while let Some(page) = diff.next().await? {
+        session.advance();
+        for change in page {
+            changed.visited.extend(change.ancestors.iter().chain([&change.ino]));
+            if !matches!(change.kind(), ChangeKind::Modified) {
+                changed.relisted.insert(change.parent());
+            }
+            if change.data_changed {
+                changed.rewritten.insert(change.ino);
+                let is_large = change.after.as_ref().is_some_and(|inode| inode.size > SMALL_BYTES);
+                if is_large && change.before.is_some() && changed.large.len() < LARGE_FILES_MAX {
+                    changed.large.insert(change.ino, change);
+                }
+            }
+        }
+    }
+    Ok(changed)
+}
+
+pub async fn root(
+    session: &Session,
+    files: &FileSystem,
+    tree: &Tree,
+    point: &Snapshot,
+    base: Option<(&Snapshot, Node)>,
+) -> Result<Node> {
+    let (mut changed, mut since, mut old) = (Changed::default(), None, None);
+    if let Some((snapshot, root)) = base {
+        match diff(session, tree, snapshot, point).await {
+            Ok(found) => (changed, since, old) = (found, Some(snapshot), Some(Box::new(root))),
+            Err(error) => session.note(format!("tree @{} is read in full: {error}", tree.id())),
+        }
+    }
+    let reader = Reader { session, files, tree, point, since, changed };
+    reader.node(Child { name: FILES.into(), ino: ROOT, inode: None, old }, Budget::ROOT).await
+}
+
+impl Reader<'_> {
+    async fn node(&self, child: Child, budget: Budget) -> Result<Node> {
+        self.session.advance();
+        let scoped = Scope::Snapshot(self.point.number).join(child.ino);
+        let inode = match child.inode {
+            Some(inode) => inode,
+            None => os(self.files.attributes(scoped).await)?,
+        };
+        let (mut node, old) = (self.describe(&child.name, &inode).await?, child.old.as_deref());
+        if is_directory(&inode) {
+            let usage = os(self.files.usage(scoped).await)?;
+            node.nacre_quota = Quota { bytes: usage.max_bytes, files: usage.max_files };
+            let subtree = self.directory(child.ino, old.and_then(|old| old.subtree), budget).await;
+            node.subtree = Some(subtree.with_context(|| shown(&child.name))?);
+        } else if is_file(&inode) {
+            node.size = inode.size;
+            node.content = self.content(&inode, old).await.with_context(|| shown(&child.name))?;
+        }
+        Ok(node)
+    }
+
+    async fn describe(&self, name: &[u8], inode: &FsInode) -> Result<Node> {
+        let FsInode { mtime, atime, ctime, uid, gid, .. } = *inode;
+        let mut node = Node { mtime, atime, ctime, uid, gid, ..Node::new(name, inode.mode) };
+        (node.device_id, node.inode) = (self.tree.id().into(), Scope::split(inode.ino).1);
+        (node.links, node.device) = (inode.nlink.into(), inode.rdev.into());
+        node.set_target(&inode.target);
+        if inode.xattrs > 0 {
+            let all = os(self.files.xattrs(inode.ino).await)?;
+            node.extended_attributes
+                .extend(all.iter().map(|(key, value)| Attribute::new(key, value)));
+        }
+        Ok(node)
+    }
+
+    fn directory(
+        &self,
+        ino: u64,
+        old: Option<Id>,
+        budget: Budget,
+    ) -> LocalBoxFuture<'_, Result<Id>> {
+        Box::pin(async move {
+            let (mut nodes, children) = self.children(ino, old).await?;
+            let is_folder = |child: &Child| {
+                child.inode.as_ref().is_some_and(is_directory)
+                    || child.old.as_ref().is_some_and(|old| old.subtree.is_some())
+            };
+            let (folders, others): (Vec<_>, Vec<_>) = children.into_iter().partition(is_folder);
+            let inner = budget.divide(folders.len())?;
+            for (group, width) in [(others, FILES_AT_ONCE), (folders, budget.width)] {
+                let saving = stream::iter(group).map(|child| Box::pin(self.node(child, inner)));
+                let mut saving = saving.buffer_unordered(width);
+                while let Some(node) = saving.next().await {
+                    nodes.extend(self.session.skip_on_error(node)?);
+                }
+            }
+            self.session.repository.save_tree(nodes).await
+        })
+    }
+
+    /// The nodes of a directory that stay as they are, and its other entries.
+    async fn children(&self, ino: u64, old: Option<Id>) -> Result<(Vec<Node>, Vec<Child>)> {
+        let mut nodes = match old {
+            Some(tree) => self.session.repository.load_tree(tree).await?,
+            None => Vec::new(),
+        };
+        if old.is_some() && !self.changed.relisted.contains(&ino) {
+            let changed = nodes.extract_if(.., |node| self.changed.visited.contains(&node.inode));
+            let child = |old: Node| Child {
+                name: old.name.clone(),
+                ino: old.inode,
+                inode: None,
+                old: Some(old.into()),
+            };
+            let children = changed.map(child).collect();
+            return Ok((nodes, children));
+        }
+        let mut known = BTreeMap::from_iter(nodes.drain(..).map(|it| (it.inode, Box::new(it))));
+        let mut children = Vec::new();
+        for entry in list(self.files, Scope::Snapshot(self.point.number).join(ino)).await? {
+            let (name, ino) = (entry.name.to_vec(), Scope::split(entry.inode.ino).1);
+            match known.remove(&ino) {
+                Some(old) if !self.changed.visited.contains(&ino) => {
+                    nodes.push(Node { name, ..*old })
+                }
+                old => children.push(Child { name, ino, inode: Some(entry.inode), old }),
+            }
+        }
+        Ok((nodes, children))
+    }
+
+    async fn content(&self, inode: &FsInode, old: Option<&Node>) -> Result<Vec<Id>> {
+        let (ino, size) = (Scope::split(inode.ino).1, inode.size);
+        if let Some(old) =
+            old.filter(|old| old.size == size && !self.changed.rewritten.contains(&ino))
+        {
+            return Ok(old.content.clone());
+        }
+        let change = self.since.zip(self.changed.large.get(&ino));
+        let old = old.filter(|old| change.is_some() && Chunks::fit(size, old));
+        let (mut chunks, known) =
+            (Chunks::new(size, old)?, old.map_or(0, |old| old.size.min(size)));
+        if let Some((since, change)) = change {
+            for start in (0..known).step_by(COMPARED_BYTES as usize) {
+                let within = start..known.min(start + COMPARED_BYTES);
+                let ranges = self.tree.changed_ranges(since, self.point, change, within).await?;
+                ranges.into_iter().for_each(|range| chunks.mark_changed(range));
+            }
+        }
+        self.mark_data(inode, known, &mut chunks).await?;
+        let read =
+            async |offset, length| os(self.files.read_direct(inode.ino, offset, length).await);
+        self.session.repository.save_chunks(chunks, read).await
+    }
+
+    /// Marks all but the larger holes from `offset` on.
+    async fn mark_data(&self, inode: &FsInode, mut offset: u64, chunks: &mut Chunks) -> Result<()> {
+        while inode.size.saturating_sub(offset) > SMALL_BYTES {
+            let Some(start) = os(self.files.seek_data(inode.ino, offset).await)? else {
+                return Ok(());
+            };
+            offset = start + SMALL_BYTES;
+            chunks.mark_changed(start..offset);
+            self.session.advance();
+        }
+        chunks.mark_changed(offset..inode.size);
+        Ok(())
+    }
+}

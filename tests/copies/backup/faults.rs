@@ -1,0 +1,190 @@
+//! A repository that is locked, damaged, full or pruned by restic, and a run that is killed.
+
+use super::{PATIENCE, Running, gateway, sh, shell, small_cluster, wait_for_jobs};
+use anyhow::{Context as _, Result};
+use nacre_tests::cluster::{Cluster, alone, says, wait_for};
+use nacre_tests::mounts::{Mount, can_mount};
+use nacre_tests::sample::noise;
+use nacre_tests::tool::installed;
+use std::fs;
+use std::process::Stdio;
+
+const MIB: u64 = 1 << 20;
+const RESTIC: &str = "restic --no-cache -r vault -p password";
+
+fn with_image(mebibytes: usize, test: impl FnOnce(&Cluster) -> Result<()>) -> Result<()> {
+    if !installed("restic") || !can_mount() {
+        return Ok(());
+    }
+    let _alone = alone();
+    let mut cluster = small_cluster()?;
+    fs::write(cluster.path("disk"), noise(1, mebibytes << 20))?;
+    script(&cluster, "echo secret > password; nacre pool create rbd --pg-num 4")?;
+    cluster.line("image import disk rbd/db")?;
+    cluster.serve_nbd()?;
+    test(&cluster)
+}
+
+fn script(cluster: &Cluster, text: &str) -> Result<String> {
+    sh(cluster, &cluster.path(""), text)
+}
+
+fn add_directory(cluster: &Cluster) -> Result<String> {
+    script(cluster, "nacre backup repo add vault $PWD/vault --password-file password")
+}
+
+/// Returns the whole MiB that were read and sent.
+fn back_up(cluster: &Cluster) -> Result<[u64; 2]> {
+    let saved = cluster.json(&["backup", "run", "vault", "image:rbd/db"])?;
+    let number = |name: &str| saved[name].as_u64().context("no such number");
+    Ok([number("read_bytes")? / MIB, number("sent_bytes")? / MIB])
+}
+
+/// Changes the image and its local copy alike.
+fn write(cluster: &Cluster, range: &str) -> Result<String> {
+    let uri = cluster.uri("rbd/db");
+    script(
+        cluster,
+        &format!("for to in disk '{uri}'; do qemu-io -f raw -c 'write {range}' $to; done"),
+    )
+}
+
+fn assert_restorable(cluster: &Cluster) -> Result<()> {
+    let restore = "nacre restore vault image:rbd/db -o - | cmp disk";
+    script(cluster, &format!("{restore}; {RESTIC} check --read-data")).map(drop)
+}
+
+#[test]
+fn damage_is_found_restores_nothing_and_is_repaired_by_the_next_backup() -> Result<()> {
+    with_image(4, |cluster| {
+        cluster.line_fails("backup run vault", &["no repository 'vault'", "repo add"])?;
+        add_directory(cluster)?;
+        fs::write(cluster.path("wrong"), "guess")?;
+        let add = format!("backup repo add vault {}", cluster.path("vault").display());
+        cluster.line_fails(&format!("{add} --password-file wrong"), &["wrong password"])?;
+        cluster.line_fails("backup run vault image:rbd/typo", &["rbd/typo", "does not exist"])?;
+        assert_eq!(back_up(cluster)?, [4, 4]);
+        cluster.line_fails("restore vault image:rbd/db", &["already exists"])?;
+        cluster.line_fails("restore vault image:rbd/db -o password", &["already exists"])?;
+
+        let lock = cluster.path("vault/locks").join("0".repeat(64));
+        fs::write(&lock, "")?;
+        cluster.line_fails("restore vault image:rbd/db -o copy", &["cannot read a lock"])?;
+        script(cluster, "nacre restore vault image:rbd/db -o copy --no-lock; cmp copy disk")?;
+        fs::remove_file(lock)?;
+
+        let name = script(cluster, "find vault/data -size +1M -printf %P")?;
+        let pack = cluster.path("vault/data").join(&name);
+        let mut bytes = fs::read(&pack)?;
+        bytes[3 << 20] ^= 1;
+        fs::write(&pack, bytes)?;
+        cluster.line_fails("backup verify vault", &[&name, "damaged"])?;
+        cluster.line_fails("restore vault image:rbd/db --to rbd/half", &[&name, "damaged"])?;
+        cluster.line_fails("restore vault image:rbd/db -o half", &["damaged"])?;
+        assert!(!script(cluster, "nacre image ls rbd; ls -A")?.contains("half"));
+
+        fs::remove_file(pack)?;
+        cluster.line_fails("backup prune vault", &["nothing was pruned", "missing"])?;
+        assert_eq!(back_up(cluster)?, [4, 4]);
+        script(cluster, "rm vault/index/*; nacre backup prune vault; nacre backup verify vault")?;
+        assert_restorable(cluster)
+    })
+}
+
+#[test]
+fn a_killed_run_is_continued_and_a_full_repository_loses_nothing() -> Result<()> {
+    with_image(20, |cluster| {
+        let _disk = Mount::tmpfs(&cluster.path("vault"), 24)?;
+        add_directory(cluster)?;
+        // At this rate, the second pack waits for more than four minutes.
+        let slow = ["backup", "run", "vault", "image:rbd/db", "--rate-limit", "64K"];
+        let run = Running(cluster.command(&slow).spawn()?);
+        let packs = || script(cluster, "find vault/data -type f -name '[0-9a-f]*' -size +1M");
+        wait_for("the first pack", PATIENCE, || Ok(!packs()?.is_empty()))?;
+        says(&script(cluster, &format!("! {RESTIC} prune 2>&1"))?, &["already locked"])?;
+        drop(run);
+        script(cluster, "find vault -name '*.new' -delete")?;
+        says(&cluster.line("backup ls vault")?, &["No backups"])?;
+        assert!(back_up(cluster)?[1] < 20);
+
+        fs::write(cluster.path("other"), noise(2, 5 << 20))?;
+        cluster.line("image import other rbd/other")?;
+        cluster.line_fails("backup run vault", &["cannot write", "No space left"])?;
+        script(
+            cluster,
+            "! cat /dev/zero > vault/filler
+            nacre restore vault image:rbd/db -o - | cmp disk; rm vault/filler",
+        )?;
+        assert_eq!(back_up(cluster)?, [0, 0]);
+        assert_restorable(cluster)
+    })
+}
+
+#[test]
+fn restic_shares_the_repository() -> Result<()> {
+    with_image(6, |cluster| {
+        script(cluster, &format!("{RESTIC} init"))?;
+        says(&add_directory(cluster)?, &["existing"])?;
+        assert_eq!(back_up(cluster)?, [6, 6]);
+        write(cluster, "1M 4k")?;
+        assert_eq!(back_up(cluster)?[0], 1);
+        script(cluster, &format!("{RESTIC} forget --keep-last 1 --prune --max-unused 0"))?;
+        write(cluster, "3M 3M")?;
+        assert_eq!(back_up(cluster)?, [3, 0]);
+
+        let mut foreign =
+            shell(None, &cluster.path(""), &format!("exec {RESTIC} backup -q --stdin"));
+        let mut foreign = Running(foreign.stdin(Stdio::piped()).spawn()?);
+        // restic reads its input only after it has looked for other locks.
+        let mut input = foreign.0.stdin.take().context("no pipe")?;
+        std::io::Write::write_all(&mut input, &noise(3, 1 << 20))?;
+        cluster.line_fails("--timeout 3 backup prune vault", &["locked by process"])?;
+        drop(input);
+        assert!(foreign.0.wait()?.success());
+
+        let listed = cluster.json(&["backup", "ls", "vault"])?;
+        let oldest = listed["backups"][0]["id"].as_str().context("no ID")?;
+        cluster.line(&format!("backup rm vault {oldest} --yes"))?;
+        let freed = cluster.json(&["backup", "prune", "vault"])?["freed_bytes"].as_u64();
+        assert_eq!(freed.map(|bytes| bytes / MIB), Some(3));
+        assert_restorable(cluster)?;
+        cluster.line("backup release vault")?;
+        assert_eq!(back_up(cluster)?, [6, 0]);
+        Ok(())
+    })
+}
+
+#[test]
+fn a_schedule_keeps_its_newest_backups_in_an_s3_store() -> Result<()> {
+    with_image(3, |cluster| {
+        let key = cluster.json(&["s3", "user", "create", "store"])?;
+        let (_gateway, url) = gateway(cluster)?;
+        let (access, secret) = (&key["access_key"], &key["secret_key"]);
+        let keys = format!("export AWS_ACCESS_KEY_ID={access} AWS_SECRET_ACCESS_KEY={secret}");
+        let place = format!("s3:{url}/backups/site --password-file password");
+        script(cluster, &format!("{keys}; nacre backup repo add vault {place}"))?;
+        back_up(cluster)?;
+        cluster.line("backup schedule vault image:rbd/db --name db --every 52w --keep 1")?;
+        wait_for_jobs(cluster)?;
+        cluster.line("job pause verify/vault")?;
+        write(cluster, "0 3M")?;
+        cluster.line("job run backup/db")?;
+        let listed = cluster.json(&["backup", "ls", "vault"])?;
+        let backups = listed["backups"].as_array().context("no list")?;
+        assert_eq!(
+            Vec::from_iter(backups.iter().map(|one| one["job"].as_str())),
+            [None, Some("db")]
+        );
+        says(&cluster.line("job run verify/vault")?, &["verified", "freed"])?;
+        let restic = format!("restic --no-cache -r {place}");
+        let dump = "dump latest /images/rbd/db/disk";
+        script(
+            cluster,
+            &format!("{keys}; {restic} check --read-data; {restic} {dump} | cmp disk"),
+        )?;
+        let shown =
+            script(cluster, "nacre backup repo ls --json; nacre job ls --json; nacre audit")?;
+        assert!(!shown.contains(secret.as_str().context("no secret")?), "{shown}");
+        cluster.line_fails("backup repo rm vault", &["a job uses"])
+    })
+}
