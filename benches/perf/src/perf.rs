@@ -2,6 +2,7 @@
 //! nothing here fails on a clock.
 
 mod ageing;
+mod backup;
 mod balancer;
 mod buckets;
 mod clones;
@@ -40,6 +41,8 @@ usage:
       block loads beside Ceph's image rbd/bench, natively and over NBD; prints JSON for `plot`
   cargo xtask perf ageing   [--seconds S] [--size 1G] [--snapshots N]
       the same loads on a fresh image, after overwriting it twice at random, and with N snapshots
+  cargo xtask perf backup   [--seconds S] [--size 1G] [--files N]
+      first and incremental backups and restores beside restic, their memory, and clients' p99
   cargo xtask perf balancer
       planning time and map size at 10,000 OSDs, and evenness beside `osdmaptool --upmap`
   cargo xtask perf build    [--base COMMIT] [--only head] [--ci]
@@ -153,6 +156,7 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     nacre_tests::tool::use_binary(crate::release::nacre()?);
     match what {
         "ageing" => ageing::run(&args),
+        "backup" => backup::measure(&args),
         "clones" => clones::run(&args),
         "dashboard" => dashboard::run(&args),
         "metrics" => metrics::run(&args),
