@@ -128,7 +128,8 @@ impl Service {
 
     /// Another state's essentials, with this one's logs, schedules and crash reports.
     pub fn with_essentials(&self, essentials: Service) -> Service {
-        let Service { support, log, audit, log_seq, .. } = self.clone();
+        let Service { mut support, log, audit, log_seq, .. } = self.clone();
+        support.jobs.clone_from(&essentials.support.jobs);
         Service { support, log, audit, log_seq, ..essentials }
     }
 

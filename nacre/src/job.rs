@@ -65,6 +65,8 @@ impl JobCommand {
             JobCommand::Run { job, supervised: true } => {
                 set_parent_process_death_signal(Some(Signal::KILL))?;
                 nice(NICENESS)?;
+                // Without memory, the kernel should kill this before a daemon. Sandboxes may refuse.
+                let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
                 run_and_report(context, &job.find(context)?, true).map(drop)
             }
             JobCommand::Run { job, supervised: false } => {

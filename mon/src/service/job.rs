@@ -5,7 +5,7 @@ use nacre_maps::{Access, AuthMap};
 
 /// A copy is late when it is older than one and a half intervals, plus this.
 const GRACE_MS: u64 = 120_000;
-/// The pause after a failure doubles from this, up to 256 times as much or the interval.
+/// The pause after a failure doubles from this, up to the interval or about a day.
 const RETRY_MS: u64 = 15_000;
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -70,7 +70,7 @@ impl StoredJob {
     /// A run in the future counts for nothing, so a clock that was wrong does not stop a job.
     pub fn is_due(&self, wall_ms: u64) -> bool {
         if let Some(doublings) = self.runs.failures.checked_sub(1) {
-            let pause_ms = self.interval_ms().min(RETRY_MS << doublings.min(8));
+            let pause_ms = self.interval_ms().min(RETRY_MS << doublings.min(12));
             return wall_ms.abs_diff(self.runs.reported_ms) >= pause_ms;
         }
         let slot = |ms: u64| {

@@ -17,21 +17,28 @@ const CHECK_PERIOD: Duration = Duration::from_millis(500);
 const SILENCE_MAX: Duration = Duration::from_secs(3_600);
 const PAUSE_AFTER_CRASH: Duration = Duration::from_secs(10);
 /// Each kind has its own limit, so that long backups do not hold up replication.
-const PROCESSES_PER_KIND_MAX: usize = 2;
+const PROCESSES_PER_KIND_MAX: usize = 4;
+/// Within this time, only two runs of a kind start beside each other. The other slots keep two
+/// first copies, which can take days, from stopping all other jobs.
+const SHORT_RUN: Duration = Duration::from_secs(300);
 
 async fn runnable(mon: &MonHandle) -> Vec<RunnableJob> {
     mon.with(|mon, _| mon.runnable_jobs(Clock::start().wall_ms())).await
 }
 
 pub async fn run_forever(mon: MonHandle) {
-    let mut running: BTreeMap<Id, JoinHandle<()>> = BTreeMap::new();
+    let mut running: BTreeMap<Id, (Instant, JoinHandle<()>)> = BTreeMap::new();
     loop {
         sleep(CHECK_PERIOD).await;
-        running.retain(|_, task| !task.is_finished());
+        running.retain(|_, (_, task)| !task.is_finished());
         for job in runnable(&mon).await {
-            let of_kind = running.keys().filter(|id| id.kind == job.id.kind).count();
-            if job.is_due && (job.id.kind.is_continuous() || of_kind < PROCESSES_PER_KIND_MAX) {
-                running.entry(job.id.clone()).or_insert_with(|| spawn_local(run(mon.clone(), job)));
+            let of_kind = running.iter().filter(|(id, _)| id.kind == job.id.kind);
+            let recent = of_kind.clone().filter(|(_, (start, _))| start.elapsed() < SHORT_RUN);
+            let has_slot = recent.count() < 2 && of_kind.count() < PROCESSES_PER_KIND_MAX;
+            if job.is_due && (has_slot || job.id.kind.is_continuous()) {
+                running
+                    .entry(job.id.clone())
+                    .or_insert_with(|| (Instant::now(), spawn_local(run(mon.clone(), job))));
             }
         }
     }
@@ -56,7 +63,9 @@ async fn run(mon: MonHandle, job: RunnableJob) {
 
 async fn until_unwanted(mon: &MonHandle, job: &RunnableJob) -> anyhow::Result<()> {
     let (mut reported_ms, mut heard) = (job.reported_ms, Instant::now());
-    let is_same = |now: &RunnableJob| now.id == job.id && now.added_ms == job.added_ms;
+    let is_same = |now: &RunnableJob| {
+        (&now.id, &now.owner, now.added_ms) == (&job.id, &job.owner, job.added_ms)
+    };
     while let Some(now) = runnable(mon).await.into_iter().find(is_same) {
         if now.reported_ms != reported_ms {
             (reported_ms, heard) = (now.reported_ms, Instant::now());
