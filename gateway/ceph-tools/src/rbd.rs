@@ -8,6 +8,7 @@ mod lifecycle;
 mod pools;
 mod queries;
 mod spec;
+mod streams;
 
 use crate::arguments::{Arguments, usage};
 use crate::program::{Program, Work, connected, with_errno};
@@ -27,8 +28,9 @@ pub const PROGRAM: Program = Program {
     failure: |error| (error.errno, format!("rbd: {}", with_errno(error))),
 };
 
-const MODULES: [(&[&str], Work); 6] = [
+const MODULES: [(&[&str], Work); 7] = [
     (lifecycle::COMMANDS, |arguments, cluster| Box::pin(lifecycle::run(arguments, cluster))),
+    (streams::COMMANDS, |arguments, cluster| Box::pin(streams::run(arguments, cluster))),
     (queries::COMMANDS, |arguments, cluster| Box::pin(queries::run(arguments, cluster))),
     (changes::COMMANDS, |arguments, cluster| Box::pin(changes::run(arguments, cluster))),
     (labels::COMMANDS, |arguments, cluster| Box::pin(labels::run(arguments, cluster))),

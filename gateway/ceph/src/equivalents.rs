@@ -41,6 +41,7 @@ pub const RENAMED: &[(&str, &str)] = &[
     ("rados bench", "object bench"),
     ("rbd bench", "image bench"),
     ("rbd migration", "image mv"),
+    ("rbd mirror", "mirror"),
     ("rbd nbd", "nbd serve"),
     ("rbd perf", "top"),
 ];
@@ -59,11 +60,8 @@ const ABSENT: &[&str] = &[
     "rados rmsnap",
     "rados rollback",
     "rbd encryption",
-    "rbd export-diff",
-    "rbd import-diff",
     "rbd journal",
     "rbd merge-diff",
-    "rbd mirror",
     "rbd object-map",
 ];
 

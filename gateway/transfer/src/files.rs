@@ -22,8 +22,8 @@ fn is_stdio(path: &Path) -> bool {
 }
 
 pub struct Input {
-    file: File,
-    name: String,
+    pub(crate) file: File,
+    pub(crate) name: String,
     /// Bytes from here to the end; `None` where only the end tells, as with pipes.
     pub size: Option<u64>,
 }

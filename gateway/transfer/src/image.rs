@@ -1,20 +1,27 @@
 //! `nacre image import`, `export` and `bench`, and opening the image that a command names.
 
 pub mod connected;
+pub mod patch;
+pub mod receive;
+pub mod send;
 
 use crate::bench::{self, BenchArgs, Workload};
 use crate::files::{Output, Pieces};
+use crate::formats::{self, Format};
 use anyhow::Context as _;
 use clap::Args;
+use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
-use nacre_client::image::Segment;
+use nacre_ceph::images::features;
+use nacre_client::image::{Metadata, Segment, Snapshot};
 use nacre_client::{Cluster, ErrorCode, Image, OpenOptions, Pool};
 use nacre_console::Context;
 use nacre_console::output::progress;
 use nacre_volumes::image_spec::ImageSpec;
 use nacre_volumes::opening::{to_read, to_write};
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::path::Path;
 
 /// Data moved per request of an import or export, and how many at once.
@@ -96,8 +103,27 @@ impl NamedImage for ImageSpec {
 }
 
 /// Returns the size of the new image.
-pub fn run_import(context: &Context, file: &Path, image: &ImageSpec) -> anyhow::Result<u64> {
-    context.with_cluster(async |cluster: Cluster| import(&cluster, file, image).await)
+pub fn run_import(
+    context: &Context,
+    file: &Path,
+    image: &ImageSpec,
+    format: Option<Format>,
+) -> anyhow::Result<u64> {
+    context.with_cluster(async |cluster: Cluster| import(&cluster, file, image, format).await)
+}
+
+pub fn run_import_diff(context: &Context, file: &Path, image: &ImageSpec) -> anyhow::Result<()> {
+    context
+        .with_cluster(async |cluster: Cluster| patch::import_checked(&cluster, file, image).await)
+}
+
+pub fn run_send(
+    context: &Context,
+    image: &ImageSpec,
+    stream: send::Stream<'_>,
+    file: &Path,
+) -> anyhow::Result<()> {
+    context.with_cluster(async |cluster: Cluster| send::export(&cluster, image, stream, file).await)
 }
 
 pub fn run_export(context: &Context, image: &ImageSpec, file: &Path) -> anyhow::Result<()> {
@@ -111,14 +137,68 @@ pub fn run_bench(context: &Context, args: &ImageBenchArgs) -> anyhow::Result<()>
     Ok(())
 }
 
-async fn import(cluster: &Cluster, file: &Path, spec: &ImageSpec) -> anyhow::Result<u64> {
-    let pool = spec.pool(cluster).await?;
-    connected::import(file, &pool, &spec.image, None, Default::default()).await
+async fn import(
+    cluster: &Cluster,
+    file: &Path,
+    spec: &ImageSpec,
+    format: Option<Format>,
+) -> anyhow::Result<u64> {
+    let (pool, mut metadata) = (spec.pool(cluster).await?, Metadata::new());
+    let Some(format) = format.filter(|&format| format != Format::Raw) else {
+        return connected::import(file, &pool, &spec.image, None, metadata, format.is_none()).await;
+    };
+    let source = receive::Source::open(file, format).await?;
+    if let Some(bits) = source.properties.features {
+        features::store(&mut metadata, features::portable(bits));
+    }
+    let order = source.properties.order;
+    source.import(&pool, &spec.image, order, metadata).await
+}
+
+/// Replies to the image's other clients during `work`, which may wait for a pipe.
+async fn following<T>(
+    image: &Image,
+    work: LocalBoxFuture<'_, anyhow::Result<T>>,
+) -> anyhow::Result<T> {
+    tokio::select! {
+        result = work => result,
+        () = image.follow() => unreachable!("following never ends"),
+    }
+}
+
+async fn at_snapshot<T>(
+    image: &Image,
+    snapshot: &Snapshot,
+    work: impl AsyncFnOnce(&Image) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let options = OpenOptions { snapshot: Some(snapshot.name.clone()), ..to_read("image") };
+    let state = Box::pin(image.pool().open_image_by_id(image.id(), options)).await?;
+    let done = match state.snapshot().is_some_and(|found| found.id == snapshot.id) {
+        true => following(&state, Box::pin(work(&state))).await,
+        false => Err(anyhow::anyhow!("snapshot '{}' was replaced: try again", snapshot.name)),
+    };
+    state.close().await?;
+    done
+}
+
+/// The offsets and lengths of the requests that cover these ranges.
+fn pieces(ranges: Vec<Range<u64>>) -> impl Iterator<Item = (u64, u64)> {
+    ranges.into_iter().flat_map(|Range { start, end }| {
+        (start / PIECE_BYTES..end.div_ceil(PIECE_BYTES)).map(move |piece| {
+            let offset = start.max(piece * PIECE_BYTES);
+            (offset, end.min((piece + 1) * PIECE_BYTES) - offset)
+        })
+    })
 }
 
 /// Writes all pieces into an image, one after the other from its start. Answers how many bytes
 /// there were.
-async fn fill(image: &Image, mut pieces: Pieces, bar: &ProgressBar) -> anyhow::Result<u64> {
+async fn fill(
+    image: &Image,
+    mut pieces: Pieces,
+    bar: &ProgressBar,
+    warns: bool,
+) -> anyhow::Result<u64> {
     let mut offset = 0;
     let mut writes = stream::FuturesUnordered::new();
     loop {
@@ -130,6 +210,9 @@ async fn fill(image: &Image, mut pieces: Pieces, bar: &ProgressBar) -> anyhow::R
             piece = pieces.next(), if writes.len() < PIECES_AT_ONCE => piece?,
         };
         let Some(piece) = piece else { break };
+        if let Some(hint) = formats::recognize(&piece).filter(|_| warns && offset == 0) {
+            bar.suspend(|| eprintln!("warning: the input is imported as raw data, but {hint}"));
+        }
         let length = piece.len() as u64;
         if offset + length > image.size() {
             writes.by_ref().try_collect::<Vec<()>>().await?;

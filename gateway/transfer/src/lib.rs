@@ -7,6 +7,7 @@
 
 mod bench;
 pub mod files;
+pub mod formats;
 pub mod image;
 pub mod image_migration;
 pub mod object;

@@ -8,7 +8,10 @@ use anyhow::Context as _;
 use nacre_admin::text::human_bytes;
 use nacre_client::image::{CreateOptions, ImageInfo, ImageOwner, Parent};
 use nacre_client::{Cluster, ErrorCode, Image, Pool};
-use nacre_transfer::image::{NamedImage as _, run_bench, run_export, run_import};
+use nacre_transfer::image::send::Stream;
+use nacre_transfer::image::{
+    NamedImage as _, run_bench, run_export, run_import, run_import_diff, run_send,
+};
 use nacre_volumes::fencing;
 use nacre_volumes::image_spec::{ImageSpec, snapshot_group};
 use nacre_volumes::opening::{beside_others, to_write};
@@ -121,11 +124,18 @@ impl ImageCommand {
                 let work = async |image: &Image| flatten(image, "flatten").await;
                 image.with(&cluster, beside_others("image flatten"), work).await
             }),
-            ImageCommand::Import { file, image } => {
-                warn_of_partial_sector(&image, run_import(context, &file, &image)?);
+            ImageCommand::Import { file, image, format } => {
+                warn_of_partial_sector(&image, run_import(context, &file, &image, format)?);
                 Ok(())
             }
-            ImageCommand::Export { image, file } => run_export(context, &image, &file),
+            ImageCommand::ImportDiff { file, image } => run_import_diff(context, &file, &image),
+            ImageCommand::ExportDiff { image, file, from } => {
+                run_send(context, &image, Stream::Diff(from.as_deref()), &file)
+            }
+            ImageCommand::Export { image, file, export_format: 2 } => {
+                run_send(context, &image, Stream::WithSnapshots, &file)
+            }
+            ImageCommand::Export { image, file, .. } => run_export(context, &image, &file),
             ImageCommand::Bench(args) => run_bench(context, &args),
         }
     }

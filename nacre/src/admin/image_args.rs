@@ -4,6 +4,7 @@ use super::image_space::Counted;
 use crate::cli::examples;
 use crate::units::ImageSize;
 use clap::Subcommand;
+use nacre_transfer::formats::Format;
 use nacre_transfer::image::ImageBenchArgs;
 use nacre_volumes::image_spec::ImageSpec;
 use std::path::PathBuf;
@@ -198,23 +199,58 @@ pub enum ImageCommand {
     UnmapAll(super::image_boot::ListArgs),
     /// List the images that are mapped on this host.
     Showmapped(nacre_servers::node::Place),
-    /// Create an image from raw data.
+    /// Create an image from raw data, a qcow2 or VMDK file, or an export of Ceph.
     ///
     /// Clients cannot open the image until the import is complete.
-    #[command(after_help = examples!("nacre image import disk.raw rbd/vm1"))]
+    #[command(after_help = examples!(
+        "nacre image import disk.raw rbd/vm1",
+        "nacre image import --format qcow2 debian.qcow2 rbd/debian",
+    ))]
     Import {
         /// File, block device or pipe to read, or `-` for stdin.
         file: PathBuf,
         /// New image, as POOL/IMAGE.
         image: ImageSpec,
+        /// Format to convert from; `rbd` is Ceph's export format 2. Default: raw, with a warning if
+        /// the file looks like another.
+        #[arg(long)]
+        format: Option<Format>,
     },
-    /// Copy an image or snapshot to a file as raw data.
+    /// Apply a diff from `export-diff`, Nacre's or Ceph's, and take its end snapshot.
+    ///
+    /// The image must be unchanged since the diff's start snapshot. A diff without one creates the
+    /// image. If the diff is truncated or damaged, the image stays as it was.
+    #[command(after_help = examples!("nacre image import-diff tuesday.diff rbd/vm1"))]
+    ImportDiff {
+        /// File or pipe to read, or `-` for stdin.
+        file: PathBuf,
+        /// Image, as POOL/IMAGE.
+        image: ImageSpec,
+    },
+    /// Write the changes since a snapshot to a file, in Ceph's format.
+    #[command(after_help = examples!(
+        "nacre image export-diff --from monday rbd/vm1@tuesday tuesday.diff",
+    ))]
+    ExportDiff {
+        /// Image or snapshot, as POOL/IMAGE or POOL/IMAGE@SNAP.
+        image: ImageSpec,
+        /// File or pipe to write, or `-` for stdout.
+        file: PathBuf,
+        /// Older snapshot to start from. Default: write all data.
+        #[arg(long, alias = "from-snap", value_name = "SNAP")]
+        from: Option<String>,
+    },
+    /// Copy an image or snapshot to a file.
     #[command(after_help = examples!("nacre image export rbd/vm1@monday disk.raw"))]
     Export {
         /// Image or snapshot, as POOL/IMAGE or POOL/IMAGE@SNAP.
         image: ImageSpec,
         /// File, block device or pipe to write, or `-` for stdout.
         file: PathBuf,
+        /// 1 for raw data, or 2 for Ceph's format with snapshots and metadata.
+        #[arg(long, default_value_t = 1, value_name = "NUMBER")]
+        #[arg(value_parser = clap::value_parser!(u8).range(1..=2))]
+        export_format: u8,
     },
     /// Measure the throughput and latency of an image. Writes, the default, destroy its data.
     #[command(after_help = examples!(

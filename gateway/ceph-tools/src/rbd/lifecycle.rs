@@ -3,20 +3,15 @@
 use super::progress_bar;
 use super::spec::{Spec, using};
 use crate::arguments::{Arguments, misuse};
-use crate::program::from_anyhow;
 use nacre_ceph::images::{self, NewImage, features};
 use nacre_ceph::{Error, Result};
 use nacre_client::Cluster;
-use nacre_transfer::image::connected;
-use std::path::Path;
 
 pub const COMMANDS: &[&str] = &[
     "!create: IMAGE --size [LAYOUT]",
     "!clone: IMAGE DEST --snap [LAYOUT]",
     "!cp|copy: IMAGE DEST --snap [LAYOUT]",
     "!deep cp|deep copy: IMAGE DEST --snap --flatten [LAYOUT]",
-    "!import: PATH DEST --pool --namespace --export-format [LAYOUT]",
-    "export: IMAGE PATH --snap --export-format",
     "!rename|mv: IMAGE DEST",
     "!rm|remove: IMAGE",
 ];
@@ -24,11 +19,6 @@ pub const COMMANDS: &[&str] = &[
 pub async fn run(arguments: &Arguments, cluster: &Cluster) -> Result<()> {
     let (config, new, progress) =
         (&arguments.config, layout(arguments)?, &progress_bar(arguments.command));
-    if arguments.number("export-format")?.is_some_and(|format| format != 1) {
-        return Err(Error::unsupported("only --export-format 1 is supported"));
-    } else if arguments.command == "import" {
-        return import(arguments, cluster, new).await;
-    }
     let spec = Spec::of(arguments, "image")?;
     let pool = spec.pool(cluster).await?;
     // As in Ceph, a copy goes to the default pool, and not to that of its source.
@@ -47,13 +37,6 @@ pub async fn run(arguments: &Arguments, cluster: &Cluster) -> Result<()> {
             let disk = spec.open(cluster, true).await?;
             using(&disk, Box::pin(new.copy(config, &disk.view(), target, is_deep, progress))).await
         }
-        "export" => {
-            let path = arguments.need("path")?;
-            if path != "-" && std::fs::symlink_metadata(path).is_ok() {
-                return Err(Error::new(libc::EEXIST, format!("cannot export to {path}")));
-            }
-            connected::export(cluster, &spec.to_nacre(), Path::new(path)).await.map_err(from_anyhow)
-        }
         "rename" => images::rename(&pool, &spec.name, &spec.new_name(arguments)?).await,
         "rm" => images::remove(config, &pool, &spec.name, progress).await,
         other => unreachable!("{other} is not in COMMANDS"),
@@ -64,7 +47,7 @@ pub fn size(arguments: &Arguments) -> Result<u64> {
     arguments.size("size", 1 << 20)?.ok_or_else(|| Error::invalid("--size was not specified"))
 }
 
-fn layout(arguments: &Arguments) -> Result<NewImage> {
+pub fn layout(arguments: &Arguments) -> Result<NewImage> {
     let object_bytes = arguments.size("object-size", 1)?;
     let order = object_bytes.map(|bytes| (bytes as f64).log2().round().max(1.0) as u64);
     let needs_owner = features::parse("exclusive-lock,object-map,fast-diff")?;
@@ -82,17 +65,4 @@ fn layout(arguments: &Arguments) -> Result<NewImage> {
         data_pool: arguments.get("data-pool").map(String::from),
         ..NewImage::default()
     })
-}
-
-async fn import(arguments: &Arguments, cluster: &Cluster, new: NewImage) -> Result<()> {
-    let path = arguments.need("path")?;
-    let file_name = path.rsplit('/').next().filter(|_| path != "-");
-    let name = arguments.need("dest").or_else(|error| file_name.ok_or(error))?;
-    let target = Spec::place(arguments).destination(arguments, name)?;
-    let pool = target.pool(cluster).await?;
-    let (order, metadata) = new.resolve(&arguments.config, &pool, None).await?;
-    connected::import(Path::new(path), &pool, &target.name, Some(order), metadata)
-        .await
-        .map(drop)
-        .map_err(from_anyhow)
 }

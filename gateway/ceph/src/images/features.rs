@@ -64,7 +64,12 @@ pub(super) fn checked(bits: u64) -> Result<u64> {
     Ok(bits & !(STRIPING | DATA_POOL) | if bits & OBJECT_MAP != 0 { FAST_DIFF } else { 0 })
 }
 
-pub(super) fn store(metadata: &mut Metadata, bits: u64) {
+/// The features of an exported image that its import keeps. The others do not change its content.
+pub fn portable(bits: u64) -> u64 {
+    checked(bits & DEFAULT).unwrap_or(DEFAULT)
+}
+
+pub fn store(metadata: &mut Metadata, bits: u64) {
     metadata.retain(|key, _| key != KEY && key != Disk::SHARED);
     metadata.extend((bits != DEFAULT).then(|| (KEY.into(), bits.to_string())));
     metadata.extend((bits & EXCLUSIVE_LOCK == 0).then(|| (Disk::SHARED.into(), String::new())));
