@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 use nacre_admin::{config, crush, erasure, osd, pool};
 use nacre_client::Cluster;
 use nacre_maps::ErasureProfile;
+use nacre_types::Feature;
 
 use super::custom::Custom;
 use super::round::Round;
@@ -33,14 +34,18 @@ impl Round<'_> {
             };
             // The new size may only be meant for a profile that will be refused.
             profile.map_or(Ok(()), |it| check_width(&map, it, wanted.failure_domain))?;
-            // A smaller pool must still serve with one replica down.
-            let majority = (wanted.size / 2 + 1).max(2);
-            let lowers_min_size = wanted.size < old.size && majority < old.min_size;
-            if lowers_min_size {
-                cluster.ask(&pool::Set { yes: true, ..set("min_size", majority) }).await?;
+            let is_coding_allowed = cluster.latest_osdmap().await?.has(Feature::ErasureCoding);
+            ensure!(
+                profile.is_none() || is_coding_allowed,
+                "erasure coding needs a finished upgrade: run `nacre upgrade finish` first"
+            );
+            let current = old.options.get(nacre_maps::Pool::ERASURE).and_then(|it| it.parse().ok());
+            let lowered = lowered_min_size(old.size, old.min_size, current, wanted.size)?;
+            if let Some(min_size) = lowered {
+                cluster.ask(&pool::Set { yes: true, ..set("min_size", min_size) }).await?;
             }
             let resized = cluster.ask(&set("size", wanted.size)).await;
-            if resized.is_err() && lowers_min_size {
+            if resized.is_err() && lowered.is_some() {
                 cluster.ask(&set("min_size", old.min_size)).await?;
             }
             return Ok(resized?);
@@ -115,6 +120,21 @@ impl Round<'_> {
     }
 }
 
+/// The `min_size` with which a smaller pool still serves with one replica down. Each change makes
+/// the pool peer again, so a resize that the monitors would refuse must fail here.
+fn lowered_min_size(
+    size: u32,
+    min_size: u32,
+    profile: Option<ErasureProfile>,
+    wanted: u32,
+) -> Result<Option<u32>> {
+    if let Some(profile) = profile {
+        ensure!(wanted > profile.m, "{wanted} replicas are too few while the pool uses {profile}");
+    }
+    let majority = (wanted / 2 + 1).max(2);
+    Ok((wanted < size && majority < min_size).then_some(majority))
+}
+
 fn check_width(map: &osd::Map, profile: ErasureProfile, domain: FailureDomain) -> Result<()> {
     let osds = map.osds.iter().filter(|osd| osd.is_in == 1);
     let domains = osds.map(|osd| (&osd.host, (domain == FailureDomain::Osd).then_some(osd.osd)));
@@ -139,4 +159,17 @@ async fn rule(cluster: &Cluster, domain: FailureDomain) -> Result<&'static str> 
         cluster.ask(&create).await?;
     }
     Ok(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn min_size_is_lowered_only_for_a_shrink_that_the_profile_allows() {
+        assert_eq!(lowered_min_size(4, 3, None, 3).unwrap(), Some(2));
+        assert_eq!(lowered_min_size(4, 3, "4+2".parse().ok(), 3).unwrap(), Some(2));
+        assert!(lowered_min_size(4, 3, "8+3".parse().ok(), 3).is_err());
+        assert_eq!(lowered_min_size(3, 3, None, 4).unwrap(), None);
+    }
 }
