@@ -68,16 +68,17 @@ fn resource(object: &mut Value) -> Result<Vec<String>, Invalid> {
         Invalid::at("kind", &format!("Nacre has no equivalent of {}; remove it", object["kind"]))
     })?;
     let Parsed { spec, ignored } = normalize(Api::Rook, kind, &object["spec"])?;
-    match kind {
-        Kind::Cluster => parse_with_erasure::<ClusterSpec>(Api::Nacre, &spec).map(drop),
-        Kind::BlockPool => parse_with_erasure::<PoolSpec>(Api::Nacre, &spec).map(drop),
-        Kind::Filesystem => parse_with_erasure::<FilesystemSpec>(Api::Nacre, &spec).map(drop),
-        Kind::ObjectStore => parse_with_erasure::<ObjectStoreSpec>(Api::Nacre, &spec).map(drop),
+    let unused = match kind {
+        Kind::Cluster => parse_with_erasure::<ClusterSpec>(Api::Nacre, &spec)?.0.ignored,
+        Kind::BlockPool => parse_with_erasure::<PoolSpec>(Api::Nacre, &spec)?.0.ignored,
+        Kind::Filesystem => parse_with_erasure::<FilesystemSpec>(Api::Nacre, &spec)?.0.ignored,
+        Kind::ObjectStore => parse_with_erasure::<ObjectStoreSpec>(Api::Nacre, &spec)?.0.ignored,
         Kind::ObjectStoreUser => {
-            parse_with_erasure::<ObjectStoreUserSpec>(Api::Nacre, &spec).map(drop)
+            parse_with_erasure::<ObjectStoreUserSpec>(Api::Nacre, &spec)?.0.ignored
         }
-    }?;
+    };
     let mut notes: Vec<String> = ignored.iter().map(|field| format!("Dropped {field}")).collect();
+    notes.extend(unused.iter().map(|field| format!("Unused {field}")));
     // An object exported from Kubernetes also has a status, a UID and Rook's finalizer.
     let mut metadata = object["metadata"].as_object().cloned().unwrap_or_default();
     metadata
@@ -111,7 +112,7 @@ fn class(object: &mut Value, driver_field: &str) -> Result<Vec<String>, Invalid>
             "clusterID" => "the driver serves one cluster",
             "imageFormat" | "imageFeatures" | "mounter" => "Nacre has no such choice",
             "pool" | "dataPool" | "fsName" if snapshots => "a snapshot is stored with its volume",
-            "pool" | "dataPool" if shared => "a file system has one data pool",
+            "dataPool" if shared => "a file system has one data pool",
             "pool" | "dataPool" | "fsName" | "csi.storage.k8s.io/fstype" => {
                 parameters.insert(key, value);
                 continue;

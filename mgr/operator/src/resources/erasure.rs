@@ -43,6 +43,32 @@ pub(super) fn take(kind: Kind, all: &mut Parsed<Value>) -> Result<Option<Erasure
     }
 }
 
+/// A coded store keeps its metadata as replicas in the data pool, so those must be as safe as Rook's
+/// `metadataPool` asks.
+pub(super) fn cover_metadata_pool(spec: &mut Value) -> Result<(), Invalid> {
+    let (metadata, chunks) = (&spec["metadataPool"], &spec["dataPool"][FIELD]);
+    let mut data = json!({
+        FIELD: {"dataChunks": chunks["dataChunks"], "codingChunks": chunks["codingChunks"]},
+        "replicated": spec["dataPool"]["replicated"],
+    });
+    // Parsing reports a wrong profile later.
+    let Ok(Some(_)) = take_from("spec.dataPool", &mut data) else { return Ok(()) };
+    let domain = |pool: &Value| pool["failureDomain"].as_str().unwrap_or("host").to_owned();
+    if metadata.is_object()
+        && !["osd".into(), domain(&spec["dataPool"])].contains(&domain(metadata))
+    {
+        let reason = "metadata is stored in the data pool; give both the same failure domain";
+        return Err(Invalid::at("spec.metadataPool.failureDomain", reason));
+    }
+    let sizes = [metadata, &data].map(|pool| pool["replicated"]["size"].as_u64());
+    if let [Some(wanted), Some(size)] = sizes
+        && wanted > size
+    {
+        spec["dataPool"]["replicated"]["size"] = json!(wanted);
+    }
+    Ok(())
+}
+
 /// Ceph needs a replicated data pool ahead of a coded one. Here the coded one is enough.
 fn take_from_list(
     pools: &mut Vec<Value>,
@@ -55,7 +81,8 @@ fn take_from_list(
         if pools[0]["name"].is_null() {
             pools[0]["name"] = json!("data1");
         }
-        let reason = "only the erasure-coded pool is created, so a StorageClass must name that";
+        let reason = "only the erasure-coded pool is created, so all volumes are coded, \
+                      and a StorageClass cannot name this one";
         ignored.push(format!("spec.dataPools[0]: {reason}"));
     }
     Ok(profiles.last().copied().flatten())

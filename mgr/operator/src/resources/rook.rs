@@ -15,6 +15,8 @@ pub(super) fn translate(kind: Kind, spec: &mut Value) -> Result<Vec<String>, Inv
     if kind == Kind::Cluster {
         check_cluster_values(spec)?;
         move_cluster_fields(spec)?;
+    } else if kind == Kind::ObjectStore {
+        super::erasure::cover_metadata_pool(spec)?;
     }
     let mut ignored = Vec::new();
     for (prefix, table) in fields::of(kind) {

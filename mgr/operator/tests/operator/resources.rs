@@ -112,6 +112,38 @@ fn a_file_system_uses_the_coded_one_of_two_data_pools() {
     assert!(parse::<FilesystemSpec>(Api::Rook, &spec).is_err());
 }
 
+#[test]
+fn a_coded_store_protects_its_metadata_as_the_metadata_pool_asks() {
+    let size = |data: &str| {
+        let spec = format!(
+            "{{gateway: {{port: 80}}, metadataPool: {{replicated: {{size: 4}}}}, dataPool: {data}}}"
+        );
+        let parsed = parse_with_erasure::<ObjectStoreSpec>(Api::Rook, &yaml(&spec));
+        parsed.map(|(parsed, _)| parsed.spec.data_pool.replicated.size)
+    };
+    assert_eq!(size("{erasureCoded: {dataChunks: 2, codingChunks: 1}}"), Ok(4));
+    assert_eq!(size("{erasureCoded: {dataChunks: 8, codingChunks: 4}}"), Ok(5));
+    assert_eq!(size("{failureDomain: osd}"), Ok(3));
+    let weaker = size("{failureDomain: osd, erasureCoded: {dataChunks: 2, codingChunks: 1}}");
+    assert!(weaker.unwrap_err().0.contains("the same failure domain"));
+}
+
+#[test]
+fn convert_does_not_hide_that_a_replicated_data_pool_is_unused() {
+    let input = "
+apiVersion: ceph.rook.io/v1
+kind: CephFilesystem
+spec: {dataPools: [{}, {erasureCoded: {dataChunks: 2, codingChunks: 1}}]}
+---
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+provisioner: rook-ceph.cephfs.csi.ceph.com
+parameters: {fsName: fs, pool: fs-data0}
+";
+    let output = convert(input).unwrap();
+    assert!(output.contains("all volumes are coded") && output.contains("pool: fs-data0"));
+}
+
 const ROOK_CLUSTER: &str = "
 cephVersion: {image: ceph}
 mgr: {count: 2}
