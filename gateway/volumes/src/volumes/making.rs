@@ -32,8 +32,8 @@ impl Catalogue {
             Some(Source::Snapshot(id) | Source::Volume(id)) => Some(self.locate(id).await?),
             None => None,
         };
-        if origin.as_ref().is_some_and(|origin| origin.pool.path() != pool.path()) {
-            return invalid(format!("the source of '{}' is in another pool", wanted.name));
+        if origin.as_ref().is_some_and(|origin| origin.pool.namespace() != pool.namespace()) {
+            return invalid(format!("the source of '{}' is in another namespace", wanted.name));
         }
         let least = match (wanted.bytes_min, &origin) {
             (0, None) => SIZE_DEFAULT,
@@ -73,9 +73,9 @@ impl Catalogue {
                 }
                 Some(origin) => {
                     let snapshot = self.snapshot_of(origin, &wanted).await?;
-                    let parent = &origin.image.name;
+                    let parent = (&origin.pool, &*origin.image.name, &*snapshot);
                     let metadata = metadata.clone();
-                    pool.clone_image_with(parent, &snapshot, &wanted.name, metadata).await
+                    Box::pin(pool.clone_image_from(parent, &wanted.name, None, metadata)).await
                 }
             };
             match made {
