@@ -17,6 +17,10 @@ csi:
   provisionerImage: registry.k8s.io/sig-storage/csi-provisioner:v6.3.0
   resizerImage: registry.k8s.io/sig-storage/csi-resizer:v2.2.0
   snapshotterImage: registry.k8s.io/sig-storage/csi-snapshotter:v8.6.0
+  # For VolumeReplication, such as quay.io/csiaddons/k8s-sidecar:v0.14.0.
+  addonsImage: ""
+  # For changed block tracking, such as registry.k8s.io/sig-storage/csi-snapshot-metadata:v1.0.0.
+  snapshotMetadataImage: ""
 
 # The remaining values apply to the operator's own pod.
 resources:

@@ -69,6 +69,12 @@ pub struct RunArgs {
     /// Image of the CSI snapshotter.
     #[arg(long, value_name = "IMAGE", default_value_t = csi::Options::default().snapshotter_image)]
     csi_snapshotter_image: String,
+    /// Image of the csi-addons sidecar, which VolumeReplication needs. Default: do not run it.
+    #[arg(long, value_name = "IMAGE", env = "NACRE_CSI_ADDONS_IMAGE")]
+    csi_addons_image: Option<String>,
+    /// Image of the sidecar for changed block tracking. Default: do not run it.
+    #[arg(long, value_name = "IMAGE", env = "NACRE_CSI_SNAPSHOT_METADATA_IMAGE")]
+    csi_snapshot_metadata_image: Option<String>,
 }
 
 impl OperatorCommand {
@@ -117,11 +123,15 @@ impl RunArgs {
                 ..csi::Options::default()
             },
         };
+        let mut extensions = csi::Extensions::default();
+        let given = |image: Option<String>| image.filter(|image| !image.is_empty());
+        extensions.addons_image = given(self.csi_addons_image);
+        extensions.snapshot_metadata_image = given(self.csi_snapshot_metadata_image);
         block_on(async {
             // The first process of a container ignores signals that it does not handle.
             let mut terminate = signal(SignalKind::terminate())?;
             tokio::select! {
-                result = run::run(options, &administration::Commands) => result,
+                result = run::run_with(options, extensions, &administration::Commands) => result,
                 _ = terminate.recv() => Ok(()),
             }
         })?

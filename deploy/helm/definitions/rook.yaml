@@ -521,6 +521,44 @@ spec:
                 - host
                 - osd
                 type: string
+              mirroring:
+                description: Mirroring to the pool of the same name in another cluster.
+                nullable: true
+                properties:
+                  enabled:
+                    description: "Mirror the pool, and write the token for its peer to the Secret `pool-peer-token-NAME`. Default: `false`."
+                    nullable: true
+                    type: boolean
+                  mode:
+                    description: "`image`, the default, mirrors the volumes that have a VolumeReplication. `pool` mirrors all."
+                    nullable: true
+                    type: string
+                  peers:
+                    description: The other cluster.
+                    nullable: true
+                    properties:
+                      secretNames:
+                        description: One Secret, with the peer's token under the key `token`.
+                        items:
+                          type: string
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  snapshotSchedules:
+                    description: "How often changes are copied. The shortest interval counts. Default: every minute."
+                    items:
+                      properties:
+                        interval:
+                          description: A number and `s`, `m`, `h` or `d`.
+                          nullable: true
+                          type: string
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    type: array
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               replicated:
                 description: Replication.
                 nullable: true
@@ -581,6 +619,18 @@ spec:
               message:
                 description: What the operator is waiting for, or what to do.
                 type: string
+              mirroringStatus:
+                properties:
+                  details:
+                    description: Why a mirrored pool's health is not `OK`.
+                    type: string
+                  summary:
+                    properties:
+                      health:
+                        description: "Of a mirrored pool: `OK`, `WARNING` or `ERROR`."
+                        type: string
+                    type: object
+                type: object
               observedGeneration:
                 description: The generation of the spec that this status describes.
                 type: integer
@@ -1123,6 +1173,103 @@ spec:
           rule: self.metadata.name.matches('^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$')
         - message: "S3 reserves this name: use another"
           rule: self.metadata.name != 'anonymous'
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/part-of: nacre
+  name: cephrbdmirrors.ceph.rook.io
+spec:
+  group: ceph.rook.io
+  names:
+    categories:
+    - nacre
+    kind: CephRBDMirror
+    plural: cephrbdmirrors
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    name: v1
+    schema:
+      openAPIV3Schema:
+        description: "It starts no daemon: the monitors mirror each pool that enables it."
+        properties:
+          spec:
+            description: "It starts no daemon: the monitors mirror each pool that enables it."
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          status:
+            description: The status of any resource.
+            properties:
+              conditions:
+                description: Conditions, such as `Ready` for `kubectl wait`.
+                items:
+                  description: A Kubernetes condition.
+                  properties:
+                    lastTransitionTime:
+                      description: When `status` last changed, in RFC 3339 format.
+                      type: string
+                    message:
+                      description: The cause, in a sentence.
+                      type: string
+                    reason:
+                      description: The cause, in one word.
+                      type: string
+                    status:
+                      description: "`True` or `False`."
+                      type: string
+                    type:
+                      description: Name of the condition.
+                      type: string
+                  type: object
+                type: array
+              ignoredFields:
+                description: Fields of a Rook resource that have no effect, each with the reason.
+                items:
+                  type: string
+                type: array
+              info:
+                additionalProperties:
+                  type: string
+                description: How to use the resource, such as its `endpoint` or `secretName`.
+                type: object
+              message:
+                description: What the operator is waiting for, or what to do.
+                type: string
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                type: integer
+              phase:
+                description: "`Progressing`, `Ready`, `Deleting`, or `Failure` if you must change something."
+                enum:
+                - Progressing
+                - Ready
+                - Failure
+                - Deleting
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - message: use a name of 1 to 40 lower-case letters, digits and hyphens
+          rule: self.metadata.name.matches('^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$')
     served: true
     storage: true
     subresources:

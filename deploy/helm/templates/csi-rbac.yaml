@@ -51,6 +51,13 @@ rules:
 - apiGroups: [snapshot.storage.k8s.io, groupsnapshot.storage.k8s.io]
   resources: [volumesnapshotcontents/status, volumegroupsnapshotcontents/status]
   verbs: [update, patch]
+# The optional sidecars check their callers.
+- apiGroups: [authentication.k8s.io, authorization.k8s.io]
+  resources: [tokenreviews, subjectaccessreviews]
+  verbs: [create]
+- apiGroups: [cbt.storage.k8s.io]
+  resources: [snapshotmetadataservices]
+  verbs: [get, list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -71,6 +78,17 @@ rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get, list, watch, create, update, patch, delete]
+# The csi-addons sidecar registers itself under its Deployment, and reads an empty Secret.
+- apiGroups: [csiaddons.openshift.io]
+  resources: [csiaddonsnodes]
+  verbs: [get, list, watch, create, update, delete]
+- apiGroups: [apps]
+  resources: [replicasets]
+  verbs: [get]
+- apiGroups: [""]
+  resources: [secrets]
+  resourceNames: [{{ include "nacre.prefix" . }}-csi-replication]
+  verbs: [get]
 {{- if .Values.rook }}
 # Rook's storage classes name these Secrets, so the sidecars read them. They are empty.
 - apiGroups: [""]

@@ -17,6 +17,7 @@ rules:
 {{- end }}
 {{- $kinds := list "clusters" "blockpools" "filesystems" "objectstores" "objectstoreusers" }}
 {{- range $group, $prefix := $groups }}
+{{- $kinds := append $kinds (ternary "rbdmirrors" "backupschedules" (eq $prefix "ceph")) }}
 - apiGroups: [{{ $group }}]
   resources:
   {{- range $kinds }}

@@ -50,6 +50,12 @@ spec:
         - --csi-provisioner-image={{ .Values.csi.provisionerImage }}
         - --csi-resizer-image={{ .Values.csi.resizerImage }}
         - --csi-snapshotter-image={{ .Values.csi.snapshotterImage }}
+        {{- with .Values.csi.addonsImage }}
+        - --csi-addons-image={{ . }}
+        {{- end }}
+        {{- with .Values.csi.snapshotMetadataImage }}
+        - --csi-snapshot-metadata-image={{ . }}
+        {{- end }}
         env:
         - name: NACRE_NAMESPACE
           valueFrom:

@@ -5,6 +5,7 @@
 
 mod cluster;
 mod convert;
+mod copies;
 mod crd;
 mod erasure;
 mod kind;
@@ -16,8 +17,10 @@ mod validate;
 
 pub use cluster::*;
 pub use convert::{ConvertError, convert};
-pub use crd::{crds, crds_yaml};
+pub(crate) use copies::{BACKUP_SCHEDULE, RBD_MIRROR, check_rbd_mirror};
+pub use copies::{BackupScheduleSpec, Mirroring, Retention};
+pub use crd::{all_crds, crds, crds_yaml};
 pub use kind::{Api, Kind};
-pub use parse::{Invalid, Parsed, Spec, parse, parse_with_erasure};
+pub use parse::{Invalid, Parsed, Spec, Whole, parse, parse_whole, parse_with_erasure};
 pub use pools::*;
 pub use status::*;

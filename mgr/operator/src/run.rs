@@ -6,11 +6,14 @@
 
 mod administration;
 mod api;
+mod backups;
 mod credentials;
 mod custom;
 mod environment;
+mod jobs;
 mod last_spec;
 mod lock;
+mod mirrors;
 mod monitors;
 mod nodes;
 mod objects;
@@ -71,11 +74,20 @@ impl Options {
 /// Runs the operator, on a runtime that supports local tasks. It ends only if another operator takes
 /// over, or if other software uses its names.
 pub async fn run(options: Options, administration: &dyn Administration) -> Result<()> {
+    run_with(options, csi::Extensions::default(), administration).await
+}
+
+/// The same with optional sidecars for the CSI driver.
+pub async fn run_with(
+    options: Options,
+    extensions: csi::Extensions,
+    administration: &dyn Administration,
+) -> Result<()> {
     let kubernetes = Kubernetes::connect(&options.namespace).await?;
     let watches = Watches { kubernetes, changed: Default::default() };
     let mut warnings = Warnings::default();
     let mut reconciler = loop {
-        let started = Reconciler::start(&options, administration, &watches).await;
+        let started = Reconciler::start(&options, &extensions, administration, &watches).await;
         match unless_fatal(started, &mut warnings)? {
             Some(reconciler) => break reconciler,
             None => sleep(BUSY_PERIOD).await,

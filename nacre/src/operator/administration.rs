@@ -1,11 +1,16 @@
 //! Gives the operator the procedures of the administrative commands.
 
+use anyhow::{Context as _, Result};
 use nacre_admin::auth::Entity;
+use nacre_backup::{Access, Retention, Schedule};
 use nacre_bucket::Store;
 use nacre_client::Cluster;
+use nacre_mirror::peer::{self, Settings};
+use nacre_operator::resources::{BackupScheduleSpec, Mirroring};
 use nacre_operator::run::{Administration, Pending};
 use nacre_s3::{KeyPair, Seal};
 use nacre_telemetry::metrics;
+use std::collections::BTreeMap;
 
 pub struct Commands;
 
@@ -28,4 +33,92 @@ impl Administration for Commands {
             key.ok_or_else(|| anyhow::anyhow!("the stored key {id} is damaged: delete its Secret"))
         })
     }
+
+    fn mirror_token(
+        &self,
+        cluster: Cluster,
+        pool: String,
+        wanted: Mirroring,
+    ) -> Pending<'static, String> {
+        Box::pin(
+            async move { peer::token(&cluster, &settings(&cluster, &pool, &wanted).await?).await },
+        )
+    }
+
+    fn mirror(
+        &self,
+        cluster: Cluster,
+        pool: String,
+        wanted: Mirroring,
+        token: Option<String>,
+    ) -> Pending<'static, ()> {
+        Box::pin(async move {
+            let settings = settings(&cluster, &pool, &wanted).await?;
+            peer::configure(&cluster, &settings).await?;
+            if let Some(token) = token {
+                peer::add(&cluster, &settings, &token).await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn stop_mirroring(&self, cluster: Cluster, pool: String) -> Pending<'static, ()> {
+        Box::pin(async move { peer::remove(&cluster, &pool).await })
+    }
+
+    fn schedule_backup(
+        &self,
+        cluster: Cluster,
+        name: String,
+        spec: BackupScheduleSpec,
+        secret: BTreeMap<String, String>,
+    ) -> Pending<'static, ()> {
+        Box::pin(async move {
+            let jobs = schedule(&name, &spec)?.jobs()?;
+            nacre_backup::add_repository(&cluster, &name, &access(spec.repository, &secret)?)
+                .await?;
+            for job in jobs {
+                cluster.ask(&job).await?;
+            }
+            Ok(())
+        })
+    }
+}
+
+/// A rate limit from the command line stays.
+async fn settings(cluster: &Cluster, pool: &str, wanted: &Mirroring) -> Result<Settings> {
+    let mut known = peer::list(cluster).await?.into_iter().map(|peer| peer.settings);
+    let old = known.find(|settings| settings.pool == pool).unwrap_or(Settings::new(pool));
+    Ok(Settings { all: wanted.all, every_seconds: wanted.every_seconds, ..old })
+}
+
+fn schedule(name: &str, spec: &BackupScheduleSpec) -> Result<Schedule> {
+    let sources = spec.sources.iter().map(|source| source.parse()).collect::<Result<_, String>>();
+    Ok(Schedule {
+        name: name.into(),
+        repository: name.into(),
+        sources: sources.map_err(|why| anyhow::anyhow!("spec.sources: {why}"))?,
+        every_seconds: spec.every_seconds()?,
+        retention: Retention {
+            keep: spec.retention.last,
+            keep_daily: spec.retention.daily,
+            keep_weekly: spec.retention.weekly,
+            keep_monthly: spec.retention.monthly,
+        },
+        ..Schedule::default()
+    })
+}
+
+fn access(location: String, secret: &BTreeMap<String, String>) -> Result<Access> {
+    // A value from a file usually ends with a newline, which restic drops from a password too.
+    let get = |key: &str| secret.get(key).map(|value| value.trim().to_owned());
+    let need = |key: &str| get(key).with_context(|| format!("the Secret lacks the key {key}"));
+    Ok(Access {
+        location,
+        password: need("RESTIC_PASSWORD")?,
+        access_key: need("AWS_ACCESS_KEY_ID")?,
+        secret_key: need("AWS_SECRET_ACCESS_KEY")?,
+        region: get("AWS_DEFAULT_REGION").unwrap_or_default(),
+        ca_pem: get("ca.crt").unwrap_or_default(),
+    })
 }

@@ -4,7 +4,10 @@
 //! again when its Secret changes.
 
 mod controller;
+mod extensions;
 mod node;
+
+pub use extensions::Extensions;
 
 use super::{Context, KEYRING_KEY};
 use serde_json::{Value, json};
@@ -61,17 +64,29 @@ pub fn drivers(rook: bool) -> &'static [&'static str] {
 
 /// All objects of the driver, except for its credential and its RBAC rules.
 pub fn objects(context: &Context<'_>, image: &str, options: &Options) -> Vec<Value> {
+    objects_with(context, image, options, &Extensions::default())
+}
+
+/// The same with optional sidecars.
+pub fn objects_with(
+    context: &Context<'_>,
+    image: &str,
+    options: &Options,
+    extensions: &Extensions,
+) -> Vec<Value> {
     let drivers = drivers(context.rook).iter().map(|name| csi_driver(context, name));
     let secrets = ROOK_SECRETS.iter().filter(|_| context.rook).map(|name| {
         json!({"apiVersion": "v1", "kind": "Secret", "metadata": context.metadata(name, "csi")})
     });
+    let mut deployment = controller::deployment(context, image, options);
+    let extra = extensions.add_to(context, &mut deployment["spec"]["template"]["spec"]);
     let workloads = [
         node::keeper(context, image),
         node::daemon(context, image, &options.kubelet_dir),
-        controller::deployment(context, image, options),
+        deployment,
         controller::budget(context),
     ];
-    drivers.chain(secrets).chain(workloads).collect()
+    drivers.chain(secrets).chain(workloads).chain(extra).collect()
 }
 
 fn csi_driver(context: &Context<'_>, name: &str) -> Value {

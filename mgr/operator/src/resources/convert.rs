@@ -3,10 +3,11 @@
 use serde_json::{Value, json};
 
 use super::crd::to_yaml;
-use super::parse::{normalize, parse_with_erasure};
+use super::parse::{normalize, parse_whole};
+use super::rook::NO_MIRROR_DAEMON;
 use super::{
     Api, ClusterSpec, FilesystemSpec, Invalid, Kind, ObjectStoreSpec, ObjectStoreUserSpec, Parsed,
-    PoolSpec,
+    PoolSpec, RBD_MIRROR, check_rbd_mirror,
 };
 
 /// Why manifests cannot be converted.
@@ -40,7 +41,7 @@ pub fn convert(yaml: &str) -> Result<String, ConvertError> {
         let notes =
             rewrite(&mut object).map_err(|reason| ConvertError::Object { number, reason })?;
         let mut lines: Vec<String> = notes.iter().map(|note| format!("# {note}")).collect();
-        lines.push(to_yaml(&object)?);
+        lines.push(if object.is_null() { String::new() } else { to_yaml(&object)? });
         documents.push(lines.join("\n"));
     }
     if documents.is_empty() {
@@ -55,6 +56,10 @@ fn rewrite(object: &mut Value) -> Result<Vec<String>, Invalid> {
             Err(Invalid("a Kubernetes object needs apiVersion and kind".into()))
         }
         (_, Some("List")) => Err(Invalid::at("kind", "write each item of the List as a document")),
+        (_, Some(RBD_MIRROR)) => {
+            check_rbd_mirror(&object.take()["spec"])?;
+            Ok(vec![format!("Dropped a {RBD_MIRROR}: {NO_MIRROR_DAEMON}")])
+        }
         (Some(version), _) if version == Api::Rook.api_version() => resource(object),
         (_, Some("StorageClass")) => class(object, "provisioner"),
         (_, Some("VolumeSnapshotClass" | "VolumeGroupSnapshotClass")) => class(object, "driver"),
@@ -69,12 +74,12 @@ fn resource(object: &mut Value) -> Result<Vec<String>, Invalid> {
     })?;
     let Parsed { spec, ignored } = normalize(Api::Rook, kind, &object["spec"])?;
     let unused = match kind {
-        Kind::Cluster => parse_with_erasure::<ClusterSpec>(Api::Nacre, &spec)?.0.ignored,
-        Kind::BlockPool => parse_with_erasure::<PoolSpec>(Api::Nacre, &spec)?.0.ignored,
-        Kind::Filesystem => parse_with_erasure::<FilesystemSpec>(Api::Nacre, &spec)?.0.ignored,
-        Kind::ObjectStore => parse_with_erasure::<ObjectStoreSpec>(Api::Nacre, &spec)?.0.ignored,
+        Kind::Cluster => parse_whole::<ClusterSpec>(Api::Nacre, &spec)?.parsed.ignored,
+        Kind::BlockPool => parse_whole::<PoolSpec>(Api::Nacre, &spec)?.parsed.ignored,
+        Kind::Filesystem => parse_whole::<FilesystemSpec>(Api::Nacre, &spec)?.parsed.ignored,
+        Kind::ObjectStore => parse_whole::<ObjectStoreSpec>(Api::Nacre, &spec)?.parsed.ignored,
         Kind::ObjectStoreUser => {
-            parse_with_erasure::<ObjectStoreUserSpec>(Api::Nacre, &spec)?.0.ignored
+            parse_whole::<ObjectStoreUserSpec>(Api::Nacre, &spec)?.parsed.ignored
         }
     };
     let mut notes: Vec<String> = ignored.iter().map(|field| format!("Dropped {field}")).collect();

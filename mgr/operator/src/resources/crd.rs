@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde_json::{Value, json};
 
+use super::copies::{BACKUP_SCHEDULE, BackupScheduleSpec, MirroringSpec, RBD_MIRROR};
 use super::erasure::{self, ErasureCoded};
 use super::validate::{
     DATA_DIR_PATTERN, DATA_DIR_RULE, MON_COUNT_RULE, MON_COUNTS, NAME_PATTERN, NAME_RULE,
@@ -19,22 +20,47 @@ use super::{
 
 /// The definitions of one API group, in the order of [`Kind::ALL`].
 pub fn crds(api: Api) -> Vec<Value> {
-    Kind::ALL.into_iter().map(|kind| crd(api, kind)).collect()
+    let define = |kind: Kind| crd(api, &kind.name(api), own_column(kind), object_schema(api, kind));
+    Kind::ALL.into_iter().map(define).collect()
 }
 
-/// [`crds`] as a stream of YAML documents.
+/// [`crds`], and then the kind that only this group has.
+pub fn all_crds(api: Api) -> Vec<Value> {
+    let (kind, column, spec) = match api {
+        Api::Nacre => {
+            let column = ("Last backup", "date", ".status.info.lastBackup");
+            (BACKUP_SCHEDULE, Some(column), derived::<BackupScheduleSpec>())
+        }
+        Api::Rook => {
+            let text = format!("It starts no daemon: {}.", super::rook::NO_MIRROR_DAEMON);
+            (RBD_MIRROR, None, json!({"type": "object", "description": text, "properties": {}}))
+        }
+    };
+    let mut spec = structural(&spec, Part::Spec);
+    if api == Api::Nacre {
+        spec["x-kubernetes-validations"] =
+            json!([immutable("repository", "self.?repository.orValue('')")]);
+    }
+    let schema = with_status(spec, &derived::<Status>(), None);
+    crds(api).into_iter().chain([crd(api, kind, column, schema)]).collect()
+}
+
+/// [`all_crds`] as a stream of YAML documents.
 pub fn crds_yaml(api: Api) -> Result<String, ConvertError> {
-    Ok(crds(api).iter().map(to_yaml).collect::<Result<Vec<_>, _>>()?.join("---\n"))
+    Ok(all_crds(api).iter().map(to_yaml).collect::<Result<Vec<_>, _>>()?.join("---\n"))
 }
 
 pub(super) fn to_yaml(object: &Value) -> Result<String, ConvertError> {
     serde_saphyr::to_string(object).map_err(|error| ConvertError::Yaml(error.to_string()))
 }
 
-fn crd(api: Api, kind: Kind) -> Value {
-    let mut names =
-        json!({"kind": kind.name(api), "plural": kind.plural(api), "categories": ["nacre"]});
-    if (api, kind) == (Api::Nacre, Kind::Cluster) {
+/// The name, type and path of a column of `kubectl get`.
+type Column = (&'static str, &'static str, &'static str);
+
+fn crd(api: Api, kind: &str, column: Option<Column>, schema: Value) -> Value {
+    let plural = kind.to_lowercase() + "s";
+    let mut names = json!({"kind": kind, "plural": plural, "categories": ["nacre"]});
+    if kind == Kind::Cluster.name(Api::Nacre) {
         // Several other operators also define a `Cluster`.
         names["shortNames"] = json!(["nacrecluster"]);
     }
@@ -42,7 +68,7 @@ fn crd(api: Api, kind: Kind) -> Value {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
         "metadata": {
-            "name": format!("{}.{}", kind.plural(api), api.group()),
+            "name": format!("{plural}.{}", api.group()),
             "labels": {"app.kubernetes.io/part-of": "nacre"},
             // Deleting a definition deletes its resources, which `helm uninstall` must not do.
             "annotations": {"helm.sh/resource-policy": "keep"},
@@ -56,20 +82,23 @@ fn crd(api: Api, kind: Kind) -> Value {
                 "served": true,
                 "storage": true,
                 "subresources": {"status": {}},
-                "additionalPrinterColumns": columns(kind),
-                "schema": {"openAPIV3Schema": object_schema(api, kind)},
+                "additionalPrinterColumns": columns(column),
+                "schema": {"openAPIV3Schema": schema},
             }],
         },
     })
 }
 
-fn columns(kind: Kind) -> Vec<Value> {
-    let own = match kind {
+fn own_column(kind: Kind) -> Option<Column> {
+    match kind {
         Kind::Cluster => Some(("Health", "string", ".status.health")),
         Kind::ObjectStore => Some(("Endpoint", "string", ".status.info.endpoint")),
         Kind::ObjectStoreUser => Some(("Secret", "string", ".status.info.secretName")),
         Kind::BlockPool | Kind::Filesystem => None,
-    };
+    }
+}
+
+fn columns(own: Option<Column>) -> Vec<Value> {
     [("Phase", "string", ".status.phase")]
         .into_iter()
         .chain(own)
@@ -82,7 +111,7 @@ fn columns(kind: Kind) -> Vec<Value> {
 }
 
 fn object_schema(api: Api, kind: Kind) -> Value {
-    let (mut spec, status) = match kind {
+    let (mut spec, mut status) = match kind {
         Kind::Cluster => (derived::<ClusterSpec>(), derived::<ClusterStatus>()),
         Kind::BlockPool => (derived::<PoolSpec>(), derived::<Status>()),
         Kind::Filesystem => (derived::<FilesystemSpec>(), derived::<Status>()),
@@ -90,24 +119,35 @@ fn object_schema(api: Api, kind: Kind) -> Value {
         Kind::ObjectStoreUser => (derived::<ObjectStoreUserSpec>(), derived::<Status>()),
     };
     erasure::describe(kind, &mut spec, derived::<ErasureCoded>());
+    if kind == Kind::BlockPool {
+        spec["properties"]["mirroring"] = derived::<MirroringSpec>();
+        let text = |description| json!({"type": "string", "description": description});
+        let health = text("Of a mirrored pool: `OK`, `WARNING` or `ERROR`.");
+        status["properties"]["mirroringStatus"] = json!({"type": "object", "properties": {
+            "summary": {"type": "object", "properties": {"health": health}},
+            "details": text("Why a mirrored pool's health is not `OK`."),
+        }});
+    }
     let mut spec = structural(&spec, Part::Spec);
     spec["x-kubernetes-validations"] = json!(rules(api, kind));
     if (api, kind) == (Api::Rook, Kind::Cluster) {
         spec["properties"]["network"]["properties"]["provider"] =
             json!({"type": "string", "description": "`host` means the same as `hostNetwork`."});
     }
+    let reserved = rule("self.metadata.name != 'anonymous'", "S3 reserves this name: use another");
+    with_status(spec, &status, (kind == Kind::ObjectStoreUser).then_some(reserved))
+}
+
+fn with_status(spec: Value, status: &Value, name_rule: Option<Value>) -> Value {
     // The name becomes part of the names of Services and labels, which have 63 characters.
     let mut name_rules =
         vec![rule(&format!("self.metadata.name.matches('{NAME_PATTERN}')"), NAME_RULE)];
-    if kind == Kind::ObjectStoreUser {
-        name_rules
-            .push(rule("self.metadata.name != 'anonymous'", "S3 reserves this name: use another"));
-    }
+    name_rules.extend(name_rule);
     json!({
         "type": "object",
         "description": spec["description"],
         "required": ["spec"],
-        "properties": {"spec": spec, "status": structural(&status, Part::Status)},
+        "properties": {"spec": spec, "status": structural(status, Part::Status)},
         "x-kubernetes-validations": name_rules,
     })
 }

@@ -43,8 +43,8 @@ pub(super) fn take(kind: Kind, all: &mut Parsed<Value>) -> Result<Option<Erasure
     }
 }
 
-/// A coded store keeps its metadata as replicas in the data pool, so those must be as safe as Rook's
-/// `metadataPool` asks.
+/// A coded store keeps its metadata as replicas in the data pool, so those must be as safe as
+/// Rook's `metadataPool` asks.
 pub(super) fn cover_metadata_pool(spec: &mut Value) -> Result<(), Invalid> {
     let (metadata, chunks) = (&spec["metadataPool"], &spec["dataPool"][FIELD]);
     let mut data = json!({

@@ -4,7 +4,7 @@ use nacre_maps::ErasureProfile;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{Api, Kind, erasure, rook};
+use super::{Api, Kind, Mirroring, copies, erasure, rook};
 
 /// The spec of one kind of resource.
 pub trait Spec: DeserializeOwned {
@@ -56,9 +56,29 @@ pub fn parse_with_erasure<S: Spec>(
     api: Api,
     spec: &Value,
 ) -> Result<(Parsed<S>, Option<ErasureProfile>), Invalid> {
+    match parse_whole(api, spec)? {
+        Whole { parsed, erasure, mirroring: None } => Ok((parsed, erasure)),
+        _ => Err(Invalid::at("spec", "mirroring needs `parse_whole`")),
+    }
+}
+
+/// A valid spec, with the fields for which `S` has no place.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Whole<S> {
+    pub parsed: Parsed<S>,
+    pub erasure: Option<ErasureProfile>,
+    pub mirroring: Option<Mirroring>,
+}
+
+/// The same as [`parse`], for every valid spec.
+pub fn parse_whole<S: Spec>(api: Api, spec: &Value) -> Result<Whole<S>, Invalid> {
     let mut all = normalize(api, S::KIND, spec)?;
-    let profile = erasure::take(S::KIND, &mut all)?;
-    Ok((Parsed { spec: typed(all.spec)?, ignored: all.ignored }, profile))
+    let erasure = erasure::take(S::KIND, &mut all)?;
+    let is_pool = S::KIND == Kind::BlockPool;
+    let mirroring = if is_pool { copies::take_mirroring(&mut all.spec)? } else { None };
+    let parsed = Parsed { spec: typed(all.spec)?, ignored: all.ignored };
+    Ok(Whole { parsed, erasure, mirroring })
 }
 
 /// The spec as `nacre.io` writes it, not yet validated.
@@ -81,14 +101,18 @@ fn typed<S: Spec>(spec: Value) -> Result<S, Invalid> {
         let reason = "list exactly one data pool, or a replicated and then an erasure-coded one";
         return Err(Invalid::at("spec.dataPools", reason));
     }
-    let spec: S = serde_path_to_error::deserialize(spec).map_err(|error| {
-        Invalid::at(&format!("spec.{}", error.path()), &error.inner().to_string())
-    })?;
+    let spec: S = deserialize("spec", spec)?;
     spec.validate()?;
     Ok(spec)
 }
 
-fn remove_nulls(value: &mut Value) {
+pub(super) fn deserialize<T: DeserializeOwned>(path: &str, value: Value) -> Result<T, Invalid> {
+    serde_path_to_error::deserialize(value).map_err(|error| {
+        Invalid::at(&format!("{path}.{}", error.path()), &error.inner().to_string())
+    })
+}
+
+pub(super) fn remove_nulls(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             fields.retain(|_, field| !field.is_null());

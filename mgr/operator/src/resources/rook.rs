@@ -10,6 +10,8 @@ use serde_json::{Map, Value, json};
 use super::{Invalid, Kind};
 use fields::Rule;
 
+pub(super) const NO_MIRROR_DAEMON: &str = "the monitors mirror each pool that enables it";
+
 /// Rewrites `spec`, an object without nulls, and returns the fields that have no effect.
 pub(super) fn translate(kind: Kind, spec: &mut Value) -> Result<Vec<String>, Invalid> {
     if kind == Kind::Cluster {
@@ -68,7 +70,7 @@ fn apply(
 }
 
 /// Whether a value asks for nothing.
-fn is_off(value: &Value) -> bool {
+pub(super) fn is_off(value: &Value) -> bool {
     match value {
         Value::Null => true,
         Value::Bool(on) => !on,
@@ -154,7 +156,7 @@ fn put(spec: &mut Value, section: &str, name: &str, value: Value) -> Result<(), 
 }
 
 /// Parses a Go duration of whole hours, minutes and seconds.
-fn seconds(duration: &str) -> Option<u32> {
+pub(super) fn seconds(duration: &str) -> Option<u32> {
     duration.split_inclusive(['h', 'm', 's']).try_fold(0u32, |sum, part| {
         let mut units = [('h', 3600), ('m', 60), ('s', 1)].into_iter();
         let (count, unit) =

@@ -1,5 +1,7 @@
 //! Procedures that the operator shares with the command line, and that the binary provides.
 
+use std::collections::BTreeMap;
+
 use anyhow::Result;
 use futures_util::future::LocalBoxFuture;
 use nacre_admin::auth::Entity;
@@ -7,6 +9,8 @@ use nacre_bucket::Store;
 use nacre_client::Cluster;
 use nacre_net::tls::Credentials;
 use nacre_types::OsdId;
+
+use crate::resources::{BackupScheduleSpec, Mirroring};
 
 /// The result of a procedure that waits for the cluster.
 pub type Pending<'a, T> = LocalBoxFuture<'a, Result<T>>;
@@ -27,4 +31,40 @@ pub trait Administration {
 
     /// The secret key of the S3 key `id`, from the form in which it is stored.
     fn unseal<'a>(&self, store: &'a Store, id: &'a str, sealed: &'a [u8]) -> Pending<'a, String>;
+
+    /// A token with which another cluster becomes the peer of `pool`.
+    fn mirror_token(&self, _: Cluster, _pool: String, _: Mirroring) -> Pending<'static, String> {
+        unsupported()
+    }
+
+    /// Sets up the job `mirror/POOL`, and adds the peer that has issued `token`.
+    fn mirror(
+        &self,
+        _: Cluster,
+        _pool: String,
+        _: Mirroring,
+        _token: Option<String>,
+    ) -> Pending<'static, ()> {
+        unsupported()
+    }
+
+    /// Removes the job and the peer of `pool`, if it has them.
+    fn stop_mirroring(&self, _: Cluster, _pool: String) -> Pending<'static, ()> {
+        unsupported()
+    }
+
+    /// Sets up the repository `name`, and the jobs `backup/NAME` and `verify/NAME`.
+    fn schedule_backup(
+        &self,
+        _: Cluster,
+        _name: String,
+        _: BackupScheduleSpec,
+        _secret: BTreeMap<String, String>,
+    ) -> Pending<'static, ()> {
+        unsupported()
+    }
+}
+
+fn unsupported<T: 'static>() -> Pending<'static, T> {
+    Box::pin(async { anyhow::bail!("this program has neither mirroring nor backups") })
 }

@@ -10,7 +10,7 @@ use kube::api::{
 use serde_json::Value;
 
 use crate::render::MANAGER;
-use crate::resources::{Api, Kind};
+use crate::resources::{Api, BACKUP_SCHEDULE, Kind, RBD_MIRROR};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Bounds the memory that a list takes. A parsed node can have 100 KiB.
@@ -20,6 +20,8 @@ pub const PAGE_OBJECTS: u32 = 50;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Type {
     Custom(Api, Kind),
+    BackupSchedule,
+    RbdMirror,
     ConfigMap,
     CsiDriver,
     CustomResourceDefinition,
@@ -58,6 +60,8 @@ impl Type {
     pub fn kind(self) -> String {
         match self {
             Self::Custom(api, kind) => kind.name(api),
+            Self::BackupSchedule => BACKUP_SCHEDULE.into(),
+            Self::RbdMirror => RBD_MIRROR.into(),
             Self::CsiDriver => "CSIDriver".into(),
             _ => format!("{self:?}"),
         }
@@ -66,6 +70,8 @@ impl Type {
     fn resource(self) -> ApiResource {
         let (group, version) = match self {
             Self::Custom(api, _) => (api.group(), api.version()),
+            Self::BackupSchedule => (Api::Nacre.group(), Api::Nacre.version()),
+            Self::RbdMirror => (Api::Rook.group(), Api::Rook.version()),
             Self::CsiDriver => ("storage.k8s.io", "v1"),
             Self::CustomResourceDefinition => ("apiextensions.k8s.io", "v1"),
             Self::DaemonSet | Self::Deployment => ("apps", "v1"),

@@ -11,7 +11,7 @@ use super::api::{Type, is_deleting, items, name, text};
 use super::last_spec;
 use super::objects::Objects;
 use crate::planner::{Desired, Resource};
-use crate::resources::{Api, ClusterSpec, Kind, ObjectStoreUserSpec, Spec, parse_with_erasure};
+use crate::resources::{Api, ClusterSpec, Kind, Mirroring, ObjectStoreUserSpec, Spec, parse_whole};
 
 const FINALIZER: &str = "nacre.io/operator";
 
@@ -24,6 +24,7 @@ pub struct Custom {
     pub ignored: Vec<String>,
     /// The profile of its data pool.
     pub erasure: Option<ErasureProfile>,
+    pub mirroring: Option<Mirroring>,
     /// Why the operator does not act on it.
     pub refusal: Option<String>,
     /// Whether an older resource takes its place.
@@ -53,10 +54,11 @@ impl Custom {
     }
 
     fn read<S: Spec>(&mut self) -> Resource<S> {
-        let parsed = parse_with_erasure(self.api, &self.object["spec"]);
-        let spec = parsed.map_err(|invalid| invalid.0).map(|(parsed, erasure)| {
-            (self.ignored, self.erasure) = (parsed.ignored, erasure);
-            parsed.spec
+        let parsed = parse_whole(self.api, &self.object["spec"]);
+        let spec = parsed.map_err(|invalid| invalid.0).map(|whole| {
+            (self.erasure, self.mirroring) = (whole.erasure, whole.mirroring);
+            self.ignored = whole.parsed.ignored;
+            whole.parsed.spec
         });
         self.refusal = spec.as_ref().err().cloned();
         Resource { spec, is_deleting: is_deleting(&self.object), volumes: Vec::new() }
@@ -106,8 +108,17 @@ pub fn read(objects: &Objects, apis: &[Api]) -> (Vec<Custom>, Option<Desired>) {
     let mut all = Vec::new();
     for (api, kind) in apis.iter().flat_map(|&api| Kind::ALL.map(|kind| (api, kind))) {
         for object in objects.all(Type::Custom(api, kind)) {
-            let (ignored, erasure, refusal) = Default::default();
-            all.push(Custom { api, kind, object, ignored, erasure, refusal, is_duplicate: false });
+            let (ignored, erasure, mirroring, refusal) = Default::default();
+            all.push(Custom {
+                api,
+                kind,
+                object,
+                ignored,
+                erasure,
+                mirroring,
+                refusal,
+                is_duplicate: false,
+            });
         }
     }
     all.retain(|one| one.has_finalizer() || !is_deleting(&one.object));

@@ -28,6 +28,8 @@ struct List {
     objects: BTreeMap<String, Box<str>>,
     stale: Rc<Cell<bool>>,
     read_at: Instant,
+    /// Whether the last attempt to list them has succeeded.
+    is_complete: bool,
 }
 
 pub struct Objects {
@@ -39,7 +41,7 @@ pub struct Objects {
 
 fn selector(of: Type) -> String {
     match of {
-        Type::Custom(..) => String::new(),
+        Type::Custom(..) | Type::BackupSchedule | Type::RbdMirror => String::new(),
         _ => format!("{MANAGED_BY_LABEL}={MANAGER}"),
     }
 }
@@ -61,19 +63,31 @@ fn parse(json: &str) -> Value {
     serde_json::from_str(json).expect("it was a parsed value")
 }
 
-fn hash(rendered: &Value) -> String {
+pub fn hash(rendered: &Value) -> String {
     hex(&digest(&SHA256, rendered.to_string().as_bytes()).as_ref()[..16])
 }
 
 impl Objects {
     pub fn watch(watches: &Watches, apis: &[Api]) -> Self {
         let custom = apis.iter().flat_map(|&api| Kind::ALL.map(|kind| Type::Custom(api, kind)));
-        let lists = custom.chain(Type::RENDERED).map(|of| {
+        let own = apis.iter().map(|api| match api {
+            Api::Nacre => Type::BackupSchedule,
+            Api::Rook => Type::RbdMirror,
+        });
+        let lists = custom.chain(own).chain(Type::RENDERED).map(|of| {
             let stale = Rc::new(Cell::new(true));
             if !is_optional(of) {
                 watches.signal(of, &selector(of), stale.clone());
             }
-            (of, List { objects: BTreeMap::new(), stale, read_at: Instant::now() })
+            (
+                of,
+                List {
+                    objects: BTreeMap::new(),
+                    stale,
+                    read_at: Instant::now(),
+                    is_complete: false,
+                },
+            )
         });
         Self {
             kubernetes: watches.kubernetes.clone(),
@@ -95,6 +109,7 @@ impl Objects {
                     listed.insert(name(object).into(), compact(of, object.clone()));
                 };
                 let result = self.kubernetes.list(of, &selector(of), &mut add).await;
+                list.is_complete = result.is_ok();
                 match result.with_context(|| format!("cannot list {}s", of.kind())) {
                     Ok(()) => {
                         list.objects = listed;
@@ -104,6 +119,8 @@ impl Objects {
                         list.objects.clear();
                         self.undefined.insert(of);
                     }
+                    // The manifests of an earlier release lack these. Their watches log that.
+                    Err(_) if matches!(of, Type::BackupSchedule | Type::RbdMirror) => {}
                     // Monitoring must not hold up a failover.
                     Err(error) if is_optional(of) => tracing::warn!("{error:#}"),
                     Err(error) => {
@@ -118,6 +135,11 @@ impl Objects {
 
     pub fn all(&self, of: Type) -> impl Iterator<Item = Value> {
         self.lists[&of].objects.values().map(|json| parse(json))
+    }
+
+    /// `None` for a type that is not watched, or could not be listed.
+    pub fn complete_list(&self, of: Type) -> Option<Vec<Value>> {
+        self.lists.get(&of)?.is_complete.then(|| self.all(of).collect())
     }
 
     pub fn get(&self, of: Type, name: &str) -> Option<Value> {

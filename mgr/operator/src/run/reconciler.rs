@@ -9,6 +9,7 @@ use nacre_client::{ErrorCode, OpError};
 use super::api::{Type, is_deleting};
 use super::custom::{self, Custom};
 use super::environment::{Conflict, Environment};
+use super::jobs::Setups;
 use super::lock::Lock;
 use super::nodes::Nodes;
 use super::objects::Objects;
@@ -21,7 +22,7 @@ use super::warnings::Warnings;
 use super::watch::Watches;
 use super::{Administration, Options, is_fatal, stall, status};
 use crate::planner::{Desired, Progress, Storage, plan};
-use crate::render::Context;
+use crate::render::{Context, csi};
 use crate::resources::{Kind, Phase};
 
 const DETECTION_PERIOD: Duration = Duration::from_secs(30);
@@ -36,6 +37,7 @@ type Failures = BTreeMap<Option<(Kind, String)>, String>;
 /// Holds only caches and timers, which a restart may lose.
 pub struct Reconciler<'a> {
     options: &'a Options,
+    extensions: &'a csi::Extensions,
     administration: &'a dyn Administration,
     lock: Lock,
     objects: Objects,
@@ -44,17 +46,20 @@ pub struct Reconciler<'a> {
     detected_at: Instant,
     session: Session,
     outages: Outages,
+    setups: Setups,
     failing_since: Option<Instant>,
 }
 
 impl<'a> Reconciler<'a> {
     pub async fn start(
         options: &'a Options,
+        extensions: &'a csi::Extensions,
         administration: &'a dyn Administration,
         watches: &Watches,
     ) -> Result<Self> {
         Ok(Self {
             options,
+            extensions,
             administration,
             environment: Environment::detect(&watches.kubernetes, options).await?,
             detected_at: Instant::now(),
@@ -63,6 +68,7 @@ impl<'a> Reconciler<'a> {
             nodes: Nodes::watch(watches),
             session: Session::default(),
             outages: Outages::default(),
+            setups: Setups::default(),
             failing_since: None,
         })
     }
@@ -143,6 +149,7 @@ impl<'a> Reconciler<'a> {
             desired,
             image: desired.cluster.image.as_ref().unwrap_or(image),
             environment: &self.environment,
+            extensions: self.extensions,
             administration: self.administration,
             nodes: &self.nodes,
             objects: &mut self.objects,
@@ -193,13 +200,23 @@ impl<'a> Reconciler<'a> {
                 })
                 .map(|planned| with_failure(planned.clone(), failures.get(&key)))
                 .or_else(|| refusal(resource));
-            let Some(progress) = progress else { continue };
+            let Some(mut progress) = progress else { continue };
             is_progressing |= progress.phase == Phase::Progressing;
-            let details = round.details(resource, &plan, report.as_ref());
+            let mut details = round.details(resource, &plan, report.as_ref());
+            if (resource.kind, progress.phase) == (Kind::BlockPool, Phase::Ready)
+                && let Err(error) =
+                    round.reconcile_mirror(&mut self.setups, resource, &mut details).await
+            {
+                progress = with_failure(progress, Some(&format!("mirroring: {error:#}")));
+            }
             if let Err(error) = status::write(round.objects, resource, progress, &details).await {
                 warnings
                     .report(format!("cannot write the status of {}: {error:#}", resource.name()));
             }
+        }
+        let backups = round.reconcile_backups(&mut self.setups).await;
+        if let Err(error) = backups.and(round.reconcile_rbd_mirrors().await) {
+            warnings.report(format!("cannot reconcile backups and mirrors: {error:#}"));
         }
         Ok(is_progressing)
     }

@@ -11,7 +11,7 @@ use super::nodes::Nodes;
 use super::objects::Objects;
 use super::{Administration, secrets};
 use crate::planner::Desired;
-use crate::render::{COMPONENT_LABEL, Context};
+use crate::render::{COMPONENT_LABEL, Context, csi};
 
 /// The component, and the end of the name, of the administrator's Secret. A storage cluster exists
 /// exactly as long as that Secret does.
@@ -23,6 +23,7 @@ pub struct Round<'a> {
     pub desired: &'a Desired,
     pub image: &'a str,
     pub environment: &'a Environment,
+    pub extensions: &'a csi::Extensions,
     pub administration: &'a dyn Administration,
     pub nodes: &'a Nodes,
     pub objects: &'a mut Objects,

@@ -4,7 +4,7 @@ use anyhow::Result;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::api::{Type, is_deleting, items, text};
+use super::api::{Type, is_deleting, items, name, text};
 use super::custom::Custom;
 use super::objects::Objects;
 use super::round::Round;
@@ -71,7 +71,20 @@ pub async fn write(
     progress: Progress,
     details: &Value,
 ) -> Result<()> {
-    let Some(seen) = objects.get(resource.of(), resource.name()) else { return Ok(()) };
+    write_object(objects, resource.of(), &resource.object, &resource.ignored, progress, details)
+        .await
+}
+
+/// The same for any kind of resource.
+pub async fn write_object(
+    objects: &mut Objects,
+    of: Type,
+    object: &Value,
+    ignored: &[String],
+    progress: Progress,
+    details: &Value,
+) -> Result<()> {
+    let Some(seen) = objects.get(of, name(object)) else { return Ok(()) };
     if is_deleting(&seen) && items(&seen["metadata"]["finalizers"]).is_empty() {
         return Ok(());
     }
@@ -80,8 +93,8 @@ pub async fn write(
         conditions: vec![ready(&progress, &old["conditions"][0])],
         phase: progress.phase,
         message: progress.message.clone(),
-        observed_generation: resource.object["metadata"]["generation"].as_i64().unwrap_or(0),
-        ignored_fields: resource.ignored.clone(),
+        observed_generation: object["metadata"]["generation"].as_i64().unwrap_or(0),
+        ignored_fields: ignored.to_vec(),
         ..Status::default()
     });
     for (key, value) in details.as_object().into_iter().flatten() {
@@ -90,10 +103,10 @@ pub async fn write(
         }
     }
     if status != *old {
-        objects.set_status(resource.of(), &seen, &status).await?;
+        objects.set_status(of, &seen, &status).await?;
     }
     if status["phase"] != old["phase"] || status["message"] != old["message"] {
-        objects.kubernetes.create(Type::Event, &event(resource, &progress)).await?;
+        objects.kubernetes.create(Type::Event, &event(object, &progress)).await?;
     }
     Ok(())
 }
@@ -110,14 +123,14 @@ fn ready(progress: &Progress, old: &Value) -> Condition {
     }
 }
 
-fn event(resource: &Custom, progress: &Progress) -> Value {
-    let metadata = &resource.object["metadata"];
+fn event(object: &Value, progress: &Progress) -> Value {
+    let metadata = &object["metadata"];
     json!({
-        "metadata": {"generateName": format!("{}-", resource.name())},
+        "metadata": {"generateName": format!("{}-", name(object))},
         "involvedObject": {
-            "apiVersion": resource.api.api_version(),
-            "kind": resource.of().kind(),
-            "name": resource.name(),
+            "apiVersion": object["apiVersion"],
+            "kind": object["kind"],
+            "name": name(object),
             "namespace": metadata["namespace"],
             "uid": metadata["uid"],
         },

@@ -16,7 +16,8 @@ const VOLUMES_MAX: usize = 50_000;
 enum Location<'a> {
     Filesystem(&'a str),
     Pool(&'a str),
-    PoolId(&'a str),
+    /// The start of the id of the cluster that created the volume, and the pool's id there.
+    PoolId(&'a str, &'a str),
 }
 
 /// Reads the handles that the driver issues, and those of static volumes.
@@ -29,14 +30,14 @@ fn locate(source: &Value) -> Location<'_> {
         &start.split(':').collect::<Vec<_>>()[..],
     ) {
         (Some(name), _) | (_, &["fs", name] | &["fs", _, name, ..]) => Location::Filesystem(name),
-        (_, ["1", _, id, ..]) => Location::PoolId(id),
+        (_, ["1", cluster, id, ..]) => Location::PoolId(cluster, id),
         _ if handle.contains('/') => Location::Pool(start),
         _ => Location::Pool(attribute("pool").unwrap_or(start)),
     }
 }
 
 /// `desired` with its volumes, if anything is being deleted. Without a report, a pool's id could be
-/// that of any pool.
+/// that of any pool, and so could that of a volume that was mirrored from another cluster.
 pub async fn with_volumes(
     kubernetes: &Kubernetes,
     rook: bool,
@@ -54,8 +55,9 @@ pub async fn with_volumes(
         }
         let location = locate(source);
         let pools = desired.pools.iter_mut().filter(|(pool, _)| match location {
-            Location::PoolId(id) => {
-                report.is_none_or(|report| report.pool_names.get(id) == Some(pool))
+            Location::PoolId(cluster, id) => {
+                let own = report.filter(|report| report.cluster.fsid().starts_with(cluster));
+                own.is_none_or(|report| report.pool_names.get(id) == Some(pool))
             }
             _ => location == Location::Pool(pool),
         });
@@ -82,7 +84,7 @@ mod tests {
     #[test]
     fn every_form_of_handle_is_located() {
         for (handle, attributes, location) in [
-            ("1:9a3f51c2:3:00ffee", json!({}), Location::PoolId("3")),
+            ("1:9a3f51c2:3:00ffee", json!({}), Location::PoolId("9a3f51c2", "3")),
             ("rbd/db@monday", json!({}), Location::Pool("rbd")),
             ("db", json!({"pool": "rbd"}), Location::Pool("rbd")),
             ("fs:9a3f51c2:files:7", json!({}), Location::Filesystem("files")),

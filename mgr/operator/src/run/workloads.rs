@@ -114,7 +114,9 @@ impl Round<'_> {
             Workload::Monitoring => vec![render::metrics_service(context)],
             Workload::Toolbox => vec![render::toolbox(context, image)],
             Workload::Agent => vec![render::agent(context, image, None)],
-            Workload::Csi => render::csi::objects(context, image, &self.environment.csi),
+            Workload::Csi => {
+                render::csi::objects_with(context, image, &self.environment.csi, self.extensions)
+            }
         };
         Ok(objects.into_iter().map(|object| self.annotated(workload, object)).collect())
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use nacre_operator::render::csi::Options;
-use nacre_operator::resources::{Api, Kind, crds};
+use nacre_operator::resources::{Api, Kind, all_crds};
 use serde_json::Value;
 
 fn path(name: impl AsRef<Path>) -> PathBuf {
@@ -20,7 +20,7 @@ fn objects(name: impl AsRef<Path>) -> Vec<Value> {
 fn the_manifests_are_rendered_from_the_current_chart_and_types() {
     assert!(Command::new(path("deploy/render")).arg("--check").status().unwrap().success());
     let shipped = objects("deploy/rook/common.yaml");
-    for crd in [Api::Nacre, Api::Rook].into_iter().flat_map(crds) {
+    for crd in [Api::Nacre, Api::Rook].into_iter().flat_map(all_crds) {
         assert!(shipped.contains(&crd), "{} changed: run deploy/render", crd["metadata"]["name"]);
     }
 }
@@ -91,12 +91,12 @@ fn the_field_reference_is_current() {
     let file = path("docs/reference/operator.md");
     let page = fs::read_to_string(&file).unwrap();
     let mut expected = page.split_inclusive(MARKER).next().unwrap().to_owned();
-    let crds = crds(Api::Nacre);
+    let crds = all_crds(Api::Nacre);
     let part = |index: usize, part: &str| {
         crds[index]["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"][part].clone()
     };
-    let specs =
-        Kind::ALL.iter().zip(0..).map(|(kind, at)| (kind.name(Api::Nacre), part(at, "spec")));
+    let kinds = crds.iter().map(|crd| crd["spec"]["names"]["kind"].as_str().unwrap().to_owned());
+    let specs = kinds.zip(0..).map(|(kind, at)| (kind, part(at, "spec")));
     let (common, mut cluster) = (part(1, "status"), part(0, "status"));
     let own = cluster["properties"].as_object_mut().unwrap();
     own.retain(|name, _| common["properties"][name].is_null());

@@ -1,8 +1,8 @@
 //! Parsing, validation, disk selection, and the translation of Rook's resources.
 
 use nacre_operator::resources::{
-    Api, BlockPoolSpec, ClusterSpec, FilesystemSpec, Invalid, Kind, ObjectStoreSpec,
-    ObjectStoreUserSpec, convert, parse, parse_with_erasure,
+    Api, BackupScheduleSpec, BlockPoolSpec, ClusterSpec, FilesystemSpec, Invalid, Kind,
+    ObjectStoreSpec, ObjectStoreUserSpec, convert, parse, parse_whole, parse_with_erasure,
 };
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -15,7 +15,7 @@ fn yaml(text: &str) -> Value {
 pub fn check(api: Api, kind: Kind, spec: &Value) -> Result<Vec<String>, Invalid> {
     Ok(match kind {
         Kind::Cluster => parse_with_erasure::<ClusterSpec>(api, spec)?.0.ignored,
-        Kind::BlockPool => parse_with_erasure::<BlockPoolSpec>(api, spec)?.0.ignored,
+        Kind::BlockPool => parse_whole::<BlockPoolSpec>(api, spec)?.parsed.ignored,
         Kind::Filesystem => parse_with_erasure::<FilesystemSpec>(api, spec)?.0.ignored,
         Kind::ObjectStore => parse_with_erasure::<ObjectStoreSpec>(api, spec)?.0.ignored,
         Kind::ObjectStoreUser => parse_with_erasure::<ObjectStoreUserSpec>(api, spec)?.0.ignored,
@@ -55,6 +55,11 @@ fn a_bad_spec_is_refused_with_the_field_and_the_remedy() {
             erasureCoded: {dataChunk: 2} => unknown field
             {erasureCoded: {dataChunks: 4, codingChunks: 2}, replicated: {size: 2}} => 3 or more
             {erasureCoded: {dataChunks: 4, codingChunks: 2}, replicated: 3} => spec.replicated
+            mirroring: {mode: image} => spec.mirroring.enabled
+            mirroring: {enabled: true, mode: init-only} => use image or pool
+            mirroring: {enabled: true, peer: {}} => spec.mirroring.peer: unknown field
+            mirroring: {enabled: true, peers: {secretNames: [a, b]}} => one peer
+            mirroring: {enabled: true, snapshotSchedules: [{interval: 0m}]} => such as 5m
             failureDomain: rack => expected `host` or `osd`";
         assert_refused(api, Kind::BlockPool, pool);
         let filesystem = "dataPools: [{}, {}] => exactly one
@@ -90,12 +95,14 @@ fn rook_fields_that_protect_data_or_select_disks_are_never_ignored() {
         cleanupPolicy: {sanitizeDisks: {method: complete}} => does not overwrite
         healthCheck: {daemonHealth: {mon: {timeout: 500ms}}} => use a duration";
     assert_refused(Api::Rook, Kind::Cluster, cluster);
-    let pool = "mirroring: {enabled: true} => does not mirror
-        deviceClass: ssd => device classes
+    let pool = "deviceClass: ssd => device classes
         parameters: {min_size: '3'} => spec.parameters.min_size
         quotas: {maxSize: 1Gi} => nacre pool set";
     assert_refused(Api::Rook, Kind::BlockPool, pool);
-    let filesystem = "dataPools: [{erasureCoded: {dataChunks: 2}}] => dataPools[0].erasureCoded";
+    let filesystem = "dataPools: [{erasureCoded: {dataChunks: 2}}] => dataPools[0].erasureCoded
+        dataPools: [{mirroring: {enabled: true}}] => only block pools";
+    let store = "metadataPool: {mirroring: {enabled: true}} => only block pools";
+    assert_refused(Api::Rook, Kind::ObjectStore, store);
     assert_refused(Api::Rook, Kind::Filesystem, filesystem);
 }
 
@@ -142,6 +149,44 @@ parameters: {fsName: fs, pool: fs-data0}
 ";
     let output = convert(input).unwrap();
     assert!(output.contains("all volumes are coded") && output.contains("pool: fs-data0"));
+}
+
+#[test]
+fn rook_mirrors_a_pool_at_its_shortest_interval_and_needs_no_daemon() {
+    let mut spec = yaml(
+        "mirroring: {enabled: true, mode: pool, peers: {secretNames: [west]},
+            snapshotSchedules: [{interval: 1d, startTime: '14:00'}, {interval: 5m}]}",
+    );
+    let whole = parse_whole::<BlockPoolSpec>(Api::Rook, &spec).unwrap();
+    let found = whole.mirroring.unwrap();
+    assert_eq!((found.all, found.every_seconds), (true, 300));
+    assert_eq!(found.peer_secret.unwrap(), "west");
+    assert!(whole.parsed.ignored[0].contains("startTime"));
+    assert!(parse::<BlockPoolSpec>(Api::Rook, &spec).is_err());
+    spec["mirroring"]["enabled"] = false.into();
+    parse::<BlockPoolSpec>(Api::Rook, &spec).unwrap();
+
+    check(Api::Rook, Kind::Cluster, &yaml("rbdMirroring: {workers: 2}")).unwrap();
+    let daemon = "{apiVersion: ceph.rook.io/v1, kind: CephRBDMirror, spec: {count: 1}}";
+    assert!(convert(daemon).unwrap().starts_with("# Dropped a CephRBDMirror"));
+    assert!(convert(&daemon.replace("count: 1", "peers: {secretNames: [a]}")).is_err());
+}
+
+#[test]
+fn a_backup_schedule_is_refused_with_its_wrong_field() {
+    let good = "{repository: 's3:https://host/b', secretName: keys, interval: 2d, sources: null,
+        retention: {daily: 7}}";
+    assert_eq!(BackupScheduleSpec::parse(&yaml(good)).unwrap().every_seconds(), Ok(172_800));
+    for (old, new, field) in [
+        ("s3:https:/", "", "spec.repository"),
+        ("keys", "../keys", "spec.secretName"),
+        ("2d", "daily", "spec.interval"),
+        ("7", "0", "spec.retention"),
+        ("daily", "dayly", "spec.retention.dayly"),
+    ] {
+        let message = BackupScheduleSpec::parse(&yaml(&good.replace(old, new))).unwrap_err().0;
+        assert!(message.starts_with(field), "{message}");
+    }
 }
 
 const ROOK_CLUSTER: &str = "

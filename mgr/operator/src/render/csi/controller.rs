@@ -3,7 +3,7 @@
 use super::{Context, Options, command, credential_mount, credential_volume, drivers, workload};
 use serde_json::{Value, json};
 
-const COMPONENT: &str = "csi-controller";
+pub(super) const COMPONENT: &str = "csi-controller";
 
 pub(super) fn deployment(context: &Context<'_>, image: &str, options: &Options) -> Value {
     let drivers = drivers(context.rook);
@@ -74,7 +74,7 @@ fn sidecars(driver: &str, options: &Options) -> Vec<Value> {
     sidecars
 }
 
-fn container(name: &str, image: &str) -> Value {
+pub(super) fn container(name: &str, image: &str) -> Value {
     json!({
         "name": name,
         "image": image,
@@ -90,10 +90,10 @@ fn container(name: &str, image: &str) -> Value {
     })
 }
 
-fn socket(driver: &str) -> String {
+pub(super) fn socket(driver: &str) -> String {
     format!("/csi/{driver}.sock")
 }
 
-fn socket_mount() -> Value {
+pub(super) fn socket_mount() -> Value {
     json!({"name": "sockets", "mountPath": "/csi"})
 }

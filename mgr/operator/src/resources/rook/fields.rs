@@ -48,7 +48,7 @@ pub(super) fn of(kind: Kind) -> &'static [(&'static str, Table)] {
 const POD_SETTINGS: Rule = Ignored("the operator sets the pods' metadata, priority and probes");
 const POLLING: Rule = Ignored("the operator checks health at its own interval");
 const DATA_IS_KEPT: Rule = Ignored("deleting the resource never deletes its data");
-const NO_MIRRORING: Rule = Refused("Nacre does not mirror data to another cluster");
+const NO_MIRRORING: Rule = Refused("the operator mirrors only block pools");
 const NO_ENCRYPTION: Rule = Refused("Nacre does not encrypt disks");
 const NO_CLASSES: Rule = Refused("the operator does not manage device classes or CRUSH locations");
 const NO_CLAIMS: Rule = Refused("daemons use the nodes' own disks, not volume claims");
@@ -119,7 +119,8 @@ const CLUSTER: Table = &[
          annotations.exporter annotations.cmdreporter annotations.clusterMetadata
          annotations.dashboard annotations.keyrotation",
     ),
-    (NO_MIRRORING, "rbdMirroring"),
+    (Optional, "rbdMirroring.workers"),
+    (Ignored(super::NO_MIRROR_DAEMON), "rbdMirroring"),
     (NO_ENCRYPTION, "security.kms security.keyRotation"),
     (NO_CLAIMS, "mon.volumeClaimTemplate storage.storageClassDeviceSets"),
     (
@@ -162,7 +163,6 @@ const POOL: Table = &[
         Ignored("Nacre has one Reed-Solomon code, and sizes each stripe by its data"),
         "erasureCoded.algorithm erasureCoded.stripeUnit",
     ),
-    (NO_MIRRORING, "mirroring"),
     (
         NO_CLASSES,
         "deviceClass crushRoot replicated.hybridStorage replicated.replicasPerFailureDomain
@@ -180,6 +180,7 @@ const POOL: Table = &[
 ];
 
 const BLOCK_POOL: Table = &[
+    (Ignored("only the interval applies"), "mirroring.snapshotSchedules.startTime"),
     (Refused("a pool has the name of its resource"), "name"),
     (Ignored("metrics are not configured by pool"), "enableRBDStats"),
     (Ignored("a pool has no pods to annotate"), "annotations"),
@@ -201,11 +202,12 @@ const FILESYSTEM: Table = &[
         "metadataServer.activeCount metadataServer.activeStandby",
     ),
     (Refused("the pools' names start with that of the file system"), "preservePoolNames"),
-    (NO_MIRRORING, "mirroring"),
+    (NO_MIRRORING, "mirroring metadataPool.mirroring dataPools.mirroring"),
     (POLLING, "statusCheck"),
 ];
 
 const OBJECT_STORE: Table = &[
+    (NO_MIRRORING, "zone metadataPool.mirroring dataPool.mirroring"),
     (Optional, "gateway.port gateway.securePort gateway.sslCertificateRef"),
     (DATA_IS_KEPT, "preservePoolsOnDelete"),
     (Ignored("buckets and accounts are stored in the data pool"), "metadataPool"),
@@ -213,7 +215,6 @@ const OBJECT_STORE: Table = &[
     (POD_SETTINGS, "healthCheck"),
     (Refused("gateway.instances sets the number of gateways"), "gateway.allNodes"),
     (Refused("the gateway keeps its own encryption keys: see `nacre s3 kms`"), "security"),
-    (NO_MIRRORING, "zone"),
 ];
 
 const OBJECT_STORE_USER: Table = &[
