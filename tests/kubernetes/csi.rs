@@ -3,6 +3,7 @@
 //! Root only.
 
 mod clones;
+mod copies;
 mod docker;
 mod formatting;
 mod kubelet;

@@ -7,9 +7,10 @@
 use super::blocks::PROBED_OBJECTS_MAX;
 use super::header::Header;
 use super::layout::data_name;
+use super::mirror::Purpose;
 use super::numbers::Numbers;
 use super::{Image, Snapshot, WINDOW};
-use crate::{ErrorCode, OpError, Result, concurrent};
+use crate::{ErrorCode, OpError, OpenOptions, Pool, Result, concurrent};
 use nacre_types::{RangeSet, SnapId};
 use nacre_wire::op::{Rollback, SnapList};
 use nacre_wire::snapshots::Resolved;
@@ -99,6 +100,24 @@ fn differing(object: &SnapList, one: &State, other: &State) -> RangeSet {
         }
     }
     differs
+}
+
+impl Pool {
+    /// Like [`Image::changed`], for snapshots by ID, also those that are only kept for clones. The
+    /// image is not held open, and the comparison fails if either snapshot goes.
+    pub async fn snapshot_changes(&self, id: &str, from: Option<u64>, to: u64) -> Result<Changes> {
+        let header = Header::read(self, id).await?;
+        let find = |id: u64| -> Result<Snapshot> {
+            let record = header.snaps.get(&id).filter(|one| !one.removing && !one.pending);
+            let absent = || OpError::new(ErrorCode::NotFound, "the snapshot was removed");
+            let size = record.ok_or_else(absent)?.size;
+            Ok(Snapshot { id, size, name: String::new(), created_ms: 0, clones: Vec::new() })
+        };
+        let (from, view) = (from.map(find).transpose()?, (Some(find(to)?), Purpose::Plain));
+        let place = (self.clone(), id.to_owned());
+        let image = Image::new(place, header, view, OpenOptions::read_only(), None)?;
+        image.changed_from(from.as_ref()).await
+    }
 }
 
 impl Image {

@@ -53,7 +53,7 @@ impl Controller {
 
     /// Changes something in the cluster, or joins whoever is at the very same. `key` says of what
     /// there is one change at a time, `what` all that it is to do, after "still".
-    async fn change<T, F>(
+    pub async fn change<T, F>(
         &self,
         key: &str,
         what: &str,

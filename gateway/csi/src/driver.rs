@@ -64,6 +64,7 @@ pub async fn serve_cluster(
             driver,
             version,
             has_groups: volumes.groups().is_some(),
+            has_copies: volumes.copies().is_some(),
         })),
         controller: controller
             .map(|config| Arc::new(Controller::new(volumes, config, ceph.clone()))),

@@ -9,6 +9,7 @@ pub(crate) struct Identity {
     pub driver: String,
     pub version: String,
     pub has_groups: bool,
+    pub has_copies: bool,
 }
 
 impl Identity {
@@ -36,9 +37,11 @@ impl Identity {
             PluginCapabilityType::VolumeExpansion(expansion),
         ];
         let groups = PluginService { r#type: PluginServiceType::GroupControllerService as i32 };
+        let blocks = PluginService { r#type: PluginServiceType::SnapshotMetadataService as i32 };
         let able = able
             .into_iter()
-            .chain(self.has_groups.then_some(PluginCapabilityType::Service(groups)));
+            .chain(self.has_groups.then_some(PluginCapabilityType::Service(groups)))
+            .chain(self.has_copies.then_some(PluginCapabilityType::Service(blocks)));
         let capability = |r#type| PluginCapability { r#type: Some(r#type) };
         Ok(GetPluginCapabilitiesResponse { capabilities: able.map(capability).collect() })
     }

@@ -14,7 +14,8 @@
 //!
 //! Guarantees:
 //! - Every call may be repeated, by anybody, several at a time, and be cut short anywhere.
-//! - Each is answered within 10 s. What takes longer goes on; the same call again gets its outcome.
+//! - Each but a stream is answered within 10 s. What takes longer goes on; the same call again gets
+//!   its outcome.
 //! - Secrets are not even decoded.
 
 mod calls;
@@ -23,6 +24,7 @@ mod check;
 mod config;
 mod controller;
 mod driver;
+mod extensions;
 mod identity;
 pub mod kubernetes;
 pub mod loss;

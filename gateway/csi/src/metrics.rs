@@ -1,13 +1,13 @@
 //! Counts the CSI calls on all sockets of this process.
 
-use crate::calls::Answer;
+use crate::refused::Refused;
 use nacre_metrics::{Requests, Samples, table};
 use std::time::Duration;
 use tonic::Code;
 
 static CALLS: Requests = Requests::new();
 
-pub(crate) fn record(path: &str, duration: Duration, answer: &Answer) {
+pub(crate) fn record<T>(path: &str, duration: Duration, answer: &Result<T, Refused>) {
     let method = match answer {
         // The client may have made its name up.
         Err(refused) if refused.code == Code::Unimplemented => "other",

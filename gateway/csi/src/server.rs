@@ -4,7 +4,7 @@ use crate::refused::Refused;
 use crate::services::Services;
 use bytes::{Buf, BufMut, Bytes};
 use futures_util::future::BoxFuture;
-use futures_util::{Stream, stream};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use nacre_gateway::listener::{ACCEPT_RETRY, UnixSocket};
 use std::convert::Infallible;
 use std::io;
@@ -17,7 +17,7 @@ use tokio::net::UnixStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::body::Body;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
-use tonic::server::{Grpc, UnaryService};
+use tonic::server::{Grpc, ServerStreamingService};
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
 use tonic::{Request, Response, Status};
@@ -130,23 +130,26 @@ impl tower_service::Service<http::Request<Body>> for Door {
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
         let call = OneCall(self.0.clone(), request.uri().path().to_owned());
         let mut grpc = Grpc::new(Plain).max_decoding_message_size(REQUEST_BYTES_MAX);
-        Box::pin(async move { Ok(grpc.unary(call, request).await) })
+        Box::pin(async move { Ok(grpc.server_streaming(call, request).await) })
     }
 }
 
 struct OneCall(Arc<Services>, String);
 
-impl UnaryService<Bytes> for OneCall {
+impl ServerStreamingService<Bytes> for OneCall {
     type Response = Bytes;
-    type Future = BoxFuture<'static, Result<Response<Bytes>, Status>>;
+    type ResponseStream = stream::BoxStream<'static, Result<Bytes, Status>>;
+    type Future = BoxFuture<'static, Result<Response<Self::ResponseStream>, Status>>;
 
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
         let OneCall(services, path) = OneCall(self.0.clone(), std::mem::take(&mut self.1));
         Box::pin(async move {
             let began = Instant::now();
-            let answer = services.answer(&path, request.into_inner()).await;
+            let answer = services.reply(&path, request.into_inner()).await;
             crate::metrics::record(&path, began.elapsed(), &answer);
-            answer.map(Response::new).map_err(Refused::into)
+            answer
+                .map(|all| Response::new(all.map_err(Status::from).boxed()))
+                .map_err(Refused::into)
         })
     }
 }

@@ -2,11 +2,13 @@
 
 use crate::calls::{Answer, Calls};
 use crate::controller::Controller;
+use crate::extensions::{identity, metadata, replication};
 use crate::identity::Identity;
 use crate::node::Node;
 use crate::refused::Refused;
 use crate::registration::Registration;
 use bytes::Bytes;
+use futures_util::stream::{self, BoxStream, StreamExt as _};
 use std::sync::Arc;
 use tonic::Code;
 
@@ -21,6 +23,18 @@ pub(crate) struct Services {
 }
 
 impl Services {
+    /// The messages of a reply. In gRPC, a plain reply is a stream of one message.
+    pub async fn reply(
+        &self,
+        path: &str,
+        request: Bytes,
+    ) -> Result<BoxStream<'static, Answer>, Refused> {
+        match (path.strip_prefix(metadata::SERVICE), &self.controller) {
+            (Some(method), Some(controller)) => metadata::stream(controller, method, request).await,
+            _ => Ok(stream::iter([Ok(self.answer(path, request).await?)]).boxed()),
+        }
+    }
+
     /// Carries out the call at a gRPC path, `/SERVICE/METHOD`. Request and answer are encoded
     /// messages; an unknown call is `Unimplemented`.
     pub async fn answer(&self, path: &str, request: Bytes) -> Answer {
@@ -82,6 +96,29 @@ impl Services {
                     "NodeUnpublishVolume" => calls.run(Node::unpublish).await,
                     "NodeExpandVolume" => calls.run(Node::expand).await,
                     "NodeGetVolumeStats" => calls.run(Node::stats).await,
+                    _ => unknown(),
+                }
+            }
+            "identity.Identity" if method == "GetCapabilities" => {
+                self.calls.to(&self.controller, method, request).quick(identity::capabilities).await
+            }
+            "identity.Identity" => {
+                let calls = self.calls.to(&self.identity, method, request);
+                match method {
+                    "GetIdentity" => calls.quick(Identity::info).await,
+                    "Probe" => calls.quick(Identity::probe).await,
+                    _ => unknown(),
+                }
+            }
+            "replication.Controller" => {
+                let calls = self.calls.to(&self.controller, method, request);
+                match method {
+                    "EnableVolumeReplication" => calls.run(replication::enable).await,
+                    "DisableVolumeReplication" => calls.run(replication::disable).await,
+                    "PromoteVolume" => calls.run(replication::promote).await,
+                    "DemoteVolume" => calls.run(replication::demote).await,
+                    "ResyncVolume" => calls.run(replication::resync).await,
+                    "GetVolumeReplicationInfo" => calls.run(replication::info).await,
                     _ => unknown(),
                 }
             }

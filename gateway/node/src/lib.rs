@@ -9,6 +9,7 @@ mod abortable;
 mod aside;
 mod attached;
 pub mod control;
+mod copies;
 mod devices;
 mod disk;
 mod joined;
@@ -26,6 +27,7 @@ mod stray;
 mod volumes;
 
 pub use aside::aside;
+pub use copies::{BlockPages, Copies, MirrorChange, MirrorStatus};
 pub use devices::{Attach, Condition, Device, Devices};
 pub use disk::{Disk, Disks};
 pub use joined::{Joined, Step};

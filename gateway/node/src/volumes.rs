@@ -4,7 +4,7 @@
 //! one finishes what it finds. Names are the callers'; ids are opaque to everybody but the
 //! implementation, stay the same when a volume is renamed, and fit 128 bytes.
 
-use crate::{Kind, Refusal, ShareMount};
+use crate::{Copies, Kind, Refusal, ShareMount};
 use std::collections::BTreeMap;
 use std::pin::Pin;
 
@@ -74,6 +74,11 @@ pub trait Volumes: Send + Sync {
     /// Notes that a file system is being made on a volume (`Content::Formatting`), or that this has
     /// been done. `Exists` if the volume holds data that is not an unfinished file system.
     fn note_formatting(&self, id: &str, done: bool) -> Call<'_, ()>;
+
+    /// `None` where volumes have neither mirrors nor lists of changed blocks.
+    fn copies(&self) -> Option<&dyn Copies> {
+        None
+    }
 
     /// `None` where several volumes cannot be kept at one moment.
     fn groups(&self) -> Option<&dyn Groups> {

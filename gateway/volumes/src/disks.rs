@@ -36,7 +36,7 @@ impl ImageDisks {
         let image = pool.open_image(&spec.image, reading).await.map_err(refusal)?;
         // The id was resolved to a name, and a rename may have come in between.
         let id = volume.split('@').next().and_then(|id| id.parse::<VolumeId>().ok());
-        if id.is_some_and(|id| id.image != image.id()) {
+        if id.is_some_and(|id| !id.names(&image.info())) {
             let _ = image.close().await;
             let text = format!("{spec} was renamed while it was being opened: try again");
             return Err(Refusal::new(Kind::Unavailable, text));

@@ -7,10 +7,12 @@
 //!
 //! A shared volume is a subvolume instead. Its id, or the parameter `fsName`, selects that kind.
 
+mod blocks;
 mod catalogue;
 mod groups;
 mod id;
 mod making;
+mod mirrors;
 mod notes;
 mod removal;
 mod shared;
@@ -23,8 +25,8 @@ pub use shared::SHARED_PARAMETERS;
 
 use nacre_client::{ErrorCode, OpError};
 use nacre_node::{
-    Call, Content, Groups, Kind, Local, NewVolume, Page, Refusal, ShareMount, Snapshot, Volume,
-    Volumes, is_shared,
+    BlockPages, Call, Content, Copies, Groups, Kind, Local, MirrorChange, MirrorStatus, NewVolume,
+    Page, Refusal, ShareMount, Snapshot, Volume, Volumes, is_shared,
 };
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -50,6 +52,11 @@ pub struct ClusterVolumes(pub Local<Catalogue>);
 
 // These calls are off the data path. `#[inline]` leaves their code to the unoptimized caller.
 impl Volumes for ClusterVolumes {
+    #[inline]
+    fn copies(&self) -> Option<&dyn Copies> {
+        Some(self)
+    }
+
     #[inline]
     fn groups(&self) -> Option<&dyn Groups> {
         Some(self)
@@ -203,5 +210,24 @@ impl Groups for ClusterVolumes {
     #[inline]
     fn remove_group(&self, id: String) -> Call<'_, ()> {
         self.0.call(async move |images: Rc<Catalogue>| images.remove_group(&id).await)
+    }
+}
+
+impl Copies for ClusterVolumes {
+    #[inline]
+    fn blocks(&self, id: String, base: Option<String>, start: u64) -> Call<'_, (u64, BlockPages)> {
+        self.0.call(async move |images: Rc<Catalogue>| {
+            images.blocks(&id, base.as_deref(), start).await
+        })
+    }
+
+    #[inline]
+    fn mirror(&self, id: String, change: MirrorChange) -> Call<'_, ()> {
+        self.0.call(async move |images: Rc<Catalogue>| images.mirror(&id, change).await)
+    }
+
+    #[inline]
+    fn mirror_status(&self, id: String) -> Call<'_, MirrorStatus> {
+        self.0.call(async move |images: Rc<Catalogue>| images.mirror_status(&id).await)
     }
 }

@@ -12,6 +12,7 @@ use std::fs::{self, File};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::rc::Rc;
 use std::sync::MutexGuard;
 use std::time::{Duration, Instant};
 use tonic::transport::{Channel, Endpoint};
@@ -45,7 +46,7 @@ pub struct Site {
     pub driver: Cell<&'static str>,
     /// For the controller and the node daemons.
     driver_options: &'static [&'static str],
-    _alone: MutexGuard<'static, ()>,
+    _alone: Rc<MutexGuard<'static, ()>>,
 }
 
 /// One node's daemon and keeper. All nodes share this machine's kernel.
@@ -99,6 +100,33 @@ impl Site {
         driver_options: &'static [&'static str],
         prepare: impl FnOnce(&Cluster) -> Result<()>,
     ) -> Result<Option<Site>> {
+        Site::beside(Rc::new(alone()), program, options, driver_options, prepare)
+    }
+
+    /// Sites with one OSD each, whose drivers may use every pool.
+    pub fn small<const COUNT: usize>() -> Result<Option<[Site; COUNT]>> {
+        let (alone, mut sites) = (Rc::new(alone()), Vec::new());
+        let prepare = |cluster: &Cluster| {
+            cluster.line("config set global mon_allow_pool_size_one true")?;
+            cluster.line("pool create rbd --size 1 --pg-num 4")?;
+            let caps = "--cap 'mon=allow r' --cap 'osd=allow rwx'";
+            type_command(cluster, &format!("nacre auth get client.csi {caps} -o {CREDENTIAL}"))
+                .map(drop)
+        };
+        for _ in 0..COUNT {
+            let (program, options) = (nacre_tests::tool::nacre(), ["--mons", "1", "--osds", "1"]);
+            sites.extend(Site::beside(alone.clone(), program, &options, &[], prepare)?);
+        }
+        Ok(sites.try_into().ok())
+    }
+
+    fn beside(
+        alone: Rc<MutexGuard<'static, ()>>,
+        program: PathBuf,
+        options: &[&str],
+        driver_options: &'static [&'static str],
+        prepare: impl FnOnce(&Cluster) -> Result<()>,
+    ) -> Result<Option<Site>> {
         let usable = |device: &str| File::options().read(true).write(true).open(device).is_ok();
         if !usable("/dev/fuse") || !usable("/dev/loop-control") {
             eprintln!("skipped: only root can mount");
@@ -107,7 +135,6 @@ impl Site {
         if !["mkfs.ext4", "mkfs.xfs", "mkfs.btrfs"].into_iter().all(installed) {
             return Ok(None);
         }
-        let alone: MutexGuard<'static, ()> = alone();
         let cluster: Cluster =
             Cluster::of(program.clone(), &[&["--size", "1G"], options].concat())?;
         prepare(&cluster)?;
@@ -146,6 +173,10 @@ impl Site {
     pub fn call<A: Reply>(&self, method: &str, request: impl Reply) -> Result<A> {
         let name: &str = if self.driver.get() == DRIVER { "controller" } else { self.driver.get() };
         call(&self.cluster.path(&format!("{name}.sock")), method, request)
+    }
+
+    pub fn stream<A: Reply>(&self, method: &str, request: impl Reply) -> Result<Vec<A>> {
+        stream(&self.cluster.path("controller.sock"), method, request)
     }
 
     pub fn create(
@@ -364,6 +395,14 @@ impl<T: Message + Default + Clone + 'static> Reply for T {}
 
 /// Calls `Service/Method`, and again while the work goes on, as Kubernetes does.
 fn call<A: Reply>(socket: &Path, method: &str, request: impl Reply) -> Result<A> {
+    let [reply]: [A; 1] =
+        stream(socket, method, request)?.try_into().ok().context("no one reply")?;
+    Ok(reply)
+}
+
+/// The same with any number of replies. A `method` outside CSI starts with a slash.
+fn stream<A: Reply>(socket: &Path, method: &str, request: impl Reply) -> Result<Vec<A>> {
+    let package: &str = if method.starts_with('/') { "" } else { "/csi.v1." };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let deadline: Instant = Instant::now() + TIMEOUT;
     runtime.block_on(async {
@@ -372,9 +411,18 @@ fn call<A: Reply>(socket: &Path, method: &str, request: impl Reply) -> Result<A>
         let mut client = tonic::client::Grpc::new(channel);
         loop {
             client.ready().await?;
-            let path = format!("/csi.v1.{method}").parse()?;
-            match client.unary(Request::new(request.clone()), path, ProstCodec::default()).await {
-                Ok(reply) => return Ok(reply.into_inner()),
+            let path = format!("{package}{method}").parse()?;
+            match client
+                .server_streaming(Request::new(request.clone()), path, ProstCodec::default())
+                .await
+            {
+                Ok(mut reply) => {
+                    let mut all: Vec<A> = Vec::new();
+                    while let Some(message) = reply.get_mut().message().await? {
+                        all.push(message);
+                    }
+                    return Ok(all);
+                }
                 Err(status) if status.code() == Code::Unavailable && Instant::now() < deadline => {}
                 Err(status) => return Err(anyhow::Error::new(status).context(method.to_owned())),
             }

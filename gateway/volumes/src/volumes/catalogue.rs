@@ -2,6 +2,7 @@
 //! finding them, listing them, and what is kept with them.
 
 use super::making::SIZE_STEP;
+use super::mirrors::has_had_mirrors;
 use super::notes::{FORMATTING, Found, KIND, STATE, VOLUME, note_changeable};
 use super::{VolumeId, refusal};
 use crate::image_spec::ImageSpec;
@@ -122,17 +123,18 @@ impl Catalogue {
         let (id, _) = parts(id);
         if let Ok(id) = id.parse::<VolumeId>() {
             if !id.is_of(&self.cluster.fsid()) {
-                return invalid(format!(
-                    "volume {id} is of another cluster: this one is {}",
-                    self.cluster.fsid()
-                ));
+                return Box::pin(self.locate_copy(&id)).await;
             }
             let pool = nacre_client::if_found(self.cluster.pool_of_id(PoolId(id.pool)).await);
             let absent =
                 || Refusal::new(Kind::NotFound, format!("the pool of volume {id} does not exist"));
             let pool = pool.map_err(refusal)?.ok_or_else(absent)?.with_namespace(&id.namespace);
-            let image = pool.image_of_id(&id.image).await.map_err(refusal)?;
-            return Ok(Found { pool, image });
+            let image = pool.image_of_id(&id.image).await.map_err(refusal);
+            let is_absent = image.as_ref().is_err_and(|refused| refused.kind == Kind::NotFound);
+            if is_absent && has_had_mirrors(&pool).await? {
+                return Box::pin(self.locate_copy(&id)).await;
+            }
+            return Ok(Found { pool, image: image? });
         }
         let spec = id.parse::<ImageSpec>().map_err(|text| Refusal::new(Kind::NotFound, text))?;
         let pool = self.cluster.image_pool(&spec.pool).await.map_err(refusal)?;

@@ -41,7 +41,11 @@ impl Catalogue {
                 self.uncut(&origin, cut).await?;
             }
         }
-        Ok(taken)
+        let describe = |snapshot: Snapshot| {
+            let at = origins.iter().position(|origin| self.id(origin) == snapshot.volume);
+            super::snapshots::as_asked(snapshot, at.map_or("", |at| volumes[at].as_str()))
+        };
+        Ok(taken.into_iter().map(describe).collect())
     }
 
     async fn take_group(&self, group: &str, origins: &[Found]) -> Result<()> {

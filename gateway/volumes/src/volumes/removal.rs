@@ -17,6 +17,10 @@ impl Catalogue {
             Err(refusal) if refusal.kind == Kind::NotFound => return Ok(()),
             found => found?,
         };
+        // A failover deletes the claim on the old site. Its copy must go on following the primary.
+        if found.is_copy().await? {
+            return Ok(());
+        }
         if found.changeable(DELETION) == Some(NOW) || found.image.removing {
             return self.remove_now(&found).await;
         }

@@ -12,6 +12,14 @@ use nacre_node::{Kind, Page, Refusal, Snapshot, Source};
 /// Ends the names of images that are snapshots: a volume may be called the same.
 pub(super) const SNAPSHOT_SUFFIX: &str = ".snapshot";
 
+/// A mirrored volume's handle is not its ID here, and Kubernetes knows only the handle.
+pub(super) fn as_asked(snapshot: Snapshot, handle: &str) -> Snapshot {
+    match handle.parse::<super::VolumeId>() {
+        Ok(_) => Snapshot { volume: handle.into(), ..snapshot },
+        Err(()) => snapshot,
+    }
+}
+
 impl Catalogue {
     pub async fn create_snapshot(&self, volume: &str, name: &str) -> Result<Snapshot> {
         check_no_snapshot(volume, "take a snapshot of")?;
@@ -36,7 +44,7 @@ impl Catalogue {
             return Err(Refusal::new(Kind::Exists, text));
         }
         self.uncut(&self.locate(volume).await?, &image).await?;
-        self.seal(found).await
+        Ok(as_asked(self.seal(found).await?, volume))
     }
 
     /// The last step of making a snapshot's image: volumes can be made of it then.
@@ -129,11 +137,18 @@ impl Catalogue {
         after: Option<&str>,
         most: usize,
     ) -> Result<Page<Snapshot>> {
-        let source = volume.map(|id| source_text(&Source::Volume(id.into())));
+        let mut own = volume.map(String::from);
+        if let Some(id) = volume
+            && let Ok(found) = self.locate(id).await
+        {
+            own = Some(self.id(&found));
+        }
+        let source = own.map(|id| source_text(&Source::Volume(id)));
         let wanted =
             |found: &Found| source.as_deref().is_none_or(|one| found.note(SOURCE) == Some(one));
         let page = self.list(SNAPSHOT, after, most.max(1), wanted).await?;
-        let entries = page.entries.into_iter().map(|found| self.snapshot(found)).collect();
+        let describe = |found| as_asked(self.snapshot(found), volume.unwrap_or_default());
+        let entries = page.entries.into_iter().map(describe).collect();
         Ok(Page { entries, next: page.next })
     }
 }
