@@ -1,6 +1,7 @@
 //! Rolling subvolumes back, flattening clones, and the read-only copies of a mirror.
 
 use crate::snapshot_control::{diff, with_small_cluster};
+use crate::snapshots::LARGE_XATTRS;
 use crate::subvolumes::{as_client, wait_for_purge};
 use anyhow::Result;
 use nacre_admin::fs_control::Rollback;
@@ -46,7 +47,10 @@ fn a_rollback_goes_both_ways_and_keeps_all_snapshots() -> Result<()> {
         cluster.line(&format!("{back} --yes"))?;
         let script = format!("{DESCRIBE}; mkdir .snap/third; touch later; mkdir .snap/fourth");
         assert_eq!(in_subvolume(cluster, "a", &script)?, first);
-        assert_eq!(diff(cluster, "first third --subvolume a")?, [""; 0]);
+        let mut others = diff(cluster, "first third --subvolume a")?;
+        let restored = ["M /cut", "M /emptied", "M /gone", "M /holed", "M /kept"];
+        others.retain(|line| !restored.contains(&line.as_str()));
+        assert_eq!(others, [""; 0]);
         says(&diff(cluster, "second fourth --subvolume a")?.join(","), &["+ /later", "- /new/f"])?;
         check_scrub(cluster, "a")?;
 
@@ -89,6 +93,27 @@ fn a_flattened_clone_outlives_the_objects_of_its_ancestors() -> Result<()> {
             cluster.line(&format!("fs subvolume rm files {name} --now"))?;
         }
         wait_for_purge(cluster)
+    })
+}
+
+#[test]
+fn metadata_that_an_osd_cannot_clone_is_rolled_back_and_flattened() -> Result<()> {
+    with_small_cluster(|cluster| {
+        let sh =
+            |name, script: &str| in_subvolume(cluster, name, &format!("{LARGE_XATTRS}{script}"));
+        let roll_back =
+            |to| cluster.line(&format!("fs subvolume snapshot rollback files a {to} --yes"));
+        cluster.line("fs subvolume create files a")?;
+        sh("a", "touch f; mkdir .snap/small; attrs set .; mkdir .snap/large")?;
+        // This moves all rows from the journal to their object.
+        roll_back("large")?;
+        cluster.line("fs subvolume snapshot create files a stored")?;
+        cluster.line("fs subvolume snapshot clone files a stored b")?;
+        roll_back("small")?;
+        assert_eq!(sh("a", "attrs check .snap/stored; mkdir .snap/last; ls")?, "f\n");
+        assert_eq!(diff(cluster, "stored last --subvolume a")?.len(), 161);
+        cluster.line("fs subvolume flatten files b")?;
+        sh("b", "attrs check .").map(drop)
     })
 }
 

@@ -21,7 +21,7 @@ os.pwrite(buffered, b"afterwards", 0)
 END"#;
 
 /// Defines `attrs set|check DIR`. 160 such attributes are more than an OSD clones.
-const LARGE_XATTRS: &str = r#"attrs() { python3 - "$@" <<'END'
+pub const LARGE_XATTRS: &str = r#"attrs() { python3 - "$@" <<'END'
 import os, sys
 value = b"v" * 60000
 for path in (f"{sys.argv[2]}/x{at}" for at in range(160)):

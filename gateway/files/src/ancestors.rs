@@ -6,12 +6,12 @@
 use bytes::Bytes;
 use nacre_client::fs::layout::{NAME_BYTES_MAX, ROOT, Scope};
 use nacre_client::fs::{Answer, Entry, Errno, FileSystem as Files, acl};
+use nacre_fuse::acts_as_owner;
 use nacre_wire::errno::{EACCES, ENOENT, ESTALE};
 use nacre_wire::messages::FsInode;
 
 const DEPTH_MAX: usize = 8192;
 const SEARCH: u32 = 0o111;
-const OWNER_SEARCH: u32 = 0o100;
 /// Jobs replace these snapshots all the time.
 const HIDDEN_PREFIXES: [&[u8]; 2] = [b".backup.", b".mirror."];
 
@@ -64,12 +64,12 @@ pub async fn extend(files: &Files, snap_dir: u64, entries: &mut Vec<Entry>) -> A
     Ok(())
 }
 
-/// One inherited entry of a `.snap`, for the user `uid`.
+/// One inherited entry of a `.snap`, for the thread `pid`.
 pub async fn lookup(
     files: &Files,
     snap_dir: u64,
     name: &Bytes,
-    uid: u32,
+    pid: u32,
 ) -> Answer<Option<FsInode>> {
     let (Scope::SnapDir, dir) = Scope::split(snap_dir) else { return Ok(None) };
     let parts = str::from_utf8(name).ok().and_then(|name| name.strip_prefix('_')?.rsplit_once('_'));
@@ -82,7 +82,7 @@ pub async fn lookup(
     };
     let then = chain_then(files, dir, top.ino).await?;
     for bypassed in then.iter().skip(1) {
-        if !lets_pass(files, bypassed, &now, uid).await? {
+        if !lets_pass(files, bypassed, &now, pid).await? {
             return Err(Errno(EACCES));
         }
     }
@@ -93,11 +93,10 @@ async fn access_acl(files: &Files, dir: &FsInode) -> Answer<Option<(Bytes, Bytes
     Ok(files.xattrs(dir.ino).await?.into_iter().find(|(name, _)| name == acl::ACCESS))
 }
 
-/// The kernel does not pass on a caller's groups, so those count only where nothing has changed.
-async fn lets_pass(files: &Files, then: &FsInode, now: &[FsInode], uid: u32) -> Answer<bool> {
+/// Groups and ACLs count only where nothing has changed, so that only the kernel evaluates them.
+async fn lets_pass(files: &Files, then: &FsInode, now: &[FsInode], pid: u32) -> Answer<bool> {
     let acl = access_acl(files, then).await?;
-    let is_owner = uid == then.uid && then.mode & OWNER_SEARCH != 0;
-    if uid == 0 || is_owner || then.mode & SEARCH == SEARCH && acl.is_none() {
+    if then.mode & SEARCH == SEARCH && acl.is_none() || acts_as_owner(pid, then.uid) == Some(true) {
         return Ok(true);
     }
     let rights = |dir: &FsInode| (Scope::split(dir.ino).1, dir.uid, dir.gid, dir.mode & SEARCH);

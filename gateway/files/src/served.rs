@@ -206,7 +206,7 @@ impl FileSystem for Served {
             }
             _ => match files.lookup_for_use(parent, &name).await.map_err(errno)? {
                 None => {
-                    ancestors::lookup(&files, parent, &name, caller.uid).await.map_err(errno)?
+                    ancestors::lookup(&files, parent, &name, caller.pid).await.map_err(errno)?
                 }
                 found => found,
             },
@@ -355,12 +355,13 @@ impl FileSystem for Served {
         self.files().remove(parent, &name, false).await.map_err(errno)
     }
 
-    async fn remove_directory(&self, _: Caller, parent: u64, name: Bytes) -> Answer<()> {
+    async fn remove_directory(&self, by: Caller, parent: u64, name: Bytes) -> Answer<()> {
         let _locked = self.locking(parent);
         let files = self.files();
         match files.remove(parent, &name, true).await {
             Err(FsErrno(ENOENT)) => {
-                let inherited = ancestors::lookup(&files, parent, &name, 0).await.map_err(errno)?;
+                let inherited =
+                    ancestors::lookup(&files, parent, &name, by.pid).await.map_err(errno)?;
                 Err(if inherited.is_some() { Errno::PERM } else { Errno::NOENT })
             }
             result => result.map_err(errno),
