@@ -26,10 +26,8 @@ impl Mount {
         while self.until(ino, is_ready).await.is_ok() {
             if to < FsHold::Shared {
                 self.back_off(ino);
-                let began = self.cluster.now();
                 // First, because a call that waits for this recall may have the directory locked.
                 if !mutant!(CachedNamesKept) && self.revoke_names(ino).await {
-                    self.back_off_if_stalled(ino, began);
                     continue;
                 }
             }

@@ -9,7 +9,7 @@ use super::suspects::RENAME_EXCHANGE;
 use super::{Cached, LEASE_MARGIN, Name, Subject};
 use crate::fs::work::Work;
 use crate::fs::{FileSystem, Mount};
-use futures_util::future::select;
+use futures_util::future::{Either, select};
 use nacre_types::{Instant, mutant};
 use nacre_wire::messages::{FsName, FsOp, FsReply};
 use std::collections::BTreeSet;
@@ -68,9 +68,9 @@ impl Mount {
         kernel.block(ino, until);
     }
 
-    /// A slow revocation has waited for a timeout, because both clients change the directory. A
+    /// A revocation has waited for a timeout, because both clients change the directory. A
     /// lightly used one would stall like that after each ordinary backoff.
-    pub(in crate::fs) fn back_off_if_stalled(&self, ino: u64, began: Instant) {
+    fn back_off_if_stalled(&self, ino: u64, began: Instant) {
         let (mut kernel, now) = (self.kernel.borrow_mut(), self.cluster.now());
         // Without room for the inode, the block would cover all inodes.
         if now.since(began) >= STALL_MIN && kernel.blocked.len() < super::ENTRIES_MAX / 2 {
@@ -115,7 +115,10 @@ impl Mount {
             return;
         };
         let expired = cache.expire_name(name.parent, &name.name);
-        select(expired, pin!(self.cluster.sleep(until.since(now)))).await;
+        if let Either::Right(_) = select(expired, pin!(self.cluster.sleep(until.since(now)))).await
+        {
+            self.back_off_if_stalled(name.parent, now);
+        }
     }
 
     fn start_revoking(self: &Rc<Mount>, ino: u64) {
