@@ -104,7 +104,8 @@ fn metadata_that_an_osd_cannot_clone_is_rolled_back_and_flattened() -> Result<()
         let roll_back =
             |to| cluster.line(&format!("fs subvolume snapshot rollback files a {to} --yes"));
         cluster.line("fs subvolume create files a")?;
-        sh("a", "touch f; mkdir .snap/small; attrs set .; mkdir .snap/large")?;
+        sh("a", "touch f; mkdir .snap/small; attrs set .; truncate -s 8T x0; echo end >> x0")?;
+        cluster.line("fs subvolume snapshot create files a large")?;
         // This moves all rows from the journal to their object.
         roll_back("large")?;
         cluster.line("fs subvolume snapshot create files a stored")?;
@@ -113,7 +114,8 @@ fn metadata_that_an_osd_cannot_clone_is_rolled_back_and_flattened() -> Result<()
         assert_eq!(sh("a", "attrs check .snap/stored; mkdir .snap/last; ls")?, "f\n");
         assert_eq!(diff(cluster, "stored last --subvolume a")?.len(), 161);
         cluster.line("fs subvolume flatten files b")?;
-        sh("b", "attrs check .").map(drop)
+        assert_eq!(sh("b", "attrs check .; tail -c 4 x0")?, "end\n");
+        Ok(())
     })
 }
 

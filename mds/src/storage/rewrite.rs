@@ -9,7 +9,7 @@ use super::reader::{Reader, damaged, named_inode};
 use super::{HEAD, HEAD_BYTES_MAX, Storage, found};
 use crate::journal::Segment;
 use crate::place::{Place, key};
-use crate::record::{DATA_OBJECT_BYTES, HeadRecord, ROOT, is_file};
+use crate::record::{DATA_OBJECT_BYTES, HeadRecord, ROOT, data_prefix, is_file};
 use crate::table::Rows;
 use crate::view::decode_inode;
 use futures_util::{StreamExt as _, stream};
@@ -22,6 +22,8 @@ use std::collections::BTreeSet;
 
 /// This object is empty during a rollback, and then has its marker.
 const ROLLBACK: &str = "rollback";
+/// A larger file may be mostly holes, so its objects are found by a listing.
+const PROBED_BYTES_MAX: u64 = 1 << 30;
 const PLACES_AT_ONCE: usize = 4;
 const OBJECTS_AT_ONCE: usize = 16;
 
@@ -87,9 +89,11 @@ impl Storage {
         let add = |name: &str| places.borrow_mut().extend(Place::of_object(name));
         self.metadata_naming.list_with_ancestors(&self.metadata, &add).await?;
         let places = places.into_inner();
+        let mut large = BTreeSet::new();
         for &chunk in places.range(Place::Inodes(0)..=Place::Inodes(u64::MAX)) {
-            self.adopt_data(&present.rows(chunk).await?).await?;
+            self.adopt_data(&present.rows(chunk).await?, &mut large).await?;
         }
+        self.adopt_listed(&large).await?;
         self.store_all(&present, places, true).await?;
         adopt(self.named(MOVED)).await?;
         self.data_naming.remove_markers(&self.data()).await?;
@@ -97,18 +101,36 @@ impl Storage {
     }
 
     /// Goes by inodes, because the ancestors also have the files that the clone has deleted.
-    async fn adopt_data(&self, chunk: &Rows) -> Result<(), OpError> {
+    /// For `large` files it only adds the prefixes of their objects.
+    async fn adopt_data(&self, chunk: &Rows, large: &mut BTreeSet<String>) -> Result<(), OpError> {
         let mut inodes = Vec::new();
         for (key, row) in chunk {
             if let Ok(ino) = key[..].try_into().map(u64::from_be_bytes) {
                 inodes.push(decode_inode(ino, row.clone()).ok_or_else(|| damaged(ino))?);
             }
         }
+        let sparse = inodes.extract_if(.., |file| file.size.max(file.limit) > PROBED_BYTES_MAX);
+        large.extend(sparse.map(|file| data_prefix(file.ino, file.generation)));
         let objects = inodes.into_iter().filter(is_file).flat_map(|file| {
             let content = self.content(file.ino, file.generation);
             let count = file.size.max(file.limit).div_ceil(DATA_OBJECT_BYTES);
             (0..count).map(move |index| content.object(index))
         });
+        run_all(objects.map(adopt), OBJECTS_AT_ONCE).await
+    }
+
+    async fn adopt_listed(&self, prefixes: &BTreeSet<String>) -> Result<(), OpError> {
+        if prefixes.is_empty() {
+            return Ok(());
+        }
+        let (pool, names) = (self.data(), RefCell::new(BTreeSet::<String>::new()));
+        let add = |name: &str| {
+            if prefixes.contains(name.trim_end_matches(|c: char| c != '.')) {
+                names.borrow_mut().insert(name.into());
+            }
+        };
+        self.data_naming.list_with_ancestors(&pool, &add).await?;
+        let objects = names.take().into_iter().map(|name| self.data_naming.object(&pool, &name));
         run_all(objects.map(adopt), OBJECTS_AT_ONCE).await
     }
 
