@@ -7,7 +7,7 @@ use bytes::Bytes;
 use nacre_client::fs::layout::{NAME_BYTES_MAX, ROOT, Scope};
 use nacre_client::fs::{Answer, Entry, Errno, FileSystem as Files, acl};
 use nacre_fuse::acts_as_owner;
-use nacre_wire::errno::{EACCES, ENOENT, ESTALE};
+use nacre_wire::errno::{EACCES, EIO, ENOENT, ESTALE};
 use nacre_wire::messages::FsInode;
 
 const DEPTH_MAX: usize = 8192;
@@ -54,9 +54,13 @@ pub async fn extend(files: &Files, snap_dir: u64, entries: &mut Vec<Entry>) -> A
         for top in files.list(Scope::SnapDir.join(above.ino), 0, u32::MAX).await?.0 {
             if let Some(name) = inherited_name(&top.name, above.ino)
                 && entries.iter().all(|own| own.name != name)
-                && let Some(inode) = chain_then(files, dir, top.inode.ino).await?.into_iter().next()
             {
-                entries.push(Entry { name, inode, position: top.position });
+                let then = match chain_then(files, dir, top.inode.ino).await {
+                    // A damaged snapshot fails its own lookup, and must not hide the others.
+                    Err(Errno(EIO)) => Some(top.inode),
+                    then => then?.into_iter().next(),
+                };
+                entries.extend(then.map(|inode| Entry { name, inode, position: top.position }));
             }
         }
     }

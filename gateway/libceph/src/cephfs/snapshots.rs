@@ -32,6 +32,8 @@ impl Call {
                 let ino = Scope::split(top.inode.ino).0.join(dir);
                 let is_wanted = named.map_or(name.len() <= NAME_BYTES_MAX, |named| named == name);
                 if is_wanted
+                    && !top.name.starts_with(b".backup.")
+                    && !top.name.starts_with(b".mirror.")
                     && self.is_below(ino, top.inode.ino).await?
                     && self.may_reach(ino, top.inode.ino).await?
                 {

@@ -114,13 +114,16 @@ async fn of_directory(
     snapshot: &str,
 ) -> Result<Option<String>> {
     let Some(path) = tree.paths(&[dir]).await?.remove(&dir) else { return Ok(None) };
-    tree.create_snapshot(dir, snapshot).await?;
+    // All schedules of a tree share its limit, so lowering their retention must make room.
+    let taken = tree.create_snapshot(dir, snapshot).await;
+    unless(ErrorCode::TooLarge, taken.clone())?;
     let mut own = tree.snapshots().await?;
     own.retain(|one| one.managed && one.ino == dir);
     let expired = retention::expired(rules, snapshot, own.iter().map(|one| one.name.clone()));
     for old in own.iter().filter(|one| expired.contains(&one.name)) {
         tree.remove_snapshot(old.id).await?;
     }
+    taken?;
     Ok(Some(format!("{}:{path}", rules.name.split(':').next().unwrap_or_default())))
 }
 

@@ -129,7 +129,7 @@ fn begin_purge(draft: &mut Draft<'_>, id: u32) {
     });
     super::control::edit(draft, id, |control| *control = Default::default());
     access::revoke_all(draft, id);
-    remove_snapshots(draft, id, |one| !(retains && one.managed));
+    remove_snapshots(draft, id, |one| !(retains && super::snapshots::outlives_purge(one)));
 }
 
 /// Opens the next subvolumes whose objects are to be deleted.

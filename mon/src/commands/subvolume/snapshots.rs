@@ -30,7 +30,15 @@ const OPAQUE_BYTES_MAX: usize = 512;
 const MKDIR_BYTES_MAX: usize = CATALOGUE_BYTES_MAX / 4 * 3;
 /// The names that schedules, volume drivers, backups and mirrors give snapshots are predictable.
 /// A tenant could block them by taking them first.
-const RESERVED_PREFIXES: [&str; 4] = ["scheduled-", "cloning-to-", ".backup.", ".mirror."];
+const RESERVED_PREFIXES: [&str; 4] = ["scheduled-", "cloning-to-", BACKUP_PREFIX, MIRROR_PREFIX];
+const BACKUP_PREFIX: &str = ".backup.";
+const MIRROR_PREFIX: &str = ".mirror.";
+
+/// Whether a removal may retain a snapshot. No user would clone or remove the others.
+pub(super) fn outlives_purge(one: &StoredSnapshot) -> bool {
+    let is_of_job = one.name.starts_with(BACKUP_PREFIX) || one.name.starts_with(MIRROR_PREFIX);
+    one.managed && one.ino == ROOT && !is_of_job
+}
 
 /// The ready snapshots of a tree's root.
 pub(super) fn of_root(catalogue: &Catalogue, tree: u32) -> impl Iterator<Item = &StoredSnapshot> {

@@ -48,3 +48,13 @@ fn a_clone_keeps_its_origin_until_its_server_has_flattened_it() {
         site.close(id);
     }
 }
+
+#[test]
+fn a_purge_does_not_retain_the_snapshots_of_jobs() {
+    let mut site = Site::new();
+    let id = site.create("a");
+    site.snapshot(id);
+    site.admin("snapshot create", "a", json!({"snapshot": ".backup.x"})).unwrap();
+    site.admin("rm", "a", json!({"keep_seconds": 0, "retain_snapshots": true})).unwrap();
+    assert_eq!(site.info(id, "snapshots"), Ok(json!(1)));
+}

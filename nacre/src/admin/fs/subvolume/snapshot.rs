@@ -84,7 +84,7 @@ impl SnapshotCommand {
                     match all.get(&target).await {
                         Ok(_) => {
                             let text =
-                                format!("subvolume '{target}' already exists: remove it first");
+                                format!("subvolume '{target}' already exists: choose another name");
                             return Err(OpError::new(ErrorCode::AlreadyExists, text));
                         }
                         Err(error) if error.code != ErrorCode::NotFound => return Err(error),
