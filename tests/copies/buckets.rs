@@ -7,7 +7,12 @@ use nacre_tests::tool::{installed, nacre, run};
 use std::process::Command;
 
 fn cluster() -> anyhow::Result<Cluster> {
-    Cluster::up(&["--osds", "1", "--size", "1G"])
+    let cluster = Cluster::up(&["--osds", "1", "--size", "1G"])?;
+    cluster.line("config set global mon_allow_pool_size_one true")?;
+    for pool in ["s3", "other"] {
+        cluster.line(&format!("pool create {pool} --size 1 --pg-num 4 --application rgw"))?;
+    }
+    Ok(cluster)
 }
 
 /// Runs a module of `s3/api/`.
@@ -41,6 +46,9 @@ fn buckets_and_keys_are_imported() -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs minio and mc in PATH"]
 fn minio_is_a_source_and_a_destination() -> anyhow::Result<()> {
+    if !installed("minio") || !installed("mc") {
+        return Ok(());
+    }
     boto3("with_minio")
 }
 

@@ -158,9 +158,9 @@ impl Import {
     }
 
     /// Records the failure of one key. An outage ends the run.
-    fn tolerate(&self, key: &str, result: Result<()>) -> Result<()> {
+    async fn tolerate(&self, key: &str, result: Result<()>) -> Result<()> {
         match result {
-            Err(error) if !is_outage(&error) => {
+            Err(error) if !is_outage(&error, &self.source.client, &self.source.bucket).await => {
                 self.report.borrow_mut().failed.add(format!("{key:?}: {error:#}"));
                 Ok(())
             }
@@ -175,7 +175,7 @@ impl Import {
         while let Some(keys) = listing.next().await? {
             let Some(last) = keys.keys().next_back() else { continue };
             let import = |(key, entries): (String, Vec<Entry>)| async move {
-                self.tolerate(&key, self.key(&key, entries).await)
+                self.tolerate(&key, self.key(&key, entries).await).await
             };
             let all = stream::iter(keys.clone().into_iter().map(Ok));
             all.try_for_each_concurrent(KEYS_AT_ONCE, import).await?;
@@ -195,7 +195,7 @@ impl Import {
     async fn unlisted_key(&self, key: String, done: &mut String) -> Result<()> {
         if key != *done {
             let entries = self.source.versions_of(&key).await?;
-            self.tolerate(&key, self.key(&key, entries).await)?;
+            self.tolerate(&key, self.key(&key, entries).await).await?;
             *done = key;
         }
         Ok(())

@@ -92,7 +92,7 @@ fn keys(value: &Value) -> Option<Vec<ExportedKey>> {
 }
 
 /// Reads the JSON documents in a file, or with `-` in standard input. `user` replaces the keys'
-/// accounts, and `policy` limits those that have none.
+/// accounts, and `policy` limits them.
 pub fn read(file: &Path, user: Option<String>, policy: Option<String>) -> Result<Vec<ExportedKey>> {
     let text = match file.to_str() {
         Some("-") => read_to_string(std::io::stdin().take(INPUT_BYTES_MAX)),
@@ -102,6 +102,10 @@ pub fn read(file: &Path, user: Option<String>, policy: Option<String>) -> Result
     ensure!((text.len() as u64) < INPUT_BYTES_MAX, "the input exceeds 16 MiB: split it");
     let adapt = |key: ExportedKey| ExportedKey {
         user: user.clone().unwrap_or(key.user),
+        obstacle: key.obstacle.or_else(|| {
+            let has_both = policy.is_some() && !key.policy.is_empty();
+            has_both.then(|| "its own policy cannot be combined with --policy".into())
+        }),
         policy: policy.clone().filter(|_| key.policy.is_empty()).unwrap_or(key.policy),
         ..key
     };

@@ -59,9 +59,10 @@ pub async fn connect(cluster: &Cluster, name: &str) -> Result<Client> {
     Ok(Client::new(&config.context("the destination cannot be read: add it again")?)?)
 }
 
-/// Whether the next object would fail in the same way.
-pub fn is_outage(error: &anyhow::Error) -> bool {
+/// Whether the whole store has failed. One object that always fails must not hold up the others.
+pub async fn is_outage(error: &anyhow::Error, client: &Client, bucket: &str) -> bool {
     error.downcast_ref().is_some_and(nacre_s3_client::Error::is_transient)
+        && client.versioning(bucket).await.is_err_and(|error| error.is_transient())
 }
 
 pub struct Run {
@@ -133,7 +134,7 @@ impl Run {
 
     async fn all_buckets(&self, store: &Store, spec: &Spec) -> Result<()> {
         let (buckets, _) = store.buckets(None, "", "", usize::MAX).await?;
-        let allowed = buckets.iter().filter(|bucket| spec.users.contains(&bucket.owner));
+
         let replicate = |name| async move {
             if let Err(error) = self.bucket(store, spec, name).await
                 && !matches!(error.downcast_ref(), Some(nacre_bucket::Error::NoBucket(_)))
@@ -142,17 +143,21 @@ impl Run {
             }
             Ok(())
         };
-        let names = stream::iter(allowed.map(|bucket| Ok(bucket.name.as_str())));
+        let names = stream::iter(buckets.iter().map(|bucket| Ok(bucket.name.as_str())));
         names.try_for_each_concurrent(BUCKETS_AT_ONCE, replicate).await
     }
 
     async fn bucket(&self, store: &Store, spec: &Spec, name: &str) -> Result<()> {
         loop {
             let bucket = store.bucket(name).await?;
-            let rules = Rules::of(&bucket).await?.filter(|rules| {
-                rules.destination == self.destination && spec.users.contains(&bucket.record.owner)
-            });
+            let rules =
+                Rules::of(&bucket).await?.filter(|rules| rules.destination == self.destination);
             let Some(rules) = rules else { return Ok(()) };
+            let owner = &bucket.record.owner;
+            ensure!(
+                spec.users.contains(owner),
+                "'{owner}' may no longer use this destination: allow it, or delete the rules"
+            );
             self.backfill(&bucket, &rules).await?;
             if self.drain(&Sender { run: self, bucket: &bucket, rules: &rules }).await? {
                 return Ok(());
@@ -248,7 +253,9 @@ impl Run {
             self.examined.update(|count| count + 1);
             match sender.process(entry).await {
                 Ok(sent) => self.sent.update(|count| count + u64::from(sent)),
-                Err(error) if is_outage(&error) => return Err(error),
+                Err(error) if is_outage(&error, &self.client, &sender.rules.bucket).await => {
+                    return Err(error);
+                }
                 Err(error) => {
                     let name = format!("{}/{}", sender.bucket.name, text(&entry.key));
                     self.problems.borrow_mut().add(format!("{name}: {error:#}"));

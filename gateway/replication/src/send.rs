@@ -8,7 +8,7 @@ use nacre_bucket::{Bucket, unhex};
 use nacre_index::{Checksum, Field, LogEntry, Retention, SealedPart, Version};
 use nacre_s3::archive::Saved;
 use nacre_s3::replication::{REPLICA, Rule, Rules, replica_header};
-use nacre_s3_client::{Error, Reply, Request, element, escape};
+use nacre_s3_client::{Error, Reply, Request, back_off, element, escape};
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 /// Content up to this size is kept in memory, so that the client can retry it.
@@ -187,6 +187,24 @@ impl Sender<'_> {
     }
 
     async fn put(
+        &self,
+        request: Request,
+        saved: &Saved,
+        start: u64,
+        part: &SealedPart,
+    ) -> Result<Reply> {
+        let mut retries = 0;
+        loop {
+            match self.put_once(request.clone(), saved, start, part).await {
+                Err(error) if part.size > BUFFERED_BYTES_MAX => {
+                    back_off(error.downcast::<Error>()?, &mut retries).await?
+                }
+                reply => return reply,
+            }
+        }
+    }
+
+    async fn put_once(
         &self,
         mut request: Request,
         saved: &Saved,

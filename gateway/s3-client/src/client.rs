@@ -85,7 +85,7 @@ fn tls(config: &Config) -> Result<rustls::ClientConfig> {
 }
 
 /// Pauses before another attempt, or returns the error if there is to be none.
-async fn back_off(error: Error, retries: &mut u32) -> Result<()> {
+pub async fn back_off(error: Error, retries: &mut u32) -> Result<()> {
     if !error.is_transient() || *retries == RETRIES_MAX {
         return Err(error);
     }

@@ -10,7 +10,7 @@ mod objects;
 mod request;
 mod xml;
 
-pub use client::{Client, Download, Reply};
+pub use client::{Client, Download, Reply, back_off};
 pub use config::{AccessArgs, Config, split_url};
 pub use error::{Error, Result};
 pub use objects::{Entry, Page, VersionMarker, parse_time_ms};

@@ -70,6 +70,16 @@ class Import(TwoStores):
         self.there.put_bucket_policy(Policy=self.statement("Deny", unknown, "*"))
         self.assertIn("the setting 'policy'", nacre(*self.importing)["not_carried"])
         self.assertEqual(self.gateway.send("GET", f"/{self.bucket}/key")[0], 403)
+        self.here.put_bucket_policy(Policy=self.statement("Allow", "*", "*"))
+        self.assertIn("earlier policy", attempt(*self.importing).stdout)
+
+    def test_hidden_locks_fail_the_import(self):
+        self.there.create_bucket(ObjectLockEnabledForBucket=True)
+        self.there.put("key", ObjectLockLegalHoldStatus="ON")
+        denial = self.statement("Deny", "*", "*").replace("GetObject", "GetObjectLegalHold")
+        self.there.put_bucket_policy(Policy=denial)
+        self.assertIn("incomplete", fails(*self.importing))
+        self.assertEqual(self.keys(), [])
 
     def test_keys_keep_their_secrets_and_restrictions(self):
         secret = "s3cr3t/+= key"

@@ -115,6 +115,9 @@ class Replication(TwoStores):
                      VersioningConfiguration={"Status": "Suspended"})
         here.put("key")
         self.assertIn("to itself", fails("job", "run", here.job))
+        nacre("s3", "replication", "add", here.name, here.endpoint, "--user", stranger.key["user"],
+              *here.access)
+        self.assertIn("no longer", fails("job", "run", here.job))
         self.assertIn("InvalidAccessKeyId", fails(
             "s3", "replication", "add", "x", self.other.endpoint, "--user", self.user,
             *here.access))

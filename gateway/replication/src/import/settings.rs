@@ -34,6 +34,7 @@ impl Import {
             if let Some(why) = self.setting(parameter, name).await? {
                 self.omit(&format!("the setting '{name}'"), &why);
                 self.keeps_acls &= !matches!(name, "public-access" | "ownership" | "policy");
+                self.retire(name).await?;
             }
         }
         for name in LEFT_BEHIND {
@@ -53,6 +54,19 @@ impl Import {
         };
         self.bucket.change(edit).await?;
         self.bucket = self.bucket.reread().await?;
+        Ok(())
+    }
+
+    /// Deals with the earlier version of a setting that can no longer be carried.
+    async fn retire(&self, name: &str) -> Result<()> {
+        if name == nacre_bucket::LIFECYCLE {
+            // The old rules could delete what the source now keeps.
+            self.archive.import_setting(&self.bucket, "", name, None).await?;
+        } else if name == "policy" && self.bucket.record.setting(name).is_some() {
+            // Removing it here would also remove its denials.
+            let text = "the bucket has an earlier policy, which may allow too much: delete it";
+            self.report.borrow_mut().failed.add(text.into());
+        }
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 use anyhow::{Context as _, Result, ensure};
 use nacre_index::{Field, Versioning};
 use nacre_s3_client::{Client, Element, Entry, Error, Reply, Request, VersionMarker};
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 /// The versions of one key are compared in memory.
@@ -13,6 +14,7 @@ pub struct Source {
     pub client: Client,
     pub bucket: String,
     pub versioning: Versioning,
+    reads_locks: Cell<bool>,
 }
 
 /// Whether the store does not have the feature at all.
@@ -34,7 +36,7 @@ impl Keys<'_> {
         if self.has_ended {
             return Ok(None);
         }
-        let (Source { client, bucket, versioning }, after) = (self.source, self.after.as_ref());
+        let (Source { client, bucket, versioning, .. }, after) = (self.source, self.after.as_ref());
         let (entries, next) = if *versioning == Versioning::Off {
             let page = client.list(bucket, self.prefix, after.map(|(_, token)| &**token)).await?;
             (page.entries, page.next.map(|token| (String::new(), token)))
@@ -68,7 +70,7 @@ impl Source {
                 _ => Versioning::Off,
             },
         };
-        Ok(Source { client, bucket, versioning })
+        Ok(Source { client, bucket, versioning, reads_locks: Cell::new(false) })
     }
 
     pub fn keys<'a>(&'a self, prefix: &'a str) -> Keys<'a> {
@@ -117,6 +119,22 @@ impl Source {
             }
             reply => Ok(reply?),
         }
+    }
+
+    /// `HeadObject` silently omits a lock that the key may not read.
+    pub async fn check_lock_rights(&self, entry: &Entry) -> Result<()> {
+        if self.reads_locks.get() {
+            return Ok(());
+        }
+        for name in ["retention", "legal-hold"] {
+            if let Err(error) = self.client.send(&self.request("GET", entry).query(name, "")).await
+                && (error.status() == Some(403) || error.is_transient())
+            {
+                return Err(error).context("cannot read its lock");
+            }
+        }
+        self.reads_locks.set(true);
+        Ok(())
     }
 
     pub async fn tags(&self, entry: &Entry) -> Result<Vec<Field>> {

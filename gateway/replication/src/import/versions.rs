@@ -102,7 +102,7 @@ impl Import {
                 self.copy(entry, order, local.replaceable).await
             };
             is_complete &= result.is_ok();
-            self.tolerate(key, result)?;
+            self.tolerate(key, result).await?;
         }
         // An old version is better than none, so it stays until its successor is here.
         for order in local.imported.into_values().filter(|_| is_complete) {
@@ -125,6 +125,9 @@ impl Import {
 
     async fn describe(&self, entry: &Entry) -> Result<Foreign> {
         let (mut foreign, head) = (Foreign::default(), self.source.head(entry).await?);
+        if self.bucket.record.setting("object-lock").is_some() {
+            self.source.check_lock_rights(entry).await?;
+        }
         foreign.version.lock = lock(&head)?;
         foreign.version.object.tags = self.source.tags(entry).await?;
         foreign.acl = self.acl(self.source.request("GET", entry), &entry.key).await?;

@@ -154,6 +154,17 @@ fn adapt(saved: &mut BucketRecord, old: &str, new: &str) -> Vec<String> {
         }
         saved.set(POLICY, Some(policy));
     }
+    if saved.setting(LIFECYCLE).is_some() {
+        notes.push(match old == new {
+            true => {
+                format!("the lifecycle rules of '{new}' expire objects by their original times")
+            }
+            false => {
+                saved.set(LIFECYCLE, None);
+                format!("bucket '{new}' does not have the lifecycle rules of '{old}'")
+            }
+        });
+    }
     if saved.setting(REPLICATION).is_some() {
         notes.push(match old == new {
             true => format!("run `nacre s3 replication check {new}` to find what was not yet sent"),

@@ -58,7 +58,7 @@ pub enum KeyCommand {
         /// Give all keys to this account.
         #[arg(long, value_parser = name)]
         user: Option<String>,
-        /// Limit the keys that have no policy of their own to what this JSON policy allows.
+        /// Limit the keys to what this JSON policy allows. Keys with their own are then skipped.
         #[arg(long, value_name = "FILE")]
         policy: Option<PathBuf>,
     },
