@@ -60,7 +60,8 @@ impl Site {
 impl Record {
     /// Whether [`Site::mark_unreachable`] would change it.
     pub fn expects_peer(&self) -> bool {
-        !self.state().is_lasting() && self.state() != State::Unreachable
+        // Forgetting a last point that is on its way would invite a forced promotion.
+        !self.state().is_lasting() && !matches!(self.state(), State::Unreachable | State::Finishing)
     }
 }
 

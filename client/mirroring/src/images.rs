@@ -219,6 +219,10 @@ pub(crate) async fn unseal(site: &Site, record: &Record) -> Result<()> {
             {
                 group.remove(&site.options).await?;
             }
+            // Protection would keep it in the trash for ever.
+            for snapshot in image.snapshots.iter().filter(|one| image.is_protected(one)) {
+                open(site, id).await?.set_protected(&snapshot.name, false).await?;
+            }
             pool.trash_image(&image.name, TRASH_TIME, &site.options).await?;
         }
         mirror::set_seal(pool, id, None).await?;

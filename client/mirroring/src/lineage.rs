@@ -33,6 +33,11 @@ impl Record {
             || mutant!(MirrorIgnoresLineage) && self.is_primary()
     }
 
+    /// Whether this site has seen more promotions than the peer had at the last comparison.
+    pub fn is_newer_than_peer(&self) -> bool {
+        self.term().number > self.peer_term_number
+    }
+
     /// The newest point that both sites keep.
     pub fn common_point(&self, other: &Record) -> Option<Point> {
         self.points.iter().rfind(|point| other.point(point.id).is_some()).copied()
@@ -49,7 +54,7 @@ impl Record {
         let hands_over = [self.role(), other.role()] == [Role::Demoted; 2]
             && self.newest_id() == other.newest_id()
             && self.term() >= other.term();
-        let has_yielded = self.resync && self.peer_term == other.term().id;
+        let has_yielded = self.resync && !other.resync && self.peer_term == other.term().id;
         matches!(self.role(), Role::Demoted | Role::Copy)
             && other.is_offered()
             && (has_yielded || other.descends_from(self) && !hands_over)
@@ -79,7 +84,7 @@ impl Record {
             return next;
         };
         next.resync &= self.peer_term == peer.term().id && !peer.descends_from(self);
-        next.peer_term = peer.term().id;
+        (next.peer_term, next.peer_term_number) = (peer.term().id, peer.term().number);
         if next.follows(peer) {
             next.set_role(Role::Copy);
             next.set_state(next.progress(peer));

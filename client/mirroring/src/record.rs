@@ -168,6 +168,8 @@ pub struct Record {
     /// The mirror's own interval on this site. It counts if it is shorter than the pool's.
     #[prost(uint64, optional, tag = "21")]
     pub every_seconds: Option<u64>,
+    #[prost(uint64, tag = "22")]
+    pub(crate) peer_term_number: u64,
 }
 
 impl Record {

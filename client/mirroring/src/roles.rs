@@ -5,7 +5,7 @@
 use crate::record::{Kind, Point, Record, Role, State};
 use crate::site::{MIRRORS_MAX, Site, Survey, covering};
 use crate::turn::{POLL_PERIOD, Priority, Turn};
-use nacre_client::{ErrorCode, OpError, Result};
+use nacre_client::{ErrorCode, OpError, Result, if_found};
 use nacre_types::mutant;
 use std::time::Duration;
 
@@ -86,6 +86,8 @@ impl Site {
         // A refusal should not interrupt the transfer that it waits for.
         self.get(id).await?.check_promotable(force)?;
         let promote = async |turn: &mut Turn| {
+            // A group that has lost an image can still be promoted.
+            if_found(turn.survey().await)?;
             turn.must_exist().and(turn.record.check_promotable(force))?;
             if turn.record.is_primary() {
                 return Ok(());
@@ -130,7 +132,9 @@ impl Site {
         }
         let forget = async |turn: &mut Turn| {
             turn.must_exist()?;
-            if turn.record.role() == Role::Demoted || !turn.record.state().is_lasting() {
+            if turn.record.role() == Role::Demoted
+                || !turn.record.state().is_lasting() && turn.record.state() != State::Finishing
+            {
                 turn.record.set_state(State::Unknown);
             }
             turn.save().await
@@ -153,9 +157,10 @@ impl Record {
         let (code, problem) = match (self.role(), self.state()) {
             _ if self.is_writable() || force && !self.points.is_empty() => return Ok(()),
             (Role::Copy, State::Promotable) => return Ok(()),
-            (Role::Copy, State::Finishing) => {
-                (ErrorCode::TryAgain, "is still receiving the peer's last point: try again")
-            }
+            (Role::Copy, State::Finishing) => (
+                ErrorCode::TryAgain,
+                "still lacks the peer's last point: wait, or lose it with --force",
+            ),
             _ if self.points.is_empty() => {
                 (ErrorCode::InvalidArgument, "has no complete point yet, and cannot be promoted")
             }
@@ -185,7 +190,7 @@ impl Turn {
         }
         let survey = storage!(self.site, survey(&self.site, &self.record))?;
         if survey.missing == 0 {
-            return Ok(Some(survey));
+            return self.replace_lost(&survey.lost).await.map(|()| Some(survey));
         }
         if survey.missing < self.record.members.len() {
             let problem = "has lost an image: restore it from the trash, or disable mirroring";
@@ -193,6 +198,22 @@ impl Turn {
         }
         self.record.set_role(Role::Leaving);
         self.commit().await.map(|()| None)
+    }
+
+    /// An administrator can remove a sealed subvolume's snapshots. Between two transfers, its head
+    /// still equals the newest point.
+    async fn replace_lost(&mut self, lost: &[u64]) -> Result<()> {
+        let Turn { site, record, .. } = self;
+        if record.is_writable() {
+            return Ok(());
+        }
+        let retaken = record.newest_id().filter(|id| lost.contains(id) && record.partial.is_none());
+        if let Some(id) = retaken {
+            storage!(site, snapshot(site, record, id, None))?;
+        }
+        record.retain_points(|point| !lost.contains(&point.id) || retaken == Some(point.id));
+        record.synced_ms = record.synced_ms.min(record.newest().map_or(0, |it| it.as_of_ms));
+        self.save().await
     }
 
     async fn advance(&mut self) -> Result<()> {

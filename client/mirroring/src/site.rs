@@ -71,7 +71,8 @@ impl Site {
         &self.pool
     }
 
-    pub(crate) fn registry(&self) -> Object {
+    /// The object with the records. It exists once this site has had a mirror.
+    pub fn registry(&self) -> Object {
         self.pool.object(REGISTRY)
     }
 
@@ -85,19 +86,26 @@ impl Site {
 
     /// All records, sorted by ID.
     pub async fn list(&self) -> Result<Vec<Record>> {
-        let mut all: Vec<Record> = Vec::new();
-        while all.len() <= 2 * MIRRORS_MAX {
-            let after = all.last().map_or("", |record| &record.id);
-            let page = if_found(self.registry().omap_page(after, "", 0).await)?;
+        let (all, damage) = self.list_readable().await?;
+        damage.map_or(Ok(all), Err)
+    }
+
+    /// The records that can be read, and why others cannot.
+    pub async fn list_readable(&self) -> Result<(Vec<Record>, Option<OpError>)> {
+        let (mut all, mut damage, mut after, mut count) =
+            (Vec::new(), None, bytes::Bytes::new(), 0);
+        while count <= 2 * MIRRORS_MAX {
+            let page = if_found(self.registry().omap_page(&after, "", 0).await)?;
             let (pairs, has_more) = page.unwrap_or_default();
             for (key, value) in &pairs {
-                all.push(Record::parse(key, value)?);
+                all.extend(Record::parse(key, value).map_err(|error| damage = Some(error)));
             }
-            if !has_more || pairs.is_empty() {
-                return Ok(all);
-            }
+            let Some((last, _)) = pairs.last().filter(|_| has_more) else {
+                return Ok((all, damage));
+            };
+            (after, count) = (last.clone(), count + pairs.len());
         }
-        Err(OpError::new(ErrorCode::TooLarge, "the list of mirrors is longer than it can be"))
+        Ok((all, Some(OpError::new(ErrorCode::TooLarge, "there are too many mirrors to list"))))
     }
 
     /// `NotFound` if this site has never had a mirror.
@@ -112,14 +120,15 @@ impl Site {
 
     /// `None` if it is not mirrored. A member of a mirrored group is refused.
     pub async fn find(&self, kind: Kind, name: &str) -> Result<Option<Record>> {
-        let (all, members) = (self.list().await?, storage!(self, resolve(self, kind, name)));
+        let (all, damage) = self.list_readable().await?;
+        let members = storage!(self, resolve(self, kind, name));
         let named = all.iter().find(|record| record.kind() == kind && record.name == name);
         match members {
             // A group that was dissolved is known only by its record.
             Err(error) if error.code == ErrorCode::NotFound && named.is_some() => {
                 Ok(named.cloned())
             }
-            members => covering(&all, kind, &members?),
+            members => covering(&all, kind, &members?)?.map(Ok).or(damage.map(Err)).transpose(),
         }
     }
 

@@ -86,15 +86,20 @@ impl Settings {
         Ok(all)
     }
 
-    pub(crate) async fn records(&self, pool: &Pool) -> Result<Records> {
-        let mut all = Records::new();
+    /// Also returns what was left out. A tenant can damage its own records, and must stop no others.
+    pub(crate) async fn records(&self, pool: &Pool) -> Result<(Records, Vec<String>)> {
+        let (mut all, mut problems) = (Records::new(), Vec::new());
         for namespace in self.namespaces(pool).await? {
-            for record in self.site(pool, &namespace).list().await? {
-                all.insert((namespace.clone(), record.id.clone()), record);
+            let (records, damage) = self.site(pool, &namespace).list_readable().await?;
+            let path = self.path(&namespace, "");
+            problems.extend(damage.map(|error| format!("{path}: {error}")));
+            if all.len() + records.len() > RECORDS_MAX {
+                problems.push(format!("{path}: the pool has too many mirrors"));
+                continue;
             }
-            ensure!(all.len() <= RECORDS_MAX, "a pool has at most {RECORDS_MAX} mirrors");
+            all.extend(records.into_iter().map(|it| ((namespace.clone(), it.id.clone()), it)));
         }
-        Ok(all)
+        Ok((all, problems))
     }
 }
 

@@ -64,7 +64,7 @@ fn role(record: &Record) -> &'static str {
 
 fn state(record: &Record) -> &'static str {
     match record.state() {
-        State::SplitBrain | State::Copying if record.is_resyncing() => "resyncing",
+        State::Copying if record.is_resyncing() => "resyncing",
         State::Unknown => "starting",
         State::Copying => "copying",
         State::Following => "mirroring",

@@ -47,6 +47,8 @@ struct Worker {
     connect: Connect,
     view: RefCell<Rc<View>>,
     polled: Notify,
+    /// Why some of the peer's records cannot be read.
+    peer_problems: RefCell<Vec<String>>,
     /// Each kind of work has its own places, so that the longer ones hold up no shorter one.
     short_steps: Semaphore,
     updates: Semaphore,
@@ -76,6 +78,7 @@ pub fn run_job(context: &Context, job: &Job, continuous: bool) -> Result<Outcome
             settings,
             view: RefCell::new(Rc::new(View::Pending)),
             polled: Notify::new(),
+            peer_problems: RefCell::default(),
             short_steps: Semaphore::new(16),
             updates: Semaphore::new(16),
             first_copies: Semaphore::new(2),
@@ -108,7 +111,9 @@ impl Worker {
             _ => Session::to_peer(&self.pool, PEER_TIMEOUT).await?.map(Rc::new),
         };
         let Some(session) = session else { return Ok(View::Unpaired) };
-        let records = self.settings.records(&session.pool).await.context("cannot read the peer")?;
+        let (records, problems) =
+            self.settings.records(&session.pool).await.context("cannot read the peer")?;
+        self.peer_problems.replace(problems);
         Ok(View::Reached(session, records))
     }
 
@@ -130,9 +135,10 @@ impl Worker {
     async fn run_once(self: &Rc<Self>) -> Result<Outcome> {
         let mut tasks = Tasks::default();
         self.polled.notified().await;
-        self.start_tasks(&mut tasks, &self.settings.records(&self.pool).await?);
+        self.start_tasks(&mut tasks, &self.settings.records(&self.pool).await?.0);
         tasks.collect(true).await?;
-        Ok(self.outcome(&tasks, &self.settings.records(&self.pool).await?))
+        let (records, problems) = self.settings.records(&self.pool).await?;
+        Ok(self.outcome(&tasks, &records, problems))
     }
 
     async fn run_forever(self: &Rc<Self>, job: &Job) -> Result<Outcome> {
@@ -140,9 +146,9 @@ impl Worker {
         let (mut reported, mut reported_at) = (None, Instant::now());
         loop {
             tasks.collect(false).await?;
-            let records = self.settings.records(&self.pool).await?;
+            let (records, problems) = self.settings.records(&self.pool).await?;
             self.start_tasks(&mut tasks, &records);
-            let outcome = self.outcome(&tasks, &records);
+            let outcome = self.outcome(&tasks, &records, problems);
             let counts = (records.len(), outcome.split_brains);
             let gist = Some((outcome.point_ms, counts, outcome.problems.clone()));
             let period = if gist == reported { REPORT_PERIOD_MAX } else { REPORT_PERIOD_MIN };
@@ -194,7 +200,7 @@ impl Worker {
         let mut result = Ok(());
         for namespace in self.settings.namespaces(&self.pool).await? {
             let site = self.settings.site(&self.pool, &namespace);
-            for (kind, name) in site.unmirrored(&site.list().await?).await? {
+            for (kind, name) in site.unmirrored(&site.list_readable().await?.0).await? {
                 // This process outlives `nacre mirror disable` by a moment.
                 let present = peer::find(self.pool.cluster(), &self.settings.pool).await?;
                 if present.is_some_and(|peer| peer.settings.all) {
@@ -239,7 +245,7 @@ impl Worker {
         Ok(Box::pin(site.sync(id, &peer, &self.link)).await?)
     }
 
-    fn outcome(&self, tasks: &Tasks, records: &Records) -> Outcome {
+    fn outcome(&self, tasks: &Tasks, records: &Records, problems: Vec<String>) -> Outcome {
         let (mut outcome, now_ms) = (Outcome::default(), self.pool.cluster().wall_ms());
         let count = |state| records.values().filter(|record| record.state() == state).count();
         let lags = || records.values().map(|record| lag_ms(record, now_ms));
@@ -254,6 +260,8 @@ impl Worker {
             records.len(),
             human_bytes(self.link.total_bytes())
         );
+        outcome.problems = problems;
+        outcome.problems.extend(self.peer_problems.borrow().iter().map(|it| format!("peer: {it}")));
         match &*self.view() {
             View::Unreachable(why) => outcome.problems.push(why.clone()),
             View::Unpaired => outcome.summary = "waiting for `nacre mirror peer add`".into(),

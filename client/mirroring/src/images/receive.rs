@@ -55,6 +55,7 @@ impl<'a> Receiver<'a, '_> {
         if source.info.object_bytes != image.object_bytes() {
             return Err(record.error(ErrorCode::Io, "has another object size on the peer"));
         }
+        follow_renames(image, source).await?;
         mirror::retire_snapshots(image, &source.info, record.resync).await?;
         if record.point(partial.point).is_some() {
             return Ok(());
@@ -131,6 +132,23 @@ impl<'a> Receiver<'a, '_> {
         };
         concurrently(requests(turn.remote(delta.ranges(object)).await?), 4, copy).await.map(drop)
     }
+}
+
+/// A snapshot is recognized by its time and size, if no other has them on either site.
+async fn follow_renames(image: &Image, source: &Inspected) -> Result<()> {
+    let (own, theirs) = (image.info(), &source.info);
+    let is_gone = |one: &&Snapshot| mirror::is_mirrored(one) && theirs.snapshot(&one.name).is_err();
+    for old in own.snapshots.iter().filter(is_gone) {
+        let is_alike = |one: &&Snapshot| (one.created_ms, one.size) == (old.created_ms, old.size);
+        let alike: Vec<_> =
+            own.snapshots.iter().chain(&theirs.snapshots).filter(is_alike).collect();
+        if let [_, new] = alike[..]
+            && own.snapshot(&new.name).is_err()
+        {
+            image.rename_snapshot(&old.name, &new.name).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Packs ranges into requests, each with its size.

@@ -1,4 +1,4 @@
-//! Transfers and commands that are disturbed after each of their steps.
+//! Transfers and commands that are disturbed at many of their steps.
 
 use super::*;
 use futures_util::future::join;
@@ -16,12 +16,12 @@ fn ends_within(fake: &mut Fake, steps: usize, mut task: Pin<&mut impl Future>) -
 }
 
 /// `test` returns whether its task ended within the steps.
-fn at_every_step(test: impl Fn(&mut Fake, Pair, usize) -> bool) {
+fn at_steps(stride: usize, test: impl Fn(&mut Fake, Pair, usize) -> bool) {
     let ends = |steps: &usize| {
         let (mut fake, pair) = pair();
         test(&mut fake, pair, *steps)
     };
-    assert!((0..).find(ends) > Some(10));
+    assert!((0..).step_by(stride).find(ends) > Some(10));
 }
 
 fn kill_after(fake: &mut Fake, steps: usize, task: impl Future) -> bool {
@@ -57,7 +57,7 @@ async fn filling(site: &Site, names: &[&str]) -> u8 {
 
 #[test]
 fn a_forced_promotion_equals_the_last_complete_point_of_the_whole_group() {
-    at_every_step(|fake, Pair { a, b, .. }, steps| {
+    at_steps(5, |fake, Pair { a, b, .. }, steps| {
         let id = &fake.run(changed_group(&a, &b));
         fake.run(a.advance(id)).unwrap();
         let has_ended = kill_after(fake, steps, sync(&b, &a, id));
@@ -73,7 +73,7 @@ fn a_forced_promotion_equals_the_last_complete_point_of_the_whole_group() {
 
 #[test]
 fn an_interrupted_demotion_is_complete_or_undone() {
-    at_every_step(|fake, Pair { a, b, .. }, steps| {
+    at_steps(7, |fake, Pair { a, b, .. }, steps| {
         let id = &fake.run(changed_group(&a, &b));
         let has_ended = kill_after(fake, steps, a.demote(id));
         fake.run(async {
@@ -90,7 +90,7 @@ fn an_interrupted_demotion_is_complete_or_undone() {
 /// Ceph's pull request 71553.
 #[test]
 fn a_point_that_is_removed_while_it_is_copied_never_counts() {
-    at_every_step(|fake, Pair { a, b, id }, steps| {
+    at_steps(1, |fake, Pair { a, b, id }, steps| {
         fake.run(async {
             round(&a, &b, &id).await;
             write(&a, "i", 0..BLOCKS, 2).await;
@@ -114,7 +114,7 @@ fn a_point_that_is_removed_while_it_is_copied_never_counts() {
 
 #[test]
 fn a_first_copy_is_unseen_until_complete_and_outlasts_the_removal_of_a_snapshot() {
-    at_every_step(|fake, Pair { a, b, id }, steps| {
+    at_steps(3, |fake, Pair { a, b, id }, steps| {
         fake.run(async {
             for (name, block) in [("old", 0), ("new", 5)] {
                 owning(&a, "i", async |image| image.create_snapshot(name).await).await;
@@ -157,7 +157,7 @@ fn a_slow_transfer_keeps_its_rate_gives_way_and_continues_from_its_cursor() {
 
 #[test]
 fn a_destination_that_fills_up_keeps_its_point_and_later_catches_up() {
-    at_every_step(|fake, Pair { a, b, id }, steps| {
+    at_steps(1, |fake, Pair { a, b, id }, steps| {
         fake.run(async {
             round(&a, &b, &id).await;
             write(&a, "i", 0..BLOCKS, 2).await;

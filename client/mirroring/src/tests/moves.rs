@@ -11,6 +11,7 @@ fn a_planned_move_loses_nothing_and_failback_sends_only_differences() {
             assert_eq!(code(to.promote(id, false).await), ErrorCode::InvalidArgument);
             from.demote(id).await?;
             to.compare(id, from).await?;
+            to.mark_unreachable(id).await?;
             assert_eq!(code(to.promote(id, false).await), ErrorCode::TryAgain);
             assert_eq!(sync(to, from, id).await?, 1);
             assert_eq!(code(from.promote(id, false).await), ErrorCode::InvalidArgument);
@@ -83,6 +84,28 @@ fn a_split_brain_stays_until_resync_which_keeps_the_loser() {
         let kept = a.pool.image_info("i").await?.snapshots;
         assert_eq!(content(a, &format!("i@{}", kept[0].name)).await?[..3], [2, 2, 1]);
         assert_eq!(content(a, &format!("i@{}", kept[1].name)).await?, loser);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_resync_on_both_sites_decides_nothing() {
+    mirrored(async |a, b, id| {
+        b.promote(id, true).await?;
+        for (site, byte) in [(a, 2), (b, 3)] {
+            write(site, "i", 0..1, byte).await;
+            site.demote(id).await?;
+        }
+        round(a, b, id).await;
+        assert!(b.get(id).await?.is_newer_than_peer() && !a.get(id).await?.is_newer_than_peer());
+        a.resync(id).await.and(b.resync(id).await)?;
+        assert_eq!(round(a, b, id).await, 0);
+        assert_eq!(states(a, b, id).await, [State::SplitBrain; 2]);
+        b.promote(id, true).await?;
+        round(b, a, id).await;
+        a.resync(id).await?;
+        round(b, a, id).await;
+        assert_eq!(content(a, "i").await?[0], 3);
         Ok(())
     });
 }

@@ -118,3 +118,41 @@ fn an_image_of_the_same_name_or_id_is_never_overwritten() {
         Ok(())
     });
 }
+
+#[test]
+fn a_renamed_snapshot_is_not_sent_again_and_its_protection_ends_in_the_trash() {
+    mirrored(async |a, b, id| {
+        owning(a, "i", async |image| image.create_snapshot("old").await).await;
+        write(a, "i", 0..1, 2).await;
+        round(a, b, id).await;
+        owning(a, "i", async |image| image.rename_snapshot("old", "new").await).await;
+        owning(a, "i", async |image| image.set_protected("new", true).await).await;
+        assert_eq!(round(a, b, id).await, 0);
+        let copy = b.pool.image_info("i").await?;
+        assert!(copy.is_protected(copy.snapshot("new")?));
+        a.disable(id).await?;
+        round(a, b, id).await;
+        b.pool.remove_trashed(&copy.id, &OpenOptions::default(), &|_| ()).await
+    });
+}
+
+#[test]
+fn a_copy_takes_its_lost_point_again() {
+    mirrored(async |a, b, id| {
+        remove_points(b).await?;
+        write(a, "i", 0..1, 2).await;
+        assert_eq!(round(a, b, id).await, 1);
+        assert_same(a, b, "i").await;
+        Ok(())
+    });
+}
+
+#[test]
+fn a_damaged_record_hides_no_other() {
+    mirrored(async |_, b, id| {
+        b.registry().omap_set([("0", "damaged")]).await?;
+        assert!(b.list_readable().await?.1.is_some());
+        assert_eq!(b.find(Kind::Image, "i").await?.unwrap().id, id);
+        b.promote(id, true).await
+    });
+}

@@ -88,7 +88,9 @@ impl Target {
 
     pub async fn records(&self, settings: &Settings, pool: &Pool) -> Result<Records> {
         if self.is_whole() {
-            return settings.records(pool).await;
+            let (records, problems) = settings.records(pool).await?;
+            problems.iter().for_each(|problem| eprintln!("warning: skipped in {problem}"));
+            return Ok(records);
         }
         let (kind, namespace, name) = self.single()?;
         let found = settings.site(pool, namespace).find(kind, name).await?;
