@@ -24,7 +24,7 @@ fn unit(kind: &str, program: &str) -> String {
 
 /// The unit as release 0.2.0 wrote it. It restarts an OSD that was removed.
 fn unit_without_refusals(kind: &str, program: &str) -> String {
-    let added = ["RestartPreventExitStatus=", "Before=docker.service"];
+    let added = ["RestartPreventExitStatus=", "Before=docker.service", "OOMPolicy="];
     let is_old = |line: &&str| !added.iter().any(|key| line.starts_with(key));
     unit(kind, program).split_inclusive('\n').filter(is_old).collect()
 }
