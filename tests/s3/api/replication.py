@@ -1,4 +1,6 @@
 """Replication between two Nacre gateways."""
+from concurrent.futures import ThreadPoolExecutor
+
 from gateway import fails, nacre, new_account, policy, refusal, serve, wait_for
 from stores import ON, Side, TwoStores
 
@@ -92,6 +94,18 @@ class Replication(TwoStores):
         here.delete_object(**secret)
         here.sync()
         self.assert_same(*IDENTITY)
+
+    def test_the_log_follows_a_split(self):
+        here = self.here
+        self.connect()
+        here.replicate({})
+        ranges = nacre("s3", "gc")["ranges"]
+        with ThreadPoolExecutor(8) as pool:
+            list(pool.map(lambda number: here.put(str(number), bytes(16 << 10)), range(520)))
+        wait_for("the split", lambda: nacre("s3", "gc")["ranges"] > ranges)
+        here.put("in the new range")
+        here.sync()
+        self.assertEqual(nacre(*here.command("check"))["equal"], 521)
 
     def test_refusals(self):
         here = self.here

@@ -154,16 +154,11 @@ fn adapt(saved: &mut BucketRecord, old: &str, new: &str) -> Vec<String> {
         }
         saved.set(POLICY, Some(policy));
     }
-    if saved.setting(LIFECYCLE).is_some() {
-        notes.push(match old == new {
-            true => {
-                format!("the lifecycle rules of '{new}' expire objects by their original times")
-            }
-            false => {
-                saved.set(LIFECYCLE, None);
-                format!("bucket '{new}' does not have the lifecycle rules of '{old}'")
-            }
-        });
+    // Versions keep their times, so the rules could delete at once what was just restored.
+    if let Some(rules) = saved.setting(LIFECYCLE) {
+        let rules = rules.replace(">Enabled</Status>", ">Disabled</Status>");
+        saved.set(LIFECYCLE, Some(rules));
+        notes.push(format!("the lifecycle rules of '{new}' are disabled: check and enable them"));
     }
     if saved.setting(REPLICATION).is_some() {
         notes.push(match old == new {
