@@ -26,7 +26,8 @@ impl VolumeId {
 }
 
 pub(super) async fn has_had_mirrors(pool: &Pool) -> Result<bool> {
-    Ok(if_found(pool.object("mirrors").stat().await).map_err(refusal)?.is_some())
+    let registry = Site::images(pool, to_write("csi")).registry();
+    Ok(if_found(registry.stat().await).map_err(refusal)?.is_some())
 }
 
 impl Found {
@@ -112,6 +113,13 @@ impl Catalogue {
             MirrorChange::Promote => return promote(&site, &record.id).await,
             MirrorChange::ForcePromote => site.promote(&record.id, true).await,
             MirrorChange::Demote => site.demote(&record.id).await,
+            // With `autoResync`, every secondary is told to yield, also the one with the new data.
+            MirrorChange::Resync if record.state() != State::SplitBrain => Ok(()),
+            MirrorChange::Resync if record.is_newer_than_peer() => {
+                let text = "split brain, and this site was promoted last: resync the other site, \
+                            or give up this one's changes with `nacre mirror resync`";
+                return invalid(text.into());
+            }
             MirrorChange::Resync => site.resync(&record.id).await,
             _ => return invalid(format!("{change:?} is not supported")),
         };
