@@ -52,7 +52,7 @@ done
 nacre image meta ls rbd/db
 nacre image meta ls rbd/clone
 nacre image children rbd/db@gold | grep clone
-nacre image group info rbd/pair | grep -o 'rbd/first\|rbd/second'
+nacre image group info rbd/pair | grep -o 'first\|second' | sort
 nacre object get rbd/plain - | md5sum
 nacre object xattr ls rbd/plain
 nacre object omap ls rbd/plain

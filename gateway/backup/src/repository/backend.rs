@@ -54,7 +54,7 @@ impl FileKind {
 
 enum Store {
     Directory(PathBuf),
-    S3 { client: Client, bucket: String, prefix: String },
+    S3 { client: Box<Client>, bucket: String, prefix: String },
 }
 
 pub struct Backend {
@@ -77,7 +77,11 @@ fn connect(url: &str, access: &Access) -> Result<Store> {
         session_token: None,
         ca_pem: Some(access.ca_pem.clone()).filter(|pem| !pem.is_empty()),
     })?;
-    Ok(Store::S3 { client, bucket, prefix: if prefix.is_empty() { prefix } else { prefix + "/" } })
+    Ok(Store::S3 {
+        client: client.into(),
+        bucket,
+        prefix: if prefix.is_empty() { prefix } else { prefix + "/" },
+    })
 }
 
 impl Backend {
