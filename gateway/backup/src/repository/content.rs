@@ -1,5 +1,6 @@
 //! The content of files. It is split at fixed offsets, so an unchanged chunk keeps its blob unread.
 
+use super::packer::RECORDS_SLOT;
 use super::{Repository, blocking};
 use anyhow::{Result, ensure};
 use bytes::Bytes;
@@ -241,9 +242,11 @@ impl Repository {
     }
 
     pub async fn save_json(self: &Rc<Self>, name: &str, value: &impl Serialize) -> Result<Node> {
-        let mut writer = ChunkWriter::default();
-        writer.push(self, &serde_json::to_vec_pretty(value)?).await?;
-        Ok(Node { name: name.into(), ..writer.finish(self).await? })
+        let (json, mut content) = (Bytes::from(serde_json::to_vec_pretty(value)?), Vec::new());
+        for chunk in json.chunks(CHUNK_BYTES_MIN as usize) {
+            content.push(self.save_to(RECORDS_SLOT, BlobKind::Data, json.slice_ref(chunk)).await?);
+        }
+        Ok(Node::file(name.as_bytes(), json.len() as u64, content))
     }
 
     pub async fn load_json<T: DeserializeOwned>(&self, tree: Id, path: &str) -> Result<T> {

@@ -159,7 +159,8 @@ impl Repository {
         let pack = self.read_pack(id).await?;
         for blob in self.check_pack(id, pack.clone()).await?.blobs {
             if self.used_copy(&blob).is_some_and(|(source, _)| source == id) {
-                self.append(blob, blob.within(&pack)?, self.upload_turn().await?);
+                let turn = self.upload_turn().await?;
+                self.append(blob.kind as usize, blob, blob.within(&pack)?, turn);
             }
         }
         Ok(())

@@ -18,9 +18,12 @@ const INDEX_BLOBS_MAX: usize = 20_000;
 /// The successor of a killed run reads back at most this many packs.
 const UNINDEXED_PACKS_MAX: usize = 32;
 
+/// No later backup can recreate a record, so records do not share the fate of a pack of content.
+pub(super) const RECORDS_SLOT: usize = 2;
+
 pub struct Packer {
-    /// For each kind of blob, with its position in the index.
-    open: RefCell<[Option<(u32, Pack)>; 2]>,
+    /// For each kind of blob and for records, with its position in the index.
+    open: RefCell<[Option<(u32, Pack)>; 3]>,
     uploads: Arc<Semaphore>,
     unindexed: RefCell<IndexFile>,
     unindexed_blobs: Cell<usize>,
@@ -37,6 +40,15 @@ impl Default for Packer {
 
 impl Repository {
     pub async fn save(self: &Rc<Self>, kind: BlobKind, content: Bytes) -> Result<Id> {
+        self.save_to(kind as usize, kind, content).await
+    }
+
+    pub(super) async fn save_to(
+        self: &Rc<Self>,
+        slot: usize,
+        kind: BlobKind,
+        content: Bytes,
+    ) -> Result<Id> {
         let (bytes, hashed) = (content.len(), content.clone());
         let id = self.compute(bytes, move |_| Ok(Id::of(&hashed))).await?;
         if !self.has(kind, id) {
@@ -44,7 +56,7 @@ impl Repository {
             let (blob, sealed) = sealing.await?;
             let turn = self.upload_turn().await?;
             if !self.has(kind, id) {
-                self.append(blob, &sealed, turn);
+                self.append(slot, blob, &sealed, turn);
             }
         }
         Ok(id)
@@ -59,9 +71,15 @@ impl Repository {
         self.check_uploads().map(|()| turn)
     }
 
-    pub(super) fn append(self: &Rc<Self>, blob: Blob, sealed: &[u8], turn: OwnedSemaphorePermit) {
+    pub(super) fn append(
+        self: &Rc<Self>,
+        slot: usize,
+        blob: Blob,
+        sealed: &[u8],
+        turn: OwnedSemaphorePermit,
+    ) {
         let (mut open, mut index) = (self.packer.open.borrow_mut(), self.index.borrow_mut());
-        let slot = &mut open[blob.kind as usize];
+        let slot = &mut open[slot];
         let new = || (index.add_pack(Id::default(), &[]), Pack::default());
         let (position, pack) = slot.get_or_insert_with(new);
         index.add(*position, pack.push(blob, sealed));
