@@ -1,4 +1,4 @@
-//! One run of a backup. A source that fails is named, and does not keep the others from being saved.
+//! One run of a backup. A source that fails is named, and the others are still saved.
 //!
 //! Images and trees are read from a snapshot, the *point*, which stays as the base of the next run.
 //! Its name is `.backup.REPOSITORY.JOB.TIME`, so that no job removes the points of another.

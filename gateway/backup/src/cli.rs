@@ -24,7 +24,9 @@ pub enum BackupCommand {
     #[command(subcommand)]
     Repo(RepoCommand),
     /// Back up now, on this host. Only what has changed since the last such run is read.
-    #[command(after_help = examples!("nacre backup run vault", "nacre backup run vault image:rbd/db bucket:photos"))]
+    #[command(after_help = examples!(
+        "nacre backup run vault", "nacre backup run vault image:rbd/db bucket:photos",
+    ))]
     Run {
         /// The repository's name.
         repository: String,
@@ -39,7 +41,9 @@ pub enum BackupCommand {
         limit: RateLimit,
     },
     /// Back up at an interval, remove old backups, and verify and prune the repository daily.
-    #[command(after_help = examples!("nacre backup schedule vault --name nightly --every 1d --keep 14"))]
+    #[command(after_help = examples!(
+        "nacre backup schedule vault --name nightly --every 1d --keep 14",
+    ))]
     Schedule(Schedule),
     /// List the backups in a repository, or what one of them contains and lacks.
     Ls {
@@ -85,7 +89,9 @@ pub enum BackupCommand {
 #[derive(Subcommand)]
 pub enum RepoCommand {
     /// Add a restic repository, and create it if there is none. Repeat this to store new keys.
-    #[command(after_help = examples!("nacre backup repo add vault s3:https://HOST/BUCKET --password-file password"))]
+    #[command(after_help = examples!(
+        "nacre backup repo add vault s3:https://HOST/BUCKET --password-file password",
+    ))]
     Add(AddArgs),
     /// List the repositories.
     Ls,

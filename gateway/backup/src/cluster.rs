@@ -1,4 +1,4 @@
-//! What a backup of the whole cluster covers: all its sources, and its configuration in `cluster.json`.
+//! The whole cluster in a backup: all its sources, and its configuration in `cluster.json`.
 
 mod restore;
 

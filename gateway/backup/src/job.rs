@@ -1,4 +1,4 @@
-//! Scheduled work: `backup/NAME` saves and applies retention, and `verify/REPOSITORY` checks and prunes.
+//! `backup/NAME` saves and applies retention, and `verify/REPOSITORY` checks and prunes.
 
 use crate::catalog::Backup;
 use crate::cli::RateLimit;

@@ -187,7 +187,7 @@ pub async fn restore_one(session: &Session, pool: &Pool, entry: &Entry) -> Resul
     let record: Record = serde_json::from_slice(&entry.record)?;
     let object = pool.with_namespace(&record.namespace).object(record.name);
     if !remove_unfinished(&object).await? {
-        // An empty object is mostly a lock, which a host of the new cluster may have created already.
+        // An empty object is mostly a lock, which a host of the new cluster may have taken.
         let is_empty = entry.size == 0 && entry.attributes.is_none();
         ensure!(is_empty && object.stat().await?.size == 0, Exists);
         return Ok(());

@@ -1,6 +1,6 @@
 //! A sorted list of any number of objects, in directories of about 500 that keep memory bounded.
 //!
-//! A page has `index.json`, `current/KEY` for keys that are valid paths, and `other/POSITION` for the
+//! A page has `index.json`, `current/KEY` for keys that are paths, and `other/POSITION` for the
 //! rest. It ends where the hash of a key says so, so that a new key changes only its own page.
 
 use crate::folder::Folder;

@@ -98,13 +98,7 @@ impl RestoreArgs {
                 None => self.restore_all(session, backup, &manifest).await?,
                 Some(source) => {
                     let Some(&tree) = manifest.items.get(source) else { continue };
-                    let lacking = manifest
-                        .problems
-                        .iter()
-                        .filter(|it| self.path.is_none() && it.starts_with(&format!("{source}: ")));
-                    session
-                        .problems
-                        .replace(lacking.map(|it| format!("the backup lacks {it}")).collect());
+                    self.report_gaps(session, source, &manifest);
                     let restored = self.restore_one(session, source, tree).await;
                     restored
                         .with_context(|| format!("cannot restore {source} from backup {id}"))?;
@@ -114,6 +108,13 @@ impl RestoreArgs {
         }
         let what = self.source.as_ref().map_or("a whole cluster".into(), Source::to_string);
         bail!("found no backup of {what}: see `nacre backup ls {}`", self.repository)
+    }
+
+    /// What an incomplete backup lacks may lie outside a `--path`, and then is no failure.
+    fn report_gaps(&self, session: &Session, source: &Source, manifest: &Manifest) {
+        let gaps = manifest.problems.iter().filter(|it| it.starts_with(&format!("{source}: ")));
+        let list = if self.path.is_some() { &session.notes } else { &session.problems };
+        list.borrow_mut().extend(gaps.map(|gap| format!("the backup lacks {gap}")));
     }
 
     fn candidates<'a>(&self, session: &Session, all: &'a [Backup]) -> Result<Vec<&'a Backup>> {

@@ -37,7 +37,7 @@ struct Record {
     mkdir_snapshots_max: Option<u32>,
 }
 
-/// Bounds a recursive walk: its depth, which takes stack, and the directories that are open at once.
+/// Bounds a recursive walk: its depth, which takes stack, and its open directories.
 #[derive(Clone, Copy)]
 struct Budget {
     depth: usize,

@@ -1,6 +1,6 @@
 //! Encryption: `nonce | AES-256-CTR of the content | Poly1305-AES of that`.
 //!
-//! A key file contains the repository's key, encrypted under one that scrypt derives from a password.
+//! A key file has the repository's key, encrypted under one that scrypt derives from a password.
 
 use crate::text::{base64, nanoseconds};
 use aes::cipher::{BlockCipherEncrypt as _, KeyInit as _, KeyIvInit as _, StreamCipher as _};

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 
 proptest! {
     #[test]
-    fn a_node_keeps_any_bytes_mode_and_time(name: Vec<u8>, mode in 0o120_000..0o130_000_u32, mtime: i64) {
+    fn a_node_keeps_everything(name: Vec<u8>, mode in 0o120_000..0o130_000_u32, mtime: i64) {
         let mut node = Node { mtime, ..Node::new(&name, mode) };
         node.set_target(&name);
         node.extended_attributes.push(Attribute::new(&name, &name));
@@ -17,7 +17,8 @@ proptest! {
 
     #[test]
     fn any_changed_byte_of_a_pack_is_noticed(content: Vec<u8>, at: usize, compresses: bool) {
-        let (codec, mut pack) = (Codec { key: Key::generate().unwrap(), compresses }, Pack::default());
+        let codec = Codec { key: Key::generate().unwrap(), compresses };
+        let mut pack = Pack::default();
         let content = content.repeat(3);
         let (blob, sealed) = codec.seal_blob(BlobKind::Data, Id::of(&content), &content).unwrap();
         pack.push(blob, &sealed);

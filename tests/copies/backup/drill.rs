@@ -45,7 +45,7 @@ nacre s3 kms create main
 
 const DESCRIBE: &str = r#"
 nacre config get osd osd_max_backfills
-for setting in rule nodelete quota_max_objects; do nacre pool get rbd $setting | grep -v pool_id; done
+for var in rule nodelete quota_max_objects; do nacre pool get rbd $var | grep -v pool_id; done
 for image in db db@gold db@small clone clone@own team/thin; do
   nacre image export rbd/$image - | md5sum
 done
@@ -106,7 +106,7 @@ impl<'a> Site<'a> {
         Ok(format!("{}{}{quota}", self.sh(DESCRIBE)?, self.sh(data)?))
     }
 
-    /// Each writer counts in one place and then in another, so a backup shows if it is of one moment.
+    /// Each writer counts in one place and then in another, so a torn backup shows.
     fn under_load(&self, work: impl FnOnce() -> Result<String>) -> Result<String> {
         let _others = Running(self.command("exec python3 data.py load $S3 $BUSY").spawn()?);
         wait_for("the load", PATIENCE, || Ok(self.mounts[1].path("second").metadata()?.len() > 0))?;
@@ -211,5 +211,11 @@ fn restore_single_things(site: &Site<'_>) -> Result<()> {
     ] {
         site.cluster.line_fails(&format!("restore vault {taken}"), &["already exists"])?;
     }
+    site.mounts[2].sh("truncate -s 1 kept; mkdir -p $(printf 'd/%.0s' {1..260})")?;
+    for _ in 0..2 {
+        site.cluster
+            .line_fails("backup run vault fs:files", &["incomplete", "'/d/d/", "nested"])?;
+    }
+    says(&site.cluster.line("restore vault fs:files --path kept --to copy")?, &["lacks"])?;
     site.sh(&manual(site.home, "Verify and prune")).map(drop)
 }

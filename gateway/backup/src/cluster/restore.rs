@@ -1,4 +1,4 @@
-//! Restores the configuration. What the new cluster has already stays, so each step can be repeated.
+//! Restores the configuration. What the new cluster has stays, so each step can be repeated.
 
 use super::{Configuration, crush_text, pools, settings, trees};
 use crate::Source;

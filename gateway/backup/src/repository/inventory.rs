@@ -1,4 +1,4 @@
-//! What a repository contains. Nothing is cached between runs, because restic may prune at any time.
+//! What a repository contains. Nothing is cached, because restic may prune at any time.
 
 use super::{FileKind, Intent, Repository, damaged};
 use anyhow::{Context as _, Result};

@@ -40,7 +40,7 @@ struct Reader<'a> {
     changed: Changed,
 }
 
-/// A name to save. `inode` is known if its directory was listed, and `old` if the base has it there.
+/// A name to save. It has `inode` if its directory was listed, and `old` if the base has it.
 struct Child {
     name: Vec<u8>,
     ino: u64,
@@ -84,11 +84,17 @@ pub async fn root(
         }
     }
     let reader = Reader { session, files, tree, point, since, changed };
-    reader.node(Child { name: FILES.into(), ino: ROOT, inode: None, old }, Budget::ROOT).await
+    reader.node(Child { name: FILES.into(), ino: ROOT, inode: None, old }, b"", Budget::ROOT).await
 }
 
 impl Reader<'_> {
-    async fn node(&self, child: Child, budget: Budget) -> Result<Node> {
+    async fn node(&self, child: Child, parent: &[u8], budget: Budget) -> Result<Node> {
+        let path =
+            if child.ino == ROOT { Vec::new() } else { [parent, b"/", &child.name[..]].concat() };
+        self.read(child, &path, budget).await.with_context(|| shown(&path))
+    }
+
+    async fn read(&self, child: Child, path: &[u8], budget: Budget) -> Result<Node> {
         self.session.advance();
         let scoped = Scope::Snapshot(self.point.number).join(child.ino);
         let inode = match child.inode {
@@ -99,11 +105,12 @@ impl Reader<'_> {
         if is_directory(&inode) {
             let usage = os(self.files.usage(scoped).await)?;
             node.nacre_quota = Quota { bytes: usage.max_bytes, files: usage.max_files };
-            let subtree = self.directory(child.ino, old.and_then(|old| old.subtree), budget).await;
-            node.subtree = Some(subtree.with_context(|| shown(&child.name))?);
+            let subtree =
+                self.directory(child.ino, old.and_then(|old| old.subtree), path.to_vec(), budget);
+            node.subtree = Some(subtree.await?);
         } else if is_file(&inode) {
             node.size = inode.size;
-            node.content = self.content(&inode, old).await.with_context(|| shown(&child.name))?;
+            node.content = self.content(&inode, old).await?;
         }
         Ok(node)
     }
@@ -126,6 +133,7 @@ impl Reader<'_> {
         &self,
         ino: u64,
         old: Option<Id>,
+        path: Vec<u8>,
         budget: Budget,
     ) -> LocalBoxFuture<'_, Result<Id>> {
         Box::pin(async move {
@@ -137,7 +145,8 @@ impl Reader<'_> {
             let (folders, others): (Vec<_>, Vec<_>) = children.into_iter().partition(is_folder);
             let inner = budget.divide(folders.len())?;
             for (group, width) in [(others, FILES_AT_ONCE), (folders, budget.width)] {
-                let saving = stream::iter(group).map(|child| Box::pin(self.node(child, inner)));
+                let saving =
+                    stream::iter(group).map(|child| Box::pin(self.node(child, &path, inner)));
                 let mut saving = saving.buffer_unordered(width);
                 while let Some(node) = saving.next().await {
                     nodes.extend(self.session.skip_on_error(node)?);
