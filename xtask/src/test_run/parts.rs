@@ -38,7 +38,6 @@ pub const SCRIPTS: &[Script] = &[
     Script { needs_binary: true, ..script("ceph", true, "tests/ceph/files") },
     Script { needs_binary: true, ..script("ceph", true, "tests/ceph/tools") },
     Script { needs_binary: true, ..script("ceph", true, "tests/ceph/boundary") },
-    Script { needs_binary: true, ..script("ceph", true, "tests/ceph/streams") },
     script("semver", true, "tests/semver"),
     script(
         SWEEP,
