@@ -232,7 +232,7 @@ impl Turn {
         name.map(drop).ok_or_else(|| self.record.error(ErrorCode::InvalidArgument, problem))
     }
 
-    /// If nothing has changed, it only moves the time of the newest point. The record is not stored.
+    /// If nothing has changed, it only moves the newest point's time. The record is not stored.
     async fn take_point(&mut self, mut survey: Survey) -> Result<()> {
         let Turn { site, record, .. } = self;
         let as_of_ms = site.pool.cluster().wall_ms();

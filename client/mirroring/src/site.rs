@@ -45,7 +45,7 @@ impl Survey {
 }
 
 impl Site {
-    /// The images and groups of a pool or a namespace. `options` name this process, and say how long
+    /// The images and groups of a pool or namespace. `options` name this process, and say how long
     /// it waits for an image's users.
     pub fn images(pool: &Pool, options: OpenOptions) -> Site {
         Site {

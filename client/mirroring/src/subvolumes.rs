@@ -108,7 +108,9 @@ pub(crate) async fn snapshot(
     let (_, tree) = find(site, &record.members[0]).await?;
     let (new, points) =
         (tree.create_snapshot(ROOT, &point_name(point)).await?, points(&tree).await?);
-    let Some(old) = last.and_then(|last| points.get(&last)) else { return Ok(true) };
+    let Some(old) = last.and_then(|last| points.get(&!last).or(points.get(&last))) else {
+        return Ok(true);
+    };
     let mut diff = tree.diff(old, &new);
     loop {
         match diff.next().await {
@@ -186,11 +188,18 @@ pub(crate) async fn revert(site: &Site, record: &Record, point: Option<u64>) -> 
     match (found.state, point) {
         (State::Active, Some(point)) => {
             tree.evict_mirror_writer().await?;
-            let snapshot = points(&tree).await?.remove(&point).ok_or_else(lost_point)?;
+            let points = points(&tree).await?;
+            let snapshot = points.get(&point).ok_or_else(lost_point)?;
             set_size(site, &tree, 0).await?;
             check_lease(site).await?;
             tree.rollback(snapshot.id, true).await?;
-            set_size(site, &tree, snapshot.size).await
+            set_size(site, &tree, snapshot.size).await?;
+            // A diff counts what a rollback has restored as changed, which would pass for a user's
+            // write. So the next point is compared with a twin, under the inverted ID.
+            if let Some(old) = points.get(&!point) {
+                tree.remove_snapshot(old.id).await?;
+            }
+            tree.create_snapshot(ROOT, &point_name(!point)).await.map(drop)
         }
         (State::Trashed, Some(_)) => {
             let problem = "went to the trash during a transfer: restore it, or purge it";
@@ -216,7 +225,9 @@ pub(crate) async fn prune(site: &Site, record: &Record, keep: &[u64]) -> Result<
     let Some((_, tree)) = stored(site, record).await? else { return Ok(()) };
     let points = if_found(points(&tree).await)?.unwrap_or_default();
     check_lease(site).await?;
-    for (_, snapshot) in points.iter().filter(|(point, _)| !keep.contains(point)) {
+    for (_, snapshot) in
+        points.iter().filter(|(point, _)| !keep.contains(point) && !keep.contains(&!**point))
+    {
         if_found(tree.remove_snapshot(snapshot.id).await)?;
     }
     Ok(())

@@ -42,7 +42,9 @@ pub enum MirrorCommand {
         yes: bool,
     },
     /// Show roles, lag and split brains.
-    #[command(mut_arg("name", |name| name.required(false).default_value("").hide_default_value(true)))]
+    #[command(mut_arg("name", |name| {
+        name.required(false).default_value("").hide_default_value(true)
+    }))]
     Status(Target),
     /// Make the primary read-only, and hand it over to the peer.
     Demote(Target),

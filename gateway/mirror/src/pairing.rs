@@ -172,7 +172,7 @@ async fn check_match(cluster: &Cluster, own: &Settings, token: &Token, fsid: &st
     ensure!(fsid != own_fsid, "the token is this cluster's own: add it on the other site");
     ensure!(
         token.peer.as_ref().is_none_or(|peer| *peer == own_fsid),
-        "the token's cluster has another peer: run `nacre mirror peer rm` there, and get a new token"
+        "the token's cluster has another peer: run `nacre mirror peer rm` there, and start over"
     );
     cluster.pool(&own.pool).await?;
     if let Some(Secret::Paired { credentials }) = load(cluster, &own.pool).await? {

@@ -86,7 +86,7 @@ impl Settings {
         Ok(all)
     }
 
-    /// Also returns what was left out. A tenant can damage its own records, and must stop no others.
+    /// Also returns what was left out. A tenant's damaged records must stop no others.
     pub(crate) async fn records(&self, pool: &Pool) -> Result<(Records, Vec<String>)> {
         let (mut all, mut problems) = (Records::new(), Vec::new());
         for namespace in self.namespaces(pool).await? {

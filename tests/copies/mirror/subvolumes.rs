@@ -70,6 +70,19 @@ fn a_tree_moves_as_planned_and_by_force() -> Result<()> {
     west.line(&format!("fs subvolume snapshot clone files home {} kept", kept.unwrap_or("none")))?;
     expect(&west, "kept", &loser)?;
 
+    // The rollback of a resync is no write, so a later failover without one is no split brain.
+    wait_state(&east, "mirroring")?;
+    east.line("mirror promote --fs files/home --force")?;
+    visit(&west, "home", "echo lost >> one")?;
+    west.line("mirror demote --fs files/home")?;
+    west.line("mirror resync --fs files/home")?;
+    east.line("mirror demote --fs files/home")?;
+    west.line("mirror promote --fs files/home")?;
+    let point = || anyhow::Ok(west.json(&["mirror", "status"])?[0]["point"].clone());
+    let before = point()?;
+    west.line("job run mirror/files.data")?;
+    ensure!(point()? == before, "unchanged data got a new point");
+
     west.line("job start mirror/files.data")?;
     wait_state(&east, "mirroring")?;
     west.line("fs subvolume rm files home")?;

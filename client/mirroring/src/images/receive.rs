@@ -1,7 +1,7 @@
 //! Brings one image from the base to a point, by way of the users' snapshots that it lacks.
 //!
 //! The peer keeps only the two points for this transfer, and its users may remove a snapshot at any
-//! time. A first copy therefore goes straight to the point and keeps that as an *anchor*. A snapshot
+//! time. So a first copy goes straight to the point and keeps that as an *anchor*. A snapshot
 //! that disappears then costs one step, and never the whole copy.
 
 use super::{WINDOW, own_sealed, seal_of};
@@ -78,7 +78,7 @@ impl<'a> Receiver<'a, '_> {
         mirror::record_snapshot(image, &point_name(partial.point), point.created_ms).await
     }
 
-    /// Finishes or undoes an interrupted step. Returns the peer's snapshot that the head then equals.
+    /// Finishes or undoes an interrupted step. Returns the peer's snapshot that the head equals.
     async fn resume(&mut self, partial: Partial) -> Result<Option<&'a Snapshot>> {
         let source = self.source;
         let point = |id: u64| source.points.get(&id).ok_or_else(lost_point);

@@ -53,7 +53,7 @@ impl Change {
             let place = target.place();
             ensure!(
                 target.is_whole(),
-                "everything there is mirrored: first run `nacre mirror peer set {place} --only-enabled`"
+                "all of it is mirrored: first run `nacre mirror peer set {place} --only-enabled`"
             );
             peer::configure(cluster, &settings).await?;
         }
