@@ -1,7 +1,7 @@
 //! What mirroring needs of an image. Its items are for `nacre-mirroring`, and can change.
 //!
-//! A *point* is a snapshot that users do not see. An image that is not the primary is *sealed*: only
-//! mirroring changes its content, and any other opening shows the point that the seal names.
+//! A *point* is a snapshot that users do not see. An image that is not the primary is *sealed*:
+//! only mirroring changes its content, and any other opening shows the point that the seal names.
 
 mod delta;
 mod receive;
