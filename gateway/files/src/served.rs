@@ -4,11 +4,12 @@ mod mappings;
 mod replies;
 mod sessions;
 mod undo;
+mod writes;
 
 use crate::ancestors;
 use crate::attributes::{errno, number, when};
 use crate::directories::Directories;
-use crate::failed_writes::{Attempt, KernelSizes};
+use crate::failed_writes::KernelSizes;
 use crate::locks::{of_lock, to_lock};
 use crate::metadata::{Metadata, Unannounced};
 use crate::open_files::{OpenFile, OpenFiles};
@@ -17,18 +18,13 @@ use crate::saved::{Kind, Saved};
 use crate::space::Space;
 use crate::xattrs;
 use bytes::Bytes;
-use nacre_client::fs::{
-    Changes, Errno as FsErrno, FileSystem as Files, NewNode, WriteMode, WriteSource, acl, layout,
-};
-use nacre_fuse::protocol::open_flags::{
-    O_ACCMODE, O_APPEND, O_DIRECT, O_DSYNC, O_EXCL, O_SYNC_METADATA, O_TRUNC,
-};
+use nacre_client::fs::{Changes, Errno as FsErrno, FileSystem as Files, NewNode, acl, layout};
+use nacre_fuse::protocol::open_flags::{O_ACCMODE, O_DIRECT, O_EXCL, O_TRUNC};
 use nacre_fuse::protocol::{
-    Caller, DATA_BYTES_MAX, DirectoryEntry, Entry, Errno, Found, KEEP_SIZE, Lock, Opened,
-    PUNCH_HOLE, Place, RENAME_WHITEOUT, SeekTo, SetAttributes, SetTime, SetXattr, Stat, Statfs,
-    Write, ZERO_RANGE,
+    Caller, DirectoryEntry, Entry, Errno, Found, KEEP_SIZE, Lock, Opened, PUNCH_HOLE, Place,
+    RENAME_WHITEOUT, SeekTo, SetAttributes, SetTime, SetXattr, Stat, Statfs, Write, ZERO_RANGE,
 };
-use nacre_fuse::{Answer, Features, FileSystem, WriteBackBarrier, has_fsetid, page_bytes};
+use nacre_fuse::{Answer, Features, FileSystem, WriteBackBarrier, has_fsetid};
 use nacre_wire::errno::{ENOENT, ESTALE};
 use nacre_wire::messages::FsInode;
 use std::cell::{OnceCell, RefCell};
@@ -74,42 +70,6 @@ impl Served {
         Ok(self.open_files.get(handle)?.files.clone())
     }
 
-    async fn write_file(&self, caller: Caller, node: u64, write: Write) -> Answer<u32> {
-        let end = write.offset.saturating_add(write.data.len() as u64);
-        let file = self.open_files.get(write.handle);
-        let is_direct = write.flags & O_DIRECT != 0 && !write.from_cache;
-        // The kernel does not undo a synchronous write that bypasses its cache.
-        let undone = file.iter().find(|file| is_direct && !file.bypasses_cache());
-        let attempt =
-            undone.map(|file| self.sizes.attempt(node, &file.failed_writes, write.offset..end));
-        let written = async {
-            let file = file.clone()?;
-            file.writers.add(if write.from_cache { 0 } else { caller.pid });
-            let mode = write_mode(&file, &write);
-            if !write.from_cache && !mode.append {
-                self.collect_for_direct_io(&file).await;
-            }
-            file.files.write_with(node, write.offset, &write.data, mode).await.map_err(errno)
-        };
-        let inode = written.await.inspect_err(|error| {
-            if write.from_cache {
-                self.files().mapped_write_failed(node, FsErrno(error.code()), write.data.len());
-            }
-        })?;
-        if !write.from_cache {
-            if attempt.is_none() {
-                self.sizes.raised(node, end);
-            }
-            self.drop_rights(&inode, write.kill_suid_sgid).await?;
-            // The kernel sends no FSYNC after an asynchronous write.
-            if write.flags & O_DSYNC != 0 {
-                self.sync(node, write.handle, write.flags & O_SYNC_METADATA == 0).await?;
-            }
-        }
-        attempt.into_iter().for_each(Attempt::succeed);
-        Ok(write.data.len() as u32)
-    }
-
     /// Gives a new whiteout to the caller of the rename. The request to the server names no caller.
     async fn own_whiteout(&self, caller: Caller, parent: u64, name: &Bytes) -> Result<(), FsErrno> {
         let files = self.files();
@@ -145,20 +105,6 @@ impl Served {
 fn without_set_id(mode: u32) -> u32 {
     let group = if mode & GROUP_MAY_EXECUTE != 0 { SET_GROUP_ID } else { 0 };
     mode & !(SET_USER_ID | group)
-}
-
-fn write_mode(file: &OpenFile, write: &Write) -> WriteMode {
-    let length = write.data.len() as u64;
-    // The kernel splits a write at its request size and, in the cache, after a partial page.
-    let is_full = length + page_bytes() > DATA_BYTES_MAX.into();
-    let ends_page = (write.offset + length).is_multiple_of(page_bytes());
-    let (source, may_be_split) = match (write.from_cache, file.bypasses_cache()) {
-        (true, _) => return WriteMode { source: WriteSource::Mapping, ..WriteMode::default() },
-        (false, true) => (WriteSource::Direct, is_full),
-        (false, false) => (WriteSource::Cached, is_full || ends_page),
-    };
-    let append = write.flags & O_APPEND != 0;
-    WriteMode { source, append, may_continue: append && may_be_split }
 }
 
 fn new_node(caller: Caller, mode: u32, umask: u32) -> NewNode {
