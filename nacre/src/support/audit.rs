@@ -13,6 +13,7 @@ use std::time::Duration;
 /// Their arguments are recorded, so none of them may take a secret.
 const REPORTED: &[&str] = &[
     "backup prune",
+    "backup release",
     "backup rm",
     "fs client clear-losses",
     "fs client evict",
@@ -55,6 +56,7 @@ const REPORTED: &[&str] = &[
     "pg repair",
     "restore",
     "s3 bucket rm",
+    "s3 import",
     "s3 key create",
     "s3 key import",
     "s3 key rm",
@@ -66,6 +68,7 @@ const REPORTED: &[&str] = &[
     "s3 quota set",
     "s3 rate rm",
     "s3 rate set",
+    "s3 replication resync",
     "s3 user create",
     "s3 user rm",
 ];

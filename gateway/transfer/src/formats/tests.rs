@@ -1,3 +1,5 @@
+//! The decoders of image formats, on valid and on damaged input.
+
 use super::*;
 use proptest::prelude::*;
 use proptest::sample::Index;
