@@ -142,12 +142,24 @@ fn golden_records() {
         (Edit::RemoveSnapshot(4), "2004"),
         (Edit::LastNumber(5), "2805"),
         (Edit::RemoveTree(()), "3200"),
+        (
+            Edit::PutControl(catalogue::StoredControl {
+                read_only: true,
+                mkdir_snapshots_max: Some(2),
+                rollback_to: Some(3),
+                rollback_marker: 4,
+                rollback_token: Some(5),
+                is_flattening: true,
+                failure: Some("f".into()),
+            }),
+            "3a16080110021803200429050000000000000030013a0166",
+        ),
     ] {
         let bytes = CatalogueChange { tree: 9, edit: Some(edit) }.encode_to_vec();
         let digits: Vec<String> = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(digits.concat(), format!("0809{golden}"));
     }
-    for later in [&[0x38, 1][..], &[0x12, 2, 0x18, 4], &[0x1a, 2, 0x30, 3]] {
+    for later in [&[0x78, 1][..], &[0x12, 2, 0x18, 4], &[0x1a, 2, 0x30, 3]] {
         assert!(catalogue::check_known(&[CatalogueChange::decode(later).unwrap()]).is_err());
     }
 }
