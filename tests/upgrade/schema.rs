@@ -25,7 +25,11 @@ fn fields(commit: Option<&str>) -> Result<BTreeSet<String>> {
         let mut words = words.filter(|word| !["", "pub", "crate", "super"].contains(word));
         let first = words.next().unwrap_or("");
         if let Some(attribute) = attribute.take() {
-            fields.insert(format!("{package} {owner} {first} {attribute}"));
+            // Each tag of a `oneof` is a field of its own, so one can be added but none removed.
+            let (head, tags) = str::split_once(attribute, "tags = ").unwrap_or((attribute, ""));
+            for tag in tags.trim_matches(['"', ')', ']']).split(", ") {
+                fields.insert(format!("{package} {owner} {first} {head}{tag}"));
+            }
         } else if first == "prost" {
             attribute = Some(code.trim());
         } else if ["struct", "enum"].contains(&first) {
