@@ -54,10 +54,13 @@ impl Record {
         let hands_over = [self.role(), other.role()] == [Role::Demoted; 2]
             && self.newest_id() == other.newest_id()
             && self.term() >= other.term();
-        let has_yielded = self.resync && !other.resync && self.peer_term == other.term().id;
+        let yields = |loser: &Record, winner: &Record| {
+            loser.resync && !winner.resync && loser.peer_term == winner.term().id
+        };
         matches!(self.role(), Role::Demoted | Role::Copy)
             && other.is_offered()
-            && (has_yielded || other.descends_from(self) && !hands_over)
+            && !yields(other, self)
+            && (yields(self, other) || other.descends_from(self) && !hands_over)
     }
 
     /// The state of a pair in which this site follows `source`.

@@ -50,6 +50,14 @@ fn a_tree_moves_as_planned_and_by_force() -> Result<()> {
 
     // All changes must fall into one diff.
     west.line("job pause mirror/files.data")?;
+    let child = format!("\nPPid:\t{}\n", west.pid("mon.a")?);
+    wait_for("the end of the job's process", TIMEOUT, || {
+        let status = |entry: fs::DirEntry| fs::read_to_string(entry.path().join("status")).ok();
+        Ok(!fs::read_dir("/proc")?
+            .flatten()
+            .filter_map(status)
+            .any(|it| it.contains(&child) && !it.contains("zombie")))
+    })?;
     let changed = visit(&east, "home", CHANGE)?;
     east.line("mirror demote --fs files/home")?;
     west.line("mirror promote --fs files/home")?;
@@ -77,6 +85,8 @@ fn a_tree_moves_as_planned_and_by_force() -> Result<()> {
     west.line("mirror demote --fs files/home")?;
     west.line("mirror resync --fs files/home")?;
     east.line("mirror demote --fs files/home")?;
+    // The winner of the resync must not follow the loser, although that has more writes.
+    wait_state(&east, "sending last point")?;
     west.line("mirror promote --fs files/home")?;
     let point = || anyhow::Ok(west.json(&["mirror", "status"])?[0]["point"].clone());
     let before = point()?;
