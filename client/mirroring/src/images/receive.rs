@@ -127,7 +127,11 @@ impl<'a> Receiver<'a, '_> {
         let turn = &*self.transfer.turn;
         let copy = async |(bytes, ranges): (u64, Vec<Range<u64>>)| {
             let _permit = self.transfer.admit(bytes).await?;
-            let parts = turn.remote(delta.read(object, &ranges)).await?;
+            // The OSDs refuse a removed snapshot, so the mutant must ignore that too.
+            let parts = match turn.remote(delta.read(object, &ranges)).await {
+                Err(_) if mutant!(MirrorPointUnchecked) => return Ok(()),
+                parts => parts?,
+            };
             mirror::write_ranges(self.image, object, &ranges, parts).await
         };
         concurrently(requests(turn.remote(delta.ranges(object)).await?), 4, copy).await.map(drop)
