@@ -42,7 +42,7 @@ usage:
   cargo xtask perf ageing   [--seconds S] [--size 1G] [--snapshots N]
       the same loads on a fresh image, after overwriting it twice at random, and with N snapshots
   cargo xtask perf backup   [--seconds S] [--size 1G] [--files N]
-      first and incremental backups and restores beside restic, their memory, and clients' p99
+      backups and restores beside restic, mirroring beside rbd-mirror, their memory, and clients' p99
   cargo xtask perf balancer
       planning time and map size at 10,000 OSDs, and evenness beside `osdmaptool --upmap`
   cargo xtask perf build    [--base COMMIT] [--only head] [--ci]

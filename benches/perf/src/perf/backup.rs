@@ -1,26 +1,54 @@
-//! Backups and restores beside restic, which works on a mount of the same data.
+//! Backups and restores beside restic, which works on a mount of the same data, and mirroring
+//! beside `rbd-mirror`.
 
 use super::side::{IMAGE, Load, run_image_bench};
-use super::{Args, median};
+use super::{Args, median, number};
 use anyhow::{Context as _, Result};
-use nacre_tests::cluster::Cluster;
+use nacre_tests::cluster::{Cluster, wait_for};
 use nacre_tests::files::Mounted;
 use nacre_tests::mounts::NbdFuse;
 use nacre_tests::nbd::NbdClient;
 use nacre_tests::sample::noise;
 use nacre_tests::tool::{nacre, run};
+use std::ffi::OsStr;
 use std::fs;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 const MIB: u64 = 1 << 20;
+const MIRRORED_MIB: u64 = 1024;
 const FILE_BYTES: usize = 4096;
 const FILES_PER_DIRECTORY: usize = 1000;
 const RESTIC: &str = "restic -q -r theirs -p password --cache-dir cache";
 
 pub fn measure(args: &Args) -> Result<()> {
+    backups(args)?;
+    mirrors()
+}
+
+fn mirrors() -> Result<()> {
+    let figures = |system: &str, argument: &OsStr| -> Result<serde_json::Value> {
+        let folder = tempfile::tempdir()?;
+        let mut script = Command::new(crate::root().join("benches/peers/mirrors"));
+        script.arg(system).arg(argument).env("IMAGE_MIB", MIRRORED_MIB.to_string());
+        Ok(serde_json::from_str(&run(script.current_dir(&folder))?)?)
+    };
+    let (ours, theirs) = (figures("nacre", nacre().as_ref())?, figures("ceph", "secure".as_ref())?);
+    let (seconds, its_seconds) = (number(&ours, "/ms")? / 1e3, number(&theirs, "/ms")? / 1e3);
+    println!(
+        "mirror, first copy of {MIRRORED_MIB} MiB: {seconds:.1} s in {:.0} MiB, \
+         rbd-mirror {its_seconds:.1} s in {:.0} MiB: {:.1} times as fast",
+        number(&ours, "/kib")? / 1024.0,
+        number(&theirs, "/kib")? / 1024.0,
+        its_seconds / seconds
+    );
+    println!("mirror, longest lag under writes at a 10 s interval: {} s", ours["lag"]);
+    Ok(())
+}
+
+fn backups(args: &Args) -> Result<()> {
     let mebibytes = nacre_types::parse_size(&args.size).map_err(anyhow::Error::msg)? / MIB;
-    let disks = format!("{}M", 2048 + 3 * mebibytes + args.files as u64 / 25);
+    let disks = format!("{}M", 1024 + mebibytes * 5 / 4 + args.files as u64 / 25);
     let mut cluster = Cluster::up(&["--osds", "3", "--size", &disks, "--fs"])?;
     for (key, value) in &args.set {
         cluster.nacre(&["config", "set", "osd", key, value])?;
@@ -31,8 +59,8 @@ pub fn measure(args: &Args) -> Result<()> {
     timed(&cluster, &format!("{RESTIC} init"))?;
     add_repository(&cluster, "ours")?;
     image(&cluster, mebibytes)?;
-    files(&cluster, args.files)?;
-    latency(&cluster, args.seconds)
+    latency(&cluster, args.seconds)?;
+    files(&cluster, args.files)
 }
 
 fn add_repository(cluster: &Cluster, name: &str) -> Result<String> {
@@ -53,14 +81,17 @@ fn timed(cluster: &Cluster, script: &str) -> Result<(f64, u64)> {
 }
 
 fn compare(cluster: &Cluster, what: &str, ours: &str, theirs: &str) -> Result<()> {
-    let (seconds, memory) = timed(cluster, &format!("\"$NACRE\" {ours}"))?;
-    let (its_seconds, its_memory) = timed(cluster, &format!("{RESTIC} {theirs}"))?;
+    let ours = timed(cluster, &format!("\"$NACRE\" {ours}"))?;
+    report(what, ours, timed(cluster, &format!("{RESTIC} {theirs}"))?);
+    Ok(())
+}
+
+fn report(what: &str, (seconds, memory): (f64, u64), (its_seconds, its_memory): (f64, u64)) {
     println!(
         "{what}: {seconds:.1} s in {memory} MiB, restic {its_seconds:.1} s in {its_memory} MiB: \
          {:.1} times as fast",
         its_seconds / seconds
     );
-    Ok(())
 }
 
 fn image(cluster: &Cluster, mebibytes: u64) -> Result<()> {
@@ -75,9 +106,19 @@ fn image(cluster: &Cluster, mebibytes: u64) -> Result<()> {
         let _file = NbdFuse::mount(&cluster.path("disk"), &cluster.uri(IMAGE))?;
         compare(cluster, what, &format!("backup run ours image:{IMAGE}"), "backup --force disk")?;
     }
-    let ours = format!("restore ours image:{IMAGE} --to rbd/ours");
-    let theirs = "dump latest /disk/nbd | \"$NACRE\" image import - rbd/theirs";
-    compare(cluster, "image, restore", &ours, theirs)
+    // The disks have room for one such image.
+    let restore = |script: String| {
+        cluster.line(&format!("image rm {IMAGE} --yes"))?;
+        wait_for("the image's space", Duration::from_secs(300), || {
+            let used = number(&cluster.json(&["df"])?, "/stats/total_used_bytes")?;
+            Ok(used < (mebibytes * MIB) as f64)
+        })?;
+        timed(cluster, &script)
+    };
+    let ours = restore(format!("\"$NACRE\" restore ours image:{IMAGE}"))?;
+    let theirs = format!("{RESTIC} dump latest /disk/nbd | \"$NACRE\" image import - {IMAGE}");
+    report("image, restore", ours, restore(theirs)?);
+    Ok(())
 }
 
 fn files(cluster: &Cluster, count: usize) -> Result<()> {
@@ -108,7 +149,7 @@ fn latency(cluster: &Cluster, seconds: f64) -> Result<()> {
     let idle = median((0..seconds as usize).map(|_| p99()).collect::<Result<_>>()?);
     let busy = std::thread::scope(|scope| {
         let backup =
-            scope.spawn(|| timed(cluster, "nice \"$NACRE\" backup run second image:rbd/ours"));
+            scope.spawn(|| timed(cluster, "nice \"$NACRE\" backup run second image:rbd/bench"));
         let mut samples = vec![p99()?];
         while !backup.is_finished() {
             samples.push(p99()?);
