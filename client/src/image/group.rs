@@ -33,12 +33,17 @@ const LOOK_PERIOD: Duration = Duration::from_millis(100);
 /// `TryAgain` if an opening does not answer, or a writer has stopped waiting. After an error the
 /// snapshots that were taken are removed. A caller that dies may leave some of them.
 pub async fn snapshot_together(members: &[(Image, String)]) -> Result<Vec<Snapshot>> {
+    members.iter().try_for_each(|(image, name)| image.check_may_name(name))?;
+    take_together(members).await
+}
+
+/// Like [`snapshot_together`], also with reserved names.
+pub(super) async fn take_together(members: &[(Image, String)]) -> Result<Vec<Snapshot>> {
     let distinct: BTreeSet<&str> = members.iter().map(|(image, _)| image.id()).collect();
     if distinct.len() != members.len() || !(1..=GROUP_IMAGES_MAX).contains(&members.len()) {
         let text = format!("a group must have 1 to {GROUP_IMAGES_MAX} different images");
         return Err(OpError::new(ErrorCode::InvalidArgument, text));
     }
-    members.iter().try_for_each(|(image, name)| image.check_may_name(name))?;
     let hold = members[0].0.pool().cluster().random().max(1);
     let held = join_all(members.iter().map(|(image, _)| image.hold(hold))).await;
     let mut taken = Vec::new();

@@ -31,11 +31,12 @@ pub(super) fn is_hidden(name: &str) -> bool {
     super::mirror::is_point(name) || is_backup_point(name)
 }
 
-/// A user's snapshot with the name of a move's would pass the limit, and a move would remove it.
+/// A user's snapshot with such a name would pass the limit, and be removed unasked.
 pub(super) fn check_not_reserved(name: &str) -> Result<()> {
     let user = match name {
         _ if is_generated(name, TEMPORARY) => "moves",
         _ if super::mirror::is_point(name) => "mirroring",
+        _ if is_backup_point(name) => "backups",
         _ => return Ok(()),
     };
     let text = format!("the snapshot name '{name}' is reserved for {user}: choose another");
@@ -124,6 +125,19 @@ impl Image {
     pub fn backup_points(&self) -> Vec<Snapshot> {
         let all = self.inner.state.borrow().header.snapshots_and_points();
         all.into_iter().filter(|snapshot| is_backup_point(&snapshot.name)).collect()
+    }
+
+    /// Takes one of the [`backup_points`](Image::backup_points) of each image, all of one moment.
+    pub async fn take_backup_points(images: &[Image], name: &str) -> Result<()> {
+        if !is_backup_point(name) {
+            let text = format!("'{name}' is not the name of a backup's base");
+            return Err(OpError::new(ErrorCode::InvalidArgument, text));
+        }
+        if let [image] = images {
+            return image.take_snapshot(name).await.map(drop);
+        }
+        let members = Vec::from_iter(images.iter().map(|image| (image.clone(), name.to_owned())));
+        super::group::take_together(&members).await.map(drop)
     }
 
     /// Gives a restored snapshot the time of its original.

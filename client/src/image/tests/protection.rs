@@ -51,22 +51,25 @@ fn a_protected_snapshot_survives_a_purge_of_the_trash() {
 }
 
 #[test]
-fn only_a_move_passes_the_limit() {
+fn no_name_lets_a_user_pass_the_limit() {
     let mut fake = upgraded();
     let cluster = fake.cluster();
     fake.run(async {
-        let (pool, reserved) = (pool(&cluster).await, ".move.0123456789abcdef");
+        let pool = pool(&cluster).await;
         with_snapshot(&pool, "i").await;
         let image = open(&pool, "i").await;
         image.set_snapshot_limit(Some(1)).await.unwrap();
         let refused = image.create_snapshot(".move.x").await.unwrap_err();
         assert_eq!(refused.code, ErrorCode::QuotaExceeded);
-        for refusal in [
-            image.create_snapshot(reserved).await.map(drop),
-            image.rename_snapshot("s", reserved).await,
-            snapshot_together(&[(image.clone(), reserved.into())]).await.map(drop),
-        ] {
-            assert!(refusal.unwrap_err().message.contains("reserved"));
+        for prefix in [".move", ".backup.x", ".nacre-mirror"] {
+            let reserved = &format!("{prefix}.0123456789abcdef");
+            for refusal in [
+                image.create_snapshot(reserved).await.map(drop),
+                image.rename_snapshot("s", reserved).await,
+                snapshot_together(&[(image.clone(), reserved.into())]).await.map(drop),
+            ] {
+                assert!(refusal.unwrap_err().message.contains("reserved"));
+            }
         }
         image.close().await.unwrap();
         pool.move_image("i", (&pool, "m"), &OpenOptions::default(), &|_| ()).await.unwrap();
