@@ -48,6 +48,8 @@ pub struct Pool {
     read_snap: SnapId,
     timeout: Option<Duration>,
     lease: Option<u64>,
+    /// 0 for no limit.
+    listing_bytes_max: u32,
 }
 
 impl Pool {
@@ -62,6 +64,7 @@ impl Pool {
             read_snap: SnapId::HEAD,
             timeout,
             lease: None,
+            listing_bytes_max: 0,
         }
     }
 
@@ -127,6 +130,31 @@ impl Pool {
     #[must_use]
     pub fn with_timeout(&self, timeout: Option<Duration>) -> Pool {
         Pool { timeout, ..self.clone() }
+    }
+
+    /// For a cluster that is not trusted: reading a whole omap, or an image's snapshots or object
+    /// numbers, fails with `TooLarge` once that takes more memory than this. 0 is no limit.
+    #[must_use]
+    pub fn with_listing_limit(&self, bytes: u32) -> Pool {
+        Pool { listing_bytes_max: bytes, ..self.clone() }
+    }
+
+    pub(crate) fn check_listed(&self, bytes: usize) -> Result<()> {
+        let max = self.listing_bytes_max as usize;
+        if max == 0 || bytes <= max {
+            return Ok(());
+        }
+        let text = format!(
+            "a listing in pool '{}' exceeds {max} bytes: remove labels, snapshots or namespaces",
+            self.name
+        );
+        Err(OpError::new(ErrorCode::TooLarge, text))
+    }
+
+    /// Adds a page of an omap to the `bytes` of its listing, and checks those.
+    pub(crate) fn count_listed(&self, bytes: &mut usize, page: &[(Bytes, Bytes)]) -> Result<()> {
+        *bytes += size_of_val(page) + page.iter().map(|it| it.0.len() + it.1.len()).sum::<usize>();
+        self.check_listed(*bytes)
     }
 
     /// Operations only go out while the lease holds, and fail with `Fenced` once it is lost.
@@ -381,9 +409,11 @@ impl Object {
     /// All pairs with a prefix, page by page.
     pub async fn omap(&self, prefix: impl AsRef<[u8]>) -> Result<Vec<(Bytes, Bytes)>> {
         let mut all: Vec<(Bytes, Bytes)> = Vec::new();
+        let mut bytes = 0;
         loop {
             let after = all.last().map(|(key, _)| key.clone()).unwrap_or_default();
             let (page, more) = self.omap_page(after, prefix.as_ref(), 0).await?;
+            self.pool.count_listed(&mut bytes, &page)?;
             let empty = page.is_empty();
             all.extend(page);
             if !more || empty {

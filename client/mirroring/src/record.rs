@@ -193,7 +193,7 @@ impl Record {
             && (usize::from(!self.points.is_empty())..=members_max).contains(&self.members.len())
             && Kind::try_from(self.kind).is_ok()
             && Role::try_from(self.role).is_ok()
-            && self.name.len() <= 255
+            && self.name.len().max(self.source.len()) <= 255
             && !self.name.contains(char::is_control)
             && self.terms.len() <= TERMS_MAX
             && self.points.len() <= POINTS_MAX

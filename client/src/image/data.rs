@@ -178,7 +178,7 @@ impl Data {
             let mut numbers = numbers.borrow_mut();
             let found = page.objects.iter().filter_map(|(object, _)| self.number(object));
             found.for_each(|number| numbers.insert(number));
-            std::future::ready(Ok(()))
+            std::future::ready(pool.check_listed(numbers.memory_bytes()))
         };
         match parts {
             Some(parts) => pool.list_parts(parts, &listing, &|_| (), add).await,

@@ -197,12 +197,15 @@ impl Header {
             return Err(OpError::new(ErrorCode::NotSupported, text));
         }
         let (mut pairs, mut more) = response.pairs(1)?;
+        let mut bytes = 0;
+        object.pool().count_listed(&mut bytes, &pairs)?;
         while let Some((last, _)) = pairs.last().filter(|_| more) {
             let page = object.run(ObjectRequest::new().omap_list(last, SNAP_PREFIX, 0)).await?;
             if page.version() != response.version() {
                 return Ok(None);
             }
             let (rest, yet_more) = page.pairs(0)?;
+            object.pool().count_listed(&mut bytes, &rest)?;
             more = yet_more && !rest.is_empty();
             pairs.extend(rest);
         }

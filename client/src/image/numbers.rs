@@ -14,6 +14,11 @@ impl Numbers {
         self.count
     }
 
+    /// An estimate, for a tree whose nodes are half full.
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.words.len() * 2 * size_of::<(u64, u64)>()
+    }
+
     pub(super) fn insert(&mut self, number: u64) {
         let (word, bit) = (self.words.entry(number / 64).or_default(), 1 << (number % 64));
         self.count += u64::from(*word & bit == 0);

@@ -24,6 +24,8 @@ use std::time::Duration;
 const PREFIX: &str = "nacre-mirror1.";
 const INBOX: &str = "mirror.inbox";
 pub(crate) const TOKEN_BYTES_MAX: u64 = 32 << 10;
+/// It fits the object numbers of a 64 TiB image. A mirror with a longer listing fails.
+const LISTING_BYTES_MAX: u32 = 8 << 20;
 const MAC_BYTES: usize = 32;
 /// A peer that is silent for this long counts as unreachable.
 pub(crate) const PEER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -211,7 +213,7 @@ impl Session {
     async fn open(credentials: Credentials, pool: &str, timeout: Duration) -> Result<Session> {
         let connection = connect(credentials.clone(), timeout).await?;
         let pool = connection.cluster().pool(pool).await.context("cannot read the peer")?;
-        Ok(Session { pool, connection, credentials })
+        Ok(Session { pool: pool.with_listing_limit(LISTING_BYTES_MAX), connection, credentials })
     }
 
     /// `None` while the pool has no peer.

@@ -41,6 +41,12 @@ impl Copier<'_> {
         let list =
             |dir: &Pending| self.remote(self.from.list(dir.source.ino, dir.after, PAGE_ENTRIES));
         let pages = concurrently(&dirs, WINDOW, list).await?;
+        if pages.iter().any(|page| page.0.len() > PENDING_MAX / DIRECTORIES_AT_ONCE) {
+            return Err(OpError::new(
+                ErrorCode::TooLarge,
+                "the peer lists more than was requested",
+            ));
+        }
         let entries =
             dirs.iter().zip(&pages).flat_map(|(dir, page)| page.0.iter().map(|it| (dir.own, it)));
         let below =

@@ -156,3 +156,27 @@ fn a_damaged_record_hides_no_other() {
         b.promote(id, true).await
     });
 }
+
+#[test]
+fn each_listing_of_a_peer_is_bounded() {
+    for listing in ["labels", "snapshots", "objects"] {
+        mirrored(async |a, b, id| {
+            let peer = &Site::images(&a.pool.with_listing_limit(1000), OpenOptions::default());
+            for number in 1..=40_u64 {
+                let grow = async |image: &Image| match listing {
+                    "labels" => image.labels().set(&number.to_string(), "").await,
+                    "snapshots" => image.create_snapshot(&number.to_string()).await.map(drop),
+                    _ => image.resize(64 << 20).await.and(image.write(number << 20, "x").await),
+                };
+                owning(a, "i", grow).await;
+                if number == 1 {
+                    a.advance(id).await?;
+                    sync(b, peer, id).await?;
+                }
+            }
+            a.advance(id).await?;
+            assert_eq!(code(sync(b, peer, id).await), ErrorCode::TooLarge, "{listing}");
+            b.promote(id, true).await
+        });
+    }
+}
