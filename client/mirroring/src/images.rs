@@ -6,7 +6,7 @@ pub(crate) use receive::{create, describe, receive};
 
 use crate::follow::TRASH_TIME;
 use crate::record::{Kind, Member, Record, Role};
-use crate::site::{Site, Survey, lost_point};
+use crate::site::{Named, Site, Span, Survey, ends};
 use nacre_client::image::mirror::{self, Delta, Seal, concurrently, inspect, point_name};
 use nacre_client::image::{ImageInfo, OWNER_LEASE, Ownership, snapshot_together};
 use nacre_client::{ErrorCode, Image, OpError, OpenOptions, Result, if_found};
@@ -49,20 +49,12 @@ pub(crate) async fn resolve(site: &Site, kind: Kind, name: &str) -> Result<Vec<M
     Ok(images.into_iter().map(|(_, image)| image.id).collect())
 }
 
-pub(crate) async fn check_ordinary(site: &Site, record: &Record) -> Result<()> {
-    for id in &record.members {
-        let image = inspect(&site.pool, id).await?;
-        if image.info.incomplete || image.seal.is_some() {
-            return Err(record.error(ErrorCode::Busy, "is still being created: try again later"));
-        }
-    }
-    Ok(())
+pub(crate) async fn is_unfinished(site: &Site, id: &str) -> Result<bool> {
+    let image = inspect(&site.pool, id).await?;
+    Ok(image.info.incomplete || image.seal.is_some())
 }
 
-pub(crate) async fn unmirrored(
-    site: &Site,
-    mirrored: &BTreeSet<&Member>,
-) -> Result<Vec<(Kind, String)>> {
+pub(crate) async fn unmirrored(site: &Site, mirrored: &BTreeSet<&Member>) -> Result<Named> {
     let (mut images, mut found) = (site.pool.image_names().await?, Vec::new());
     images.retain(|id, _| !mirrored.contains(id));
     if images.is_empty() {
@@ -90,8 +82,7 @@ pub(crate) async fn survey(site: &Site, record: &Record) -> Result<Survey> {
             survey.missing += 1;
             continue;
         };
-        let listed = record.points.iter().map(|point| point.id);
-        survey.lost.extend(listed.filter(|point| !image.points.contains_key(point)));
+        survey.find_lost(record, &image.points);
         let info: &ImageInfo = last.insert(image.info);
         survey.add(&[&info.name, &info.size.to_string()]);
         for one in info.snapshots.iter().filter(|one| mirror::is_mirrored(one)) {
@@ -136,15 +127,10 @@ async fn has_changed(site: &Site, record: &Record, point: u64) -> Result<bool> {
     Ok(false)
 }
 
-pub(crate) async fn bytes_between(
-    site: &Site,
-    id: &str,
-    from: Option<u64>,
-    to: u64,
-) -> Result<u64> {
+pub(crate) async fn bytes_between(site: &Site, id: &str, span: Span) -> Result<u64> {
     let points = inspect(&site.pool, id).await?.points;
-    let find = |point: u64| points.get(&point).ok_or_else(lost_point);
-    let delta = Delta::new(&site.pool, id, from.map(find).transpose()?, Some(find(to)?)).await?;
+    let (from, to) = ends(&points, span)?;
+    let delta = Delta::new(&site.pool, id, from, Some(to)).await?;
     let count = async |object| -> Result<u64> {
         Ok(delta.ranges(object).await?.iter().map(|range| range.end - range.start).sum())
     };
@@ -152,12 +138,7 @@ pub(crate) async fn bytes_between(
 }
 
 /// Takes the snapshots of a point. Returns false instead if the data is still that of `last`.
-pub(crate) async fn snapshot(
-    site: &Site,
-    record: &Record,
-    point: u64,
-    last: Option<u64>,
-) -> Result<bool> {
+pub(crate) async fn snapshot(site: &Site, record: &Record, (last, point): Span) -> Result<bool> {
     if let Some(last) = last
         && !has_changed(site, record, last).await?
     {

@@ -31,7 +31,12 @@ impl Site {
             }
             let (id, kind, name) = (id.clone(), kind.into(), name.into());
             turn.record = Record { id, kind, name, members, ..Record::default() };
-            storage!(self, check_ordinary(self, &turn.record))?;
+            for member in &turn.record.members {
+                if storage!(self, is_unfinished(self, member))? {
+                    let problem = "is still being created: try again later";
+                    return Err(turn.record.error(ErrorCode::Busy, problem));
+                }
+            }
             turn.record.begin_term(self.pool.cluster().random());
             turn.save().await
         };
@@ -209,7 +214,7 @@ impl Turn {
         }
         let retaken = record.newest_id().filter(|id| lost.contains(id) && record.partial.is_none());
         if let Some(id) = retaken {
-            storage!(site, snapshot(site, record, id, None))?;
+            storage!(site, snapshot(site, record, (None, id)))?;
         }
         record.retain_points(|point| !lost.contains(&point.id) || retaken == Some(point.id));
         record.synced_ms = record.synced_ms.min(record.newest().map_or(0, |it| it.as_of_ms));
@@ -242,7 +247,7 @@ impl Turn {
         let is_described = record.digest == digest && !survey.lost.contains(&newest.id);
         let id = site.pool.cluster().random();
         let is_same =
-            !storage!(site, snapshot(site, record, id, is_described.then_some(newest.id)))?;
+            !storage!(site, snapshot(site, record, (is_described.then_some(newest.id), id)))?;
         record.retain_points(|point| !survey.lost.contains(&point.id));
         if let Some(newest) = record.points.last_mut().filter(|_| is_same) {
             newest.as_of_ms = as_of_ms;

@@ -5,6 +5,7 @@ use futures_util::future::LocalBoxFuture;
 use nacre_client::{Cluster, ErrorCode, Object, OpError, OpenOptions, Pool, Result, if_found};
 use nacre_types::Feature;
 use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 /// An omap from a mirror's ID to its [`Record`]. It also carries the mirrors' locks.
@@ -35,7 +36,17 @@ pub(crate) struct Survey {
     pub digest: crc32fast::Hasher,
 }
 
+/// Things that can be mirrored, by name.
+pub(crate) type Named = Vec<(Kind, String)>;
+/// From a point, or from nothing, to a later one.
+pub(crate) type Span = (Option<u64>, u64);
+
 impl Survey {
+    pub fn find_lost<T>(&mut self, record: &Record, snapshots: &BTreeMap<u64, T>) {
+        let listed = record.points.iter().map(|point| point.id);
+        self.lost.extend(listed.filter(|point| !snapshots.contains_key(point)));
+    }
+
     pub fn add(&mut self, texts: &[&str]) {
         for text in texts {
             self.digest.update(text.as_bytes());
@@ -134,7 +145,7 @@ impl Site {
 
     /// What could be mirrored and is not. A group stands for its members.
     pub async fn unmirrored(&self, records: &[Record]) -> Result<Vec<(Kind, String)>> {
-        let mirrored = records.iter().flat_map(|record| &record.members).collect();
+        let mirrored: BTreeSet<_> = records.iter().flat_map(|record| &record.members).collect();
         storage!(self, unmirrored(self, &mirrored))
     }
 
@@ -142,7 +153,7 @@ impl Site {
     pub async fn bytes_since(&self, record: &Record, point: Option<u64>) -> Result<u64> {
         let mut bytes = 0;
         for (member, newest) in record.members.iter().zip(record.newest_id().iter().cycle()) {
-            bytes += storage!(self, bytes_between(self, member, point, *newest))?;
+            bytes += storage!(self, bytes_between(self, member, (point, *newest)))?;
         }
         Ok(bytes)
     }
@@ -155,6 +166,12 @@ pub(crate) fn not_mirrored() -> OpError {
 pub(crate) fn lost_point() -> OpError {
     let text = "the snapshot of a point was removed: mirroring continues with the next point";
     OpError::new(ErrorCode::Canceled, text)
+}
+
+/// The snapshots at both ends of a span.
+pub(crate) fn ends<T>(snapshots: &BTreeMap<u64, T>, (from, to): Span) -> Result<(Option<&T>, &T)> {
+    let find = |point: u64| snapshots.get(&point).ok_or_else(lost_point);
+    Ok((from.map(find).transpose()?, find(to)?))
 }
 
 pub(crate) fn covering(all: &[Record], kind: Kind, members: &[Member]) -> Result<Option<Record>> {

@@ -9,7 +9,7 @@ pub(crate) use mounts::receive;
 
 use crate::follow::{TRASH_TIME, Transfer};
 use crate::record::{Kind, Member, Record, Role};
-use crate::site::{Site, Survey, lost_point};
+use crate::site::{Named, Site, Span, Survey, ends, lost_point};
 use nacre_admin::fs_clients::{Clients, MdsCommand};
 use nacre_admin::subvolume::{Metadata, Snapshot, State, Subvolume, by_id};
 use nacre_client::fs::layout::ROOT;
@@ -67,18 +67,12 @@ pub(crate) async fn resolve(site: &Site, _: Kind, name: &str) -> Result<Vec<Memb
     Ok(vec![catalogue(site).get(name).await?.id.to_string()])
 }
 
-pub(crate) async fn check_ordinary(site: &Site, record: &Record) -> Result<()> {
-    let (found, tree) = find(site, &record.members[0]).await?;
-    if found.metadata.contains_key(NEW_COPY) || tree.control().await?.read_only {
-        return Err(record.error(ErrorCode::Busy, "is being created as the copy of a mirror"));
-    }
-    Ok(())
+pub(crate) async fn is_unfinished(site: &Site, id: &str) -> Result<bool> {
+    let (found, tree) = find(site, id).await?;
+    Ok(found.metadata.contains_key(NEW_COPY) || tree.control().await?.read_only)
 }
 
-pub(crate) async fn unmirrored(
-    site: &Site,
-    mirrored: &BTreeSet<&Member>,
-) -> Result<Vec<(Kind, String)>> {
+pub(crate) async fn unmirrored(site: &Site, mirrored: &BTreeSet<&Member>) -> Result<Named> {
     let mut all = catalogue(site).list().await?;
     all.retain(|one| {
         !mirrored.contains(&one.id.to_string()) && !one.metadata.contains_key(NEW_COPY)
@@ -92,19 +86,13 @@ pub(crate) async fn survey(site: &Site, record: &Record) -> Result<Survey> {
     let Some((found, tree)) = active else {
         return Ok(Survey { missing: record.members.len(), ..survey });
     };
-    let (points, listed) = (points(&tree).await?, record.points.iter().map(|point| point.id));
-    survey.lost.extend(listed.filter(|point| !points.contains_key(point)));
+    survey.find_lost(record, &points(&tree).await?);
     survey.add(&[&found.name, &found.size.to_string()]);
     found.metadata.iter().for_each(|(key, value)| survey.add(&[key, value]));
     Ok(Survey { name: Some(found.name), ..survey })
 }
 
-pub(crate) async fn snapshot(
-    site: &Site,
-    record: &Record,
-    point: u64,
-    last: Option<u64>,
-) -> Result<bool> {
+pub(crate) async fn snapshot(site: &Site, record: &Record, (last, point): Span) -> Result<bool> {
     let (_, tree) = find(site, &record.members[0]).await?;
     let (new, points) =
         (tree.create_snapshot(ROOT, &point_name(point)).await?, points(&tree).await?);
@@ -125,17 +113,12 @@ pub(crate) async fn snapshot(
 }
 
 /// A changed file counts with its whole size.
-pub(crate) async fn bytes_between(
-    site: &Site,
-    id: &str,
-    from: Option<u64>,
-    to: u64,
-) -> Result<u64> {
+pub(crate) async fn bytes_between(site: &Site, id: &str, span: Span) -> Result<u64> {
     let (_, tree) = find(site, id).await?;
     let points = points(&tree).await?;
-    let point = |id: u64| points.get(&id).ok_or_else(lost_point);
-    let Some(from) = from else { return Ok(point(to)?.bytes_used) };
-    let (mut diff, mut bytes) = (tree.diff(point(from)?, point(to)?), 0);
+    let (from, to) = ends(&points, span)?;
+    let Some(from) = from else { return Ok(to.bytes_used) };
+    let (mut diff, mut bytes) = (tree.diff(from, to), 0);
     while let Some(mut changes) = diff.next().await? {
         changes.dedup_by_key(|change| change.ino);
         let files = changes.into_iter().filter(|it| it.data_changed).filter_map(|it| it.after);
