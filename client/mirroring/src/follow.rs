@@ -30,6 +30,10 @@ impl Site {
             for _ in 0..2 {
                 let source = turn.compare(id, peer).await?;
                 let Some(source) = source.filter(|it| turn.record.is_behind(it)) else { break };
+                // A mount now would only be evicted.
+                if self.fs.is_some() && source.role() == Role::Switching {
+                    break;
+                }
                 let (turn, bytes) = (&mut *turn, Cell::new(0));
                 Box::pin(Transfer { turn, peer, source: &source, link, bytes }.run()).await?;
             }

@@ -29,5 +29,5 @@ mod turn;
 
 pub use link::Link;
 pub use record::{Kind, Member, Point, Record, Role, State};
-pub use site::{Connect, MIRRORS_MAX, Site};
+pub use site::{Connect, MIRRORS_MAX, Site, peer_entity};
 pub use turn::is_contention;

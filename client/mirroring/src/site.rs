@@ -159,6 +159,11 @@ impl Site {
     }
 }
 
+/// The name under which the peer of a pool reads this cluster.
+pub fn peer_entity(pool: &str) -> String {
+    format!("client.mirror-{pool}")
+}
+
 pub(crate) fn not_mirrored() -> OpError {
     OpError::new(ErrorCode::NotFound, "it is not mirrored: see `nacre mirror status`")
 }

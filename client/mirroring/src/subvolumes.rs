@@ -3,6 +3,7 @@
 mod apply;
 mod inodes;
 mod mounts;
+mod sessions;
 mod walk;
 
 pub(crate) use mounts::receive;
@@ -10,21 +11,19 @@ pub(crate) use mounts::receive;
 use crate::follow::{TRASH_TIME, Transfer};
 use crate::record::{Kind, Member, Record, Role};
 use crate::site::{Named, Site, Span, Survey, ends, lost_point};
-use nacre_admin::fs_clients::{Clients, MdsCommand};
 use nacre_admin::subvolume::{Metadata, Snapshot, State, Subvolume, by_id};
+use nacre_client::fs::Subvolumes;
 use nacre_client::fs::layout::ROOT;
 use nacre_client::fs::subvolume::NewSubvolume;
-use nacre_client::fs::tree::{READER_PLACE, Tree};
-use nacre_client::fs::{Subvolumes, admin};
+use nacre_client::fs::tree::Tree;
 use nacre_client::{ErrorCode, OpError, Result, if_found};
+use sessions::{evict_writer, unmounted};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const POINT: &str = ".mirror.";
 /// A label with the mirror's ID, on a copy that has no point yet.
 const NEW_COPY: &str = "mirror.new";
-/// A dead reader is evicted within this time.
-const READERS_WAIT: Duration = Duration::from_secs(45);
 
 fn point_name(point: u64) -> String {
     format!("{POINT}{point:016x}")
@@ -51,7 +50,7 @@ async fn stored(site: &Site, record: &Record) -> Result<Option<(Subvolume, Tree)
     check_lease(site).await.map(|()| found)
 }
 
-/// Monitors and metadata servers know nothing of the mirror's lease, so check it before a change.
+/// A job that has stalled for longer than its fence lasts fails here, before it changes anything.
 async fn check_lease(site: &Site) -> Result<()> {
     site.registry().stat().await.map(drop)
 }
@@ -127,21 +126,8 @@ pub(crate) async fn bytes_between(site: &Site, id: &str, span: Span) -> Result<u
     Ok(bytes)
 }
 
-/// It waits for the peer's transfer, and fails with `Busy` for any other mount.
 async fn set_read_only(site: &Site, tree: &Tree, read_only: bool) -> Result<()> {
-    let cluster = site.pool.cluster();
-    let until = cluster.now() + READERS_WAIT;
-    loop {
-        check_lease(site).await?;
-        let busy = match tree.set_read_only(read_only).await {
-            Err(error) if error.code == ErrorCode::Busy && cluster.now() < until => error,
-            result => return result,
-        };
-        let all: Clients = admin::ask(cluster, tree.id(), &MdsCommand::ListClients {}).await?;
-        if read_only && all.clients.iter().any(|client| client.mount != READER_PLACE) {
-            return Err(busy);
-        }
-    }
+    unmounted(site, tree, || tree.set_read_only(read_only)).await
 }
 
 pub(crate) async fn seal(site: &Site, record: &Record) -> Result<()> {
@@ -170,12 +156,11 @@ pub(crate) async fn revert(site: &Site, record: &Record, point: Option<u64>) -> 
     let Some((found, tree)) = stored(site, record).await? else { return Ok(()) };
     match (found.state, point) {
         (State::Active, Some(point)) => {
-            tree.evict_mirror_writer().await?;
+            evict_writer(site, &tree).await?;
             let points = points(&tree).await?;
             let snapshot = points.get(&point).ok_or_else(lost_point)?;
             set_size(site, &tree, 0).await?;
-            check_lease(site).await?;
-            tree.rollback(snapshot.id, true).await?;
+            unmounted(site, &tree, || tree.rollback(snapshot.id, true)).await?;
             set_size(site, &tree, snapshot.size).await?;
             // A diff counts what a rollback has restored as changed, which would pass for a user's
             // write. So the next point is compared with a twin, under the inverted ID.
@@ -238,5 +223,8 @@ pub(crate) async fn describe(transfer: &Transfer<'_>) -> Result<()> {
         labels.extend(source.metadata);
         catalogue(&turn.site).set_metadata(&by_id(own.id), labels).await?;
     }
-    if own.name == source.name { Ok(()) } else { tree.rename(&source.name).await }
+    if own.name != source.name {
+        unmounted(&turn.site, &tree, || tree.rename(&source.name)).await?;
+    }
+    Ok(())
 }

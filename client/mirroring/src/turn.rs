@@ -2,6 +2,9 @@
 //!
 //! A record is stored only together with proof of the lease, and nothing is sent once that has
 //! expired. Each turn first completes what an interrupted one has recorded.
+//!
+//! Monitors and metadata servers know nothing of the lease. So a client that has not released a
+//! subvolume's lock is fenced as a whole. An image's writer is fenced as its owner.
 
 use crate::record::{Record, Role};
 use crate::site::{Site, not_mirrored};
@@ -13,9 +16,12 @@ use prost::Message as _;
 use std::pin::pin;
 use std::time::Duration;
 
+const TICKET: &str = ".wanted";
 const LEASE: Duration = Duration::from_secs(20);
 /// A command outwaits the lease of a dead job, and that of its image.
 const WAIT_MAX: Duration = Duration::from_secs(60);
+/// Longer than any request lives. A later one is not sent, as its lease is lost.
+const FENCE_SECONDS: u64 = 86_400;
 pub(crate) const POLL_PERIOD: Duration = Duration::from_millis(200);
 
 pub(crate) struct Turn {
@@ -37,7 +43,7 @@ pub(crate) enum Priority {
 }
 
 fn ticket_name(id: &str) -> String {
-    format!("{id}.wanted")
+    format!("{id}{TICKET}")
 }
 
 fn contended() -> OpError {
@@ -56,11 +62,24 @@ impl Site {
         LockRequest { duration, description, ..LockRequest::exclusive(name, &cookie) }
     }
 
+    /// Blocklists `ENTITY` or `ENTITY:INSTANCE`.
+    pub(crate) async fn fence(&self, client: &str, seconds: u64) -> Result<()> {
+        let invalid = || OpError::new(ErrorCode::Io, format!("{client:?} is not a client"));
+        let who = client.parse().ok().ok_or_else(invalid)?;
+        self.pool.cluster().blocklist_add(&who, Duration::from_secs(seconds)).await
+    }
+
     /// Whether a living process holds a lock. That of a dead one is broken.
     async fn is_locked(&self, name: &str) -> Result<bool> {
-        let registry = self.registry();
+        let (registry, cluster) = (self.registry(), self.pool.cluster());
         for holder in if_found(registry.lock_holders(name).await)?.unwrap_or_default() {
             let is_dead = self.options.is_over.is_some_and(|is_over| is_over(&holder.description));
+            let is_own = holder.client == cluster.client_id().number;
+            let must_fence = self.fs.is_some() && !name.ends_with(TICKET) && !is_own;
+            if must_fence && (is_dead || holder.expired) {
+                self.fence(&format!("{}:{:x}", holder.entity, holder.client), FENCE_SECONDS)
+                    .await?;
+            }
             if is_dead {
                 if_found(registry.break_lock(name, &holder).await)?;
             } else if !holder.expired {
@@ -70,6 +89,14 @@ impl Site {
         Ok(false)
     }
 
+    /// Takes the lock, or fails with `Busy`. The OSD would forget an expired holder.
+    async fn take_lock(&self, lock: &LockRequest) -> Result<Lease> {
+        if self.fs.is_some() && self.is_locked(&lock.name).await? {
+            return Err(OpError::new(ErrorCode::Busy, "the mirror is locked"));
+        }
+        self.registry().lease(lock.clone()).await
+    }
+
     async fn acquire(&self, lock: &LockRequest, priority: Priority) -> Result<Lease> {
         let (cluster, queue) = (self.pool.cluster(), ticket_name(&lock.name));
         if priority == Priority::Job && self.is_locked(&queue).await? {
@@ -77,7 +104,7 @@ impl Site {
         }
         let (until, mut ticket) = (cluster.now() + WAIT_MAX, None::<Lease>);
         loop {
-            match self.registry().lease(lock.clone()).await {
+            match self.take_lock(lock).await {
                 Err(error) if error.code == ErrorCode::Busy => {}
                 lease => {
                     if let Some(ticket) = ticket {

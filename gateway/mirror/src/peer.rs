@@ -5,7 +5,7 @@ pub use crate::pairing::{add, token};
 use anyhow::{Result, anyhow, ensure};
 use nacre_admin::job::{Add, Id, Kind, Ls, LsRemotes, Rm, RmRemote};
 use nacre_client::{Cluster, Pool, if_found};
-use nacre_mirroring::{Record, Site};
+use nacre_mirroring::{Record, Site, peer_entity};
 use nacre_types::EntityName;
 use nacre_volumes::opening::to_write;
 use serde::{Deserialize, Serialize};
@@ -109,7 +109,7 @@ pub(crate) fn job_id(pool: &str) -> Id {
 
 /// The name under which the peer reads this cluster.
 pub(crate) fn entity(pool: &str) -> Result<EntityName> {
-    format!("client.mirror-{pool}").parse().map_err(|_| {
+    peer_entity(pool).parse().map_err(|_| {
         anyhow!("the name of a mirrored pool has up to 57 ASCII letters, digits, '.', '_' or '-'")
     })
 }

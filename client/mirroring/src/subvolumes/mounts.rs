@@ -1,7 +1,7 @@
 //! One transfer of a subvolume: it mounts both sides, copies, and takes the point's snapshot.
 
 use super::inodes::{Copier, failed};
-use super::{check_lease, find, point_name, points, revert, set_size};
+use super::{check_lease, evict_writer, find, point_name, points, revert, set_size};
 use crate::follow::Transfer;
 use crate::record::{Cursor, Partial};
 use crate::site::{Site, lost_point};
@@ -50,7 +50,7 @@ pub(crate) async fn receive(transfer: &mut Transfer<'_>, _: usize, partial: Part
         Source { tree: peer, point: theirs.remove(&partial.point).ok_or_else(lost_point)? };
     let base = |id: u64| Some(Base { theirs: theirs.remove(&id)?, own: own.remove(&id)? });
     let (base, position) = (partial.base.and_then(base), partial.cursor.map(|it| it.position));
-    tree.evict_mirror_writer().await?;
+    evict_writer(site, &tree).await?;
     if position == Some(APPLYING) && base.is_some() {
         revert(site, &turn.record, partial.base).await?;
     }

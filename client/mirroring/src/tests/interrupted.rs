@@ -177,3 +177,35 @@ fn a_destination_that_fills_up_keeps_its_point_and_later_catches_up() {
         false
     });
 }
+
+#[test]
+fn a_stalled_job_changes_nothing_after_a_promotion() {
+    at_steps(2, |fake, Pair { a, b, id }, steps| {
+        fake.run(async {
+            round(&a, &b, &id).await;
+            write(&a, "i", 0..BLOCKS, 2).await;
+            a.advance(&id).await.unwrap();
+        });
+        let mut stalled = Box::pin(sync(&b, &a, &id));
+        if ends_within(fake, steps, stalled.as_mut()) {
+            return true;
+        }
+        // The fake renews the leases of a stalled task, so the successor takes them by force.
+        fake.pass(Duration::from_secs(1));
+        let other = fake.add_client(|_| ());
+        fake.run(async {
+            let options = OpenOptions { take_over: true, ..OpenOptions::default() };
+            let next = Site::images(&other.pool("rbd").await.unwrap().with_namespace("b"), options);
+            for holder in next.registry().lock_holders(&id).await.unwrap() {
+                next.registry().break_lock(&id, &holder).await.unwrap();
+            }
+            other.sleep(Duration::from_secs(20)).await;
+            next.promote(&id, true).await.unwrap();
+            write(&next, "i", 0..BLOCKS, 3).await;
+            let _ = stalled.await;
+            assert!(next.get(&id).await.unwrap().is_primary());
+            assert_eq!(filling(&next, &["i"]).await, 3);
+        });
+        false
+    });
+}
