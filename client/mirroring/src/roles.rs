@@ -82,6 +82,10 @@ impl Site {
 
     /// Closes the primary to writes, and takes its last point. `Busy` while it is in use.
     pub async fn demote(&self, id: &str) -> Result<()> {
+        // Kubernetes repeats this call until a copy is ready, so it must leave the transfer alone.
+        if self.get(id).await?.role() == Role::Copy {
+            return Ok(());
+        }
         self.in_turn(id, Priority::Command, Turn::demote).await
     }
 

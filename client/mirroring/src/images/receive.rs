@@ -11,7 +11,7 @@ use crate::record::{Cursor, Kind, Member, Partial};
 use crate::site::lost_point;
 use nacre_client::image::Snapshot;
 use nacre_client::image::mirror::{self, Delta, Inspected, concurrently, inspect, point_name};
-use nacre_client::{ErrorCode, Image, Result, if_found};
+use nacre_client::{ErrorCode, Image, Pool, Result, if_found};
 use nacre_types::mutant;
 use std::ops::Range;
 use std::time::Duration;
@@ -188,12 +188,26 @@ pub(crate) async fn describe(transfer: &Transfer<'_>) -> Result<()> {
         for (key, value) in wanted.iter().filter(|(key, value)| present.get(*key) != Some(value)) {
             labels.set(key, value).await?;
         }
-        renames.push((pool.image_of_id(id).await?.name, source.name));
+        renames.push((id, pool.image_of_id(id).await?.name, source.name));
     }
-    for (from, to) in renames.iter().filter(|(from, to)| from != to) {
-        pool.rename_image(from, to).await?;
+    let mut renamed = Ok(());
+    for (id, from, to) in renames.iter().filter(|(_, from, to)| from != to) {
+        renamed = renamed.and(rename(pool, id, from, to).await);
     }
+    renamed?;
     if turn.record.kind() == Kind::Group { form_group(transfer).await } else { Ok(()) }
+}
+
+/// If another copy has the name, this one frees its own, so that the two can swap.
+async fn rename(pool: &Pool, id: &str, from: &str, to: &str) -> Result<()> {
+    let (renamed, aside) = (pool.rename_image(from, to).await, format!("renaming-{id}"));
+    if renamed.as_ref().is_err_and(|error| error.code == ErrorCode::AlreadyExists)
+        && from != aside
+        && inspect(pool, &pool.image_id(to).await?).await?.seal.is_some()
+    {
+        pool.rename_image(from, &aside).await?;
+    }
+    renamed
 }
 
 async fn form_group(transfer: &Transfer<'_>) -> Result<()> {

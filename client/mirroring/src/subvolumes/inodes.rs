@@ -109,13 +109,26 @@ impl<'a> Copier<'a> {
             for entry in entries {
                 let is_dir = is_directory(&entry.inode);
                 match self.to.remove(dir, &entry.name, is_dir).await {
-                    Err(Errno(nacre_wire::errno::ENOTEMPTY)) => path.push(entry.inode.ino),
+                    Err(Errno(nacre_wire::errno::ENOTEMPTY)) => {
+                        self.check_has_entries(entry.inode.ino).await?;
+                        path.push(entry.inode.ino);
+                    }
                     removed => removed.map_err(failed)?,
                 }
                 self.quotas.borrow_mut().remove(&entry.inode.ino);
             }
         }
         Ok(())
+    }
+
+    /// A directory that is refused as not empty and has no entries would be tried for ever.
+    async fn check_has_entries(&self, dir: u64) -> Result<()> {
+        let text = "a directory that the peer has removed has snapshots here: remove those that \
+                    `nacre fs snapshot ls` lists for it";
+        match self.to.list(dir, 0, PAGE_ENTRIES).await.map_err(failed)?.0.is_empty() {
+            true => Err(OpError::new(ErrorCode::NotEmpty, text)),
+            false => Ok(()),
+        }
     }
 
     pub fn plan_quota(&self, dir: u64, quota: (u64, u64)) -> Result<()> {

@@ -143,7 +143,9 @@ fn a_slow_transfer_keeps_its_rate_gives_way_and_continues_from_its_cursor() {
         write(a, "big", 0..600, 1).await;
         let (id, link) = (&enable(a, Kind::Image, "big").await, Link::new(Some(10 * BLOCK)));
         let command = async {
-            a.pool.cluster().sleep(Duration::from_secs(30)).await;
+            a.pool.cluster().sleep(Duration::from_secs(15)).await;
+            b.demote(id).await?;
+            a.pool.cluster().sleep(Duration::from_secs(15)).await;
             b.compare(id, a).await
         };
         let (transfer, command) = join(b.sync(id, a, &link), command).await;

@@ -180,3 +180,21 @@ fn each_listing_of_a_peer_is_bounded() {
         });
     }
 }
+
+#[test]
+fn two_images_swap_their_names() {
+    mirrored(async |a, b, id| {
+        create(a, "j").await;
+        write(a, "j", 0..1, 2).await;
+        let other = &enable(a, Kind::Image, "j").await;
+        round(a, b, other).await;
+        for (from, to) in [("i", "k"), ("j", "i"), ("k", "j")] {
+            a.pool.rename_image(from, to).await?;
+        }
+        a.advance(id).await?;
+        assert_eq!(code(sync(b, a, id).await), ErrorCode::AlreadyExists);
+        assert_eq!(round(a, b, other).await + round(a, b, id).await, 0);
+        assert_eq!([content(b, "i").await?[0], content(b, "j").await?[0]], [2, 1]);
+        Ok(())
+    });
+}
