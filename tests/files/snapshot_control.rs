@@ -13,7 +13,7 @@ use nacre_tests::page::type_page;
 const USER: &str = "setpriv --reuid 1500 --regid 1500 --clear-groups";
 
 pub fn with_small_cluster(test: impl FnOnce(&Cluster) -> Result<()>) -> Result<()> {
-    with_options(&["--mons", "1"], test)
+    with_options(&["--osds", "1"], test)
 }
 
 /// The sorted lines of `nacre fs diff files ARGUMENTS`.

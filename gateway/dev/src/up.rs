@@ -6,6 +6,7 @@ use anyhow::Context as _;
 use nacre_admin::fs::{Create, Ls};
 use nacre_admin::pg::Pg;
 use nacre_admin::text::human_bytes;
+use nacre_admin::{Word, config};
 use nacre_console::Context;
 use nacre_console::output::{self, Format};
 use nacre_daemon::Settings;
@@ -77,6 +78,9 @@ pub fn up(dir: &Path, wanted: &Wanted, format: Format) -> anyhow::Result<()> {
     }
     background::start(&layout.folder(), &stopped(&layout, layout.servers()))?;
     if wanted.fs && !context.ask(&Ls {})?.0.iter().any(|fs| fs.name == FILE_SYSTEM) {
+        if context.ask(&nacre_admin::osd::Ls {})?.0.len() == 1 {
+            default_to_one_replica(&context)?;
+        }
         context.ask(&Create { name: FILE_SYSTEM.into(), ..Create::default() })?;
     }
     wait_active(&context)?;
@@ -101,6 +105,16 @@ pub fn up(dir: &Path, wanted: &Wanted, format: Format) -> anyhow::Result<()> {
         None => println!("export NACRE_CLUSTER={}", shell_word(&layout.admin())),
     }
     println!("ready");
+    Ok(())
+}
+
+/// A pool of the usual size would never become active on one OSD.
+fn default_to_one_replica(context: &Context) -> anyhow::Result<()> {
+    for (name, value) in [("mon_allow_pool_size_one", "true"), ("osd_pool_default_size", "1")] {
+        let value = Word(value.to_string());
+        context.ask(&config::Set { who: "global".into(), name: name.into(), value })?;
+    }
+    eprintln!("warning: this cluster has one OSD, so its new pools keep only one replica");
     Ok(())
 }
 
