@@ -37,6 +37,7 @@ pub struct Storage {
     cluster: Cluster,
     tree: u32,
     is_subvolume: bool,
+    is_flattened: bool,
     /// Without a snapshot context, so not for writing.
     metadata: Pool,
     data: Pool,
@@ -63,6 +64,10 @@ impl Storage {
             cluster: cluster.clone(),
             tree: tree.id,
             is_subvolume: tree.subvolume.is_some(),
+            is_flattened: tree
+                .subvolume
+                .as_ref()
+                .is_some_and(|layout| layout.family != tree.id && layout.sources.is_empty()),
             preserving: RefCell::new((metadata.clone(), data.clone())),
             metadata,
             data,
@@ -117,6 +122,11 @@ impl Storage {
     pub fn refuses_level(&self, client: &EntityName, known: Level) -> Option<String> {
         if self.is_subvolume && !known.has(Feature::Subvolumes) {
             return Some(Feature::Subvolumes.level().refusal(client, known, "a subvolume"));
+        }
+        // An older client never checks the ancestors that it has read, however long ago that was.
+        if self.is_flattened && !known.has(Feature::SnapshotControl) {
+            let level = Feature::SnapshotControl.level();
+            return Some(level.refusal(client, known, "a flattened subvolume"));
         }
         let map = self.cluster.current_osdmap()?;
         let of_pool = || map.pool(self.data.id())?.refuses_level(client, known);

@@ -4,7 +4,7 @@
 use anyhow::{Context as _, Result, ensure};
 use nacre_sdk::ConnectOptions;
 use nacre_tests::cluster::{Cluster, alone, fails, says, wait_for};
-use nacre_tests::files::{ADMIN, Mounted, TIMEOUT, restart_mds};
+use nacre_tests::files::{ADMIN, Mounted, TIMEOUT, restart_mds, with_options};
 use nacre_tests::mounts::can_mount;
 use nacre_tests::releases;
 use nacre_tests::tool::{installed, nacre, run};
@@ -187,4 +187,31 @@ fn an_old_tree_keeps_its_rights_and_its_mounts_until_it_uses_new_features() -> R
     with_features(&cluster, &new)?;
     is_refused("old.nacre", "files")?;
     cluster.assert_alive()
+}
+
+/// Such a mount may have read the clone's ancestors before the flattening, and would keep them.
+#[test]
+fn a_flattened_subvolume_refuses_mounts_of_level_2() -> Result<()> {
+    let Some(release) = releases::built().into_iter().find(|release| release.level == 2) else {
+        return Ok(());
+    };
+    with_options(&["--osds", "1"], |cluster| {
+        let mount = |name: &str| {
+            let mut command = mount_with(cluster, &release.program, ADMIN, "files");
+            let mounted = Mounted { cluster, dir: cluster.path("old") };
+            run(command.args(["--subvolume", name])).map(|_| mounted)
+        };
+        std::fs::create_dir(cluster.path("old"))?;
+        cluster.line("fs subvolume create files a")?;
+        mount("a")?.sh("echo kept > f; mkdir .snap/s")?;
+        cluster.line("fs subvolume snapshot clone files a s b")?;
+        mount("b")?.unmount()?;
+        cluster.line("fs subvolume flatten files b")?;
+        let refusal = mount("b").err().context("it was mounted")?;
+        says(&format!("{refusal:#}"), &["a flattened subvolume requires level 3", "upgrade"])?;
+        cluster.line("fs subvolume snapshot create files b s")?;
+        cluster.line("fs subvolume snapshot clone files b s c")?;
+        assert_eq!(mount("c")?.sh("cat f")?, "kept\n");
+        Ok(())
+    })
 }

@@ -90,7 +90,8 @@ pub enum SubvolumeCommand {
     },
     /// Make a clone independent of its source, without copying data.
     ///
-    /// The clone must have no snapshots, and cannot be mounted meanwhile.
+    /// The clone must have no snapshots, and cannot be mounted meanwhile. Release 0.2.0 cannot
+    /// mount it afterwards.
     Flatten(Target),
     /// Give a client access to one subvolume, and create the client if necessary.
     ///
