@@ -2,6 +2,7 @@
 //! neither displace its cache nor wait for its clients, and reply in pages of bounded effort.
 
 mod diff;
+mod divergence;
 
 use crate::machine::Mds;
 use crate::place::{CHUNK_INODES, Place, key};
@@ -100,6 +101,7 @@ impl<'a> Queries<'a> {
         }
         Ok(Some(match command {
             SnapshotCommand::Diff { from, to, cursor } => self.diff(mds, (from, to), cursor)?,
+            SnapshotCommand::Divergence {} => divergence::query(cluster, storage).boxed_local(),
             SnapshotCommand::Quotas { cursor } => quotas(cluster, storage, cursor).boxed_local(),
             SnapshotCommand::Paths { dirs } if dirs.len() <= PATHS_MAX => {
                 paths(storage, dirs).boxed_local()

@@ -35,7 +35,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 pub struct Storage {
     cluster: Cluster,
-    tree: u32,
+    pub tree: u32,
     is_subvolume: bool,
     is_flattened: bool,
     /// Without a snapshot context, so not for writing.

@@ -73,7 +73,7 @@ fn a_flattened_clone_outlives_the_objects_of_its_ancestors() -> Result<()> {
         cluster.line("fs subvolume create files a")?;
         let first = in_subvolume(cluster, "a", &format!("{FILL}; mkdir .snap/s; {DESCRIBE}"))?;
         cluster.line("fs subvolume snapshot clone files a s b")?;
-        cluster.line_fails("fs subvolume snapshot clone files a s b", &["already exists"])?;
+        check_repeated_clones(cluster)?;
         let script = format!("mkdir .snap/new; {CHANGE}; mkdir .snap/s; {DESCRIBE}");
         let second = in_subvolume(cluster, "b", &script)?;
         cluster.line("fs subvolume snapshot clone files b s c")?;
@@ -94,6 +94,22 @@ fn a_flattened_clone_outlives_the_objects_of_its_ancestors() -> Result<()> {
         }
         wait_for_purge(cluster)
     })
+}
+
+fn check_repeated_clones(cluster: &Cluster) -> Result<()> {
+    let clone = "fs subvolume snapshot clone files a s again";
+    for change in ["echo 2 1<> twin", "mv d/e/f d/e/g"] {
+        cluster.line(clone)?;
+        cluster.line(clone)?;
+        let mount = Mounted::with_credential(cluster, "again", ADMIN, &["--subvolume", "again"])?;
+        mount.sh("ls -lR; cat twin")?;
+        cluster.line(clone)?;
+        mount.sh(change)?;
+        mount.unmount()?;
+        cluster.line_fails(clone, &["has changed since"])?;
+        cluster.line("fs subvolume rm files again --now")?;
+    }
+    Ok(())
 }
 
 #[test]

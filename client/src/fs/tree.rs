@@ -14,7 +14,7 @@ use crate::{Cluster, ErrorCode, OpError, Pool, Result};
 use nacre_admin::fs_clients::{MdsCommand, decode_reply};
 use nacre_admin::fs_inspect::Inspection;
 use nacre_admin::fs_quota::Quota;
-use nacre_admin::fs_snapshots::{PATHS_MAX, QuotaPage, SnapshotCommand};
+use nacre_admin::fs_snapshots::{Divergence, PATHS_MAX, QuotaPage, SnapshotCommand};
 use nacre_admin::subvolume::{Metadata, Snapshot, SnapshotState, by_id};
 use nacre_admin::text::printable;
 use nacre_types::{Feature, PoolId};
@@ -145,6 +145,11 @@ impl Tree {
             true => self.subvolumes().remove_snapshot_by_id(self.id, id).await,
             false => self.send(SnapshotCommand::Remove { id }).await.map(drop),
         }
+    }
+
+    /// Whether a clone differs from the snapshot that it was created from, or is being written.
+    pub async fn has_diverged(&self) -> Result<bool> {
+        Ok(self.query::<Divergence>(SnapshotCommand::Divergence {}).await?.changed)
     }
 
     /// The bytes of file data that only snapshots have, by snapshot ID. What several need counts

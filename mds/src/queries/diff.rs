@@ -51,12 +51,12 @@ fn rows_of(chunk: &Rows, ino: u64) -> impl Iterator<Item = (&Bytes, &Bytes)> {
 }
 
 /// The rows with an inode's extended attributes, ACLs and quota.
-fn xattrs_of(chunk: &Rows, ino: u64) -> impl Iterator<Item = (&Bytes, &Bytes)> {
+pub fn xattrs_of(chunk: &Rows, ino: u64) -> impl Iterator<Item = (&Bytes, &Bytes)> {
     rows_of(chunk, ino).filter(|(key, _)| key.len() > 8 && !key::is_derived(key))
 }
 
 /// Without what changes when a file is only opened or released.
-fn visible(inode: &FsInode) -> FsInode {
+pub fn visible(inode: &FsInode) -> FsInode {
     FsInode { change: 0, parent: 0, limit: 0, writer: 0, ..inode.clone() }
 }
 

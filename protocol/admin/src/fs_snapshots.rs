@@ -23,6 +23,9 @@ pub enum SnapshotCommand {
     /// Returns a [`DiffPage`] for two snapshot IDs. The first `cursor` is empty.
     #[serde(rename = "snapshot diff")]
     Diff { from: u64, to: u64, cursor: Vec<u8> },
+    /// Returns a [`Divergence`] of a clone.
+    #[serde(rename = "clone divergence")]
+    Divergence {},
     /// Returns the present path of each directory, or nothing for a removed one.
     #[serde(rename = "paths")]
     Paths { dirs: Vec<u64> },
@@ -44,6 +47,15 @@ impl SnapshotCommand {
 }
 
 impl Answer for Vec<Option<String>> {}
+
+/// How a clone compares with the snapshot that it was created from.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Divergence {
+    pub changed: bool,
+}
+
+impl Answer for Divergence {}
 
 /// Some of the differences between two snapshots.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -6,8 +6,8 @@ use crate::cli::examples;
 use clap::Subcommand;
 use nacre_admin::Answer as _;
 use nacre_admin::subvolume::{Metadata, SnapshotPage};
+use nacre_client::ErrorCode;
 use nacre_client::fs::layout::ROOT;
-use nacre_client::{ErrorCode, OpError};
 use serde_json::json;
 
 #[derive(Subcommand)]
@@ -23,6 +23,8 @@ pub enum SnapshotCommand {
     /// List the snapshots of a subvolume's root directory. `nacre fs snapshot ls` lists all.
     Ls(Target),
     /// Create a writable subvolume from a snapshot, without copying data.
+    ///
+    /// Repeating the command succeeds until the clone is changed.
     #[command(after_help = examples!("nacre fs subvolume snapshot clone files web monday staging"))]
     Clone {
         #[command(flatten)]
@@ -79,19 +81,18 @@ impl SnapshotCommand {
                 print(context, &page.snapshots, page.text())
             }
             SnapshotCommand::Clone { source: Target { fs, name }, snapshot, target, size } => {
-                let clone = call(context, &fs, async |all| {
-                    // The call would return an old clone, with all its changes.
-                    match all.get(&target).await {
-                        Ok(_) => {
-                            let text =
-                                format!("subvolume '{target}' already exists: choose another name");
-                            return Err(OpError::new(ErrorCode::AlreadyExists, text));
-                        }
-                        Err(error) if error.code != ErrorCode::NotFound => return Err(error),
-                        Err(_) => {}
-                    }
-                    all.clone_snapshot(&name, &snapshot, &target, size, Metadata::new()).await
+                let (existed, clone) = call(context, &fs, async |all| {
+                    let existed = match all.get(&target).await {
+                        Err(error) if error.code == ErrorCode::NotFound => false,
+                        found => found.map(|_| true)?,
+                    };
+                    let clone =
+                        all.clone_snapshot(&name, &snapshot, &target, size, Metadata::new());
+                    Ok((existed, clone.await?))
                 })?;
+                if existed {
+                    check_unchanged(context, &Target { fs, name: target })?;
+                }
                 print_ready(context, &clone)
             }
             SnapshotCommand::Rollback { target, snapshot, yes } => {
@@ -113,4 +114,21 @@ impl SnapshotCommand {
             }
         }
     }
+}
+
+/// A script that resets a clone must not take the old one, with its changes, for a new one.
+fn check_unchanged(context: &Context, clone: &Target) -> anyhow::Result<()> {
+    let name = &clone.name;
+    match clone.tree().with(context, async |tree| Ok(tree.has_diverged().await))? {
+        // Cloning needs neither a finished upgrade nor a metadata server.
+        Err(error) if matches!(error.code, ErrorCode::NotSupported | ErrorCode::TimedOut) => {
+            eprintln!("warning: '{name}' already exists, and was not checked for changes: {error}");
+        }
+        changed => anyhow::ensure!(
+            !changed?,
+            "subvolume '{name}' already exists, and has changed since it was cloned: remove it \
+             first, or choose another name"
+        ),
+    }
+    Ok(())
 }
