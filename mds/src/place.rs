@@ -131,6 +131,8 @@ pub mod key {
     pub const COUNT: &[u8] = b"q";
     /// The row of `main` with a time that counts for the `rctime` of every directory. Level 3.
     pub const CTIME_FLOOR: &[u8] = b"f";
+    /// The row of a clone's `main` with the ID of the tree that the stored sessions belong to.
+    pub const SESSIONS_OWNER: &[u8] = b"t";
     const XATTRS: u8 = b'x';
     const BACK_LINKS: u8 = b'l';
     const TOTALS: u8 = b't';

@@ -3,6 +3,7 @@
 mod moved;
 pub(crate) mod reader;
 mod rewrite;
+mod salvage;
 mod snapshots;
 
 use crate::event::{Answer, Rights, Task};

@@ -5,9 +5,10 @@ use crate::snapshots::LARGE_XATTRS;
 use crate::subvolumes::{as_client, wait_for_purge};
 use anyhow::Result;
 use nacre_admin::fs_control::Rollback;
+use nacre_client::SnapContext;
 use nacre_client::fs::layout::{DIRECTORY, ROOT};
 use nacre_client::fs::tree::{MIRROR_PLACE, READER_PLACE, Tree};
-use nacre_client::fs::{FileSystem, NewNode, admin};
+use nacre_client::fs::{FileSystem, Naming, NewNode, admin, subvolume};
 use nacre_tests::cluster::{Cluster, says, wait_for};
 use nacre_tests::files::{ADMIN, Mounted, TIMEOUT, restart_mds};
 use nacre_wire::errno::{EIO, EROFS};
@@ -64,6 +65,37 @@ fn a_rollback_goes_both_ways_and_keeps_all_snapshots() -> Result<()> {
         let script = format!("{DESCRIBE}; cd .snap/third; {DESCRIBE}");
         assert_eq!(in_subvolume(cluster, "b", &script)?, second + &first);
         check_scrub(cluster, "b")
+    })
+}
+
+/// Damages the journal of the first subvolume, but not its snapshots.
+fn damage_journal(cluster: &Cluster) -> Result<()> {
+    as_client(cluster, ADMIN, async |client| {
+        let tree = subvolume::tree(&client, 2).await?;
+        let context = SnapContext::of(tree.snapshots.iter().map(|one| one.metadata_snap));
+        let pool = client.pool("files.meta").await?.with_namespace("fs2");
+        let head = Naming::metadata(&tree).own(&pool.with_snap_context(context), "head");
+        Ok(head.write_full(vec![0xff_u8; 64]).await?)
+    })
+}
+
+#[test]
+fn a_rollback_replaces_a_damaged_journal_and_fences_its_mounts() -> Result<()> {
+    with_small_cluster(|cluster| {
+        cluster.line("fs subvolume create files a")?;
+        let first = in_subvolume(cluster, "a", &format!("{FILL}; mkdir .snap/s; {DESCRIBE}"))?;
+        let stranded = Mounted::subvolume(cluster, "stranded", "a")?;
+        let second = stranded.sh(&format!("{CHANGE}; mkdir .snap/t; {DESCRIBE}"))?;
+        ["mds.a", "mds.b"].iter().try_for_each(|server| cluster.dev("kill", server))?;
+        damage_journal(cluster)?;
+        ["mds.a", "mds.b"].iter().try_for_each(|server| cluster.dev("start", server))?;
+        cluster.line("fs subvolume snapshot rollback files a s --yes")?;
+        says(&cluster.line("osd blocklist ls")?, &["client.stranded"])?;
+        let script = format!("{DESCRIBE}; mkdir later .snap/u; cd .snap/t; {DESCRIBE}");
+        assert_eq!(in_subvolume(cluster, "a", &script)?, first + &second);
+        // With an inode number of the newer snapshot, this would be a rename.
+        says(&diff(cluster, "t u --subvolume a")?.join(","), &["+ /later/", "- /new/,"])?;
+        check_scrub(cluster, "a")
     })
 }
 

@@ -7,9 +7,6 @@ use bytes::Bytes;
 use nacre_admin::fs_tree::Tree;
 use nacre_types::Feature;
 
-/// The row of a clone's `main` with the ID of the tree that the stored sessions belong to.
-const SESSIONS_OWNER: &[u8] = b"t";
-
 impl Mds {
     /// Takes the tree's layout and snapshots. Call it before the first step.
     pub(crate) fn with_tree(mut self, tree: &Tree) -> Mds {
@@ -28,12 +25,12 @@ impl Mds {
         let own = Bytes::copy_from_slice(&self.config.fs.to_be_bytes());
         let main = self.table.rows(Place::Main).expect("it was read");
         let is_clone = self.layout.as_ref().is_some_and(|layout| !layout.sources.is_empty());
-        if !is_clone || main.get(SESSIONS_OWNER) == Some(&own) {
+        if !is_clone || main.get(key::SESSIONS_OWNER) == Some(&own) {
             return;
         }
         let removed =
             main.keys().filter(|key| key::is_of_session(key)).map(|key| (key.clone(), None));
-        let rows = removed.chain([(SESSIONS_OWNER.into(), Some(own))]).collect();
+        let rows = removed.chain([(key::SESSIONS_OWNER.into(), Some(own))]).collect();
         self.commit(Outcome { rows: [(Place::Main, rows)].into(), ..Outcome::default() });
         self.former_writers.clear();
     }

@@ -56,6 +56,19 @@ impl<'a> Reader<'a> {
                 break journal;
             }
         };
+        Reader::with_journal(storage, pool, journal).await
+    }
+
+    /// Only what has reached the objects, for a tree whose journal cannot be read.
+    pub async fn without_journal(storage: &'a Storage) -> Result<Reader<'a>, OpError> {
+        Reader::with_journal(storage, storage.metadata.clone(), Changes::new()).await
+    }
+
+    async fn with_journal(
+        storage: &'a Storage,
+        pool: Pool,
+        journal: Changes,
+    ) -> Result<Reader<'a>, OpError> {
         let (moved, names) = (storage.moved_at(&pool).await?, RefCell::default());
         let mut reader = Reader { storage, pool, journal, moved, main: Rows::new(), names };
         reader.main = reader.rows(Place::Main).await?;

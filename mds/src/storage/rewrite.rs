@@ -6,15 +6,15 @@
 
 use super::moved::MOVED;
 use super::reader::{Reader, damaged, named_inode};
+use super::salvage::raise_counters;
 use super::{HEAD, HEAD_BYTES_MAX, Storage, found};
-use crate::journal::Segment;
 use crate::place::{Place, key};
 use crate::record::{DATA_OBJECT_BYTES, HeadRecord, ROOT, data_prefix, is_file};
 use crate::table::Rows;
 use crate::view::decode_inode;
 use futures_util::{StreamExt as _, stream};
 use nacre_admin::subvolume::Snapshot;
-use nacre_client::{ErrorCode, Object, ObjectRequest, OpError};
+use nacre_client::{Object, ObjectRequest, OpError};
 use nacre_types::{Feature, SnapId};
 use prost::Message as _;
 use std::cell::RefCell;
@@ -61,15 +61,12 @@ impl Storage {
             return Ok(());
         }
         self.load_moved().await?;
-        let present = Reader::open(self, SnapId::HEAD).await?;
         let mut target = Reader::open(self, SnapId(snapshot.metadata_snap)).await?;
         let root = named_inode(&target.rows_of(ROOT).await?, ROOT)?;
         root.filter(|_| target.main.contains_key(key::HASH_KEY)).ok_or_else(|| damaged(ROOT))?;
+        let present = self.salvage().await?;
         // Newer snapshots have inodes with the numbers that were given out since.
-        for counter in [key::NEXT_INODE, key::NEXT_SESSION] {
-            let highest = present.main.get(counter).max(target.main.get(counter)).cloned();
-            target.main.extend(highest.map(|value| (counter.into(), value)));
-        }
+        raise_counters(&mut target.main, &present.main);
         let places =
             RefCell::new(BTreeSet::from_iter(present.overridden().chain(target.overridden())));
         let add = |name: &str| places.borrow_mut().extend(Place::of_object(name));
@@ -167,21 +164,20 @@ impl Storage {
         self.save_rows(place, &changes).await
     }
 
+    /// Finds the segments by a listing, because the head that names them may be damaged.
     async fn drop_journal(&self) -> Result<(), OpError> {
-        let old = HeadRecord::decode(self.named(HEAD).read(0, HEAD_BYTES_MAX).await?)
-            .map_err(|error| OpError::new(ErrorCode::Io, error.to_string()))?;
-        let format = old.format.max(Feature::SnapshotControl.level().get());
-        let head = HeadRecord { format, journals: Vec::new() }.encode_to_vec();
+        let format = self.cluster.osdmap().await?.level().max(Feature::SnapshotControl.level());
+        let head = HeadRecord { format: format.get(), journals: Vec::new() }.encode_to_vec();
         self.change(HEAD, ObjectRequest::new().write_full(head)).await?;
-        for journal in old.journals {
-            for number in journal.first.. {
-                let name = Segment { run: journal.run, number }.object_name();
-                let segment = self.metadata_naming.own(&self.metadata(), &name);
-                if found(segment.stat().await)?.is_none() {
-                    break;
-                }
-                segment.remove().await?;
+        let (pool, segments) = (self.metadata(), RefCell::new(BTreeSet::<String>::new()));
+        let add = |name: &str| {
+            if name.starts_with("journal.") {
+                segments.borrow_mut().insert(name.into());
             }
+        };
+        self.metadata_naming.list_changed(&pool, 0, &add).await?;
+        for name in segments.take() {
+            found(self.metadata_naming.own(&pool, &name).remove().await)?;
         }
         Ok(())
     }
