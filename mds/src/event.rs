@@ -150,7 +150,7 @@ pub enum SnapshotTask {
     Begin { run: u64, snapshot: Box<Snapshot> },
     /// Adds a snapshot to the context of all later writes.
     Preserve { metadata_snap: u64, data_snap: u64 },
-    /// Marks a snapshot ready.
+    /// Marks a pending snapshot ready, or stores the new name of a ready one.
     Commit { run: u64, snapshot: Box<Snapshot> },
     /// Removes a snapshot, and returns those that remain.
     Drop { tree: u32, run: u64, id: u64 },

@@ -90,7 +90,12 @@ impl<'a> Queries<'a> {
         mds: &Mds,
     ) -> Result<Option<Query<'a>>, OpError> {
         let (cluster, storage) = (self.cluster, self.storage);
-        if matches!(command, SnapshotCommand::Create { .. } | SnapshotCommand::Remove { .. }) {
+        if matches!(
+            command,
+            SnapshotCommand::Create { .. }
+                | SnapshotCommand::Remove { .. }
+                | SnapshotCommand::Rename { .. }
+        ) {
             return storage.check_manager(entity).map(|()| None);
         }
         if !storage.rights(entity).read {

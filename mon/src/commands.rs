@@ -268,6 +268,9 @@ fn dispatch_later(
         LaterChange::TreeRename(order) => did(order, control::rename(draft, order)),
         LaterChange::TreeRollback(order) => did(order, control::rollback(draft, context, order)),
         LaterChange::TreeFlatten(order) => did(order, control::flatten(draft, context, order)),
+        LaterChange::TreeRenameSnapshot(order) => {
+            did(order, snapshots::rename(draft, context, order))
+        }
         LaterChange::TreeRewritten(order) => did(order, control::rewritten(draft, context, order)),
         LaterChange::EnterMaintenance(order) => {
             did(order, maintenance::enter(draft, context, order))

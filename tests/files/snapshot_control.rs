@@ -68,6 +68,7 @@ fn administrators_list_limit_remove_and_schedule_any_snapshot() -> Result<()> {
         cluster.line("fs quota set files /home/ann --max-files 77")?;
         says(&cluster.line("fs quota ls files")?, &["/home/ann", "77"])?;
         check_schedule(&own)?;
+        check_renaming(&tenant)?;
 
         cluster.line("fs snapshot limit files --clear")?;
         let page = include_str!("../../docs/operations/filesystem-snapshots.md");
@@ -83,6 +84,7 @@ fn check_rights(cluster: &Cluster, of_own: u64, of_tenant: u64) -> Result<()> {
                 tree.limit_snapshots(None).await,
                 tree.create_snapshot(2, "forged").await.map(drop),
                 tree.remove_snapshot(id).await,
+                tree.rename_snapshot(id, "forged").await,
                 tree.rollback(id, false).await,
                 tree.set_read_only(true).await,
             ] {
@@ -95,6 +97,24 @@ fn check_rights(cluster: &Cluster, of_own: u64, of_tenant: u64) -> Result<()> {
         as_client(cluster, "t.nacre", async |client| Ok(Tree::of_id(&client, 1).quotas().await))?;
     assert_eq!(other.err().map(|error| error.code), Some(nacre_client::ErrorCode::NotPermitted));
     Ok(())
+}
+
+fn check_renaming(tenant: &Mounted<'_>) -> Result<()> {
+    let cluster = tenant.cluster;
+    let rename = |names: &str| format!("fs snapshot rename files --subvolume a {names}");
+    for name in ["scheduled-1", ".backup.1"] {
+        cluster.line(&format!("fs subvolume snapshot create files a {name}"))?;
+    }
+    cluster.line(&rename("scheduled-1 kept"))?;
+    cluster.line_fails(&rename(".backup.1 other"), &["by its name"])?;
+    cluster.line_fails(&rename("kept a/b"), &["not a valid"])?;
+    assert_eq!(tenant.sh("cd .snap/second; mv ../second ../mine; ls")?, "home\n");
+    tenant.sh_fails("mv -T .snap/mine .snap/kept", &["File exists"])?;
+    tenant.sh_fails("mv .snap/kept .snap/other", &["not permitted"])?;
+    tenant.sh_fails("mv .snap/mine .snap/scheduled-2", &["cannot move"])?;
+    tenant.sh_fails("mv .snap/mine home/.snap/mine", &["Read-only"])?;
+    assert_eq!(tenant.sh("ls .snap")?, "kept\nmine\n");
+    says(&cluster.line("fs subvolume snapshot ls files a")?, &["kept", "mine"])
 }
 
 fn check_schedule(own: &Mounted<'_>) -> Result<()> {

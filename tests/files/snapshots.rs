@@ -102,7 +102,7 @@ fn check_refusals(mount: &Mounted<'_>) -> anyhow::Result<()> {
         "mv cut ../../out",
         "mkdir .snap",
         "touch ../file",
-        "mv ../first ../second",
+        "mv ../first ../../second",
     ] {
         mount.sh_fails(&format!("cd d/.snap/first; {change}"), &["Read-only file system"])?;
     }

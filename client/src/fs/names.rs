@@ -210,6 +210,9 @@ impl FileSystem {
 
     /// `flags` are those of `renameat2`.
     pub async fn rename(&self, from: (u64, &Bytes), to: (u64, &Bytes), flags: u32) -> Answer<()> {
+        if is_snap_dir(from.0) && from.0 == to.0 {
+            return self.rename_snapshot(from.0, from.1, to.1, flags).await;
+        }
         self.refuse_virtual(from.0, from.1, EPERM).await?;
         self.refuse_virtual(to.0, to.1, EPERM).await?;
         // Programs replace a file by a new one without `fsync`, and expect one of the two after a

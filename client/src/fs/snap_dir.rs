@@ -5,7 +5,7 @@ use super::{Answer, Errno, FileSystem};
 use bytes::Bytes;
 use nacre_types::Feature;
 use nacre_wire::errno::ENOENT;
-use nacre_wire::messages::{FsInode, FsName, FsOp, FsRemove};
+use nacre_wire::messages::{FsInode, FsName, FsOp, FsRemove, FsRename};
 
 /// Whether an inode is a `.snap`. The server never recalls one, so nothing of it may be cached.
 pub(super) fn is_snap_dir(ino: u64) -> bool {
@@ -48,5 +48,20 @@ impl FileSystem {
         let at = FsName { parent, name: name.clone() };
         let remove = FsRemove { at, directory: true, closed: root.ino };
         self.mount.ask(FsOp::Remove(remove)).await.map(drop)
+    }
+
+    /// This names the snapshot's inode too.
+    pub(super) async fn rename_snapshot(
+        &self,
+        parent: u64,
+        from: &Bytes,
+        to: &Bytes,
+        flags: u32,
+    ) -> Answer<()> {
+        let Some(root) = self.lookup_real(parent, from).await? else {
+            return if self.mount.is_repeating() { Ok(()) } else { Err(Errno(ENOENT)) };
+        };
+        let [from, to] = [from, to].map(|name| FsName { parent, name: name.clone() });
+        self.mount.ask(FsOp::Rename(FsRename { from, to, flags, closed: root.ino })).await.map(drop)
     }
 }

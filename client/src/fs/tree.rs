@@ -139,6 +139,11 @@ impl Tree {
         self.snapshot(dir, name).await
     }
 
+    /// Renames a snapshot, unless a job or a volume driver needs its name.
+    pub async fn rename_snapshot(&self, id: u64, name: &str) -> Result<()> {
+        self.send(SnapshotCommand::Rename { id, name: name.into() }).await.map(drop)
+    }
+
     /// Removes a snapshot by its ID, if it exists.
     pub async fn remove_snapshot(&self, id: u64) -> Result<()> {
         match self.data().await?.1.is_subvolume() {

@@ -1,4 +1,4 @@
-//! Taking and removing snapshots, one at a time.
+//! Taking, renaming and removing snapshots, one at a time.
 //!
 //! ```text
 //!  Beginning --> Flushing <--> Pausing --> Draining --> Switching --> Committing
@@ -52,6 +52,7 @@ pub(super) struct Snapshots {
 enum Order {
     Create(Box<Snapshot>),
     Remove { id: u64 },
+    Rename { id: u64, name: String },
 }
 
 #[derive(Debug)]
@@ -76,6 +77,7 @@ enum Phase {
     Draining,
     Switching,
     Committing,
+    Renaming,
     Dropping,
 }
 
@@ -142,6 +144,7 @@ impl Mds {
                     Order::Create(Box::new(Snapshot { ino: dir, name, ..managed }))
                 }
                 Some(SnapshotCommand::Remove { id }) => Order::Remove { id },
+                Some(SnapshotCommand::Rename { id, name }) => Order::Rename { id, name },
                 _ => return false,
             },
         };
@@ -178,6 +181,10 @@ impl Mds {
                     caller.refuse(ErrorCode::AlreadyExists, text, out);
                 }
             },
+            Order::Rename { id, name } => match self.ready_snapshot(id) {
+                Ok(old) => self.store_name(Requester::Admin(caller), Snapshot { name, ..old }, out),
+                Err(error) => caller.refuse(error.code, &error.message, out),
+            },
             Order::Remove { id } => {
                 let found = self.snapshots.ready().find(|one| one.id == id).cloned();
                 match found {
@@ -211,6 +218,12 @@ impl Mds {
         }
         let text = format!("{} is of an older release: upgrade or unmount it", self.old_client()?);
         Some(OpError::new(ErrorCode::Busy, text))
+    }
+
+    fn store_name(&mut self, requester: Requester, snapshot: Snapshot, out: &mut Outbox<Effect>) {
+        let task = SnapshotTask::Commit { run: self.config.run, snapshot: snapshot.clone().into() };
+        self.snapshots.job = Some(Job { requester, snapshot, phase: Phase::Renaming });
+        self.start_snapshot_task(task, out);
     }
 
     fn drop_snapshot(&mut self, requester: Requester, old: Snapshot, out: &mut Outbox<Effect>) {
@@ -248,6 +261,11 @@ impl Mds {
             (Phase::Committing, _) => {
                 let ready = Snapshot { state: SnapshotState::Ready, ..job.snapshot.clone() };
                 *self.snapshots.table.last_mut().expect("it was begun") = ready;
+                self.end_snapshot_job(Ok(()), out);
+            }
+            (Phase::Renaming, _) => {
+                let known = self.snapshots.table.iter_mut().find(|one| one.id == job.snapshot.id);
+                *known.expect("only a job changes the table") = job.snapshot.clone();
                 self.end_snapshot_job(Ok(()), out);
             }
             (Phase::Dropping, Answer::Snapshots(table)) => {
@@ -291,7 +309,11 @@ impl Mds {
     fn end_snapshot_job(&mut self, result: Result<(), OpError>, out: &mut Outbox<Effect>) {
         let job = self.snapshots.job.take().expect("a job is running");
         if let Err(error) = &result {
-            let verb = if matches!(job.phase, Phase::Dropping) { "remove" } else { "take" };
+            let verb = match job.phase {
+                Phase::Dropping => "remove",
+                Phase::Renaming => "rename to",
+                _ => "take",
+            };
             let (name, why) = (printable(&job.snapshot.name, 256), &error.message);
             let text = format!("cannot {verb} snapshot '{name}' in '{}': {why}", self.name);
             let level = LogLevel::Warning;

@@ -4,6 +4,7 @@ use super::{HEAD, HEAD_BYTES_MAX, Storage, found};
 use crate::event::{Answer, SnapshotTask};
 use crate::journal::{self, Batch, Replay, SEGMENT_BYTES_MAX, Segment};
 use crate::record::HeadRecord;
+use nacre_admin::fs_control::RenameSnapshot;
 use nacre_admin::fs_tree::{BeginSnapshot, CommitSnapshot, DropSnapshot, Get};
 use nacre_admin::subvolume::{Snapshot, SnapshotState};
 use nacre_client::{ErrorCode, OpError, Pool, SnapContext};
@@ -51,6 +52,13 @@ impl Storage {
                     false => with(self.metadata(), metadata_snap),
                 };
                 self.set_contexts(metadata, with(self.data(), data_snap));
+                Ok(Answer::Done)
+            }
+            SnapshotTask::Commit { run, snapshot } if snapshot.state == SnapshotState::Ready => {
+                let Snapshot { tree, id, name, .. } = *snapshot;
+                let table = self.cluster.ask(&Get { tree }).await?.snapshots;
+                let from = table.into_iter().find(|one| one.id == id).unwrap_or_default().name;
+                self.cluster.ask(&RenameSnapshot::new(tree, run, id, from, name)).await?;
                 Ok(Answer::Done)
             }
             SnapshotTask::Commit { run, snapshot } => {

@@ -1,7 +1,7 @@
 //! Administrators' control of a tree at the monitors: snapshot limits, the read-only state of a
 //! mirror's copy, rollback and flattening. Level 3.
 //!
-//! All changes but a limit fail with `Busy` while the subvolume is open.
+//! A manager's changes, except a limit, fail with `Busy` while the subvolume is open.
 //! `nacre_client::fs::tree::Tree` closes it first.
 
 use crate::fs_tree::{Get, Tree};
@@ -90,6 +90,8 @@ tree_commands! {
     Rollback { snapshot: u64, read_only: bool, token: u64 }
     /// Starts to make a clone independent of its ancestors.
     Flatten {}
+    /// A server's renaming of a snapshot. `from` keeps a delayed duplicate from undoing the next.
+    RenameSnapshot { run: u64, id: u64, from: String, to: String }
     /// A server's report of a [`Rewrite`]. After a failure it `continues`, or is abandoned.
     Rewritten { run: u64, failure: Option<String>, continues: bool }
 }

@@ -20,6 +20,9 @@ pub enum SnapshotCommand {
     /// Removes the snapshot with this ID, if it exists.
     #[serde(rename = "snapshot rm")]
     Remove { id: u64 },
+    /// Gives the snapshot with this ID another name.
+    #[serde(rename = "snapshot rename")]
+    Rename { id: u64, name: String },
     /// Returns a [`DiffPage`] for two snapshot IDs. The first `cursor` is empty.
     #[serde(rename = "snapshot diff")]
     Diff { from: u64, to: u64, cursor: Vec<u8> },

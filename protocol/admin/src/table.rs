@@ -264,6 +264,7 @@ commands! {
         "fs tree rename"                   WRITE LOG TreeRename(fs_control::Rename) -> ();
         "fs tree rollback"                 WRITE LOG TreeRollback(fs_control::Rollback) -> ();
         "fs tree flatten"                  WRITE LOG TreeFlatten(fs_control::Flatten) -> ();
+        "fs tree rename-snapshot"          WRITE MUM TreeRenameSnapshot(fs_control::RenameSnapshot) -> ();
         "fs tree rewritten"                WRITE MUM TreeRewritten(fs_control::Rewritten) -> ();
         "host maintenance enter"           WRITE LOG EnterMaintenance(sites::EnterMaintenance) -> ();
         "host maintenance exit"            WRITE LOG ExitMaintenance(sites::ExitMaintenance) -> ();

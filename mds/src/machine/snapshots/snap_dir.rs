@@ -9,17 +9,18 @@ use crate::record::{DIRECTORY, NAME_BYTES_MAX, Scope, TYPE_MASK, is_live};
 use crate::view::{Step, Stop};
 use nacre_admin::subvolume::Snapshot;
 use nacre_client::fs::acl;
-use nacre_types::Outbox;
+use nacre_types::{Feature, Outbox};
 use nacre_wire::errno::{
     EEXIST, EINVAL, EIO, ENAMETOOLONG, ENOENT, ENOTEMPTY, EPERM, EROFS, ESTALE,
 };
 use nacre_wire::messages::{
-    FsEntry, FsHold, FsInode, FsList, FsLook, FsMake, FsOp, FsRemove, FsReply, FsSeen,
+    FsEntry, FsHold, FsInode, FsList, FsLook, FsMake, FsOp, FsRemove, FsRename, FsReply, FsSeen,
 };
 use prost::Message as _;
 
 /// The positions of `.` and `..` in a listing.
 const DOT_POSITIONS: u64 = 2;
+const RENAME_NOREPLACE: u32 = 1;
 
 /// A reply, an errno, or `None` while the request waits.
 type Served = Result<Option<FsReply>, u32>;
@@ -74,6 +75,13 @@ fn root_of(snapshot: &Snapshot) -> Option<FsInode> {
 /// A `.snap` can be listed and entered like its directory. Only the owner and root change it.
 fn snap_dir_mode(dir: &FsInode) -> u32 {
     DIRECTORY | dir.mode & 0o555 | 0o200
+}
+
+fn snapshot_name(name: &[u8]) -> Result<String, u32> {
+    if name.len() > NAME_BYTES_MAX {
+        return Err(ENAMETOOLONG);
+    }
+    String::from_utf8(name.to_vec()).map_err(|_| EINVAL)
 }
 
 fn ungranted(inode: FsInode) -> FsSeen {
@@ -202,6 +210,9 @@ impl Mds {
             FsOp::Remove(remove) if remove.directory => {
                 self.remove_snapshot(request, dir.ino, remove, out)?
             }
+            FsOp::Rename(rename) if rename.from.parent == rename.to.parent => {
+                self.rename_snapshot(request, dir.ino, rename, out)?
+            }
             op => as_read(op, dir.ino).map(|_| Some(FsReply::default()))?,
         };
         Ok(reply.map(|mut reply| {
@@ -251,10 +262,7 @@ impl Mds {
         make: &FsMake,
         out: &mut Outbox<Effect>,
     ) -> Served {
-        if make.at.name.len() > NAME_BYTES_MAX {
-            return Err(ENAMETOOLONG);
-        }
-        let name = String::from_utf8(make.at.name.to_vec()).map_err(|_| EINVAL)?;
+        let name = snapshot_name(&make.at.name)?;
         let token = format!("{}.{}", request.0, request.1);
         match self.snapshots.by_name(dir, name.as_bytes()).map(|old| old.token == token) {
             Some(true) => return self.lookup_snapshot(request, dir, name.as_bytes(), out),
@@ -264,6 +272,37 @@ impl Mds {
         if self.takes_turn(request, out) {
             let new = Snapshot { ino: dir, name, token, ..Snapshot::default() };
             self.begin_snapshot(Requester::Client(request), new, out);
+        }
+        Ok(None)
+    }
+
+    /// It never replaces another snapshot.
+    fn rename_snapshot(
+        &mut self,
+        request: Request,
+        dir: u64,
+        rename: &FsRename,
+        out: &mut Outbox<Effect>,
+    ) -> Served {
+        // An older client does not name the snapshot's inode, which makes a repetition safe.
+        if rename.closed == 0 || !self.level.has(Feature::SnapshotControl) {
+            return Err(EROFS);
+        }
+        if rename.flags & !RENAME_NOREPLACE != 0 {
+            return Err(EINVAL);
+        }
+        let name = snapshot_name(&rename.to.name)?;
+        let is_meant = |one: &&Snapshot| Scope::Snapshot(one.number).join(dir) == rename.closed;
+        if self.snapshots.by_name(dir, &rename.to.name).filter(is_meant).is_some() {
+            return Ok(Some(FsReply::default()));
+        }
+        let old = self.snapshots.by_name(dir, &rename.from.name).filter(is_meant);
+        let new = Snapshot { name, ..old.ok_or(ENOENT)?.clone() };
+        if new.managed {
+            return Err(EPERM);
+        }
+        if self.takes_turn(request, out) {
+            self.store_name(Requester::Client(request), new, out);
         }
         Ok(None)
     }

@@ -89,7 +89,9 @@ pub(crate) fn permits_later(
         LaterChange::TreeRename(order) => order.tree,
         LaterChange::TreeRollback(order) => order.tree,
         LaterChange::TreeFlatten(order) => order.tree,
-        LaterChange::TreeRewritten(_) => return Ok(matches!(entity, EntityName::Mds(_))),
+        LaterChange::TreeRewritten(_) | LaterChange::TreeRenameSnapshot(_) => {
+            return Ok(matches!(entity, EntityName::Mds(_)));
+        }
         _ => return Ok(false),
     };
     check_manager(draft, entity, tree).map(|()| true)

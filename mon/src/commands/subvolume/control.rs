@@ -41,7 +41,7 @@ pub(super) fn edit(draft: &mut Draft<'_>, tree: u32, change: impl FnOnce(&mut St
 }
 
 /// Clients take `Busy` for an open subvolume, so this has another code.
-fn check_level(draft: &Draft<'_>) -> Result<(), Failure> {
+pub(super) fn check_level(draft: &Draft<'_>) -> Result<(), Failure> {
     upgrade::require_finished(draft, Feature::SnapshotControl, "this command")
         .map_err(|failure| Failure::new(ErrorCode::NotSupported, failure.message))
 }

@@ -11,6 +11,7 @@ use crate::draft::Draft;
 use crate::service::catalogue::{
     CATALOGUE_BYTES_MAX, Catalogue, Edit, SnapshotKey, SnapshotStage, StoredSnapshot,
 };
+use nacre_admin::fs_control::RenameSnapshot;
 use nacre_admin::fs_tree::{BeginSnapshot, CommitSnapshot, DropSnapshot, RequireLevel};
 use nacre_admin::subvolume::{
     CreateSnapshot, LsSnapshots, RmSnapshot, SNAPSHOT_NUMBER_MAX, SNAPSHOTS_MAX, Snapshot,
@@ -30,7 +31,8 @@ const OPAQUE_BYTES_MAX: usize = 512;
 const MKDIR_BYTES_MAX: usize = CATALOGUE_BYTES_MAX / 4 * 3;
 /// The names that schedules, volume drivers, backups and mirrors give snapshots are predictable.
 /// A tenant could block them by taking them first.
-const RESERVED_PREFIXES: [&str; 4] = ["scheduled-", "cloning-to-", BACKUP_PREFIX, MIRROR_PREFIX];
+const RESERVED_PREFIXES: [&str; 4] = [SCHEDULE_PREFIX, "cloning-to-", BACKUP_PREFIX, MIRROR_PREFIX];
+const SCHEDULE_PREFIX: &str = "scheduled-";
 const BACKUP_PREFIX: &str = ".backup.";
 const MIRROR_PREFIX: &str = ".mirror.";
 
@@ -122,6 +124,13 @@ fn check_name(name: &str) -> Result<(), Failure> {
     Ok(())
 }
 
+fn check_unreserved(name: &str) -> Result<(), Failure> {
+    let Some(prefix) = RESERVED_PREFIXES.iter().find(|prefix| name.starts_with(**prefix)) else {
+        return Ok(());
+    };
+    Err(Failure::invalid(format!("snapshot names that start with '{prefix}' are reserved")))
+}
+
 fn check_opaque(bytes: &[u8]) -> Result<(), Failure> {
     if bytes.len() > OPAQUE_BYTES_MAX {
         return Err(Failure::invalid(format!(
@@ -148,6 +157,16 @@ fn next_number(catalogue: &Catalogue, tree: u32, managed: bool) -> Result<u32, F
     })
 }
 
+fn check_room_for(draft: &Draft<'_>, snapshot: &StoredSnapshot) -> Result<(), Failure> {
+    check_room(draft)?;
+    if !snapshot.managed && draft.catalogue().bytes() >= MKDIR_BYTES_MAX {
+        let text = "the records of all subvolumes and snapshots take three quarters of their \
+                    space, and mkdir may not use the rest: remove some snapshots";
+        return Err(Failure::new(ErrorCode::TooLarge, text));
+    }
+    Ok(())
+}
+
 /// Completes and stores `new`. If the same command has done that before, returns its snapshot.
 fn add(
     draft: &mut Draft<'_>,
@@ -166,14 +185,9 @@ fn add(
         let text = format!("a snapshot '{}' already exists: choose another name", new.name);
         return Err(Failure::new(ErrorCode::AlreadyExists, text));
     }
-    check_room(draft)?;
+    check_room_for(draft, &new)?;
     if !new.managed {
         super::control::check_limit(draft, tree)?;
-    }
-    if !new.managed && draft.catalogue().bytes() >= MKDIR_BYTES_MAX {
-        let text = "the records of all subvolumes and snapshots take three quarters of their \
-                    space, and mkdir may not use the rest: remove some snapshots";
-        return Err(Failure::new(ErrorCode::TooLarge, text));
     }
     new.number = next_number(draft.catalogue(), tree, new.managed)?;
     let fs = file_system_of(draft, tree)?;
@@ -231,11 +245,8 @@ pub(crate) fn begin(
     context: &Context<'_>,
     order: &BeginSnapshot,
 ) -> Result<Done<Snapshot>, Failure> {
-    let reserved = RESERVED_PREFIXES.iter().find(|prefix| order.name.starts_with(**prefix));
-    if let Some(prefix) = reserved.filter(|_| !order.managed) {
-        return Err(Failure::invalid(format!(
-            "snapshot names that start with '{prefix}' are reserved"
-        )));
+    if !order.managed {
+        check_unreserved(&order.name)?;
     }
     check_opaque(order.token.as_bytes())?;
     require_level(draft, context, &RequireLevel { tree: order.tree, run: order.run })?;
@@ -267,6 +278,40 @@ pub(crate) fn commit(
     let stage = SnapshotStage::Ready.into();
     let ready = StoredSnapshot { stage, bytes_used, files_used, root, ..known.clone() };
     Ok(store(draft, tree, ready))
+}
+
+pub(crate) fn rename(
+    draft: &mut Draft<'_>,
+    context: &Context<'_>,
+    order: &RenameSnapshot,
+) -> Result<Done, Failure> {
+    let (tree, id, to) = (order.tree, order.id, &order.to);
+    check_server(draft, context, tree, order.run)?;
+    super::control::check_level(draft)?;
+    check_name(to)?;
+    check_unreserved(to)?;
+    let visible =
+        || draft.catalogue().snapshots(tree).filter(|one| one.stage() != SnapshotStage::Hidden);
+    let found = visible().find(|one| one.id == id && (one.name == order.from || one.name == *to));
+    let known = found.ok_or_else(|| Failure::not_found(format!("snapshot {id} was removed")))?;
+    // A scheduled snapshot may be renamed, which keeps it from expiring.
+    let is_of_job =
+        check_unreserved(&known.name).is_err() && !known.name.starts_with(SCHEDULE_PREFIX);
+    if is_of_job || !known.metadata.is_empty() {
+        let text =
+            "a backup, mirror or volume driver finds this snapshot by its name: take another";
+        return Err(Failure::new(ErrorCode::NotPermitted, text));
+    }
+    if visible().any(|one| one.id != id && one.ino == known.ino && one.name == *to) {
+        let text = format!("a snapshot '{to}' already exists: choose another name");
+        return Err(Failure::new(ErrorCode::AlreadyExists, text));
+    }
+    if to.len() > known.name.len() {
+        check_room_for(draft, known)?;
+    }
+    let renamed = StoredSnapshot { name: to.clone(), ..known.clone() };
+    draft.edit_catalogue(tree, Edit::PutSnapshot(renamed));
+    Ok(Done::new(""))
 }
 
 pub(crate) fn discard(

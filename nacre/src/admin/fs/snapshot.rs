@@ -61,6 +61,15 @@ pub enum SnapshotCommand {
         #[arg(long)]
         usage: bool,
     },
+    /// Rename a snapshot. A scheduled one then no longer expires.
+    Rename {
+        #[command(flatten)]
+        directory: DirectoryArgs,
+        /// Snapshot name.
+        snapshot: String,
+        /// New name.
+        to: String,
+    },
     /// Remove a snapshot, whoever took it.
     Rm {
         #[command(flatten)]
@@ -106,6 +115,15 @@ impl SnapshotCommand {
                     Ok(list(&cluster, &tree.fs, tree.subvolume.as_deref(), usage).await?)
                 })?;
                 print(context, &all, all.text())
+            }
+            SnapshotCommand::Rename { directory, snapshot, to } => {
+                let old = directory.tree.with(context, async |tree| {
+                    let old =
+                        tree.snapshot(tree.directory(&directory.path).await?, &snapshot).await?;
+                    tree.rename_snapshot(old.id, &to).await?;
+                    Ok(old)
+                })?;
+                print_done(context, "renamed to", &Snapshot { name: to, ..old })
             }
             SnapshotCommand::Rm { directory, snapshot, id } => {
                 let removed = directory.tree.with(context, async |tree| {
