@@ -125,10 +125,11 @@ pub(crate) async fn serve(
             while events.len() < PACKETS_PER_TURN
                 && let Poll::Ready(heard) = service.poll_next(cx)
             {
-                if let Heard::Packet { from, packet } = &heard
-                    && packet.message.fs_attachment().is_some()
-                {
-                    mds.set_client_level(from.session, packet.level);
+                if let Heard::Packet { from, packet } = &heard {
+                    mds.deny_snapshots(&from.entity, storage.denies_snapshots(&from.entity));
+                    if packet.message.fs_attachment().is_some() {
+                        mds.set_client_level(from.session, packet.level);
+                    }
                 }
                 if control.as_mut().is_some_and(|control| control.intercepts(&heard, &mut mds))
                     || queries.intercepts(&heard, &mds)

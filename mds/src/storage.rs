@@ -10,6 +10,7 @@ use crate::event::{Answer, Rights, Task};
 use crate::place::Place;
 use crate::record::namespace;
 use bytes::Bytes;
+use nacre_admin::fs_snapshots::CAP_SERVICE;
 use nacre_admin::fs_tree::{RequireLevel, Tree};
 use nacre_admin::subvolume::manager_refusal;
 use nacre_client::fs::{Content, Naming};
@@ -103,6 +104,13 @@ impl Storage {
         let may =
             |access| map.allow_object(entity, access, self.data.name(), self.data.namespace());
         Rights { read: may(Access::READ), write: may(Access::WRITE) }
+    }
+
+    /// Whether an entity's caps keep its mounts from taking, renaming and removing snapshots.
+    pub fn denies_snapshots(&self, entity: &EntityName) -> bool {
+        self.cluster.authmap().is_none_or(|map| {
+            map.caps(entity, CAP_SERVICE).is_some_and(|cap| !cap.allow_anywhere(Access::WRITE))
+        })
     }
 
     /// Fails unless an entity may manage the file system's subvolumes and snapshots.

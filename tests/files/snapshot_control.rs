@@ -71,6 +71,7 @@ fn administrators_list_limit_remove_and_schedule_any_snapshot() -> Result<()> {
         check_renaming(&tenant)?;
 
         cluster.line("fs snapshot limit files --clear")?;
+        check_cap(&own)?;
         let page = include_str!("../../docs/operations/filesystem-snapshots.md");
         says(&type_page(cluster, page)?, &["< /team/plan", "> /team/final", "may take 0"])
     })
@@ -115,6 +116,27 @@ fn check_renaming(tenant: &Mounted<'_>) -> Result<()> {
     tenant.sh_fails("mv .snap/mine home/.snap/mine", &["Read-only"])?;
     assert_eq!(tenant.sh("ls .snap")?, "kept\nmine\n");
     says(&cluster.line("fs subvolume snapshot ls files a")?, &["kept", "mine"])
+}
+
+fn check_cap(own: &Mounted<'_>) -> Result<()> {
+    let set = |cap: &str| {
+        let others = ["--cap=mon=allow r", "--cap=osd=allow rw pool=files.data"];
+        own.cluster.nacre(&["auth", "caps", "client.own", others[0], others[1], "--cap", cap])
+    };
+    for (cap, advice) in
+        [("snapshots=allow r pool=x", "'allow rw'"), ("mds=allow rw path=/a", "authorize")]
+    {
+        says(&format!("{:#}", set(cap).err().context("it was accepted")?), &[advice])?;
+    }
+    own.sh("mkdir .snap/mine")?;
+    set("snapshots=allow r")?;
+    wait_for("the cap to apply", TIMEOUT, || Ok(own.sh("mkdir .snap/x; rmdir .snap/x").is_err()))?;
+    for change in ["mkdir .snap/new", "rmdir .snap/mine", "mv .snap/mine .snap/new"] {
+        own.sh_fails(change, &["not permitted"])?;
+    }
+    own.sh("cp -r .snap/mine/people restored")?;
+    set("snapshots=allow rw")?;
+    wait_for("the cap to apply", TIMEOUT, || Ok(own.sh("rmdir .snap/mine").is_ok()))
 }
 
 fn check_schedule(own: &Mounted<'_>) -> Result<()> {

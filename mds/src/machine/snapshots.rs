@@ -23,13 +23,13 @@ use nacre_admin::fs_snapshots::SnapshotCommand;
 use nacre_admin::fs_tree::TreeCommand;
 use nacre_admin::subvolume::{Snapshot, SnapshotState};
 use nacre_admin::text::printable;
-use nacre_types::{Feature, Outbox};
+use nacre_types::{EntityName, Feature, Outbox};
 use nacre_wire::errno::EMLINK;
 use nacre_wire::messages::LogLevel;
 use nacre_wire::{ErrorCode, OpError};
 use prost::Message as _;
 use quiesce::Round;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 /// Commands that may wait for their turn. More get `TryAgain`.
 const COMMANDS_MAX: usize = 64;
@@ -45,6 +45,8 @@ pub(super) struct Snapshots {
     /// Counts the messages to all clients.
     round: u64,
     readers: readers::Readers,
+    /// The clients whose mounts may only read snapshots.
+    denied: BTreeSet<EntityName>,
 }
 
 /// What an administrator's command requests.
@@ -117,6 +119,14 @@ impl Mds {
     /// Whether a snapshot is being taken or removed.
     pub(crate) fn has_snapshot_work(&self) -> bool {
         self.snapshots.job.is_some() || !self.snapshots.commands.is_empty()
+    }
+
+    /// Follows a client's `snapshots` cap. Call it before each of the client's requests.
+    pub(crate) fn deny_snapshots(&mut self, entity: &EntityName, is_denied: bool) {
+        match is_denied {
+            true => self.snapshots.denied.insert(entity.clone()),
+            false => self.snapshots.denied.remove(entity),
+        };
     }
 
     pub(crate) fn ready_snapshot(&self, id: u64) -> Result<Snapshot, OpError> {

@@ -4,12 +4,13 @@ use super::{Context, Done, Failure};
 use crate::draft::Draft;
 use crate::service::Service;
 use nacre_admin::auth::{Caps as SetCaps, Entities, Entity, Get, GetOrCreate, Issued, Mon, Rm};
+use nacre_admin::fs_snapshots::CAP_SERVICE;
 use nacre_maps::{Access, AuthEntry, Caps, MonMap};
 use nacre_types::{EntityName, Feature};
 use nacre_wire::ErrorCode;
 use std::collections::BTreeMap;
 
-const SERVICES: [&str; 3] = ["mon", "osd", "mds"];
+const SERVICES: [&str; 4] = ["mon", "osd", "mds", CAP_SERVICE];
 pub(crate) const ENTITIES_MAX: usize = 20_000;
 /// Half of the largest message. Daemons get the authmap in one, and OSDs a copy of all maps.
 pub(crate) const AUTHMAP_BYTES_MAX: usize = 8 << 20;
@@ -58,6 +59,14 @@ fn read_caps(
     if !draft.has(Feature::FsSnapshots) && caps.values().any(Caps::has_snapshots) {
         let text = "snap= in a cap needs a finished upgrade: run `nacre upgrade finish`";
         return Err(Failure::new(ErrorCode::NotSupported, text));
+    }
+    if let Some(cap) = caps.get(CAP_SERVICE) {
+        super::upgrade::require_finished(draft, Feature::SnapshotControl, "a snapshots cap")?;
+        if !["allow r", "allow rw"].contains(&cap.to_string().as_str()) {
+            return Err(Failure::invalid(
+                "a snapshots cap is 'allow r' or 'allow rw': the osd cap selects the files",
+            ));
+        }
     }
     // In Ceph this makes a mount read-only. Here it would leave it writable.
     if caps.get("mds").is_some_and(|mds| !mds.allow_somewhere(Access::WRITE))

@@ -52,7 +52,13 @@ pub enum AuthCommand {
 fn cap(text: &str) -> Result<(String, String), String> {
     let (service, cap) =
         text.split_once('=').ok_or("write SERVICE=CAP, for example osd='allow rw pool=rbd'")?;
-    cap.parse::<nacre_maps::Caps>().map_err(|e| e.to_string())?;
+    cap.parse::<nacre_maps::Caps>().map_err(|error| match service {
+        "mds" => format!(
+            "{error}. In place of Ceph's 's', give snapshots='allow rw'. In place of 'path=', use \
+             `nacre fs subvolume authorize`"
+        ),
+        _ => error.to_string(),
+    })?;
     Ok((service.into(), cap.into()))
 }
 

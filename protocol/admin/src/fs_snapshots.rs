@@ -6,6 +6,10 @@ use crate::fs_quota::Quota;
 use crate::text::{Table, human_bytes, printable, utc};
 use serde::{Deserialize, Serialize};
 
+/// The service of the cap that decides whether a mount may take, rename and remove snapshots. A
+/// client without that cap may, as in 0.2.0.
+pub const CAP_SERVICE: &str = "snapshots";
+
 /// The directories of one [`SnapshotCommand::Paths`].
 pub const PATHS_MAX: usize = 64;
 

@@ -200,7 +200,10 @@ impl Mds {
         dir: &FsInode,
         out: &mut Outbox<Effect>,
     ) -> Served {
+        let session = self.sessions.get(&request.0);
+        let is_denied = session.is_some_and(|one| self.snapshots.denied.contains(&one.entity));
         let reply = match op {
+            FsOp::Make(_) | FsOp::Remove(_) | FsOp::Rename(_) if is_denied => return Err(EPERM),
             FsOp::Lookup(at) => self.lookup_snapshot(request, dir.ino, &at.name, out)?,
             FsOp::List(list) => Some(self.list_snapshots(dir, list)),
             FsOp::GetXattrs(_) => Some(self.snap_dir_acl(dir)?),

@@ -181,12 +181,14 @@ actions! {
 
     AUTH_CAPS "auth-caps" "access" MonAll PLAIN "Change capabilities"
         "Replaces all capabilities of the entity, also for its running clients."
-        "auth caps {entity} --cap=mon={mon} --cap=osd={osd} --cap=mds={mds}"
+        "auth caps {entity} --cap=mon={mon} --cap=osd={osd} --cap=mds={mds} \
+         --cap=snapshots={snapshots}"
         [
             ENTITY,
             field("mon", "Monitors", "Such as: allow r", Optional),
             field("osd", "OSDs", "Such as: allow rwx pool=rbd", Optional),
             field("mds", "Metadata servers", "", Optional),
+            field("snapshots", "Snapshots in mounts", "To forbid changes: allow r", Optional),
         ];
     AUTH_REVOKE "auth-revoke" "access" MonAll CONFIRM "Revoke credential"
         "Its running clients lose access, and its credential files stop working."
