@@ -123,6 +123,7 @@ struct Mount {
     fs: u32,
     /// Where it is mounted, for people.
     place: String,
+    snap_dir_name: RefCell<bytes::Bytes>,
     /// Without a snapshot context: objects are reached through [`Mount::content`].
     data: Pool,
     naming: Naming,
@@ -202,6 +203,7 @@ impl FileSystem {
             cluster: data.cluster().clone(),
             fs,
             place: place.into(),
+            snap_dir_name: RefCell::new(layout::SNAP_DIR_NAME.into()),
             data,
             naming,
             snapshots: RefCell::default(),

@@ -248,6 +248,11 @@ fn users_and_backups_read_the_snapshots_of_ancestors() -> Result<()> {
             &[&format!("{}.{:03}", ms / 1000, ms % 1000)],
         )?;
 
+        let named = Mounted::with_credential(cluster, "named", ADMIN, &["--snapdirname", "~past"])?;
+        assert_eq!(named.sh("[ ! -e .snap ]; cat ./~past/s/home/ann/f")?, "old\n");
+        named.sh_fails("mkdir -p .snap/copied", &["cannot create"])?;
+        named.unmount()?;
+
         // The new mount must not keep the one busy from which it was started.
         let dir = cluster.path("snapshot");
         std::fs::create_dir(&dir)?;
@@ -257,6 +262,7 @@ fn users_and_backups_read_the_snapshots_of_ancestors() -> Result<()> {
         ann.unmount()?;
         let numbers = "find home -printf '%i %p\\n'; stat -c %i . home/ann/f";
         assert_eq!(snapshot.sh(numbers)?, all.sh(numbers)?);
+        snapshot.sh("[ ! -w home/ann/f ]; [ ! -w home ]")?;
         all.sh("rmdir .snap/s")?;
         snapshot.unmount()
     })

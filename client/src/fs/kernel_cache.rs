@@ -9,7 +9,7 @@ mod revoke;
 mod suspects;
 mod unapplied;
 
-use super::layout::{SNAP_DIR_NAME, is_directory, is_live};
+use super::layout::{is_directory, is_live};
 use super::nodes::Node;
 use super::{FileSystem, Mount};
 use nacre_types::{Instant, mutant};
@@ -201,7 +201,7 @@ impl FileSystem {
     pub fn absence_timeout(&self, parent: u64, name: &[u8], thread: u32) -> Duration {
         let (mount, now) = (&self.mount, self.mount.cluster.now());
         // `.snap` appears without a recall when the cluster is upgraded.
-        if name == SNAP_DIR_NAME || !mount.may_cache_name(parent, name, None) {
+        if self.names_snap_dir(name) || !mount.may_cache_name(parent, name, None) {
             return Duration::ZERO;
         }
         let (mut kernel, name) = (mount.kernel.borrow_mut(), Name::new(parent, parent, name));

@@ -13,8 +13,18 @@ pub(super) fn is_snap_dir(ino: u64) -> bool {
 }
 
 impl FileSystem {
+    /// Shows snapshots under another name than `.snap`. Call it before the first lookup.
+    pub fn set_snap_dir_name(&self, name: &str) {
+        self.mount.snap_dir_name.replace(name.to_owned().into());
+    }
+
+    pub(super) fn names_snap_dir(&self, name: &[u8]) -> bool {
+        self.mount.snap_dir_name.borrow()[..] == *name
+    }
+
+    /// `.snap` is always reserved, because a real one would hide the snapshots from other mounts.
     fn is_reserved(&self, parent: u64, name: &Bytes) -> bool {
-        name == SNAP_DIR_NAME
+        (name == SNAP_DIR_NAME || self.names_snap_dir(name))
             && is_live(parent)
             && self.cluster().current_osdmap().is_some_and(|map| map.has(Feature::FsSnapshots))
     }
@@ -25,7 +35,7 @@ impl FileSystem {
         parent: u64,
         name: &Bytes,
     ) -> Answer<Option<FsInode>> {
-        match self.is_reserved(parent, name) {
+        match self.names_snap_dir(name) && self.is_reserved(parent, name) {
             true => self.attributes(Scope::SnapDir.join(parent)).await.map(Some),
             false => Ok(None),
         }

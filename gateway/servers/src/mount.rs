@@ -9,7 +9,7 @@ use crate::gateways;
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use futures_util::future::{FutureExt as _, maybe_done};
-use nacre_client::fs::layout::{ROOT, Scope, is_directory};
+use nacre_client::fs::layout::{NAME_BYTES_MAX, ROOT, Scope, is_directory};
 use nacre_client::fs::{Errno, FileSystem};
 use nacre_console::Context;
 use nacre_files::Served;
@@ -49,6 +49,9 @@ pub struct MountArgs {
     /// credential: use a subvolume for that.
     #[arg(long, value_name = "/SUB/DIR")]
     path: Option<PathBuf>,
+    /// Name of the hidden directory that shows snapshots.
+    #[arg(long, value_name = "NAME", default_value = ".snap", value_parser = parse_entry_name)]
+    snapdirname: String,
     /// Mount read-only.
     #[arg(long)]
     read_only: bool,
@@ -150,6 +153,7 @@ impl MountArgs {
         let dir = self.dir.canonicalize().unwrap_or_else(|_| shown.clone());
         block_on(async move {
             let mut session = target.attach().await?;
+            session.files.set_snap_dir_name(&self.snapdirname);
             let root = tokio::time::timeout(timeout, self.open_root(&session.files)).await;
             let root = root.context("no metadata server responds: see 'nacre fs status'").flatten();
             // The first poll installs the handlers. Without them, a signal would leave a dead mount.
@@ -201,6 +205,7 @@ impl MountArgs {
                 loop {
                     session.evicted().await;
                     session = target.attach_again(session.files.id()).await;
+                    session.files.set_snap_dir_name(&self.snapdirname);
                     session.files.set_page_cache(pages.clone());
                     served.resume(session.files.clone());
                     evictions += 1;
@@ -261,6 +266,13 @@ impl MountArgs {
             ..MountOptions::default()
         }
     }
+}
+
+fn parse_entry_name(name: &str) -> Result<String, String> {
+    if matches!(name, "" | "." | "..") || name.contains('/') || name.len() > NAME_BYTES_MAX {
+        return Err(format!("give a file name of at most {NAME_BYTES_MAX} bytes, without '/'"));
+    }
+    Ok(name.into())
 }
 
 /// Whether this is the error of a mount whose process has ended.

@@ -78,6 +78,7 @@ fn translate(arguments: &[String]) -> anyhow::Result<Option<Vec<String>>> {
             Some(("timeout", seconds)) => before.extend(["--timeout", seconds]),
             Some(("subvolume", name)) => after.extend(["--subvolume", name]),
             Some(("path", path)) => after.extend(["--path", path]),
+            Some(("snapdirname", name)) => after.extend(["--snapdirname", name]),
             Some(("log", file)) => after.extend(["--log", file]),
             None if option == "ro" => after.push("--read-only"),
             None if option == "dirsync" => after.push("--dirsync"),
@@ -93,7 +94,7 @@ fn translate(arguments: &[String]) -> anyhow::Result<Option<Vec<String>>> {
             _ => bail!(
                 "'{option}' is not a Nacre mount option: the options are credential=FILE, \
                  subvolume=NAME, path=/SUB/DIR, log=FILE, timeout=SECONDS, ro, noexec, dirsync, \
-                 write_behind, no_metadata_cache and suid_dev"
+                 snapdirname=NAME, write_behind, no_metadata_cache and suid_dev"
             ),
         }
     }
