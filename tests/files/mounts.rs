@@ -1,5 +1,6 @@
 //! Mounts of a subvolume or a subdirectory, by the command and by `mount.nacre`.
 
+use nacre_tests::cluster::Cluster;
 use nacre_tests::files::{ADMIN, Mounted, with_files};
 use nacre_tests::page::{blocks, section, type_page};
 use nacre_tests::tool::{nacre, run};
@@ -46,9 +47,26 @@ fn a_mount_shows_only_its_subvolume_and_path() -> anyhow::Result<()> {
         part.sh_fails("touch new", &["No such file"])?;
         part.unmount()?;
         whole.unmount()?;
+        check_all_subvolumes(cluster)?;
 
         let own = Mounted::with_credential(cluster, "own", ADMIN, &["--path", "/"])?;
         assert_eq!(own.sh("stat -c %i .")?, "1\n");
         own.unmount()
     })
+}
+
+fn check_all_subvolumes(cluster: &Cluster) -> anyhow::Result<()> {
+    let mount = "fs mount files all --all-subvolumes";
+    let [web, _, _] = &["web", "blocked", "new"]
+        .map(|name| Mounted { cluster, dir: cluster.path("all").join(name) });
+    std::fs::create_dir_all(cluster.path("all/blocked/local"))?;
+    cluster.line(mount)?;
+    cluster.line("fs subvolume create files blocked")?;
+    cluster.line("fs subvolume create files new")?;
+    cluster.line_fails(mount, &["blocked is not an empty directory"])?;
+    web.sh("mv sites ../new/")?;
+    cluster.line("fs umount all --all-subvolumes")?;
+    assert_eq!(cluster.path("all").read_dir()?.count(), 1);
+    assert_eq!(Mounted::subvolume(cluster, "new", "new")?.sh("ls")?, "sites\n");
+    Ok(())
 }

@@ -5,6 +5,8 @@
 //!        `------------ waits for one line ------------------------------'         unmounted
 //! ```
 
+mod subvolumes;
+
 use crate::gateways;
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
@@ -45,6 +47,12 @@ pub struct MountArgs {
     /// Mount this subvolume instead of the file system's own tree.
     #[arg(long, value_name = "NAME")]
     subvolume: Option<String>,
+    /// Mount each subvolume that the credential may read on DIR/NAME. Repeat it to add new ones.
+    #[arg(long, conflicts_with_all = ["subvolume", "path", "write_behind"])]
+    all_subvolumes: bool,
+    /// The one of all subvolumes that this background process serves.
+    #[arg(long, hide = true, requires = "all_subvolumes")]
+    member: Option<String>,
     /// Mount only this directory of the file system or subvolume. This does not restrict the
     /// credential: use a subvolume for that.
     #[arg(long, value_name = "/SUB/DIR")]
@@ -97,10 +105,17 @@ pub struct UmountArgs {
     /// written back is lost.
     #[arg(long)]
     force: bool,
+    /// Unmount every Nacre mount directly below DIR, and remove its empty mount point.
+    #[arg(long)]
+    all_subvolumes: bool,
 }
 
 impl MountArgs {
-    pub fn run(self, context: &Context) -> anyhow::Result<()> {
+    pub fn run(mut self, context: &Context) -> anyhow::Result<()> {
+        if let Some(name) = self.member.take() {
+            self.dir.push(&name);
+            (self.subvolume, self.all_subvolumes) = (Some(name), false);
+        }
         // A mount whose process has died is replaced.
         let found = self.dir.metadata();
         ensure!(
@@ -110,11 +125,14 @@ impl MountArgs {
         );
         let is_usable = found.map_or_else(|error| is_dead(&error), |of| of.is_dir());
         ensure!(is_usable, "the mount point {} is not a directory", self.dir.display());
-        if self.foreground { self.serve(context) } else { self.start() }
+        if self.all_subvolumes {
+            return subvolumes::mount(&self, context);
+        }
+        if self.foreground { self.serve(context) } else { self.start(None) }
     }
 
     /// Starts this very command in the background and waits until it has mounted.
-    fn start(&self) -> anyhow::Result<()> {
+    fn start(&self, member: Option<&str>) -> anyhow::Result<()> {
         if let Some(path) = &self.log {
             let log = File::options().create(true).append(true).open(path);
             log.with_context(|| format!("cannot write to {}", path.display()))?;
@@ -122,6 +140,7 @@ impl MountArgs {
         let program = std::env::current_exe().context("cannot find this program")?;
         let mut command = Command::new(program);
         command.args(std::env::args_os().skip(1)).arg("--foreground").process_group(0);
+        command.args(member.map(|name| format!("--member={name}")));
         // Until it is mounted, its errors are this command's.
         command.env("NACRE_MOUNT_LOG", log_path(&self.log)).stdin(Stdio::null());
         command.stdout(Stdio::piped());
@@ -340,6 +359,9 @@ fn unmount_when_idle(dir: &Path, how: Unmount) -> std::io::Result<std::io::Resul
 
 impl UmountArgs {
     pub fn run(self) -> anyhow::Result<()> {
+        if self.all_subvolumes {
+            return subvolumes::unmount(&self);
+        }
         let how = match (self.lazy, self.force) {
             (true, _) => Unmount::Detach,
             (_, true) => Unmount::Force,
