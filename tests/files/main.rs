@@ -2,6 +2,7 @@
 //! and scrub. The fixtures are in `nacre_tests::files`.
 
 mod acls;
+mod backoff;
 mod clients;
 mod data;
 mod diagnosis;
