@@ -10,7 +10,7 @@ use nacre_client::fs::layout::{DIRECTORY, ROOT};
 use nacre_client::fs::tree::{MIRROR_PLACE, READER_PLACE, Tree};
 use nacre_client::fs::{FileSystem, Naming, NewNode, admin, subvolume};
 use nacre_tests::cluster::{Cluster, says, wait_for};
-use nacre_tests::files::{ADMIN, Mounted, TIMEOUT, restart_mds};
+use nacre_tests::files::{ADMIN, Mounted, TIMEOUT, restart_mds, with_files};
 use nacre_wire::errno::{EIO, EROFS};
 
 const FILL: &str = "mkdir -p d/e; echo 1 > d/e/f; ln d/e/f twin; head -c 5M /dev/urandom > cut
@@ -36,7 +36,7 @@ fn check_scrub(cluster: &Cluster, name: &str) -> Result<()> {
 
 #[test]
 fn a_rollback_goes_both_ways_and_keeps_all_snapshots() -> Result<()> {
-    with_small_cluster(|cluster| {
+    with_files(|cluster| {
         cluster.line("fs subvolume create files a")?;
         let mount = Mounted::subvolume(cluster, "a", "a")?;
         let first = mount.sh(&format!("{FILL}; mkdir .snap/first; {DESCRIBE}"))?;
