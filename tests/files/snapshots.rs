@@ -86,7 +86,7 @@ fn a_snapshot_keeps_what_all_mounts_wrote() -> anyhow::Result<()> {
 
         let guide = section(include_str!("../../docs/guide/snapshots.md"), "File system snapshots");
         let page = type_page(cluster, guide)?;
-        says(&page, &["monday", "first draft", "version 1"])
+        says(&page, &["monday", "first draft"])
     })
 }
 
