@@ -91,14 +91,20 @@ pub async fn run(
 impl Run<'_> {
     async fn execute(&self, earlier: &[Backup], snapshot: Snapshot) -> Result<Backup> {
         let (session, bases) = (self.session, self.bases(earlier).await);
-        let mut items = BTreeMap::new();
+        let has_unknown_gaps = !session.problems.borrow().is_empty();
+        let (mut items, mut gaps) = (BTreeMap::new(), BTreeSet::new());
         for source in self.sources.iter().take_while(|_| session.repository.check_uploads().is_ok())
         {
             session.begin(source);
             let saved = Box::pin(self.save(source, bases.get(source))).await;
             items.extend(Some(source.clone()).zip(session.attempt(source, saved).flatten()));
+            if !items.contains_key(source) || session.skipped.get() > 0 {
+                gaps.insert(source.clone());
+            }
         }
-        let result = self.commit(items.clone(), snapshot).await;
+        let found =
+            Manifest { items: items.clone(), gaps, has_unknown_gaps, ..Manifest::default() };
+        let result = self.commit(found, snapshot).await;
         for source in &self.sources {
             let is_saved = result.is_ok() && items.contains_key(source);
             let selects =
@@ -156,7 +162,7 @@ impl Run<'_> {
         }
     }
 
-    async fn commit(&self, items: BTreeMap<Source, Id>, mut snapshot: Snapshot) -> Result<Backup> {
+    async fn commit(&self, found: Manifest, mut snapshot: Snapshot) -> Result<Backup> {
         let (session, repository) = (self.session, &self.session.repository);
         repository.check_uploads()?;
         let mut root = Folder::default();
@@ -164,15 +170,15 @@ impl Run<'_> {
             let file = cluster::save(session).await?;
             root.insert(&file.name, &file);
         }
-        for (source, tree) in &items {
+        for (source, tree) in &found.items {
             let is_new = root.insert(source.path().as_bytes(), &Node::directory(b"", *tree));
             ensure!(is_new, "{source} cannot be a directory's name: rename it");
         }
         let (notes, problems) = (session.notes.borrow().clone(), session.problems.borrow().clone());
-        ensure!(self.is_whole_cluster || !items.is_empty(), "{}", problems.join("\n"));
+        ensure!(self.is_whole_cluster || !found.items.is_empty(), "{}", problems.join("\n"));
         snapshot.tags.extend((!problems.is_empty()).then(|| INCOMPLETE_TAG.to_string()));
         let manifest =
-            Manifest { format: FORMAT, point: self.point.clone(), items, notes, problems };
+            Manifest { format: FORMAT, point: self.point.clone(), notes, problems, ..found };
         root.insert(MANIFEST.as_bytes(), &repository.save_json(MANIFEST, &manifest).await?);
         snapshot.tree = root.save(repository).await?;
         Ok(Backup { id: repository.commit(&snapshot).await?, snapshot })

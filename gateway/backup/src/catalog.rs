@@ -5,7 +5,7 @@ use crate::repository::Repository;
 use anyhow::{Result, bail, ensure};
 use nacre_restic::{Id, Snapshot};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub const MANIFEST: &str = "backup.json";
 /// Raise it when an earlier release would restore a backup wrongly.
@@ -23,6 +23,19 @@ pub struct Manifest {
     pub items: BTreeMap<Source, Id>,
     pub notes: Vec<String>,
     pub problems: Vec<String>,
+    /// The sources that were to be saved, and were skipped, have failed, or lack a part.
+    #[serde(default)]
+    pub gaps: BTreeSet<Source>,
+    /// A pool could not be listed, so there may be further gaps.
+    #[serde(default)]
+    pub has_unknown_gaps: bool,
+}
+
+impl Manifest {
+    /// Whether a source is not whole here, although it is not known to have been deleted.
+    pub fn lacks(&self, source: &Source) -> bool {
+        self.gaps.contains(source) || self.has_unknown_gaps && !self.items.contains_key(source)
+    }
 }
 
 pub struct Backup {

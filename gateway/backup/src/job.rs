@@ -4,10 +4,10 @@ use crate::catalog::Backup;
 use crate::cli::RateLimit;
 use crate::repository::{FileKind, Intent};
 use crate::session::{Session, checked_id};
-use crate::{Retention, Source, backup};
+use crate::{Retention, Source, backup, retention};
 use anyhow::{Context as _, Result, ensure};
 use nacre_admin::job::{Add, Job, Kind, Outcome};
-use nacre_admin::text::human_bytes;
+use nacre_admin::text::{human_bytes, printable};
 use nacre_console::{Context, times};
 use serde::{Deserialize, Serialize};
 
@@ -107,15 +107,19 @@ async fn save_and_expire(session: &Session, name: &str, spec: &Spec) -> Result<(
             let is_same = its.hostname == own.hostname && (is_covered || new.is_whole_cluster());
             is_same && one.job() == Some(name) && its.time <= own.time
         });
+        let needed = retention::last_copies(repository, &new, &series).await?;
         for old in spec.retention.expired(&series) {
-            repository.backend.remove(FileKind::Snapshot, old.id).await?;
+            match needed.get(&old.id) {
+                Some(why) => session.note(format!("backup {} stays: {why}", old.id.short())),
+                None => repository.backend.remove(FileKind::Snapshot, old.id).await?,
+            }
         }
         Ok(())
     };
     session.attempt("retention", repository.locked(Intent::Append, expire).await);
-    let notes = match session.notes.borrow().len() {
-        0 => String::new(),
-        count => format!(", notes: {count}"),
+    let notes = match &session.notes.borrow()[..] {
+        [] => String::new(),
+        all @ [.., last] => format!(", notes: {} ({})", all.len(), printable(last, 200)),
     };
     Ok((new.is_complete(), backup::summary(session, &new) + &notes))
 }

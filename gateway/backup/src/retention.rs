@@ -1,8 +1,11 @@
 //! Which backups of a job stay. The rules count backups, never their age, so an outage loses none.
 
 use crate::catalog::Backup;
+use crate::repository::Repository;
+use anyhow::Result;
+use nacre_restic::Id;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use time::{Date, Duration, OffsetDateTime};
 
 #[derive(Clone, Default, clap::Args, Serialize, Deserialize)]
@@ -47,10 +50,35 @@ impl Retention {
     }
 }
 
+/// The backups that must stay, with the reason: for each source that `new` lacks, the last that has
+/// any of it, and the last that has all of it. `all` is newest first.
+pub async fn last_copies(
+    repository: &Repository,
+    new: &Backup,
+    all: &[Backup],
+) -> Result<BTreeMap<Id, String>> {
+    let (mut kept, mut seen) = (BTreeMap::new(), BTreeSet::new());
+    let new = new.manifest(repository).await?;
+    for backup in all.iter().filter(|_| new.has_unknown_gaps || !new.gaps.is_empty()) {
+        let Ok(old) = backup.manifest(repository).await else {
+            kept.insert(backup.id, "it cannot be read".to_string());
+            continue;
+        };
+        for source in old.items.keys().filter(|source| new.lacks(source)) {
+            for is_whole in [false, !old.lacks(source)] {
+                if seen.insert((source.clone(), is_whole)) {
+                    kept.insert(backup.id, format!("later ones lack {source}"));
+                }
+            }
+        }
+    }
+    Ok(kept)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use nacre_restic::{Id, Snapshot};
+    use nacre_restic::Snapshot;
 
     #[test]
     fn failing_runs_displace_no_complete_backup() {
