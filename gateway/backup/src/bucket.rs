@@ -3,15 +3,15 @@
 
 use crate::backup::Saved;
 use crate::pages::{Entry, OBJECTS_AT_ONCE, PageReader, PageWriter};
-use crate::repository::ChunkWriter;
+use crate::repository::{ChunkWriter, now_ns};
 use crate::restore::Exists;
 use crate::session::Session;
 use anyhow::{Context as _, Result, bail, ensure};
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use nacre_bucket::{Bucket, Error, Store, hex};
+use nacre_bucket::{Bucket, Calendar, DAY, Error, LIFECYCLE, Store, hex};
 use nacre_client::{Cluster, if_found};
-use nacre_index::{Get, Item, List, Listing, NULL, Reason};
+use nacre_index::{Field, Get, Item, List, Listing, NULL, Reason};
 use nacre_restic::Id;
 use nacre_restic::text::base64;
 use nacre_s3::archive::Archive;
@@ -107,10 +107,43 @@ pub async fn restore_one(session: &Session, pool: &str, name: &str, entry: &Entr
     let store = writable_store(&session.cluster, pool).await?;
     let (bucket, key) = (store.bucket(name).await?, Bytes::from(entry.key.clone()));
     ensure!(bucket.head(&key).await?.is_none(), Exists);
+    check_lifecycle(session, &store, &bucket, entry).await?;
     let transfer = Transfer { session, archive: Archive::new(store), bucket };
     transfer.put(entry).await?;
     let is_current = transfer.bucket.head(&key).await?.is_some();
     ensure!(is_current, "the version is there, but a newer delete marker hides it: delete that");
+    Ok(())
+}
+
+fn tag_text(tag: &Field) -> [String; 2] {
+    [&tag.name, &tag.value].map(|text| String::from_utf8_lossy(text).into_owned())
+}
+
+/// An object keeps its time, so the rule that has removed it would do so again.
+async fn check_lifecycle(
+    session: &Session,
+    store: &Store,
+    bucket: &Bucket,
+    entry: &Entry,
+) -> Result<()> {
+    let Some(rules) = store.document(&bucket.record, LIFECYCLE).await? else { return Ok(()) };
+    let calendar = Calendar { now_ms: now_ns().unsigned_abs() / 1_000_000, day: DAY };
+    for rule in nacre_s3::read_rules(&rules).map_err(anyhow::Error::msg)? {
+        if let Some(expiry) = rule.expiry
+            && rule.matches(&entry.key, entry.size)
+            && rule.tags.iter().all(|tag| entry.tags.contains(&tag_text(tag)))
+        {
+            let at_ms = calendar.expiry_ms(expiry, entry.modified_ms);
+            let rule = format!("the lifecycle rule {:?}", rule.id);
+            ensure!(
+                at_ms >= calendar.after(calendar.now_ms, 1),
+                "{rule} would expire it within a day: disable the rule, or restore it with \
+                 --output and upload it again"
+            );
+            let days = (at_ms - calendar.now_ms) / DAY.as_millis() as u64;
+            session.note(format!("{rule} expires it in {days} d"));
+        }
+    }
     Ok(())
 }
 
@@ -185,6 +218,7 @@ impl Transfer<'_> {
             content: file.content,
             record: saved.record(),
             attributes: None,
+            tags: saved.version().object.tags.iter().map(tag_text).collect(),
         }))
     }
 

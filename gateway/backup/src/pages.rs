@@ -40,6 +40,9 @@ pub struct Entry {
     /// The xattrs and the omap of a plain object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attributes: Option<Node>,
+    /// The tags of an S3 object, by which lifecycle rules select it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tags: Vec<[String; 2]>,
 }
 
 impl Entry {
