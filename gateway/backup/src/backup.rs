@@ -67,6 +67,7 @@ pub async fn run(
     is_full: bool,
 ) -> Result<Backup> {
     let work = async {
+        session.repository.fill_reserve().await?;
         let found = session.repository.inventory(Intent::Append).await?;
         let (hostname, time) = (session.cluster.fsid(), now_ns());
         let mut earlier = Backup::among(found.snapshots);

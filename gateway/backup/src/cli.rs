@@ -159,7 +159,7 @@ impl BackupCommand {
                 })
             }
             Prune { repository, limit } => report(context, repository, limit, async |it| {
-                let freed = it.prune().await?;
+                let freed = it.repository.prune().await?;
                 Ok((json!({ "freed_bytes": freed }), format!("Freed {}.", human_bytes(freed))))
             }),
         }

@@ -133,7 +133,7 @@ async fn verify_and_prune(session: &Session, job: &Job, percent: u64) -> Result<
     session.problems.replace(verified.problems);
     // The first run starts beside the first backup, whose data looks unused until it has ended.
     if is_good && verified.needs_prune && job.point_ms.is_some() {
-        let freed = session.attempt("prune", session.prune().await);
+        let freed = session.attempt("prune", repository.prune().await);
         summary += &format!(", {} freed", human_bytes(freed.unwrap_or(0)));
     }
     Ok((is_good, summary))

@@ -7,6 +7,7 @@ mod inventory;
 mod lock;
 mod maintenance;
 mod packer;
+mod reserve;
 
 pub use backend::{Access, FileKind};
 pub use content::{ChunkWriter, Chunks, data_runs};
@@ -86,6 +87,7 @@ impl Repository {
         let config = config.with_context(|| {
             format!("there is no repository at {place}: make sure that this host can reach it")
         })?;
+        backend.outlasts_outages.set(true);
         let key = find_key(&backend, access).await?;
         let config = key.open(&config).with_context(|| damaged(FileKind::Config, Id::default()))?;
         let version = serde_json::from_slice::<Config>(&config)?.version;

@@ -1,6 +1,6 @@
 //! What every command and job works with: the cluster, an open repository, and a report.
 
-use crate::repository::{Access, Intent, Repository};
+use crate::repository::{Access, Repository};
 use anyhow::{Context as _, Result, anyhow, ensure};
 use nacre_admin::job::{GetRemote, Id, Job, Kind, Remote};
 use nacre_admin::text::human_bytes;
@@ -92,7 +92,8 @@ impl Session {
         let mut reported = 0;
         loop {
             tokio::time::sleep(job.map_or(progress::REDRAW_PERIOD, |_| REPORT_PERIOD)).await;
-            let (backend, entries) = (&self.repository.backend, self.entries.get());
+            let backend = &self.repository.backend;
+            let entries = self.entries.get() + backend.removed_files.get();
             let content = self.repository.content_bytes.get();
             let moved = backend.read_bytes.get() + backend.written_bytes.get();
             let [done, sent] = [content, moved].map(human_bytes);
@@ -104,10 +105,6 @@ impl Session {
                 let _ = self.cluster.ask(&job.progress_report(text)).await;
             }
         }
-    }
-
-    pub async fn prune(&self) -> Result<u64> {
-        self.repository.locked(Intent::Prune, self.repository.prune()).await
     }
 
     pub fn begin(&self, subject: &dyn Display) {

@@ -84,13 +84,16 @@ impl Codec {
         Ok(content)
     }
 
+    pub fn open_list(&self, sealed: &[u8]) -> Result<Vec<Blob>> {
+        decode_list(&self.key.open(sealed)?).context("its list of blobs is invalid")
+    }
+
     /// Checks every byte of a pack, and returns its list.
     pub fn check_pack(&self, id: Id, pack: &[u8]) -> Result<PackListing> {
         ensure!(Id::of(pack) == id, "its content does not match its name");
         let (rest, length) = pack.split_last_chunk().context("it is truncated")?;
         let start = rest.len().checked_sub(u32::from_le_bytes(*length) as usize);
-        let list = self.key.open(&rest[start.context("it is truncated")?..])?;
-        let blobs = decode_list(&list).context("its list of blobs is invalid")?;
+        let blobs = self.open_list(&rest[start.context("it is truncated")?..])?;
         for blob in &blobs {
             self.open_blob(blob, blob.within(pack)?)?;
         }

@@ -4,7 +4,7 @@ use super::blocking;
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use nacre_restic::{BLOB_BYTES_MAX, Id};
-use nacre_s3_client::{Client, Config, split_url};
+use nacre_s3_client::{Client, Config, Error as S3Error, split_url};
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -14,7 +14,11 @@ use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
+
+/// How long a store may be away. A lock that was confirmed before is not stale after it.
+const OUTAGE_MAX: Duration = Duration::from_secs(300);
+const OUTAGE_PAUSE: Duration = Duration::from_secs(1);
 
 /// Where a repository is, and its secrets. What does not apply is empty.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -37,10 +41,12 @@ pub enum FileKind {
     Snapshot,
     Index,
     Pack,
+    /// Filler that a prune gives up when the store is full. restic ignores it.
+    Reserve,
 }
 
 /// In the order of [`FileKind`].
-const NAMES: [&str; 6] = ["config", "keys", "locks", "snapshots", "index", "data"];
+const NAMES: [&str; 7] = ["config", "keys", "locks", "snapshots", "index", "data", "reserve"];
 
 impl FileKind {
     pub fn path(self, id: Id) -> String {
@@ -64,6 +70,12 @@ pub struct Backend {
     pub bytes_per_second: Cell<Option<u64>>,
     pub read_bytes: Cell<u64>,
     pub written_bytes: Cell<u64>,
+    pub removed_files: Cell<u64>,
+    /// Stores have no common error for being full, so any failed write may mean that.
+    pub may_be_full: Cell<bool>,
+    /// It is off until the store has replied once, so that a wrong address fails at once.
+    pub outlasts_outages: Cell<bool>,
+    failing_since: Cell<Option<Instant>>,
     next_transfer: Cell<Instant>,
 }
 
@@ -95,9 +107,35 @@ impl Backend {
                 Store::Directory(location.clone().into())
             }
         };
-        let (bytes_per_second, read_bytes, written_bytes) = Default::default();
-        let next_transfer = Cell::new(Instant::now());
-        Ok(Backend { store, location, bytes_per_second, read_bytes, written_bytes, next_transfer })
+        Ok(Backend {
+            store,
+            location,
+            bytes_per_second: Cell::default(),
+            read_bytes: Cell::default(),
+            written_bytes: Cell::default(),
+            removed_files: Cell::default(),
+            may_be_full: Cell::default(),
+            outlasts_outages: Cell::default(),
+            failing_since: Cell::default(),
+            next_transfer: Cell::new(Instant::now()),
+        })
+    }
+
+    /// A restart of the store must not undo the work of hours.
+    async fn retry<T, F>(&self, request: impl Fn() -> F) -> Result<T, S3Error>
+    where
+        F: Future<Output = Result<T, S3Error>>,
+    {
+        let began = self.failing_since.get().unwrap_or_else(Instant::now);
+        loop {
+            let result = Box::pin(request()).await;
+            let is_away = result.as_ref().is_err_and(S3Error::is_transient);
+            self.failing_since.set(is_away.then_some(began));
+            if !is_away || !self.outlasts_outages.get() || began.elapsed() > OUTAGE_MAX {
+                return result;
+            }
+            sleep(OUTAGE_PAUSE).await;
+        }
     }
 
     fn failure(&self, verb: &str, path: &str) -> String {
@@ -151,7 +189,8 @@ impl Backend {
                 blocking(move || read_local(&path, range, bytes_max)).await
             }
             Store::S3 { client, bucket, prefix } => {
-                match client.get(bucket, &format!("{prefix}{path}"), range, bytes_max).await {
+                let key = format!("{prefix}{path}");
+                match self.retry(|| client.get(bucket, &key, range.clone(), bytes_max)).await {
                     Err(error) if error.is_not_found() => Ok(None),
                     result => result.map(Some).map_err(Into::into),
                 }
@@ -171,10 +210,11 @@ impl Backend {
                 blocking(move || Ok(write_local(&path, &content)?)).await
             }
             Store::S3 { client, bucket, prefix } => {
-                let key = format!("{prefix}{path}");
-                client.put(bucket, &key, content.into()).await.map_err(Into::into)
+                let (key, content) = (format!("{prefix}{path}"), Bytes::from(content));
+                self.retry(|| client.put(bucket, &key, content.clone())).await.map_err(Into::into)
             }
         };
+        self.may_be_full.update(|before| before || written.is_err());
         written.with_context(|| self.failure("write", &path))
     }
 
@@ -187,9 +227,11 @@ impl Backend {
                 blocking(move || Ok(if_present(remove()).map(drop)?)).await
             }
             Store::S3 { client, bucket, prefix } => {
-                client.delete(bucket, &format!("{prefix}{path}")).await.map_err(Into::into)
+                let key = format!("{prefix}{path}");
+                self.retry(|| client.delete(bucket, &key)).await.map_err(Into::into)
             }
         };
+        self.removed_files.update(|count| count + u64::from(kind != FileKind::Lock));
         removed.with_context(|| self.failure("remove", &path))
     }
 
@@ -202,22 +244,28 @@ impl Backend {
                 blocking(move || Ok(list_local(&path, kind == FileKind::Pack)?)).await
             }
             Store::S3 { client, bucket, prefix } => {
-                list_remote(client, bucket, &format!("{prefix}{name}/")).await
+                self.list_remote(client, bucket, &format!("{prefix}{name}/")).await
             }
         };
         files.map(BTreeMap::from_iter).with_context(|| self.failure("list", name))
     }
-}
 
-async fn list_remote(client: &Client, bucket: &str, prefix: &str) -> Result<Vec<(Id, u64)>> {
-    let (mut files, mut token) = (Vec::new(), None::<String>);
-    loop {
-        let page = client.list(bucket, prefix, token.as_deref()).await?;
-        for entry in page.entries {
-            files.extend(entry.key.rsplit('/').next().and_then(Id::parse).zip(Some(entry.size)));
+    async fn list_remote(
+        &self,
+        client: &Client,
+        bucket: &str,
+        prefix: &str,
+    ) -> Result<Vec<(Id, u64)>> {
+        let (mut files, mut token) = (Vec::new(), None::<String>);
+        loop {
+            let page = self.retry(|| client.list(bucket, prefix, token.as_deref())).await?;
+            for entry in page.entries {
+                files
+                    .extend(entry.key.rsplit('/').next().and_then(Id::parse).zip(Some(entry.size)));
+            }
+            let Some(next) = page.next else { return Ok(files) };
+            ensure!(token.replace(next.clone()) != Some(next), "the store repeats a page");
         }
-        let Some(next) = page.next else { return Ok(files) };
-        ensure!(token.replace(next.clone()) != Some(next), "the store repeats a page");
     }
 }
 

@@ -74,7 +74,17 @@ impl Repository {
     pub async fn inventory(&self, intent: Intent) -> Result<Inventory> {
         let mut found = self.read_index().await?;
         let unknown = found.packs.keys().filter(|id| !found.indexed.contains_key(id));
-        for id in Vec::from_iter(unknown.copied()) {
+        let unknown = Vec::from_iter(unknown.map(|id| (*id, found.packs[id])));
+        if intent == Intent::Read {
+            // An interrupted prune leaves many, and a reader checks each blob that it uses anyway.
+            let mut lists =
+                stream::iter(unknown).map(|(id, size)| self.read_list(id, size)).buffered(16);
+            while let Some(list) = lists.next().await {
+                list.iter().for_each(|list| self.learn(list, &mut found));
+            }
+            return Ok(found);
+        }
+        for (id, _) in unknown {
             let pack = match self.read_pack(id).await {
                 Err(_) if intent != Intent::Prune => continue,
                 pack => pack?,
@@ -87,6 +97,16 @@ impl Repository {
             }
         }
         Ok(found)
+    }
+
+    /// Reads only the end of a pack.
+    async fn read_list(&self, id: Id, size: u64) -> Option<PackListing> {
+        let (end, read) = (size.checked_sub(4)?, |at| self.backend.read(FileKind::Pack, id, at));
+        let length = read(Some(end..size)).await.ok()??;
+        let length = u32::from_le_bytes(*length.first_chunk::<4>()?);
+        let start = end.checked_sub(length.into()).filter(|start| *start < end)?;
+        let sealed = read(Some(start..end)).await.ok()??;
+        Some(PackListing { id, blobs: self.codec.open_list(&sealed).ok()? })
     }
 
     pub(super) async fn read_pack(&self, id: Id) -> Result<Bytes> {

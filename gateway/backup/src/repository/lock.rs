@@ -46,8 +46,9 @@ impl Repository {
             }
             Err(error) => Err(error),
         };
-        let released = self.release().await;
-        result.and_then(|value| released.map(|()| value))
+        // The work is done, and the next run removes a lock that stays behind.
+        let _ = self.release().await;
+        result
     }
 
     async fn acquire(&self, intent: Intent) -> Result<()> {

@@ -4,16 +4,18 @@ use super::inventory::Inventory;
 use super::{FileKind, Intent, Repository, damaged};
 use anyhow::{Context as _, Result, bail, ensure};
 use futures_util::TryStreamExt as _;
+use futures_util::future::try_join_all;
 use futures_util::stream::FuturesUnordered;
 use nacre_console::sentence;
 use nacre_restic::{Blob, BlobKind, Id, IndexFile, PackListing};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 /// A pack is rewritten once less than this share of it is in use.
 const USED_PERCENT_MIN: u64 = 80;
-/// Packs that are rewritten before the old ones go, which bounds the extra space at about 8 GiB.
-const REPACK_BATCH: usize = 640;
+/// The most that is rewritten before the old packs go.
+const REPACK_BYTES_MAX: u64 = 8 << 30;
+const REMOVALS_AT_ONCE: usize = 16;
 const TREES_AT_ONCE: usize = 4;
 
 pub struct Verified {
@@ -26,7 +28,8 @@ pub struct Verified {
 #[derive(Default)]
 struct Plan {
     unused: BTreeSet<Id>,
-    sparse: Vec<Id>,
+    /// With their used bytes.
+    sparse: BTreeMap<Id, u64>,
 }
 
 impl Repository {
@@ -76,7 +79,7 @@ impl Repository {
         for (id, used) in index.packs.iter().zip(index.used_bytes()).filter(|one| one.1 > 0) {
             plan.unused.remove(id);
             if used * 100 < found.indexed[id] * USED_PERCENT_MIN {
-                plan.sparse.push(*id);
+                plan.sparse.insert(*id, used);
             }
         }
         plan
@@ -114,29 +117,37 @@ impl Repository {
         Some((index.packs[location.pack as usize], location.blob))
     }
 
-    /// Needs the lock for [`Intent::Prune`]. Returns the bytes that it has freed.
-    pub async fn prune(self: &Rc<Self>) -> Result<u64> {
+    /// Needs the lock for [`Intent::Prune`]. If `is_tight`, it writes little more than it has freed.
+    pub(super) async fn remove_garbage(self: &Rc<Self>, is_tight: bool) -> Result<()> {
         let found = self.inventory(Intent::Prune).await?;
         if let Some(problem) = self.mark_all(&found).await.first() {
             bail!("nothing was pruned, because {problem}. See `nacre backup verify`");
         }
         let plan = self.plan(&found);
-        let leaving = BTreeSet::from_iter(plan.unused.iter().chain(&plan.sparse).copied());
+        let leaving = BTreeSet::from_iter(plan.unused.iter().chain(plan.sparse.keys()).copied());
         for id in self.backend.list(FileKind::Index).await?.into_keys() {
             for pack in self.listings(id).await?.iter().filter(|pack| leaving.contains(&pack.id)) {
                 self.check_other_copies(pack).await?;
             }
         }
         // These need no repacking, so a repository that is nearly full gets room first.
-        self.remove_packs(&plan.unused).await?;
-        for batch in plan.sparse.chunks(REPACK_BATCH) {
-            for &id in batch {
+        self.remove_packs(&plan.unused, is_tight).await?;
+        let mut freed: u64 = plan.unused.iter().map(|id| found.packs[id]).sum();
+        let mut sparse = plan.sparse.into_iter().peekable();
+        while sparse.peek().is_some() {
+            let room = if is_tight { freed.min(REPACK_BYTES_MAX) } else { REPACK_BYTES_MAX };
+            let (mut batch, mut bytes) = (BTreeSet::new(), 0_u64);
+            // Half of the room is left for the lists of blobs, which count when blobs are tiny.
+            while let Some((id, used)) = sparse.next_if(|it| bytes == 0 || bytes + it.1 <= room / 2)
+            {
                 self.repack(id).await?;
+                batch.insert(id);
+                bytes += used;
+                freed += found.indexed[&id] - used;
             }
-            self.remove_packs(&batch.iter().copied().collect()).await?;
+            self.remove_packs(&batch, is_tight).await?;
         }
-        let left = self.backend.list(FileKind::Pack).await?;
-        Ok(found.packs.values().sum::<u64>().saturating_sub(left.values().sum()))
+        Ok(())
     }
 
     async fn listings(&self, id: Id) -> Result<Vec<PackListing>> {
@@ -167,27 +178,36 @@ impl Repository {
     }
 
     /// Writes an index of all other packs, removes the old one, and only then removes the packs.
-    async fn remove_packs(self: &Rc<Self>, leaving: &BTreeSet<Id>) -> Result<()> {
+    async fn remove_packs(self: &Rc<Self>, leaving: &BTreeSet<Id>, is_tight: bool) -> Result<()> {
         self.flush().await?;
-        let old = self.backend.list(FileKind::Index).await?;
+        let mut old = Vec::new();
         let mut unlisted = self.backend.list(FileKind::Pack).await?;
         unlisted.retain(|id, _| !leaving.contains(id));
-        for &id in old.keys() {
+        for id in self.backend.list(FileKind::Index).await?.into_keys() {
             for pack in self.listings(id).await? {
                 if unlisted.get(&pack.id) == Some(&pack.file_bytes()) {
                     unlisted.remove(&pack.id);
                     self.enter(pack).await?;
                 }
             }
+            old.push(id);
+            if is_tight {
+                self.flush().await?;
+                self.remove_files(FileKind::Index, std::mem::take(&mut old)).await?;
+            }
         }
         for id in unlisted.into_keys() {
             self.enter(self.check_pack(id, self.read_pack(id).await?).await?).await?;
         }
         self.flush().await?;
-        let files = old.keys().map(|id| (FileKind::Index, id));
-        for (kind, id) in files.chain(leaving.iter().map(|id| (FileKind::Pack, id))) {
+        self.remove_files(FileKind::Index, old).await?;
+        self.remove_files(FileKind::Pack, leaving.iter().copied().collect()).await
+    }
+
+    async fn remove_files(&self, kind: FileKind, ids: Vec<Id>) -> Result<()> {
+        for batch in ids.chunks(REMOVALS_AT_ONCE) {
             self.confirm_lock().await?;
-            self.backend.remove(kind, *id).await?;
+            try_join_all(batch.iter().map(|id| self.backend.remove(kind, *id))).await?;
         }
         Ok(())
     }

@@ -16,7 +16,7 @@ const UPLOADS_MAX: u32 = 3;
 /// Keeps an index file at a few MiB.
 const INDEX_BLOBS_MAX: usize = 20_000;
 /// The successor of a killed run reads back at most this many packs.
-const UNINDEXED_PACKS_MAX: usize = 32;
+const UNINDEXED_PACKS_MAX: usize = 64;
 
 /// No later backup can recreate a record, so records do not share the fate of a pack of content.
 pub(super) const RECORDS_SLOT: usize = 2;
@@ -35,6 +35,18 @@ impl Default for Packer {
         let (open, unindexed, unindexed_blobs, failure) = Default::default();
         let uploads = Arc::new(Semaphore::new(UPLOADS_MAX as usize));
         Packer { open, uploads, unindexed, unindexed_blobs, failure }
+    }
+}
+
+impl Packer {
+    /// Forgets a failure, and all that is not stored. The index must be loaded again after this.
+    pub(super) async fn reset(&self) -> Result<()> {
+        let _idle = self.uploads.acquire_many(UPLOADS_MAX).await?;
+        self.open.take();
+        self.unindexed.take();
+        self.unindexed_blobs.take();
+        self.failure.take();
+        Ok(())
     }
 }
 
