@@ -31,7 +31,8 @@ pub enum BackupCommand {
         /// The repository's name.
         repository: String,
         /// What to back up: image:POOL/NAME, subvolume:FS/NAME, fs:FS, bucket:NAME or objects:POOL.
-        /// Default: the whole cluster, with its configuration.
+        /// Default: the whole cluster, with its configuration. The snapshots of file systems and
+        /// subvolumes are not included.
         #[arg(value_name = "SOURCE")]
         sources: Vec<Source>,
         /// Read all data again. Only what the repository lacks is sent.

@@ -16,11 +16,14 @@ use nacre_types::TAG_END;
 use serde::{Deserialize, Serialize};
 
 const READ_BYTES: u64 = 4 << 20;
+/// An object of up to this size appears at once, as with `nacre object put`.
+const WRITE_BYTES: u64 = 4 * READ_BYTES;
 const OMAP_KEYS: u32 = 1_000;
 const ATTEMPTS_MAX: usize = 10;
 /// `nacre object get` refuses an object with this xattr.
 const INCOMPLETE: (&str, &str) = ("nacre.incomplete", "a restore");
-/// These describe mirrors, images and hosts by IDs that a restore does not keep.
+/// These describe mirrors, images and hosts by IDs that a restore does not keep. They have no
+/// data, so an object with such a name and with data is a user's.
 const DIRECTORIES: [&str; 5] =
     ["mirrors", "image_directory", "image_bases", "image_groups", "node_directory"];
 
@@ -61,8 +64,7 @@ fn is_covered(object: &ListedObject, has_files: bool, has_buckets: bool) -> bool
         && (rest == "map" || is_hex(rest, rest.len()));
     let is_of_s3 = namespace == "meta" || namespace.is_empty() && (is_range || name == "seal");
     let is_of_files = has_files && tree_of(namespace).is_some();
-    let is_directory = DIRECTORIES.contains(&name) || namespace == "mirror.inbox";
-    is_of_image || is_directory || is_of_files || has_buckets && is_of_s3
+    is_of_image || namespace == "mirror.inbox" || is_of_files || has_buckets && is_of_s3
 }
 
 pub async fn save(session: &Session, name: &str, base: Option<Id>) -> Result<Saved> {
@@ -97,6 +99,11 @@ fn record(object: &Object, response: &Response) -> Result<Vec<u8>> {
 }
 
 async fn save_one(session: &Session, object: Object, old: Option<Entry>) -> Result<Option<Entry>> {
+    if DIRECTORIES.contains(&object.name())
+        && if_found(object.stat().await)?.is_none_or(|stat| stat.size == 0)
+    {
+        return Ok(None);
+    }
     if let Some(old) = old
         && let Some(now) = if_found(object.run(ObjectRequest::new().stat()).await)?
         && record(&object, &now)? == old.record
@@ -221,10 +228,12 @@ async fn write(session: &Session, object: &Object, entry: &Entry) -> Result<()> 
         }
         false => Ok(request),
     };
-    let (mut offset, mut was_incomplete) = (0, false);
-    for id in &entry.content {
-        let bytes = session.repository.load_data(*id).await?;
-        request = send_if(offset > 0, request).await?.write(offset, bytes.clone());
+    let (mut offset, mut was_incomplete) = (0_u64, false);
+    let _room = session.repository.room(entry.size).await?;
+    let mut chunks = session.repository.stream(&entry.content);
+    while let Some(bytes) = chunks.try_next().await? {
+        let is_full = offset > 0 && offset.is_multiple_of(WRITE_BYTES);
+        request = send_if(is_full, request).await?.write(offset, bytes.clone());
         offset += bytes.len() as u64;
     }
     ensure!(offset == entry.size, "the backup is damaged: its blobs do not match its size");

@@ -21,6 +21,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Semaphore;
 
 /// Each key file costs a run of scrypt. restic tries as many.
 const KEYS_MAX: usize = 20;
@@ -33,6 +34,8 @@ pub struct Repository {
     pub patience: Cell<Duration>,
     /// The bytes of content that were saved or loaded, whether the repository had them or not.
     pub content_bytes: Cell<u64>,
+    /// It has no permits, and is closed to make all loads fail.
+    interruption: Semaphore,
     codec: Arc<Codec>,
     index: RefCell<Index>,
     packer: packer::Packer,
@@ -96,6 +99,7 @@ impl Repository {
             backend,
             patience: Cell::default(),
             content_bytes: Cell::default(),
+            interruption: Semaphore::new(0),
             codec: Arc::new(Codec { key, compresses: version == 2 }),
             index: RefCell::default(),
             packer: Default::default(),
@@ -145,6 +149,15 @@ impl Repository {
         self.write_file(FileKind::Snapshot, serde_json::to_vec(snapshot)?).await
     }
 
+    pub fn interrupt(&self) {
+        self.interruption.close();
+    }
+
+    pub fn check_interruption(&self) -> Result<()> {
+        ensure!(!self.interruption.is_closed(), "it was interrupted");
+        Ok(())
+    }
+
     pub fn has(&self, kind: BlobKind, id: Id) -> bool {
         self.index.borrow_mut().find(kind, id).is_some()
     }
@@ -154,7 +167,11 @@ impl Repository {
         let location = *self.index.borrow_mut().find(kind, id).with_context(missing)?;
         let (pack, blob) = (self.index.borrow().packs[location.pack as usize], location.blob);
         let range = blob.offset.into()..u64::from(blob.offset) + u64::from(blob.length);
-        let sealed = self.backend.read(FileKind::Pack, pack, Some(range)).await?;
+        let sealed = tokio::select! {
+            sealed = self.backend.read(FileKind::Pack, pack, Some(range)) => sealed?,
+            _ = self.interruption.acquire() => None,
+        };
+        self.check_interruption()?;
         let sealed = sealed.with_context(missing)?;
         let bytes = blob.length.max(blob.uncompressed_length) as usize;
         let content = self.compute(bytes, move |codec| codec.open_blob(&blob, &sealed)).await;

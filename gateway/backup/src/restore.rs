@@ -17,6 +17,7 @@ use std::ffi::OsString;
 use std::fmt;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
+use tokio::signal::unix::{SignalKind, signal};
 
 /// The error for a target that is in the way.
 #[derive(Debug)]
@@ -69,7 +70,12 @@ impl RestoreArgs {
     pub fn run(self, context: &Context) -> Result<()> {
         Session::run(context, &self.repository, None, async |session| {
             self.limit.apply(session);
-            let work = Box::pin(self.restore(session));
+            let work = async {
+                tokio::select! {
+                    result = Box::pin(self.restore(session)) => result,
+                    result = handle_signals(session), if self.output.is_none() => result,
+                }
+            };
             let (id, time_ms) = match self.no_lock {
                 true => work.await?,
                 false => session.repository.locked(Intent::Read, work).await?,
@@ -107,7 +113,12 @@ impl RestoreArgs {
             return Ok((backup.id, backup.time_ms()));
         }
         let what = self.source.as_ref().map_or("a whole cluster".into(), Source::to_string);
-        bail!("found no backup of {what}: see `nacre backup ls {}`", self.repository)
+        let is_foreign = |one: &Backup| one.snapshot.hostname != session.cluster.fsid();
+        let hint = match self.backup.is_none() && backups.iter().any(is_foreign) {
+            true => ", and choose another cluster's with --backup",
+            false => "",
+        };
+        bail!("found no backup of {what}: see `nacre backup ls {}`{hint}", self.repository)
     }
 
     /// What an incomplete backup lacks may lie outside a `--path`, and then is no failure.
@@ -115,6 +126,8 @@ impl RestoreArgs {
         let gaps = manifest.problems.iter().filter(|it| it.starts_with(&format!("{source}: ")));
         let list = if self.path.is_some() { &session.notes } else { &session.problems };
         list.borrow_mut().extend(gaps.map(|gap| format!("the backup lacks {gap}")));
+        let notes = manifest.notes.iter().filter(|it| it.contains(&format!(" {source} ")));
+        session.notes.borrow_mut().extend(notes.filter(|_| self.path.is_none()).cloned());
     }
 
     fn candidates<'a>(&self, session: &Session, all: &'a [Backup]) -> Result<Vec<&'a Backup>> {
@@ -249,8 +262,21 @@ impl RestoreArgs {
                 join_group(session, source, group).await
             };
             session.attempt(source, restore.await);
+            repository.check_interruption().context("continue this restore with --resume")?;
         }
         saved.restore_after_data(session).await
+    }
+}
+
+/// The first signal makes the restore fail, so that it removes what is unfinished.
+async fn handle_signals<T>(session: &Session) -> Result<T> {
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    loop {
+        tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} }
+        session.repository.check_interruption()?;
+        session.repository.interrupt();
+        eprintln!("Removing what is unfinished. Interrupt again to leave it.");
     }
 }
 

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 use std::rc::Rc;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 const CHUNK_BYTES_MIN: u64 = 1 << 20;
 const CHUNK_BYTES_MAX: u64 = 16 << 20;
@@ -146,6 +146,11 @@ impl Repository {
         Ok(bytes.into())
     }
 
+    /// Waits until the caller may buffer this much content.
+    pub async fn room(&self, bytes: u64) -> Result<SemaphorePermit<'_>> {
+        Ok(self.buffers.room.acquire_many(bytes.min(CHUNK_BYTES_MAX) as u32).await?)
+    }
+
     fn zero_id(&self, length: u64) -> Option<Id> {
         let hash = || Id::of(&vec![0; length as usize]);
         let cached = || *self.buffers.zeroes.borrow_mut().entry(length).or_insert_with(hash);
@@ -169,7 +174,7 @@ impl Repository {
             let id = match known.filter(|id| self.has(BlobKind::Data, *id)) {
                 Some(id) => id,
                 None => {
-                    let _room = self.buffers.room.acquire_many((end - start) as u32).await?;
+                    let _room = self.room(end - start).await?;
                     let bytes = read(start, end - start).await?;
                     ensure!(bytes.len() as u64 == end - start, "it is shorter than its size");
                     self.save_data(bytes).await?
@@ -200,7 +205,7 @@ impl Repository {
                 None => self.zero_id(end - start),
             };
             if present != Some(id) {
-                let _room = self.buffers.room.acquire_many((end - start) as u32).await?;
+                let _room = self.room(end - start).await?;
                 let bytes = self.load_data(id).await?;
                 ensure!(bytes.len() as u64 == end - start, invalid);
                 write(start, bytes).await?;

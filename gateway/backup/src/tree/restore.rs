@@ -118,6 +118,9 @@ pub async fn restore_path(
             parent = found.with_context(missing)?.ino;
         }
         ensure!(os(files.lookup(parent, &name).await)?.is_none(), Exists);
+        if node.is_file() {
+            return Box::pin(Writer::new(session, files).add_whole(parent, &name, &node)).await;
+        }
         let (staging, node) = (staging_name(&name).into(), Node { name: name.to_vec(), ..node });
         publish(session, files, parent, &staging, vec![node]).await
     };
@@ -141,10 +144,9 @@ async fn publish(
         moves.push((Bytes::from(number.to_string()), Bytes::from(name)));
     }
     let work = async {
-        for (inherited_acl, _) in os(files.xattrs(stage).await)? {
-            os(files.set_xattr(stage, &inherited_acl, None, 0).await)?;
-        }
-        Writer::new(session, files).fill(stage, nodes, Budget::ROOT).await?;
+        let writer = Writer::new(session, files);
+        writer.drop_inherited_acls(stage).await?;
+        writer.fill(stage, nodes, Budget::ROOT).await?;
         os(files.sync_all().await)?;
         for (from, to) in &moves {
             let moved = files.rename((stage, from), (parent, to), RENAME_NOREPLACE).await;

@@ -46,6 +46,29 @@ impl<'a> Writer<'a> {
         })
     }
 
+    /// Creates a regular file that has no name until it is whole.
+    pub async fn add_whole(&self, parent: u64, name: &Bytes, node: &Node) -> Result<()> {
+        let new = NewNode { mode: node.unix_mode()?, ..NewNode::default() };
+        let ino = os(self.files.create_unnamed(parent, new).await)?.ino;
+        let work = async {
+            self.drop_inherited_acls(ino).await?;
+            self.content(ino, node).await?;
+            self.describe(ino, node).await?;
+            os(self.files.sync_all().await)?;
+            os(self.files.link(ino, parent, name).await)
+        };
+        let result = work.await;
+        self.files.release(ino);
+        result.map(drop)
+    }
+
+    pub async fn drop_inherited_acls(&self, ino: u64) -> Result<()> {
+        for (name, _) in os(self.files.xattrs(ino).await)? {
+            os(self.files.set_xattr(ino, &name, None, 0).await)?;
+        }
+        Ok(())
+    }
+
     async fn add(&self, parent: u64, node: &Node, budget: Budget) -> Result<()> {
         ensure!(Node::is_valid_name(&node.name), "the backup has a bad name {}", shown(&node.name));
         let first = match node.links > 1 && node.subtree.is_none() {
