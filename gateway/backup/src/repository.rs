@@ -27,6 +27,8 @@ use tokio::sync::Semaphore;
 const KEYS_MAX: usize = 20;
 /// Less than this is not worth the trip to another thread.
 const OFFLOAD_BYTES_MIN: usize = 32 << 10;
+/// The allocator and the compressor keep several MiB for each thread.
+const THREADS_MAX: usize = 8;
 
 pub struct Repository {
     pub backend: Backend,
@@ -51,7 +53,13 @@ pub fn now_ns() -> i64 {
 pub async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
-    tokio::task::spawn_blocking(work).await?
+    static THREADS: Semaphore = Semaphore::const_new(THREADS_MAX);
+    // It is a task, so that a caller which is not being polled keeps no permit.
+    let task = tokio::task::spawn_local(async move {
+        let _thread = THREADS.acquire().await;
+        tokio::task::spawn_blocking(work).await
+    });
+    task.await??
 }
 
 fn damaged(kind: FileKind, id: Id) -> String {

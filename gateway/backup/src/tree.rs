@@ -86,17 +86,26 @@ async fn mounted<T>(
     result.and_then(|value| unmounted.map(|()| value))
 }
 
+/// The entries after a position, and the position from which to go on.
+async fn list_page(
+    files: &FileSystem,
+    directory: u64,
+    after: u64,
+) -> Result<(Vec<Entry>, Option<u64>)> {
+    files.until_inodes_fit().await;
+    let (page, more) = os(files.list(directory, after, 1_000).await)?;
+    let next = more.then(|| page.last().map_or(after, |last| last.position));
+    Ok((page, next))
+}
+
 async fn list(files: &FileSystem, directory: u64) -> Result<Vec<Entry>> {
-    let mut all: Vec<Entry> = Vec::new();
-    loop {
-        files.until_inodes_fit().await;
-        let after = all.last().map_or(0, |last| last.position);
-        let (page, more) = os(files.list(directory, after, 1_000).await)?;
+    let (mut all, mut position) = (Vec::new(), Some(0));
+    while let Some(after) = position {
+        let (page, next) = list_page(files, directory, after).await?;
         all.extend(page);
-        if !more {
-            return Ok(all);
-        }
+        position = next;
     }
+    Ok(all)
 }
 
 pub async fn release(

@@ -6,6 +6,7 @@ use crate::text::{base64, nanoseconds};
 use aes::cipher::{BlockCipherEncrypt as _, KeyInit as _, KeyIvInit as _, StreamCipher as _};
 use aes::{Aes128, Aes256};
 use anyhow::{Context as _, Result, ensure};
+use poly1305::universal_hash::UniversalHash as _;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use serde::{Deserialize, Serialize};
 use subtle::ConstantTimeEq as _;
@@ -101,7 +102,11 @@ impl Key {
         Aes128::new(&self.mac.k.into()).encrypt_block(&mut pad);
         key[..16].copy_from_slice(&self.mac.r);
         key[16..].copy_from_slice(&pad);
-        poly1305::Poly1305::new(&key.into()).compute_unpadded(encrypted).into()
+        let mut mac = poly1305::Poly1305::new(&key.into());
+        // Only this call takes several blocks at a time.
+        let (blocks, rest) = encrypted.split_at(encrypted.len() / 64 * 64);
+        mac.update_padded(blocks);
+        mac.compute_unpadded(rest).into()
     }
 
     pub fn seal(&self, content: &[u8]) -> Result<Vec<u8>> {

@@ -16,7 +16,7 @@ pub use id::Id;
 pub use index::{Index, IndexFile, Location, PackListing};
 pub use key::Key;
 pub use pack::{BLOB_BYTES_MAX, Blob, BlobKind, Codec, Pack};
-pub use tree::{Attribute, Node, Quota};
+pub use tree::{Attribute, Node, Quota, References};
 
 #[cfg(test)]
 mod tests;

@@ -3,14 +3,17 @@
 use crate::{Id, Key, PackListing};
 use anyhow::{Context as _, Result, ensure};
 use serde::{Deserialize, Serialize};
+use std::cell::RefCell;
 use std::io::Read as _;
+use zstd::bulk::Compressor;
 
 /// The limit for a blob or a file. A directory of three million entries reaches it.
 pub const BLOB_BYTES_MAX: usize = 1 << 30;
 /// In a pack's list this is a flag beside the kind. In other files it is the first byte.
 const COMPRESSED: u8 = 2;
 const ZSTD_LEVEL: i32 = 3;
-const PACK_BYTES: usize = 16 << 20;
+/// A backup has up to six packs in memory.
+const PACK_BYTES: usize = 8 << 20;
 const PACK_BLOBS_MAX: usize = 10_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -40,6 +43,15 @@ impl Blob {
     }
 }
 
+/// For a small file, a new compressor would cost more than the compression.
+fn compress(content: &[u8]) -> std::io::Result<Vec<u8>> {
+    thread_local!(static COMPRESSOR: RefCell<Compressor<'static>> = RefCell::default());
+    COMPRESSOR.with_borrow_mut(|compressor| {
+        compressor.set_compression_level(ZSTD_LEVEL)?;
+        compressor.compress(content)
+    })
+}
+
 pub struct Codec {
     pub key: Key,
     /// Version 1 has no compression.
@@ -52,7 +64,7 @@ impl Codec {
         if !self.compresses {
             return self.key.seal(json);
         }
-        self.key.seal(&[vec![COMPRESSED], zstd::bulk::compress(json, ZSTD_LEVEL)?].concat())
+        self.key.seal(&[vec![COMPRESSED], compress(json)?].concat())
     }
 
     pub fn open_file(&self, sealed: &[u8]) -> Result<Vec<u8>> {
@@ -65,7 +77,7 @@ impl Codec {
 
     pub fn seal_blob(&self, kind: BlobKind, id: Id, content: &[u8]) -> Result<(Blob, Vec<u8>)> {
         ensure!(content.len() < BLOB_BYTES_MAX, "a directory's list exceeds 1 GiB: split it");
-        let frame = self.compresses.then(|| zstd::bulk::compress(content, ZSTD_LEVEL));
+        let frame = self.compresses.then(|| compress(content));
         // `restic prune` would repack every tree that is not compressed.
         let pays = |frame: &Vec<u8>| frame.len() < content.len() || kind == BlobKind::Tree;
         let frame = frame.transpose()?.filter(pays);
@@ -126,7 +138,7 @@ impl Pack {
     /// Returns the blob with its offset.
     pub fn push(&mut self, blob: Blob, sealed: &[u8]) -> Blob {
         if self.blobs.is_empty() {
-            self.bytes.reserve(PACK_BYTES + PACK_BYTES / 8);
+            self.bytes.reserve(PACK_BYTES + PACK_BYTES / 4);
         }
         let blob = Blob { offset: self.bytes.len() as u32, ..blob };
         self.bytes.extend_from_slice(sealed);

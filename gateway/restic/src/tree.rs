@@ -98,9 +98,24 @@ impl Attribute {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Tree {
+#[serde(bound(deserialize = "T: Deserialize<'de>"))]
+struct Tree<T> {
     #[serde(deserialize_with = "or_default")]
-    nodes: Vec<Node>,
+    nodes: Vec<T>,
+}
+
+/// The blobs that a node names. It is much smaller than the node, and faster to decode.
+#[derive(Deserialize)]
+pub struct References {
+    #[serde(default, deserialize_with = "or_default")]
+    pub content: Vec<Id>,
+    pub subtree: Option<Id>,
+}
+
+impl References {
+    pub fn decode_tree(json: &[u8]) -> Result<Vec<References>> {
+        Ok(serde_json::from_slice::<Tree<References>>(json)?.nodes)
+    }
 }
 
 impl Node {
@@ -159,6 +174,6 @@ impl Node {
     }
 
     pub fn decode_tree(json: &[u8]) -> Result<Vec<Node>> {
-        Ok(serde_json::from_slice::<Tree>(json)?.nodes)
+        Ok(serde_json::from_slice::<Tree<Node>>(json)?.nodes)
     }
 }

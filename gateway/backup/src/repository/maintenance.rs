@@ -7,7 +7,7 @@ use futures_util::TryStreamExt as _;
 use futures_util::future::try_join_all;
 use futures_util::stream::FuturesUnordered;
 use nacre_console::sentence;
-use nacre_restic::{Blob, BlobKind, Id, IndexFile, PackListing};
+use nacre_restic::{Blob, BlobKind, Id, IndexFile, PackListing, References};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
@@ -39,6 +39,11 @@ impl Repository {
         found.map(|location| location.is_used = true)
     }
 
+    async fn references(&self, tree: Id) -> Result<Vec<References>> {
+        let json = self.load(BlobKind::Tree, tree).await?;
+        self.compute(json.len(), move |_| References::decode_tree(&json)).await
+    }
+
     /// Marks all that a tree needs, and fails if any of it is missing.
     pub async fn mark_tree(&self, root: Id) -> Result<()> {
         let (mut waiting, mut seen) = (vec![root], BTreeSet::new());
@@ -49,7 +54,7 @@ impl Repository {
             {
                 let location = self.index.borrow_mut().find(BlobKind::Tree, id).copied();
                 if location.is_none_or(|location| !location.is_used) && seen.insert(id) {
-                    loading.push(self.load_tree(id));
+                    loading.push(self.references(id));
                 }
             }
             let Some(nodes) = loading.try_next().await? else { break };

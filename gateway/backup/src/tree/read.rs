@@ -1,6 +1,6 @@
 //! Saves the files of a snapshot. With a base, it visits only the paths that their diff names.
 
-use super::{Budget, FILES, FILES_AT_ONCE, list, os, shown};
+use super::{Budget, FILES, FILES_AT_ONCE, list_page, os, shown};
 use crate::repository::Chunks;
 use crate::session::Session;
 use anyhow::{Context as _, Result};
@@ -137,54 +137,76 @@ impl Reader<'_> {
         budget: Budget,
     ) -> LocalBoxFuture<'_, Result<Id>> {
         Box::pin(async move {
-            let (mut nodes, children) = self.children(ino, old).await?;
-            let is_folder = |child: &Child| {
-                child.inode.as_ref().is_some_and(is_directory)
-                    || child.old.as_ref().is_some_and(|old| old.subtree.is_some())
+            let mut nodes = match old {
+                Some(tree) => self.session.repository.load_tree(tree).await?,
+                None => Vec::new(),
             };
-            let (folders, others): (Vec<_>, Vec<_>) = children.into_iter().partition(is_folder);
-            let inner = budget.divide(folders.len())?;
-            for (group, width) in [(others, FILES_AT_ONCE), (folders, budget.width)] {
-                let saving =
-                    stream::iter(group).map(|child| Box::pin(self.node(child, &path, inner)));
-                let mut saving = saving.buffer_unordered(width);
-                while let Some(node) = saving.next().await {
-                    nodes.extend(self.session.skip_on_error(node)?);
-                }
+            if old.is_some() && !self.changed.relisted.contains(&ino) {
+                let changed = nodes.extract_if(.., |it| self.changed.visited.contains(&it.inode));
+                let child = |old: Node| Child {
+                    name: old.name.clone(),
+                    ino: old.inode,
+                    inode: None,
+                    old: Some(old.into()),
+                };
+                let children = changed.map(child).collect();
+                self.save_children(children, &path, budget, &mut nodes).await?;
+            } else {
+                nodes = self.relist(ino, nodes, &path, budget).await?;
             }
             self.session.repository.save_tree(nodes).await
         })
     }
 
-    /// The nodes of a directory that stay as they are, and its other entries.
-    async fn children(&self, ino: u64, old: Option<Id>) -> Result<(Vec<Node>, Vec<Child>)> {
-        let mut nodes = match old {
-            Some(tree) => self.session.repository.load_tree(tree).await?,
-            None => Vec::new(),
-        };
-        if old.is_some() && !self.changed.relisted.contains(&ino) {
-            let changed = nodes.extract_if(.., |node| self.changed.visited.contains(&node.inode));
-            let child = |old: Node| Child {
-                name: old.name.clone(),
-                ino: old.inode,
-                inode: None,
-                old: Some(old.into()),
-            };
-            let children = changed.map(child).collect();
-            return Ok((nodes, children));
-        }
-        let mut known = BTreeMap::from_iter(nodes.drain(..).map(|it| (it.inode, Box::new(it))));
-        let mut children = Vec::new();
-        for entry in list(self.files, Scope::Snapshot(self.point.number).join(ino)).await? {
-            let (name, ino) = (entry.name.to_vec(), Scope::split(entry.inode.ino).1);
-            match known.remove(&ino) {
-                Some(old) if !self.changed.visited.contains(&ino) => {
-                    nodes.push(Node { name, ..*old })
-                }
-                old => children.push(Child { name, ino, inode: Some(entry.inode), old }),
+    async fn save_children(
+        &self,
+        mut others: Vec<Child>,
+        path: &[u8],
+        budget: Budget,
+        nodes: &mut Vec<Node>,
+    ) -> Result<()> {
+        let folders = Vec::from_iter(others.extract_if(.., |child| {
+            child.inode.as_ref().is_some_and(is_directory)
+                || child.old.as_ref().is_some_and(|old| old.subtree.is_some())
+        }));
+        let inner = budget.divide(folders.len())?;
+        for (group, width) in [(others, FILES_AT_ONCE), (folders, budget.width)] {
+            let saving = stream::iter(group).map(|child| Box::pin(self.node(child, path, inner)));
+            let mut saving = saving.buffer_unordered(width);
+            while let Some(node) = saving.next().await {
+                nodes.extend(self.session.skip_on_error(node)?);
             }
         }
-        Ok((nodes, children))
+        Ok(())
+    }
+
+    /// Saves each page of the listing while the mount still caches its inodes.
+    async fn relist(
+        &self,
+        ino: u64,
+        old: Vec<Node>,
+        path: &[u8],
+        budget: Budget,
+    ) -> Result<Vec<Node>> {
+        let mut known = BTreeMap::from_iter(old.into_iter().map(|it| (it.inode, Box::new(it))));
+        let directory = Scope::Snapshot(self.point.number).join(ino);
+        let (mut nodes, mut position) = (Vec::new(), Some(0));
+        while let Some(after) = position {
+            let (page, next) = list_page(self.files, directory, after).await?;
+            let mut children = Vec::new();
+            for entry in page {
+                let (name, ino) = (entry.name.to_vec(), Scope::split(entry.inode.ino).1);
+                match known.remove(&ino) {
+                    Some(old) if !self.changed.visited.contains(&ino) => {
+                        nodes.push(Node { name, ..*old })
+                    }
+                    old => children.push(Child { name, ino, inode: Some(entry.inode), old }),
+                }
+            }
+            self.save_children(children, path, budget, &mut nodes).await?;
+            position = next;
+        }
+        Ok(nodes)
     }
 
     async fn content(&self, inode: &FsInode, old: Option<&Node>) -> Result<Vec<Id>> {
