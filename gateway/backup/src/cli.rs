@@ -6,7 +6,7 @@ use crate::session::{Session, checked_id};
 use crate::{Access, Schedule, Source, add_repository, backup, cluster};
 use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Subcommand};
-use nacre_admin::job::{Kind, LsRemotes, RmRemote};
+use nacre_admin::job::{self, Kind, LsRemotes, RmRemote};
 use nacre_admin::text::{human_bytes, printable, utc};
 use nacre_client::Cluster;
 use nacre_console::{Context, examples, explain_old_leader, output};
@@ -250,6 +250,11 @@ async fn remove(session: &Session, id: &str) -> Report {
 
 fn add_jobs(context: &Context, schedule: &Schedule) -> Result<()> {
     let jobs = schedule.jobs()?;
+    let (id, present) = (&jobs[0].id, context.ask(&job::Ls::default())?);
+    ensure!(
+        present.iter().all(|old| old.rules.id != *id || old.rules.remote == jobs[0].remote),
+        "{id} writes to another repository: choose another --name, or run `nacre job rm {id}`"
+    );
     jobs.iter().try_for_each(|job| context.ask(job))?;
     let [saving, checking] = jobs.map(|job| job.id);
     output::print(context.format, &json!({ "jobs": [saving, checking] }), |_| {

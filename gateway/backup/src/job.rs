@@ -6,12 +6,14 @@ use crate::repository::{FileKind, Intent};
 use crate::session::{Session, checked_id};
 use crate::{Retention, Source, backup, retention};
 use anyhow::{Context as _, Result, ensure};
-use nacre_admin::job::{Add, Job, Kind, Outcome};
+use nacre_admin::job::{Add, Job, Kind, Ls, Outcome};
 use nacre_admin::text::{human_bytes, printable};
 use nacre_console::{Context, times};
 use serde::{Deserialize, Serialize};
 
 const DAY_SECONDS: u64 = 86_400;
+/// How far the clock of a job may be behind the leading monitor's.
+const CLOCK_SKEW_MS_MAX: u64 = 300_000;
 const VERIFY_PERCENT_DEFAULT: u64 = 4;
 
 #[derive(Default, clap::Args)]
@@ -127,7 +129,11 @@ async fn save_and_expire(session: &Session, name: &str, spec: &Spec) -> Result<(
 async fn verify_and_prune(session: &Session, job: &Job, percent: u64) -> Result<(bool, String)> {
     // The share moves on only after a success, so that damage stays reported until it is repaired.
     let (repository, day) = (&session.repository, job.point_ms.unwrap_or(0) / 1000 / DAY_SECONDS);
-    let verified = repository.locked(Intent::Read, repository.verify(percent, day)).await?;
+    let mut verified = repository.locked(Intent::Read, repository.verify(percent, day)).await?;
+    // One listing can miss both a new backup and the one that it displaces.
+    if !lost_backups(session, job).await?.is_empty() {
+        verified.problems.extend(lost_backups(session, job).await?);
+    }
     let read = human_bytes(repository.backend.read_bytes.get());
     let (is_good, mut summary) = (verified.problems.is_empty(), format!("{read} verified"));
     session.problems.replace(verified.problems);
@@ -137,4 +143,21 @@ async fn verify_and_prune(session: &Session, job: &Job, percent: u64) -> Result<
         summary += &format!(", {} freed", human_bytes(freed.unwrap_or(0)));
     }
     Ok((is_good, summary))
+}
+
+/// A repository that has lost its snapshots is consistent, and a prune would remove their data.
+async fn lost_backups(session: &Session, own: &Job) -> Result<Vec<String>> {
+    let mut jobs = session.cluster.ask(&Ls::default()).await?;
+    let mut all = Backup::among(session.repository.snapshots().await?.snapshots);
+    all.retain(|one| one.snapshot.hostname == session.cluster.fsid());
+    jobs.retain(|job| {
+        let last = all.iter().find(|one| one.job() == Some(job.rules.id.name.as_str()));
+        let is_lost = job.point_ms > last.map(|one| one.time_ms() + CLOCK_SKEW_MS_MAX);
+        job.rules.id.kind == Kind::Backup && job.rules.remote == own.rules.remote && is_lost
+    });
+    let advice = "put its file back in snapshots/, or run that job";
+    Ok(jobs
+        .iter()
+        .map(|job| format!("the last backup of {} is gone: {advice}", job.rules.id))
+        .collect())
 }

@@ -55,7 +55,7 @@ pub async fn blocking<T: Send + 'static>(
 ) -> Result<T> {
     static THREADS: Semaphore = Semaphore::const_new(THREADS_MAX);
     // It is a task, so that a caller which is not being polled keeps no permit.
-    let task = tokio::task::spawn_local(async move {
+    let task = tokio::spawn(async move {
         let _thread = THREADS.acquire().await;
         tokio::task::spawn_blocking(work).await
     });

@@ -222,8 +222,9 @@ impl RestoreArgs {
             }
             Source::Objects { pool } => Box::pin(objects::restore(session, tree, pool)).await,
         };
+        let is_part = self.all || matches!(target, Source::Objects { .. });
         match result {
-            Err(error) if self.resume && error.is::<Exists>() => {
+            Err(error) if self.resume && is_part && error.is::<Exists>() => {
                 session.note(format!("{target} exists, and is kept as it is"));
                 Ok(())
             }

@@ -2,7 +2,7 @@
 
 use super::packer::RECORDS_SLOT;
 use super::{Repository, blocking};
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use nacre_restic::{BLOB_BYTES_MAX, BlobKind, Id, Node};
@@ -11,7 +11,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::fs::{self, File};
 use std::ops::Range;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::rc::Rc;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -134,6 +136,21 @@ impl ChunkWriter {
     }
 }
 
+/// A new file that only its owner can read, or stdout for `-`.
+fn private_output(path: &Path, size: u64) -> Result<Output> {
+    if path == "-" {
+        return Output::create(path, size);
+    }
+    let name = path.display();
+    ensure!(path.symlink_metadata().is_err(), "{name} already exists: choose another name");
+    // An output takes the mode of the file that it finds in its place.
+    let model = File::options().write(true).create_new(true).mode(0o600).open(path);
+    model.with_context(|| format!("cannot write {name}"))?;
+    let output = Output::create(path, size);
+    fs::remove_file(path)?;
+    output
+}
+
 impl Repository {
     pub async fn save_data(self: &Rc<Self>, bytes: Bytes) -> Result<Id> {
         self.content_bytes.update(|sum| sum + bytes.len() as u64);
@@ -227,9 +244,7 @@ impl Repository {
     /// Writes a new local file, or `-` for stdout.
     pub async fn export(&self, file: &Node, path: &Path) -> Result<()> {
         ensure!(file.is_file(), "--output takes one regular file: `restic restore` writes trees");
-        let is_free = path == "-" || path.symlink_metadata().is_err();
-        ensure!(is_free, "{} already exists: choose another name", path.display());
-        let (mut output, mut size) = (Output::create(path, file.size)?, 0);
+        let (mut output, mut size) = (private_output(path, file.size)?, 0);
         let mut chunks = self.stream(&file.content);
         while let Some(bytes) = chunks.try_next().await? {
             size += bytes.len() as u64;
