@@ -55,11 +55,14 @@ impl Drop for Running {
 /// An S3 gateway and its URL.
 fn gateway(cluster: &Cluster) -> anyhow::Result<(Running, String)> {
     let address = format!("127.0.0.1:{}", free_port()?);
-    let words = ["s3", "serve", "--allow-sse-c-without-tls", "--listen", &address];
-    let child =
-        Running(cluster.command(&words).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?);
-    wait_for("the gateway", PATIENCE, || Ok(std::net::TcpStream::connect(&address).is_ok()))?;
-    Ok((child, format!("http://{address}")))
+    Ok((serve(cluster, &address, &["--allow-sse-c-without-tls"])?, format!("http://{address}")))
+}
+
+fn serve(cluster: &Cluster, address: &str, options: &[&str]) -> anyhow::Result<Running> {
+    let mut command = cluster.command(&["s3", "serve", "--listen", address]);
+    let child = Running(command.args(options).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?);
+    wait_for("the gateway", PATIENCE, || Ok(std::net::TcpStream::connect(address).is_ok()))?;
+    Ok(child)
 }
 
 /// Waits until every job has succeeded once.

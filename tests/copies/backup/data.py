@@ -141,7 +141,8 @@ def load(url, root):
     s3 = connect(url)
     for count in itertools.count(1):
         content = b"%08d" % count
-        s3.put_object(Bucket="busy", Key="hot", Body=content * 4000)
+        s3.put_object(Bucket="busy", Key="hot", Body=content * 4000,
+                      Tagging="kind=log")
         put(root + "/first", content)
         put(root + "/second", content)
 
@@ -151,6 +152,17 @@ def check_load(url, root):
     assert hot == b"%08d" % int(hot[:8]) * 4000
     with open(root + "/first") as first, open(root + "/second") as second:
         assert int(first.read()) - int(second.read()) in (0, 1)
+
+
+def expire(url, year):
+    s3 = connect(url)
+    s3.delete_object(Bucket="busy", Key="hot")
+    rules = [{"ID": name, "Status": "Enabled",
+              "Filter": {"Tag": {"Key": "kind", "Value": kind}},
+              "Expiration": {"Date": datetime.datetime(int(at), 1, 1)}}
+             for name, kind, at in [("x", "x", 2020), ("old", "log", year)]]
+    s3.put_bucket_lifecycle_configuration(
+        Bucket="busy", LifecycleConfiguration={"Rules": rules})
 
 
 globals()[sys.argv[1]](*sys.argv[2:])

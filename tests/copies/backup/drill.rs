@@ -193,7 +193,21 @@ fn the_manual_brings_back_a_destroyed_cluster() -> Result<()> {
     let visible = cluster.line(&format!("{tenant} fs subvolume ls files"))?;
     ensure!(visible.contains("web") && !visible.contains("busy"), "{visible}");
     says(&cluster.line("restore vault --all --resume")?, &["bucket:photos exists"])?;
+    interrupt_a_restore(&cluster, home)?;
     restore_single_things(&site)
+}
+
+fn interrupt_a_restore(cluster: &Cluster, home: &Path) -> Result<()> {
+    // At this rate, it would take three minutes.
+    let slow = "restore vault subvolume:files/web --to files/half --rate-limit 64K";
+    let mut restore = Running(cluster.command(&Vec::from_iter(slow.split(' '))).spawn()?);
+    let list = || sh(cluster, home, "nacre fs subvolume ls files 2>&1");
+    wait_for("the restore", PATIENCE, || Ok(list()?.contains(".restoring.")))?;
+    sh(cluster, home, &format!("kill {}", restore.0.id()))?;
+    assert!(!restore.0.wait()?.success());
+    let left = list()?;
+    ensure!(!left.contains(".restoring.") && !left.contains("half"), "{left}");
+    Ok(())
 }
 
 fn restore_single_things(site: &Site<'_>) -> Result<()> {
@@ -202,6 +216,15 @@ fn restore_single_things(site: &Site<'_>) -> Result<()> {
         nacre image export rbd/db-old@gold - | cmp disk
         rm -r $WEB/moved; nacre restore vault subvolume:files/web --path moved
         cmp $WEB/moved/c/deep $WEB/site/linked")?;
+    let attributes = |name: &str| {
+        site.sh(&format!("python3 data.py describe_files $WEB | grep {name} | cut -d' ' -f2-"))
+    };
+    assert_eq!(attributes("index.html")?, attributes("index.old")?);
+    let object = "restore vault bucket:busy --path hot";
+    site.sh("python3 data.py expire $S3 2020")?;
+    site.cluster.line_fails(object, &["lifecycle rule \"old\"", "--output"])?;
+    site.sh("python3 data.py expire $S3 2200")?;
+    says(&site.cluster.line(object)?, &["expires it in"])?;
     for taken in [
         "subvolume:files/web",
         "subvolume:files/web --path same",

@@ -1,8 +1,9 @@
 //! A repository that is locked, damaged, full or pruned by restic, and a run that is killed.
 
-use super::{PATIENCE, Running, gateway, sh, shell, small_cluster, wait_for_jobs};
+use super::{PATIENCE, Running, serve, sh, shell, small_cluster, wait_for_jobs};
 use anyhow::{Context as _, Result};
 use nacre_tests::cluster::{Cluster, alone, says, wait_for};
+use nacre_tests::daemon::free_port;
 use nacre_tests::mounts::{Mount, can_mount};
 use nacre_tests::sample::noise;
 use nacre_tests::tool::installed;
@@ -49,6 +50,20 @@ fn write(cluster: &Cluster, range: &str) -> Result<String> {
     )
 }
 
+/// The IDs, oldest first.
+fn backups(cluster: &Cluster) -> Result<Vec<String>> {
+    let listed = cluster.json(&["backup", "ls", "vault"])?;
+    let all = listed["backups"].as_array().context("no list")?;
+    Ok(all.iter().filter_map(|one| one["id"].as_str().map(String::from)).collect())
+}
+
+/// Returns the MiB that were freed.
+fn prune_oldest(cluster: &Cluster) -> Result<u64> {
+    cluster.line(&format!("backup rm vault {} --yes", backups(cluster)?[0]))?;
+    let freed = cluster.json(&["backup", "prune", "vault"])?["freed_bytes"].as_u64();
+    Ok((freed.context("no such number")? + MIB / 2) / MIB)
+}
+
 fn assert_restorable(cluster: &Cluster) -> Result<()> {
     let restore = "nacre restore vault image:rbd/db -o - | cmp disk";
     script(cluster, &format!("{restore}; {RESTIC} check --read-data")).map(drop)
@@ -64,13 +79,14 @@ fn damage_is_found_restores_nothing_and_is_repaired_by_the_next_backup() -> Resu
         cluster.line_fails(&format!("{add} --password-file wrong"), &["wrong password"])?;
         cluster.line_fails("backup run vault image:rbd/typo", &["rbd/typo", "does not exist"])?;
         assert_eq!(back_up(cluster)?, [4, 4]);
-        cluster.line_fails("restore vault image:rbd/db", &["already exists"])?;
+        cluster.line_fails("restore vault image:rbd/db --resume", &["already exists"])?;
         cluster.line_fails("restore vault image:rbd/db -o password", &["already exists"])?;
 
         let lock = cluster.path("vault/locks").join("0".repeat(64));
         fs::write(&lock, "")?;
         cluster.line_fails("restore vault image:rbd/db -o copy", &["cannot read a lock"])?;
         script(cluster, "nacre restore vault image:rbd/db -o copy --no-lock; cmp copy disk")?;
+        assert_eq!(script(cluster, "stat --printf %a copy")?, "600");
         fs::remove_file(lock)?;
 
         let name = script(cluster, "find vault/data -size +1M -printf %P")?;
@@ -86,7 +102,8 @@ fn damage_is_found_restores_nothing_and_is_repaired_by_the_next_backup() -> Resu
         fs::remove_file(pack)?;
         cluster.line_fails("backup prune vault", &["nothing was pruned", "missing"])?;
         assert_eq!(back_up(cluster)?, [4, 4]);
-        script(cluster, "rm vault/index/*; nacre backup prune vault; nacre backup verify vault")?;
+        script(cluster, "rm vault/index/*; nacre restore vault image:rbd/db -o - | cmp disk")?;
+        script(cluster, "nacre backup prune vault; nacre backup verify vault")?;
         assert_restorable(cluster)
     })
 }
@@ -94,9 +111,9 @@ fn damage_is_found_restores_nothing_and_is_repaired_by_the_next_backup() -> Resu
 #[test]
 fn a_killed_run_is_continued_and_a_full_repository_loses_nothing() -> Result<()> {
     with_image(20, |cluster| {
-        let _disk = Mount::tmpfs(&cluster.path("vault"), 24)?;
+        let _disk = Mount::tmpfs(&cluster.path("vault"), 40)?;
         add_directory(cluster)?;
-        // At this rate, the second pack waits for more than four minutes.
+        // At this rate, the second pack waits for two minutes.
         let slow = ["backup", "run", "vault", "image:rbd/db", "--rate-limit", "64K"];
         let run = Running(cluster.command(&slow).spawn()?);
         let packs = || script(cluster, "find vault/data -type f -name '[0-9a-f]*' -size +1M");
@@ -116,6 +133,14 @@ fn a_killed_run_is_continued_and_a_full_repository_loses_nothing() -> Result<()>
             nacre restore vault image:rbd/db -o - | cmp disk; rm vault/filler",
         )?;
         assert_eq!(back_up(cluster)?, [0, 0]);
+
+        // No pack becomes unused, so the prune has to write packs as well.
+        write(cluster, "6M 5M")?;
+        back_up(cluster)?;
+        cluster.line(&format!("backup rm vault {} --yes", backups(cluster)?[0]))?;
+        script(cluster, "! cat /dev/zero > vault/filler")?;
+        assert!(prune_oldest(cluster)? >= 3);
+        assert_eq!(fs::read_dir(cluster.path("vault/reserve"))?.count(), 4);
         assert_restorable(cluster)
     })
 }
@@ -142,27 +167,70 @@ fn restic_shares_the_repository() -> Result<()> {
         drop(input);
         assert!(foreign.0.wait()?.success());
 
-        let listed = cluster.json(&["backup", "ls", "vault"])?;
-        let oldest = listed["backups"][0]["id"].as_str().context("no ID")?;
-        cluster.line(&format!("backup rm vault {oldest} --yes"))?;
-        let freed = cluster.json(&["backup", "prune", "vault"])?["freed_bytes"].as_u64();
-        assert_eq!(freed.map(|bytes| bytes / MIB), Some(3));
+        assert_eq!(prune_oldest(cluster)?, 3);
         assert_restorable(cluster)?;
         cluster.line("backup release vault")?;
         assert_eq!(back_up(cluster)?, [6, 0]);
-        Ok(())
+        retention_keeps_a_demoted_image(cluster)
     })
+}
+
+fn retention_keeps_a_demoted_image(cluster: &Cluster) -> Result<()> {
+    let schedule = "--name all --every 52w --keep 1";
+    cluster.line(&format!("backup schedule vault {schedule}"))?;
+    wait_for_jobs(cluster)?;
+    let before = backups(cluster)?;
+    script(
+        cluster,
+        "nacre job pause verify/vault; nacre mirror token rbd -o token
+        nacre mirror enable rbd/db; nacre mirror demote rbd/db",
+    )?;
+    for _ in 0..2 {
+        says(&cluster.line("job run backup/all")?, &["later ones lack image:rbd/db"])?;
+    }
+    let after = backups(cluster)?;
+    assert_eq!(after[..after.len() - 1], before);
+
+    script(cluster, "nacre backup repo add other $PWD/other --password-file password")?;
+    cluster.line_fails(&format!("backup schedule other {schedule}"), &["another repository"])?;
+    script(cluster, "mkdir lost; mv vault/snapshots/* lost")?;
+    cluster.line_fails("job run verify/vault", &["backup/all is gone"])?;
+    script(cluster, "mv lost/* vault/snapshots; nacre restore vault image:rbd/db -o - | cmp disk")?;
+    Ok(())
+}
+
+#[test]
+fn an_erasure_coded_pool_comes_back_coded() -> Result<()> {
+    let (_alone, cluster) = (alone(), Cluster::up(&["--osds", "3", "--size", "1G"])?);
+    fs::write(cluster.path("disk"), noise(1, 17 << 20))?;
+    script(
+        &cluster,
+        "echo secret > password; nacre pool create rbd --pg-num 1 --erasure 2+1
+        nacre image import disk rbd/db; nacre object put rbd/mirrors disk",
+    )?;
+    add_directory(&cluster)?;
+    let restored = script(
+        &cluster,
+        "nacre backup run vault; nacre config set global mon_allow_pool_delete true
+        nacre pool rm rbd rbd --yes-i-really-really-mean-it --force
+        nacre restore vault --all
+        nacre image export rbd/db - | cmp disk; nacre object get rbd/mirrors - | cmp disk
+        nacre pool get rbd erasure",
+    )?;
+    says(&restored, &["2+1"])
 }
 
 #[test]
 fn a_schedule_keeps_its_newest_backups_in_an_s3_store() -> Result<()> {
     with_image(3, |cluster| {
         let key = cluster.json(&["s3", "user", "create", "store"])?;
-        let (_gateway, url) = gateway(cluster)?;
+        let address = format!("127.0.0.1:{}", free_port()?);
+        let _gateway = serve(cluster, &address, &["--tls", "--tls-name", "127.0.0.1"])?;
         let (access, secret) = (&key["access_key"], &key["secret_key"]);
         let keys = format!("export AWS_ACCESS_KEY_ID={access} AWS_SECRET_ACCESS_KEY={secret}");
-        let place = format!("s3:{url}/backups/site --password-file password");
-        script(cluster, &format!("{keys}; nacre backup repo add vault {place}"))?;
+        let place = format!("s3:https://{address}/backups/site --password-file password");
+        let add = format!("nacre backup repo add vault {place} --ca-file ca.pem");
+        script(cluster, &format!("{keys}; nacre s3 ca > ca.pem; {add}"))?;
         back_up(cluster)?;
         cluster.line("backup schedule vault image:rbd/db --name db --every 52w --keep 1")?;
         wait_for_jobs(cluster)?;
@@ -176,7 +244,9 @@ fn a_schedule_keeps_its_newest_backups_in_an_s3_store() -> Result<()> {
             [None, Some("db")]
         );
         says(&cluster.line("job run verify/vault")?, &["verified", "freed"])?;
-        let restic = format!("restic --no-cache -r {place}");
+        cluster.line("s3 quota set --bucket backups --size 18M")?;
+        assert_eq!(prune_oldest(cluster)?, 3);
+        let restic = format!("restic --no-cache --cacert ca.pem -r {place}");
         let dump = "dump latest /images/rbd/db/disk";
         script(
             cluster,
