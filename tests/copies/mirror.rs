@@ -1,5 +1,6 @@
 //! Mirroring between two real clusters. The protocol's own traps are in `client/mirroring`.
 
+mod clients;
 mod subvolumes;
 
 use anyhow::{Result, ensure};
@@ -92,6 +93,7 @@ fn a_site_dies_and_returns_with_a_split_brain() -> Result<()> {
     let mut data = noise(1, 9 << 20);
     fs::write(east.path("disk"), &data)?;
     east.line("image import disk rbd/db")?;
+    east.line_fails("image snap create rbd/db@.backup.x.0123456789abcdef", &["reserved"])?;
     pair(&east, &west, "rbd")?;
     east.line("mirror enable rbd")?;
     wait_state(&east, "mirroring")?;

@@ -161,7 +161,7 @@ pub(crate) async fn revert(site: &Site, record: &Record, point: Option<u64>) -> 
             let snapshot = points.get(&point).ok_or_else(lost_point)?;
             set_size(site, &tree, 0).await?;
             unmounted(site, &tree, || tree.rollback(snapshot.id, true)).await?;
-            set_size(site, &tree, snapshot.size).await?;
+            set_size(site, &tree, size_at(snapshot)).await?;
             // A diff counts what a rollback has restored as changed, which would pass for a user's
             // write. So the next point is compared with a twin, under the inverted ID.
             if let Some(old) = points.get(&!point) {
@@ -175,6 +175,11 @@ pub(crate) async fn revert(site: &Site, record: &Record, point: Option<u64>) -> 
         }
         _ => Ok(()),
     }
+}
+
+/// A rollback can leave a subvolume above its size, but no resize can.
+fn size_at(point: &Snapshot) -> u64 {
+    if point.size == 0 { 0 } else { point.size.max(point.bytes_used) }
 }
 
 async fn set_size(site: &Site, tree: &Tree, size: u64) -> Result<()> {

@@ -1,5 +1,6 @@
 //! A tree moves over and back, as the kernel's tools see it.
 
+use super::clients::{expect_write, with_peer_reader, with_stalled_job};
 use super::*;
 use nacre_tests::files::{ADMIN, Mounted};
 use nacre_tests::mounts::can_mount;
@@ -9,13 +10,15 @@ const CREATE: &str = "
     echo x > gone/deep/saved; echo y > gone/deep/lost; echo z > a/b/c/single; echo t > becomes-dir
     ln one a/link; ln -s a/b symlink; mkfifo fifo; truncate -s 70M sparse; echo end >> sparse
     setfattr -n user.old -v 1 one; setfacl -d -m u:7:rwx a; chown 5:6 two; chmod 4711 two
+    echo s > limited/shared; ln limited/shared shared
     setfattr -n nacre.quota.max_bytes -v 50000000 limited; seq 9000 > limited/cut";
 const CHANGE: &str = "
     mv a/b b; mv a b/c/a; mv one swap; mv two one; mv swap two; ln b/c/single second
     mkdir -p new/dir; mv gone/deep/saved new/dir; rm -r gone becomes-dir; mkdir becomes-dir
     echo n > new/file; ln new/file b/c/a/new; truncate -s 10 limited/cut; chmod 700 .
     echo patch | dd of=b/big bs=4096 seek=300 conv=notrunc; fallocate -p -o 8192 -l 8192 b/big
-    setfattr -x user.old two; setfattr -n user.new -v 2 b; setfacl -m u:8:r second";
+    setfattr -x user.old two; setfattr -n user.new -v 2 b; setfacl -m u:8:r second
+    echo more >> shared";
 const DESCRIBE: &str = "
     find . -printf '%p %y %m %U %G %n %T@ %l\\n' | sort; find . -type f | sort | xargs cksum
     find . | sort | xargs getfattr -h -d -m -; getfattr -n nacre.quota.max_bytes limited";
@@ -42,11 +45,22 @@ fn a_tree_moves_as_planned_and_by_force() -> Result<()> {
     let options = [&SMALL[..], &["--fs"]].concat();
     let (_alone, east, west) = (alone(), Cluster::up(&options)?, Cluster::up(&options)?);
     east.line("fs subvolume create files home --size 1G")?;
-    visit(&east, "home", CREATE)?;
+    east.line("fs subvolume authorize files home client.tenant -o tenant")?;
+    // The first point is larger than the subvolume's size.
+    visit(&east, "home", &format!("{CREATE}; mkdir .snap/large; rm sparse"))?;
+    east.line("fs subvolume resize files home --size 50M")?;
+    east.line("fs subvolume snapshot rollback files home large --yes")?;
     pair(&east, &west, "--fs files")?;
     east.line("mirror enable --fs files/home")?;
     wait_state(&east, "mirroring")?;
     ensure!(visit(&west, "home", "true").is_err(), "a copy was mounted");
+    west.line("fs subvolume rm files home")?;
+    wait_says(&west, "fs subvolume snapshot ls files home", &[".mirror."])?;
+    wait_state(&west, "mirroring")?;
+    for grant in ["tenant -o tenant", "lowered -o lowered", "lowered --read-only"] {
+        west.line(&format!("fs subvolume authorize files home client.{grant}"))?;
+    }
+    expect_write(&west, "tenant", false)?;
 
     // All changes must fall into one diff.
     west.line("job pause mirror/files.data")?;
@@ -58,14 +72,19 @@ fn a_tree_moves_as_planned_and_by_force() -> Result<()> {
             .filter_map(status)
             .any(|it| it.contains(&child) && !it.contains("zombie")))
     })?;
+    east.line("fs subvolume resize files home --size 1G")?;
     let changed = visit(&east, "home", CHANGE)?;
-    east.line("mirror demote --fs files/home")?;
-    west.line("mirror promote --fs files/home")?;
+    with_peer_reader(&east, "mirror demote --fs files/home")?;
+    with_stalled_job(&west, "mirror promote --fs files/home")?;
+    expect_write(&east, "tenant", false)?;
+    expect_write(&west, "tenant", true)?;
+    expect_write(&west, "lowered", false)?;
     expect(&west, "home", &changed)?;
     let sent = west.json(&["mirror", "status"])?[0]["last_transfer_bytes"].as_u64();
     ensure!(sent.is_some_and(|bytes| bytes < 100_000), "{sent:?} bytes were sent");
 
     east.line("mirror promote --fs files/home --force")?;
+    expect_write(&east, "tenant", true)?;
     let winner = visit(&east, "home", "echo east > b/c/side")?;
     let loser = visit(&west, "home", "mv b west; echo west > one")?;
     west.line("mirror demote --fs files/home")?;

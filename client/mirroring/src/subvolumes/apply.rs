@@ -77,6 +77,12 @@ impl Applier<'_> {
     }
 
     async fn apply_inode(&self, pass: Pass, names: &[Change]) -> Result<()> {
+        if pass == Pass::Link && names.len() > 1 {
+            // This lifts the quotas above all its names, any of which could refuse a link.
+            for change in names.iter().filter(|it| it.kind() == ChangeKind::Modified) {
+                self.parent(change, pass).await?;
+            }
+        }
         let mut last = None;
         for change in names {
             match (pass, &change.after) {

@@ -1,7 +1,7 @@
 //! One transfer of a subvolume: it mounts both sides, copies, and takes the point's snapshot.
 
 use super::inodes::{Copier, failed};
-use super::{check_lease, evict_writer, find, point_name, points, revert, set_size};
+use super::{check_lease, evict_writer, find, point_name, points, revert, set_size, size_at};
 use crate::follow::Transfer;
 use crate::record::{Cursor, Partial};
 use crate::site::{Site, lost_point};
@@ -72,7 +72,7 @@ pub(crate) async fn receive(transfer: &mut Transfer<'_>, _: usize, partial: Part
     if !transfer.turn.remote(points(&source.tree)).await?.contains_key(&partial.point) {
         return Err(lost_point());
     }
-    set_size(site, &tree, source.point.size).await?;
+    set_size(site, &tree, size_at(&source.point)).await?;
     check_lease(site).await?;
     tree.create_snapshot(ROOT, &point_name(partial.point)).await.map(drop)
 }

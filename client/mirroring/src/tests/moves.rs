@@ -133,8 +133,9 @@ fn a_copy_refuses_changes_and_a_reader_keeps_its_point() {
             code(image.discard(0, 1).await),
             code(image.resize(0).await),
             code(image.create_snapshot("s").await),
+            code(image.rollback("s").await),
         ];
-        assert_eq!(refusals, [ErrorCode::ReadOnly; 4]);
+        assert_eq!(refusals, [ErrorCode::ReadOnly; 5]);
         let rounds = async {
             for byte in 2..6 {
                 write(a, "i", 0..1, byte).await;
