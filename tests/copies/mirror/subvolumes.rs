@@ -48,7 +48,7 @@ fn a_tree_moves_as_planned_and_by_force() -> Result<()> {
     east.line("fs subvolume authorize files home client.tenant -o tenant")?;
     // The first point is larger than the subvolume's size.
     visit(&east, "home", &format!("{CREATE}; mkdir .snap/large; rm sparse"))?;
-    east.line("fs subvolume resize files home --size 50M")?;
+    east.line("fs subvolume resize files home 50M")?;
     east.line("fs subvolume snapshot rollback files home large --yes")?;
     pair(&east, &west, "--fs files")?;
     east.line("mirror enable --fs files/home")?;
@@ -72,7 +72,7 @@ fn a_tree_moves_as_planned_and_by_force() -> Result<()> {
             .filter_map(status)
             .any(|it| it.contains(&child) && !it.contains("zombie")))
     })?;
-    east.line("fs subvolume resize files home --size 1G")?;
+    east.line("fs subvolume resize files home 1G")?;
     let changed = visit(&east, "home", CHANGE)?;
     with_peer_reader(&east, "mirror demote --fs files/home")?;
     with_stalled_job(&west, "mirror promote --fs files/home")?;
