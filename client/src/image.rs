@@ -51,6 +51,7 @@ mod sparsify;
 mod stored;
 mod succession;
 mod trash;
+mod undo;
 mod usage;
 
 pub use changes::Changes;
@@ -119,6 +120,8 @@ struct Inner {
     stance: Cell<handover::Stance>,
     /// Another client has asked this owner to release the image.
     is_wanted: Cell<bool>,
+    /// The change that the header shows as unfinished is this opening's.
+    is_changing: Cell<bool>,
     stored: RefCell<stored::Stored>,
     gone: Cell<bool>,
     closed: Cell<bool>,

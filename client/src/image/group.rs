@@ -112,7 +112,8 @@ impl Image {
         loop {
             let pass = self.inner.writes.enter().await;
             if self.held_by() == 0 || mutant!(HoldIgnored) {
-                return self.check_view(&self.inner.state.borrow().header).map(|()| pass);
+                let header = &self.inner.state.borrow().header;
+                return self.check_view(header).and(self.check_whole(header)).map(|()| pass);
             }
             drop(pass);
             // Boxed, as the future of every write would be as large.

@@ -23,7 +23,10 @@ const FEATURE_MOVING: u64 = 2;
 const FEATURE_PROTECTION: u64 = 4;
 /// Set on a mirrored image that is not the primary: an older client would write to it.
 const FEATURE_SEALED: u64 = 8;
-const FEATURES_KNOWN: u64 = FEATURE_CLONES | FEATURE_MOVING | FEATURE_PROTECTION | FEATURE_SEALED;
+/// Set while a diff is applied: an older client would use the half-changed content.
+const FEATURE_UNDO: u64 = 16;
+const FEATURES_KNOWN: u64 =
+    FEATURE_CLONES | FEATURE_MOVING | FEATURE_PROTECTION | FEATURE_SEALED | FEATURE_UNDO;
 /// Most snapshots of an image: a write to an object that has seen none of them carries them all.
 pub const SNAPSHOTS_MAX: usize = 4000;
 /// How often a change is tried again when others change the header at the same time.
@@ -85,6 +88,9 @@ pub(super) struct Fields {
     pub(super) origin: Option<Parent>,
     #[prost(message, optional, tag = "19")]
     pub(super) seal: Option<Seal>,
+    /// The snapshot from before a change that has not ended.
+    #[prost(uint64, optional, tag = "20")]
+    pub(super) undo: Option<u64>,
 }
 
 impl Fields {
@@ -247,6 +253,7 @@ impl Header {
         let bit = |feature: u64, is_set: bool| if is_set { feature } else { 0 };
         let features = bit(FEATURE_CLONES, needs_clones)
             | bit(FEATURE_SEALED, fields.seal.is_some())
+            | bit(FEATURE_UNDO, fields.undo.is_some())
             | bit(FEATURE_MOVING, super::relocate::is_undecided(fields))
             | bit(FEATURE_PROTECTION, self.protected().next().is_some());
         (FIELDS_KEY, Fields { features, ..fields.clone() }.encode_to_vec().into())

@@ -155,7 +155,9 @@ pub async fn open(pool: &Pool, id: &str, options: OpenOptions) -> Result<Image> 
         header = succession::count_owner(&pool, id, header, ownership).await?;
     }
     header.must_stay()?;
-    Image::new((pool, id.into()), header, (None, Purpose::Mirroring), options, lease)
+    let is_sole_owner = options.owner == Some(super::Ownership::Alone);
+    let image = Image::new((pool, id.into()), header, (None, Purpose::Mirroring), options, lease)?;
+    image.recovered(is_sole_owner).await
 }
 
 /// Sets, moves or removes the seal. No earlier call takes effect after this one.

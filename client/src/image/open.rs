@@ -80,6 +80,15 @@ impl Pool {
             return Err(OpError::new(ErrorCode::Busy, text));
         }
         mirror::shown(header, &options)?;
+        let owner = options.owner.filter(|_| !options.read_only);
+        if header.fields.undo.is_some()
+            && options.snapshot.is_none()
+            && owner != Some(Ownership::Alone)
+        {
+            let recovered = Box::pin(self.recover(name, &id, options.clone())).await;
+            // Without it, the image can still be inspected.
+            owner.map_or(Ok(()), |_| recovered)?;
+        }
         let image = self.open_found(name, id, options).await?;
         // Whoever owned it may have removed it while this waited.
         let stays = image.inner.state.borrow().header.must_stay();
@@ -116,9 +125,10 @@ impl Pool {
             header = super::succession::count_owner(&pool, &id, header, ownership).await?;
         }
         let view = mirror::shown(&header, &options)?;
+        let is_sole_owner = writes && options.owner == Some(Ownership::Alone);
         let image = Image::new((pool, id), header, view, options, lease)?;
         image.inner.watch.replace(Some(Rc::new(watch)));
-        Ok(image)
+        image.recovered(is_sole_owner).await
     }
 }
 
@@ -152,6 +162,7 @@ impl Image {
             held: RefCell::default(),
             stance: Cell::default(),
             is_wanted: Cell::new(false),
+            is_changing: Cell::new(false),
             stored: RefCell::default(),
             gone: Cell::new(false),
             closed: Cell::new(false),
@@ -211,11 +222,13 @@ impl Image {
     pub(super) async fn confirm_read(&self) -> Result<()> {
         let is_reader = self.inner.read_only
             || self.inner.stance.get() != Stance::Plain && self.inner.lease.borrow().is_none();
-        let Some(watch) = self.watch().filter(|_| is_reader) else { return Ok(()) };
-        if watch.may_have_lapsed() {
-            self.inner.news.borrow_mut().push(Notice::Reconnected);
+        if let Some(watch) = self.watch().filter(|_| is_reader) {
+            if watch.may_have_lapsed() {
+                self.inner.news.borrow_mut().push(Notice::Reconnected);
+            }
+            self.ready().await?;
         }
-        self.ready().await
+        self.check_whole(&self.inner.state.borrow().header)
     }
 
     fn watch(&self) -> Option<Rc<WatchStream>> {

@@ -28,7 +28,7 @@ pub(super) fn is_backup_point(name: &str) -> bool {
 
 /// Users do not see such a snapshot. No limit counts it, and it goes with its image.
 pub(super) fn is_hidden(name: &str) -> bool {
-    super::mirror::is_point(name) || is_backup_point(name)
+    super::mirror::is_point(name) || is_backup_point(name) || name == super::undo::UNDO
 }
 
 /// A user's snapshot with such a name would pass the limit, and be removed unasked.
@@ -37,6 +37,7 @@ pub(super) fn check_not_reserved(name: &str) -> Result<()> {
         _ if is_generated(name, TEMPORARY) => "moves",
         _ if super::mirror::is_point(name) => "mirroring",
         _ if is_backup_point(name) => "backups",
+        super::undo::UNDO => "imports",
         _ => return Ok(()),
     };
     let text = format!("the snapshot name '{name}' is reserved for {user}: choose another");

@@ -12,6 +12,7 @@
 
 use super::header::{Header, SnapshotRecord};
 use super::mirror::{Purpose, is_point};
+use super::undo::UNDO;
 use super::{Image, Snapshot, check_name, clones, families, protection};
 use crate::{ErrorCode, OpError, Result};
 use nacre_types::mutant;
@@ -109,11 +110,15 @@ impl Image {
             if let Some(record) = header.snaps.get_mut(&number).filter(|one| !one.removed) {
                 record.pending = false;
                 header.drop_pending(|_, other| other.name == name);
+                if self.inner.is_changing.get() {
+                    header.end_change();
+                }
             }
             Ok(())
         });
         let header = update.await?;
         let is_shown = is_shown(&header);
+        self.inner.is_changing.update(|is_changing| is_changing && !is_shown);
         self.set_header(header)?;
         // The snapshot is whole, whoever hears of that.
         let _ = self.tell_within(SHOW_TIMEOUT).await;
@@ -141,7 +146,7 @@ impl Image {
         if self.inner.purpose != Purpose::ManageCopy {
             self.check_writable()?;
         }
-        if is_point(name) {
+        if is_point(name) || name == UNDO {
             self.check_may_name(name)?;
         }
         self.ready().await?;
@@ -190,6 +195,7 @@ impl Image {
             fields.unsettled_bytes = fields.unsettled_bytes.max(fields.size).max(snapshot.size);
             fields.size = snapshot.size;
             fields.rollbacks.push(Rollback { number, to: snapshot.id });
+            header.end_change();
             Ok(())
         });
         let number = rolled_back.await?;
@@ -217,6 +223,7 @@ impl Image {
                 }
                 header.fields.snap_seq = number;
                 let changed = header.must_stay().and(self.check_view(header));
+                let changed = changed.and(self.check_whole(header));
                 let changed = changed.and_then(|()| change(header, number));
                 refused = changed.is_err();
                 changed
