@@ -122,7 +122,7 @@ impl Repository {
         Some((index.packs[location.pack as usize], location.blob))
     }
 
-    /// Needs the lock for [`Intent::Prune`]. If `is_tight`, it writes little more than it has freed.
+    /// Needs the lock for [`Intent::Prune`]. If `is_tight`, it works in small steps.
     pub(super) async fn remove_garbage(self: &Rc<Self>, is_tight: bool) -> Result<()> {
         let found = self.inventory(Intent::Prune).await?;
         if let Some(problem) = self.mark_all(&found).await.first() {
