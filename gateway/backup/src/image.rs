@@ -12,7 +12,6 @@ use anyhow::{Context as _, Result, ensure};
 use nacre_client::image::{Changes, ImageInfo, Metadata, Snapshot};
 use nacre_client::{Cluster, ErrorCode, Image, OpenOptions, Pool, if_found};
 use nacre_restic::{Id, Node};
-use nacre_volumes::image_spec::{ImageSpec, snapshot_group};
 use nacre_volumes::opening::beside_others;
 use serde::{Deserialize, Serialize};
 
@@ -104,25 +103,26 @@ pub async fn save(run: &Run<'_>, pool: &str, name: &str, base: Option<Id>) -> Re
 
 /// The first member of a consistency group takes the point of all, so that they show one moment.
 async fn take_point(run: &Run<'_>, pool: &Pool, info: &ImageInfo) -> nacre_client::Result<()> {
-    let image = pool.open_image_by_id(&info.id, beside_others("backup")).await?;
+    let mut images = vec![pool.open_image_by_id(&info.id, beside_others("backup")).await?];
     let take = async {
-        if image.backup_points().iter().any(|point| point.name == run.point) {
-            return Ok(None);
+        if images[0].backup_points().iter().any(|point| point.name == run.point) {
+            return Ok(());
         }
-        match pool.group_of(info).await? {
-            Some(group) => group.images().await.map(Some),
-            None => image.create_snapshot(&run.point).await.map(|_| None),
+        if let Some(group) = pool.group_of(info).await? {
+            for (pool, ImageInfo { id, name, .. }) in group.images().await? {
+                let source = Source::Image { pool: pool.path(), name };
+                if id != info.id && run.sources.contains(&source) {
+                    images.push(pool.open_image_by_id(&id, beside_others("backup")).await?);
+                }
+            }
         }
+        Image::take_backup_points(&images, &run.point).await
     };
-    let members = take.await;
-    image.close().await?;
-    let Some(members) = members? else { return Ok(()) };
-    let specs = members.into_iter().filter_map(|(pool, ImageInfo { name, .. })| {
-        let spec =
-            ImageSpec { pool: pool.path(), image: name.clone(), snapshot: Some(run.point.clone()) };
-        run.sources.contains(&Source::Image { pool: pool.path(), name }).then_some(spec)
-    });
-    snapshot_group(pool.cluster(), &Vec::from_iter(specs), "backup").await
+    let mut result = take.await;
+    for image in &images {
+        result = result.and(image.close().await);
+    }
+    result
 }
 
 async fn open_at(pool: &Pool, id: &str, snapshot: &str) -> nacre_client::Result<Image> {
