@@ -159,6 +159,9 @@ fn a_volume_moves_to_another_cluster_and_back_under_its_handle() -> Result<()> {
     let volume = &east.create("db", 16 * MIB, &usage("raw", RWO), None)?;
     let (here, there) = (Replication(&east, volume), Replication(&west, volume));
     says(&refused(here.switch("Enable", "5"), Code::InvalidArgument)?, &["like 5m"])?;
+    let timed = Enable([("schedulingStartTime".into(), "14:00".into())].into(), here.source());
+    let timed = east.call::<()>("/replication.Controller/EnableVolumeReplication", timed);
+    says(&refused(timed, Code::InvalidArgument)?, &["no fixed start"])?;
     here.switch("Enable", "1h")?;
     here.role("Promote", false)?;
     wait_for("the first copy", limit, || here.is_healthy())?;
@@ -198,5 +201,7 @@ fn a_volume_moves_to_another_cluster_and_back_under_its_handle() -> Result<()> {
     let request = ListSnapshotsRequest { source_volume_id, ..Default::default() };
     let list: ListSnapshotsResponse = west.call("Controller/ListSnapshots", request)?;
     assert_eq!(list.entries[0].snapshot.clone().unwrap().source_volume_id, volume.volume_id);
+    let unmirrored = east.create("local", 16 * MIB, &usage("raw", RWO), None)?;
+    says(&refused(west.delete(&unmirrored), Code::InvalidArgument)?, &["another cluster"])?;
     west.delete(volume).and(west.delete(volume))
 }

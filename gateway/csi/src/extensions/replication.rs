@@ -17,8 +17,9 @@ use tonic::Code;
 
 const INTERVAL: &str = "schedulingInterval";
 const MODE: &str = "mirroringMode";
-/// A start time only shifts the intervals, and a clone is mirrored without being flattened.
-const PARAMETERS: [&str; 4] = [INTERVAL, MODE, "schedulingStartTime", "flattenMode"];
+const START: &str = "schedulingStartTime";
+/// A clone is mirrored without being flattened.
+const PARAMETERS: [&str; 4] = [INTERVAL, MODE, START, "flattenMode"];
 const HEALTHY: i32 = 1;
 const DEGRADED: i32 = 2;
 
@@ -108,6 +109,10 @@ pub async fn enable(controller: Arc<Controller>, request: SwitchRequest) -> Resu
     let parameters = words::of_class(&request.parameters, &PARAMETERS.map(String::from))?;
     if parameters.get(MODE).is_some_and(|mode| mode != "snapshot") {
         return Err(Refused::invalid(format!("{MODE} must be snapshot")));
+    }
+    if parameters.get(START).is_some_and(|time| !time.is_empty()) {
+        let advice = "intervals have no fixed start, so remove it from the class";
+        return Err(Refused::invalid(format!("{START} is not supported: {advice}")));
     }
     let every = parameters.get(INTERVAL).map(|text| interval(text)).transpose()?;
     change(&controller, &volume(request.volume, request.source)?, MirrorChange::Enable(every)).await

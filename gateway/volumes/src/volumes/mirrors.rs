@@ -16,6 +16,8 @@ const RECHECK_TIMEOUT: Duration = Duration::from_secs(60);
 /// A copy has the ID of its original, unless an earlier copy in the trash still has that. So this
 /// note has the ID too, with the name, which tells the volume from a restored duplicate.
 const ORIGIN: &str = "volume.origin";
+/// An omap with the handles of other clusters whose volumes have been here.
+const HANDLES: &str = "volume_handles";
 
 impl VolumeId {
     /// Whether this is the handle of the image, or of the one that it is a mirror of.
@@ -28,6 +30,13 @@ impl VolumeId {
 pub(super) async fn has_had_mirrors(pool: &Pool) -> Result<bool> {
     let registry = Site::images(pool, to_write("csi")).registry();
     Ok(if_found(registry.stat().await).map_err(refusal)?.is_some())
+}
+
+/// Whether a volume is known to have been in the pool, so that its absence means it is deleted.
+async fn has_had(pool: &Pool, id: &VolumeId) -> nacre_client::Result<bool> {
+    let noted = if_found(pool.object(HANDLES).omap_get([id.to_string()]).await)?;
+    Ok(noted.is_some_and(|pairs| !pairs.is_empty())
+        || pool.trash().await?.iter().any(|trashed| trashed.id == id.image))
 }
 
 impl Found {
@@ -64,22 +73,43 @@ impl Found {
 impl Catalogue {
     /// Finds a volume that is not where its handle says, because it has come from another cluster.
     pub(super) async fn locate_copy(&self, id: &VolumeId) -> Result<Found> {
-        let (fsid, mut has_mirrored) = (self.cluster.fsid(), false);
+        let (fsid, mut mirrored) = (self.cluster.fsid(), Vec::new());
         for pool in self.pools().await?.into_iter().filter(|it| it.namespace() == id.namespace) {
             if !has_had_mirrors(&pool).await? {
                 continue;
             }
-            has_mirrored = true;
+            mirrored.push(pool.clone());
             if let Some(image) = if_found(pool.image_of_id(&id.image).await).map_err(refusal)? {
                 return Ok(Found { pool, image });
             }
         }
-        if !has_mirrored && !id.is_of(&fsid) {
-            return invalid(format!("volume {id} is of another cluster: this one is {fsid}"));
+        if !mirrored.is_empty() {
+            let mut page = self.list(VOLUME, None, 1, |found| id.names(&found.image)).await?;
+            if let Some(found) = page.entries.pop() {
+                return Ok(found);
+            }
         }
-        let mut page = self.list(VOLUME, None, 1, |found| id.names(&found.image)).await?;
-        let absent = || Refusal::new(Kind::NotFound, format!("there is no volume {id} here"));
-        page.entries.pop().ok_or_else(absent)
+        let mut is_known = id.is_of(&fsid);
+        for pool in &mirrored {
+            is_known = is_known || has_had(pool, id).await.map_err(refusal)?;
+        }
+        match is_known {
+            true => Err(Refusal::new(Kind::NotFound, format!("there is no volume {id} here"))),
+            false => invalid(format!(
+                "volume {id} is of another cluster: this one is {fsid}, and has no copy of it"
+            )),
+        }
+    }
+
+    /// Notes a handle of another cluster, for [`has_had`].
+    pub(super) async fn note_handle(&self, handle: &str, found: &Found) -> Result<()> {
+        let foreign = handle.parse::<VolumeId>().ok().filter(|id| !id.is_of(&self.cluster.fsid()));
+        let Some(id) = foreign else { return Ok(()) };
+        match found.pool.object(HANDLES).omap_set([(id.to_string(), "")]).await {
+            // A full pool must stop neither a deletion nor a failover.
+            Err(it) if matches!(it.code, ErrorCode::NoSpace | ErrorCode::QuotaExceeded) => Ok(()),
+            noted => noted.map_err(refusal),
+        }
     }
 
     async fn mirrorable(&self, id: &str) -> Result<Found> {
@@ -101,6 +131,7 @@ impl Catalogue {
         let site = found.site();
         if let MirrorChange::Enable(_) = change {
             found.enable().await?;
+            self.note_handle(id, &found).await?;
         }
         let record = found.record().await?;
         let changed = match change {

@@ -17,6 +17,7 @@ impl Catalogue {
             Err(refusal) if refusal.kind == Kind::NotFound => return Ok(()),
             found => found?,
         };
+        self.note_handle(id, &found).await?;
         // A failover deletes the claim on the old site. Its copy must go on following the primary.
         if found.is_copy().await? {
             return Ok(());
