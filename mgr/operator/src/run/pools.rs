@@ -1,18 +1,15 @@
 //! Creating, resizing and converting pools. The operator never deletes one.
 
-use std::collections::BTreeSet;
-
 use anyhow::{Result, ensure};
 use nacre_admin::{config, crush, erasure, osd, pool};
 use nacre_client::Cluster;
 use nacre_maps::ErasureProfile;
-use nacre_types::Feature;
 
 use super::custom::Custom;
 use super::round::Round;
 use super::steps::Step;
 use super::storage::Report;
-use crate::planner::{Desired, Plan, Pool, store_pool};
+use crate::planner::{Action, Desired, Plan, Pool, store_pool};
 use crate::render::csi::NODES_POOL;
 use crate::resources::{FailureDomain, Kind, Phase};
 
@@ -32,14 +29,17 @@ impl Round<'_> {
                 let (var, val) = (var.into(), val.to_string().into());
                 pool::Set { pool: name.into(), var, val, yes: wanted.size == 1 }
             };
-            // The new size may only be meant for a profile that will be refused.
-            profile.map_or(Ok(()), |it| check_width(&map, it, wanted.failure_domain))?;
-            let is_coding_allowed = cluster.latest_osdmap().await?.has(Feature::ErasureCoding);
-            ensure!(
-                profile.is_none() || is_coding_allowed,
-                "erasure coding needs a finished upgrade: run `nacre upgrade finish` first"
-            );
-            let current = old.options.get(nacre_maps::Pool::ERASURE).and_then(|it| it.parse().ok());
+            let option = old.options.get(nacre_maps::Pool::ERASURE);
+            let mut current: Option<ErasureProfile> = option.and_then(|it| it.parse().ok());
+            // A conversion that the monitors refuse must leave the size as it is.
+            if owner.is_some() && profile != current {
+                let text = profile.map_or("none".into(), |it| it.to_string());
+                if wanted.size > old.size {
+                    return self.convert(name, &format!("{text},size={}", wanted.size)).await;
+                }
+                self.convert(name, &text).await?;
+                current = profile;
+            }
             let lowered = lowered_min_size(old.size, old.min_size, current, wanted.size)?;
             if let Some(min_size) = lowered {
                 cluster.ask(&pool::Set { yes: true, ..set("min_size", min_size) }).await?;
@@ -85,7 +85,7 @@ impl Round<'_> {
         }
     }
 
-    /// The step that gives a resource's existing pool the profile of its spec.
+    /// The step that gives a resource's existing pool the profile of its spec, if no resize does.
     pub fn conversion(
         &self,
         resource: &Custom,
@@ -96,7 +96,9 @@ impl Round<'_> {
         let wanted = resource.erasure.map(|profile| profile.to_string());
         // A resource that has failed may name the pool of another.
         let phase = plan.resources.get(&(resource.kind, resource.name().into()))?.phase;
+        let resizes = |action: &Action| matches!(action, Action::SetPool(name, _) if *name == pool);
         let is_due = matches!(phase, Phase::Ready | Phase::Progressing)
+            && !plan.actions.iter().any(resizes)
             && report.profiles.get(&pool) != wanted.as_ref();
         is_due.then(|| Step::Convert(pool, wanted.unwrap_or("none".into())))
     }
@@ -133,17 +135,6 @@ fn lowered_min_size(
     }
     let majority = (wanted / 2 + 1).max(2);
     Ok((wanted < size && majority < min_size).then_some(majority))
-}
-
-fn check_width(map: &osd::Map, profile: ErasureProfile, domain: FailureDomain) -> Result<()> {
-    let osds = map.osds.iter().filter(|osd| osd.is_in == 1);
-    let domains = osds.map(|osd| (&osd.host, (domain == FailureDomain::Osd).then_some(osd.osd)));
-    let (needed, found) = (profile.width(), BTreeSet::from_iter(domains).len());
-    ensure!(
-        found >= needed as usize,
-        "{profile} needs {needed} failure domains, but there are {found}"
-    );
-    Ok(())
 }
 
 /// The name of the CRUSH rule for `domain`, which is created if necessary.
