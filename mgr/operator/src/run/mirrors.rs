@@ -16,7 +16,7 @@ use crate::resources::{Mirroring, Phase, check_rbd_mirror};
 /// On the token's Secret, once the spec has named a peer.
 const PEER_ANNOTATION: &str = "nacre.io/has-peer";
 
-fn token_secret(pool: &str) -> String {
+pub fn token_secret(pool: &str) -> String {
     format!("pool-peer-token-{pool}")
 }
 
@@ -57,7 +57,16 @@ impl Round<'_> {
             return Ok(());
         }
         setups.cancel(&secret);
-        self.administration.stop_mirroring(self.cluster()?, pool.name().into()).await?;
+        self.end_peering(pool.name()).await
+    }
+
+    /// Removes the peer and revokes the tokens, if the operator has set them up.
+    pub async fn end_peering(&mut self, pool: &str) -> Result<()> {
+        let secret = token_secret(pool);
+        if !self.has_secret(&secret) {
+            return Ok(());
+        }
+        self.administration.stop_mirroring(self.cluster()?, pool.into()).await?;
         self.objects.delete(Type::Secret, &secret).await
     }
 

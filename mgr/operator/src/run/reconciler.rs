@@ -186,6 +186,11 @@ impl<'a> Reconciler<'a> {
         let mut steps = round.steps(&plan.actions, &observed, report.as_ref())?;
         let conversion = |one| round.conversion(one, &plan, report.as_ref()?);
         steps.extend(resources.iter().filter_map(conversion));
+        for action in &plan.actions {
+            if let crate::planner::Action::Release(Kind::BlockPool, pool) = action {
+                self.setups.cancel(&super::mirrors::token_secret(pool));
+            }
+        }
         failures.extend(act(&mut round, &self.lock, &steps, resources, warnings).await?);
 
         let mut is_progressing = false;

@@ -202,6 +202,10 @@ impl Round<'_> {
                 {
                     self.remove_user(name, &user.store).await?;
                 }
+                // The monitors of a cluster that is being deleted will not reply again.
+                if *kind == Kind::BlockPool && (self.connected.is_some() || !self.is_stopping) {
+                    self.end_peering(name).await?;
+                }
                 find(resources, *kind, name)?.set_finalizer(self.objects, false).await
             }
             Action::DestroyData => {
