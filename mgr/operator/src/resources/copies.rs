@@ -79,8 +79,8 @@ pub(super) fn take_mirroring(spec: &mut Value) -> Result<Option<Mirroring>, Inva
 pub struct BackupScheduleSpec {
     /// `s3:https://HOST/BUCKET/PREFIX`. It is created if it does not exist, and cannot be changed.
     pub repository: String,
-    /// Name of a Secret with `RESTIC_PASSWORD`, `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, for
-    /// HTTPS the store's root certificate as `ca.crt`, and optionally `AWS_DEFAULT_REGION`.
+    /// Name of a Secret with `RESTIC_PASSWORD`, `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, and
+    /// optionally a private CA as `ca.crt` and `AWS_DEFAULT_REGION`.
     pub secret_name: String,
     /// What to back up, such as `image:POOL/NAME`, `fs:NAME` or `bucket:NAME`. Default: the whole
     /// cluster.
