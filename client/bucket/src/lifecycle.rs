@@ -172,6 +172,7 @@ impl Bucket {
         rules: &[LifecycleRule],
         calendar: Calendar,
     ) -> Result<u64> {
+        self.stop_unread_log().await?;
         let mut deleted = 0;
         let expires = |rule: &&LifecycleRule| {
             rule.expiry.is_some() || rule.noncurrent_days.is_some() || rule.removes_lone_markers

@@ -10,6 +10,7 @@ use nacre_index::{
     Acknowledge, Amend, AmendReplica, Enqueue, GetLogged, LogEntry, Logged, ReadLog, Stored,
     SwitchLog,
 };
+use nacre_types::Feature;
 use std::time::Duration;
 
 /// The name of the replication rules among a bucket's settings. The log is on while they exist.
@@ -61,6 +62,24 @@ impl Bucket {
             }
         }
         Err(Error::busy(&format!("bucket '{}'", self.name)))
+    }
+
+    /// Finishes an interrupted deletion of the rules. A log without a reader would block expiry.
+    pub(crate) async fn stop_unread_log(&self) -> Result<()> {
+        let map = self.store.pool().cluster().osdmap().await?;
+        if !map.has(Feature::BucketReplication) || self.record.setting(REPLICATION).is_some() {
+            return Ok(());
+        }
+        let mut from = Bytes::new();
+        loop {
+            let page = self.ask(&from, ReadLog::new(from.clone(), 0)).await?;
+            if page.is_on {
+                return self.sync_log().await;
+            } else if page.high.is_empty() {
+                return Ok(());
+            }
+            from = page.high;
+        }
     }
 
     /// Returns where the range ends.
