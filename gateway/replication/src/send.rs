@@ -7,7 +7,7 @@ use futures_util::{TryStreamExt as _, stream};
 use nacre_bucket::{Bucket, unhex};
 use nacre_index::{Checksum, Field, LogEntry, Retention, SealedPart, Version};
 use nacre_s3::archive::Saved;
-use nacre_s3::replication::{REPLICA, Rule, Rules, replica_header};
+use nacre_s3::replication::{CHANGED, REPLICA, Rule, Rules, replica_header};
 use nacre_s3_client::{Error, Reply, Request, back_off, element, escape};
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
@@ -114,14 +114,18 @@ impl Sender<'_> {
         let own_id = format!("{:032x}", entry.order);
         let known = self.rules.copy_id(&logged);
         if known.is_some() || !entry.has(LogEntry::CREATED | LogEntry::ENQUEUED) {
-            self.amend(entry, &saved, known.unwrap_or(&own_id)).await?;
-            return self.complete(entry, String::new()).await.map(|()| true);
+            if self.amend(entry, &saved, known.unwrap_or(&own_id)).await? {
+                self.complete(entry, String::new()).await?;
+            }
+            return Ok(true);
         }
         let id = self.create(key, &saved, rule).await?;
         let mut newest = None;
         if id == own_id {
             // Nacre keeps the tags and the lock of a version that an earlier attempt has created.
-            self.amend(entry, &saved, &id).await?;
+            if !self.amend(entry, &saved, &id).await? {
+                return Ok(true);
+            }
         } else {
             // This store orders versions by their arrival, so a newer one has to arrive again.
             let order = bucket.logged(key, entry.order).await?.newest_copied;
@@ -143,10 +147,16 @@ impl Sender<'_> {
         Ok(self.bucket.acknowledge(&entry, copy).await?)
     }
 
-    async fn amend(&self, entry: &LogEntry, saved: &Saved, id: &str) -> Result<()> {
+    /// Returns false if the other side has changed the version too, so that the entry must stay.
+    async fn amend(&self, entry: &LogEntry, saved: &Saved, id: &str) -> Result<bool> {
+        if !entry.has(LogEntry::TAGGED | LogEntry::RETAINED | LogEntry::HELD) {
+            return Ok(true);
+        }
+        let mut is_accepted = true;
         let changed = amendments(saved.version()).into_iter().filter(|it| entry.has(it.0));
         for (event, parameter, document) in changed {
             let request = self.stamped("PUT", &entry.key, saved);
+            let request = request.header(CHANGED, entry.sequence.to_string());
             let request = request.query(parameter, "").query("versionId", id).body(document);
             let mut reply = self.run.client.send(&request).await;
             if event == LogEntry::RETAINED && reply.as_ref().is_err_and(|it| !it.is_transient()) {
@@ -157,10 +167,14 @@ impl Sender<'_> {
             match reply {
                 // The destination has deleted its copy, which is its own decision.
                 Err(error) if matches!(error.code(), "NoSuchKey" | "NoSuchVersion") => {}
+                Err(error) if error.code() == "PreconditionFailed" => is_accepted = false,
                 reply => drop(reply?),
             }
         }
-        Ok(())
+        // Two changes that cross would swap the two sides' values, and neither is logged.
+        let now = self.run.archive.version(self.bucket, &entry.key, entry.order).await?;
+        let state = |it: &Saved| (it.version().object.tags.clone(), it.version().lock);
+        Ok(is_accepted && now.is_none_or(|now| state(&now) == state(saved)))
     }
 
     /// Returns the version ID at the destination.

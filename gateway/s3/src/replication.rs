@@ -11,6 +11,8 @@ use std::collections::BTreeSet;
 
 /// Marks a request as replication. Other stores ignore it. See [`replica_header`].
 pub const REPLICA: &str = "x-amz-nacre-replica";
+/// When replicated tags or locks were changed, as the sequence of their entry in the log.
+pub const CHANGED: &str = "x-amz-nacre-changed";
 /// A setting that exists until all existing objects are in the log: the last key that is.
 pub const BACKFILL: &str = "replication-backfill";
 const RULES_MAX: usize = 1000;

@@ -2,7 +2,7 @@
 from concurrent.futures import ThreadPoolExecutor
 
 from gateway import fails, nacre, new_account, policy, refusal, serve, wait_for
-from stores import ON, Side, TwoStores
+from stores import ON, Side, TwoStores, tags
 
 OFF = {"Status": "Disabled"}
 IDENTITY = ("VersionId", "LastModified")
@@ -26,6 +26,18 @@ class Replication(TwoStores):
             source.sync()
             self.assertEqual(nacre(*target.command("check"))["equal"], 6)
             self.assert_same(*IDENTITY)
+
+        # The later of two changes wins, whichever side sends first.
+        for earlier, later in ((here, there), (there, here)):
+            for side in (earlier, later):
+                side.put_object_tagging(Tagging=tags(by=side.pool), **locked)
+            earlier.sync()
+            with ThreadPoolExecutor(2) as pool:
+                list(pool.map(Side.sync, (here, there)))
+            earlier.sync()
+            for side in (here, there):
+                self.assertEqual(
+                    side.get_object_tagging(**locked)["TagSet"], tags(by=later.pool)["TagSet"])
 
         # Both sides write while they are apart.
         here.put("history", b"before the failure")

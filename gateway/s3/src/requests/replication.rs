@@ -6,10 +6,10 @@ use crate::attributes::Attributes;
 use crate::describe::value;
 use crate::error::to_s3;
 use crate::gateway::Inner;
-use crate::replication::{BACKFILL, REPLICA, Rules, is_replica};
+use crate::replication::{BACKFILL, CHANGED, REPLICA, Rules, is_replica};
 use crate::settings;
 use nacre_bucket::{Bucket, BucketRecord, REPLICATION, hex};
-use nacre_index::{Amend, Object, Put, Stamp, Stored, Version, Versioning};
+use nacre_index::{Amend, LogEntry, Object, Put, Stamp, Stored, Version, Versioning};
 use s3s::dto::*;
 use s3s::{S3Result, s3_error};
 
@@ -150,10 +150,30 @@ pub async fn mark(
     Ok(DeleteObjectOutput { delete_marker: Some(true), version_id, ..Default::default() })
 }
 
+/// Whether this bucket has yet to send a later change of what the request would replace.
+async fn is_outdated(asker: &Asker, bucket: &Bucket, amend: &Amend) -> S3Result<bool> {
+    let changed = value(&asker.headers, CHANGED).and_then(|text| text.parse::<u64>().ok());
+    let has_rules = bucket.record.setting(REPLICATION).is_some();
+    let (true, Some(changed), Some(order)) = (has_rules, changed, amend.version) else {
+        return Ok(false);
+    };
+    let event = match amend {
+        Amend { tags: Some(_), .. } => LogEntry::TAGGED,
+        Amend { hold: Some(_), .. } => LogEntry::HELD,
+        _ => LogEntry::RETAINED,
+    };
+    let entry = bucket.logged(&amend.key, order).await.map_err(to_s3)?.entry;
+    // A change that the other side refuses, such as a shorter retention, has to yield.
+    Ok(entry.is_some_and(|own| own.has(event) && !own.failed && own.sequence > changed))
+}
+
 /// Changes a version's tags or lock. A replicated change is not sent back.
 pub async fn amend(asker: &Asker, bucket: &Bucket, amend: Amend) -> S3Result<Stored> {
     let action = if amend.tags.is_some() { Action::ReplicateTags } else { Action::ReplicateObject };
     match stamp(asker, bucket, action)? {
+        Some(_) if is_outdated(asker, bucket, &amend).await? => {
+            Err(s3_error!(PreconditionFailed, "this bucket has a later change to send first"))
+        }
         Some(_) => bucket.amend_replica(amend).await.map_err(to_s3),
         None => bucket.amend(amend).await.map_err(to_s3),
     }
