@@ -3,6 +3,7 @@
 use nacre_tests::cluster::{Cluster, alone, says};
 use nacre_tests::daemon::free_port;
 use nacre_tests::page::type_page;
+use nacre_tests::releases;
 use nacre_tests::tool::{installed, nacre, run};
 use std::process::Command;
 
@@ -17,6 +18,10 @@ fn cluster() -> anyhow::Result<Cluster> {
 
 /// Runs a module of `s3/api/`.
 fn boto3(module: &str) -> anyhow::Result<()> {
+    boto3_beside(module, None)
+}
+
+fn boto3_beside(module: &str, old: Option<&releases::Release>) -> anyhow::Result<()> {
     let _alone = alone();
     let cluster = cluster()?;
     run(Command::new("/usr/bin/python3")
@@ -28,6 +33,7 @@ fn boto3(module: &str) -> anyhow::Result<()> {
         .env("HOME", cluster.path(""))
         .env("AWS_EC2_METADATA_DISABLED", "true")
         .env("NACRE_BIN", nacre())
+        .envs(old.map(|release| ("NACRE_OLD", &release.program)))
         .env("NACRE_CLUSTER", cluster.dir().join("admin.nacre"))
         .current_dir(cluster.path("")))?;
     cluster.assert_alive()
@@ -36,6 +42,13 @@ fn boto3(module: &str) -> anyhow::Result<()> {
 #[test]
 fn a_bucket_is_replicated_and_fails_over_and_back() -> anyhow::Result<()> {
     boto3("replication")
+}
+
+#[test]
+fn what_an_older_gateway_writes_is_replicated() -> anyhow::Result<()> {
+    // Release 0.1.0 has no encryption.
+    let mut all = releases::built().into_iter().filter(|release| release.level >= 2);
+    all.try_for_each(|release| boto3_beside("old_gateway", Some(&release)))
 }
 
 #[test]

@@ -110,12 +110,13 @@ class Gateway:
 
 
 @contextlib.contextmanager
-def serve(*options: str, listen: str = "127.0.0.1:0", trusted: str = "ca.pem") -> Iterator[Gateway]:
+def serve(*options: str, listen: str = "127.0.0.1:0", trusted: str = "ca.pem",
+          program: str = NACRE) -> Iterator[Gateway]:
     """Runs a gateway, and stops it with SIGTERM."""
     log = Path(unique("gateway") + ".log")
     if not Path("ca.pem").exists():
         Path("ca.pem").write_bytes(output("s3", "ca"))
-    process = harness.spawn(log, NACRE, "s3", "serve", "--listen", listen, *options)
+    process = harness.spawn(log, program, "s3", "serve", "--listen", listen, *options)
 
     def endpoint() -> re.Match[str] | None:
         assert process.poll() is None, log.read_text()

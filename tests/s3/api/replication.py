@@ -107,18 +107,6 @@ class Replication(TwoStores):
         here.sync()
         self.assert_same(*IDENTITY)
 
-    def test_the_log_follows_a_split(self):
-        here = self.here
-        self.connect()
-        here.replicate({})
-        ranges = nacre("s3", "gc")["ranges"]
-        with ThreadPoolExecutor(8) as pool:
-            list(pool.map(lambda number: here.put(str(number), bytes(16 << 10)), range(520)))
-        wait_for("the split", lambda: nacre("s3", "gc")["ranges"] > ranges)
-        here.put("in the new range")
-        here.sync()
-        self.assertEqual(nacre(*here.command("check"))["equal"], 521)
-
     def test_refusals(self):
         here = self.here
         here.allow(here)
@@ -147,3 +135,11 @@ class Replication(TwoStores):
         self.assertIn("InvalidAccessKeyId", fails(
             "s3", "replication", "add", "x", self.other.endpoint, "--user", self.user,
             *here.access))
+
+    def test_the_log_follows_a_split(self):
+        here = self.here
+        self.connect()
+        here.replicate({})
+        here.split()
+        here.sync()
+        self.assertEqual(nacre(*here.command("check"))["equal"], 521)

@@ -1,6 +1,7 @@
 """A bucket here and one in another store, for the tests of replication and import."""
 import json
 import os
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any
@@ -65,6 +66,14 @@ class Side:
             parts.append({"PartNumber": number, **{n: part[n] for n in ("ETag", "ChecksumCRC32")}})
         self.complete_multipart_upload(MultipartUpload={"Parts": parts}, **upload)
         return self.put("locked", ObjectLockMode="GOVERNANCE", ObjectLockRetainUntilDate=TOMORROW)
+
+    def split(self) -> None:
+        """Writes 521 objects, the last of them after the index has split."""
+        ranges = nacre("s3", "gc")["ranges"]
+        with ThreadPoolExecutor(8) as pool:
+            list(pool.map(lambda number: self.put(str(number), bytes(16 << 10)), range(520)))
+        wait_for("the split", lambda: nacre("s3", "gc")["ranges"] > ranges)
+        self.put("in the new range")
 
     def amend(self, version: dict[str, str], hours: int) -> None:
         self.put_object_tagging(Tagging=tags(hours=str(hours)), **version)
