@@ -77,7 +77,7 @@ fn history(cluster: &Cluster) -> Result<()> {
 
 #[test]
 fn diffs_and_format_2_reproduce_every_snapshot() -> Result<()> {
-    let cluster = start()?;
+    let mut cluster = start()?;
     history(&cluster)?;
     check(
         &cluster,
@@ -100,7 +100,12 @@ fn diffs_and_format_2_reproduce_every_snapshot() -> Result<()> {
         rbd create -s 1 base; rbd export-diff vm@a - | rbd import-diff - base
         rbd export-diff --pool rbd --from-snap a rbd/vm@c - | rbd import-diff --pool rbd - rbd/base
         rbd export base@c - | cmp - c.raw",
-    )
+    )?;
+    if installed("nbdinfo") && installed("qemu-img") {
+        cluster.serve_nbd()?;
+        check(&cluster, concat!("bash ", env!("CARGO_MANIFEST_DIR"), "/copies/images/bitmaps"))?;
+    }
+    Ok(())
 }
 
 /// Sends a signal to an import of `b.diff` once that has changed the image.

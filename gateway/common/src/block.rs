@@ -98,6 +98,21 @@ pub trait Export {
         length: u64,
     ) -> ExportFuture<'static, Result<Vec<Extent>, Failure>>;
 
+    /// The names of the earlier states for which [`Export::changes`] works.
+    fn bitmaps(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Like [`Export::block_status`], with `Data` for what may differ from an earlier state.
+    fn changes(
+        self: Rc<Self>,
+        _bitmap: String,
+        _offset: u64,
+        _length: u64,
+    ) -> ExportFuture<'static, Result<Vec<Extent>, Failure>> {
+        Box::pin(async { Err(Failure::new(Errno::NotSupported, "the export has no bitmaps")) })
+    }
+
     /// A hint that a range will be read soon.
     fn cache(
         self: Rc<Self>,

@@ -2,6 +2,7 @@
 //! the log.
 
 pub(crate) mod budget;
+mod contexts;
 mod handshake;
 mod input;
 mod operation;

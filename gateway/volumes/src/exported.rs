@@ -4,8 +4,9 @@
 //! opening of its own, shared by those of its connections that have written. Two clients of one
 //! gateway therefore compete for an image as they would on two, and a reader keeps no lock.
 
+use crate::bitmaps::{self, Bitmaps};
 use crate::fencing::Client;
-use crate::served_image::ServedImage;
+use crate::served_image::{ServedImage, failure};
 use bytes::Bytes;
 use nacre_client::image::Ownership;
 use nacre_gateway::{Ending, Export, ExportFuture, Extent, Failure, Segment};
@@ -28,7 +29,8 @@ impl Connections {
     /// The export for one connection of `client`, to an image that is open for reading.
     pub fn connect(self: &Rc<Self>, reader: Rc<ServedImage>, client: Client) -> Rc<dyn Export> {
         let (image, has_written) = (RefCell::new(reader), Cell::new(false));
-        Rc::new(Connection { all: self.clone(), client, image, has_written })
+        let bitmaps = Bitmaps::default();
+        Rc::new(Connection { all: self.clone(), client, image, has_written, bitmaps })
     }
 
     fn writer(&self, reader: &Rc<ServedImage>, client: &Client) -> Rc<ServedImage> {
@@ -53,6 +55,7 @@ struct Connection {
     /// that this connection cannot hold up a rollback or a removal.
     image: RefCell<Rc<ServedImage>>,
     has_written: Cell<bool>,
+    bitmaps: Bitmaps,
 }
 
 impl Connection {
@@ -128,6 +131,20 @@ impl Export for Connection {
         length: u64,
     ) -> ExportFuture<'static, Result<Vec<Extent>, Failure>> {
         self.current().block_status(offset, length)
+    }
+
+    fn bitmaps(&self) -> Vec<String> {
+        bitmaps::names(&self.current().image())
+    }
+
+    fn changes(
+        self: Rc<Self>,
+        bitmap: String,
+        offset: u64,
+        _length: u64,
+    ) -> ExportFuture<'static, Result<Vec<Extent>, Failure>> {
+        let image = self.current().image();
+        Box::pin(async move { self.bitmaps.extents(&image, bitmap, offset).await.map_err(failure) })
     }
 
     fn connection_ended(&self, ending: Ending) {

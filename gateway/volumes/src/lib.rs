@@ -12,6 +12,7 @@
 //!
 //! Architecture invariant: this crate does not depend on the command line.
 
+mod bitmaps;
 pub mod disks;
 pub mod doors;
 pub mod exported;

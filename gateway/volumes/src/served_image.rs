@@ -412,7 +412,7 @@ impl Drop for ServedImage {
     }
 }
 
-fn failure(error: OpError) -> Failure {
+pub(crate) fn failure(error: OpError) -> Failure {
     let errno = match error.code {
         ErrorCode::NotPermitted | ErrorCode::ReadOnly | ErrorCode::Busy => Errno::Perm,
         ErrorCode::NoSpace | ErrorCode::QuotaExceeded => Errno::NoSpace,

@@ -106,22 +106,38 @@ impl ReplyStyle {
         out.put_u32(length);
     }
 
-    /// The extents of a range, under the one context there is. Lengths must fit the style: 32 bits
+    /// The extents of a range, under `base:allocation`. Lengths must fit the style: 32 bits
     /// if structured.
     pub fn block_status(self, to: ReplyTo, extents: &[Extent], out: &mut impl BufMut) {
+        self.context_status(to, BASE_ALLOCATION_ID, true, extents, out);
+    }
+
+    /// The same for any context. All others are dirty bitmaps, whose one flag marks data.
+    pub(crate) fn context_status(
+        self,
+        to: ReplyTo,
+        id: u32,
+        last: bool,
+        extents: &[Extent],
+        out: &mut impl BufMut,
+    ) {
+        let flags = |state: ExtentState| match id {
+            BASE_ALLOCATION_ID => flags(state),
+            _ => u32::from(state == ExtentState::Data),
+        };
         debug_assert!(self.chunked() && !extents.is_empty() && extents.len() <= MAX_EXTENTS);
         let count = extents.len() as u64;
         if self == ReplyStyle::Extended {
-            self.chunk(to, REPLY_TYPE_BLOCK_STATUS_EXT, true, 8 + 16 * count, out);
-            out.put_u32(BASE_ALLOCATION_ID);
+            self.chunk(to, REPLY_TYPE_BLOCK_STATUS_EXT, last, 8 + 16 * count, out);
+            out.put_u32(id);
             out.put_u32(count as u32);
             for extent in extents {
                 out.put_u64(extent.length);
                 out.put_u64(u64::from(flags(extent.state)));
             }
         } else {
-            self.chunk(to, REPLY_TYPE_BLOCK_STATUS, true, 4 + 8 * count, out);
-            out.put_u32(BASE_ALLOCATION_ID);
+            self.chunk(to, REPLY_TYPE_BLOCK_STATUS, last, 4 + 8 * count, out);
+            out.put_u32(id);
             for extent in extents {
                 out.put_u32(u32::try_from(extent.length).unwrap_or(u32::MAX));
                 out.put_u32(flags(extent.state));

@@ -11,6 +11,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, timeout_at};
 
 use super::SessionContext;
+use super::contexts::{MetaContext, SELECTED_MAX, matching};
 use crate::export::{ExportError, legal};
 use crate::protocol::option::{
     CLIENT_FLAGS_BYTES, ClientFlags, ClientOption, HandshakeError, InfoRequest, MetaContextRequest,
@@ -29,7 +30,7 @@ const LIST_PIECE_BYTES: usize = 64 << 10;
 pub(crate) struct Negotiated {
     pub(crate) export: Rc<dyn Export>,
     pub(crate) style: ReplyStyle,
-    pub(crate) block_status: bool,
+    pub(crate) contexts: Vec<MetaContext>,
 }
 
 pub(crate) enum Outcome {
@@ -53,7 +54,7 @@ pub(crate) struct Moved {
     flags: ClientFlags,
     deadline: Instant,
     style: ReplyStyle,
-    allocation_for: Option<String>,
+    selected: Option<(String, Vec<MetaContext>)>,
 }
 
 impl Moved {
@@ -87,8 +88,8 @@ pub(crate) struct Handshake<'a, S> {
     stream: &'a mut S,
     deadline: Instant,
     style: ReplyStyle,
-    /// The export for which `base:allocation` was selected.
-    allocation_for: Option<String>,
+    /// The export for which contexts were selected, and those.
+    selected: Option<(String, Vec<MetaContext>)>,
     /// The export looked up last: INFO and GO usually follow each other, and must then agree.
     last: Option<(String, Rc<dyn Export>)>,
     /// Keeps that export on this reactor.
@@ -103,7 +104,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Handshake<'a, S> {
             stream,
             deadline: Instant::now() + context.config.handshake_timeout,
             style: ReplyStyle::Simple,
-            allocation_for: None,
+            selected: None,
             last: None,
             assignment: None,
             out: Vec::new(),
@@ -113,7 +114,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Handshake<'a, S> {
     pub(crate) async fn run(mut self, moved: Option<Moved>) -> Result<Outcome, Error> {
         if let Some(moved) = moved {
             (self.deadline, self.style) = (moved.deadline, moved.style);
-            (self.allocation_for, self.assignment) = (moved.allocation_for, Some(moved.assignment));
+            (self.selected, self.assignment) = (moved.selected, Some(moved.assignment));
             return match self.answer(moved.option, &moved.data, moved.flags).await? {
                 Some(outcome) => Ok(outcome),
                 None => self.negotiate(moved.flags, moved.options_left).await,
@@ -145,7 +146,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Handshake<'a, S> {
                     flags,
                     deadline: self.deadline,
                     style: self.style,
-                    allocation_for: self.allocation_for,
+                    selected: self.selected,
                 }));
             }
             if let Some(outcome) = self.answer(header.option, &data, flags).await? {
@@ -184,7 +185,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Handshake<'a, S> {
             }
             Err(error) => {
                 if option == OPT_SET_META_CONTEXT {
-                    self.allocation_for = None;
+                    self.selected = None;
                 }
                 self.refuse(option, REP_ERR_INVALID, &error.to_string()).await?;
                 return Ok(None);
@@ -283,10 +284,11 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Handshake<'a, S> {
     }
 
     fn transmission(&mut self, name: String, export: Rc<dyn Export>) -> Outcome {
-        let block_status = self.style.chunked() && self.allocation_for.as_ref() == Some(&name);
+        let selected = self.selected.take().filter(|it| self.style.chunked() && it.0 == name);
+        let contexts = selected.map(|it| it.1).unwrap_or_default();
         Outcome::Transmission {
             name,
-            negotiated: Negotiated { export, style: self.style, block_status },
+            negotiated: Negotiated { export, style: self.style, contexts },
             assignment: self.assignment.take(),
         }
     }
@@ -328,43 +330,43 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Handshake<'a, S> {
     }
 
     async fn list_meta_context(&mut self, option: u32, request: MetaContextRequest) {
-        if !self.meta_context_export(option, &request.name).await {
-            return;
-        }
+        let Some(export) = self.meta_context_export(option, &request.name).await else { return };
         let mut reply = self.reply(option);
-        if request.lists_allocation() {
+        for context in matching(&*export, &request, true) {
             // In a list the number means nothing and is to be zero.
-            reply.meta_context(0, BASE_ALLOCATION);
+            reply.meta_context(0, &context.name);
         }
         reply.ack();
     }
 
     async fn set_meta_context(&mut self, option: u32, request: MetaContextRequest) {
-        self.allocation_for = None;
-        if !self.meta_context_export(option, &request.name).await {
+        self.selected = None;
+        let Some(export) = self.meta_context_export(option, &request.name).await else { return };
+        let contexts = matching(&*export, &request, false);
+        let mut reply = self.reply(option);
+        if contexts.len() > SELECTED_MAX {
+            reply.error(REP_ERR_TOO_BIG, &format!("select at most {SELECTED_MAX} contexts"));
             return;
         }
-        let selected = request.sets_allocation();
-        let mut reply = self.reply(option);
-        if selected {
-            reply.meta_context(BASE_ALLOCATION_ID, BASE_ALLOCATION);
+        for context in &contexts {
+            reply.meta_context(context.id, &context.name);
         }
         reply.ack();
-        self.allocation_for = selected.then_some(request.name);
+        self.selected = Some((request.name, contexts));
     }
 
-    /// Whether contexts can be negotiated for an export; answers if not.
-    async fn meta_context_export(&mut self, option: u32, name: &str) -> bool {
+    /// The export, if contexts can be negotiated for it; answers if not.
+    async fn meta_context_export(&mut self, option: u32, name: &str) -> Option<Rc<dyn Export>> {
         if !self.style.chunked() {
             self.reply(option).error(REP_ERR_INVALID, "metadata contexts need structured replies");
-            return false;
+            return None;
         }
         match self.lookup(name).await {
-            Ok(_) => true,
+            Ok(export) => Some(export),
             Err(error) => {
                 let kind = error_kind(&error);
                 self.reply(option).error(kind, &error.to_string());
-                false
+                None
             }
         }
     }

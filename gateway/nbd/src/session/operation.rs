@@ -9,9 +9,10 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 
 use super::budget::Charge;
+use super::contexts::{self, MetaContext, Status};
 use crate::protocol::reply::ReplyTo;
 use crate::protocol::request::Command;
-use nacre_gateway::{Errno, Export, ExportFuture, Extent, Failure, Segment};
+use nacre_gateway::{Errno, Export, ExportFuture, Failure, Segment};
 
 /// The memory a request accounts for, until its reply was sent.
 pub(crate) type Held = Rc<Charge>;
@@ -26,7 +27,7 @@ pub(crate) struct Completion {
 pub(crate) enum Answer {
     Done(Result<(), Failure>),
     Read { result: Result<Vec<Segment>, Failure>, offset: u64, length: u32, dont_fragment: bool },
-    BlockStatus { result: Result<Vec<Extent>, Failure>, length: u64, one: bool },
+    BlockStatus { result: Result<Status, Failure>, length: u64, one: bool },
 }
 
 /// A request in flight. Completes once.
@@ -45,7 +46,7 @@ enum Work {
         dont_fragment: bool,
     },
     BlockStatus {
-        future: ExportFuture<'static, Result<Vec<Extent>, Failure>>,
+        future: ExportFuture<'static, Result<Status, Failure>>,
         length: u64,
         one: bool,
     },
@@ -60,19 +61,25 @@ pub(crate) enum Started {
 /// Hands a command to the export. `payload` is the data of a write.
 pub(crate) fn start(
     export: &Rc<dyn Export>,
+    contexts: &[MetaContext],
     command: Command,
     payload: Bytes,
     to: ReplyTo,
     held: Held,
 ) -> Started {
-    let work = match begin(export, command, payload) {
+    let work = match begin(export, contexts, command, payload) {
         Ok(work) => work,
         Err(answer) => return Started::Completed(Completion { to, answer, held }),
     };
     Started::Running(Operation { to, held, work })
 }
 
-fn begin(export: &Rc<dyn Export>, command: Command, payload: Bytes) -> Result<Work, Answer> {
+fn begin(
+    export: &Rc<dyn Export>,
+    contexts: &[MetaContext],
+    command: Command,
+    payload: Bytes,
+) -> Result<Work, Answer> {
     let export = Rc::clone(export);
     let nothing = Answer::Done(Ok(()));
     let future = match command {
@@ -89,7 +96,7 @@ fn begin(export: &Rc<dyn Export>, command: Command, payload: Bytes) -> Result<Wo
         }
         Command::BlockStatus { offset, length, one } => {
             return Ok(Work::BlockStatus {
-                future: export.block_status(offset, length),
+                future: contexts::status(&export, contexts, offset, length),
                 length,
                 one,
             });

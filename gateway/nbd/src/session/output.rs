@@ -83,9 +83,14 @@ impl Output {
                 self.push_read(to, offset, length, dont_fragment, segments);
                 Ok(())
             }),
-            Answer::BlockStatus { result, length, one } => result.and_then(|extents| {
-                let extents = check_extents(extents, length, one)?;
-                self.style.block_status(to, &extents, self.head());
+            Answer::BlockStatus { result, length, one } => result.and_then(|mut status| {
+                for (_, extents) in &mut status {
+                    *extents = check_extents(std::mem::take(extents), length, one)?;
+                }
+                for (at, (id, extents)) in status.iter().enumerate() {
+                    let last = at + 1 == status.len();
+                    self.style.context_status(to, *id, last, extents, self.head());
+                }
                 Ok(())
             }),
         };

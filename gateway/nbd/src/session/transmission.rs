@@ -32,6 +32,7 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use super::SessionContext;
 use super::budget::{ConnectionBudget, REQUEST_BYTES};
+use super::contexts::MetaContext;
 use super::handshake::Negotiated;
 use super::input::{CHUNK_BYTES, Input, SLICE_BYTES_MAX};
 use super::operation::{Answer, Completion, Held, Operation, Started, start};
@@ -134,6 +135,7 @@ pub(crate) struct Transmission<'a, S> {
     context: &'a SessionContext,
     stream: &'a mut S,
     export: Rc<dyn Export>,
+    contexts: Vec<MetaContext>,
     limits: Limits,
     stage: Stage,
     input: Input,
@@ -152,14 +154,14 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Transmission<'a, S> {
         stream: &'a mut S,
         negotiated: Negotiated,
     ) -> Self {
-        let Negotiated { export, style, block_status } = negotiated;
+        let Negotiated { export, style, contexts } = negotiated;
         let limits = Limits {
             size: export.size(),
             read_only: export.read_only(),
             block_sizes: legal(export.block_sizes()),
             chunked: style.chunked(),
             extended: style == ReplyStyle::Extended,
-            block_status,
+            block_status: !contexts.is_empty(),
         };
         let budget =
             ConnectionBudget::new(context.budget.clone(), context.config.connection_bytes_max);
@@ -167,6 +169,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Transmission<'a, S> {
             context,
             stream,
             export,
+            contexts,
             limits,
             stage: Stage::Header,
             input: Input::new(),
@@ -311,7 +314,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Transmission<'a, S> {
             self.input.begin_slice(payload_bytes as usize);
             self.charge_chunk(cx)
         } else {
-            let bytes = REQUEST_BYTES + data_bytes(request);
+            let bytes = REQUEST_BYTES + data_bytes(request, self.contexts.len());
             self.budget.poll_take(cx, bytes).map(Rc::new)
         };
         let Poll::Ready(held) = held else {
@@ -381,7 +384,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Transmission<'a, S> {
             count(stats, command);
             stats.requests_in_flight += 1;
         });
-        match start(&self.export, command, payload, to, held) {
+        match start(&self.export, &self.contexts, command, payload, to, held) {
             Started::Running(operation) => self.running.push(operation),
             Started::Completed(completion) => {
                 self.context.counters.update(|stats| stats.requests_in_flight -= 1);
@@ -482,10 +485,10 @@ enum Step {
 }
 
 /// The data a request will hold in memory, in either direction.
-fn data_bytes(request: &Result<Command, Failure>) -> usize {
+fn data_bytes(request: &Result<Command, Failure>, contexts: usize) -> usize {
     match request {
         Ok(Command::Read { length, .. } | Command::Write { length, .. }) => *length as usize,
-        Ok(Command::BlockStatus { .. }) => MAX_EXTENTS * 16,
+        Ok(Command::BlockStatus { .. }) => contexts * MAX_EXTENTS * 16,
         _ => 0,
     }
 }
