@@ -116,6 +116,12 @@ fn interrupt(cluster: &Cluster, signal: i32) -> Result<()> {
     pipe.write_all(&std::fs::read(cluster.path("b.diff"))?)?;
     let has_shrunk = || Ok(cluster.json(&["image", "info", "rbd/vm"])?["size"] == 5 * MIB);
     wait_for("the import", Duration::from_secs(120), has_shrunk)?;
+    check(
+        cluster,
+        "nacre image export rbd/vm half => being imported
+        nacre image snap create rbd/vm@half => being imported
+        rbd info vm; rbd export vm@a - | cmp - a.raw",
+    )?;
     send_signal(import.0.id() as i32, signal)?;
     ensure!(!import.0.wait()?.success());
     Ok(())
@@ -145,15 +151,16 @@ fn a_bad_or_interrupted_diff_leaves_the_image_as_it_was() -> Result<()> {
     check(&cluster, "rbd export vm - | cmp - a.raw")?;
     ensure!(cluster.json(&["image", "info", "rbd/vm"])?["snapshot_count"] == 1);
     interrupt(&cluster, libc::SIGKILL)?;
+    check(&cluster, "rbd export vm - | cmp - a.raw")?;
+    interrupt(&cluster, libc::SIGKILL)?;
+    diff(&cluster, "c", "", MIB, &[(b'w', 0, 10)])?;
     check(
         &cluster,
-        "nacre image import-diff b.diff rbd/vm => rollback rbd/vm@.before-import-diff
-        nacre image snap rollback rbd/vm@.before-import-diff
-        nacre image import-diff b.diff rbd/vm; rbd export vm@b - | cmp - b.raw
-        rbd snap rename vm@a vm@.before-import-diff
-        rbd import-diff c.diff vm; rbd export vm@c - | cmp - c.raw",
+        "nacre image import-diff b.diff rbd/vm; rbd export vm@b - | cmp - b.raw
+        rbd import-diff c.diff vm; rbd export vm@c - | cmp - c.raw
+        rbd import-diff .diff vm; rbd export vm - | cmp - .raw",
     )?;
-    ensure!(cluster.json(&["image", "info", "rbd/vm"])?["snapshot_count"] == 2);
+    ensure!(cluster.json(&["image", "info", "rbd/vm"])?["snapshot_count"] == 3);
     Ok(())
 }
 

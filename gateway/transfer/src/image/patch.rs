@@ -1,8 +1,6 @@
 //! `import-diff`: changes an image as a whole, or not at all.
 //!
-//! A snapshot keeps the former state until the diff is applied, and a failure rolls back to it. If
-//! the process is killed, that snapshot stays and stops the next import. Only the user can tell
-//! whether the image has been used since, so the rollback is then left to them.
+//! A failure rolls the image back. If the process is killed, the next client to open it does so.
 
 use super::receive::{apply, create};
 use super::{NamedImage as _, at_snapshot, following, pieces};
@@ -16,7 +14,6 @@ use std::path::Path;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
-pub(super) const UNDO: &str = ".before-import-diff";
 const READERS_WAIT: Duration = Duration::from_secs(2);
 
 /// Applies a diff to an image that the caller owns, whatever it contains, as Ceph does.
@@ -62,17 +59,6 @@ async fn check_snapshots(image: &Image, step: &Step) -> Result<()> {
     if let Some(to) = step.to.as_ref().filter(|to| info.snapshot(to).is_ok()) {
         let text = format!("{name} already has the diff's end snapshot {to:?}");
         bail!(OpError::new(ErrorCode::AlreadyExists, text));
-    }
-    if let Ok(undo) = info.snapshot(UNDO) {
-        // An import that was killed after it took its end snapshot must not be undone.
-        let is_newer = |from: &&str| info.snapshot(from).is_ok_and(|from| from.id > undo.id);
-        let whole = step.from.as_deref().filter(is_newer).unwrap_or(UNDO);
-        ensure!(
-            equals_snapshot(image, whole).await?,
-            "an import into {name} was killed, and may be half applied: undo it and all later \
-             writes with `nacre image snap rollback {name}@{whole}`, or remove the snapshot {UNDO}"
-        );
-        image.remove_snapshot(UNDO).await?;
     }
     Ok(())
 }
@@ -120,21 +106,22 @@ async fn equals(image: &Image, old: Option<&Image>) -> Result<bool> {
 
 async fn apply_or_undo(image: &Image, step: &Step, records: &mut Records) -> Result<()> {
     let (first, second) = (signals(1)?, signals(2)?);
-    let advice = format!("the diff may be half applied: roll back to the snapshot {UNDO}");
+    let advice = "what was applied is undone when the image is next opened";
     let work = async {
-        image.create_snapshot(UNDO).await?;
-        let applied = apply(image, step, records, first).await;
-        if let Err(error) = &applied {
-            image.rollback(UNDO).await.with_context(|| format!("{error:#}; {advice}"))?;
-            // This frees what was rolled back, but would also flatten a clone.
-            if image.info().parent.is_none() {
-                let _ = image.settle(&|_| ()).await;
-            }
+        let applied = async {
+            image.begin_change().await?;
+            apply(image, step, records, first).await?;
+            anyhow::Ok(image.commit_change().await?)
+        };
+        let Err(error) = applied.await else { return Ok(()) };
+        if !image.undo_change().await.with_context(|| format!("{error:#}; {advice}"))? {
+            return Err(error);
         }
-        if let Err(error) = image.remove_snapshot(UNDO).await {
-            eprintln!("warning: remove the temporary snapshot {UNDO} yourself: {error}");
+        // This frees what was rolled back, but would also flatten a clone.
+        if image.info().parent.is_none() {
+            let _ = image.settle(&|_| ()).await;
         }
-        applied.context("the image is unchanged")
+        Err(error.context("the image is unchanged"))
     };
     tokio::select! {
         result = Box::pin(work) => result,

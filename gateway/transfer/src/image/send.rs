@@ -1,7 +1,7 @@
 //! Writes an image as one of Ceph's streams. A stream that fails lacks its end, so no import takes
 //! it for a whole one.
 
-use super::{NamedImage as _, PIECES_AT_ONCE, at_snapshot, following, patch, pieces};
+use super::{NamedImage as _, PIECES_AT_ONCE, at_snapshot, following, pieces};
 use crate::files::Output;
 use crate::formats::rbd::{self, Version};
 use crate::formats::{Properties, Step, is_zero};
@@ -75,7 +75,7 @@ impl Sender<'_> {
         let mut snapshots = info.snapshots;
         let is_temporary = |name: &str| {
             let number = name.strip_prefix(".move.").filter(|number| number.len() == 16);
-            name == patch::UNDO || number.is_some_and(|it| u64::from_str_radix(it, 16).is_ok())
+            number.is_some_and(|it| u64::from_str_radix(it, 16).is_ok())
         };
         snapshots.retain(|one| one.id <= last && !one.is_of_group() && !is_temporary(&one.name));
         let properties = Properties {
