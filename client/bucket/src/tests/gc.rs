@@ -25,6 +25,34 @@ async fn set_rules(bucket: &Bucket, setting: &str) {
 }
 
 #[test]
+fn a_log_that_has_outlived_its_rules_blocks_no_expiry() {
+    let mut fake = Fake::new(1);
+    let level = nacre_types::Level::NEWEST;
+    fake.change_map(|step, map| step.flags = Some(map.flags().with_level(level)));
+    let cluster = fake.cluster();
+    fake.run(async {
+        let store = store(&cluster).await;
+        let bucket = store.create_bucket("b", "alice").await.unwrap();
+        let replicate = |is_on: bool| {
+            move |record: &mut BucketRecord| {
+                record.set(REPLICATION, is_on.then(|| "rules".to_owned()));
+                true
+            }
+        };
+        set_rules(&bucket, "0").await;
+        bucket.change(replicate(true)).await.unwrap();
+        bucket.sync_log().await.unwrap();
+        put(&bucket, "pending", bytes("x")).await;
+        for (is_on, expired) in [(true, 0), (false, 1)] {
+            bucket.change(replicate(is_on)).await.unwrap();
+            cluster.sleep(Duration::from_secs(2)).await;
+            let report = store.collect(Gc { day: Duration::from_secs(1), ..GC }).await.unwrap();
+            assert_eq!(report.expired, expired);
+        }
+    });
+}
+
+#[test]
 fn a_pass_goes_on_past_a_damaged_bucket_and_reports_it() {
     let mut fake = Fake::new(1);
     let cluster = fake.cluster();
