@@ -5,6 +5,7 @@ use anyhow::{Context as _, Result, ensure};
 use std::fs::File;
 use std::io::Read;
 use std::os::unix::fs::FileExt as _;
+use std::time::SystemTime;
 
 pub const CONVERT: &str = "if you trust the file, convert it with `qemu-img convert -O raw` first";
 /// QEMU has the same limit for the first table of a qcow2 file.
@@ -13,6 +14,7 @@ const READ_BYTES_MAX: u64 = 32 << 20;
 pub struct DiskFile<'a> {
     file: File,
     pub length: u64,
+    modified: SystemTime,
     table_bytes: u64,
     emit: Emit<'a>,
     /// Adjacent blocks that will be one record, and their offset in the disk.
@@ -22,7 +24,8 @@ pub struct DiskFile<'a> {
 impl<'a> DiskFile<'a> {
     pub fn new(file: File, length: Option<u64>, emit: Emit<'a>) -> Result<DiskFile<'a>> {
         let length = length.context("it is empty or a pipe, and this format needs a file")?;
-        Ok(DiskFile { file, length, table_bytes: 0, emit, pending: (0, Vec::new()) })
+        let modified = file.metadata()?.modified()?;
+        Ok(DiskFile { file, length, modified, table_bytes: 0, emit, pending: (0, Vec::new()) })
     }
 
     /// QEMU reads zeroes beyond the end of a file, which would hide an interrupted download.
@@ -88,6 +91,9 @@ impl<'a> DiskFile<'a> {
     }
 
     pub fn end(mut self) -> Result<()> {
+        // Clusters are reused, so the old tables may have led to other blocks.
+        let is_unchanged = self.file.metadata()?.modified()? == self.modified;
+        ensure!(is_unchanged, "it changed while it was read: stop its virtual machine first");
         self.flush()?;
         (self.emit)(Record::End)
     }

@@ -91,6 +91,15 @@ fn a_vmdk_footer_replaces_the_header() {
     assert!(decode(Format::Vmdk, &streamed[..plain.len()]).is_err());
 }
 
+#[test]
+fn a_disk_that_changes_meanwhile_is_refused() {
+    let (mut file, bytes) = (tempfile::tempfile().unwrap(), &SAMPLES[2].1);
+    file.write_all(bytes).unwrap();
+    let touch = &mut |_: Record| -> Result<()> { Ok(file.set_modified(std::time::UNIX_EPOCH)?) };
+    let disk = DiskFile::new(file.try_clone().unwrap(), Some(bytes.len() as u64), touch).unwrap();
+    assert!(qcow2::decode(disk).unwrap_err().to_string().contains("changed while"));
+}
+
 proptest! {
     #[test]
     fn a_cut_file_is_refused_unless_it_lost_only_padding(cut: Index) {
