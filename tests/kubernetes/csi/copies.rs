@@ -188,7 +188,7 @@ fn a_volume_moves_to_another_cluster_and_back_under_its_handle() -> Result<()> {
     replace(&east_node, volume, &[MIB], 0, 3)?;
     replace(&west_node, volume, &[MIB], 0, 4)?;
     there.role("Demote", false)?;
-    refused(there.role("Promote", false), Code::FailedPrecondition)?;
+    says(&refused(there.role("Promote", false), Code::Unavailable)?, &["resync first"])?;
     assert!(!there.role("Resync", false)?);
     wait_for("the resync", limit, || there.role("Resync", true))?;
     here.role("Demote", false)?;

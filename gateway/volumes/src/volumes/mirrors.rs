@@ -181,6 +181,13 @@ impl Catalogue {
 async fn promote(site: &Site, id: &str) -> Result<()> {
     let later = |error: OpError| Refusal::new(Kind::Unavailable, error.message);
     site.recheck(id, RECHECK_TIMEOUT).await.map_err(later)?;
+    let record = site.get(id).await.map_err(later)?;
+    let is_stale = record.state() == State::SplitBrain && !record.is_newer_than_peer();
+    if matches!(record.role(), Role::Copy | Role::Demoted) && (is_stale || record.is_resyncing()) {
+        let text = "this site lacks its peer's changes: resync first, or give them up with \
+                    `nacre mirror promote --force`";
+        return Err(Refusal::new(Kind::Unavailable, text));
+    }
     site.promote(id, false).await.map_err(|error| match error.code {
         ErrorCode::InvalidArgument => Refusal::new(Kind::InUse, error.message),
         _ => later(error),
