@@ -196,7 +196,9 @@ impl Sender<'_> {
         };
         // A store may create no marker for a key that it does not have.
         let id = reply.header("x-amz-version-id").or(saved.version().marker.then_some("none"));
-        let id = id.filter(|id| *id != "null");
+        // MinIO keeps no versions of a folder marker.
+        let is_folder = key.ends_with(b"/") && saved.version().object.size == 0;
+        let id = id.filter(|id| *id != "null").or(is_folder.then_some("null"));
         Ok(id.context("the destination returned no version ID: enable its versioning")?.into())
     }
 

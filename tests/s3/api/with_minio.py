@@ -43,7 +43,9 @@ class Minio(TwoStores):
             here.amend(locked, hours)
             here.sync()
             self.assert_same()
-        self.assertEqual(nacre(*here.command("check"))["equal"], 6)
+        here.put("folder/", b"")
+        here.sync()
+        self.assertEqual(nacre(*here.command("check"))["equal"], 7)
 
     def test_a_late_version_does_not_become_current(self):
         self.connect()
