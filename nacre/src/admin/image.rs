@@ -237,6 +237,10 @@ fn list(context: &Context, pool: &str) -> anyhow::Result<()> {
         let names = pool.images().await?;
         for name in progress::items(names.len() as u64, "ls", "images").wrap_iter(names.into_iter())
         {
+            if name.strip_prefix(".restoring.").is_some_and(|id| id.len() == 64) {
+                eprintln!("note: '{name}' is an unfinished restore: wait, repeat it, or remove it");
+                continue;
+            }
             // Somebody may remove it in between.
             match pool.image_info(&name).await {
                 Ok(info) => images
