@@ -40,7 +40,8 @@ impl Planner<'_> {
                 FailureDomain::Osd => "OSDs",
             };
             return Err(failure(format!(
-                "the pool {name} needs {needed} {domains}, but there are {found}: add more, or lower replicated.size and any codingChunks"
+                "the pool {name} needs {needed} {domains}, but there are {found}: add more, or \
+                 lower replicated.size. With erasureCoded, each chunk needs one too"
             )));
         }
         self.act(Action::SetPool(name.into(), wanted));

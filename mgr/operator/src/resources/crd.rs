@@ -198,7 +198,7 @@ fn rules(api: Api, kind: Kind) -> Vec<Value> {
             // Of two entries, the second counts.
             failure_domain("self.?dataPools[?1].or(self.?dataPools[?0])"),
             immutable(
-                "the data pool's name",
+                "the data pool's name (to code it, add erasureCoded to its entry)",
                 "self.?dataPools[?1].hasValue() ? self.?dataPools[?1].?name.orValue('data1') \
                  : self.?dataPools[?0].?name.orValue('data0')",
             ),

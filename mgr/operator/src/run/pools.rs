@@ -30,15 +30,15 @@ impl Round<'_> {
                 pool::Set { pool: name.into(), var, val, yes: wanted.size == 1 }
             };
             let option = old.options.get(nacre_maps::Pool::ERASURE);
-            let mut current: Option<ErasureProfile> = option.and_then(|it| it.parse().ok());
-            // A conversion that the monitors refuse must leave the size as it is.
+            let current: Option<ErasureProfile> = option.and_then(|it| it.parse().ok());
+            // If the monitors refuse the profile or the size, neither may change.
             if owner.is_some() && profile != current {
                 let text = profile.map_or("none".into(), |it| it.to_string());
-                if wanted.size > old.size {
-                    return self.convert(name, &format!("{text},size={}", wanted.size)).await;
+                self.convert(name, &format!("{text},size={}", wanted.size)).await?;
+                if let Some(least) = lowered_min_size(old.size, old.min_size, None, wanted.size)? {
+                    cluster.ask(&pool::Set { yes: true, ..set("min_size", least) }).await?;
                 }
-                self.convert(name, &text).await?;
-                current = profile;
+                return Ok(());
             }
             let lowered = lowered_min_size(old.size, old.min_size, current, wanted.size)?;
             if let Some(min_size) = lowered {

@@ -21,7 +21,7 @@ use super::volumes::with_volumes;
 use super::warnings::Warnings;
 use super::watch::Watches;
 use super::{Administration, Options, is_fatal, stall, status};
-use crate::planner::{Desired, Progress, Storage, plan};
+use crate::planner::{Action, Desired, Progress, Storage, plan};
 use crate::render::{Context, csi};
 use crate::resources::{Kind, Phase};
 
@@ -187,7 +187,7 @@ impl<'a> Reconciler<'a> {
         let conversion = |one| round.conversion(one, &plan, report.as_ref()?);
         steps.extend(resources.iter().filter_map(conversion));
         for action in &plan.actions {
-            if let crate::planner::Action::Release(Kind::BlockPool, pool) = action {
+            if let Action::Release(Kind::BlockPool, pool) = action {
                 self.setups.cancel(&super::mirrors::token_secret(pool));
             }
         }

@@ -210,7 +210,10 @@ const OBJECT_STORE: Table = &[
     (NO_MIRRORING, "zone metadataPool.mirroring dataPool.mirroring"),
     (Optional, "gateway.port gateway.securePort gateway.sslCertificateRef"),
     (DATA_IS_KEPT, "preservePoolsOnDelete"),
-    (Ignored("buckets and accounts are stored in the data pool"), "metadataPool"),
+    (
+        Ignored("metadata is in the data pool; only a coded one takes a larger size from here"),
+        "metadataPool",
+    ),
     (Ignored("the gateway serves S3"), "gateway.type"),
     (POD_SETTINGS, "healthCheck"),
     (Refused("gateway.instances sets the number of gateways"), "gateway.allNodes"),
