@@ -46,8 +46,8 @@ fn a_log_that_has_outlived_its_rules_blocks_no_expiry() {
         for (is_on, expired) in [(true, 0), (false, 1)] {
             bucket.change(replicate(is_on)).await.unwrap();
             cluster.sleep(Duration::from_secs(2)).await;
-            let report = store.collect(Gc { day: Duration::from_secs(1), ..GC }).await.unwrap();
-            assert_eq!(report.expired, expired);
+            let gc = Gc { day: Duration::from_secs(1), repeats_lifecycle: true, ..GC };
+            assert_eq!(store.collect(gc).await.unwrap().expired, expired);
         }
     });
 }
