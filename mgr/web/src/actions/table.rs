@@ -113,7 +113,8 @@ actions! {
         ];
     POOL_CONVERT "pool-convert" "pools" MonWrite CONFIRM "Change erasure coding"
         "Rewrites all data while the pool is in use. With K+M, data survives the loss of M hosts: \
-         2+1 survives one, where three replicas survive two."
+         2+1 survives one, where three replicas survive two. In Kubernetes, change the pool's \
+         resource instead: the operator undoes this."
         "pool set {pool} erasure {profile} --yes-i-really-mean-it"
         [POOL, field("profile", "Profile", "Such as 4+2, or none for replicas", Required)];
     POOL_DELETE "pool-delete" "pools" MonWrite CONFIRM "Delete pool"
