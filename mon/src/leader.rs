@@ -606,8 +606,8 @@ fn run_command(
     let context = frame.context(memory, &command.entity, cert_pem);
     let mark = draft.mark();
     draft.issue_number = command.issue_number.unwrap_or(draft.state.issue_number());
-    let sender = command.request.client;
-    let result = commands::fence::refuse_deposed(draft.state, &command.entity, sender)
+    let (sender, words) = (command.request.client, command.order.rules().words);
+    let result = commands::fence::refuse_deposed(draft.state, &command.entity, sender, words)
         .and_then(|()| commands::change(draft, &context, &command.order, &command.input));
     if result.is_err() {
         draft.back_to(mark);

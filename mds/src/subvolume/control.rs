@@ -81,6 +81,12 @@ impl<'a> Control<'a> {
     pub fn intercepts(&mut self, heard: &Heard, mds: &mut Mds) -> bool {
         let Heard::Packet { from, packet } = heard else { return false };
         let Message::FsAdmin(admin) = &packet.message else { return false };
+        let caller = Caller { session: from.session, seq: packet.request.seq };
+        if self.storage.is_fenced(&from.entity, packet.request.client) {
+            let refusal = OpError::new(ErrorCode::Fenced, "this client is on the blocklist");
+            caller.reply(self.service, Err(refusal));
+            return true;
+        }
         let Some(command) = TreeCommand::parse(&admin.json) else {
             if SnapshotCommand::parse(&admin.json).is_some() {
                 self.used_at = self.cluster.now();
@@ -93,7 +99,6 @@ impl<'a> Control<'a> {
             }
             return false;
         };
-        let caller = Caller { session: from.session, seq: packet.request.seq };
         let result = match (check_rights(self.storage, &from.entity, &command), command) {
             (Err(refusal), _) => Err(refusal),
             (_, TreeCommand::CreateSnapshot { .. } | TreeCommand::RemoveSnapshot { .. }) => {

@@ -1,5 +1,6 @@
 //! Who there is and what each may do.
 
+use super::subvolume::writers;
 use super::{Context, Done, Failure};
 use crate::draft::Draft;
 use crate::service::Service;
@@ -206,6 +207,7 @@ pub(super) fn caps(
         let entry = AuthEntry { caps, created_ms: entry.created_ms };
         draft.set_auth(entity.clone(), Some(entry));
     }
+    writers::forget_all(draft, entity);
     Ok(Done::new(format!("updated the caps of {entity}")))
 }
 
@@ -233,6 +235,7 @@ pub(super) fn rm(
         return Ok(Done::new(text));
     }
     draft.set_auth(entity.clone(), None);
+    writers::forget_all(draft, entity);
     if matches!(entity, EntityName::Osd(id) if draft.osd(*id).is_some()) {
         return Ok(Done::new(format!(
             "the certificates of {entity} are revoked, and it stops. It stays in the cluster and \

@@ -41,12 +41,19 @@ pub(crate) fn runs(map: &OsdMap, entity: &EntityName) -> usize {
 
 /// Refuses a change from a metadata server instance that was replaced. Its fence request may have
 /// waited through an outage, and its successor may have accepted that client since.
+///
+/// A fenced client, such as a stalled mirror job, may not manage subvolumes either.
 pub(crate) fn refuse_deposed(
     service: &Service,
     entity: &EntityName,
     instance: ClientId,
+    words: &str,
 ) -> Result<(), Failure> {
-    if matches!(entity, EntityName::Mds(_)) && service.osdmap.is_blocklisted(entity, instance) {
+    let manages = words.starts_with("fs subvolume ")
+        || words.starts_with("fs tree ") && words != "fs tree open";
+    if (manages || matches!(entity, EntityName::Mds(_)))
+        && service.osdmap.is_blocklisted(entity, instance)
+    {
         let text = format!("{entity}:{instance} was replaced and may change nothing");
         return Err(Failure::new(ErrorCode::Fenced, text));
     }

@@ -9,6 +9,7 @@ pub(super) mod create;
 pub(crate) mod removal;
 pub(super) mod serving;
 pub(super) mod snapshots;
+pub(super) mod writers;
 
 use super::{Context, Done, Failure, fs};
 use crate::draft::Draft;

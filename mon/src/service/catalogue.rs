@@ -156,6 +156,9 @@ pub(crate) struct StoredControl {
     pub is_flattening: bool,
     #[prost(string, optional, tag = "7")]
     pub failure: Option<String>,
+    /// The tenants that may write again once it is no longer read-only.
+    #[prost(string, repeated, tag = "15")]
+    pub writers: Vec<String>,
 }
 
 impl StoredControl {

@@ -1,6 +1,6 @@
 //! Who may read and manage subvolumes, and the caps of tenants.
 
-use super::{data_pool_name, file_system_id, find, find_active, namespace, record};
+use super::{data_pool_name, file_system_id, find, find_active, namespace, record, writers};
 use crate::commands::{Done, Failure, auth};
 use crate::draft::Draft;
 use nacre_admin::Change;
@@ -120,6 +120,8 @@ pub(crate) fn authorize(draft: &mut Draft<'_>, order: &Authorize) -> Result<Done
     caps.grant(Access { write: !order.read_only, ..Access::READ }, pool, &namespace(id), None);
     grant_sources(draft, caps, pool, id);
     auth::store(draft, entity, entry)?;
+    writers::forget(draft, entity, id);
+    writers::adjust(draft, entity, id)?;
     draft.edit_subvolume(id, |record| record.needs_purge = true);
     let access = if order.read_only { "read" } else { "read and write" };
     Ok(Done::new(format!("{entity} may {access} subvolume '{}'", record(draft, id)?.name)))
@@ -167,6 +169,7 @@ fn revoke(draft: &mut Draft<'_>, entity: &EntityName, pool: &str, id: u32) {
         false => entry.caps.insert("osd".into(), caps),
     };
     draft.set_auth(entity.clone(), Some(entry));
+    writers::forget(draft, entity, id);
 }
 
 /// Takes a subvolume out of the caps of all entities.

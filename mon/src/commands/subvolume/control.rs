@@ -6,6 +6,7 @@
 use super::serving::{self, check_server};
 use super::{
     access, check_active, check_closed, create, file_system_of, named, record, removal, snapshots,
+    writers,
 };
 use crate::commands::{Context, Done, Failure, upgrade};
 use crate::draft::Draft;
@@ -87,9 +88,17 @@ pub(super) fn check_limit(draft: &Draft<'_>, tree: u32) -> Result<(), Failure> {
 }
 
 pub(crate) fn set_read_only(draft: &mut Draft<'_>, order: &SetReadOnly) -> Result<Done, Failure> {
-    if control_of_subvolume(draft, order.tree)?.read_only != order.read_only {
+    // A copy that was moved to the trash must be able to leave its mirror.
+    let stored = draft.catalogue().control(order.tree);
+    if !stored.read_only {
+        control_of_subvolume(draft, order.tree)?;
+    }
+    if stored.read_only != order.read_only {
         check_idle(draft, order.tree)?;
         edit(draft, order.tree, |control| control.read_only = order.read_only);
+        for entity in draft.entities() {
+            writers::adjust(draft, &entity, order.tree)?;
+        }
     }
     Ok(Done::new(""))
 }

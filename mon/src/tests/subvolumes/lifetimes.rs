@@ -151,8 +151,9 @@ fn golden_records() {
                 rollback_token: Some(5),
                 is_flattening: true,
                 failure: Some("f".into()),
+                writers: vec!["w".into()],
             }),
-            "3a16080110021803200429050000000000000030013a0166",
+            "3a19080110021803200429050000000000000030013a01667a0177",
         ),
     ] {
         let bytes = CatalogueChange { tree: 9, edit: Some(edit) }.encode_to_vec();
