@@ -364,6 +364,13 @@ pub(super) fn set(
     let id = find(draft, name)?;
     let pool = draft.pool(id).cloned().ok_or_else(|| no_pool(name))?;
     let (var, val) = (order.var.as_str(), &order.val.0);
+    // With `4+3,size=4`, a profile that is refused does not leave the pool resized.
+    if let Some((profile, size)) = val.split_once(",size=").filter(|_| var == Pool::ERASURE) {
+        let (var, val) = ("size".into(), size.to_owned().into());
+        set(draft, context, &Set { pool: name.clone(), var, val, yes: order.yes })?;
+        erasure::set(draft, context, id, Pool::ERASURE, profile)?;
+        return Ok(Done::new(format!("pool '{name}' has erasure {profile} and size {size}")));
+    }
     let number = || {
         val.parse::<u32>().map_err(|_| {
             Failure::invalid(format!("'{val}' is not a valid value for {var}: give a number"))

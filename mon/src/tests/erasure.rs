@@ -304,3 +304,15 @@ fn a_profile_that_needs_a_drained_osd_is_refused() {
     let refusal = world.command_at(0, set("erasure", "2+2")).message;
     assert!(refusal.contains("osd.3, which is drained"), "{refusal}");
 }
+
+#[test]
+fn a_profile_and_its_size_change_together_or_not_at_all() {
+    let mut world = cluster(5);
+    let state = |world: &World| map(world).pool(CODED).map(|it| (it.size, it.erasure()));
+    Reports { replica_mb: 960, ..Reports::default() }.send(&mut world);
+    refused(&mut world, set("erasure", "2+3,size=4"), "no room");
+    assert_eq!(state(&world), Some((3, None)));
+    Reports { replica_mb: 10, ..Reports::default() }.send(&mut world);
+    world.ok(set("erasure", "2+3,size=4"));
+    assert_eq!(state(&world), Some((4, "2+3".parse().ok())));
+}
