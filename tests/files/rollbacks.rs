@@ -167,7 +167,8 @@ fn metadata_that_an_osd_cannot_clone_is_rolled_back_and_flattened() -> Result<()
     })
 }
 
-/// The errno of a `mkdir` in a session with this credential and mount place, or 0.
+/// The errno of a `mkdir` in a session with this credential and mount place, or 0. After a success,
+/// it removes a directory that has a snapshot.
 fn mkdir_at(cluster: &Cluster, credential: &str, place: &str) -> Result<u32> {
     as_client(cluster, credential, async |client| {
         let files = FileSystem::open_subvolume(&client, "files", "a", place).await?;
@@ -175,6 +176,9 @@ fn mkdir_at(cluster: &Cluster, credential: &str, place: &str) -> Result<u32> {
         tokio::task::spawn_local(async move { session.run().await });
         let node = NewNode { mode: DIRECTORY, ..NewNode::default() };
         let made = files.make(ROOT, &place.to_owned().into(), node).await;
+        if made.is_ok() {
+            assert_eq!(files.remove(ROOT, &"old".into(), true).await, Ok(()));
+        }
         Ok(made.and(files.unmount().await).err().map_or(0, |errno| errno.0))
     })
 }
@@ -188,8 +192,9 @@ fn only_the_mirror_job_writes_a_read_only_subvolume() -> Result<()> {
             })
         };
         cluster.line("fs subvolume create files a")?;
-        in_subvolume(cluster, "a", "mkdir .snap/s")?;
+        in_subvolume(cluster, "a", "mkdir .snap/s old old/.snap/s")?;
         set(true)?;
+        cluster.line_fails("fs subvolume snapshot create files a torn", &["on its primary"])?;
         assert_eq!(mkdir_at(cluster, ADMIN, "host:mnt")?, EIO);
         assert_eq!(mkdir_at(cluster, "a.nacre", MIRROR_PLACE)?, EIO);
         assert_eq!(mkdir_at(cluster, ADMIN, READER_PLACE)?, EROFS);

@@ -161,7 +161,7 @@ impl Mds {
             view.accounting.reclaimed = reclaimed;
             execute(view, &op)
         });
-        match result.and_then(|done| self.keep_snapshots_reachable(done)) {
+        match result.and_then(|done| self.keep_snapshots_reachable(id, done)) {
             Ok(done) => {
                 if let FsOp::Written(written) = &op {
                     self.holds.end_growth(written.ino);

@@ -1,11 +1,9 @@
 //! A tree's settings, and the changes for which a subvolume must not be mounted.
 
-use super::{MIRROR_PLACE, Tree};
-use crate::fs::admin;
-use crate::fs::subvolume::{self, Retries, mds_request};
+use super::Tree;
+use crate::fs::subvolume::{self, Retries};
 use crate::{ErrorCode, OpError, Result};
 use nacre_admin::Command;
-use nacre_admin::fs_clients::{Clients, MdsCommand};
 use nacre_admin::fs_control::{Control, Flatten, LimitSnapshots, Rename, Rollback, SetReadOnly};
 use nacre_admin::subvolume::by_id;
 use std::time::Duration;
@@ -43,18 +41,6 @@ impl Tree {
     /// fails with `Busy` while it is mounted.
     pub async fn set_read_only(&self, read_only: bool) -> Result<()> {
         self.change_unmounted(&SetReadOnly::new(self.id, read_only)).await
-    }
-
-    /// Evicts the session of a mirror job, if there is one, and fences its client instance.
-    pub async fn evict_mirror_writer(&self) -> Result<()> {
-        let all: Clients = admin::ask(&self.cluster, self.id, &MdsCommand::ListClients {}).await?;
-        let Some(writer) = all.clients.iter().find(|one| one.mount == MIRROR_PLACE) else {
-            return Ok(());
-        };
-        let evict = MdsCommand::EvictClient { id: writer.id }.to_json();
-        crate::fs::naming::unless_absent(
-            mds_request(&self.cluster, self.id, &evict).await.map(drop),
-        )
     }
 
     /// Renames a subvolume. Fails with `Busy` while it is mounted.

@@ -9,6 +9,7 @@ use crate::record::{DIRECTORY, NAME_BYTES_MAX, Scope, TYPE_MASK, is_live};
 use crate::view::{Step, Stop};
 use nacre_admin::subvolume::Snapshot;
 use nacre_client::fs::acl;
+use nacre_client::fs::tree::MIRROR_PLACE;
 use nacre_types::{Feature, Outbox};
 use nacre_wire::errno::{
     EEXIST, EINVAL, EIO, ENAMETOOLONG, ENOENT, ENOTEMPTY, EPERM, EROFS, ESTALE,
@@ -118,7 +119,11 @@ impl Mds {
     }
 
     /// Refuses a request that would remove a directory with snapshots.
-    pub(crate) fn keep_snapshots_reachable(&self, done: Done) -> Step<Done> {
+    pub(crate) fn keep_snapshots_reachable(&self, session: u64, done: Done) -> Step<Done> {
+        // A copy must follow its primary. An administrator can remove such a snapshot by its ID.
+        if self.sessions.get(&session).is_some_and(|one| one.place == MIRROR_PLACE) {
+            return Ok(done);
+        }
         let has_snapshots = |ino| {
             self.snapshots.of_directory(ino).next().is_some()
                 || self.snapshots.job.as_ref().is_some_and(|job| job.snapshot.ino == ino)

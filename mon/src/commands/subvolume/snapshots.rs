@@ -35,10 +35,21 @@ const RESERVED_PREFIXES: [&str; 4] = [SCHEDULE_PREFIX, "cloning-to-", BACKUP_PRE
 const SCHEDULE_PREFIX: &str = "scheduled-";
 const BACKUP_PREFIX: &str = ".backup.";
 const MIRROR_PREFIX: &str = ".mirror.";
+const SPLIT_BRAIN_PREFIX: &str = "split-brain-";
+
+/// A job's snapshot ends in a number. A manager's may have the same prefix.
+fn is_point(name: &str, prefix: &str) -> bool {
+    let number = name.strip_prefix(prefix).and_then(|rest| rest.rsplit('.').next());
+    number.is_some_and(|number| number.len() == 16 && u64::from_str_radix(number, 16).is_ok())
+}
+
+pub(super) fn is_of_backup(one: &StoredSnapshot) -> bool {
+    one.managed && is_point(&one.name, BACKUP_PREFIX)
+}
 
 /// Whether a removal may retain a snapshot. No user would clone or remove the others.
 pub(super) fn outlives_purge(one: &StoredSnapshot) -> bool {
-    let is_of_job = one.name.starts_with(BACKUP_PREFIX) || one.name.starts_with(MIRROR_PREFIX);
+    let is_of_job = is_of_backup(one) || is_point(&one.name, MIRROR_PREFIX);
     one.managed && one.ino == ROOT && !is_of_job
 }
 
@@ -184,6 +195,12 @@ fn add(
         }
         let text = format!("a snapshot '{}' already exists: choose another name", new.name);
         return Err(Failure::new(ErrorCode::AlreadyExists, text));
+    }
+    let is_of_mirror =
+        is_point(&new.name, MIRROR_PREFIX) || new.name.starts_with(SPLIT_BRAIN_PREFIX);
+    if draft.catalogue().control(tree).read_only && !is_of_mirror {
+        let text = "a mirror's copy can be half written: take the snapshot on its primary";
+        return Err(Failure::new(ErrorCode::ReadOnly, text));
     }
     check_room_for(draft, &new)?;
     if !new.managed {

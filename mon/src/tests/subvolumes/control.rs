@@ -54,7 +54,9 @@ fn a_purge_does_not_retain_the_snapshots_of_jobs() {
     let mut site = Site::new();
     let id = site.create("a");
     site.snapshot(id);
-    site.admin("snapshot create", "a", json!({"snapshot": ".backup.x"})).unwrap();
+    for name in [".backup.x.0123456789abcdef", ".mirror.0123456789abcdef", ".backup.monday"] {
+        site.admin("snapshot create", "a", json!({"snapshot": name})).unwrap();
+    }
     site.admin("rm", "a", json!({"keep_seconds": 0, "retain_snapshots": true})).unwrap();
-    assert_eq!(site.info(id, "snapshots"), Ok(json!(1)));
+    assert_eq!(site.info(id, "snapshots"), Ok(json!(2)));
 }
