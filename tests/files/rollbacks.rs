@@ -111,6 +111,7 @@ fn a_flattened_clone_outlives_the_objects_of_its_ancestors() -> Result<()> {
         cluster.line("fs subvolume snapshot clone files b s c")?;
         cluster.line("fs subvolume snapshot rollback files b new --yes")?;
         cluster.line_fails("fs subvolume flatten files b", &["has snapshots"])?;
+        cluster.line("fs subvolume snapshot create files c .backup.x.0123456789abcdef")?;
         cluster.line("fs subvolume flatten files c")?;
         assert_eq!(in_subvolume(cluster, "b", &format!("rmdir .snap/*; {DESCRIBE}"))?, first);
         cluster.line("fs subvolume flatten files b")?;

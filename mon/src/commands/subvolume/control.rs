@@ -171,15 +171,16 @@ pub(crate) fn flatten(
     order: &Flatten,
 ) -> Result<Done, Failure> {
     let (id, control) = (order.tree, control_of_subvolume(draft, order.tree)?);
-    let clone = record(draft, id)?;
-    if clone.origin.is_none() || control.is_flattening {
+    if record(draft, id)?.origin.is_none() || control.is_flattening {
         return Ok(Done::new(""));
     }
+    // They only save the next backup from reading all files. A refusal below undoes this.
+    removal::remove_snapshots(draft, id, snapshots::is_of_backup);
     if draft.catalogue().snapshots(id).next().is_some() {
         return Err(Failure::invalid(format!(
             "subvolume '{}' has snapshots, which need its ancestors: remove those that `nacre fs \
              snapshot ls` lists, and flatten their clones first",
-            clone.name
+            record(draft, id)?.name
         )));
     }
     begin(draft, context, id)?;
