@@ -32,9 +32,10 @@ fn report(results: impl Iterator<Item = Result<()>>) -> Result<()> {
 
 pub fn mount(args: &MountArgs, context: &Context) -> Result<()> {
     ensure!(!args.foreground, "--all-subvolumes starts several processes: omit --foreground");
-    let all = context.with_cluster(async |cluster: Cluster| {
+    let mut all = context.with_cluster(async |cluster: Cluster| {
         Ok(Subvolumes::new(&cluster, &args.name).list().await?)
     })?;
+    all.retain(|one| !one.is_being_restored());
     ensure!(!all.is_empty(), "'{}' has no subvolume that this credential may read", args.name);
     let top = args.dir.canonicalize()?;
     let mounted = mounts_in(&top)?;

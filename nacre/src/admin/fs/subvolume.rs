@@ -208,7 +208,13 @@ impl SubvolumeCommand {
                 print_ready(context, &call(context, &fs, async |all| all.create(&name, new).await)?)
             }
             SubvolumeCommand::Ls { fs } => {
-                print_list(context, call(context, &fs, async |all| all.list().await)?)
+                let mut all = call(context, &fs, async |all| all.list().await)?;
+                for Subvolume { name, .. } in all.extract_if(.., |one| one.is_being_restored()) {
+                    eprintln!(
+                        "note: '{name}' is an unfinished restore: wait, repeat it, or remove it"
+                    );
+                }
+                print_list(context, all)
             }
             SubvolumeCommand::Info(Target { fs, name }) => {
                 let found = call(context, &fs, async |all| all.info(&name).await)?;
