@@ -5,6 +5,11 @@ use crate::Answer;
 use crate::text::{Table, human_bytes, printable, utc};
 
 impl Subvolume {
+    /// Whether it has the temporary name under which `nacre restore` fills it.
+    pub fn is_being_restored(&self) -> bool {
+        self.name.strip_prefix(".restoring.").is_some_and(|id| u64::from_str_radix(id, 16).is_ok())
+    }
+
     /// Its size with a unit, or `unlimited`.
     pub fn size_text(&self) -> String {
         if self.size == 0 { "unlimited".into() } else { human_bytes(self.size) }
