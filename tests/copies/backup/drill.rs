@@ -203,6 +203,7 @@ fn interrupt_a_restore(cluster: &Cluster, home: &Path) -> Result<()> {
     let mut restore = Running(cluster.command(&Vec::from_iter(slow.split(' '))).spawn()?);
     let list = || sh(cluster, home, "nacre fs subvolume ls files 2>&1");
     wait_for("the restore", PATIENCE, || Ok(list()?.contains(".restoring.")))?;
+    assert!(!sh(cluster, home, "nacre fs subvolume ls files")?.contains(".restoring."));
     sh(cluster, home, &format!("kill {}", restore.0.id()))?;
     assert!(!restore.0.wait()?.success());
     let left = list()?;
