@@ -148,7 +148,7 @@ impl Client {
             }
         }
         let listing = self.send(&request).await?.xml("ListVersionsResult")?;
-        let key = decode_key(&listing, listing.text_of("NextKeyMarker"))?;
+        let key = next_key(&listing)?;
         let next = (key, listing.text_of("NextVersionIdMarker").to_string());
         let advances = !next.0.is_empty() && Some(&next) != after;
         page(&listing, next, advances)
@@ -178,5 +178,24 @@ impl Client {
             Err(error) if error.code() == "BucketAlreadyOwnedByYou" => Ok(()),
             reply => reply.map(drop),
         }
+    }
+}
+
+/// Older releases of Ceph encode the keys of a page, but not this marker.
+fn next_key(listing: &Element) -> Result<String> {
+    let marker = listing.text_of("NextKeyMarker");
+    let entries = listing.all("Version").chain(listing.all("DeleteMarker"));
+    let keys = entries.filter_map(|entry| decode_key(listing, entry.text_of("Key")).ok());
+    keys.max().filter(|last| last == marker).map_or_else(|| decode_key(listing, marker), Ok)
+}
+
+#[test]
+fn a_marker_is_understood_whether_it_is_encoded_or_not() {
+    for marker in ["a%3Ab", "a%253Ab"] {
+        let text = format!(
+            "<R><EncodingType>url</EncodingType><NextKeyMarker>{marker}</NextKeyMarker>\
+             <Version><Key>a%253Ab</Key></Version></R>"
+        );
+        assert_eq!(next_key(&Element::parse(text.as_bytes()).unwrap()).unwrap(), "a%3Ab");
     }
 }

@@ -22,7 +22,11 @@ class Import(TwoStores):
         there.put_bucket_lifecycle_configuration(LifecycleConfiguration={
             "Rules": [{**ON, "Filter": {"Prefix": "tmp/"}, "Expiration": {"Days": 9}}]})
         report = nacre(*self.importing)
-        self.assertEqual((report["copied"], report["not_carried"]), (15, {}))
+        self.assertEqual((report["copied"], list(report["not_carried"])),
+                         (15, ["the status of lifecycle rules"]))
+        [rule] = there.get_bucket_lifecycle_configuration()["Rules"]
+        self.assertEqual(
+            here.get_bucket_lifecycle_configuration()["Rules"], [{**rule, "Status": "Disabled"}])
         self.assert_same("VersionId", "LastModified")
         self.assertEqual(self.gateway.send("GET", f"/{self.bucket}/public")[0], 200)
 
@@ -36,8 +40,7 @@ class Import(TwoStores):
         self.assert_same("VersionId", "LastModified")
         self.assertEqual(self.gateway.send("GET", f"/{self.bucket}/public")[0], 403)
         for name in ("bucket_policy", "bucket_tagging", "bucket_cors", "bucket_versioning",
-                     "bucket_lifecycle_configuration", "object_lock_configuration",
-                     "bucket_encryption"):
+                     "object_lock_configuration", "bucket_encryption"):
             self.assertEqual(*({**getattr(side, f"get_{name}")(), "ResponseMetadata": None}
                                for side in (here, there)))
 

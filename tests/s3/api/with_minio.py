@@ -69,7 +69,7 @@ class Minio(TwoStores):
         there.put_bucket_lifecycle_configuration(LifecycleConfiguration={
             "Rules": [{**ON, "Filter": {"Prefix": "tmp/"}, "Expiration": {"Days": 9}}]})
         omitted = nacre(*self.importing)["not_carried"]
-        self.assertEqual(list(omitted), ["version IDs"], omitted)
+        self.assertEqual(list(omitted), ["the status of lifecycle rules", "version IDs"], omitted)
         self.assert_same("LastModified")
         self.assertEqual(self.gateway.send("GET", f"/{self.bucket}/empty")[0], 200)
         there.amend(locked, 1)

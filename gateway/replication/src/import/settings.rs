@@ -10,6 +10,7 @@ use nacre_s3_client::{Element, Request};
 
 /// Nacre lacks these, or they name things at the source.
 const LEFT_BEHIND: [&str; 4] = ["logging", "notification", "replication", "website"];
+const ENABLED: &str = ">Enabled</Status>";
 
 fn group_grant(grant: &Element) -> Option<Grant> {
     let group = match grant.text_of("Grantee/URI").rsplit('/').next()? {
@@ -36,6 +37,10 @@ impl Import {
                 self.keeps_acls &= !matches!(name, "public-access" | "ownership" | "policy");
                 self.retire(name).await?;
             }
+        }
+        if self.args.url.contains(".amazonaws.com") {
+            let advice = "if it is on, set it on this bucket, or public ACLs and policies apply";
+            self.omit("the account's Block Public Access", advice);
         }
         for name in LEFT_BEHIND {
             let why = match self.source.setting(name).await {
@@ -72,12 +77,20 @@ impl Import {
 
     /// Returns the reason if the setting was not carried.
     async fn setting(&self, parameter: &str, name: &str) -> Result<Option<String>> {
-        let document = match self.source.setting(parameter).await {
+        let mut document = match self.source.setting(parameter).await {
             Err(error) if !error.is_transient() => return Ok(Some(error.to_string())),
             document => document?,
         };
         if name == "policy" && document.is_some() && !self.keeps_acls {
             return Ok(Some("a setting that may restrict it was not carried".into()));
+        }
+        // A marker that a rule adds here would hide the versions that a later run imports.
+        let is_active = |rules: &&mut String| rules.contains(ENABLED);
+        if name == nacre_bucket::LIFECYCLE
+            && let Some(rules) = document.as_mut().filter(is_active)
+        {
+            *rules = rules.replace(ENABLED, ">Disabled</Status>");
+            self.omit("the status of lifecycle rules", "enable them after the last run");
         }
         let source = &self.source.bucket;
         match self.archive.import_setting(&self.bucket, source, name, document.as_deref()).await {

@@ -169,9 +169,9 @@ impl Import {
         (version.order, version.modified_ms) = (order, entry.modified_ms);
         (version.null, version.marker) = (is_null(entry), entry.is_marker);
         version.object.size = entry.size;
-        // Other ETags need not follow from the content.
+        // Other ETags need not follow from the content. MinIO's random ones claim one part.
         let is_checked = !foreign.headers.contains_key("x-amz-server-side-encryption")
-            && (unhex(&entry.etag).is_some() || !foreign.part_sizes.is_empty());
+            && (unhex(&entry.etag).is_some() || foreign.part_sizes.len() > 1);
         if is_checked {
             version.object.etag = entry.etag.clone().into();
         }
