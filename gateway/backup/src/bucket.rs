@@ -201,7 +201,8 @@ impl Transfer<'_> {
         let (repository, mut writer) = (&self.session.repository, ChunkWriter::default());
         if old.is_none() && saved.length() > 0 {
             let mut reader = self.archive.read(&self.bucket, &saved).await?;
-            while let Some(bytes) = reader.next().await? {
+            let pacer = &self.session.pacer;
+            while let Some(bytes) = pacer.run(saved.length(), reader.next()).await? {
                 writer.push(repository, &bytes).await?;
             }
         }

@@ -38,6 +38,9 @@ pub enum BackupCommand {
         /// Read all data again. Only what the repository lacks is sent.
         #[arg(long)]
         full: bool,
+        /// Read slowly, so that clients wait less, as a schedule does.
+        #[arg(long)]
+        background: bool,
         #[command(flatten)]
         limit: RateLimit,
     },
@@ -141,8 +144,13 @@ impl BackupCommand {
             Repo(command) => command.run(context).map_err(explain_old_leader),
             Schedule(schedule) => add_jobs(context, schedule).map_err(explain_old_leader),
             Release { repository } => release(context, repository),
-            Run { repository, sources, full, limit } => {
-                report(context, repository, limit, async |it| save(it, sources, *full).await)
+            Run { repository, sources, full, background, limit } => {
+                report(context, repository, limit, async |it| {
+                    if *background {
+                        it.pacer.enable(&it.cluster).await?;
+                    }
+                    save(it, sources, *full).await
+                })
             }
             Ls { repository, id } => {
                 report(context, repository, &RateLimit::default(), async |it| match id {

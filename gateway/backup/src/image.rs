@@ -222,7 +222,7 @@ async fn save_disk(run: &Run<'_>, state: &Image, references: &[(u64, Node)]) -> 
         mark(&mut chunks, state.changed(None).await?.within(known_bytes..size)).await?;
     }
     let read = async |offset, length| Ok(state.read(offset, length).await?);
-    let content = run.session.repository.save_chunks(chunks, read).await?;
+    let content = run.session.repository.save_chunks(chunks, &run.session.pacer, read).await?;
     // A removed snapshot reads as other data, without an error.
     state.reload().await?;
     ensure!(snapshot_of(state, own.id).is_some(), "its snapshot was removed while it was read");

@@ -37,6 +37,9 @@ pub struct Schedule {
     /// The share of the repository's data that is read back each day. Default: 4.
     #[arg(long, value_name = "PERCENT")]
     pub verify_percent: Option<u64>,
+    /// Read as fast as possible, instead of yielding to clients.
+    #[arg(long)]
+    pub full_speed: bool,
     #[command(flatten)]
     pub limit: RateLimit,
 }
@@ -47,6 +50,8 @@ struct Spec {
     sources: Vec<Source>,
     retention: Retention,
     verify_percent: u64,
+    #[serde(default)]
+    full_speed: bool,
     bytes_per_second: Option<u64>,
 }
 
@@ -70,7 +75,7 @@ impl Schedule {
             anyhow::Ok(add)
         };
         let (sources, retention) = (self.sources.clone(), self.retention.clone());
-        let saving = Spec { sources, retention, ..Spec::default() };
+        let saving = Spec { sources, retention, full_speed: self.full_speed, ..Spec::default() };
         let checking = Spec { verify_percent, ..Spec::default() };
         let offset = self.offset_seconds.unwrap_or(0);
         let opposite = (offset % DAY_SECONDS + DAY_SECONDS / 2) % DAY_SECONDS;
@@ -99,6 +104,9 @@ pub fn run_job(context: &Context, job: &Job) -> Result<Outcome> {
 }
 
 async fn save_and_expire(session: &Session, name: &str, spec: &Spec) -> Result<(bool, String)> {
+    if !spec.full_speed {
+        session.pacer.enable(&session.cluster).await?;
+    }
     let (new, repository) =
         (backup::run(session, &spec.sources, Some(name), false).await?, &session.repository);
     let expire = async {

@@ -16,6 +16,7 @@ mod folder;
 mod image;
 mod job;
 mod objects;
+mod pacer;
 mod pages;
 mod repository;
 mod restore;

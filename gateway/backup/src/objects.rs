@@ -123,11 +123,14 @@ async fn save_one(session: &Session, object: Object, old: Option<Entry>) -> Resu
 
 async fn read(session: &Session, object: &Object) -> Result<Entry> {
     let request = ObjectRequest::new().stat().read(0, READ_BYTES).get_xattrs();
-    let first = object.run(request.omap_list("", "", OMAP_KEYS)).await?;
+    let first = session.pacer.run(0, object.run(request.omap_list("", "", OMAP_KEYS))).await?;
     let (stat, mut content) = (first.stat(0)?, Vec::new());
     for offset in (0..stat.size).step_by(READ_BYTES as usize) {
         let request = ObjectRequest::new().assert_version(first.version()).read(offset, READ_BYTES);
-        let bytes = if offset == 0 { first.data(1) } else { object.run(request).await?.data(1) };
+        let bytes = match offset {
+            0 => first.data(1),
+            _ => session.pacer.run(READ_BYTES, object.run(request)).await?.data(1),
+        };
         ensure!(bytes.len() as u64 == READ_BYTES.min(stat.size - offset), "a read was short");
         content.push(session.repository.save_data(bytes).await?);
     }

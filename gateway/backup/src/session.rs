@@ -1,5 +1,6 @@
 //! What every command and job works with: the cluster, an open repository, and a report.
 
+use crate::pacer::Pacer;
 use crate::repository::{Access, Repository};
 use anyhow::{Context as _, Result, anyhow, ensure};
 use nacre_admin::job::{GetRemote, Id, Job, Kind, Remote};
@@ -23,6 +24,7 @@ const SKIPPED_MAX: u32 = 100;
 pub struct Session {
     pub cluster: Cluster,
     pub repository: Rc<Repository>,
+    pub pacer: Pacer,
     /// The repository's name in this cluster.
     pub name: String,
     /// What was left out on purpose.
@@ -83,9 +85,20 @@ impl Session {
             format!("this cluster knows no repository '{name}': run `nacre backup repo add`")
         })?;
         let repository = Repository::open(&serde_json::from_str(&remote.secret)?).await?;
-        let (notes, problems, subject, entries, skipped) = Default::default();
+        let (pacer, notes, problems, subject, entries, skipped) = Default::default();
         let (name, bar) = (name.into(), progress::waiting(name));
-        Ok(Session { cluster, repository, name, notes, problems, subject, entries, skipped, bar })
+        Ok(Session {
+            cluster,
+            repository,
+            pacer,
+            name,
+            notes,
+            problems,
+            subject,
+            entries,
+            skipped,
+            bar,
+        })
     }
 
     async fn report_progress(&self, job: Option<&Job>) {

@@ -2,6 +2,7 @@
 
 use super::packer::RECORDS_SLOT;
 use super::{Repository, blocking};
+use crate::pacer::Pacer;
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
@@ -178,6 +179,7 @@ impl Repository {
     pub async fn save_chunks(
         self: &Rc<Self>,
         file: Chunks,
+        pacer: &Pacer,
         read: impl AsyncFn(u64, u64) -> Result<Bytes>,
     ) -> Result<Vec<Id>> {
         let content = RefCell::new(vec![Id::default(); file.chunks.len()]);
@@ -192,7 +194,7 @@ impl Repository {
                 Some(id) => id,
                 None => {
                     let _room = self.room(end - start).await?;
-                    let bytes = read(start, end - start).await?;
+                    let bytes = pacer.read(start, end - start, &read).await?;
                     ensure!(bytes.len() as u64 == end - start, "it is shorter than its size");
                     self.save_data(bytes).await?
                 }

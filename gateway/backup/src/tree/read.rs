@@ -230,7 +230,7 @@ impl Reader<'_> {
         self.mark_data(inode, known, &mut chunks).await?;
         let read =
             async |offset, length| os(self.files.read_direct(inode.ino, offset, length).await);
-        self.session.repository.save_chunks(chunks, read).await
+        self.session.repository.save_chunks(chunks, &self.session.pacer, read).await
     }
 
     /// Marks all but the larger holes from `offset` on.
