@@ -48,6 +48,7 @@ const PACKAGES: &[&str] = &[
     "base-files",
     "bash",
     "btrfs-progs",
+    "ca-certificates",
     "coreutils",
     "dash",
     "e2fsprogs",
@@ -95,6 +96,7 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     packages.take_libraries(&nacre, &mut system).with_context(|| {
         format!("{} does not run on Debian {RELEASE}: build it on that release", binary.display())
     })?;
+    packages.take_roots(&mut system)?;
     packages.take_papers(&mut system)?;
     for folder in ["dev", "proc", "root", "run", "sys"] {
         system.insert(folder.into(), File::Folder(0o755));

@@ -138,6 +138,21 @@ impl Packages {
         }
     }
 
+    /// Takes the public CAs, and bundles them as the package's installation would.
+    pub fn take_roots(&self, into: &mut Files) -> anyhow::Result<()> {
+        let mut bundle = Vec::<u8>::new();
+        for (path, file) in &self.files {
+            if let File::Content(pem, _) = file
+                && path.starts_with("usr/share/ca-certificates/")
+            {
+                bundle.extend(pem.iter().chain(b"\n"));
+            }
+        }
+        ensure!(!bundle.is_empty(), "no package has root certificates");
+        into.insert("etc/ssl/certs/ca-certificates.crt".into(), File::Content(bundle, 0o644));
+        self.take("usr/share/doc/ca-certificates/copyright", into)
+    }
+
     /// Takes what a program or a library needs in order to be loaded.
     pub fn take_libraries(&self, program: &[u8], into: &mut Files) -> anyhow::Result<()> {
         let elf = Elf::parse(program)?;
