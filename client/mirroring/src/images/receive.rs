@@ -9,6 +9,7 @@ use crate::follow::Transfer;
 use crate::link::REQUEST_BYTES_MAX;
 use crate::record::{Cursor, Kind, Member, Partial};
 use crate::site::lost_point;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use nacre_client::image::Snapshot;
 use nacre_client::image::mirror::{self, Delta, Inspected, concurrently, inspect, point_name};
 use nacre_client::{ErrorCode, Image, Pool, Result, if_found};
@@ -112,7 +113,7 @@ impl<'a> Receiver<'a, '_> {
             let until = cluster.now() + CURSOR_PERIOD;
             let objects = delta.objects(cursor.position).take_while(|_| cluster.now() < until);
             let objects = objects.fuse().inspect(|object| cursor.position = object + 1);
-            concurrently(objects, WINDOW, |object| self.copy(&delta, object)).await?;
+            self.copy_all(&delta, objects).await?;
             if !mutant!(MirrorPointUnchecked) {
                 self.transfer.turn.remote(delta.verify()).await?;
             }
@@ -120,6 +121,19 @@ impl<'a> Receiver<'a, '_> {
             if delta.objects(cursor.position).next().is_none() {
                 return Ok(());
             }
+        }
+    }
+
+    /// Unlike `concurrently`, a reply polls only its own object. It drops no write after an error.
+    async fn copy_all(&self, delta: &Delta, mut objects: impl Iterator<Item = u64>) -> Result<()> {
+        let (mut running, mut result) = (FuturesUnordered::new(), Result::Ok(()));
+        loop {
+            let room = if result.is_ok() { WINDOW - running.len() } else { 0 };
+            for object in objects.by_ref().take(room) {
+                running.push(self.copy(delta, object));
+            }
+            let Some(copied) = running.next().await else { return result };
+            result = result.and(copied);
         }
     }
 
