@@ -805,7 +805,9 @@ spec:
               rule: >-
                 (self.?dataPools[?1].or(self.?dataPools[?0]).?failureDomain.orValue('host')) in
                 [oldSelf.?dataPools[?1].or(oldSelf.?dataPools[?0]).?failureDomain.orValue('host')]
-            - message: the data pool's name cannot be changed after creation
+            - message: >-
+                the data pool's name (to code it, add erasureCoded to its entry) cannot be
+                changed after creation
               rule: "(self.?dataPools[?1].hasValue() ? self.?dataPools[?1].?name.orValue('data1') : self.?dataPools[?0].?name.orValue('data0')) in [oldSelf.?dataPools[?1].hasValue() ? oldSelf.?dataPools[?1].?name.orValue('data1') : oldSelf.?dataPools[?0].?name.orValue('data0')]"
           status:
             description: The status of any resource.
@@ -1255,8 +1257,7 @@ spec:
               secretName:
                 description: >-
                   Name of a Secret with `RESTIC_PASSWORD`, `AWS_ACCESS_KEY_ID`,
-                  `AWS_SECRET_ACCESS_KEY`, for HTTPS the store's root certificate as `ca.crt`, and optionally
-                  `AWS_DEFAULT_REGION`.
+                  `AWS_SECRET_ACCESS_KEY`, and optionally a private CA as `ca.crt` and `AWS_DEFAULT_REGION`.
                 nullable: true
                 type: string
               sources:
