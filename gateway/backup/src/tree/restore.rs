@@ -75,7 +75,7 @@ async fn restore_subvolume(
     }
     let (uid, gid, mode) = (Some(root.uid), Some(root.gid), Some(root.unix_mode()? & 0o7777));
     let new = NewSubvolume { size: 0, uid, gid, mode, metadata: record.metadata.clone() };
-    let created = all.create(&format!("{prefix}.{:x}", cluster.random()), new).await?;
+    let created = all.create(&format!("{prefix}{:08x}", cluster.random() as u32), new).await?;
     let (id, tree) = (by_id(created.id), Tree::of_id(cluster, created.id));
     let fill = async |files: &FileSystem| {
         let writer = Writer::new(session, files);
