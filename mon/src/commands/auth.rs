@@ -197,6 +197,7 @@ pub(super) fn caps(
             "{entity} would lock itself out: let another administrator do that"
         )));
     }
+    let changes_grants = entry.caps.get("osd") != caps.get("osd");
     if entry.caps != caps {
         let bytes = |all: &BTreeMap<String, Caps>| -> usize {
             all.values().map(|caps| caps.to_string().len()).sum()
@@ -207,7 +208,9 @@ pub(super) fn caps(
         let entry = AuthEntry { caps, created_ms: entry.created_ms };
         draft.set_auth(entity.clone(), Some(entry));
     }
-    writers::forget_all(draft, entity);
+    if changes_grants {
+        writers::reset(draft, entity)?;
+    }
     Ok(Done::new(format!("updated the caps of {entity}")))
 }
 
@@ -235,7 +238,7 @@ pub(super) fn rm(
         return Ok(Done::new(text));
     }
     draft.set_auth(entity.clone(), None);
-    writers::forget_all(draft, entity);
+    writers::reset(draft, entity)?;
     if matches!(entity, EntityName::Osd(id) if draft.osd(*id).is_some()) {
         return Ok(Done::new(format!(
             "the certificates of {entity} are revoked, and it stops. It stays in the cluster and \

@@ -37,8 +37,14 @@ pub(super) fn forget(draft: &mut Draft<'_>, entity: &EntityName, id: u32) {
     control::edit(draft, id, |control| control.writers.retain(|writer| *writer != name));
 }
 
-/// The same for all its grants.
-pub(crate) fn forget_all(draft: &mut Draft<'_>, entity: &EntityName) {
-    let all: Vec<u32> = draft.catalogue().subvolumes().map(|(id, _)| id).collect();
-    all.into_iter().for_each(|id| forget(draft, entity, id));
+/// Follows a replacement of all its grants.
+pub(crate) fn reset(draft: &mut Draft<'_>, entity: &EntityName) -> Result<(), Failure> {
+    let catalogue = draft.catalogue();
+    let copies: Vec<u32> =
+        catalogue.trees().filter(|&id| catalogue.control(id).read_only).collect();
+    for id in copies {
+        forget(draft, entity, id);
+        adjust(draft, entity, id)?;
+    }
+    Ok(())
 }
