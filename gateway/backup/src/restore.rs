@@ -44,7 +44,7 @@ pub struct RestoreArgs {
     /// Restore all data and the configuration into an empty cluster.
     #[arg(long, conflicts_with_all = ["source", "path", "to", "output"])]
     all: bool,
-    /// Continue an interrupted restore: keep what exists, and restore the rest.
+    /// Continue a restore of --all, fs: or objects:. It keeps what exists, and restores the rest.
     #[arg(long, conflicts_with_all = ["path", "output"])]
     resume: bool,
     /// The backup's ID, from `nacre backup ls`. Default: the newest that has the source.
@@ -165,7 +165,8 @@ impl RestoreArgs {
                 let target = format!("{kind}:{}", name.trim_start_matches(&format!("{kind}:")));
                 let target: Source =
                     target.parse().map_err(|why| anyhow!("--to is not valid: {why}"))?;
-                self.restore_item(session, tree, &target, None).await
+                let restored = self.restore_item(session, tree, &target, None).await;
+                restored.with_context(|| format!("the target {target}"))
             }
         }
     }

@@ -110,6 +110,8 @@ pub async fn restore_path(
     names.retain(|name| !name.is_empty());
     ensure!(names.iter().all(|name| Node::is_valid_name(name)), "give a path without . and ..");
     let name = names.pop().context("give a path below the root")?;
+    let control = Tree::find(&session.cluster, place.0, place.1).await?.control().await?;
+    ensure!(!control.read_only, "it is a mirror's copy: promote it first, or use --output");
     let work = async |files: &FileSystem| {
         let mut parent = ROOT;
         for name in &names {
