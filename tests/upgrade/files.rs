@@ -203,7 +203,8 @@ fn a_flattened_subvolume_refuses_mounts_of_level_2() -> Result<()> {
         };
         std::fs::create_dir(cluster.path("old"))?;
         cluster.line("fs subvolume create files a")?;
-        mount("a")?.sh("echo kept > f; mkdir .snap/s")?;
+        let replace = "echo kept > f; mkdir .snap/s .snap/t; mv -T .snap/s .snap/t";
+        mount("a")?.sh_fails(replace, &["mv: cannot"])?;
         cluster.line("fs subvolume snapshot clone files a s b")?;
         mount("b")?.unmount()?;
         cluster.line("fs subvolume flatten files b")?;

@@ -302,7 +302,10 @@ impl Mds {
         let name = snapshot_name(&rename.to.name)?;
         let is_meant = |one: &&Snapshot| Scope::Snapshot(one.number).join(dir) == rename.closed;
         if self.snapshots.by_name(dir, &rename.to.name).filter(is_meant).is_some() {
-            return Ok(Some(FsReply::default()));
+            // An older client names the inode that it wants to replace.
+            let source = self.snapshots.by_name(dir, &rename.from.name);
+            let is_done = source.as_ref().is_none_or(is_meant);
+            return if is_done { Ok(Some(FsReply::default())) } else { Err(EEXIST) };
         }
         let old = self.snapshots.by_name(dir, &rename.from.name).filter(is_meant);
         let new = Snapshot { name, ..old.ok_or(ENOENT)?.clone() };
