@@ -110,12 +110,16 @@ pub async fn enable(controller: Arc<Controller>, request: SwitchRequest) -> Resu
     if parameters.get(MODE).is_some_and(|mode| mode != "snapshot") {
         return Err(Refused::invalid(format!("{MODE} must be snapshot")));
     }
-    if parameters.get(START).is_some_and(|time| !time.is_empty()) {
+    let id = volume(request.volume, request.source)?;
+    // A failover begins with this call, and must not stop at the standby's class.
+    if parameters.get(START).is_some_and(|time| !time.is_empty())
+        && copies(&*controller.volumes)?.mirror_status(id.clone()).await.is_err()
+    {
         let advice = "intervals have no fixed start, so remove it from the class";
         return Err(Refused::invalid(format!("{START} is not supported: {advice}")));
     }
     let every = parameters.get(INTERVAL).map(|text| interval(text)).transpose()?;
-    change(&controller, &volume(request.volume, request.source)?, MirrorChange::Enable(every)).await
+    change(&controller, &id, MirrorChange::Enable(every)).await
 }
 
 pub async fn disable(controller: Arc<Controller>, request: SwitchRequest) -> Result<(), Refused> {

@@ -128,10 +128,10 @@ impl Catalogue {
             }
             found => found?,
         };
+        self.note_handle(id, &found).await?;
         let site = found.site();
         if let MirrorChange::Enable(_) = change {
             found.enable().await?;
-            self.note_handle(id, &found).await?;
         }
         let record = found.record().await?;
         let changed = match change {

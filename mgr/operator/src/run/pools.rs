@@ -31,20 +31,24 @@ impl Round<'_> {
             };
             let option = old.options.get(nacre_maps::Pool::ERASURE);
             let current: Option<ErasureProfile> = option.and_then(|it| it.parse().ok());
-            // If the monitors refuse the profile or the size, neither may change.
-            if owner.is_some() && profile != current {
+            let converts = owner.is_some() && profile != current;
+            let mut change = set("size", wanted.size);
+            if converts {
+                // If the monitors refuse the profile or the size, neither may change.
                 let text = profile.map_or("none".into(), |it| it.to_string());
-                self.convert(name, &format!("{text},size={}", wanted.size)).await?;
-                if let Some(least) = lowered_min_size(old.size, old.min_size, None, wanted.size)? {
-                    cluster.ask(&pool::Set { yes: true, ..set("min_size", least) }).await?;
-                }
-                return Ok(());
+                change.val = format!("{text},size={}", wanted.size).into();
+                (change.var, change.yes) = (nacre_maps::Pool::ERASURE.into(), true);
             }
-            let lowered = lowered_min_size(old.size, old.min_size, current, wanted.size)?;
+            let next = if converts { profile } else { current };
+            let lowered = lowered_min_size(old.size, old.min_size, next, wanted.size)?;
             if let Some(min_size) = lowered {
+                if converts {
+                    // A plan is refused as the change would be, before the pool peers again.
+                    cluster.ask(&nacre_admin::plan::Plan::of(&change)).await?;
+                }
                 cluster.ask(&pool::Set { yes: true, ..set("min_size", min_size) }).await?;
             }
-            let resized = cluster.ask(&set("size", wanted.size)).await;
+            let resized = cluster.ask(&change).await;
             if resized.is_err() && lowered.is_some() {
                 cluster.ask(&set("min_size", old.min_size)).await?;
             }
