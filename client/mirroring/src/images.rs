@@ -49,9 +49,14 @@ pub(crate) async fn resolve(site: &Site, kind: Kind, name: &str) -> Result<Vec<M
     Ok(images.into_iter().map(|(_, image)| image.id).collect())
 }
 
+/// A restore fills an image under a temporary name.
+fn is_staged(info: &ImageInfo) -> bool {
+    info.incomplete || info.name.strip_prefix(".restoring.").is_some_and(|rest| rest.len() == 64)
+}
+
 pub(crate) async fn is_unfinished(site: &Site, id: &str) -> Result<bool> {
     let image = inspect(&site.pool, id).await?;
-    Ok(image.info.incomplete || image.seal.is_some())
+    Ok(is_staged(&image.info) || image.seal.is_some())
 }
 
 pub(crate) async fn unmirrored(site: &Site, mirrored: &BTreeSet<&Member>) -> Result<Named> {
@@ -69,7 +74,7 @@ pub(crate) async fn unmirrored(site: &Site, mirrored: &BTreeSet<&Member>) -> Res
     }
     for name in images.into_values() {
         let info = if_found(site.pool.image_info(&name).await)?;
-        found.extend(info.filter(|it| !it.incomplete && !it.removing).map(|_| (Kind::Image, name)));
+        found.extend(info.filter(|it| !is_staged(it) && !it.removing).map(|_| (Kind::Image, name)));
     }
     Ok(found)
 }

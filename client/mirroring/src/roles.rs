@@ -101,6 +101,9 @@ impl Site {
             if turn.record.is_primary() {
                 return Ok(());
             }
+            if self.fs.is_some() {
+                Box::pin(crate::subvolumes::restore_size(&turn.site, &turn.record)).await?;
+            }
             let record = &mut turn.record;
             record.begin_term(self.pool.cluster().random());
             record.set_role(Role::Switching);

@@ -66,16 +66,18 @@ pub(crate) async fn resolve(site: &Site, _: Kind, name: &str) -> Result<Vec<Memb
     Ok(vec![catalogue(site).get(name).await?.id.to_string()])
 }
 
+fn is_staged(subvolume: &Subvolume) -> bool {
+    subvolume.metadata.contains_key(NEW_COPY) || subvolume.is_being_restored()
+}
+
 pub(crate) async fn is_unfinished(site: &Site, id: &str) -> Result<bool> {
     let (found, tree) = find(site, id).await?;
-    Ok(found.metadata.contains_key(NEW_COPY) || tree.control().await?.read_only)
+    Ok(is_staged(&found) || tree.control().await?.read_only)
 }
 
 pub(crate) async fn unmirrored(site: &Site, mirrored: &BTreeSet<&Member>) -> Result<Named> {
     let mut all = catalogue(site).list().await?;
-    all.retain(|one| {
-        !mirrored.contains(&one.id.to_string()) && !one.metadata.contains_key(NEW_COPY)
-    });
+    all.retain(|one| !mirrored.contains(&one.id.to_string()) && !is_staged(one));
     Ok(all.into_iter().map(|one| (Kind::Subvolume, one.name)).collect())
 }
 
@@ -182,6 +184,16 @@ fn size_at(point: &Snapshot) -> u64 {
     if point.size == 0 { 0 } else { point.size.max(point.bytes_used) }
 }
 
+/// Undoes an administrator's resize of a copy. After half a transfer, [`revert`] does that.
+pub(crate) async fn restore_size(site: &Site, record: &Record) -> Result<()> {
+    let (_, tree) = find(site, &record.members[0]).await?;
+    let points = points(&tree).await?;
+    match record.newest_id().and_then(|id| points.get(&id)) {
+        Some(point) if record.partial.is_none() => set_size(site, &tree, size_at(point)).await,
+        _ => Ok(()),
+    }
+}
+
 async fn set_size(site: &Site, tree: &Tree, size: u64) -> Result<()> {
     let (all, name) = (catalogue(site), by_id(tree.id()));
     if all.get(&name).await?.size != size {
@@ -228,8 +240,19 @@ pub(crate) async fn describe(transfer: &Transfer<'_>) -> Result<()> {
         labels.extend(source.metadata);
         catalogue(&turn.site).set_metadata(&by_id(own.id), labels).await?;
     }
-    if own.name != source.name {
-        unmounted(&turn.site, &tree, || tree.rename(&source.name)).await?;
+    if own.name == source.name { Ok(()) } else { rename(&turn.site, &tree, &source.name).await }
+}
+
+/// Two copies can swap their names, because the first that fails steps aside.
+async fn rename(site: &Site, tree: &Tree, name: &str) -> Result<()> {
+    let taken = match unmounted(site, tree, || tree.rename(name)).await {
+        Err(error) if error.code == ErrorCode::AlreadyExists => error,
+        result => return result,
+    };
+    let holder = Tree::of_id(site.pool.cluster(), catalogue(site).get(name).await?.id);
+    if holder.control().await?.read_only {
+        let aside = format!("renaming-{}", tree.id());
+        unmounted(site, tree, || tree.rename(&aside)).await?;
     }
-    Ok(())
+    Err(taken)
 }

@@ -83,7 +83,9 @@ fn a_tree_moves_as_planned_and_by_force() -> Result<()> {
     let sent = west.json(&["mirror", "status"])?[0]["last_transfer_bytes"].as_u64();
     ensure!(sent.is_some_and(|bytes| bytes < 100_000), "{sent:?} bytes were sent");
 
+    east.line("fs subvolume resize files home 2G")?;
     east.line("mirror promote --fs files/home --force")?;
+    ensure!(east.json(&["fs", "subvolume", "info", "files", "home"])?["size"] == 1_u64 << 30);
     expect_write(&east, "tenant", true)?;
     let winner = visit(&east, "home", "echo east > b/c/side")?;
     let loser = visit(&west, "home", "mv b west; echo west > one")?;

@@ -198,3 +198,14 @@ fn two_images_swap_their_names() {
         Ok(())
     });
 }
+
+#[test]
+fn an_image_is_not_mirrored_while_it_is_restored() {
+    mirrored(async |a, _, _| {
+        let name = &format!(".restoring.{:064}", 0);
+        create(a, name).await;
+        assert!(a.unmirrored(&a.list().await?).await?.is_empty());
+        assert_eq!(code(a.enable(Kind::Image, name).await), ErrorCode::Busy);
+        Ok(())
+    });
+}
