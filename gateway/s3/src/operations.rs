@@ -127,7 +127,7 @@ const NEW_BUCKET: Names = &["x-amz-bucket-object-lock-enabled", "x-amz-object-ow
 const RESTORES: Names = &["x-amz-optional-object-attributes"];
 /// AWS no longer requires the token.
 const LOCK_TOKEN: Names = &["x-amz-bucket-object-lock-token"];
-const REPLICA: Names = &[crate::replication::REPLICA];
+const REPLICA: Names = &[crate::replication::REPLICA, crate::replication::CHANGED];
 const SELF_ACCESS: Names = &["x-amz-confirm-remove-self-bucket-access"];
 const TRANSITIONS: Names = &["x-amz-transition-default-minimum-object-size"];
 
