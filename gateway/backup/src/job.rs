@@ -146,7 +146,8 @@ async fn verify_and_prune(session: &Session, job: &Job, percent: u64) -> Result<
     let (is_good, mut summary) = (verified.problems.is_empty(), format!("{read} verified"));
     session.problems.replace(verified.problems);
     // The first run starts beside the first backup, whose data looks unused until it has ended.
-    if is_good && verified.needs_prune && job.point_ms.is_some() {
+    // Without any snapshot, the data is that of an unfinished backup or of lost ones.
+    if is_good && verified.needs_prune && verified.snapshots > 0 && job.point_ms.is_some() {
         let freed = session.attempt("prune", repository.prune().await);
         summary += &format!(", {} freed", human_bytes(freed.unwrap_or(0)));
     }
