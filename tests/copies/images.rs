@@ -120,7 +120,7 @@ fn interrupt(cluster: &Cluster, signal: i32) -> Result<()> {
         cluster,
         "nacre image export rbd/vm half => being imported
         nacre image snap create rbd/vm@half => being imported
-        rbd info vm; rbd export vm@a - | cmp - a.raw",
+        rbd export vm@a - | cmp - a.raw",
     )?;
     send_signal(import.0.id() as i32, signal)?;
     ensure!(!import.0.wait()?.success());
