@@ -147,16 +147,22 @@ fn latency(cluster: &Cluster, seconds: f64) -> Result<()> {
     let p99 = || run_image_bench(cluster.command(&[]), &load, 1.0).map(|sample| sample.p99_us);
     add_repository(cluster, "second")?;
     let idle = median((0..seconds as usize).map(|_| p99()).collect::<Result<_>>()?);
-    let busy = std::thread::scope(|scope| {
-        let backup =
-            scope.spawn(|| timed(cluster, "nice \"$NACRE\" backup run second image:rbd/bench"));
+    let script = "nice \"$NACRE\" backup run second image:rbd/bench --background";
+    let (busy, took) = std::thread::scope(|scope| {
+        let backup = scope.spawn(|| timed(cluster, script));
         let mut samples = vec![p99()?];
         while !backup.is_finished() {
             samples.push(p99()?);
         }
-        backup.join().ok().context("the backup's thread panicked")?.map(|_| median(samples))
+        backup
+            .join()
+            .ok()
+            .context("the backup's thread panicked")?
+            .map(|it| (median(samples), it.0))
     })?;
     let (name, ratio) = (load.name(), busy / idle);
-    println!("p99 of {name}: {idle:.0} us, during a backup {busy:.0} us: {ratio:.2} times");
+    println!(
+        "p99 of {name}: {idle:.0} us, in a backup of {took:.0} s {busy:.0} us: {ratio:.2} times"
+    );
     Ok(())
 }
