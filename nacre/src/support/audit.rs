@@ -21,6 +21,7 @@ const REPORTED: &[&str] = &[
     "fs scrub start",
     "fs scrub undo",
     "fs snapshot create",
+    "fs snapshot rename",
     "fs snapshot rm",
     "fs subvolume snapshot create",
     "fs subvolume snapshot rm",
