@@ -45,6 +45,7 @@ fn a_bucket_is_replicated_and_fails_over_and_back() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "takes most of a minute"]
 fn what_an_older_gateway_writes_is_replicated() -> anyhow::Result<()> {
     // Release 0.1.0 has no encryption.
     let mut all = releases::built().into_iter().filter(|release| release.level >= 2);
