@@ -621,7 +621,10 @@ fn run_command(
         draft.log(nacre_wire::messages::LogLevel::Info, &who, text);
     }
     let reply = commands::reply_of(result);
-    draft.answer(&command.entity.to_string(), command.request, reply.clone());
+    // The client repeats such a command under its ID, and would get a stored refusal for ever.
+    let is_final = reply.code != nacre_wire::ErrorCode::TryAgain as i32;
+    let request = if is_final { command.request } else { RequestId::default() };
+    draft.answer(&command.entity.to_string(), request, reply.clone());
     reply
 }
 

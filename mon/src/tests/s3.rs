@@ -152,3 +152,17 @@ fn each_problem_raises_its_code_while_a_gateway_repeats_it() {
         assert_eq!(check(&mut world, raised), "");
     }
 }
+
+#[test]
+fn a_command_that_came_too_early_succeeds_under_the_same_id() {
+    let mut world = with_gateway();
+    let first = world.connect("client.admin", 0);
+    let request = world.request(first);
+    for expected in [ErrorCode::TryAgain, ErrorCode::Ok] {
+        let session = world.connect("client.admin", 0);
+        world.ask(session, request, &require_level(), b"");
+        world.run(Duration::from_secs(1));
+        assert_eq!(world.replies(session)[0].1.code, expected as i32);
+        world.run(RECONNECT_TIME);
+    }
+}
