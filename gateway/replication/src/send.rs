@@ -7,7 +7,7 @@ use futures_util::{TryStreamExt as _, stream};
 use nacre_bucket::{Bucket, unhex};
 use nacre_index::{Checksum, Field, LogEntry, Retention, SealedPart, Version};
 use nacre_s3::archive::Saved;
-use nacre_s3::replication::{CHANGED, REPLICA, Rule, Rules, replica_header};
+use nacre_s3::replication::{CHANGED, REPLICA, Rule, Rules, is_replica, replica_header};
 use nacre_s3_client::{Error, Reply, Request, back_off, element, escape};
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
@@ -196,6 +196,10 @@ impl Sender<'_> {
         };
         // A store may create no marker for a key that it does not have.
         let id = reply.header("x-amz-version-id").or(saved.version().marker.then_some("none"));
+        // A resync sends a replica back to its original, which may be older than versioning.
+        if id == Some("null") && is_replica(saved.version()) {
+            return Ok(format!("{:032x}", saved.version().order));
+        }
         // MinIO keeps no versions of a folder marker.
         let is_folder = key.ends_with(b"/") && saved.version().object.size == 0;
         let id = id.filter(|id| *id != "null").or(is_folder.then_some("null"));

@@ -79,6 +79,10 @@ class Replication(TwoStores):
         self.assertEqual([here.status(version) for version in versions], ["COMPLETED", None] * 3)
         self.assertEqual([(item["Key"], item["ServerSideEncryption"]) for item in there.history()],
                          [("all/unversioned", None), ("new/new", None), ("tagged", "aws:kms")])
+        there.allow(here)
+        there.replicate({"Filter": {"Prefix": "all/"}})
+        nacre(*there.command("resync"))
+        self.assertEqual(there.sync(), "1 changes, 0 MiB sent")
         self.assertIn("--delete-rules", fails("s3", "replication", "rm", here.name))
         here.delete_bucket_replication()
         self.refused("ReplicationConfigurationNotFoundError", "get_bucket_replication")
