@@ -202,11 +202,14 @@ fn only_the_mirror_job_writes_a_read_only_subvolume() -> Result<()> {
         assert_eq!(mkdir_at(cluster, ADMIN, MIRROR_PLACE)?, 0);
         cluster.line_fails("fs subvolume snapshot rollback files a s --yes", &["promote it"])?;
         // Neither the tenant's former cap nor the one that is shown changes its rights.
-        for access in ["rw", "r"] {
-            let osd = format!("--cap=osd=allow {access} pool=files.data namespace=fs2");
+        for (access, more) in [("rw", ""), ("r", ", allow r pool=other")] {
+            let osd = format!("--cap=osd=allow {access} pool=files.data namespace=fs2{more}");
             cluster.nacre(&["auth", "caps", "client.a", "--cap=mon=allow r", &osd])?;
             says(&cluster.line("auth ls")?, &["allow r pool=files.data namespace=fs2"])?;
         }
+        let osd = "--cap=osd=allow rw pool=files.data namespace=fs2";
+        cluster.nacre(&["auth", "get", "client.new", osd, "-o", "new.nacre"])?;
+        assert!(!cluster.line("auth ls")?.contains("allow rw pool=files.data"));
         set(false)?;
         assert_eq!(mkdir_at(cluster, ADMIN, MIRROR_PLACE)?, EIO);
         assert_eq!(in_subvolume(cluster, "a", "touch own; ls")?, "mirror job\nown\n");

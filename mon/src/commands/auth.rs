@@ -123,7 +123,8 @@ pub(super) fn get_or_create(
             let entry = AuthEntry { caps: caps.unwrap_or_default(), created_ms: draft.at_ms };
             check_room(draft.state)?;
             draft.set_auth(entity.clone(), Some(entry.clone()));
-            entry
+            writers::reset(draft, entity)?;
+            draft.auth(entity).cloned().unwrap_or(entry)
         }
     };
     Ok(issued(draft, context, show(entity, &entry)))
@@ -197,7 +198,6 @@ pub(super) fn caps(
             "{entity} would lock itself out: let another administrator do that"
         )));
     }
-    let changes_grants = entry.caps.get("osd") != caps.get("osd");
     if entry.caps != caps {
         let bytes = |all: &BTreeMap<String, Caps>| -> usize {
             all.values().map(|caps| caps.to_string().len()).sum()
@@ -208,9 +208,7 @@ pub(super) fn caps(
         let entry = AuthEntry { caps, created_ms: entry.created_ms };
         draft.set_auth(entity.clone(), Some(entry));
     }
-    if changes_grants {
-        writers::reset(draft, entity)?;
-    }
+    writers::reset(draft, entity)?;
     Ok(Done::new(format!("updated the caps of {entity}")))
 }
 

@@ -37,13 +37,18 @@ pub(super) fn forget(draft: &mut Draft<'_>, entity: &EntityName, id: u32) {
     control::edit(draft, id, |control| control.writers.retain(|writer| *writer != name));
 }
 
-/// Follows a replacement of all its grants.
+/// Follows a replacement of all its grants. One for a copy is shown as read-only, so repeating it
+/// that way changes nothing.
 pub(crate) fn reset(draft: &mut Draft<'_>, entity: &EntityName) -> Result<(), Failure> {
     let catalogue = draft.catalogue();
     let copies: Vec<u32> =
         catalogue.trees().filter(|&id| catalogue.control(id).read_only).collect();
     for id in copies {
-        forget(draft, entity, id);
+        let (pool, namespace) = (data_pool_name(draft, id)?, namespace(id));
+        let caps = draft.auth(entity).and_then(|entry| entry.caps.get("osd"));
+        if !caps.is_some_and(|caps| caps.names(pool, &namespace)) {
+            forget(draft, entity, id);
+        }
         adjust(draft, entity, id)?;
     }
     Ok(())
