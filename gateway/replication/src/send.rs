@@ -197,7 +197,7 @@ impl Sender<'_> {
         // A store may create no marker for a key that it does not have.
         let id = reply.header("x-amz-version-id").or(saved.version().marker.then_some("none"));
         // A resync sends a replica back to its original, which may be older than versioning.
-        if id == Some("null") && is_replica(saved.version()) {
+        if id.is_none_or(|id| id == "null") && is_replica(saved.version()) {
             return Ok(format!("{:032x}", saved.version().order));
         }
         // MinIO keeps no versions of a folder marker.
