@@ -55,6 +55,12 @@ impl Budget {
     }
 }
 
+/// Builds a large future outside the caller's stack frame, which a walk has once per directory.
+#[inline(never)]
+fn boxed<F: Future>(create: impl FnOnce() -> F) -> std::pin::Pin<Box<F>> {
+    Box::pin(create())
+}
+
 fn os<T>(answer: Answer<T>) -> Result<T> {
     answer.map_err(|errno| std::io::Error::from_raw_os_error(errno.0.cast_signed()).into())
 }

@@ -241,5 +241,6 @@ fn restore_single_things(site: &Site<'_>) -> Result<()> {
             .line_fails("backup run vault fs:files", &["incomplete", "'/d/d/", "nested"])?;
     }
     says(&site.cluster.line("restore vault fs:files --path kept --to copy")?, &["lacks"])?;
+    site.sh("nacre restore vault fs:files --path d --to e; ls $ROOT/e$(printf '/d%.0s' {1..250})")?;
     site.sh(&manual(site.home, "Verify and prune")).map(drop)
 }

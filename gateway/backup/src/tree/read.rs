@@ -1,6 +1,6 @@
 //! Saves the files of a snapshot. With a base, it visits only the paths that their diff names.
 
-use super::{Budget, FILES, FILES_AT_ONCE, list_page, os, shown};
+use super::{Budget, FILES, FILES_AT_ONCE, boxed, list_page, os, shown};
 use crate::repository::Chunks;
 use crate::session::Session;
 use anyhow::{Context as _, Result};
@@ -99,18 +99,19 @@ impl Reader<'_> {
         let scoped = Scope::Snapshot(self.point.number).join(child.ino);
         let inode = match child.inode {
             Some(inode) => inode,
-            None => os(self.files.attributes(scoped).await)?,
+            None => os(boxed(|| self.files.attributes(scoped)).await)?,
         };
-        let (mut node, old) = (self.describe(&child.name, &inode).await?, child.old.as_deref());
+        let (mut node, old) =
+            (boxed(|| self.describe(&child.name, &inode)).await?, child.old.as_deref());
         if is_directory(&inode) {
-            let usage = os(self.files.usage(scoped).await)?;
+            let usage = os(boxed(|| self.files.usage(scoped)).await)?;
             node.nacre_quota = Quota { bytes: usage.max_bytes, files: usage.max_files };
             let subtree =
                 self.directory(child.ino, old.and_then(|old| old.subtree), path.to_vec(), budget);
             node.subtree = Some(subtree.await?);
         } else if is_file(&inode) {
             node.size = inode.size;
-            node.content = self.content(&inode, old).await?;
+            node.content = boxed(|| self.content(&inode, old)).await?;
         }
         Ok(node)
     }
@@ -138,7 +139,7 @@ impl Reader<'_> {
     ) -> LocalBoxFuture<'_, Result<Id>> {
         Box::pin(async move {
             let mut nodes = match old {
-                Some(tree) => self.session.repository.load_tree(tree).await?,
+                Some(tree) => boxed(|| self.session.repository.load_tree(tree)).await?,
                 None => Vec::new(),
             };
             if old.is_some() && !self.changed.relisted.contains(&ino) {
@@ -154,7 +155,7 @@ impl Reader<'_> {
             } else {
                 nodes = self.relist(ino, nodes, &path, budget).await?;
             }
-            self.session.repository.save_tree(nodes).await
+            boxed(|| self.session.repository.save_tree(nodes)).await
         })
     }
 
@@ -192,7 +193,7 @@ impl Reader<'_> {
         let directory = Scope::Snapshot(self.point.number).join(ino);
         let (mut nodes, mut position) = (Vec::new(), Some(0));
         while let Some(after) = position {
-            let (page, next) = list_page(self.files, directory, after).await?;
+            let (page, next) = boxed(|| list_page(self.files, directory, after)).await?;
             let mut children = Vec::new();
             for entry in page {
                 let (name, ino) = (entry.name.to_vec(), Scope::split(entry.inode.ino).1);

@@ -1,6 +1,6 @@
 //! Creates files from nodes. It works by inode, so a symbolic link in a backup is never followed.
 
-use super::{Budget, FILES_AT_ONCE, os, shown};
+use super::{Budget, FILES_AT_ONCE, boxed, os, shown};
 use crate::repository::data_runs;
 use crate::session::Session;
 use anyhow::{Context as _, Result, ensure};
@@ -82,7 +82,7 @@ impl<'a> Writer<'a> {
         });
         let ino = *ino.await.with_context(|| shown(&name))?;
         if is_link {
-            os(self.files.link(ino, parent, &name).await)?;
+            os(boxed(|| self.files.link(ino, parent, &name)).await)?;
         }
         Ok(())
     }
@@ -93,17 +93,18 @@ impl<'a> Writer<'a> {
         let new = NewNode { mode, uid: node.uid, gid: node.gid, rdev, target: target.into() };
         self.files.until_inodes_fit().await;
         let inode = match node.is_file() {
-            true => os(self.files.create(parent, name, new, true).await)?,
-            false => os(self.files.make(parent, name, new).await)?,
+            true => os(boxed(|| self.files.create(parent, name, new, true)).await)?,
+            false => os(boxed(|| self.files.make(parent, name, new)).await)?,
         };
         if node.is_file() {
-            let written = Box::pin(self.content(inode.ino, node)).await;
+            let written = boxed(|| self.content(inode.ino, node)).await;
             self.files.release(inode.ino);
             written?;
         } else if let Some(tree) = node.subtree {
-            self.fill(inode.ino, self.session.repository.load_tree(tree).await?, budget).await?;
+            let nodes = boxed(|| self.session.repository.load_tree(tree)).await?;
+            self.fill(inode.ino, nodes, budget).await?;
         }
-        Box::pin(self.describe(inode.ino, node)).await.map(|()| inode.ino)
+        boxed(|| self.describe(inode.ino, node)).await.map(|()| inode.ino)
     }
 
     async fn content(&self, ino: u64, node: &Node) -> Result<()> {
