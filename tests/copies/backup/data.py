@@ -22,7 +22,8 @@ def put(path, content, offset=0):
 
 def create_files(root):
     os.chdir(root)
-    for directory in ["site", "a/b/c", "empty", "quota", "gone/below"]:
+    for directory in ["site", "a/b/c", "empty", "quota", "gone/below",
+                      "pair/limited", "pair/other"]:
         os.makedirs(directory)
     for name in ["site/index.html", "a/b/c/deep", "gone/below/x", "same",
                  b'odd \xff"\\\n', "quota/one", "\u00e9", "setuid"]:
@@ -33,6 +34,9 @@ def create_files(root):
     put("sparse", b"middle", 9 * MIB)
     os.truncate("sparse", 20 * MIB + 1)
     os.link("a/b/c/deep", "site/linked")
+    put("pair/limited/shared", b"its names are under different quotas")
+    os.link("pair/limited/shared", "pair/other/shared")
+    os.setxattr("pair/limited", "ceph.quota.max_bytes", b"1000000")
     os.symlink("../nowhere", "a/symlink")
     os.mkfifo("fifo")
     os.mknod("device", stat.S_IFCHR | 0o600, os.makedev(1, 3))

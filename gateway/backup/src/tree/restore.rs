@@ -45,7 +45,9 @@ pub async fn restore(
         ensure!(resumes || present.iter().all(|entry| entry.name == staging), Exists);
         nodes.retain(|node| node.name != staging && present.iter().all(|it| it.name != node.name));
         publish(session, files, ROOT, &staging, nodes).await?;
-        Writer::new(session, files).describe(ROOT, &root).await
+        let writer = Writer::new(session, files);
+        writer.describe(ROOT, &root).await?;
+        writer.set_quotas().await
     };
     mounted(cluster, (fs, None), PLACE, work).await?;
     limit_snapshots(&Tree::find(cluster, fs, None).await?, &record).await
@@ -80,7 +82,8 @@ async fn restore_subvolume(
     let fill = async |files: &FileSystem| {
         let writer = Writer::new(session, files);
         writer.fill(ROOT, nodes, Budget::ROOT).await?;
-        writer.describe(ROOT, &Node { nacre_quota: Quota::default(), ..root }).await
+        writer.describe(ROOT, &Node { nacre_quota: Quota::default(), ..root }).await?;
+        writer.set_quotas().await
     };
     let work = async {
         mounted(cluster, (fs, Some(&id)), PLACE, fill).await?;
@@ -149,6 +152,7 @@ async fn publish(
         let writer = Writer::new(session, files);
         writer.drop_inherited_acls(stage).await?;
         writer.fill(stage, nodes, Budget::ROOT).await?;
+        writer.set_quotas().await?;
         os(files.sync_all().await)?;
         for (from, to) in &moves {
             let moved = files.rename((stage, from), (parent, to), RENAME_NOREPLACE).await;

@@ -21,11 +21,13 @@ pub struct Writer<'a> {
     files: &'a FileSystem,
     /// The new inode of each file that has several names.
     links: RefCell<BTreeMap<u64, Rc<OnceCell<u64>>>>,
+    /// The directories that wait for [`Writer::set_quotas`].
+    quotas: RefCell<Vec<(u64, Quota)>>,
 }
 
 impl<'a> Writer<'a> {
     pub fn new(session: &'a Session, files: &'a FileSystem) -> Writer<'a> {
-        Writer { session, files, links: RefCell::default() }
+        Writer { session, files, links: RefCell::default(), quotas: RefCell::default() }
     }
 
     pub fn fill(
@@ -135,10 +137,21 @@ impl<'a> Writer<'a> {
             let [name, value] = [attribute.name(), &attribute.value].map(Bytes::copy_from_slice);
             os(self.files.set_xattr(ino, &name, Some(value), 0).await)?;
         }
-        let Quota { bytes, files } = node.nacre_quota;
-        if (bytes, files) == (0, 0) {
-            return Ok(());
+        if node.nacre_quota != Quota::default() {
+            self.quotas.borrow_mut().push((ino, node.nacre_quota));
         }
+        Ok(())
+    }
+
+    /// This comes after all entries, because no hard link can be created across a quota.
+    pub async fn set_quotas(&self) -> Result<()> {
+        for (ino, quota) in self.quotas.take() {
+            self.set_quota(ino, quota).await?;
+        }
+        Ok(())
+    }
+
+    async fn set_quota(&self, ino: u64, Quota { bytes, files }: Quota) -> Result<()> {
         loop {
             match self.files.set_quota(ino, Some(bytes), Some(files)).await {
                 // The server is still counting the tree.
