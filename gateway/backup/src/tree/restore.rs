@@ -1,6 +1,6 @@
 //! Restores a subvolume or files under a temporary name, and renames them once they are durable.
 
-use super::write::Writer;
+use super::write::{Writer, load_directory};
 use super::{Budget, FILES, RECORD, Record, STAGING, list, mounted, os, shown};
 use crate::restore::Exists;
 use crate::session::Session;
@@ -35,7 +35,8 @@ pub async fn restore(
     let (cluster, repository) = (&session.cluster, &session.repository);
     let record: Record = repository.load_json(tree, RECORD).await?;
     let root = repository.node(tree, FILES).await?;
-    let mut nodes = repository.load_tree(root.subtree.context("the backup has no files")?).await?;
+    let top = root.subtree.context("the backup has no files")?;
+    let mut nodes = load_directory(session, top).await?;
     if let Some(name) = subvolume {
         return restore_subvolume(session, (fs, name), record, root, nodes).await;
     }

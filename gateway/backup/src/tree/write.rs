@@ -7,8 +7,9 @@ use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use nacre_client::fs::layout::SNAP_DIR_NAME;
 use nacre_client::fs::{Changes, Errno, FileSystem, NewNode, When};
-use nacre_restic::{Node, Quota};
+use nacre_restic::{Id, Node, Quota};
 use nacre_wire::errno::EAGAIN;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -23,6 +24,20 @@ pub struct Writer<'a> {
     links: RefCell<BTreeMap<u64, Rc<OnceCell<u64>>>>,
     /// The directories that wait for [`Writer::set_quotas`].
     quotas: RefCell<Vec<(u64, Quota)>>,
+}
+
+/// The entries to create. An old file system can have a real `.snap`, but no mount can create one.
+pub async fn load_directory(session: &Session, tree: Id) -> Result<Vec<Node>> {
+    let mut nodes = session.repository.load_tree(tree).await?;
+    if let Some(position) = nodes.iter().position(|node| node.name == SNAP_DIR_NAME) {
+        let mut name = SNAP_DIR_NAME.to_vec();
+        while nodes.iter().any(|node| node.name == name) {
+            name.push(b'_');
+        }
+        session.note(format!("an entry named '.snap' is restored as '{}'", name.escape_ascii()));
+        nodes[position].name = name;
+    }
+    Ok(nodes)
 }
 
 impl<'a> Writer<'a> {
@@ -103,7 +118,7 @@ impl<'a> Writer<'a> {
             self.files.release(inode.ino);
             written?;
         } else if let Some(tree) = node.subtree {
-            let nodes = boxed(|| self.session.repository.load_tree(tree)).await?;
+            let nodes = boxed(|| load_directory(self.session, tree)).await?;
             self.fill(inode.ino, nodes, budget).await?;
         }
         boxed(|| self.describe(inode.ino, node)).await.map(|()| inode.ino)
