@@ -236,6 +236,8 @@ impl Worker {
             (_, None) => &self.short_steps,
         };
         let ((namespace, id), _place) = (key, places.acquire().await?);
+        // If the peer was lost meanwhile, each task in the queue would wait for its own timeout.
+        let session = session.filter(|_| matches!(*self.view(), View::Reached(..)));
         let Some(session) = session else { return Ok(Box::pin(site.mark_unreachable(id)).await?) };
         if own.is_none() && !namespace.is_empty() {
             self.pool.create_image_namespace(namespace).await?;
