@@ -423,11 +423,16 @@ fn stream<A: Reply>(socket: &Path, method: &str, request: impl Reply) -> Result<
                     }
                     return Ok(all);
                 }
-                Err(status) if status.code() == Code::Unavailable && Instant::now() < deadline => {}
+                Err(status) if may_pass(&status) && Instant::now() < deadline => {}
                 Err(status) => return Err(anyhow::Error::new(status).context(method.to_owned())),
             }
         }
     })
+}
+
+/// The stale side of a split brain is also unavailable, but stays so until a resync.
+fn may_pass(status: &Status) -> bool {
+    status.code() == Code::Unavailable && !status.message().contains("resync first")
 }
 
 /// The message of a call that must have failed with this code.
