@@ -143,9 +143,14 @@ impl Pool {
     pub async fn rename_image(&self, from: &str, to: &str) -> Result<()> {
         check_name("image", from)?;
         check_name("image", to)?;
-        let (id, _) = directory::find(self, from).await?;
-        directory::rename(self, from, to, &id).await?;
-        Header::update(self, &id, |header| {
+        let (id, header) = directory::find(self, from).await?;
+        header.must_be_unsealed()?;
+        self.rename_found(&id, from, to).await
+    }
+
+    pub(super) async fn rename_found(&self, id: &str, from: &str, to: &str) -> Result<()> {
+        directory::rename(self, from, to, id).await?;
+        Header::update(self, id, |header| {
             header.fields.name = to.into();
             Ok(())
         })

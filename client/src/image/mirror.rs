@@ -8,7 +8,9 @@ mod receive;
 
 pub use crate::concurrent::all as concurrently;
 pub use delta::Delta;
-pub use receive::{create_copy, describe, record_snapshot, retire_snapshots, write_ranges};
+pub use receive::{
+    create_copy, describe, labels, record_snapshot, rename, retire_snapshots, write_ranges,
+};
 
 use super::header::Header;
 use super::layout::header_name;
@@ -41,7 +43,7 @@ pub struct Seal {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
     Plain,
-    /// A user's opening of a sealed image, which may remove snapshots.
+    /// A user's opening of a sealed image, which may remove the snapshots that are not mirrored.
     ManageCopy,
     /// It passes the seal.
     Mirroring,
@@ -85,6 +87,18 @@ pub(super) fn refusal(name: &str) -> OpError {
     OpError::new(ErrorCode::ReadOnly, text)
 }
 
+impl Header {
+    /// A promotion would pass a user's change to a copy on to the other site.
+    pub(super) fn must_be_unsealed(&self) -> Result<()> {
+        if self.fields.seal.is_none() {
+            return Ok(());
+        }
+        let name = &self.fields.name;
+        let text = format!("image '{name}' is a read-only mirror: make this change on the primary");
+        Err(OpError::new(ErrorCode::ReadOnly, text))
+    }
+}
+
 /// What a user's opening shows.
 pub(super) fn shown(header: &Header, options: &OpenOptions) -> Result<(Option<Snapshot>, Purpose)> {
     if let Some(name) = &options.snapshot {
@@ -126,6 +140,14 @@ impl Image {
             Purpose::Mirroring => Ok(()),
             _ => protection::check_not_reserved(snapshot),
         }
+    }
+
+    pub(super) fn check_may_remove(&self, header: &Header, snapshot: &str) -> Result<()> {
+        let is_shared = |one: &Snapshot| one.name == snapshot && is_mirrored(one);
+        if self.inner.purpose != Purpose::Mirroring && header.snapshots().iter().any(is_shared) {
+            header.must_be_unsealed()?;
+        }
+        Ok(())
     }
 
     pub(super) fn point_reply(&self, request: &Bytes) -> Option<Bytes> {

@@ -154,6 +154,7 @@ impl Image {
         let (pool, image) = (&self.inner.pool, &self.inner.id);
         let mut spread = None;
         let marked = Header::update(pool, image, |header| {
+            self.check_may_remove(header, name)?;
             header.must_be_unprotected(name)?;
             // One whose removal was cut short is found too.
             let named = |record: &&mut SnapshotRecord| record.name == name;

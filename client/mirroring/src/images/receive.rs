@@ -194,7 +194,7 @@ pub(crate) async fn describe(transfer: &Transfer<'_>) -> Result<()> {
         let source = original(transfer, index).await?.info;
         mirror::describe(pool, id, &source).await?;
         let wanted = turn.remote(transfer.peer.pool.image_labels(&source.id).all()).await?;
-        let labels = pool.image_labels(id);
+        let labels = mirror::labels(pool, id);
         let present = labels.all().await?;
         for key in present.keys().filter(|key| !wanted.contains_key(*key)) {
             labels.remove(key).await?;
@@ -214,12 +214,12 @@ pub(crate) async fn describe(transfer: &Transfer<'_>) -> Result<()> {
 
 /// If another copy has the name, this one frees its own, so that the two can swap.
 async fn rename(pool: &Pool, id: &str, from: &str, to: &str) -> Result<()> {
-    let (renamed, aside) = (pool.rename_image(from, to).await, format!("renaming-{id}"));
+    let (renamed, aside) = (mirror::rename(pool, id, from, to).await, format!("renaming-{id}"));
     if renamed.as_ref().is_err_and(|error| error.code == ErrorCode::AlreadyExists)
         && from != aside
         && inspect(pool, &pool.image_id(to).await?).await?.seal.is_some()
     {
-        pool.rename_image(from, &aside).await?;
+        mirror::rename(pool, id, from, &aside).await?;
     }
     renamed
 }

@@ -137,6 +137,33 @@ fn a_renamed_snapshot_is_not_sent_again_and_its_protection_ends_in_the_trash() {
 }
 
 #[test]
+fn a_user_changes_nothing_of_a_copy_that_a_move_would_pass_on() {
+    mirrored(async |a, b, id| {
+        owning(a, "i", async |image| image.create_snapshot("s").await).await;
+        owning(a, "i", async |image| image.labels().set("key", "value").await).await;
+        a.demote(id).await?;
+        round(a, b, id).await;
+        for site in [a, b] {
+            let image = Box::pin(site.pool.open_image("i", OpenOptions::default())).await?;
+            for refused in [
+                image.remove_snapshot("s").await,
+                image.purge_snapshots().await,
+                image.labels().set("key", "other").await,
+                image.labels().remove("key").await,
+                site.pool.rename_image("i", "other").await,
+            ] {
+                assert_eq!(code(refused), ErrorCode::ReadOnly);
+            }
+            image.close().await?;
+        }
+        b.promote(id, false).await?;
+        round(b, a, id).await;
+        assert_same(a, b, "i@s").await;
+        Ok(())
+    });
+}
+
+#[test]
 fn a_copy_takes_its_lost_point_again() {
     mirrored(async |a, b, id| {
         remove_points(b).await?;

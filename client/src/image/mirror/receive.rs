@@ -3,7 +3,7 @@
 use super::{Seal, is_mirrored, is_mirrored_key};
 use crate::image::header::{Fields, Header, SnapshotRecord};
 use crate::image::layout::Layout;
-use crate::image::{Image, ImageInfo, Snapshot, check_name, directory, protection};
+use crate::image::{Image, ImageInfo, Labels, Snapshot, check_name, directory, protection};
 use crate::{ObjectRequest, Pool, Result, if_found};
 use bytes::Bytes;
 use std::ops::Range;
@@ -95,6 +95,17 @@ pub async fn retire_snapshots(image: &Image, source: &ImageInfo, keep: bool) -> 
         }
     }
     Ok(())
+}
+
+/// Like [`Pool::rename_image`], past the seal.
+pub async fn rename(pool: &Pool, id: &str, from: &str, to: &str) -> Result<()> {
+    check_name("image", to)?;
+    pool.rename_found(id, from, to).await
+}
+
+/// Like [`Pool::image_labels`], past the seal.
+pub fn labels(pool: &Pool, id: &str) -> Labels {
+    pool.image_labels(id).past_seal()
 }
 
 /// Gives a copy the source's metadata, and the protection of its snapshots.
