@@ -200,6 +200,8 @@ fn virtual_disks_are_converted_on_request_and_open_no_other_file() -> Result<()>
         nacre image import --format raw 6 rbd/quiet 2>said; test ! -s said
         nacre image import --format qcow2 6 rbd/bad => looks like a VMDK file
         nacre image import --format qcow2 <(cat 0) rbd/bad => needs a file
+        gzip <0 >x; nacre image import --format qcow2 x rbd/bad => decompress it
+        qemu-img create -f vdi x 1M; nacre image import x rbd/vdi 2>&1 | grep 'a VDI file'
         qemu-img create -f qcow2 -F raw -b a.raw x
         nacre image import --format qcow2 x rbd/bad => backing file
         qemu-img create -f qcow2 -o data_file=data x 1M

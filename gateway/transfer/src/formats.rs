@@ -106,7 +106,8 @@ impl Records {
 /// What a file that starts with these bytes is, and how to import it, unless it looks raw.
 pub(crate) fn recognize(start: &[u8]) -> Option<String> {
     const CONVERT: &str = "convert it with `qemu-img convert -O raw` first";
-    let known: [(&[u8], &str, &str); 7] = [
+    const UNPACK: &str = "decompress it first";
+    let known: [(&[u8], &str, &str); 12] = [
         (qcow2::MAGIC, "a qcow2 file", "use `nacre image import --format qcow2`"),
         (vmdk::MAGIC, "a VMDK file", "use `nacre image import --format vmdk`"),
         (rbd::IMAGE, "Ceph's export format 2", "use `nacre image import --format rbd`"),
@@ -114,6 +115,11 @@ pub(crate) fn recognize(start: &[u8]) -> Option<String> {
         (b"# Disk Descr", "a VMDK descriptor, whose data is in other files", CONVERT),
         (b"vhdxfile", "a VHDX file", CONVERT),
         (b"conectix", "a VHD file", CONVERT),
+        (b"<<< ", "a VDI file", CONVERT),
+        (b"\xfd7zXZ\0", "an xz file", UNPACK),
+        (b"\x1f\x8b\x08", "a gzip file", UNPACK),
+        (b"\x28\xb5\x2f\xfd", "a zstd file", UNPACK),
+        (b"BZh9", "a bzip2 file", UNPACK),
     ];
     let (_, what, advice) = known.iter().find(|(magic, ..)| start.starts_with(magic))?;
     Some(format!("it looks like {what}: {advice}"))

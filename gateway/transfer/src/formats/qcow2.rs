@@ -39,6 +39,7 @@ pub fn decode(mut file: DiskFile<'_>) -> Result<()> {
     let table_span = cluster_bytes / entry_bytes * cluster_bytes;
     let tables = size.div_ceil(table_span);
     ensure!(tables <= header.l1_entries, "it is damaged: its tables do not cover its size");
+    ensure!(size > 0, "its disk has the size 0");
     let l1 = file.read_table(header.cluster(header.l1_offset)?, tables * 8)?;
     file.begin(size)?;
     for (start, entry) in (0..size).step_by(table_span as usize).zip(l1.chunks(8)) {
