@@ -68,6 +68,11 @@ pub struct RestoreArgs {
 
 impl RestoreArgs {
     pub fn run(self, context: &Context) -> Result<()> {
+        let can_resume = matches!(
+            self.source,
+            None | Some(Source::Objects { .. } | Source::Tree { subvolume: None, .. })
+        );
+        ensure!(can_resume || !self.resume, "this restore starts over: repeat it without --resume");
         Session::run(context, &self.repository, None, async |session| {
             self.limit.apply(session);
             let work = async {
@@ -162,9 +167,10 @@ impl RestoreArgs {
                 let text = source.to_string();
                 let (kind, name) = text.split_once(':').unwrap_or_default();
                 let name = self.to.as_deref().unwrap_or(name);
-                let target = format!("{kind}:{}", name.trim_start_matches(&format!("{kind}:")));
-                let target: Source =
-                    target.parse().map_err(|why| anyhow!("--to is not valid: {why}"))?;
+                let name = name.trim_start_matches(&format!("{kind}:"));
+                let target: Source = format!("{kind}:{name}").parse().map_err(|_| {
+                    anyhow!("--to must be a name of the same kind as {source}, but is '{name}'")
+                })?;
                 let restored = self.restore_item(session, tree, &target, None).await;
                 restored.with_context(|| format!("the target {target}"))
             }

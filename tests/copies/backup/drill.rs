@@ -192,7 +192,12 @@ fn the_manual_brings_back_a_destroyed_cluster() -> Result<()> {
     let tenant = format!("--cluster {}", home.join("web.nacre").display());
     let visible = cluster.line(&format!("{tenant} fs subvolume ls files"))?;
     ensure!(visible.contains("web") && !visible.contains("busy"), "{visible}");
-    says(&cluster.line("restore vault --all --resume")?, &["bucket:photos exists"])?;
+    site.sh("chmod 701 $ROOT")?;
+    let resumed = cluster.line("restore vault --all --resume")?;
+    says(&resumed, &["bucket:photos exists", "fs:files keeps its root"])?;
+    assert_eq!(site.sh("stat -c %a $ROOT")?, "701\n");
+    cluster
+        .line_fails("restore vault subvolume:files/web --path a --to .snap/a", &["read-only"])?;
     interrupt_a_restore(&cluster, home)?;
     restore_single_things(&site)
 }

@@ -79,7 +79,8 @@ fn damage_is_found_restores_nothing_and_is_repaired_by_the_next_backup() -> Resu
         cluster.line_fails(&format!("{add} --password-file wrong"), &["wrong password"])?;
         cluster.line_fails("backup run vault image:rbd/typo", &["rbd/typo", "does not exist"])?;
         assert_eq!(back_up(cluster)?, [4, 4]);
-        cluster.line_fails("restore vault image:rbd/db --resume", &["already exists"])?;
+        cluster.line_fails("restore vault image:rbd/db", &["already exists"])?;
+        cluster.line_fails("restore vault image:rbd/db --resume", &["without --resume"])?;
         cluster.line_fails("restore vault image:rbd/db -o password", &["already exists"])?;
 
         let lock = cluster.path("vault/locks").join("0".repeat(64));

@@ -7,7 +7,7 @@ use crate::session::Session;
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use nacre_admin::subvolume::by_id;
-use nacre_client::fs::layout::{DIRECTORY, ROOT, is_directory};
+use nacre_client::fs::layout::{DIRECTORY, ROOT, is_directory, is_live};
 use nacre_client::fs::subvolume::NewSubvolume;
 use nacre_client::fs::tree::Tree;
 use nacre_client::fs::{FileSystem, NewNode, Subvolumes};
@@ -24,7 +24,7 @@ fn staging_name(target: &[u8]) -> String {
     format!("{STAGING}{}", Id::of(target).short())
 }
 
-/// With `resumes`, the entries that a file system's root has already are kept.
+/// With `resumes`, a file system's root that has entries keeps them, and its attributes.
 pub async fn restore(
     session: &Session,
     tree: Id,
@@ -43,15 +43,21 @@ pub async fn restore(
     let staging = Bytes::from(staging_name(b"/"));
     let work = async |files: &FileSystem| {
         let present = list(files, ROOT).await?;
-        ensure!(resumes || present.iter().all(|entry| entry.name == staging), Exists);
         nodes.retain(|node| node.name != staging && present.iter().all(|it| it.name != node.name));
-        publish(session, files, ROOT, &staging, nodes).await?;
-        let writer = Writer::new(session, files);
-        writer.describe(ROOT, &root).await?;
-        writer.set_quotas().await
+        if present.iter().any(|entry| entry.name != staging) {
+            ensure!(resumes, Exists);
+            session.note(format!(
+                "fs:{fs} keeps its root and each existing entry in it as they are: restore what \
+                 is missing below those with --path"
+            ));
+            return publish(session, files, (ROOT, None), &staging, nodes).await;
+        }
+        limit_snapshots(&Tree::find(cluster, fs, None).await?, &record).await?;
+        publish(session, files, (ROOT, Some(&root)), &staging, nodes).await?;
+        // The new entries have changed its times.
+        Writer::new(session, files).describe(ROOT, &root).await
     };
-    mounted(cluster, (fs, None), PLACE, work).await?;
-    limit_snapshots(&Tree::find(cluster, fs, None).await?, &record).await
+    mounted(cluster, (fs, None), PLACE, work).await
 }
 
 async fn limit_snapshots(tree: &Tree, record: &Record) -> Result<()> {
@@ -123,21 +129,23 @@ pub async fn restore_path(
             let missing = || format!("there is no directory {}: restore or create it", shown(name));
             parent = found.with_context(missing)?.ino;
         }
+        ensure!(is_live(parent), "snapshots are read-only: restore to a path outside .snap");
         ensure!(os(files.lookup(parent, &name).await)?.is_none(), Exists);
         if node.is_file() {
             return Box::pin(Writer::new(session, files).add_whole(parent, &name, &node)).await;
         }
         let (staging, node) = (staging_name(&name).into(), Node { name: name.to_vec(), ..node });
-        publish(session, files, parent, &staging, vec![node]).await
+        publish(session, files, (parent, None), &staging, vec![node]).await
     };
     mounted(&session.cluster, place, PLACE, work).await
 }
 
-/// Creates the nodes in a private directory, and then moves them up to `parent`.
+/// Creates the nodes in a private directory, and then moves them up to `parent`. That gets its
+/// `attributes` first, so that they guard the entries, and no interruption leaves them out.
 async fn publish(
     session: &Session,
     files: &FileSystem,
-    parent: u64,
+    (parent, attributes): (u64, Option<&Node>),
     staging: &Bytes,
     mut nodes: Vec<Node>,
 ) -> Result<()> {
@@ -153,6 +161,9 @@ async fn publish(
         let writer = Writer::new(session, files);
         writer.drop_inherited_acls(stage).await?;
         writer.fill(stage, nodes, Budget::ROOT).await?;
+        if let Some(attributes) = attributes {
+            writer.describe(parent, attributes).await?;
+        }
         writer.set_quotas().await?;
         os(files.sync_all().await)?;
         for (from, to) in &moves {
