@@ -31,6 +31,7 @@ use std::time::Duration;
 
 /// Wall time at the start of every run, in milliseconds: some day in 2026.
 pub(crate) const WALL_START_MS: u64 = 1_780_000_000_000;
+const HUGE_MESSAGE_BYTES: usize = 1 << 20;
 
 /// What happens to a node.
 #[expect(clippy::large_enum_variant, reason = "most are packets, and they do not stay")]
@@ -152,6 +153,8 @@ pub struct World<N> {
     evictions: Evictions,
     /// Requests that change something.
     writes: BTreeSet<RequestId>,
+    /// The sizes of the huge messages that have gone through bytes, in [`HUGE_MESSAGE_BYTES`].
+    recoded_huge: BTreeSet<usize>,
     /// What a checker found: the run is over.
     pub failure: Option<String>,
     runs: u64,
@@ -191,6 +194,7 @@ impl<N: Node> World<N> {
             chatter: Chatter::default(),
             evictions: Evictions::default(),
             writes: BTreeSet::new(),
+            recoded_huge: BTreeSet::new(),
             failure: None,
             runs: 0,
             queue: BinaryHeap::new(),
@@ -449,9 +453,15 @@ impl<N: Node> World<N> {
         self.take_network_events();
     }
 
+    /// The hostile client repeats a few huge messages, whose copies would take most of a run's time.
+    fn is_worth_recoding(&mut self, packet: &Packet) -> bool {
+        let length = packet.message.encoded_len();
+        length < HUGE_MESSAGE_BYTES || self.recoded_huge.insert(length / HUGE_MESSAGE_BYTES)
+    }
+
     fn arrive(&mut self, session: SessionId, arrival: Arrival) {
         let Arrival::Deliver { node, from, mut packet, .. } = arrival else { return };
-        if self.rng.chance(self.options.encode_percent, 100) {
+        if self.rng.chance(self.options.encode_percent, 100) && self.is_worth_recoding(&packet) {
             packet = recode(packet);
         }
         self.releases.received(node, &mut packet);
