@@ -2,12 +2,13 @@
 
 use super::inventory::Inventory;
 use super::{FileKind, Intent, Repository, damaged};
+use crate::catalog::{MANIFEST, Manifest, TAG};
 use anyhow::{Context as _, Result, bail, ensure};
 use futures_util::TryStreamExt as _;
 use futures_util::future::try_join_all;
 use futures_util::stream::FuturesUnordered;
 use nacre_console::sentence;
-use nacre_restic::{Blob, BlobKind, Id, IndexFile, PackListing, References};
+use nacre_restic::{Blob, BlobKind, Id, IndexFile, PackListing, References, Snapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
@@ -67,11 +68,24 @@ impl Repository {
         seen.into_iter().try_for_each(|id| self.mark(BlobKind::Tree, id))
     }
 
+    /// `restic repair snapshots` replaces every tree, but a restore reads those of the manifest.
+    async fn mark_snapshot(&self, snapshot: &Snapshot) -> Result<()> {
+        self.mark_tree(snapshot.tree).await?;
+        if snapshot.tags.iter().any(|tag| tag == TAG) {
+            // Another program can use the tag too, and a later release another format.
+            let manifest = self.load_json::<Manifest>(snapshot.tree, MANIFEST).await;
+            for tree in manifest.unwrap_or_default().items.into_values() {
+                self.mark_tree(tree).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Returns a line for each snapshot that cannot be restored in full.
     async fn mark_all(&self, found: &Inventory) -> Vec<String> {
         let mut problems = found.unreadable_snapshots.clone();
         for (id, snapshot) in &found.snapshots {
-            if let Err(error) = self.mark_tree(snapshot.tree).await {
+            if let Err(error) = Box::pin(self.mark_snapshot(snapshot)).await {
                 problems.push(format!("backup {} is damaged: {}", id.short(), sentence(&error)));
             }
         }
