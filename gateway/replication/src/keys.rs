@@ -19,6 +19,8 @@ pub struct ExportedKey {
     policy: String,
     /// Why it must not be imported.
     obstacle: Option<String>,
+    /// A MinIO service account does not say whether its parent is disabled.
+    needs_account: bool,
 }
 
 fn field<'a>(object: &'a Value, names: &[&str]) -> Option<&'a str> {
@@ -38,7 +40,9 @@ fn key(object: &Value, name: &str) -> Option<ExportedKey> {
         Some(policy) => policy.to_string(),
     };
     let user = field(object, &["user", "parent", "parentUser"]).unwrap_or(name).into();
-    Some(ExportedKey { user, obstacle: obstacle(object, &pair, &policy), pair, policy })
+    let needs_account = field(object, &["parent", "parentUser"]).is_some();
+    let obstacle = obstacle(object, &pair, &policy);
+    Some(ExportedKey { user, obstacle, pair, policy, needs_account })
 }
 
 fn obstacle(object: &Value, pair: &KeyPair, policy: &str) -> Option<String> {
@@ -102,6 +106,7 @@ pub fn read(file: &Path, user: Option<String>, policy: Option<String>) -> Result
     ensure!((text.len() as u64) < INPUT_BYTES_MAX, "the input exceeds 16 MiB: split it");
     let adapt = |key: ExportedKey| ExportedKey {
         user: user.clone().unwrap_or(key.user),
+        needs_account: key.needs_account && user.is_none(),
         obstacle: key.obstacle.or_else(|| {
             let has_both = policy.is_some() && !key.policy.is_empty();
             has_both.then(|| "its own policy cannot be combined with --policy".into())
@@ -128,15 +133,20 @@ fn parse(text: &str) -> Result<Vec<ExportedKey>> {
 pub async fn import(
     context: &nacre_console::Context,
     store: &nacre_bucket::Store,
-    keys: Vec<ExportedKey>,
+    mut keys: Vec<ExportedKey>,
     check_name: fn(&str) -> Result<String, String>,
 ) -> Result<()> {
     let (archive, mut rows) = (nacre_s3::archive::Archive::new(store.clone()), Vec::new());
-    for ExportedKey { user, pair, policy, obstacle } in keys {
+    keys.sort_by_key(|key| key.needs_account);
+    for ExportedKey { user, pair, policy, obstacle, needs_account } in keys {
         let result: Result<()> = async {
             obstacle.map_or(Ok(()), |why| Err(anyhow::Error::msg(why)))?;
             check_name(&user).map_err(|why| anyhow::anyhow!("{why}: add --user"))?;
             if !store.has_user(&user).await? {
+                ensure!(
+                    !needs_account,
+                    "its parent has no account here: import or create that first"
+                );
                 store.create_user(&user).await?;
             }
             Ok(archive.add_key(&user, &pair, &policy).await?)

@@ -93,14 +93,16 @@ class Import(TwoStores):
         reads = json.loads(policy({"Effect": "Allow", "Action": "s3:GetObject", "Resource": "*"}))
         minio = {"a@minio": {"secretKey": secret, "status": "enabled"},
                  "off": {"secretKey": secret, "status": "disabled"},
+                 "of-off": {"parent": "off", "secretKey": secret},
                  "svc": {"parent": "a@minio", "secretKey": secret, "sessionPolicy": reads}}
         for _ in range(2):
             done = attempt("s3", "key", "import", json_file([ceph, minio]))
-            self.assertIn("2 keys were skipped", done.stderr)
+            self.assertIn("3 keys were skipped", done.stderr)
             self.assertNotIn(secret, done.stdout + done.stderr)
         other = json_file({"access_key": "CEPH", "secret_key": "another secret"})
         self.assertIn("skipped", fails("s3", "key", "import", other, "--user", self.user))
         for name, code in (("CEPH", None), ("a@minio", None), ("svc", "AccessDenied"),
-                           ("SUB", "InvalidAccessKeyId"), ("off", "InvalidAccessKeyId")):
+                           ("SUB", "InvalidAccessKeyId"), ("off", "InvalidAccessKeyId"),
+                           ("of-off", "InvalidAccessKeyId")):
             client = self.gateway.client({"access_key": name, "secret_key": secret})
             self.assertEqual(refusal(client.list_buckets), code, name)
