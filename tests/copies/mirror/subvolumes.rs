@@ -57,6 +57,11 @@ fn a_tree_moves_as_planned_and_by_force() -> Result<()> {
     west.line("fs subvolume rm files home")?;
     wait_says(&west, "fs subvolume snapshot ls files home", &[".mirror."])?;
     wait_state(&west, "mirroring")?;
+    let points = west.line("fs subvolume snapshot ls files home")?;
+    let point = points.split_whitespace().rfind(|word| word.starts_with(".mirror."));
+    for command in ["subvolume snapshot rm files home", "snapshot rm files --subvolume home"] {
+        west.line_fails(&format!("fs {command} {}", point.unwrap_or_default()), &["failover"])?;
+    }
     for grant in ["tenant -o tenant", "lowered -o lowered", "lowered --read-only"] {
         west.line(&format!("fs subvolume authorize files home client.{grant}"))?;
     }
