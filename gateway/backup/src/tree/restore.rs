@@ -76,12 +76,12 @@ async fn restore_subvolume(
 ) -> Result<()> {
     let (cluster, prefix) = (&session.cluster, staging_name(name.as_bytes()));
     let all = Subvolumes::new(cluster, fs);
-    ensure!(if_found(all.get(name).await)?.is_none(), Exists);
     for old in all.list().await?.iter().filter(|one| one.name.starts_with(&prefix)) {
         if let Err(error) = all.remove(&old.name, LEFTOVER_KEPT, false).await {
             session.note(format!("remove the unfinished subvolume {fs}/{}: {error}", old.name));
         }
     }
+    ensure!(if_found(all.get(name).await)?.is_none(), Exists);
     let (uid, gid, mode) = (Some(root.uid), Some(root.gid), Some(root.unix_mode()? & 0o7777));
     let new = NewSubvolume { size: 0, uid, gid, mode, metadata: record.metadata.clone() };
     let created = all.create(&format!("{prefix}{:08x}", cluster.random() as u32), new).await?;
