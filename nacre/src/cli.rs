@@ -236,6 +236,9 @@ impl Cli {
             timeout: Duration::from_secs_f64(self.timeout),
         };
         admin::plan::read_flag(matches);
+        if matches!(self.command, Command::Backup(_) | Command::Restore(_) | Command::Job(_)) {
+            crate::memory::disable_huge_pages();
+        }
         let done = |()| ExitCode::SUCCESS;
         support::supervise(&context, matches, || match self.command {
             Command::Init(args) => host::init(&context, &args).map(done),

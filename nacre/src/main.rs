@@ -11,6 +11,7 @@ mod daemon;
 mod dashboard;
 mod job;
 mod man_pages;
+mod memory;
 mod operator;
 mod prometheus;
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! `nacre operator`: the Kubernetes operator, its resource definitions, and Rook's manifests.
 
 mod administration;
-mod memory;
 
 use crate::admin::Context;
 use crate::cli::examples;
@@ -107,8 +106,8 @@ fn convert(file: &Path) -> anyhow::Result<String> {
 impl RunArgs {
     fn run(self) -> anyhow::Result<()> {
         ensure!(self.kubelet_dir.starts_with('/'), "--kubelet-dir must be an absolute path");
-        memory::disable_huge_pages();
-        memory::release_startup_code();
+        crate::memory::disable_huge_pages();
+        crate::memory::release_startup_code();
         log::start();
         let options = Options {
             namespace: self.namespace,

@@ -1,10 +1,10 @@
-//! Keeps the operator's resident memory small.
+//! Keeps the resident memory of the operator and of jobs small.
 
 #![allow(unsafe_code)]
 
 use std::ops::Range;
 
-/// The allocator asks for huge pages, which would triple the resident size of this small heap.
+/// The allocator asks for huge pages, which can triple the resident size of a small heap.
 pub fn disable_huge_pages() {
     let (on, unused): (libc::c_ulong, libc::c_ulong) = (1, 0);
     // SAFETY: this operation takes only integers, and does not change the contents of any memory.
