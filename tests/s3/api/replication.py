@@ -106,6 +106,12 @@ class Replication(TwoStores):
         secret = here.put("secret", SSECustomerAlgorithm="AES256", SSECustomerKey="k" * 32)
         self.assertIn("SSE-C", fails("job", "run", here.job))
         self.assertEqual((here.status(denied), here.status(allowed)), ("FAILED", "COMPLETED"))
+        there.put_bucket_policy(Policy=policy({
+            "Effect": "Deny", "Principal": "*", "Action": "s3:ReplicateTags",
+            "Resource": f"arn:aws:s3:::{self.bucket}/*"}))
+        tagged = here.put("tagged", Tagging="a=b")
+        fails("job", "run", here.job)
+        self.assertEqual((here.status(tagged), here.status(denied)), ("FAILED", "COMPLETED"))
         there.delete_bucket_policy()
         here.delete_object(**secret)
         here.sync()

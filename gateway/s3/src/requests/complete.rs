@@ -1,7 +1,7 @@
 //! CompleteMultipartUpload.
 
 use super::uploads::{Open, READS_MAX, id_of, no_upload};
-use crate::access::{Action, Asker};
+use crate::access::Asker;
 use crate::acl::check_public;
 use crate::attributes::Attributes;
 use crate::describe::{escape, stored, text, value};
@@ -179,7 +179,8 @@ pub async fn complete_multipart_upload(
     };
     let (key, id, expected) =
         (asker.key()?, id_of(&input.upload_id)?, Expected::of(&asker.headers)?);
-    let stamp = super::replication::stamp(asker, &bucket, Action::ReplicateObject)?;
+    let begun = open.as_ref().map(|open| &open.upload.info.object);
+    let stamp = super::replication::stamp_version(asker, &bucket, begun)?;
     let invocation = stamp.map_or(invocation, |stamp| stamp.to_invocation());
     let put = Put {
         key: key.clone(),

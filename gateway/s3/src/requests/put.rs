@@ -1,6 +1,6 @@
 //! PutObject, also for forms, and what all requests share that create objects.
 
-use crate::access::{Action, Asker};
+use crate::access::Asker;
 use crate::attributes::Attributes;
 use crate::digest::{Sums, kind, show_checksum};
 use crate::encryption::{Protection, Secret};
@@ -82,7 +82,7 @@ pub async fn store(
     body: impl Stream<Item = S3Result<Bytes>> + Unpin,
 ) -> S3Result<PutObjectOutput> {
     let mut draft = Draft::of(gateway, asker, bucket, metadata).await?;
-    let stamp = super::replication::stamp(asker, bucket, Action::ReplicateObject)?;
+    let stamp = super::replication::stamp_version(asker, bucket, Some(&draft.object))?;
     draft.attributes.replica = stamp.is_some();
     let incoming = Incoming { data_key: draft.seal(asker, bucket, None)?, ..incoming };
     let make = |sums: &Sums| Put {

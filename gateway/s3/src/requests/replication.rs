@@ -135,6 +135,18 @@ pub fn stamp(asker: &Asker, bucket: &Bucket, action: Action) -> S3Result<Option<
     Ok(Some(stamp))
 }
 
+/// Like [`stamp`], for a new version. Its tags need a right of their own.
+pub fn stamp_version(
+    asker: &Asker,
+    bucket: &Bucket,
+    object: Option<&Object>,
+) -> S3Result<Option<Stamp>> {
+    if object.is_some_and(|object| !object.tags.is_empty()) {
+        stamp(asker, bucket, Action::ReplicateTags)?;
+    }
+    stamp(asker, bucket, Action::ReplicateObject)
+}
+
 /// Stores a replicated delete marker.
 pub async fn mark(
     asker: &Asker,
