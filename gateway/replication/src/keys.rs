@@ -104,6 +104,15 @@ pub fn read(file: &Path, user: Option<String>, policy: Option<String>) -> Result
     };
     let text = text.with_context(|| format!("cannot read {}", file.display()))?;
     ensure!((text.len() as u64) < INPUT_BYTES_MAX, "the input exceeds 16 MiB: split it");
+    // MinIO's export has this beside svcaccts.json, which does not show that a parent is disabled.
+    let parents = std::fs::read(file.with_file_name("users.json")).unwrap_or_default();
+    let parents: Value = serde_json::from_slice(&parents).unwrap_or_default();
+    let check_parent = |mut key: ExportedKey| {
+        if key.needs_account && parents[&key.user]["status"] == "disabled" {
+            key.obstacle = Some("its parent is disabled".into());
+        }
+        key
+    };
     let adapt = |key: ExportedKey| ExportedKey {
         user: user.clone().unwrap_or(key.user),
         needs_account: key.needs_account && user.is_none(),
@@ -114,7 +123,7 @@ pub fn read(file: &Path, user: Option<String>, policy: Option<String>) -> Result
         policy: policy.clone().filter(|_| key.policy.is_empty()).unwrap_or(key.policy),
         ..key
     };
-    Ok(parse(&text)?.into_iter().map(adapt).collect())
+    Ok(parse(&text)?.into_iter().map(check_parent).map(adapt).collect())
 }
 
 fn parse(text: &str) -> Result<Vec<ExportedKey>> {

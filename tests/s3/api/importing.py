@@ -1,5 +1,7 @@
 """Imports from a second Nacre gateway, and of access keys."""
 import json
+import tempfile
+from pathlib import Path
 
 from gateway import attempt, fails, nacre, policy, refusal
 from stores import ON, TwoStores, json_file, tags
@@ -99,6 +101,11 @@ class Import(TwoStores):
             done = attempt("s3", "key", "import", json_file([ceph, minio]))
             self.assertIn("3 keys were skipped", done.stderr)
             self.assertNotIn(secret, done.stdout + done.stderr)
+        with tempfile.TemporaryDirectory() as export:
+            for name, key in (("users", "off"), ("svcaccts", "of-off")):
+                Path(export, f"{name}.json").write_text(json.dumps({key: minio[key]}))
+            done = attempt("s3", "key", "import", f"{export}/svcaccts.json", "--user", self.user)
+            self.assertIn("its parent is disabled", done.stdout)
         other = json_file({"access_key": "CEPH", "secret_key": "another secret"})
         self.assertIn("skipped", fails("s3", "key", "import", other, "--user", self.user))
         for name, code in (("CEPH", None), ("a@minio", None), ("svc", "AccessDenied"),
