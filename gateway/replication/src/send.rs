@@ -152,11 +152,11 @@ impl Sender<'_> {
         if !entry.has(LogEntry::TAGGED | LogEntry::RETAINED | LogEntry::HELD) {
             return Ok(true);
         }
-        let mut is_accepted = true;
+        let (mut is_accepted, mut sent) = (true, Ok(()));
         let changed = amendments(saved.version()).into_iter().filter(|it| entry.has(it.0));
         for (event, parameter, document) in changed {
             let request = self.stamped("PUT", &entry.key, saved);
-            let request = request.header(CHANGED, entry.sequence.to_string());
+            let request = request.header(CHANGED, entry.sequence_of(event).to_string());
             let request = request.query(parameter, "").query("versionId", id).body(document);
             let mut reply = self.run.client.send(&request).await;
             if event == LogEntry::RETAINED && reply.as_ref().is_err_and(|it| !it.is_transient()) {
@@ -168,9 +168,12 @@ impl Sender<'_> {
                 // The destination has deleted its copy, which is its own decision.
                 Err(error) if matches!(error.code(), "NoSuchKey" | "NoSuchVersion") => {}
                 Err(error) if error.code() == "PreconditionFailed" => is_accepted = false,
+                // Refused tags must not keep a lock from arriving.
+                Err(error) if !error.is_transient() => sent = Err(error),
                 reply => drop(reply?),
             }
         }
+        sent?;
         // Two changes that cross would swap the two sides' values, and neither is logged.
         let now = self.run.archive.version(self.bucket, &entry.key, entry.order).await?;
         let state = |it: &Saved| (it.version().object.tags.clone(), it.version().lock);

@@ -48,8 +48,7 @@ impl Table<'_> {
         let row = keys::entry(key, order);
         let first = LogEntry { order, since_ms: self.now_ms, ..LogEntry::default() };
         let mut entry = self.read(&row)?.unwrap_or(first);
-        entry.sequence = self.header.next_order(self.now_ms);
-        entry.events |= events;
+        entry.add(events, self.header.next_order(self.now_ms));
         self.set(row, &entry)
     }
 

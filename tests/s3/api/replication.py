@@ -39,6 +39,16 @@ class Replication(TwoStores):
                 self.assertEqual(
                     side.get_object_tagging(**locked)["TagSet"], tags(by=later.pool)["TagSet"])
 
+        # Later tags do not make an earlier release of the hold win.
+        for first, second in ((here, there), (there, here)):
+            here.put_object_legal_hold(LegalHold={"Status": "OFF"}, **locked)
+            there.put_object_legal_hold(LegalHold={"Status": "ON"}, **locked)
+            here.put_object_tagging(Tagging=tags(first=first.pool), **locked)
+            for side in (first, second, first):
+                side.sync()
+            self.assertEqual(there.get_object_legal_hold(**locked)["LegalHold"]["Status"], "ON")
+            self.assert_same(*IDENTITY)
+
         # Both sides write while they are apart.
         here.put("history", b"before the failure")
         here.delete_object(Key="history")
@@ -110,8 +120,16 @@ class Replication(TwoStores):
             "Effect": "Deny", "Principal": "*", "Action": "s3:ReplicateTags",
             "Resource": f"arn:aws:s3:::{self.bucket}/*"}))
         tagged = here.put("tagged", Tagging="a=b")
+        upload = {"Key": "parts"}
+        upload["UploadId"] = here.create_multipart_upload(Tagging="a=b", **upload)["UploadId"]
+        part = {"PartNumber": 1, "ETag": here.upload_part(PartNumber=1, **upload)["ETag"]}
+        here.complete_multipart_upload(MultipartUpload={"Parts": [part]}, **upload)
+        here.put_object_tagging(Tagging=tags(a="b"), **allowed)
+        here.put_object_legal_hold(LegalHold={"Status": "ON"}, **allowed)
         fails("job", "run", here.job)
-        self.assertEqual((here.status(tagged), here.status(denied)), ("FAILED", "COMPLETED"))
+        self.assertEqual([here.status(one) for one in (tagged, {"Key": "parts"}, denied)],
+                         ["FAILED", "FAILED", "COMPLETED"])
+        self.assertEqual(there.get_object_legal_hold(**allowed)["LegalHold"]["Status"], "ON")
         there.delete_bucket_policy()
         here.delete_object(**secret)
         here.sync()

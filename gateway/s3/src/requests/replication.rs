@@ -175,8 +175,10 @@ async fn is_outdated(asker: &Asker, bucket: &Bucket, amend: &Amend) -> S3Result<
         _ => LogEntry::RETAINED,
     };
     let entry = bucket.logged(&amend.key, order).await.map_err(to_s3)?.entry;
-    // A change that the other side refuses, such as a shorter retention, has to yield.
-    Ok(entry.is_some_and(|own| own.has(event) && !own.failed && own.sequence > changed))
+    // A change that the other side refuses, such as a shorter retention, has to yield. A legal hold
+    // does not, because its entry can fail for another reason.
+    let yields = |own: &LogEntry| own.failed && amend.hold != Some(false);
+    Ok(entry.is_some_and(|own| own.has(event) && !yields(&own) && own.sequence_of(event) > changed))
 }
 
 /// Changes a version's tags or lock. A replicated change is not sent back.

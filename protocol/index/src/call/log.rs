@@ -29,6 +29,9 @@ pub struct LogEntry {
     /// The reader has tried, and failed.
     #[prost(bool, tag = "6")]
     pub failed: bool,
+    /// The sequence of the last change of each of [`LogEntry::AMENDMENTS`]. Empty without any.
+    #[prost(uint64, repeated, tag = "7")]
+    pub(crate) amended: Vec<u64>,
 }
 
 impl LogEntry {
@@ -40,10 +43,26 @@ impl LogEntry {
     pub const EXPIRED: u32 = 16;
     /// [`Enqueue`] has added it.
     pub const ENQUEUED: u32 = 32;
+    const AMENDMENTS: [u32; 3] = [LogEntry::TAGGED, LogEntry::RETAINED, LogEntry::HELD];
 
     /// Whether any of these has happened.
     pub fn has(&self, events: u32) -> bool {
         self.events & events != 0
+    }
+
+    /// The sequence of the last change of the tags, the retention or the hold.
+    pub fn sequence_of(&self, event: u32) -> u64 {
+        let mut all = LogEntry::AMENDMENTS.iter().zip(&self.amended);
+        all.find(|(one, _)| **one == event).map_or(self.sequence, |(_, sequence)| *sequence)
+    }
+
+    pub(crate) fn add(&mut self, events: u32, sequence: u64) {
+        self.events |= events;
+        if LogEntry::AMENDMENTS.iter().any(|&event| self.has(event)) {
+            let last = |event| if events & event == 0 { self.sequence_of(event) } else { sequence };
+            self.amended = LogEntry::AMENDMENTS.map(last).into();
+        }
+        self.sequence = sequence;
     }
 }
 
