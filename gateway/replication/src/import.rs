@@ -14,7 +14,7 @@ use nacre_bucket::{Bucket, BucketRecord, Error, REPLICATION, Store};
 use nacre_client::Cluster;
 use nacre_console::{Context, output};
 use nacre_index::{Listing, Versioning};
-use nacre_s3::archive::Archive;
+use nacre_s3::archive::{Archive, SETTINGS};
 use nacre_s3_client::{AccessArgs, Client, Entry, split_url};
 use source::Source;
 use std::cell::RefCell;
@@ -132,11 +132,19 @@ impl ImportArgs {
             created => created?,
         };
         let url = self.url.trim_end_matches('/');
-        ensure!(
-            bucket.record.setting(IMPORTED_FROM) == Some(url)
-                || Items::new(&bucket, Listing::Versions, "", "").next().await?.is_none(),
-            "bucket '{name}' has objects, and was not imported from this URL: add --bucket NEW"
-        );
+        if bucket.record.setting(IMPORTED_FROM) != Some(url) {
+            ensure!(
+                Items::new(&bucket, Listing::Versions, "", "").next().await?.is_none(),
+                "bucket '{name}' has objects, and was not imported from this URL: add --bucket NEW"
+            );
+            for (setting, stored) in SETTINGS {
+                ensure!(
+                    Archive::is_protective(stored) || bucket.record.setting(stored).is_none(),
+                    "the import would replace the setting '{setting}' of bucket '{name}': delete \
+                     it, and set it again after the last run"
+                );
+            }
+        }
         let edit = |record: &mut BucketRecord| {
             record.set(IMPORTED_FROM, Some(url.into()));
             let is_fixed = record.setting("object-lock").or(record.setting(REPLICATION)).is_some();

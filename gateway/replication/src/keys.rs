@@ -98,15 +98,15 @@ fn keys(value: &Value) -> Option<Vec<ExportedKey>> {
 /// Reads the JSON documents in a file, or with `-` in standard input. `user` replaces the keys'
 /// accounts, and `policy` limits them.
 pub fn read(file: &Path, user: Option<String>, policy: Option<String>) -> Result<Vec<ExportedKey>> {
-    let text = match file.to_str() {
-        Some("-") => read_to_string(std::io::stdin().take(INPUT_BYTES_MAX)),
-        _ => std::fs::File::open(file).and_then(|file| read_to_string(file.take(INPUT_BYTES_MAX))),
-    };
-    let text = text.with_context(|| format!("cannot read {}", file.display()))?;
-    ensure!((text.len() as u64) < INPUT_BYTES_MAX, "the input exceeds 16 MiB: split it");
+    let keys = parse(&read_text(file)?)?;
     // MinIO's export has this beside svcaccts.json, which does not show that a parent is disabled.
-    let parents = std::fs::read(file.with_file_name("users.json")).unwrap_or_default();
-    let parents: Value = serde_json::from_slice(&parents).unwrap_or_default();
+    let (users, mut parents) = (file.with_file_name("users.json"), Value::Null);
+    if keys.iter().any(|key| key.needs_account) && users.symlink_metadata().is_ok() {
+        let parsed = read_text(&users).and_then(|text| Ok(serde_json::from_str(&text)?));
+        parents = parsed.with_context(|| {
+            format!("{} must show which parents are disabled: export it again", users.display())
+        })?;
+    }
     let check_parent = |mut key: ExportedKey| {
         if key.needs_account && parents[&key.user]["status"] == "disabled" {
             key.obstacle = Some("its parent is disabled".into());
@@ -123,7 +123,17 @@ pub fn read(file: &Path, user: Option<String>, policy: Option<String>) -> Result
         policy: policy.clone().filter(|_| key.policy.is_empty()).unwrap_or(key.policy),
         ..key
     };
-    Ok(parse(&text)?.into_iter().map(check_parent).map(adapt).collect())
+    Ok(keys.into_iter().map(check_parent).map(adapt).collect())
+}
+
+fn read_text(file: &Path) -> Result<String> {
+    let text = match file.to_str() {
+        Some("-") => read_to_string(std::io::stdin().take(INPUT_BYTES_MAX)),
+        _ => std::fs::File::open(file).and_then(|file| read_to_string(file.take(INPUT_BYTES_MAX))),
+    };
+    let text = text.with_context(|| format!("cannot read {}", file.display()))?;
+    ensure!((text.len() as u64) < INPUT_BYTES_MAX, "the input exceeds 16 MiB: split it");
+    Ok(text.trim_start_matches('\u{feff}').into())
 }
 
 fn parse(text: &str) -> Result<Vec<ExportedKey>> {

@@ -53,6 +53,9 @@ class Import(TwoStores):
         here.put("own")
         self.assertIn("has objects", fails(*self.importing))
         here.delete_object(Key="own")
+        here.put_bucket_policy(Policy=self.statement("Deny", "*", "*"))
+        self.assertIn("would replace the setting 'policy'", fails(*self.importing))
+        here.delete_bucket_policy()
         for key in ("both", "gone", "replaced", "zone"):
             there.put(key)
         nacre(*self.importing)
@@ -104,8 +107,13 @@ class Import(TwoStores):
         with tempfile.TemporaryDirectory() as export:
             for name, key in (("users", "off"), ("svcaccts", "of-off")):
                 Path(export, f"{name}.json").write_text(json.dumps({key: minio[key]}))
-            done = attempt("s3", "key", "import", f"{export}/svcaccts.json", "--user", self.user)
-            self.assertIn("its parent is disabled", done.stdout)
+            command = ("s3", "key", "import", f"{export}/svcaccts.json", "--user", self.user)
+            users = Path(export, "users.json")
+            for encoding in ("utf-8", "utf-8-sig"):
+                users.write_text(users.read_text(), encoding)
+                self.assertIn("its parent is disabled", attempt(*command).stdout)
+            users.write_text('{"off": ')
+            self.assertIn("export it again", fails(*command))
         other = json_file({"access_key": "CEPH", "secret_key": "another secret"})
         self.assertIn("skipped", fails("s3", "key", "import", other, "--user", self.user))
         for name, code in (("CEPH", None), ("a@minio", None), ("svc", "AccessDenied"),

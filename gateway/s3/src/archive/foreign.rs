@@ -108,10 +108,7 @@ impl Archive {
         document: Option<&str>,
     ) -> Result<()> {
         let stored = match document {
-            // Object lock is never turned off, and nothing that protects the bucket is dropped.
-            None if [OBJECT_LOCK, PUBLIC_ACCESS, OWNERSHIP, ENCRYPTION].contains(&name) => {
-                return Ok(());
-            }
+            None if Archive::is_protective(name) => return Ok(()),
             None => None,
             Some(policy) if name == POLICY => {
                 let policy = super::buckets::rename(policy, source, &bucket.name);
@@ -125,6 +122,11 @@ impl Archive {
             true
         };
         Ok(bucket.change(edit).await.map(drop)?)
+    }
+
+    /// Whether an import keeps this setting if the source lacks it.
+    pub fn is_protective(name: &str) -> bool {
+        [OBJECT_LOCK, PUBLIC_ACCESS, OWNERSHIP, ENCRYPTION].contains(&name)
     }
 
     /// Stores a version for the bucket's owner, and returns what it has left out. It is encrypted
