@@ -22,6 +22,7 @@ pub mod image;
 mod index;
 mod list;
 mod locks;
+mod mirror_guard;
 mod objecter;
 #[doc(hidden)]
 pub mod order;

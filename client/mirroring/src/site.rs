@@ -2,14 +2,13 @@
 
 use crate::record::{Kind, Member, Record};
 use futures_util::future::LocalBoxFuture;
+use nacre_client::image::mirror::REGISTRY;
 use nacre_client::{Cluster, ErrorCode, Object, OpError, OpenOptions, Pool, Result, if_found};
 use nacre_types::Feature;
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-/// An omap from a mirror's ID to its [`Record`]. It also carries the mirrors' locks.
-const REGISTRY: &str = "mirrors";
 pub const MIRRORS_MAX: usize = 5_000;
 
 /// Starts another client of a site, which runs until the second value is dropped. Each mount needs

@@ -14,14 +14,13 @@ use crate::site::{Named, Site, Span, Survey, ends, lost_point};
 use nacre_admin::subvolume::{Metadata, Snapshot, State, Subvolume, by_id};
 use nacre_client::fs::Subvolumes;
 use nacre_client::fs::layout::ROOT;
-use nacre_client::fs::subvolume::NewSubvolume;
+use nacre_client::fs::subvolume::{MIRROR_POINT as POINT, NewSubvolume};
 use nacre_client::fs::tree::Tree;
 use nacre_client::{ErrorCode, OpError, Result, if_found};
 use sessions::{evict_writer, unmounted};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-const POINT: &str = ".mirror.";
 /// A label with the mirror's ID, on a copy that has no point yet.
 const NEW_COPY: &str = "mirror.new";
 
@@ -30,7 +29,7 @@ fn point_name(point: u64) -> String {
 }
 
 fn catalogue(site: &Site) -> Subvolumes {
-    Subvolumes::new(site.pool.cluster(), site.fs.as_deref().unwrap_or_default())
+    Subvolumes::new(site.pool.cluster(), site.fs.as_deref().unwrap_or_default()).past_seal()
 }
 
 /// A record is only as trustworthy as the data pool, so it must not reach another file system.
@@ -39,7 +38,7 @@ async fn find(site: &Site, member: &str) -> Result<(Subvolume, Tree)> {
     if site.fs.as_ref() != Some(&found.filesystem) {
         return Err(OpError::new(ErrorCode::NotFound, "the subvolume is in another file system"));
     }
-    let tree = Tree::of_id(site.pool.cluster(), found.id);
+    let tree = Tree::of_id(site.pool.cluster(), found.id).past_seal();
     Ok((found, tree))
 }
 

@@ -5,10 +5,12 @@
 //! tries the other. Every call may be repeated.
 
 mod purge;
+mod seal;
 mod server;
 mod snapshots;
 
 pub use purge::delete_objects;
+pub use seal::MIRROR_POINT;
 pub(super) use server::Retries;
 pub use server::{controlled_tree, mds_request, open, tree};
 
@@ -41,12 +43,13 @@ pub struct NewSubvolume {
 pub struct Subvolumes {
     cluster: Cluster,
     fs: String,
+    passes_seal: bool,
 }
 
 impl Subvolumes {
     /// Sends nothing. With an empty `fs`, the handle finds subvolumes of any file system by ID.
     pub fn new(cluster: &Cluster, fs: &str) -> Subvolumes {
-        Subvolumes { cluster: cluster.clone(), fs: fs.into() }
+        Subvolumes { cluster: cluster.clone(), fs: fs.into(), passes_seal: false }
     }
 
     /// Sends a command to the monitors. Those of level 1 do not know it.
@@ -167,6 +170,7 @@ impl Subvolumes {
 
     /// Sets these labels and keeps the others. An empty value removes its key.
     pub async fn set_metadata(&self, name: &str, metadata: Metadata) -> Result<Subvolume> {
+        self.check_unsealed(self.get(name).await?.id).await?;
         self.ask(&SetMetadata { fs: self.fs.clone(), name: name.into(), metadata }).await
     }
 
@@ -191,6 +195,7 @@ impl Subvolumes {
         retain_snapshots: bool,
     ) -> Result<Subvolume> {
         let id = self.get(name).await?.id;
+        self.check_removable(id).await?;
         let keep_seconds = keep.as_secs().saturating_add(u64::from(keep.subsec_nanos() > 0));
         let command = Rm { fs: self.fs.clone(), name: by_id(id), keep_seconds, retain_snapshots };
         self.close_and_ask(id, &command).await

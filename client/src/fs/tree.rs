@@ -32,6 +32,7 @@ pub const READER_PLACE: &str = "snapshot reader";
 pub struct Tree {
     cluster: Cluster,
     id: u32,
+    subvolumes: Subvolumes,
     data: OnceCell<(Pool, Naming)>,
 }
 
@@ -43,16 +44,20 @@ impl Tree {
 
     /// Sends nothing.
     pub fn of_id(cluster: &Cluster, id: u32) -> Tree {
-        Tree { cluster: cluster.clone(), id, data: OnceCell::new() }
+        let subvolumes = Subvolumes::new(cluster, "");
+        Tree { cluster: cluster.clone(), id, subvolumes, data: OnceCell::new() }
+    }
+
+    /// A handle for the mirror job.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn past_seal(self) -> Tree {
+        Tree { subvolumes: self.subvolumes.past_seal(), ..self }
     }
 
     /// The ID of the file system or subvolume.
     pub fn id(&self) -> u32 {
         self.id
-    }
-
-    fn subvolumes(&self) -> Subvolumes {
-        Subvolumes::new(&self.cluster, "")
     }
 
     /// The data pool and its object names. The ancestors in them can be outdated.
@@ -133,7 +138,7 @@ impl Tree {
     /// Takes a managed snapshot of a directory, or returns the one of that name.
     pub async fn create_snapshot(&self, dir: u64, name: &str) -> Result<Snapshot> {
         if dir == ROOT && self.data().await?.1.is_subvolume() {
-            return self.subvolumes().create_snapshot(&by_id(self.id), name, Metadata::new()).await;
+            return self.subvolumes.create_snapshot(&by_id(self.id), name, Metadata::new()).await;
         }
         self.send(SnapshotCommand::Create { dir, name: name.into() }).await?;
         self.snapshot(dir, name).await
@@ -147,7 +152,7 @@ impl Tree {
     /// Removes a snapshot by its ID, if it exists.
     pub async fn remove_snapshot(&self, id: u64) -> Result<()> {
         match self.data().await?.1.is_subvolume() {
-            true => self.subvolumes().remove_snapshot_by_id(self.id, id).await,
+            true => self.subvolumes.remove_snapshot_by_id(self.id, id).await,
             false => self.send(SnapshotCommand::Remove { id }).await.map(drop),
         }
     }

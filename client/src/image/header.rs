@@ -30,7 +30,7 @@ const FEATURES_KNOWN: u64 =
 /// Most snapshots of an image: a write to an object that has seen none of them carries them all.
 pub const SNAPSHOTS_MAX: usize = 4000;
 /// How often a change is tried again when others change the header at the same time.
-const UPDATE_ATTEMPTS: usize = 100;
+pub(super) const UPDATE_ATTEMPTS: usize = 100;
 
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(super) struct Fields {

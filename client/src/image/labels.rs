@@ -1,6 +1,6 @@
 //! Users' metadata of an image or a pool. Programs keep theirs in [`Metadata`], out of users' reach.
 
-use super::header::Header;
+use super::header::{Header, UPDATE_ATTEMPTS};
 use super::layout::header_name;
 use super::{Metadata, directory};
 use crate::{ErrorCode, Object, ObjectRequest, OpError, Pool, Result, if_found};
@@ -32,9 +32,24 @@ impl Labels {
         Labels { guarded: None, ..self }
     }
 
-    async fn check_unsealed(&self) -> Result<()> {
-        let Some(id) = &self.guarded else { return Ok(()) };
-        Header::read(self.object.pool(), id).await?.must_be_unsealed()
+    /// Makes a change only while the image has no seal.
+    async fn change(&self, add: &dyn Fn(ObjectRequest) -> ObjectRequest) -> Result<()> {
+        let (pool, mut attempt) = (self.object.pool(), 0);
+        loop {
+            let mut request = ObjectRequest::new();
+            if let Some(id) = &self.guarded {
+                let header = Header::read(pool, id).await?;
+                header.must_be_unsealed()?;
+                request = request.assert_version(header.version);
+            }
+            match self.object.run(add(request)).await {
+                Err(error) if error.code == ErrorCode::Canceled && attempt < UPDATE_ATTEMPTS => {
+                    attempt += 1;
+                    super::backoff::before_attempt(pool.cluster(), attempt).await;
+                }
+                result => return result.map(drop),
+            }
+        }
     }
 
     pub async fn all(&self) -> Result<Metadata> {
@@ -56,21 +71,18 @@ impl Labels {
             return Err(OpError::new(ErrorCode::InvalidArgument, "the key must not be empty"));
         }
         super::check_level(self.object.pool(), "setting metadata").await?;
-        self.check_unsealed().await?;
-        // The `stat` keeps a removed header from coming back.
-        let request = ObjectRequest::new();
-        let request = if self.object.name() == POOL_OBJECT { request } else { request.stat() };
-        self.object
-            .run(request.omap_set([(format!("{PREFIX}{key}"), value.to_owned())]))
-            .await
-            .map(drop)
+        self.change(&|request| {
+            // The `stat` keeps a removed header from coming back.
+            let request = if self.object.name() == POOL_OBJECT { request } else { request.stat() };
+            request.omap_set([(format!("{PREFIX}{key}"), value.to_owned())])
+        })
+        .await
     }
 
     /// `NotFound` if the key is not set.
     pub async fn remove(&self, key: &str) -> Result<()> {
         self.get(key).await?;
-        self.check_unsealed().await?;
-        self.object.omap_remove([format!("{PREFIX}{key}")]).await
+        self.change(&|request| request.omap_remove([format!("{PREFIX}{key}")])).await
     }
 
     pub(super) async fn copy_to(&self, target: &Labels) -> Result<()> {

@@ -145,17 +145,24 @@ impl Pool {
         check_name("image", to)?;
         let (id, header) = directory::find(self, from).await?;
         header.must_be_unsealed()?;
-        self.rename_found(&id, from, to).await
+        self.rename_found(&id, from, to, Header::must_be_unsealed).await
     }
 
-    pub(super) async fn rename_found(&self, id: &str, from: &str, to: &str) -> Result<()> {
+    /// Takes the new name back if the header fails `check` by then.
+    pub(super) async fn rename_found(
+        &self,
+        id: &str,
+        from: &str,
+        to: &str,
+        check: fn(&Header) -> Result<()>,
+    ) -> Result<()> {
         directory::rename(self, from, to, id).await?;
-        Header::update(self, id, |header| {
-            header.fields.name = to.into();
-            Ok(())
-        })
-        .await
-        .map(drop)
+        let update = |header: &mut Header| check(header).map(|()| header.fields.name = to.into());
+        let renamed = Header::update(self, id, update).await;
+        if renamed.as_ref().is_err_and(|error| error.code == ErrorCode::ReadOnly) {
+            directory::rename(self, to, from, id).await?;
+        }
+        renamed.map(drop)
     }
 
     /// Like [`Pool::rename_image`], but `Busy` if a client still has the image open after `wait`.
@@ -215,6 +222,7 @@ impl Pool {
                 }
             },
         };
+        header.check_removable(self, &id).await?;
         may_go(&header)?;
         self.remove_all_but_name(&id, name, &may_go, options, progress).await?;
         directory::remove(self, name, &id).await

@@ -7,16 +7,18 @@ mod delta;
 mod receive;
 
 pub use crate::concurrent::all as concurrently;
+pub use crate::mirror_guard::REGISTRY;
 pub use delta::Delta;
 pub use receive::{
-    create_copy, describe, labels, record_snapshot, rename, retire_snapshots, write_ranges,
+    create_copy, describe, labels, record_snapshot, rename, rename_group, retire_snapshots,
+    write_ranges,
 };
 
 use super::header::Header;
 use super::layout::header_name;
 use super::relocate::following;
 use super::{Image, ImageInfo, OpenOptions, Snapshot, handover, owner, protection, succession};
-use crate::{ErrorCode, OpError, Pool, Result};
+use crate::{ErrorCode, OpError, Pool, Result, mirror_guard};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -93,9 +95,14 @@ impl Header {
         if self.fields.seal.is_none() {
             return Ok(());
         }
-        let name = &self.fields.name;
-        let text = format!("image '{name}' is a read-only mirror: make this change on the primary");
-        Err(OpError::new(ErrorCode::ReadOnly, text))
+        Err(mirror_guard::sealed(&format!("image '{}'", self.fields.name)))
+    }
+
+    pub(super) async fn check_removable(&self, pool: &Pool, id: &str) -> Result<()> {
+        if self.fields.seal.is_none() {
+            return Ok(());
+        }
+        Box::pin(mirror_guard::check_removable(pool, id)).await
     }
 }
 

@@ -10,6 +10,7 @@ use super::{
     GROUP_IMAGES_MAX, Image, ImageInfo, OpenOptions, Ownership, Snapshot, check_name, directory,
     snapshot_together,
 };
+use crate::mirror_guard::{self, Mirror};
 use crate::{ErrorCode, ObjectRequest, OpError, Pool, Result, if_found};
 use prost::Message;
 
@@ -152,7 +153,7 @@ impl Group {
     }
 
     /// Stores a new record under this name, or moves that of `old` there.
-    async fn enter(&self, old: Option<&Group>) -> Result<()> {
+    pub(super) async fn enter(&self, old: Option<&Group>) -> Result<()> {
         check_name("group", &self.name)?;
         let keys: Vec<String> =
             [self].into_iter().chain(old).map(|it| directory::key(&it.name)).collect();
@@ -182,12 +183,32 @@ impl Group {
         self.enter(None).await
     }
 
+    async fn mirror(&self) -> Result<Option<Mirror>> {
+        let mut members = self.read().await?.members;
+        members.retain(|member| *member == Address::new(&self.pool, &member.id));
+        let ids = Vec::from_iter(members.iter().map(|member| &*member.id));
+        Box::pin(Mirror::of_group(&self.pool, &ids)).await
+    }
+
+    /// Fails if the group is mirrored, and the change would give it other members than its mirror.
+    async fn check_mirror(&self, diverges: &dyn Fn(&Mirror) -> bool) -> Result<()> {
+        if self.mirror().await?.as_ref().is_some_and(diverges) {
+            let problem = "is mirrored: run `nacre mirror disable --group` on its primary first";
+            return Err(self.error(ErrorCode::Busy, problem));
+        }
+        Ok(())
+    }
+
     pub async fn rename(&self, to: &str) -> Result<()> {
+        if self.mirror().await?.is_some_and(|mirror| mirror.is_sealed()) {
+            return Err(mirror_guard::sealed(&format!("group '{}'", self.name)));
+        }
         self.pool.image_group(to).enter(Some(self)).await
     }
 
     /// Removes the group and its snapshots. The images stay.
     pub async fn remove(&self, options: &OpenOptions) -> Result<()> {
+        self.check_mirror(&|_| true).await?;
         for snapshot in self.snapshots().await? {
             self.remove_snapshot(&snapshot.name, options).await?;
         }
@@ -220,6 +241,7 @@ impl Group {
                 other.error(ErrorCode::AlreadyExists, &format!("has image '{name}' already"))
             );
         }
+        self.check_mirror(&|mirror| !mirror.has(&info.id)).await?;
         if self.images().await?.len() >= GROUP_IMAGES_MAX {
             let problem = format!("has {GROUP_IMAGES_MAX} images, which is the limit");
             return Err(self.error(ErrorCode::TooLarge, &problem));
@@ -244,6 +266,7 @@ impl Group {
             return Err(self.error(ErrorCode::NotFound, "does not have that image"));
         }
         // A refusal must come before the group's snapshots are marked.
+        self.check_mirror(&|mirror| mirror.has(id)).await?;
         if_found(super::handover::check_may_write(pool, id).await)?;
         let parts = if_found(pool.stored_image(id).await)?.map_or(Vec::new(), |it| it.snapshots);
         self.change(&|record| {

@@ -120,6 +120,7 @@ impl Pool {
         check_name("image", name)?;
         let (id, header) = directory::find(self, name).await?;
         header.must_stay()?;
+        header.check_removable(self, &id).await?;
         let object = self.object(header_name(&id));
         let lease = owner::acquire(&object, name, Ownership::Alone, options).await?;
         let moved = async {

@@ -80,6 +80,7 @@ fn a_tree_moves_as_planned_and_by_force() -> Result<()> {
     east.line("fs subvolume resize files home 1G")?;
     let changed = visit(&east, "home", CHANGE)?;
     with_peer_reader(&east, "mirror demote --fs files/home")?;
+    east.line_fails("fs subvolume rm files home", &["may still lack the last writes"])?;
     with_stalled_job(&west, "mirror promote --fs files/home")?;
     expect_write(&east, "tenant", false)?;
     expect_write(&west, "tenant", true)?;

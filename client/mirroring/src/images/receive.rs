@@ -229,7 +229,7 @@ async fn form_group(transfer: &Transfer<'_>) -> Result<()> {
     let group = pool.image_group(&transfer.source.name);
     match pool.group_of(&pool.image_of_id(&record.members[0]).await?).await? {
         Some(old) if old.name() == group.name() => {}
-        Some(old) => old.rename(group.name()).await?,
+        Some(old) => mirror::rename_group(&old, group.name()).await?,
         None if if_found(group.images().await)?.is_some_and(|images| images.is_empty()) => {}
         None => group.create().await?,
     }

@@ -164,3 +164,24 @@ fn only_a_copy_has_a_feature_that_released_clients_refuse() {
         Ok(())
     });
 }
+
+#[test]
+fn a_demoted_primary_stays_until_the_peer_has_its_last_point() {
+    mirrored(async |a, b, id| {
+        let options = &OpenOptions::default();
+        write(a, "i", 0..1, 2).await;
+        a.demote(id).await?;
+        for _ in 0..2 {
+            assert_eq!(code(a.pool.remove_image("i", options, &|_| ()).await), ErrorCode::Busy);
+            let trashed = a.pool.trash_image("i", Default::default(), options).await;
+            assert_eq!(code(trashed), ErrorCode::Busy);
+            a.compare(id, b).await?;
+        }
+        round(a, b, id).await;
+        a.pool.remove_image("i", options, &|_| ()).await?;
+        round(a, b, id).await;
+        b.promote(id, false).await?;
+        assert_eq!(content(b, "i").await?[0], 2);
+        Ok(())
+    });
+}

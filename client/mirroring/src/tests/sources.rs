@@ -236,3 +236,28 @@ fn an_image_is_not_mirrored_while_it_is_restored() {
         Ok(())
     });
 }
+
+#[test]
+fn a_mirrored_group_keeps_its_members_and_only_the_primary_renames_it() {
+    mirrored(async |a, b, _| {
+        let (group, options) = (a.pool.image_group("g"), &OpenOptions::default());
+        group.create().await?;
+        create(a, "j").await;
+        group.add_image(&a.pool, "j").await?;
+        let (id, member) = (&enable(a, Kind::Group, "g").await, &a.pool.image_id("j").await?);
+        round(a, b, id).await;
+        assert_eq!(code(b.pool.image_group("g").rename("h").await), ErrorCode::ReadOnly);
+        group.rename("h").await?;
+        round(a, b, id).await;
+        for pool in [&a.pool, &b.pool] {
+            let group = pool.image_group("h");
+            assert_eq!(code(group.add_image(pool, "i").await), ErrorCode::Busy);
+            assert_eq!(code(group.remove_image(pool, member, options).await), ErrorCode::Busy);
+            assert_eq!(code(group.remove(options).await), ErrorCode::Busy);
+        }
+        a.disable(id).await?;
+        round(a, b, id).await;
+        assert!(b.pool.image_groups().await?.is_empty());
+        a.pool.image_group("h").remove_image(&a.pool, member, options).await
+    });
+}

@@ -79,6 +79,7 @@ impl Subvolumes {
     }
 
     pub(in crate::fs) async fn remove_snapshot_by_id(&self, tree: u32, id: u64) -> Result<()> {
+        self.check_snapshot_removable(tree, id).await?;
         let remove = RmSnapshot { fs: self.fs.clone(), name: by_id(tree), id };
         self.change(tree, &remove, &TreeCommand::RemoveSnapshot { id }).await
     }

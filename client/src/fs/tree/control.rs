@@ -28,7 +28,7 @@ impl Tree {
         self.require_level().await?;
         let deadline = self.cluster.now() + MOUNTS_WAIT;
         loop {
-            match self.subvolumes().close_and_ask(self.id, command).await {
+            match self.subvolumes.close_and_ask(self.id, command).await {
                 Err(error) if error.code == ErrorCode::Busy && self.cluster.now() < deadline => {
                     self.cluster.sleep(POLL).await;
                 }
@@ -45,6 +45,7 @@ impl Tree {
 
     /// Renames a subvolume. Fails with `Busy` while it is mounted.
     pub async fn rename(&self, name: &str) -> Result<()> {
+        self.subvolumes.check_unsealed(self.id).await?;
         self.change_unmounted(&Rename::new(self.id, name.into())).await
     }
 
@@ -60,7 +61,7 @@ impl Tree {
     /// Makes a clone without snapshots independent of its ancestors. Once begun, this completes
     /// without the caller. Fails with `Busy` while the clone is mounted.
     pub async fn flatten(&self) -> Result<()> {
-        if self.subvolumes().get(&by_id(self.id)).await?.origin.is_none() {
+        if self.subvolumes.get(&by_id(self.id)).await?.origin.is_none() {
             return Ok(());
         }
         self.change_unmounted(&Flatten::new(self.id)).await?;

@@ -3,7 +3,7 @@
 use super::{Seal, is_mirrored, is_mirrored_key};
 use crate::image::header::{Fields, Header, SnapshotRecord};
 use crate::image::layout::Layout;
-use crate::image::{Image, ImageInfo, Labels, Snapshot, check_name, directory, protection};
+use crate::image::{Group, Image, ImageInfo, Labels, Snapshot, check_name, directory, protection};
 use crate::{ObjectRequest, Pool, Result, if_found};
 use bytes::Bytes;
 use std::ops::Range;
@@ -100,7 +100,12 @@ pub async fn retire_snapshots(image: &Image, source: &ImageInfo, keep: bool) -> 
 /// Like [`Pool::rename_image`], past the seal.
 pub async fn rename(pool: &Pool, id: &str, from: &str, to: &str) -> Result<()> {
     check_name("image", to)?;
-    pool.rename_found(id, from, to).await
+    pool.rename_found(id, from, to, |_| Ok(())).await
+}
+
+/// Like [`Group::rename`], past the seal.
+pub async fn rename_group(group: &Group, to: &str) -> Result<()> {
+    group.pool().image_group(to).enter(Some(group)).await
 }
 
 /// Like [`Pool::image_labels`], past the seal.

@@ -34,18 +34,6 @@ impl TreeArgs {
     }
 }
 
-/// How the names of a mirror's points begin.
-pub const POINT_PREFIX: &str = ".mirror.";
-
-/// The monitors cannot refuse this, because the mirror job removes a copy's points too.
-pub async fn check_may_remove_point(tree: &Tree) -> anyhow::Result<()> {
-    ensure!(
-        !tree.control().await?.read_only,
-        "a failover needs this point of a mirror's copy: to free it, disable the mirror"
-    );
-    Ok(())
-}
-
 #[derive(Args)]
 pub struct DirectoryArgs {
     #[command(flatten)]
@@ -150,9 +138,6 @@ impl SnapshotCommand {
                                 )?
                         }
                     };
-                    if old.name.starts_with(POINT_PREFIX) {
-                        check_may_remove_point(&tree).await?;
-                    }
                     tree.remove_snapshot(old.id).await?;
                     Ok(old)
                 })?;

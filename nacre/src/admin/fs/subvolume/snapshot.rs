@@ -2,7 +2,6 @@
 
 use super::{Target, call, parse_limit, print, print_ready};
 use crate::admin::Context;
-use crate::admin::fs::snapshot::{POINT_PREFIX, check_may_remove_point};
 use crate::cli::examples;
 use clap::Subcommand;
 use nacre_admin::Answer as _;
@@ -108,13 +107,7 @@ impl SnapshotCommand {
                 let text = format!("rolled '{name}' back to snapshot '{snapshot}'");
                 print(context, &json!({"subvolume": name, "snapshot": snapshot}), text)
             }
-            SnapshotCommand::Rm { target, snapshot } => {
-                if snapshot.starts_with(POINT_PREFIX) {
-                    target
-                        .tree()
-                        .with(context, async |tree| check_may_remove_point(&tree).await)?;
-                }
-                let Target { fs, name } = target;
+            SnapshotCommand::Rm { target: Target { fs, name }, snapshot } => {
                 call(context, &fs, async |all| all.remove_snapshot(&name, &snapshot).await)?;
                 let text = format!("removed snapshot '{snapshot}' of '{name}'");
                 print(context, &json!({"subvolume": name, "snapshot": snapshot}), text)
