@@ -170,6 +170,9 @@ pub struct Record {
     pub every_seconds: Option<u64>,
     #[prost(uint64, tag = "22")]
     pub(crate) peer_term_number: u64,
+    /// Intervals are counted from so many seconds after midnight UTC of 1 January 1970.
+    #[prost(uint32, tag = "23")]
+    pub start_seconds: u32,
 }
 
 impl Record {
@@ -199,6 +202,13 @@ impl Record {
             && self.points.len() <= POINTS_MAX
             && self.points.is_sorted_by(|older, newer| older.number < newer.number)
             && self.newest().is_none_or(|point| point.number < u64::MAX)
+    }
+
+    /// Numbers the intervals. A point is due whenever this changes.
+    pub fn slot(&self, now_ms: u64, pool_seconds: u64) -> u64 {
+        let seconds = (now_ms / 1000).saturating_sub(self.start_seconds.into());
+        let own = self.every_seconds.unwrap_or(pool_seconds).max(1);
+        seconds / own + if own > pool_seconds { seconds / pool_seconds } else { 0 }
     }
 
     pub fn is_primary(&self) -> bool {

@@ -62,14 +62,15 @@ impl Site {
         self.in_turn(id, Priority::Command, leave).await
     }
 
-    /// Sets [`Record::every_seconds`].
-    pub async fn set_interval(&self, id: &str, seconds: u64) -> Result<()> {
-        if self.get(id).await?.every_seconds == Some(seconds) {
+    /// Sets [`Record::every_seconds`] and [`Record::start_seconds`].
+    pub async fn set_interval(&self, id: &str, seconds: u64, start_seconds: u32) -> Result<()> {
+        let (record, wanted) = (self.get(id).await?, (Some(seconds), start_seconds));
+        if (record.every_seconds, record.start_seconds) == wanted {
             return Ok(());
         }
         let set = async |turn: &mut Turn| {
             turn.must_exist()?;
-            turn.record.every_seconds = Some(seconds);
+            (turn.record.every_seconds, turn.record.start_seconds) = wanted;
             turn.save().await
         };
         self.in_turn(id, Priority::Command, set).await

@@ -157,3 +157,14 @@ fn a_record_has_its_golden_bytes() {
     assert_eq!(record.points, [Point { id: 5, term: 0, number: 7, as_of_ms: 9 }]);
     assert_eq!(record.encode_to_vec(), bytes);
 }
+
+#[test]
+fn points_are_due_at_the_start_time_and_at_both_intervals() {
+    let record = Record { every_seconds: Some(10), start_seconds: 3, ..Record::default() };
+    let due = |pool_seconds| {
+        let slot = |second: u64| record.slot(second * 1000, pool_seconds);
+        Vec::from_iter((5..25).filter(|&second| slot(second) != slot(second - 1)))
+    };
+    assert_eq!(due(60), [13, 23]);
+    assert_eq!(due(7), [10, 13, 17, 23, 24]);
+}

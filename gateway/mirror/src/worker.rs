@@ -182,9 +182,11 @@ impl Worker {
             {
                 continue;
             }
-            let seconds = own.and_then(|record| record.every_seconds).unwrap_or(u64::MAX);
-            let interval_ms = seconds.clamp(1, self.settings.every_seconds) * 1000;
-            let slot = now_ms / if *key == enrolling { ENROLL_PERIOD_MS } else { interval_ms };
+            let slot = match own {
+                _ if *key == enrolling => now_ms / ENROLL_PERIOD_MS,
+                Some(own) => own.slot(now_ms, self.settings.every_seconds),
+                None => now_ms / 1000 / self.settings.every_seconds,
+            };
             let is_due =
                 task.slot.replace(slot) != Some(slot) || own.is_some_and(Record::is_interrupted);
             if *key == enrolling {

@@ -29,8 +29,8 @@ pub trait Copies: Send + Sync {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum MirrorChange {
-    /// The volume must be copied at least this often.
-    Enable(Option<Duration>),
+    /// The volume must be copied at least this often, counted from so many seconds after midnight UTC.
+    Enable(Option<(Duration, u32)>),
     /// It has no effect on a copy, which follows its primary.
     Disable,
     /// It fails with `InUse` only if waiting for the peer would not help.

@@ -161,7 +161,7 @@ fn a_volume_moves_to_another_cluster_and_back_under_its_handle() -> Result<()> {
     says(&refused(here.switch("Enable", "5"), Code::InvalidArgument)?, &["like 5m"])?;
     let timed = Enable([("schedulingStartTime".into(), "14:00".into())].into(), here.source());
     let timed = east.call::<()>("/replication.Controller/EnableVolumeReplication", timed);
-    says(&refused(timed, Code::InvalidArgument)?, &["no fixed start"])?;
+    says(&refused(timed, Code::InvalidArgument)?, &["needs schedulingInterval"])?;
     here.switch("Enable", "1h")?;
     here.role("Promote", false)?;
     wait_for("the first copy", limit, || here.is_healthy())?;

@@ -13,6 +13,8 @@ use nacre_node::{MirrorChange, Volumes};
 use prost::Message;
 use std::sync::Arc;
 use std::time::Duration;
+use time::OffsetDateTime;
+use time::format_description::well_known::Iso8601;
 use tonic::Code;
 
 const INTERVAL: &str = "schedulingInterval";
@@ -98,6 +100,13 @@ fn interval(text: &str) -> Result<Duration, Refused> {
     seconds.map(Duration::from_secs).ok_or_else(wrong)
 }
 
+/// The seconds after midnight UTC of a time in ISO 8601.
+fn time_of_day(text: &str) -> Option<u32> {
+    let zone = if text.contains(['Z', '+', '-']) { "" } else { "Z" };
+    let time = OffsetDateTime::parse(&format!("1970-01-02T{text}{zone}"), &Iso8601::PARSING);
+    u32::try_from(time.ok()?.unix_timestamp() % 86_400).ok()
+}
+
 async fn change(controller: &Controller, id: &str, change: MirrorChange) -> Result<(), Refused> {
     let (volume, what) = (id.to_owned(), format!("changing the mirror of {id}: {change:?}"));
     let work =
@@ -111,15 +120,14 @@ pub async fn enable(controller: Arc<Controller>, request: SwitchRequest) -> Resu
         return Err(Refused::invalid(format!("{MODE} must be snapshot")));
     }
     let id = volume(request.volume, request.source)?;
-    // A failover begins with this call, and must not stop at the standby's class.
-    if parameters.get(START).is_some_and(|time| !time.is_empty())
-        && copies(&*controller.volumes)?.mirror_status(id.clone()).await.is_err()
-    {
-        let advice = "intervals have no fixed start, so remove it from the class";
-        return Err(Refused::invalid(format!("{START} is not supported: {advice}")));
-    }
     let every = parameters.get(INTERVAL).map(|text| interval(text)).transpose()?;
-    change(&controller, &id, MirrorChange::Enable(every)).await
+    let start = match parameters.get(START).filter(|time| !time.is_empty()) {
+        None => 0,
+        Some(time) => every.and(time_of_day(time)).ok_or_else(|| {
+            Refused::invalid(format!("{START} must be like 14:00:00-05:00, and needs {INTERVAL}"))
+        })?,
+    };
+    change(&controller, &id, MirrorChange::Enable(every.zip(Some(start)))).await
 }
 
 pub async fn disable(controller: Arc<Controller>, request: SwitchRequest) -> Result<(), Refused> {
@@ -158,4 +166,14 @@ pub async fn info(controller: Arc<Controller>, request: InfoRequest) -> Result<I
         status: if status.problem.is_none() { HEALTHY } else { DEGRADED },
         status_message: status.problem.unwrap_or("the copy follows its primary".into()),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_start_time_is_converted_to_utc() {
+        let times = ["14:00:00-05:00", "00:30+01:00", "00:01", "25:00", "noon"];
+        let expected = [Some(19 * 3600), Some(84_600), Some(60), None, None];
+        assert_eq!(times.map(super::time_of_day), expected);
+    }
 }

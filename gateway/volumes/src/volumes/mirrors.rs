@@ -135,8 +135,8 @@ impl Catalogue {
         }
         let record = found.record().await?;
         let changed = match change {
-            MirrorChange::Enable(Some(every)) => {
-                site.set_interval(&record.id, every.as_secs()).await
+            MirrorChange::Enable(Some((every, start))) => {
+                site.set_interval(&record.id, every.as_secs(), start).await
             }
             MirrorChange::Enable(None) => Ok(()),
             MirrorChange::Disable if found.is_copy().await? => Ok(()),
