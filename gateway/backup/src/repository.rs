@@ -8,6 +8,7 @@ mod lock;
 mod maintenance;
 mod packer;
 mod reserve;
+mod rewritten;
 
 pub use backend::{Access, FileKind};
 pub use content::{ChunkWriter, Chunks, data_runs};
@@ -60,6 +61,16 @@ pub async fn blocking<T: Send + 'static>(
         tokio::task::spawn_blocking(work).await
     });
     task.await??
+}
+
+/// The error for a blob that no pack has.
+#[derive(Debug)]
+struct Missing(Id);
+
+impl std::fmt::Display for Missing {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "blob {} is missing from the repository", self.0.short())
+    }
 }
 
 fn damaged(kind: FileKind, id: Id) -> String {
@@ -171,7 +182,7 @@ impl Repository {
     }
 
     pub async fn load(&self, kind: BlobKind, id: Id) -> Result<Vec<u8>> {
-        let missing = || format!("the repository is damaged: blob {} is missing", id.short());
+        let missing = || Missing(id);
         let location = *self.index.borrow_mut().find(kind, id).with_context(missing)?;
         let (pack, blob) = (self.index.borrow().packs[location.pack as usize], location.blob);
         let range = blob.offset.into()..u64::from(blob.offset) + u64::from(blob.length);

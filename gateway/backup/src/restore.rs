@@ -104,7 +104,9 @@ impl RestoreArgs {
         }
         let backups = Backup::among(found.snapshots);
         for backup in self.candidates(session, &backups)? {
-            let (manifest, id) = (backup.manifest(&session.repository).await?, backup.id.short());
+            let (mut manifest, id) =
+                (backup.manifest(&session.repository).await?, backup.id.short());
+            self.resolve(session, backup, &mut manifest).await?;
             match &self.source {
                 None => self.restore_all(session, backup, &manifest).await?,
                 Some(source) => {
@@ -124,6 +126,36 @@ impl RestoreArgs {
             false => "",
         };
         bail!("found no backup of {what}: see `nacre backup ls {}`{hint}", self.repository)
+    }
+
+    /// Replaces the manifest's trees with those that restic has left of them.
+    async fn resolve(
+        &self,
+        session: &Session,
+        backup: &Backup,
+        manifest: &mut Manifest,
+    ) -> Result<()> {
+        let (repository, Manifest { items, problems, .. }) = (&session.repository, manifest);
+        items.retain(|source, _| self.source.as_ref().is_none_or(|wanted| wanted == source));
+        // A restore needs none of the directories above its sources, so they may be damaged.
+        let found = repository.trees_of(backup.snapshot.tree, items.keys()).await;
+        for ((source, saved), found) in items.clone().into_iter().zip(found.unwrap_or_default()) {
+            let resolved = match repository.resolve(&source, saved, found).await {
+                Err(error) if self.all => {
+                    items.remove(&source);
+                    problems.push(format!("{source}: {error:#}"));
+                    continue;
+                }
+                resolved => resolved?,
+            };
+            if !resolved.is_exact {
+                problems.push(format!(
+                    "{source}: `restic repair` has removed its quotas, or the data that it reported"
+                ));
+            }
+            items.insert(source, resolved.tree);
+        }
+        Ok(())
     }
 
     /// What an incomplete backup lacks may lie outside a `--path`, and then is no failure.

@@ -8,7 +8,7 @@ use nacre_tests::mounts::{Mount, can_mount};
 use nacre_tests::sample::noise;
 use nacre_tests::tool::installed;
 use std::fs;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 const MIB: u64 = 1 << 20;
 const RESTIC: &str = "restic --no-cache -r vault -p password";
@@ -85,6 +85,8 @@ fn damage_is_found_restores_nothing_and_is_repaired_by_the_next_backup() -> Resu
 
         let lock = cluster.path("vault/locks").join("0".repeat(64));
         fs::write(&lock, "")?;
+        assert_eq!(back_up(cluster)?, [0, 0]);
+        fs::write(&lock, "damaged")?;
         cluster.line_fails("restore vault image:rbd/db -o copy", &["cannot read a lock"])?;
         script(cluster, "nacre restore vault image:rbd/db -o copy --no-lock; cmp copy disk")?;
         assert_eq!(script(cluster, "stat --printf %a copy")?, "600");
@@ -173,6 +175,34 @@ fn restic_shares_the_repository() -> Result<()> {
         cluster.line("backup release vault")?;
         assert_eq!(back_up(cluster)?, [6, 0]);
         retention_keeps_a_demoted_image(cluster)
+    })
+}
+
+#[test]
+fn a_repair_by_restic_keeps_intact_backups_and_hides_no_loss() -> Result<()> {
+    let find = "restic repair snapshots --help > /dev/null && command -v restic";
+    let Ok(program) = nacre_tests::tool::run(Command::new("sh").args(["-c", find])) else {
+        println!("SKIPPED: restic is older than 0.16");
+        return Ok(());
+    };
+    let restic = RESTIC.replace("restic", program.trim());
+    let repair = format!(
+        "{restic} repair index; {restic} repair snapshots --forget; {restic} prune --max-unused 0"
+    );
+    with_image(3, |cluster| {
+        add_directory(cluster)?;
+        cluster.line("image snap create rbd/db@old")?;
+        back_up(cluster)?;
+        script(cluster, &format!("{repair}; nacre backup prune vault; nacre backup verify vault"))?;
+        cluster.line("restore vault image:rbd/db --to rbd/new")?;
+        script(cluster, "nacre image export rbd/new@old - | cmp disk")?;
+
+        script(cluster, "touch before")?;
+        write(cluster, "1M 4k")?;
+        back_up(cluster)?;
+        script(cluster, &format!("find vault/data -newer before -size +500k -delete; {repair}"))?;
+        cluster.line_fails("restore vault image:rbd/db -o short", &["has removed parts"])?;
+        cluster.line_fails("backup verify vault", &["has removed parts"])
     })
 }
 

@@ -6,6 +6,7 @@ use crate::catalog::Manifest;
 use crate::repository::{Repository, data_runs};
 use crate::restore::Exists;
 use crate::session::Session;
+use crate::source::component;
 use anyhow::{Result, ensure};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
@@ -13,6 +14,7 @@ use nacre_client::image::{CreateOptions, Metadata};
 use nacre_client::{Image, Pool, if_found};
 use nacre_restic::{Id, Node};
 use nacre_volumes::opening::to_write;
+use std::collections::BTreeMap;
 
 /// Metadata with the tree that an image was restored from, and a hash of its snapshots then.
 pub const RESTORED: &str = "restored";
@@ -24,6 +26,19 @@ fn stamp(tree: Id, snapshots: &[nacre_client::image::Snapshot]) -> String {
     format!("{tree} {}", Id::of(list.concat().as_bytes()))
 }
 
+/// The snapshots' trees are found by name, because restic may have replaced them.
+async fn load_record(repository: &Repository, tree: Id) -> Result<Record> {
+    let mut record: Record = repository.load_json(tree, RECORD).await?;
+    let directory = repository.node(tree, "snapshots").await?.subtree.unwrap_or_default();
+    let nodes = repository.load_tree(directory).await?;
+    let trees = BTreeMap::from_iter(nodes.into_iter().map(|node| (node.name, node.subtree)));
+    for snapshot in &mut record.snapshots {
+        let found = trees.get(component(&snapshot.name).as_bytes());
+        snapshot.tree = found.copied().flatten().unwrap_or(snapshot.tree);
+    }
+    Ok(record)
+}
+
 /// With a manifest, a clone becomes one again if its parent was restored from the same backup.
 pub async fn restore(
     session: &Session,
@@ -33,7 +48,7 @@ pub async fn restore(
     all: Option<&Manifest>,
 ) -> Result<()> {
     let (repository, pool) = (&session.repository, session.cluster.image_pool(pool).await?);
-    let record: Record = repository.load_json(tree, RECORD).await?;
+    let record = load_record(repository, tree).await?;
     ensure!(if_found(pool.image_info(name).await)?.is_none_or(|it| it.incomplete), Exists);
     let (staging, options) = (format!("{STAGING}{}", Id::of(name.as_bytes())), to_write("restore"));
     if let Some(all) = all.filter(|_| record.parent.is_some()) {
@@ -76,7 +91,7 @@ async fn begin_clone(
     let Ok(from) = pool.cluster().image_pool(from).await else { return Ok(None) };
     let Some(found) = if_found(from.image_info(name).await)? else { return Ok(None) };
     let is_original = found.metadata.get(RESTORED) == Some(&stamp(tree, &found.snapshots));
-    let parent: Record = repository.load_json(tree, RECORD).await?;
+    let parent = load_record(repository, tree).await?;
     let Some(snapshot) = parent.snapshots.iter().find(|one| is_original && one.id == *id) else {
         return Ok(None);
     };

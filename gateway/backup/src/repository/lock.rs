@@ -78,7 +78,10 @@ impl Repository {
 
     async fn conflict(&self, intent: Intent, own: Option<Id>) -> Result<Option<Lock>> {
         'listing: for _ in 0..LISTINGS_MAX {
-            for id in self.backend.list(FileKind::Lock).await?.into_keys() {
+            let mut files = self.backend.list(FileKind::Lock).await?;
+            // An interrupted upload can leave an empty file, which restic ignores too.
+            files.retain(|_, bytes| *bytes > 0);
+            for id in files.into_keys() {
                 let decode = |json: &[u8]| Ok(serde_json::from_slice::<Lock>(json)?);
                 let lock = self.read_file(FileKind::Lock, id, decode).await;
                 let advice = "cannot read a lock: delete it if no program uses the repository";

@@ -1,7 +1,7 @@
 //! Verification, and the removal of data that no snapshot needs.
 
 use super::inventory::Inventory;
-use super::{FileKind, Intent, Repository, damaged};
+use super::{FileKind, Intent, Missing, Repository, damaged};
 use crate::catalog::{MANIFEST, Manifest, TAG};
 use anyhow::{Context as _, Result, bail, ensure};
 use futures_util::TryStreamExt as _;
@@ -36,7 +36,7 @@ struct Plan {
 impl Repository {
     fn mark(&self, kind: BlobKind, id: Id) -> Result<()> {
         let mut index = self.index.borrow_mut();
-        let found = index.find(kind, id).with_context(|| format!("blob {} is missing", id.short()));
+        let found = index.find(kind, id).context(Missing(id));
         found.map(|location| location.is_used = true)
     }
 
@@ -68,15 +68,21 @@ impl Repository {
         seen.into_iter().try_for_each(|id| self.mark(BlobKind::Tree, id))
     }
 
-    /// `restic repair snapshots` replaces every tree, but a restore reads those of the manifest.
+    /// `restic repair snapshots` replaces every tree, but a restore prefers those of the manifest.
     async fn mark_snapshot(&self, snapshot: &Snapshot) -> Result<()> {
         self.mark_tree(snapshot.tree).await?;
-        if snapshot.tags.iter().any(|tag| tag == TAG) {
-            // Another program can use the tag too, and a later release another format.
-            let manifest = self.load_json::<Manifest>(snapshot.tree, MANIFEST).await;
-            for tree in manifest.unwrap_or_default().items.into_values() {
-                self.mark_tree(tree).await?;
-            }
+        // Another program can use the tag too, and a later release another format.
+        let is_tagged = snapshot.tags.iter().any(|tag| tag == TAG);
+        if !is_tagged || self.find(snapshot.tree, MANIFEST).await?.is_none() {
+            return Ok(());
+        }
+        let items = match self.load_json::<Manifest>(snapshot.tree, MANIFEST).await {
+            Err(error) if error.is::<serde_json::Error>() => return Ok(()),
+            manifest => manifest?.items,
+        };
+        let found = self.trees_of(snapshot.tree, items.keys()).await?;
+        for ((source, saved), found) in items.into_iter().zip(found) {
+            self.resolve(&source, saved, found).await?;
         }
         Ok(())
     }
