@@ -102,6 +102,15 @@ impl FileSystem {
         self.mount.read(ino, offset..offset.saturating_add(length)).await
     }
 
+    /// Reads a file of a snapshot by a description from its diff, without a request to the server.
+    /// The number must have the snapshot's scope, and this mount must have looked at its root.
+    #[doc(hidden)]
+    pub async fn read_snapshot(&self, file: &FsInode, offset: u64, length: u64) -> Answer<Bytes> {
+        self.mount
+            .read_stored(file.ino, file, offset..offset.saturating_add(length), Vec::new())
+            .await
+    }
+
     /// Writes at an offset, or with `append` at the end of the file. It is durable after
     /// [`sync`](Self::sync). Answers the inode as it is then.
     pub async fn write(&self, ino: u64, offset: u64, data: &[u8], append: bool) -> Answer<FsInode> {
@@ -265,6 +274,16 @@ impl Mount {
 
     async fn read_once(&self, ino: u64, range: Range<u64>) -> Answer<Bytes> {
         let (inode, buffered) = self.prepare_read(ino, &range).await?;
+        self.read_stored(ino, &inode, range, buffered).await
+    }
+
+    async fn read_stored(
+        &self,
+        ino: u64,
+        inode: &FsInode,
+        range: Range<u64>,
+        buffered: Vec<(u64, Bytes)>,
+    ) -> Answer<Bytes> {
         let length = range.end.min(inode.size).saturating_sub(range.start);
         if length == 0 {
             return Ok(Bytes::new());

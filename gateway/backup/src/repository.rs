@@ -40,6 +40,7 @@ pub struct Repository {
     /// It has no permits, and is closed to make all loads fail.
     interruption: Semaphore,
     codec: Arc<Codec>,
+    key_file: Id,
     index: RefCell<Index>,
     packer: packer::Packer,
     buffers: content::Buffers,
@@ -110,7 +111,7 @@ impl Repository {
             format!("there is no repository at {place}: make sure that this host can reach it")
         })?;
         backend.outlasts_outages.set(true);
-        let key = find_key(&backend, access).await?;
+        let (key_file, key) = find_key(&backend, access).await?;
         let config = key.open(&config).with_context(|| damaged(FileKind::Config, Id::default()))?;
         let version = serde_json::from_slice::<Config>(&config)?.version;
         ensure!(matches!(version, 1 | 2), "{place} has format version {version}: upgrade Nacre");
@@ -120,11 +121,17 @@ impl Repository {
             content_bytes: Cell::default(),
             interruption: Semaphore::new(0),
             codec: Arc::new(Codec { key, compresses: version == 2 }),
+            key_file,
             index: RefCell::default(),
             packer: Default::default(),
             buffers: Default::default(),
             lock: Default::default(),
         }))
+    }
+
+    /// The value for [`Access::opened`].
+    pub fn opened(&self) -> (Id, Key) {
+        (self.key_file, self.codec.key.clone())
     }
 
     async fn compute<T: Send + 'static>(
@@ -223,7 +230,13 @@ impl Repository {
     }
 }
 
-async fn find_key(backend: &Backend, access: &Access) -> Result<Key> {
+async fn find_key(backend: &Backend, access: &Access) -> Result<(Id, Key)> {
+    // A backup must fail once its password no longer opens the repository.
+    if let Some((id, key)) = access.opened.clone()
+        && backend.read(FileKind::Key, id, None).await?.is_some_and(|file| Id::of(&file) == id)
+    {
+        return Ok((id, key));
+    }
     let files = backend.list(FileKind::Key).await?;
     ensure!(!files.is_empty(), "the repository at {} has lost its keys", access.location);
     let mut problem = format!("wrong password for the repository at {}", access.location);
@@ -231,7 +244,7 @@ async fn find_key(backend: &Backend, access: &Access) -> Result<Key> {
         let Some(file) = backend.read(FileKind::Key, id, None).await? else { continue };
         let (password, is_intact) = (access.password.clone(), Id::of(&file) == id);
         match blocking(move || Key::from_file(&file, &password)).await {
-            Ok(Some(key)) => return Ok(key),
+            Ok(Some(key)) => return Ok((id, key)),
             Ok(None) if is_intact => {}
             _ => problem += &format!(", or {}", damaged(FileKind::Key, id)),
         }

@@ -55,7 +55,8 @@ pub async fn add_repository(cluster: &Cluster, name: &str, access: &Access) -> R
         );
     }
     let is_new = Repository::create(access).await?;
-    Repository::open(access).await?;
+    let access =
+        &Access { opened: Some(Repository::open(access).await?.opened()), ..access.clone() };
     cluster.ask(&Remote::new(id, access.location.clone(), serde_json::to_string(access)?)).await?;
     Ok(is_new)
 }

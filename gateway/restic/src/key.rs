@@ -17,14 +17,14 @@ const TAG_BYTES: usize = 16;
 const SCRYPT_BYTES_MAX: u128 = 256 << 20;
 
 /// It has no `Debug`, so that it cannot end up in a log.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Key {
     mac: MacKey,
     #[serde(with = "base64")]
     encrypt: [u8; 32],
 }
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 struct MacKey {
     #[serde(with = "base64")]
     k: [u8; 16],

@@ -4,6 +4,7 @@
 //! optimization. It is internal: its items can change in any release.
 
 mod documents;
+mod edit;
 mod id;
 mod index;
 mod key;
@@ -12,6 +13,7 @@ pub mod text;
 mod tree;
 
 pub use documents::{Config, Lock, Snapshot};
+pub use edit::TreeEdit;
 pub use id::Id;
 pub use index::{Index, IndexFile, Location, PackListing};
 pub use key::Key;

@@ -16,6 +16,24 @@ proptest! {
     }
 
     #[test]
+    fn an_edit_equals_a_new_encoding(
+        fates in prop::collection::btree_map(r#"(,"inode":1|\{"name":"|[,{\\a]){1,3}"#, 0..3_u64, 0..6),
+    ) {
+        let old = Vec::from_iter(fates.iter().map(|(name, &inode)| {
+            let mut node = Node { inode, ..Node::new(name.as_bytes(), 0o120_777) };
+            node.set_target(name.as_bytes());
+            node.extended_attributes.push(Attribute::new(name.as_bytes(), b""));
+            node
+        }));
+        let change = |nodes: Vec<Node>| {
+            let kept = nodes.into_iter().filter(|node| node.inode < 2);
+            Vec::from_iter(kept.map(|node| Node { size: node.inode * 1000, ..node }))
+        };
+        let (edit, taken) = TreeEdit::begin(Node::encode_tree(old.clone()).unwrap(), &[1, 2]).unwrap();
+        assert_eq!(edit.finish(&change(taken)).unwrap(), Node::encode_tree(change(old)).unwrap());
+    }
+
+    #[test]
     fn any_changed_byte_of_a_pack_is_noticed(content: Vec<u8>, at: usize, compresses: bool) {
         let codec = Codec { key: Key::generate().unwrap(), compresses };
         let mut pack = Pack::default();

@@ -120,5 +120,6 @@ fn access(location: String, secret: &BTreeMap<String, String>) -> Result<Access>
         secret_key: need("AWS_SECRET_ACCESS_KEY")?,
         region: get("AWS_DEFAULT_REGION").unwrap_or_default(),
         ca_pem: get("ca.crt").unwrap_or_default(),
+        opened: None,
     })
 }

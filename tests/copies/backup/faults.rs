@@ -174,7 +174,9 @@ fn restic_shares_the_repository() -> Result<()> {
         assert_restorable(cluster)?;
         cluster.line("backup release vault")?;
         assert_eq!(back_up(cluster)?, [6, 0]);
-        retention_keeps_a_demoted_image(cluster)
+        retention_keeps_a_demoted_image(cluster)?;
+        script(cluster, &format!("echo new > new; {RESTIC} key passwd --new-password-file new"))?;
+        cluster.line_fails("backup run vault", &["wrong password"])
     })
 }
 

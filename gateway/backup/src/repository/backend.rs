@@ -31,6 +31,8 @@ pub struct Access {
     pub secret_key: String,
     pub region: String,
     pub ca_pem: String,
+    /// The key file that the password opened, and its key. It saves each run the key derivation.
+    pub opened: Option<(Id, nacre_restic::Key)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -10,21 +10,23 @@ use nacre_admin::subvolume::Snapshot;
 use nacre_client::fs::FileSystem;
 use nacre_client::fs::layout::{ROOT, Scope, is_directory, is_file};
 use nacre_client::fs::tree::{Change, ChangeKind, Tree};
-use nacre_restic::{Attribute, Id, Node, Quota};
+use nacre_restic::{Attribute, BlobKind, Id, Node, Quota, TreeEdit};
 use nacre_wire::messages::FsInode;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A file up to this size is read whole, without a search for holes or changed ranges.
 const SMALL_BYTES: u64 = 4 << 20;
-/// Further large files that have changed are read whole.
-const LARGE_FILES_MAX: usize = 20_000;
+/// Further large files that have changed are read whole, and further inodes are requested again.
+const REMEMBERED_MAX: usize = 20_000;
 const COMPARED_BYTES: u64 = 1 << 30;
 
 /// Inodes by their stored numbers.
 #[derive(Default)]
 struct Changed {
-    /// Those that have changed, and the directories above them.
-    visited: BTreeSet<u64>,
+    /// Those that have changed, and the directories above them, sorted.
+    visited: Vec<u64>,
+    /// Small files as they are now.
+    small: BTreeMap<u64, FsInode>,
     /// Directories that have gained or lost a name.
     relisted: BTreeSet<u64>,
     rewritten: BTreeSet<u64>,
@@ -40,7 +42,7 @@ struct Reader<'a> {
     changed: Changed,
 }
 
-/// A name to save. It has `inode` if its directory was listed, and `old` if the base has it.
+/// A name to save. It has `inode` from a listing or the diff, and `old` if the base has it.
 struct Child {
     name: Vec<u8>,
     ino: u64,
@@ -50,23 +52,29 @@ struct Child {
 
 async fn diff(session: &Session, tree: &Tree, from: &Snapshot, to: &Snapshot) -> Result<Changed> {
     let (mut changed, mut diff) = (Changed::default(), tree.diff(from, to));
+    let mut visited = BTreeSet::<u64>::new();
     while let Some(page) = diff.next().await? {
         session.advance();
         for change in page {
-            changed.visited.extend(change.ancestors.iter().chain([&change.ino]));
+            visited.extend(change.ancestors.iter().chain([&change.ino]));
             if !matches!(change.kind(), ChangeKind::Modified) {
                 changed.relisted.insert(change.parent());
+            }
+            let small = change.after.as_ref().filter(|it| is_file(it) && it.size <= SMALL_BYTES);
+            if let Some(file) = small.filter(|_| changed.small.len() < REMEMBERED_MAX) {
+                let ino = Scope::Snapshot(to.number).join(change.ino);
+                changed.small.insert(change.ino, FsInode { ino, ..file.clone() });
             }
             if change.data_changed {
                 changed.rewritten.insert(change.ino);
                 let is_large = change.after.as_ref().is_some_and(|inode| inode.size > SMALL_BYTES);
-                if is_large && change.before.is_some() && changed.large.len() < LARGE_FILES_MAX {
+                if is_large && change.before.is_some() && changed.large.len() < REMEMBERED_MAX {
                     changed.large.insert(change.ino, change);
                 }
             }
         }
     }
-    Ok(changed)
+    Ok(Changed { visited: visited.into_iter().collect(), ..changed })
 }
 
 pub async fn root(
@@ -138,25 +146,34 @@ impl Reader<'_> {
         budget: Budget,
     ) -> LocalBoxFuture<'_, Result<Id>> {
         Box::pin(async move {
-            let mut nodes = match old {
-                Some(tree) => boxed(|| self.session.repository.load_tree(tree)).await?,
+            let repository = &self.session.repository;
+            let nodes = match old {
+                Some(tree) if !self.changed.relisted.contains(&ino) => {
+                    return self.edit(tree, &path, budget).await;
+                }
+                Some(tree) => boxed(|| repository.load_tree(tree)).await?,
                 None => Vec::new(),
             };
-            if old.is_some() && !self.changed.relisted.contains(&ino) {
-                let changed = nodes.extract_if(.., |it| self.changed.visited.contains(&it.inode));
-                let child = |old: Node| Child {
-                    name: old.name.clone(),
-                    ino: old.inode,
-                    inode: None,
-                    old: Some(old.into()),
-                };
-                let children = changed.map(child).collect();
-                self.save_children(children, &path, budget, &mut nodes).await?;
-            } else {
-                nodes = self.relist(ino, nodes, &path, budget).await?;
-            }
-            boxed(|| self.session.repository.save_tree(nodes)).await
+            let nodes = self.relist(ino, nodes, &path, budget).await?;
+            boxed(|| repository.save_tree(nodes)).await
         })
+    }
+
+    /// Saves a directory that still has the same names.
+    async fn edit(&self, old: Id, path: &[u8], budget: Budget) -> Result<Id> {
+        let (repository, mut nodes) = (&self.session.repository, Vec::new());
+        let json = boxed(|| repository.load(BlobKind::Tree, old)).await?;
+        let (edit, changed) = TreeEdit::begin(json, &self.changed.visited)?;
+        let child = |old: Node| Child {
+            name: old.name.clone(),
+            ino: old.inode,
+            inode: self.changed.small.get(&old.inode).filter(|file| file.xattrs == 0).cloned(),
+            old: Some(old.into()),
+        };
+        let children = changed.into_iter().map(child).collect();
+        self.save_children(children, path, budget, &mut nodes).await?;
+        let json = edit.finish(&nodes)?;
+        boxed(|| repository.save(BlobKind::Tree, json.into())).await
     }
 
     async fn save_children(
@@ -198,7 +215,7 @@ impl Reader<'_> {
             for entry in page {
                 let (name, ino) = (entry.name.to_vec(), Scope::split(entry.inode.ino).1);
                 match known.remove(&ino) {
-                    Some(old) if !self.changed.visited.contains(&ino) => {
+                    Some(old) if self.changed.visited.binary_search(&ino).is_err() => {
                         nodes.push(Node { name, ..*old })
                     }
                     old => children.push(Child { name, ino, inode: Some(entry.inode), old }),
@@ -229,8 +246,7 @@ impl Reader<'_> {
             }
         }
         self.mark_data(inode, known, &mut chunks).await?;
-        let read =
-            async |offset, length| os(self.files.read_direct(inode.ino, offset, length).await);
+        let read = async |offset, length| os(self.files.read_snapshot(inode, offset, length).await);
         self.session.repository.save_chunks(chunks, &self.session.pacer, read).await
     }
 
