@@ -81,6 +81,15 @@ class Import(TwoStores):
         self.here.put_bucket_policy(Policy=self.statement("Allow", "*", "*"))
         self.assertIn("earlier policy", attempt(*self.importing).stdout)
 
+    def test_a_public_access_block_is_never_lifted(self):
+        self.there.create_bucket()
+        self.there.put("key", ACL="public-read")
+        for side, is_on in ((self.here, True), (self.there, False)):
+            side.put_public_access_block(PublicAccessBlockConfiguration={"IgnorePublicAcls": is_on})
+        nacre(*self.importing)
+        self.assertEqual(self.keys(), ["key"])
+        self.assertEqual(self.gateway.send("GET", f"/{self.bucket}/key")[0], 403)
+
     def test_hidden_locks_fail_the_import(self):
         self.there.create_bucket(ObjectLockEnabledForBucket=True)
         self.there.put("key", ObjectLockLegalHoldStatus="ON")

@@ -8,7 +8,7 @@ use crate::digest::Algorithm;
 use crate::encryption::{Envelope, KEY_ID, SSE};
 use crate::requests::settings::{check_ownership, check_policy, cors_document, tags_document};
 use crate::settings::{CORS, ENCRYPTION, OBJECT_LOCK, OWNERSHIP, POLICY, PUBLIC_ACCESS, TAGS};
-use crate::settings::{parse, write};
+use crate::settings::{is_owner_enforced, parse, public_access, write};
 use bytes::Bytes;
 use futures_util::Stream;
 use http::HeaderMap;
@@ -73,6 +73,20 @@ fn checked(name: &str, document: &str) -> Result<String> {
     Ok(text)
 }
 
+/// The source may rely on its account's block, for which the bucket's own stands in here.
+fn stricter(
+    new: PublicAccessBlockConfiguration,
+    record: &BucketRecord,
+) -> PublicAccessBlockConfiguration {
+    let old = public_access(record);
+    PublicAccessBlockConfiguration {
+        block_public_acls: new.block_public_acls.max(old.block_public_acls),
+        block_public_policy: new.block_public_policy.max(old.block_public_policy),
+        ignore_public_acls: new.ignore_public_acls.max(old.ignore_public_acls),
+        restrict_public_buckets: new.restrict_public_buckets.max(old.restrict_public_buckets),
+    }
+}
+
 fn describe(mut headers: HeaderMap, notes: &mut Vec<String>) -> Result<Object> {
     const CLASS: &str = "x-amz-storage-class";
     if let Some(class) = value(&headers, CLASS).filter(|it| describe::check_class(it).is_err()) {
@@ -110,6 +124,10 @@ impl Archive {
         let stored = match document {
             None if Archive::is_protective(name) => return Ok(()),
             None => None,
+            Some(_) if name == OWNERSHIP && is_owner_enforced(&bucket.record) => return Ok(()),
+            Some(document) if name == PUBLIC_ACCESS => {
+                Some(write(&stricter(parse(&checked(name, document)?)?, &bucket.record))?)
+            }
             Some(policy) if name == POLICY => {
                 let policy = super::buckets::rename(policy, source, &bucket.name);
                 check_policy(&bucket.reread().await?, &policy).await?;
