@@ -89,6 +89,13 @@ fn amendments(version: &Version) -> [(u32, &'static str, String); 3] {
     ]
 }
 
+/// The events for the tags, the retention and the hold that a version has.
+fn in_force(version: &Version) -> u32 {
+    u32::from(!version.object.tags.is_empty()) * LogEntry::TAGGED
+        + u32::from(retention(version).is_some()) * LogEntry::RETAINED
+        + u32::from(version.lock.is_some_and(|lock| lock.hold)) * LogEntry::HELD
+}
+
 impl Sender<'_> {
     fn request(&self, method: &'static str, key: &[u8]) -> Request {
         Request::new(method, &self.rules.bucket, &text(key))
@@ -149,17 +156,25 @@ impl Sender<'_> {
 
     /// Returns false if the other side has changed the version too, so that the entry must stay.
     async fn amend(&self, entry: &LogEntry, saved: &Saved, id: &str) -> Result<bool> {
-        if !entry.has(LogEntry::TAGGED | LogEntry::RETAINED | LogEntry::HELD) {
+        let repeated = if entry.has(LogEntry::ENQUEUED) { in_force(saved.version()) } else { 0 };
+        let events = entry.events | repeated;
+        if events & (LogEntry::TAGGED | LogEntry::RETAINED | LogEntry::HELD) == 0 {
             return Ok(true);
         }
         let (mut is_accepted, mut sent) = (true, Ok(()));
-        let changed = amendments(saved.version()).into_iter().filter(|it| entry.has(it.0));
+        let changed = amendments(saved.version()).into_iter().filter(|it| events & it.0 != 0);
         for (event, parameter, document) in changed {
             let request = self.stamped("PUT", &entry.key, saved);
-            let request = request.header(CHANGED, entry.sequence_of(event).to_string());
+            // What is only repeated yields to any change that the other side has yet to send.
+            let sequence = if entry.has(event) { entry.sequence_of(event) } else { 0 };
+            let request = request.header(CHANGED, sequence.to_string());
             let request = request.query(parameter, "").query("versionId", id).body(document);
             let mut reply = self.run.client.send(&request).await;
             if event == LogEntry::RETAINED && reply.as_ref().is_err_and(|it| !it.is_transient()) {
+                if !entry.has(event) {
+                    // The destination's retention is longer, and stays.
+                    continue;
+                }
                 // Only a shorter retention needs this right, which the key may lack on purpose.
                 let request = request.header("x-amz-bypass-governance-retention", "true");
                 reply = self.run.client.send(&request).await;

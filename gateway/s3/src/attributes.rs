@@ -26,6 +26,9 @@ pub struct Attributes {
     /// What identifies the version in the store that it was imported from.
     #[prost(string, tag = "6")]
     pub origin: String,
+    /// It is a delete marker from a lifecycle rule. The index sets this.
+    #[prost(bool, tag = "7")]
+    pub expired: bool,
 }
 
 /// The headers of `CreateMultipartUpload` that policies can test. Parts are judged by them.

@@ -186,10 +186,11 @@ impl Rules {
                 && rule.tags.iter().all(|tag| version.object.tags.contains(tag))
         };
         let rule = self.rules.iter().filter(matches).max_by_key(|rule| rule.priority)?;
-        let envelope = Attributes::of(&version.object).ok().and_then(|it| it.envelope);
+        let Attributes { envelope, expired, .. } =
+            Attributes::of(&version.object).unwrap_or_default();
         let lacks_key =
             envelope.as_ref().is_some_and(Envelope::is_of_kms) && rule.kms_key.is_none();
-        (!lacks_key && (rule.markers || !version.marker)).then_some(rule)
+        (!lacks_key && !expired && (rule.markers || !version.marker)).then_some(rule)
     }
 
     /// The rule by which a version's entry in the log has to be sent.

@@ -80,12 +80,15 @@ pub(crate) fn delete_one(
             return Ok((Deletion::Removed, 0));
         }
     }
+    // Only a range that has had a log is known to be at level 3.
+    let is_flagged = event == LogEntry::EXPIRED && table.log.was_on;
+    let extra = if is_flagged { LogEntry::EXPIRED_EXTRA } else { &[] }.into();
     let marker = Version {
         order: table.header.next_order(table.now_ms),
         modified_ms: table.now_ms,
         null: delete.versioning != Versioning::Enabled as i32,
         marker: true,
-        object: Object { owner: delete.owner.clone(), ..Object::default() },
+        object: Object { owner: delete.owner.clone(), extra, ..Object::default() },
         ..Version::default()
     };
     let marker = remember(marker, newest.as_ref(), &delete.invocation, table.now_ms);

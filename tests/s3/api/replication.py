@@ -66,6 +66,26 @@ class Replication(TwoStores):
         self.assert_same(*IDENTITY)
         self.assertNotIn("Uploads", there.list_multipart_uploads())
 
+    def test_a_resync_repairs_locks_and_sends_no_expiry(self):
+        here, there = self.here, self.there
+        self.connect()
+        here.replicate({})
+        held = here.put("held", ObjectLockLegalHoldStatus="ON", Tagging="a=b")
+        here.put("old")
+        here.sync()
+        there.put_object_legal_hold(LegalHold={"Status": "OFF"}, **held)
+        there.delete_object_tagging(**held)
+        here.put_bucket_lifecycle_configuration(LifecycleConfiguration={"Rules": [
+            {**ON, "Filter": {"Prefix": "old"}, "Expiration": {"Date": "2020-01-01T00:00:00Z"}}]})
+        nacre("s3", "gc")
+        self.assertEqual(self.keys(), ["held"])
+        here.sync()
+        nacre(*here.command("resync"))
+        here.sync()
+        self.assertEqual(there.get("old"), b"x")
+        self.assertEqual(there.get_object_legal_hold(**held)["LegalHold"]["Status"], "ON")
+        self.assertEqual(there.get_object_tagging(**held)["TagSet"], tags(a="b")["TagSet"])
+
     def test_rules_select_versions(self):
         here, there = self.here, self.there
         versions = [here.put("all/unversioned"), here.put("new/old")]

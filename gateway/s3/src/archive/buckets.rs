@@ -162,7 +162,10 @@ fn adapt(saved: &mut BucketRecord, old: &str, new: &str) -> Vec<String> {
     }
     if saved.setting(REPLICATION).is_some() {
         notes.push(match old == new {
-            true => format!("run `nacre s3 replication check {new}` to find what was not yet sent"),
+            true => format!(
+                "run `nacre s3 replication resync {new}`: until then, the restored versions and \
+                 changes to their tags and locks are not replicated"
+            ),
             false => {
                 saved.set(REPLICATION, None);
                 format!("bucket '{new}' does not have the replication rules of '{old}'")

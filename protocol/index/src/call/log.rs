@@ -43,6 +43,8 @@ impl LogEntry {
     pub const EXPIRED: u32 = 16;
     /// [`Enqueue`] has added it.
     pub const ENQUEUED: u32 = 32;
+    /// The `extra` of a lifecycle rule's marker, which outlasts its entry. It is field 7 to gateways.
+    pub(crate) const EXPIRED_EXTRA: &[u8] = b"\x38\x01";
     const AMENDMENTS: [u32; 3] = [LogEntry::TAGGED, LogEntry::RETAINED, LogEntry::HELD];
 
     /// Whether any of these has happened.
