@@ -38,6 +38,18 @@ fn wait_state(site: &Cluster, state: &str) -> Result<Value> {
     Ok(status)
 }
 
+fn pause_job(site: &Cluster, pool: &str) -> Result<()> {
+    site.line(&format!("job pause mirror/{pool}"))?;
+    let child = format!("\nPPid:\t{}\n", site.pid("mon.a")?);
+    wait_for("the end of the job's process", TIMEOUT, || {
+        let status = |entry: fs::DirEntry| fs::read_to_string(entry.path().join("status")).ok();
+        Ok(!fs::read_dir("/proc")?
+            .flatten()
+            .filter_map(status)
+            .any(|it| it.contains(&child) && !it.contains("zombie")))
+    })
+}
+
 fn wait_says(site: &Cluster, line: &str, words: &[&str]) -> Result<()> {
     wait_for(line, TIMEOUT, || says(&site.line(line)?, words).map(|()| true))
 }
@@ -117,8 +129,11 @@ fn a_site_dies_and_returns_with_a_split_brain() -> Result<()> {
     east.line("mirror resync rbd/db")?;
     let status = wait_state(&east, "mirroring")?;
     ensure!(status["last_transfer_bytes"] == 4096, "{status}");
+    pause_job(&east, "rbd")?;
+    west.line("image create rbd/late --size 1M")?;
+    west.line("mirror enable rbd/late")?;
     west.line("mirror demote rbd")?;
-    east.line("mirror promote rbd")?;
+    says(&east.line("mirror promote rbd")?, &["rbd/late is the primary"])?;
     ensure!(export(&east, "rbd/db")? == data, "failback lost data");
     let snapshots = east.line("image snap ls rbd/db")?;
     let kept = snapshots.split_whitespace().find(|word| word.starts_with("split-brain-"));

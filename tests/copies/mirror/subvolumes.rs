@@ -68,15 +68,7 @@ fn a_tree_moves_as_planned_and_by_force() -> Result<()> {
     expect_write(&west, "tenant", false)?;
 
     // All changes must fall into one diff.
-    west.line("job pause mirror/files.data")?;
-    let child = format!("\nPPid:\t{}\n", west.pid("mon.a")?);
-    wait_for("the end of the job's process", TIMEOUT, || {
-        let status = |entry: fs::DirEntry| fs::read_to_string(entry.path().join("status")).ok();
-        Ok(!fs::read_dir("/proc")?
-            .flatten()
-            .filter_map(status)
-            .any(|it| it.contains(&child) && !it.contains("zombie")))
-    })?;
+    pause_job(&west, "files.data")?;
     east.line("fs subvolume resize files home 1G")?;
     let changed = visit(&east, "home", CHANGE)?;
     with_peer_reader(&east, "mirror demote --fs files/home")?;

@@ -57,7 +57,10 @@ impl Change {
             );
             peer::configure(cluster, &settings).await?;
         }
-        let records = target.records(&settings, &pool).await?;
+        let (mut records, mut failures) = match target.is_whole() {
+            true => settings.records(&pool).await?,
+            false => (target.records(&settings, &pool).await?, Vec::new()),
+        };
         let mut session = None;
         if matches!(self, Change::Promote | Change::Resync) {
             // What the job has recorded may be enough.
@@ -65,7 +68,21 @@ impl Change {
             session = Session::to_peer(&pool, PEER_TIMEOUT).await.inspect_err(warn).ok().flatten();
         }
         let link = Link::new(settings.bytes_per_second);
-        let (mut changed, mut lines, mut failures) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut changed, mut lines) = (Vec::new(), Vec::new());
+        if let Some(session) =
+            session.as_ref().filter(|_| self == Change::Promote && target.is_whole())
+        {
+            // A mirror whose first copy has not begun has no record here.
+            let (theirs, problems) = settings.records(&session.pool).await?;
+            failures.extend(problems.iter().map(|problem| format!("peer: {problem}")));
+            for (key, mut record) in theirs.into_iter().filter(|(_, it)| it.is_offered()) {
+                if !key.0.is_empty() && !records.contains_key(&key) {
+                    pool.create_image_namespace(&key.0).await?;
+                }
+                record.set_role(Role::Copy);
+                records.entry(key).or_insert(record);
+            }
+        }
         for ((namespace, _), record) in &records {
             if target.is_whole() && !self.concerns(record) {
                 continue;
