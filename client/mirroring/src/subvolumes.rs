@@ -88,6 +88,7 @@ pub(crate) async fn survey(site: &Site, record: &Record) -> Result<Survey> {
     };
     survey.find_lost(record, &points(&tree).await?);
     survey.add(&[&found.name, &found.size.to_string()]);
+    tree.control().await?.mkdir_snapshots_max.inspect(|max| survey.add(&[&max.to_string()]));
     found.metadata.iter().for_each(|(key, value)| survey.add(&[key, value]));
     Ok(Survey { name: Some(found.name), ..survey })
 }
@@ -231,8 +232,12 @@ pub(crate) async fn create(transfer: &Transfer<'_>, _: usize) -> Result<Member> 
 
 pub(crate) async fn describe(transfer: &Transfer<'_>) -> Result<()> {
     let turn = &*transfer.turn;
-    let (source, _) = turn.remote(find(transfer.peer, &transfer.source.members[0])).await?;
+    let (source, theirs) = turn.remote(find(transfer.peer, &transfer.source.members[0])).await?;
     let (own, tree) = find(&turn.site, &turn.record.members[0]).await?;
+    let snapshots_max = turn.remote(theirs.control()).await?.mkdir_snapshots_max;
+    if tree.control().await?.mkdir_snapshots_max != snapshots_max {
+        tree.limit_snapshots(snapshots_max).await?;
+    }
     if own.metadata != source.metadata {
         let mut labels: Metadata =
             own.metadata.into_keys().map(|key| (key, String::new())).collect();

@@ -181,6 +181,13 @@ impl Tree {
         Ok(kept.into_inner())
     }
 
+    /// Sets the root's quota of files, which a subvolume's mounts may not change. 0 removes it.
+    pub async fn limit_files(&self, max: u64) -> Result<()> {
+        let command =
+            MdsCommand::SetQuota { path: "/".into(), max_bytes: None, max_files: Some(max) };
+        mds_request(&self.cluster, self.id, &command.to_json()).await.map(drop)
+    }
+
     /// All directory quotas, by path, without a subvolume's size. The server reads every inode.
     pub async fn quotas(&self) -> Result<Vec<Quota>> {
         let (mut all, mut next) = (Vec::new(), Some(0));

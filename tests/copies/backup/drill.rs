@@ -36,6 +36,7 @@ nacre object put rbd/plain disk
 nacre object xattr set rbd/plain colour red
 nacre object omap set rbd/plain key value
 nacre fs subvolume create files web --size 1G
+nacre fs quota set files / --subvolume web --max-files 7777
 nacre fs subvolume create files busy
 nacre fs subvolume authorize files web client.web -o web.nacre
 nacre schedule add --subvolume files/web --every 4w --keep 3
@@ -57,6 +58,7 @@ nacre object get rbd/plain - | md5sum
 nacre object xattr ls rbd/plain
 nacre object omap ls rbd/plain
 nacre fs subvolume info files web --json | grep '"size"'
+getfattr --only-values -n nacre.quota.max_files $WEB
 nacre schedule ls --json | grep '"name"\|"keep"\|"every_minutes"'
 "#;
 

@@ -50,6 +50,8 @@ fn a_tree_moves_as_planned_and_by_force() -> Result<()> {
     visit(&east, "home", &format!("{CREATE}; mkdir .snap/large; rm sparse"))?;
     east.line("fs subvolume resize files home 50M")?;
     east.line("fs subvolume snapshot rollback files home large --yes")?;
+    east.line("fs quota set files / --subvolume home --max-files 777")?;
+    east.line("fs snapshot limit files --subvolume home 0")?;
     pair(&east, &west, "--fs files")?;
     east.line("mirror enable --fs files/home")?;
     wait_state(&east, "mirroring")?;
@@ -78,6 +80,7 @@ fn a_tree_moves_as_planned_and_by_force() -> Result<()> {
     expect_write(&west, "tenant", true)?;
     expect_write(&west, "lowered", false)?;
     expect(&west, "home", &changed)?;
+    visit(&west, "home", "getfattr -n nacre.quota.max_files . | grep 777 && ! mkdir .snap/own")?;
     let sent = west.json(&["mirror", "status"])?[0]["last_transfer_bytes"].as_u64();
     ensure!(sent.is_some_and(|bytes| bytes < 100_000), "{sent:?} bytes were sent");
 

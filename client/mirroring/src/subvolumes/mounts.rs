@@ -8,7 +8,7 @@ use crate::site::{Site, lost_point};
 use futures_util::future::{Either, join, select};
 use nacre_admin::subvolume::{Snapshot, by_id};
 use nacre_client::fs::FileSystem;
-use nacre_client::fs::layout::ROOT;
+use nacre_client::fs::layout::{ROOT, Scope};
 use nacre_client::fs::tree::{MIRROR_PLACE, READER_PLACE, Tree};
 use nacre_client::{ErrorCode, OpError, Result};
 use std::any::Any;
@@ -60,7 +60,21 @@ pub(crate) async fn receive(transfer: &mut Transfer<'_>, _: usize, partial: Part
         turn.remote(mount(transfer.peer, &source.tree, READER_PLACE)).await?;
     let (to, _own_client) = mount(site, &tree, MIRROR_PLACE).await?;
     let work = async {
-        let copied = Box::pin(copy(transfer, &source, (&from, &to), base, position)).await;
+        let copied = Box::pin(async {
+            // From here on, the next holder of the lease finds this session, and evicts it.
+            let old = to.usage(ROOT).await.map_err(failed)?.max_files;
+            check_lease(site).await?;
+            if old > 0 {
+                tree.limit_files(0).await?;
+            }
+            copy(transfer, &source, (&from, &to), base, position).await?;
+            let usage = from.usage(Scope::Snapshot(source.point.number).join(ROOT));
+            match transfer.turn.remote(async { usage.await.map_err(failed) }).await?.max_files {
+                0 => Ok(()),
+                max => tree.limit_files(max).await,
+            }
+        })
+        .await;
         copied.and(join(from.unmount(), to.unmount()).await.1.map_err(failed))
     };
     let copied = match select(pin!(work), pin!(join(from.run(), to.run()))).await {
@@ -84,9 +98,6 @@ async fn copy(
     base: Option<Base>,
     position: Option<u64>,
 ) -> Result<()> {
-    // From here on, the next holder of the lease finds this session, and evicts it.
-    mounts.1.attributes(ROOT).await.map_err(failed)?;
-    check_lease(&transfer.turn.site).await?;
     if position != Some(WALKING) {
         transfer.save_cursor(Cursor { position: APPLYING, ..Cursor::default() }).await?;
         let copier = Copier::new(transfer, source, mounts);

@@ -86,6 +86,7 @@ async fn restore_subvolume(
     let new = NewSubvolume { size: 0, uid, gid, mode, metadata: record.metadata.clone() };
     let created = all.create(&format!("{prefix}{:08x}", cluster.random() as u32), new).await?;
     let (id, tree) = (by_id(created.id), Tree::of_id(cluster, created.id));
+    let files_max = root.nacre_quota.files;
     let fill = async |files: &FileSystem| {
         let writer = Writer::new(session, files);
         writer.fill(ROOT, nodes, Budget::ROOT).await?;
@@ -96,6 +97,9 @@ async fn restore_subvolume(
         mounted(cluster, (fs, Some(&id)), PLACE, fill).await?;
         if let Err(error) = all.resize(&id, record.size).await {
             session.attempt(format!("the size of subvolume:{fs}/{name}"), Err::<(), _>(error));
+        }
+        if files_max > 0 {
+            tree.limit_files(files_max).await?;
         }
         limit_snapshots(&tree, &record).await?;
         anyhow::Ok(tree.rename(name).await?)
