@@ -8,7 +8,7 @@ use crate::folder::Folder;
 use crate::repository::{Intent, now_ns};
 use crate::session::Session;
 use crate::{Source, bucket, cluster, image, objects, tree};
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use nacre_admin::text::human_bytes;
 use nacre_client::Cluster;
 use nacre_restic::{Id, Node, Snapshot};
@@ -143,6 +143,7 @@ impl Run<'_> {
         let is_leftover = |name: &str| self.is_earlier(name) && Some(name) != point.as_deref();
         release(&session.cluster, source, &is_leftover).await?;
         // Parts of a base are reused unread, so the repository must still have all of it.
+        let had_base = base.is_some();
         if let Some(tree) = base {
             base = session.repository.mark_tree(tree).await.ok().and(base);
         }
@@ -154,6 +155,12 @@ impl Run<'_> {
             Source::Bucket { pool, name } => bucket::save(session, pool, name, base).await?,
             Source::Objects { pool } => objects::save(session, pool, base).await?,
         };
+        // An unchanged directory gets its old blob again, also if that is the damaged one.
+        if let (true, None, Ok(tree)) = (had_base, base, saved) {
+            session.repository.flush().await?;
+            let checked = session.repository.mark_tree(tree).await;
+            session.skip_on_error(checked.context("run `nacre backup verify`"))?;
+        }
         match saved {
             Err(reason) if self.is_whole_cluster => {
                 session.note(format!("{source} is not backed up: {reason}"));

@@ -141,7 +141,7 @@ impl Repository {
     }
 
     /// Makes all blobs durable, and enters them in the stored index.
-    pub(super) async fn flush(self: &Rc<Self>) -> Result<()> {
+    pub async fn flush(self: &Rc<Self>) -> Result<()> {
         for pack in self.packer.open.take().into_iter().flatten() {
             self.start_upload(pack, self.upload_turn().await?);
         }
