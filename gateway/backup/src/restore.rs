@@ -304,7 +304,7 @@ impl RestoreArgs {
             session.attempt(source, restore.await);
             repository.check_interruption().context("continue this restore with --resume")?;
         }
-        saved.restore_after_data(session).await
+        saved.restore_after_data(session, manifest).await
     }
 }
 

@@ -38,6 +38,11 @@ nacre object omap set rbd/plain key value
 nacre fs subvolume create files web --size 1G
 nacre fs quota set files / --subvolume web --max-files 7777
 nacre fs subvolume create files busy
+nacre fs subvolume create files away
+nacre fs subvolume authorize files away client.web -o away.nacre
+nacre mirror token --fs files -o token
+nacre mirror enable --fs files/away; nacre mirror demote --fs files/away
+nacre mirror peer rm --fs files
 nacre fs subvolume authorize files web client.web -o web.nacre
 nacre schedule add --subvolume files/web --every 4w --keep 3
 nacre s3 user create alice --json > alice.json

@@ -3,6 +3,7 @@
 use super::{Configuration, crush_text, pools, settings, trees};
 use crate::Source;
 use crate::bucket::writable_store;
+use crate::catalog::Manifest;
 use crate::objects::tree_of;
 use crate::session::Session;
 use anyhow::{Context as _, Result, bail};
@@ -16,6 +17,9 @@ use std::collections::BTreeMap;
 /// The monitors maintain these options of a pool, or they are given when it is created.
 const OWN_OPTIONS: [&str; 5] =
     ["client_level", "no_space", "shard_pool", "erasure", "erasure_rule"];
+
+/// The ID of each tree in this cluster, or `None` if the backup has left the tree out.
+type TreeIds = BTreeMap<Source, Option<u32>>;
 
 impl Configuration {
     /// Creates all that data needs.
@@ -80,19 +84,31 @@ impl Configuration {
     }
 
     /// Restores what refers to data, or would limit its restore.
-    pub async fn restore_after_data(&self, session: &Session) -> Result<()> {
+    pub async fn restore_after_data(&self, session: &Session, manifest: &Manifest) -> Result<()> {
         let cluster = &session.cluster;
         for present in pools(cluster).await? {
             if let Some(saved) = self.pools.iter().find(|one| one.pool_name == present.pool_name) {
                 restore_options(session, saved, &present).await;
             }
         }
-        let ids = trees(cluster).await?.into_iter().map(|(id, source)| (source, id)).collect();
+        let is_left_out = |source: &Source| {
+            manifest.gaps.contains(source) && !manifest.items.contains_key(source)
+        };
+        let left_out = self.trees.values().filter(|source| is_left_out(source));
+        let mut ids = TreeIds::from_iter(left_out.map(|source| (source.clone(), None)));
+        ids.extend(trees(cluster).await?.into_iter().map(|(id, source)| (source, Some(id))));
+        for (source, _) in ids.iter().filter(|(_, id)| id.is_none()) {
+            session.note(format!("no client's access to {source} is restored"));
+        }
         for client in &self.clients {
             session.attempt(&client.entity, self.restore_client(session, client, &ids).await);
         }
         let present = cluster.ask(&schedule::Ls {}).await?.0;
         for (source, path, rules) in &self.schedules {
+            if is_left_out(source) {
+                session.note(format!("the schedule of {source} is not restored"));
+                continue;
+            }
             let restored =
                 restore_schedule(cluster, source, path.as_deref(), rules, &present).await;
             session.attempt(format!("the schedule of {source}"), restored);
@@ -106,7 +122,7 @@ impl Configuration {
         &self,
         session: &Session,
         client: &auth::Entity,
-        ids: &BTreeMap<Source, u32>,
+        ids: &TreeIds,
     ) -> Result<()> {
         let (entity, mut caps) = (client.entity.clone(), client.caps.clone());
         if entity.to_string().starts_with("client.mirror-") {
@@ -128,7 +144,7 @@ impl Configuration {
     }
 
     /// A grant with a tree's old ID would open whichever tree has that ID now.
-    fn translate(&self, grant: &str, ids: &BTreeMap<Source, u32>) -> Result<Option<String>> {
+    fn translate(&self, grant: &str, ids: &TreeIds) -> Result<Option<String>> {
         let value = |key: &str| grant.split(' ').find_map(|word| word.strip_prefix(key));
         let has_files = |pool: &str| {
             let uses = |fs: &fs::FileSystem| {
@@ -146,7 +162,8 @@ impl Configuration {
         let Some(source) = self.trees.get(&old) else { return Ok(None) };
         let new =
             ids.get(source).with_context(|| format!("it needs {source}, which is missing"))?;
-        Ok(Some(grant.replace(&format!("namespace=fs{old}"), &format!("namespace=fs{new}"))))
+        Ok(new
+            .map(|new| grant.replace(&format!("namespace=fs{old}"), &format!("namespace=fs{new}"))))
     }
 
     /// Jobs come back paused, so that a drill does not write to the repositories of the original.
