@@ -257,8 +257,9 @@ async fn remove(session: &Session, id: &str) -> Report {
 }
 
 fn add_jobs(context: &Context, schedule: &Schedule) -> Result<()> {
-    let jobs = schedule.jobs()?;
-    let (id, present) = (&jobs[0].id, context.ask(&job::Ls::default())?);
+    let present = context.ask(&job::Ls::default())?;
+    let jobs = schedule.jobs(&present)?;
+    let id = &jobs[0].id;
     ensure!(
         present.iter().all(|old| old.rules.id != *id || old.rules.remote == jobs[0].remote),
         "{id} writes to another repository: choose another --name, or run `nacre job rm {id}`"
@@ -266,7 +267,7 @@ fn add_jobs(context: &Context, schedule: &Schedule) -> Result<()> {
     jobs.iter().try_for_each(|job| context.ask(job))?;
     let [saving, checking] = jobs.map(|job| job.id);
     output::print(context.format, &json!({ "jobs": [saving, checking] }), |_| {
-        format!("Scheduled {saving} and {checking}. They start now: see `nacre job ls`.")
+        format!("Scheduled {saving}, which starts now, and {checking}: see `nacre job ls`.")
     });
     Ok(())
 }

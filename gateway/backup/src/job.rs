@@ -56,19 +56,24 @@ struct Spec {
 }
 
 impl Schedule {
-    /// The backup job, and the repository's daily verification.
-    pub fn jobs(&self) -> Result<[Add; 2]> {
+    /// The backup job, and the repository's daily verification. If that is among the `present`
+    /// jobs, only the given options change it, because other schedules may share it.
+    pub fn jobs(&self, present: &[Job]) -> Result<[Add; 2]> {
+        let id = checked_id(Kind::Verify, &self.repository)?;
+        let shared = present.iter().map(|job| &job.rules).find(|rules| rules.id.0 == id);
+        let old: Option<Spec> = shared.and_then(|rules| serde_json::from_str(&rules.spec).ok());
         let Retention { keep, keep_daily, keep_weekly, keep_monthly } = self.retention;
         ensure!(
             [keep, keep_daily, keep_weekly, keep_monthly] != [0; 4],
             "keep at least one backup"
         );
         ensure!(self.every_seconds >= 60, "the interval must be at least 1m");
-        let verify_percent = self.verify_percent.unwrap_or(VERIFY_PERCENT_DEFAULT);
+        let verify_percent = self.verify_percent.or(old.as_ref().map(|old| old.verify_percent));
+        let verify_percent = verify_percent.unwrap_or(VERIFY_PERCENT_DEFAULT);
         ensure!(verify_percent <= 100, "the share to verify must be from 0 to 100 percent");
-        let job = |kind, name: &str, spec, every_seconds, offset_seconds| {
-            let spec =
-                serde_json::to_string(&Spec { bytes_per_second: self.limit.rate_limit, ..spec })?;
+        let job = |kind, name: &str, spec: Spec, every_seconds, offset_seconds| {
+            let bytes_per_second = self.limit.rate_limit.or(spec.bytes_per_second);
+            let spec = serde_json::to_string(&Spec { bytes_per_second, ..spec })?;
             let remote = checked_id(Kind::Backup, &self.repository)?;
             let mut add = Add::new(checked_id(kind, name)?, Some(remote), spec, every_seconds);
             add.offset_seconds = offset_seconds;
@@ -76,13 +81,12 @@ impl Schedule {
         };
         let (sources, retention) = (self.sources.clone(), self.retention.clone());
         let saving = Spec { sources, retention, full_speed: self.full_speed, ..Spec::default() };
-        let checking = Spec { verify_percent, ..Spec::default() };
+        let checking = Spec { verify_percent, ..old.unwrap_or_default() };
         let offset = self.offset_seconds.unwrap_or(0);
         let opposite = (offset % DAY_SECONDS + DAY_SECONDS / 2) % DAY_SECONDS;
-        Ok([
-            job(Kind::Backup, &self.name, saving, self.every_seconds, offset)?,
-            job(Kind::Verify, &self.repository, checking, DAY_SECONDS, opposite)?,
-        ])
+        let mut checking = job(Kind::Verify, &self.repository, checking, DAY_SECONDS, opposite)?;
+        checking.paused = shared.is_some_and(|rules| rules.paused);
+        Ok([job(Kind::Backup, &self.name, saving, self.every_seconds, offset)?, checking])
     }
 }
 
@@ -113,9 +117,7 @@ async fn save_and_expire(session: &Session, name: &str, spec: &Spec) -> Result<(
         let mut series = Backup::among(repository.snapshots().await?.snapshots);
         series.retain(|one| {
             let (its, own) = (&one.snapshot, &new.snapshot);
-            let is_covered = its.paths.iter().all(|path| own.paths.contains(path));
-            let is_same = its.hostname == own.hostname && (is_covered || new.is_whole_cluster());
-            is_same && one.job() == Some(name) && its.time <= own.time
+            its.hostname == own.hostname && one.job() == Some(name) && its.time <= own.time
         });
         let needed = retention::last_copies(repository, &new, &series).await?;
         for old in spec.retention.expired(&series) {

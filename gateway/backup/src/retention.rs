@@ -58,13 +58,19 @@ pub async fn last_copies(
     all: &[Backup],
 ) -> Result<BTreeMap<Id, String>> {
     let (mut kept, mut seen) = (BTreeMap::new(), BTreeSet::new());
-    let new = new.manifest(repository).await?;
-    for backup in all.iter().filter(|_| new.has_unknown_gaps || !new.gaps.is_empty()) {
+    let manifest = new.manifest(repository).await?;
+    if let Some(whole) = all.iter().find(|one| one.is_whole_cluster()) {
+        kept.insert(whole.id, "it is the last of the whole cluster".to_string());
+    }
+    let has_gaps = manifest.has_unknown_gaps || !manifest.gaps.is_empty();
+    for backup in all.iter().filter(|one| has_gaps || one.snapshot.paths != new.snapshot.paths) {
         let Ok(old) = backup.manifest(repository).await else {
             kept.insert(backup.id, "it cannot be read".to_string());
             continue;
         };
-        for source in old.items.keys().filter(|source| new.lacks(source)) {
+        for source in
+            old.items.keys().filter(|source| manifest.lacks(source) || !new.may_have(source))
+        {
             for is_whole in [false, !old.lacks(source)] {
                 if seen.insert((source.clone(), is_whole)) {
                     kept.insert(backup.id, format!("later ones lack {source}"));

@@ -74,7 +74,7 @@ impl Administration for Commands {
         secret: BTreeMap<String, String>,
     ) -> Pending<'static, ()> {
         Box::pin(async move {
-            let jobs = schedule(&name, &spec)?.jobs()?;
+            let jobs = schedule(&name, &spec)?.jobs(&[])?;
             nacre_backup::add_repository(&cluster, &name, &access(spec.repository, &secret)?)
                 .await?;
             for job in jobs {

@@ -249,6 +249,24 @@ fn retention_keeps_a_demoted_image(cluster: &Cluster) -> Result<()> {
 }
 
 #[test]
+fn a_narrowed_schedule_keeps_one_wide_backup_and_its_verification() -> Result<()> {
+    with_image(1, |cluster| {
+        add_directory(cluster)?;
+        cluster.line("image create rbd/other --size 1M")?;
+        let schedule = "backup schedule vault --name job --every 52w image:rbd/db";
+        cluster.line(&format!("{schedule} image:rbd/other --keep 2 --verify-percent 77"))?;
+        wait_for_jobs(cluster)?;
+        cluster.line("job run backup/job")?;
+        let wide = backups(cluster)?;
+        cluster.line(&format!("{schedule} --keep 1"))?;
+        wait_for_jobs(cluster)?;
+        let left = backups(cluster)?;
+        assert_eq!((left.len(), &left[0]), (2, &wide[1]));
+        says(&cluster.line("job ls --json")?, &[r#"verify_percent\":77"#])
+    })
+}
+
+#[test]
 fn an_erasure_coded_pool_comes_back_coded() -> Result<()> {
     let (_alone, cluster) = (alone(), Cluster::up(&["--osds", "3", "--size", "1G"])?);
     fs::write(cluster.path("disk"), noise(1, 17 << 20))?;
