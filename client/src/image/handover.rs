@@ -6,6 +6,7 @@
 
 use super::address::Address;
 use super::layout::header_name;
+use super::relocate::{MOVER, is_temporary};
 use super::{Image, OpenOptions, owner, printable};
 use crate::{ErrorCode, Lease, LockRequest, ObjectRequest, OpError, Pool, Result, if_found};
 use futures_util::future::{Either, select};
@@ -19,6 +20,7 @@ const RELEASE: &str = "release";
 const FOLLOW: &str = "follow ";
 const WATCHERS: &str = "watchers";
 const PROTECTION: &str = "protection";
+const MOVING: &str = "moving";
 const READER: &str = "reader";
 const AGREED: &str = "agreed";
 const REFUSED: &str = "refused";
@@ -48,6 +50,7 @@ impl Image {
         let is_release = request == RELEASE && self.inner.lease.borrow().is_some();
         match self.inner.stance.get() {
             _ if request == PROTECTION => Some(AGREED),
+            _ if request == MOVING && self.inner.place.starts_with(MOVER) => Some(MOVING),
             Stance::Agrees if request == WATCHERS && self.read_only() => Some(READER),
             Stance::Refuses if is_release => Some(REFUSED),
             Stance::Agrees if is_release => {
@@ -101,6 +104,16 @@ impl Image {
         Err(OpError::new(ErrorCode::Busy, text))
     }
 
+    /// Whether another client is moving the image, and so needs its snapshots.
+    pub async fn is_being_moved(&self) -> Result<bool> {
+        if !self.snapshots().iter().any(is_temporary) {
+            return Ok(false);
+        }
+        let own = self.pool().cluster().client_id().number;
+        let replies = self.replies(MOVING.into()).await?;
+        Ok(replies.iter().any(|(client, reply)| *client != own && reply == MOVING))
+    }
+
     /// Waits until the OSD has forgotten clients that died with the image open.
     pub(super) async fn outlast_dead_watchers(&self) -> Result<()> {
         let cluster = self.pool().cluster();
@@ -114,7 +127,14 @@ impl Image {
     }
 
     async fn replies(&self, request: String) -> Result<Vec<(u64, String)>> {
-        let told = self.notify(request, REPLY_TIMEOUT).await?;
+        let cluster = self.pool().cluster();
+        let until = cluster.now() + REPLY_TIMEOUT / 2;
+        let mut told = self.notify(request.clone(), REPLY_TIMEOUT).await?;
+        // A client that closes the image meanwhile counts as missed at once.
+        while !told.missed.is_empty() && cluster.now() < until {
+            cluster.sleep(REPLY_TIMEOUT / 100).await;
+            told = self.notify(request.clone(), REPLY_TIMEOUT).await?;
+        }
         let text = |reply: &[u8]| printable(&String::from_utf8_lossy(reply));
         let silent = told.missed.iter().map(|&run| (run, format!("client {run:x} (no reply)")));
         Ok(told.acks.iter().map(|ack| (ack.client, text(&ack.reply))).chain(silent).collect())

@@ -227,6 +227,8 @@ impl Image {
                 self.inner.news.borrow_mut().push(Notice::Reconnected);
             }
             self.ready().await?;
+        } else if is_reader && self.inner.closed.get() {
+            self.ready().await?;
         }
         self.check_whole(&self.inner.state.borrow().header)
     }

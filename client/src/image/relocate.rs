@@ -31,7 +31,7 @@ const MOVED_FROM: &str = "moved.from";
 /// A source that has this key, followed by the ID of a target, is never marked as moved there.
 const CANCELED: &str = "moved.not.";
 /// How a mover's place begins. The target's ID follows in the source's lock.
-const MOVER: &str = "move:";
+pub(super) const MOVER: &str = "move:";
 pub(super) const TEMPORARY: &str = ".move.";
 /// Writers pause for the rest after a pass has copied so little, or after so many passes.
 const SMALL_PASS_BYTES: u64 = 32 << 20;
@@ -101,14 +101,21 @@ impl Pool {
                     return Err(OpError::new(ErrorCode::Busy, text));
                 }
             }
-            let beside = OpenOptions { owner: None, ..options.clone() };
+            let beside = OpenOptions { owner: None, ..as_mover(options, "") };
             let source = Box::pin(self.open_image_by_id(&info.id, beside)).await?;
             source.inner.stance.set(Stance::Agrees);
-            let work = Box::pin(source.move_to(pool, new_name, options, progress));
+            let work = Box::pin(async {
+                if source.is_being_moved().await? {
+                    let text = format!("image '{name}' is already being moved: wait for that");
+                    return Err(OpError::new(ErrorCode::Busy, text));
+                }
+                let moved = Box::pin(source.move_to(pool, new_name, options, progress)).await;
+                if moved.is_err() {
+                    let _ = source.remove_temporary(None).await;
+                }
+                moved
+            });
             let moved = following(&[&source], work).await;
-            if moved.is_err() {
-                let _ = source.remove_temporary(None).await;
-            }
             moved.and(source.close().await)?;
         }
         let patient = OpenOptions { wait: 2 * super::OWNER_LEASE, ..options.clone() };

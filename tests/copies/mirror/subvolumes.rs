@@ -51,7 +51,7 @@ fn a_tree_moves_as_planned_and_by_force() -> Result<()> {
     east.line("fs subvolume resize files home 50M")?;
     east.line("fs subvolume snapshot rollback files home large --yes")?;
     east.line("fs quota set files / --subvolume home --max-files 777")?;
-    east.line("fs snapshot limit files --subvolume home 0")?;
+    east.line("fs snapshot limit files --subvolume home --max 0")?;
     pair(&east, &west, "--fs files")?;
     east.line("mirror enable --fs files/home")?;
     wait_state(&east, "mirroring")?;

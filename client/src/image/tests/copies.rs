@@ -240,3 +240,21 @@ fn a_pool_counts_as_deleted_only_if_the_monitors_say_so() {
     fake.mon_answers = true;
     assert_eq!(fake.run(look()), [None; 2]);
 }
+
+#[test]
+fn a_second_move_is_refused_and_leaves_the_first_alone() {
+    let (mut fake, options) = (upgraded(), &OpenOptions::default());
+    let (one, two) = (fake.cluster(), fake.add_client(|_| {}));
+    fake.run(async {
+        let (pool, other) = (pool(&one).await, pool(&two).await);
+        with_snapshot(&pool, "i").await;
+        let second = async {
+            while other.image_info("i").await?.snapshots.len() < 2 {}
+            other.move_image("i", (&other, "elsewhere"), options, &|_| ()).await
+        };
+        let first = pool.move_image("i", (&pool, "moved"), options, &|_| ());
+        let (first, second) = futures_util::future::join(Box::pin(first), Box::pin(second)).await;
+        assert!(second.unwrap_err().message.contains("already being moved"));
+        assert_eq!((first, filling(&pool, "moved", Some("s")).await), (Ok(()), Ok(1)));
+    });
+}

@@ -77,9 +77,9 @@ async fn of_image(
     let rotate = async |image: &Image| {
         anyhow::ensure!(image.id() == id, "the image was renamed during the run");
         unless(ErrorCode::AlreadyExists, image.create_snapshot(snapshot).await)?;
-        for old in
-            retention::expired(rules, snapshot, image.snapshots().into_iter().map(|one| one.name))
-        {
+        // A move would fail if it lost the snapshot that it is copying. A later run catches up.
+        let all = if image.is_being_moved().await? { Vec::new() } else { image.snapshots() };
+        for old in retention::expired(rules, snapshot, all.into_iter().map(|one| one.name)) {
             unless(ErrorCode::NotFound, image.remove_snapshot(&old).await)?;
         }
         Ok(Some(format!("image {}/{}", pool.path(), info.name)))
