@@ -212,7 +212,24 @@ impl Group {
         for snapshot in self.snapshots().await? {
             self.remove_snapshot(&snapshot.name, options).await?;
         }
+        // A tenant who may not read this pool could not use an image that still names the group.
+        let record = self.read().await?;
+        for member in &record.members {
+            if let Some(pool) = if_found(member.pool(self.pool.cluster()).await)? {
+                self.unlink(&record, &pool, &member.id).await?;
+            }
+        }
         self.pool.object(GROUPS).omap_remove([directory::key(&self.name)]).await
+    }
+
+    async fn unlink(&self, record: &Record, pool: &Pool, id: &str) -> Result<()> {
+        let unlinked = super::Header::update(pool, id, |header| {
+            if self.is_named_by(record, &header.info(id)) {
+                header.fields.metadata.remove(MEMBER_OF);
+            }
+            Ok(())
+        });
+        if_found(unlinked.await).map(drop)
     }
 
     /// The members, except those that were removed or are in the trash.
@@ -279,13 +296,7 @@ impl Group {
         for snapshot in &record.snapshots {
             if_found(self.remove_part(&member, snapshot, options).await)?;
         }
-        let unlinked = super::Header::update(pool, id, |header| {
-            if self.is_named_by(&record, &header.info(id)) {
-                header.fields.metadata.remove(MEMBER_OF);
-            }
-            Ok(())
-        });
-        if_found(unlinked.await)?;
+        self.unlink(&record, pool, id).await?;
         self.change(&|record| {
             record.members.retain(|other| *other != member);
             Ok(())
@@ -300,7 +311,9 @@ impl Group {
         options: &OpenOptions,
     ) -> Result<()> {
         let pool = member.pool(self.pool.cluster()).await?;
-        if !self.is_named_by(&self.read().await?, &pool.stored_image(&member.id).await?) {
+        let (record, stored) = (self.read().await?, pool.stored_image(&member.id).await?);
+        // Clones can keep the header of a removed image.
+        if stored.removing || !self.is_named_by(&record, &stored) {
             return Ok(());
         }
         let options = OpenOptions { owner: None, ..options.clone() };

@@ -113,3 +113,25 @@ fn a_part_goes_only_with_its_member_or_its_group() {
         assert_eq!(image.snapshots(), []);
     });
 }
+
+#[test]
+fn a_group_outlives_a_removed_parent_and_leaves_no_trace_in_its_members() {
+    let (mut fake, options) = (upgraded(), &OpenOptions::default());
+    let cluster = fake.cluster();
+    let test = async {
+        let pool = pool(&cluster).await;
+        let group = pool.image_group("g");
+        group.create().await?;
+        for name in ["parent", "kept"] {
+            with_snapshot(&pool, name).await;
+            group.add_image(&pool, name).await?;
+        }
+        pool.clone_image("parent", "s", "clone").await?;
+        let id = pool.trash_image("parent", Default::default(), options).await?.id;
+        pool.remove_trashed(&id, options, &|_| ()).await?;
+        group.create_snapshot("all", options).await?;
+        group.remove(options).await?;
+        pool.image_info("kept").await
+    };
+    assert!(!fake.run(Box::pin(test)).unwrap().metadata.contains_key("group"));
+}
