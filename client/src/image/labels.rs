@@ -6,6 +6,10 @@ use super::{Metadata, directory};
 use crate::{ErrorCode, Object, ObjectRequest, OpError, Pool, Result, if_found};
 
 const PREFIX: &str = "label.";
+/// A namespace's copies of its pool's settings, which its tenants may not read there.
+const INHERITED: &str = "inherited.";
+/// How the labels begin that are RBD's settings.
+const SETTING: &str = "conf_";
 const POOL_OBJECT: &str = "image_labels";
 
 /// Keys and values that users attach to an image or a pool. Clones and copies take them along.
@@ -24,6 +28,32 @@ impl Pool {
     /// The labels of the pool or namespace itself.
     pub fn labels(&self) -> Labels {
         Labels { object: self.object(POOL_OBJECT), guarded: None }
+    }
+
+    /// The labels of this namespace's pool that are settings.
+    pub async fn inherited_settings(&self) -> Result<Metadata> {
+        self.labels().with_prefix(INHERITED).await
+    }
+
+    /// Updates the [inherited settings](Self::inherited_settings) of one of this pool's namespaces.
+    pub(super) async fn share_settings(&self, namespace: &str) -> Result<()> {
+        let (inner, key) = (self.with_namespace(namespace), |key| format!("{INHERITED}{key}"));
+        // Another client may have changed the settings since they were read.
+        for _ in 0..UPDATE_ATTEMPTS {
+            let (mut old, mut new) =
+                (inner.inherited_settings().await?, self.labels().all().await?);
+            new.retain(|key, _| key.starts_with(SETTING));
+            if old == new {
+                return Ok(());
+            }
+            old.retain(|key, _| !new.contains_key(key));
+            let request = ObjectRequest::new()
+                .omap_set(new.into_iter().map(|(name, value)| (key(name), value)))
+                .omap_remove(old.into_keys().map(key));
+            inner.object(POOL_OBJECT).run(request).await?;
+        }
+        let text = format!("the settings of {} are being changed concurrently", inner.path());
+        Err(OpError::new(ErrorCode::Busy, text))
     }
 }
 
@@ -52,10 +82,27 @@ impl Labels {
         }
     }
 
+    async fn share(&self, key: &str) -> Result<()> {
+        let pool = self.object.pool();
+        if self.object.name() == POOL_OBJECT
+            && pool.namespace().is_empty()
+            && key.starts_with(SETTING)
+        {
+            for namespace in pool.image_namespaces().await? {
+                Box::pin(pool.share_settings(&namespace)).await?;
+            }
+        }
+        Ok(())
+    }
+
     pub async fn all(&self) -> Result<Metadata> {
-        let pairs = if_found(self.object.omap(PREFIX).await)?.unwrap_or_default();
+        self.with_prefix(PREFIX).await
+    }
+
+    async fn with_prefix(&self, prefix: &str) -> Result<Metadata> {
+        let pairs = if_found(self.object.omap(prefix).await)?.unwrap_or_default();
         let text = directory::text;
-        Ok(pairs.iter().map(|(key, value)| (text(&key[PREFIX.len()..]), text(value))).collect())
+        Ok(pairs.iter().map(|(key, value)| (text(&key[prefix.len()..]), text(value))).collect())
     }
 
     /// `NotFound` if the key is not set.
@@ -76,13 +123,18 @@ impl Labels {
             let request = if self.object.name() == POOL_OBJECT { request } else { request.stat() };
             request.omap_set([(format!("{PREFIX}{key}"), value.to_owned())])
         })
-        .await
+        .await?;
+        self.share(key).await
     }
 
     /// `NotFound` if the key is not set.
     pub async fn remove(&self, key: &str) -> Result<()> {
-        self.get(key).await?;
-        self.change(&|request| request.omap_remove([format!("{PREFIX}{key}")])).await
+        if let Err(error) = self.get(key).await {
+            // An earlier removal may have been interrupted.
+            return self.share(key).await.and(Err(error));
+        }
+        self.change(&|request| request.omap_remove([format!("{PREFIX}{key}")])).await?;
+        self.share(key).await
     }
 
     pub(super) async fn copy_to(&self, target: &Labels) -> Result<()> {

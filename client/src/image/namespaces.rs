@@ -75,6 +75,7 @@ impl Pool {
         let inner = self.image_namespace(name)?;
         let entry = ObjectRequest::new().create(false).omap_set([(format!("{PREFIX}{name}"), "")]);
         self.object(DIRECTORY).run(entry).await?;
+        Box::pin(self.share_settings(name)).await?;
         inner.object(DIRECTORY).create(false).await
     }
 

@@ -22,6 +22,8 @@ pub struct Config {
     from_file: BTreeMap<String, String>,
     /// These take precedence, whenever the file is read.
     overrides: BTreeMap<String, String>,
+    /// Why the last file was refused. QEMU ignores that error, so connecting returns it again.
+    refusal: Option<Error>,
 }
 
 impl Config {
@@ -105,6 +107,13 @@ impl Config {
     }
 
     fn read(&mut self, paths: Option<&str>, names_cluster: bool) -> Result<()> {
+        let result = self.apply_file(paths, names_cluster);
+        let is_refusal = |error: &Error| matches!(error.errno, libc::EINVAL | libc::ENOTSUP);
+        self.refusal = result.clone().err().filter(is_refusal);
+        result
+    }
+
+    fn apply_file(&mut self, paths: Option<&str>, names_cluster: bool) -> Result<()> {
         self.parse_env(None)?;
         let given = paths.filter(|it| !it.is_empty()).map(String::from);
         let given = given.or(self.conf.clone()).or_else(|| std::env::var("CEPH_CONF").ok());

@@ -92,10 +92,14 @@ impl Config {
         // A daemon that has dropped its privileges may still have root's `HOME`.
         let has_own = Path::new(&self.expand(OWN_CREDENTIAL_FILE)).exists();
         let files = if has_own { OWN_CREDENTIAL_FILE } else { CREDENTIAL_FILES };
-        match self.load(KEYRINGS)? {
-            Some(found) => Ok(found),
-            None => self.load(files)?.ok_or_else(|| missing(&format!("{KEYRINGS},{files}"))),
-        }
+        let absent = match self.load(KEYRINGS) {
+            Ok(Some(found)) => return Ok(found),
+            Ok(None) => missing(&format!("{KEYRINGS},{files}")),
+            // It may be another user's.
+            Err(error) if error.errno == libc::EACCES => error,
+            Err(error) => return Err(error),
+        };
+        self.load(files)?.ok_or(absent)
     }
 
     pub fn credentials(&self) -> Result<Credentials> {
@@ -120,6 +124,7 @@ impl Config {
 
     /// Connects, and waits until a monitor has accepted the credential. It must run in a reactor.
     pub async fn connect(&self) -> Result<Connection> {
+        self.refusal.clone().map_or(Ok(()), Err)?;
         let started =
             nacre_net::client::connect(self.credentials()?, Duration::from_secs(30)).await;
         let connection =

@@ -75,7 +75,8 @@ impl NewImage {
         name: &str,
     ) -> Result<u32> {
         let info = parent.0.image_info(parent.1).await?;
-        let format = self.clone_format.unwrap_or(config.number("rbd_default_clone_format"));
+        let default = settings::of_pool(config, pool).await?.number("rbd_default_clone_format");
+        let format = self.clone_format.unwrap_or(default);
         if !info.is_protected(info.snapshot(parent.2)?) && format == 1 {
             return Err(Error::invalid("clone format 1 needs a protected snapshot"));
         }

@@ -74,6 +74,7 @@ pub async fn break_lock(config: &Config, image: &Image, client: &str, cookie: &s
     else {
         return Ok(image.evict_owner(&who).await?);
     };
+    let config = super::settings::of_image(config, image).await?;
     if config.flag("rbd_blocklist_on_break_lock") && who != cluster.run_name() {
         cluster.blocklist_add(&who.of_series(image.id()), FENCE_DURATION).await?;
     }

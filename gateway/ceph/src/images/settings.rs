@@ -2,7 +2,7 @@
 
 use crate::config::{self, Config};
 use crate::{Error, Result};
-use nacre_client::image::Labels;
+use nacre_client::image::{Labels, Metadata};
 use nacre_client::{ErrorCode, Image, Pool};
 
 pub const PREFIX: &str = "conf_";
@@ -23,28 +23,42 @@ pub async fn set_label(labels: &Labels, key: &str, value: &str) -> Result<()> {
 
 /// The settings among the labels. A tenant of a namespace may not read its pool's.
 pub async fn stored(labels: &Labels) -> Result<Vec<(String, String)>> {
-    let all = match labels.all().await {
-        Err(error) if error.code == ErrorCode::NotPermitted => return Ok(Vec::new()),
-        all => all?,
-    };
-    let name =
-        |key: &str| key.strip_prefix(PREFIX).filter(|it| it.starts_with("rbd_")).map(String::from);
-    Ok(all.into_iter().filter_map(|(key, value)| Some((name(&key)?, value))).collect())
+    match labels.all().await {
+        Err(error) if error.code == ErrorCode::NotPermitted => Ok(Vec::new()),
+        all => Ok(among(all?)),
+    }
 }
 
-async fn with(mut config: Config, labels: &Labels) -> Result<Config> {
-    for (name, value) in stored(labels).await? {
+fn among(all: Metadata) -> Vec<(String, String)> {
+    let name =
+        |key: &str| key.strip_prefix(PREFIX).filter(|it| it.starts_with("rbd_")).map(String::from);
+    all.into_iter().filter_map(|(key, value)| Some((name(&key)?, value))).collect()
+}
+
+fn with(mut config: Config, settings: Vec<(String, String)>) -> Config {
+    for (name, value) in settings {
         // An image must stay usable, so that the setting can be removed.
         config.set(&name, &value).unwrap_or_else(|error| crate::warn_once(&error.message));
     }
-    Ok(config)
+    config
 }
 
 pub async fn of_pool(config: &Config, pool: &Pool) -> Result<Config> {
-    let config = with(config.clone(), &pool.with_namespace("").labels()).await?;
-    if pool.namespace().is_empty() { Ok(config) } else { with(config, &pool.labels()).await }
+    let mut settings = match pool.with_namespace("").labels().all().await {
+        Err(error) if error.code == ErrorCode::NotPermitted && pool.namespace().is_empty() => {
+            Vec::new()
+        }
+        Err(error) if error.code == ErrorCode::NotPermitted => {
+            among(pool.inherited_settings().await?)
+        }
+        all => among(all?),
+    };
+    if !pool.namespace().is_empty() {
+        settings.extend(stored(&pool.labels()).await?);
+    }
+    Ok(with(config.clone(), settings))
 }
 
 pub async fn of_image(config: &Config, image: &Image) -> Result<Config> {
-    with(of_pool(config, image.pool()).await?, &image.labels()).await
+    Ok(with(of_pool(config, image.pool()).await?, stored(&image.labels()).await?))
 }
