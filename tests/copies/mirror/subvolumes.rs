@@ -123,3 +123,52 @@ fn a_tree_moves_as_planned_and_by_force() -> Result<()> {
     expect(&east, "home", &winner)?;
     east.assert_no_panic().and(west.assert_no_panic())
 }
+
+/// Waits until a site stores a part of the data of a transfer.
+fn wait_stored(site: &Cluster, mebibytes: u64) -> Result<()> {
+    wait_for("a part of the transfer", TIMEOUT, || {
+        let usage = site.json(&["fs", "subvolume", "info", "files", "home"])?;
+        Ok(usage["bytes_used"].as_u64() > Some(mebibytes << 20))
+    })
+}
+
+#[test]
+fn a_removed_point_and_a_full_destination_complete_no_half_copy() -> Result<()> {
+    if !can_mount() {
+        return Ok(());
+    }
+    let options = [&SMALL[..], &["--fs"]].concat();
+    let (_alone, east, west) = (alone(), Cluster::up(&options)?, Cluster::up(&options)?);
+    east.line("fs subvolume create files home")?;
+    let fill = "head -c 12M /dev/urandom | split -b 128K -";
+    let limit = "mkdir limited; setfattr -n nacre.quota.max_bytes -v 50000000 limited";
+    visit(&east, "home", &format!("{limit}; {fill} first"))?;
+    pair(&east, &west, "--fs files")?;
+    pause_job(&west, "files.data")?;
+    west.line("mirror peer set --fs files --rate 256K")?;
+    west.line("job start mirror/files.data")?;
+    east.line("mirror enable --fs files/home")?;
+    wait_stored(&west, 0)?;
+    let points = east.line("fs subvolume snapshot ls files home")?;
+    let point = points.split_whitespace().find(|word| word.starts_with(".mirror."));
+    east.line(&format!("fs subvolume snapshot rm files home {}", point.unwrap_or_default()))?;
+    let first = visit(&east, "home", "rm first[bcd]*; echo new | tee -a first*")?;
+    west.line_fails("mirror promote --fs files/home --force", &["no complete point"])?;
+    west.line("mirror peer set --fs files --rate 0")?;
+    east.line("mirror demote --fs files/home")?;
+    west.line("mirror promote --fs files/home")?;
+    expect(&west, "home", &first)?;
+
+    wait_state(&east, "mirroring")?;
+    pause_job(&east, "files.data")?;
+    visit(&west, "home", &format!("{fill} second"))?;
+    west.line("mirror demote --fs files/home")?;
+    east.line("mirror peer set --fs files --rate 256K")?;
+    east.line("job start mirror/files.data")?;
+    wait_stored(&east, 4)?;
+    east.line("pool set files.data quota_max_objects 1")?;
+    wait_says(&east, "health", &["MIRROR_FAILED"])?;
+    east.line("pool set files.data quota_max_objects 0")?;
+    wait_says(&east, "mirror promote --fs files/home --force", &["is the primary"])?;
+    expect(&east, "home", &first)
+}
