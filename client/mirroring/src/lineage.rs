@@ -96,7 +96,11 @@ impl Record {
                 (next.synced_ms, next.terms) = (point.as_of_ms, peer.terms.clone());
             }
         } else if peer.follows(self) {
-            next.set_state(peer.progress(self));
+            // Until the peer has seen the demotion, it would follow a removal into the trash.
+            next.set_state(match peer.progress(self) {
+                State::Promotable if peer.state() != State::Promotable => State::Finishing,
+                state => state,
+            });
             (next.synced_ms, next.pinned) = (peer.synced_ms, peer.partial.map(|it| it.point));
             (next.sent_bytes, next.sent_in_ms) = (peer.sent_bytes, peer.sent_in_ms);
             let common = self.common_point(peer).map_or(0, |point| point.number);

@@ -166,10 +166,11 @@ fn only_a_copy_has_a_feature_that_released_clients_refuse() {
 }
 
 #[test]
-fn a_demoted_primary_stays_until_the_peer_has_its_last_point() {
+fn a_demoted_primary_stays_until_the_peer_can_be_promoted() {
     mirrored(async |a, b, id| {
         let options = &OpenOptions::default();
         write(a, "i", 0..1, 2).await;
+        round(a, b, id).await;
         a.demote(id).await?;
         for _ in 0..2 {
             assert_eq!(code(a.pool.remove_image("i", options, &|_| ()).await), ErrorCode::Busy);

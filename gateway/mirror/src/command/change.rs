@@ -3,10 +3,10 @@
 use super::Output;
 use super::target::Target;
 use crate::pairing::{PEER_TIMEOUT, Session};
-use crate::peer;
-use anyhow::{Result, bail, ensure};
+use crate::peer::{self, Records, Settings};
+use anyhow::{Context as _, Result, bail, ensure};
 use nacre_admin::text::utc;
-use nacre_client::{Cluster, ErrorCode};
+use nacre_client::{Cluster, ErrorCode, Pool};
 use nacre_console::sentence;
 use nacre_mirroring::{Connect, Link, Record, Role, Site, State, is_contention};
 use serde_json::json;
@@ -72,16 +72,8 @@ impl Change {
         if let Some(session) =
             session.as_ref().filter(|_| self == Change::Promote && target.is_whole())
         {
-            // A mirror whose first copy has not begun has no record here.
-            let (theirs, problems) = settings.records(&session.pool).await?;
-            failures.extend(problems.iter().map(|problem| format!("peer: {problem}")));
-            for (key, mut record) in theirs.into_iter().filter(|(_, it)| it.is_offered()) {
-                if !key.0.is_empty() && !records.contains_key(&key) {
-                    pool.create_image_namespace(&key.0).await?;
-                }
-                record.set_role(Role::Copy);
-                records.entry(key).or_insert(record);
-            }
+            let added = add_uncopied(&mut records, &settings, &pool, &session.pool).await;
+            failures.extend(added.unwrap_or_else(|error| vec![sentence(&error)]));
         }
         for ((namespace, _), record) in &records {
             if target.is_whole() && !self.concerns(record) {
@@ -146,6 +138,24 @@ impl Change {
         };
         Ok(result.into())
     }
+}
+
+/// A mirror whose first copy has not begun has a record only on the peer. Returns what was left out.
+async fn add_uncopied(
+    records: &mut Records,
+    settings: &Settings,
+    pool: &Pool,
+    peer: &Pool,
+) -> Result<Vec<String>> {
+    let (theirs, problems) = settings.records(peer).await.context("cannot read the peer")?;
+    for (key, mut record) in theirs.into_iter().filter(|(_, it)| it.is_offered()) {
+        if !key.0.is_empty() && !records.contains_key(&key) {
+            pool.create_image_namespace(&key.0).await?;
+        }
+        record.set_role(Role::Copy);
+        records.entry(key).or_insert(record);
+    }
+    Ok(problems.iter().map(|problem| format!("peer: {problem}")).collect())
 }
 
 /// It pulls the peer's last point itself, unless the job is doing that.
