@@ -103,9 +103,12 @@ impl Run<'_> {
                 gaps.insert(source.clone());
             }
         }
-        let found =
+        let mut found =
             Manifest { items: items.clone(), gaps, has_unknown_gaps, ..Manifest::default() };
-        let result = self.commit(found, snapshot).await;
+        let result = match self.check_unbased(&mut found, &bases).await {
+            Ok(()) => self.commit(found, snapshot).await,
+            Err(error) => Err(error),
+        };
         for source in &self.sources {
             let is_saved = result.is_ok() && items.contains_key(source);
             let selects =
@@ -116,6 +119,26 @@ impl Run<'_> {
             session.advance();
         }
         result
+    }
+
+    /// An unchanged directory gets its old blob again, also if that is damaged. Only a base was
+    /// checked before.
+    async fn check_unbased(
+        &self,
+        found: &mut Manifest,
+        bases: &BTreeMap<Source, (String, Id)>,
+    ) -> Result<()> {
+        let repository = &self.session.repository;
+        for (source, &tree) in &found.items {
+            if !bases.get(source).is_some_and(|(_, base)| repository.is_marked(*base)) {
+                repository.flush().await?;
+                let checked = repository.mark_tree(tree).await.context("run `nacre backup verify`");
+                if self.session.attempt(source, checked).is_none() {
+                    found.gaps.insert(source.clone());
+                }
+            }
+        }
+        Ok(())
     }
 
     fn is_earlier(&self, point: &str) -> bool {
@@ -143,7 +166,6 @@ impl Run<'_> {
         let is_leftover = |name: &str| self.is_earlier(name) && Some(name) != point.as_deref();
         release(&session.cluster, source, &is_leftover).await?;
         // Parts of a base are reused unread, so the repository must still have all of it.
-        let had_base = base.is_some();
         if let Some(tree) = base {
             base = session.repository.mark_tree(tree).await.ok().and(base);
         }
@@ -155,12 +177,6 @@ impl Run<'_> {
             Source::Bucket { pool, name } => bucket::save(session, pool, name, base).await?,
             Source::Objects { pool } => objects::save(session, pool, base).await?,
         };
-        // An unchanged directory gets its old blob again, also if that is the damaged one.
-        if let (true, None, Ok(tree)) = (had_base, base, saved) {
-            session.repository.flush().await?;
-            let checked = session.repository.mark_tree(tree).await;
-            session.skip_on_error(checked.context("run `nacre backup verify`"))?;
-        }
         match saved {
             Err(reason) if self.is_whole_cluster => {
                 session.note(format!("{source} is not backed up: {reason}"));

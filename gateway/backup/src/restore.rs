@@ -91,6 +91,8 @@ impl RestoreArgs {
             let summary = format!("{verb} from backup {} of {}.", id.short(), utc(time_ms));
             if self.output.as_ref().is_some_and(|path| path == "-") {
                 eprintln!("{summary}");
+                let problems = session.problems.take();
+                ensure!(problems.is_empty(), "{}", problems.join("\n"));
                 return Ok(());
             }
             session.finish(context, json!({ "id": id, "time_ms": time_ms }), summary)
@@ -106,6 +108,9 @@ impl RestoreArgs {
         for backup in self.candidates(session, &backups)? {
             let (mut manifest, id) =
                 (backup.manifest(&session.repository).await?, backup.id.short());
+            if self.all && !self.resume {
+                check_empty(session).await?;
+            }
             self.resolve(session, backup, &mut manifest).await?;
             match &self.source {
                 None => self.restore_all(session, backup, &manifest).await?,
@@ -149,7 +154,7 @@ impl RestoreArgs {
                 resolved => resolved?,
             };
             if !resolved.is_exact {
-                problems.push(format!(
+                session.problems.borrow_mut().push(format!(
                     "{source}: `restic repair` has removed its quotas, or the data that it reported"
                 ));
             }
@@ -280,9 +285,6 @@ impl RestoreArgs {
         let repository = &session.repository;
         let saved: Configuration =
             repository.load_json(backup.snapshot.tree, cluster::RECORD).await?;
-        if !self.resume {
-            check_empty(session).await?;
-        }
         session.notes.replace(manifest.notes.clone());
         let lacking = manifest.problems.iter().map(|problem| format!("the backup lacks {problem}"));
         session.problems.borrow_mut().extend(lacking);

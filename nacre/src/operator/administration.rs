@@ -74,7 +74,8 @@ impl Administration for Commands {
         secret: BTreeMap<String, String>,
     ) -> Pending<'static, ()> {
         Box::pin(async move {
-            let jobs = schedule(&name, &spec)?.jobs(&[])?;
+            let present = cluster.ask(&nacre_admin::job::Ls::default()).await?;
+            let jobs = schedule(&name, &spec)?.jobs(&present)?;
             nacre_backup::add_repository(&cluster, &name, &access(spec.repository, &secret)?)
                 .await?;
             for job in jobs {

@@ -116,14 +116,17 @@ fn a_backup_that_needs_a_damaged_directory_is_incomplete() -> Result<()> {
     with_image(1, |cluster| {
         add_directory(cluster)?;
         back_up(cluster)?;
-        let index = script(cluster, &format!("{RESTIC} cat index $(ls vault/index)"))?;
+        let index =
+            script(cluster, &format!("{RESTIC} cat index $(ls -tr vault/index | head -1)"))?;
         let index: serde_json::Value = serde_json::from_str(&index)?;
         let mut packs = index["packs"].as_array().context("no packs")?.iter();
         let trees = packs.find(|pack| pack["blobs"][0]["type"] == "tree");
         let id = trees.and_then(|pack| pack["id"].as_str()).context("no trees")?;
         // The first tree is the empty list of snapshots.
         script(cluster, &format!("echo damage | dd conv=notrunc of=$(ls vault/data/*/{id})"))?;
-        cluster.line_fails("backup run vault image:rbd/db", &["incomplete", "backup verify", id])
+        cluster
+            .line_fails("backup run vault image:rbd/db", &["incomplete", "backup verify", id])?;
+        cluster.line_fails("backup run vault image:rbd/db --full", &["incomplete", id])
     })
 }
 

@@ -40,6 +40,10 @@ impl Repository {
         found.map(|location| location.is_used = true)
     }
 
+    pub fn is_marked(&self, tree: Id) -> bool {
+        self.index.borrow_mut().find(BlobKind::Tree, tree).is_some_and(|location| location.is_used)
+    }
+
     async fn references(&self, tree: Id) -> Result<Vec<References>> {
         let json = self.load(BlobKind::Tree, tree).await?;
         self.compute(json.len(), move |_| References::decode_tree(&json)).await
@@ -53,8 +57,7 @@ impl Repository {
             while loading.len() < TREES_AT_ONCE
                 && let Some(id) = waiting.pop()
             {
-                let location = self.index.borrow_mut().find(BlobKind::Tree, id).copied();
-                if location.is_none_or(|location| !location.is_used) && seen.insert(id) {
+                if !self.is_marked(id) && seen.insert(id) {
                     loading.push(self.references(id));
                 }
             }
