@@ -89,13 +89,6 @@ fn amendments(version: &Version) -> [(u32, &'static str, String); 3] {
     ]
 }
 
-/// The events for the tags, the retention and the hold that a version has.
-fn in_force(version: &Version) -> u32 {
-    u32::from(!version.object.tags.is_empty()) * LogEntry::TAGGED
-        + u32::from(retention(version).is_some()) * LogEntry::RETAINED
-        + u32::from(version.lock.is_some_and(|lock| lock.hold)) * LogEntry::HELD
-}
-
 impl Sender<'_> {
     fn request(&self, method: &'static str, key: &[u8]) -> Request {
         Request::new(method, &self.rules.bucket, &text(key))
@@ -154,9 +147,29 @@ impl Sender<'_> {
         Ok(self.bucket.acknowledge(&entry, copy).await?)
     }
 
+    /// The events for what a resync sends again: the locks, and tags that replace no others.
+    async fn to_repeat(&self, entry: &LogEntry, version: &Version, id: &str) -> Result<u32> {
+        let may_change = |rule: &Rule| rule.replica_changes || !is_replica(version);
+        if !entry.has(LogEntry::ENQUEUED)
+            || !self.rules.select(&entry.key, version).is_some_and(may_change)
+        {
+            return Ok(0);
+        }
+        let request = self.request("GET", &entry.key).query("tagging", "").query("versionId", id);
+        let lacks_tags = !version.object.tags.is_empty()
+            && match self.run.client.send(&request).await {
+                // The key need not be able to read.
+                Err(error) if !error.is_transient() => false,
+                reply => reply?.xml("Tagging")?.text_of("TagSet/Tag/Key").is_empty(),
+            };
+        Ok(u32::from(lacks_tags) * LogEntry::TAGGED
+            + u32::from(retention(version).is_some()) * LogEntry::RETAINED
+            + u32::from(version.lock.is_some_and(|lock| lock.hold)) * LogEntry::HELD)
+    }
+
     /// Returns false if the other side has changed the version too, so that the entry must stay.
     async fn amend(&self, entry: &LogEntry, saved: &Saved, id: &str) -> Result<bool> {
-        let repeated = if entry.has(LogEntry::ENQUEUED) { in_force(saved.version()) } else { 0 };
+        let repeated = self.to_repeat(entry, saved.version(), id).await?;
         let events = entry.events | repeated;
         if events & (LogEntry::TAGGED | LogEntry::RETAINED | LogEntry::HELD) == 0 {
             return Ok(true);

@@ -34,7 +34,7 @@ pub struct Rule {
     tags: Vec<Field>,
     priority: i32,
     markers: bool,
-    replica_changes: bool,
+    pub replica_changes: bool,
     /// It also covers the versions that are older than it.
     pub existing: bool,
     /// The destination's key for objects under SSE-KMS, which are left out without one.

@@ -81,12 +81,15 @@ class Import(TwoStores):
         self.here.put_bucket_policy(Policy=self.statement("Allow", "*", "*"))
         self.assertIn("earlier policy", attempt(*self.importing).stdout)
 
-    def test_a_public_access_block_is_never_lifted(self):
+    def test_a_buckets_protection_is_never_lifted(self):
         self.there.create_bucket()
         self.there.put("key", ACL="public-read")
         for side, is_on in ((self.here, True), (self.there, False)):
             side.put_public_access_block(PublicAccessBlockConfiguration={"IgnorePublicAcls": is_on})
-        nacre(*self.importing)
+            default = {"SSEAlgorithm": "aws:kms" if is_on else "AES256"}
+            side.put_bucket_encryption(ServerSideEncryptionConfiguration={
+                "Rules": [{"ApplyServerSideEncryptionByDefault": default}]})
+        self.assertIn("the setting 'encryption'", nacre(*self.importing)["not_carried"])
         self.assertEqual(self.keys(), ["key"])
         self.assertEqual(self.gateway.send("GET", f"/{self.bucket}/key")[0], 403)
 

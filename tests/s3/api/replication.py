@@ -71,8 +71,9 @@ class Replication(TwoStores):
         self.connect()
         here.replicate({})
         held = here.put("held", ObjectLockLegalHoldStatus="ON", Tagging="a=b")
-        here.put("old")
+        old = here.put("old", Tagging="a=b")
         here.sync()
+        there.put_object_tagging(Tagging=tags(a="newer"), **old)
         there.put_object_legal_hold(LegalHold={"Status": "OFF"}, **held)
         there.delete_object_tagging(**held)
         here.put_bucket_lifecycle_configuration(LifecycleConfiguration={"Rules": [
@@ -83,6 +84,7 @@ class Replication(TwoStores):
         nacre(*here.command("resync"))
         here.sync()
         self.assertEqual(there.get("old"), b"x")
+        self.assertEqual(there.get_object_tagging(**old)["TagSet"], tags(a="newer")["TagSet"])
         self.assertEqual(there.get_object_legal_hold(**held)["LegalHold"]["Status"], "ON")
         self.assertEqual(there.get_object_tagging(**held)["TagSet"], tags(a="b")["TagSet"])
 

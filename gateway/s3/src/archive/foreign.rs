@@ -87,6 +87,16 @@ fn stricter(
     }
 }
 
+/// Whether a document would end a bucket's default of SSE-KMS, or its default retention.
+fn weakens(record: &BucketRecord, name: &str, document: &str) -> bool {
+    let has = |document: &str| match name {
+        ENCRYPTION => document.contains(">aws:kms"),
+        OBJECT_LOCK => document.contains("<DefaultRetention>"),
+        _ => false,
+    };
+    record.setting(name).is_some_and(has) && !has(document)
+}
+
 fn describe(mut headers: HeaderMap, notes: &mut Vec<String>) -> Result<Object> {
     const CLASS: &str = "x-amz-storage-class";
     if let Some(class) = value(&headers, CLASS).filter(|it| describe::check_class(it).is_err()) {
@@ -127,6 +137,9 @@ impl Archive {
             Some(_) if name == OWNERSHIP && is_owner_enforced(&bucket.record) => return Ok(()),
             Some(document) if name == PUBLIC_ACCESS => {
                 Some(write(&stricter(parse(&checked(name, document)?)?, &bucket.record))?)
+            }
+            Some(document) if weakens(&bucket.record, name, document) => {
+                return refuse("the bucket keeps its own, which is stricter");
             }
             Some(policy) if name == POLICY => {
                 let policy = super::buckets::rename(policy, source, &bucket.name);
