@@ -107,13 +107,6 @@ impl Config {
     }
 
     fn read(&mut self, paths: Option<&str>, names_cluster: bool) -> Result<()> {
-        let result = self.apply_file(paths, names_cluster);
-        let is_refusal = |error: &Error| matches!(error.errno, libc::EINVAL | libc::ENOTSUP);
-        self.refusal = result.clone().err().filter(is_refusal);
-        result
-    }
-
-    fn apply_file(&mut self, paths: Option<&str>, names_cluster: bool) -> Result<()> {
         self.parse_env(None)?;
         let given = paths.filter(|it| !it.is_empty()).map(String::from);
         let given = given.or(self.conf.clone()).or_else(|| std::env::var("CEPH_CONF").ok());
@@ -127,16 +120,23 @@ impl Config {
                 self.cluster =
                     self.cluster.take().or(stem.filter(|_| names_cluster).map(String::from));
                 let at = |error: Error| Error::new(error.errno, format!("{path}: {error}"));
-                for (name, value) in
-                    file::parse(&text, &["global", "client", self.name()]).map_err(at)?
-                {
-                    match check(&name, &value) {
+                let pairs = file::parse(&text, &["global", "client", self.name()]).map_err(at);
+                self.refusal = pairs.as_ref().err().cloned();
+                let mut result = Ok(());
+                for (name, value) in pairs? {
+                    match check(&name, &value).map_err(at) {
+                        Ok(value) => drop(self.from_file.insert(name, value)),
                         Err(error) if error.errno == libc::ENOENT => {
-                            crate::warn_once(&at(error).message);
+                            crate::warn_once(&error.message);
                         }
-                        value => drop(self.from_file.insert(name, value.map_err(at)?)),
+                        // The settings of file systems do not concern QEMU.
+                        Err(error) if name.starts_with("client_") || name.starts_with("fuse_") => {
+                            result = Err(error);
+                        }
+                        Err(error) => result = Err(self.refusal.insert(error).clone()),
                     }
                 }
+                return self.parse_env(None).and(result);
             }
             (None, Some(paths)) => {
                 return Err(Error::new(libc::ENOENT, format!("{paths} does not exist")));

@@ -137,6 +137,9 @@ pub fn check(name: &str, value: &str) -> Result<String> {
         }
         Some(Features) => Some(images::features::parse(value)?.to_string()),
         Some(OneOf(values)) if values.contains(&value) => Some(value.into()),
+        Some(OneOf([only])) if boolean(value).is_some_and(|value| value.to_string() == *only) => {
+            Some((*only).into())
+        }
         Some(OneOf(_)) => return Err(refused()),
         None if is_among(name, REFUSED) && !["", "0", "false", "disabled"].contains(&value) => {
             return Err(refused());

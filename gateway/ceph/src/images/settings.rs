@@ -43,7 +43,8 @@ fn with(mut config: Config, settings: Vec<(String, String)>) -> Config {
     config
 }
 
-pub async fn of_pool(config: &Config, pool: &Pool) -> Result<Config> {
+/// The settings of a pool, and then those of its namespace.
+pub async fn stored_in_pool(pool: &Pool) -> Result<Vec<(String, String)>> {
     let mut settings = match pool.with_namespace("").labels().all().await {
         Err(error) if error.code == ErrorCode::NotPermitted && pool.namespace().is_empty() => {
             Vec::new()
@@ -56,7 +57,11 @@ pub async fn of_pool(config: &Config, pool: &Pool) -> Result<Config> {
     if !pool.namespace().is_empty() {
         settings.extend(stored(&pool.labels()).await?);
     }
-    Ok(with(config.clone(), settings))
+    Ok(settings)
+}
+
+pub async fn of_pool(config: &Config, pool: &Pool) -> Result<Config> {
+    Ok(with(config.clone(), stored_in_pool(pool).await?))
 }
 
 pub async fn of_image(config: &Config, image: &Image) -> Result<Config> {

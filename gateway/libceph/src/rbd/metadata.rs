@@ -7,6 +7,7 @@ use crate::rados::Io;
 use nacre_ceph::Result;
 use nacre_ceph::config::Config;
 use nacre_ceph::images::{self, settings};
+use nacre_client::Pool;
 use nacre_client::image::{Labels, Metadata};
 use std::collections::BTreeMap;
 
@@ -26,16 +27,15 @@ fn page(all: &Metadata, after: Text, count: u64, keys: Texts, values: Texts) -> 
     keys.and(values.0.fill_texts(values.1, page.map(|(_, value)| value))).map(|_| 0)
 }
 
-async fn effective(config: &Config, layers: &[Labels]) -> Result<Settings> {
+async fn effective(config: &Config, pool: &Pool, image: Option<Labels>) -> Result<Settings> {
     let names = Config::names().filter(|name| name.starts_with("rbd_"));
     let mut all: Settings = names.map(|name| (name.into(), (config.text(name), 0))).collect();
-    for (source, labels) in (1..).zip(layers) {
-        all.extend(
-            settings::stored(labels)
-                .await?
-                .into_iter()
-                .map(|(name, value)| (name, (value, source))),
-        );
+    let mut layers = vec![settings::stored_in_pool(pool).await?];
+    if let Some(labels) = image {
+        layers.push(settings::stored(&labels).await?);
+    }
+    for (source, layer) in (1..).zip(layers) {
+        all.extend(layer.into_iter().map(|(name, value)| (name, (value, source))));
     }
     Ok(all)
 }
@@ -110,14 +110,14 @@ export!(
 
     fn rbd_config_pool_list(io: Io, array: Ptr<Setting>, room: Ptr<i32>) -> i32 {
         let config = clear(array, room.get()?).and(io.get())?.rados.config();
-        let all = io.get()?.call(async move |pool| effective(&config, &[pool.labels()]).await)?;
+        let all = io.get()?.call(async move |pool| effective(&config, &pool, None).await)?;
         array.fill(room, all.into_iter().map(setting)).map(|_| 0)
     }
 
     fn rbd_config_image_list(image: Rbd, array: Ptr<Setting>, room: Ptr<i32>) -> i32 {
         let config = clear(array, room.get()?).and(image.get())?.rados.config();
         let all = image.get()?.view(async move |image| {
-            effective(&config, &[image.pool().labels(), image.labels()]).await
+            effective(&config, image.pool(), Some(image.labels())).await
         })?;
         array.fill(room, all.into_iter().map(setting)).map(|_| 0)
     }
