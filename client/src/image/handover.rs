@@ -48,9 +48,12 @@ impl Image {
     pub(super) async fn handover_reply(&self, request: &[u8]) -> Option<&'static str> {
         let request = std::str::from_utf8(request).ok()?;
         let is_release = request == RELEASE && self.inner.lease.borrow().is_some();
+        let is_mover = self.inner.place.starts_with(MOVER);
         match self.inner.stance.get() {
             _ if request == PROTECTION => Some(AGREED),
-            _ if request == MOVING && self.inner.place.starts_with(MOVER) => Some(MOVING),
+            _ if request == MOVING && is_mover => Some(MOVING),
+            // A mover has opened the target, and a second check could time out.
+            Stance::Agrees if is_mover && request.starts_with(FOLLOW) => Some(AGREED),
             Stance::Agrees if request == WATCHERS && self.read_only() => Some(READER),
             Stance::Refuses if is_release => Some(REFUSED),
             Stance::Agrees if is_release => {

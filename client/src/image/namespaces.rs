@@ -82,6 +82,10 @@ impl Pool {
     /// Removes a namespace. `NotEmpty` while it has images, also in its trash.
     pub async fn remove_image_namespace(&self, name: &str) -> Result<()> {
         let inner = self.image_namespace(name)?;
+        if let Some(group) = inner.image_groups().await?.first() {
+            let text = format!("{} still has the group '{group}': remove it first", inner.path());
+            return Err(OpError::new(ErrorCode::NotEmpty, text));
+        }
         let own = inner.object(DIRECTORY);
         match own.run(ObjectRequest::new().omap_list("", "", 1)).await {
             Ok(found) if found.pairs(0)?.0.is_empty() => {

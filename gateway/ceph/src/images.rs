@@ -11,8 +11,8 @@ pub use create::NewImage;
 
 use crate::config::Config;
 use crate::{Error, Result};
-use nacre_client::image::Disk;
-use nacre_client::{Image, OpenOptions, Pool};
+use nacre_client::image::{Disk, ImageInfo, Relative};
+use nacre_client::{ErrorCode, Image, OpenOptions, Pool};
 use nacre_net::client::process;
 use std::time::Duration;
 
@@ -56,6 +56,7 @@ pub async fn remove(
     }
     let is_whole = !info.removing && !info.incomplete;
     pool.check_unlocked(&info).await?;
+    let config = settings::with(config, settings::stored(&pool.image_labels(&info.id)).await?);
     if config.flag("rbd_move_to_trash_on_remove") && info.snapshots.is_empty() && is_whole {
         let delay = config.number("rbd_move_to_trash_on_remove_expire_seconds");
         return trash::move_in(pool, name, delay).await;
@@ -183,4 +184,15 @@ pub async fn overlap(image: &Image) -> Result<u64> {
     let snapshots = parent.pool.stored_image(&parent.id).await?.snapshots;
     let snapshot = snapshots.iter().find(|one| one.id == parent.snapshot.0);
     Ok(snapshot.map_or(info.size, |snapshot| snapshot.size.min(info.size)))
+}
+
+/// A clone in another pool has its own copy, so its user need not be able to read the parent.
+pub async fn visible_parent(pool: &Pool, image: &ImageInfo) -> Result<Option<Relative>> {
+    match pool.image_parent(image).await {
+        Err(error) if error.code == ErrorCode::NotPermitted => {
+            crate::warn_once(&format!("the parent of '{}' is not shown: {error}", image.name));
+            Ok(None)
+        }
+        parent => Ok(parent?),
+    }
 }

@@ -138,7 +138,7 @@ async fn describe(pool: &Pool, name: &str) -> Result<(Vec<Value>, String)> {
     if info.incomplete || info.removing {
         return Ok((rows, parent));
     }
-    if let Some(found) = pool.image_parent(&info).await? {
+    if let Some(found) = nacre_ceph::images::visible_parent(pool, &info).await? {
         (rows[0]["parent"], parent) = queries::parent(&found);
     }
     for snapshot in info.snapshots.iter().filter(|it| !it.is_of_group()) {

@@ -90,7 +90,7 @@ async fn info(arguments: &Arguments, image: &Image) -> Result<()> {
     {
         text.extend(json.get(name).map(|value| format!("\t{name}: {}\n", cell(value))));
     }
-    if let Some(found) = image.pool().image_parent(&info).await? {
+    if let Some(found) = images::visible_parent(image.pool(), &info).await? {
         let ((mut fields, name), overlap) = (parent(&found), images::overlap(image).await?);
         (fields["id"], fields["trash"]) = (found.id.into(), found.is_trashed.into());
         fields["overlap"] = overlap.into();

@@ -16,7 +16,14 @@ pub async fn set_label(labels: &Labels, key: &str, value: &str) -> Result<()> {
         if name == "rbd_default_map_options" {
             return Err(Error::unsupported(format!("set {name} in ceph.conf instead")));
         }
-        config::check(name, value)?;
+        let value = config::check(name, value)?;
+        if name == "rbd_default_data_pool" && !value.is_empty() {
+            let text = "a separate data pool is not supported: a coded pool holds images itself";
+            return Err(Error::unsupported(text));
+        }
+        if name == "rbd_default_order" && !matches!(value.parse(), Ok(12..=24)) {
+            return Err(Error::invalid(format!("{name} must be from 12 to 24")));
+        }
     }
     Ok(labels.set(key, value).await?)
 }
@@ -35,7 +42,7 @@ fn among(all: Metadata) -> Vec<(String, String)> {
     all.into_iter().filter_map(|(key, value)| Some((name(&key)?, value))).collect()
 }
 
-fn with(mut config: Config, settings: Vec<(String, String)>) -> Config {
+pub(super) fn with(mut config: Config, settings: Vec<(String, String)>) -> Config {
     for (name, value) in settings {
         // An image must stay usable, so that the setting can be removed.
         config.set(&name, &value).unwrap_or_else(|error| crate::warn_once(&error.message));
