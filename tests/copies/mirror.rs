@@ -131,7 +131,6 @@ fn a_site_dies_and_returns_with_a_split_brain() -> Result<()> {
     ensure!(status["last_transfer_bytes"] == 4096, "{status}");
     pause_job(&east, "rbd")?;
     west.line("image create rbd/late --size 1M")?;
-    west.line("mirror enable rbd/late")?;
     west.line("mirror demote rbd")?;
     says(&east.line("mirror promote rbd")?, &["rbd/late is the primary"])?;
     ensure!(export(&east, "rbd/db")? == data, "failback lost data");

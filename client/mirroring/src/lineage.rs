@@ -90,6 +90,7 @@ impl Record {
         (next.peer_term, next.peer_term_number) = (peer.term().id, peer.term().number);
         if next.follows(peer) {
             next.set_role(Role::Copy);
+            next.is_pool_wide = peer.is_pool_wide;
             next.set_state(next.progress(peer));
             if let Some(point) = next.newest_id().and_then(|id| peer.point(id)) {
                 next.points.last_mut().into_iter().for_each(|own| own.as_of_ms = point.as_of_ms);

@@ -173,6 +173,9 @@ pub struct Record {
     /// Intervals are counted from so many seconds after midnight UTC of 1 January 1970.
     #[prost(uint32, tag = "23")]
     pub start_seconds: u32,
+    /// The primary's site mirrors everything in the pool, also what is created later.
+    #[prost(bool, tag = "24")]
+    pub is_pool_wide: bool,
 }
 
 impl Record {

@@ -250,6 +250,7 @@ impl Turn {
         let Turn { site, record, .. } = self;
         let as_of_ms = site.pool.cluster().wall_ms();
         record.name = survey.name.take().unwrap_or(record.name.clone());
+        record.is_pool_wide = site.is_pool_wide.unwrap_or(record.is_pool_wide);
         let digest = Some(survey.digest.finalize());
         let newest = record.newest().unwrap_or_default();
         let is_described = record.digest == digest && !survey.lost.contains(&newest.id);

@@ -21,6 +21,7 @@ pub struct Site {
     pub(crate) options: OpenOptions,
     pub(crate) fs: Option<String>,
     pub(crate) connect: Option<Connect>,
+    pub(crate) is_pool_wide: Option<bool>,
 }
 
 /// The present state of a mirror's members.
@@ -63,6 +64,7 @@ impl Site {
             options: OpenOptions { owner: None, ..options },
             fs: None,
             connect: None,
+            is_pool_wide: None,
         }
     }
 
@@ -75,6 +77,12 @@ impl Site {
     #[must_use]
     pub fn connecting(self, connect: Connect) -> Site {
         Site { connect: Some(connect), ..self }
+    }
+
+    /// New points then set [`Record::is_pool_wide`].
+    #[must_use]
+    pub fn pool_wide(self, is_on: bool) -> Site {
+        Site { is_pool_wide: Some(is_on), ..self }
     }
 
     pub fn pool(&self) -> &Pool {

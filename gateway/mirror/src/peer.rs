@@ -72,6 +72,7 @@ impl Settings {
             Some(fs) => Site::subvolumes(pool, fs, to_write("mirror")),
             None => Site::images(&pool.with_namespace(namespace), to_write("mirror")),
         }
+        .pool_wide(self.all)
     }
 
     pub(crate) async fn namespaces(&self, pool: &Pool) -> Result<Vec<String>> {

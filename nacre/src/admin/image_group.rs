@@ -82,7 +82,9 @@ impl GroupCommand {
                     output::print(context.format, &json!(names), |_| names.join("\n"));
                 }
                 GroupCommand::Add(Member { of, image }) => {
-                    of.find(&cluster).await?.add_image(&image.pool(&cluster).await?, &image.image).await?;
+                    let pool = image.pool(&cluster).await?;
+                    of.find(&cluster).await?.add_image(&pool, &image.image).await?;
+                    warn_if_mirrored(&pool, &image.image).await?;
                 }
                 GroupCommand::Drop(Member { of, image }) => {
                     let pool = image.pool(&cluster).await?;
@@ -118,5 +120,16 @@ async fn show(context: &Context, group: &Group) -> anyhow::Result<()> {
         let images = output::rows(&images, &[("POOL", "pool"), ("IMAGE", "image")]);
         format!("{images}\n\n{}", output::rows(&snapshots, &columns))
     });
+    Ok(())
+}
+
+async fn warn_if_mirrored(pool: &nacre_client::Pool, name: &str) -> anyhow::Result<()> {
+    let image = nacre_client::image::mirror::inspect(pool, &pool.image_id(name).await?).await?;
+    if !image.points.is_empty() {
+        eprintln!(
+            "warning: '{name}' is mirrored by itself, so this group does not fail over as one: \
+             disable its mirror, and run `nacre mirror enable --group`"
+        );
+    }
     Ok(())
 }

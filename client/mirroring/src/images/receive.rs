@@ -202,13 +202,22 @@ pub(crate) async fn describe(transfer: &Transfer<'_>) -> Result<()> {
         for (key, value) in wanted.iter().filter(|(key, value)| present.get(*key) != Some(value)) {
             labels.set(key, value).await?;
         }
-        renames.push((id, pool.image_of_id(id).await?.name, source.name));
+        renames.push((id, source.name));
     }
-    let mut renamed = Ok(());
-    for (id, from, to) in renames.iter().filter(|(_, from, to)| from != to) {
-        renamed = renamed.and(rename(pool, id, from, to).await);
+    let rename_all = async || {
+        let mut renamed = Ok(());
+        for (id, to) in &renames {
+            let from = pool.image_of_id(id).await?.name;
+            if from != *to {
+                renamed = renamed.and(rename(pool, id, &from, to).await);
+            }
+        }
+        renamed
+    };
+    // Members that swap their names have stepped aside after the first pass.
+    if rename_all().await.is_err() {
+        rename_all().await?;
     }
-    renamed?;
     if turn.record.kind() == Kind::Group { form_group(transfer).await } else { Ok(()) }
 }
 

@@ -261,3 +261,22 @@ fn a_mirrored_group_keeps_its_members_and_only_the_primary_renames_it() {
         a.pool.image_group("h").remove_image(&a.pool, member, options).await
     });
 }
+
+#[test]
+fn a_groups_members_swap_their_names_in_one_transfer() {
+    mirrored(async |a, b, _| {
+        a.pool.image_group("g").create().await?;
+        for name in ["j", "k"] {
+            create(a, name).await;
+            a.pool.image_group("g").add_image(&a.pool, name).await?;
+        }
+        let id = &enable(a, Kind::Group, "g").await;
+        round(a, b, id).await;
+        for (from, to) in [("j", "t"), ("k", "j"), ("t", "k")] {
+            a.pool.rename_image(from, to).await?;
+        }
+        round(a, b, id).await;
+        assert_eq!(a.pool.image_names().await?, b.pool.image_names().await?);
+        Ok(())
+    });
+}

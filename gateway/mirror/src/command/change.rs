@@ -6,7 +6,7 @@ use crate::pairing::{PEER_TIMEOUT, Session};
 use crate::peer::{self, Records, Settings};
 use anyhow::{Context as _, Result, bail, ensure};
 use nacre_admin::text::utc;
-use nacre_client::{Cluster, ErrorCode, Pool};
+use nacre_client::{Cluster, ErrorCode, Pool, if_found};
 use nacre_console::sentence;
 use nacre_mirroring::{Connect, Link, Record, Role, Site, State, is_contention};
 use serde_json::json;
@@ -46,8 +46,22 @@ impl Change {
     ) -> Result<Output> {
         let mut settings = target.place().defaults(cluster).await?;
         let pool = cluster.pool(&settings.pool).await?;
-        if !matches!(self, Change::Demote | Change::Force) {
-            settings = peer::find(cluster, pool.name()).await?.map_or(settings, |it| it.settings);
+        let stored = match peer::find(cluster, pool.name()).await {
+            // These need no right to read the job.
+            Err(error) if matches!(self, Change::Demote | Change::Force) => {
+                eprintln!("warning: cannot read the pool's settings: {}", sentence(&error));
+                None
+            }
+            found => found?,
+        };
+        let has_job = stored.is_some();
+        settings = stored.map_or(settings, |it| it.settings);
+        let (mut changed, mut lines, mut failures) = (Vec::new(), Vec::new(), Vec::new());
+        if self == Change::Demote && target.is_whole() {
+            match Box::pin(enroll(&settings, &pool)).await {
+                Ok(left) => lines = left,
+                Err(error) => failures.push(sentence(&error)),
+            }
         }
         if self == Change::Disable && std::mem::take(&mut settings.all) {
             let place = target.place();
@@ -57,10 +71,11 @@ impl Change {
             );
             peer::configure(cluster, &settings).await?;
         }
-        let (mut records, mut failures) = match target.is_whole() {
+        let (mut records, problems) = match target.is_whole() {
             true => settings.records(&pool).await?,
             false => (target.records(&settings, &pool).await?, Vec::new()),
         };
+        failures.extend(problems);
         let mut session = None;
         if matches!(self, Change::Promote | Change::Resync) {
             // What the job has recorded may be enough.
@@ -68,7 +83,6 @@ impl Change {
             session = Session::to_peer(&pool, PEER_TIMEOUT).await.inspect_err(warn).ok().flatten();
         }
         let link = Link::new(settings.bytes_per_second);
-        let (mut changed, mut lines) = (Vec::new(), Vec::new());
         if let Some(session) =
             session.as_ref().filter(|_| self == Change::Promote && target.is_whole())
         {
@@ -90,6 +104,16 @@ impl Change {
                     changed.push(path);
                 }
                 Err(error) => failures.push(format!("{path}: {}", sentence(&error))),
+            }
+        }
+        let takes_over = matches!(self, Change::Promote | Change::Force) && target.is_whole();
+        let was_wide = records.values().any(|it| it.is_pool_wide && !it.is_primary());
+        if takes_over && was_wide && has_job && !settings.all && !changed.is_empty() {
+            match peer::configure(cluster, &Settings { all: true, ..settings }).await {
+                Ok(()) => lines.push(format!("All of {} is mirrored from here.", target.name)),
+                Err(error) => {
+                    failures.push(format!("{}: run `nacre mirror enable`", sentence(&error)))
+                }
             }
         }
         if !failures.is_empty() {
@@ -140,6 +164,22 @@ impl Change {
     }
 }
 
+/// Enables what the job of a wholly mirrored pool has not yet seen. In another, it names that.
+async fn enroll(settings: &Settings, pool: &Pool) -> Result<Vec<String>> {
+    let mut left = Vec::new();
+    for namespace in settings.namespaces(pool).await? {
+        let site = settings.site(pool, &namespace);
+        for (kind, name) in site.unmirrored(&site.list_readable().await?.0).await? {
+            let path = settings.path(&namespace, &name);
+            match settings.all {
+                true => if_found(site.enable(kind, &name).await).context(path).map(drop)?,
+                false => left.push(format!("{path} is not mirrored, and stays here.")),
+            }
+        }
+    }
+    Ok(left)
+}
+
 /// A mirror whose first copy has not begun has a record only on the peer. Returns what was left out.
 async fn add_uncopied(
     records: &mut Records,
@@ -153,7 +193,8 @@ async fn add_uncopied(
             pool.create_image_namespace(&key.0).await?;
         }
         record.set_role(Role::Copy);
-        records.entry(key).or_insert(record);
+        let is_pool_wide = record.is_pool_wide;
+        records.entry(key).or_insert(record).is_pool_wide = is_pool_wide;
     }
     Ok(problems.iter().map(|problem| format!("peer: {problem}")).collect())
 }
