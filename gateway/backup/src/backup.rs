@@ -165,8 +165,9 @@ impl Run<'_> {
         let (session, (point, mut base)) = (self.session, base.cloned().unzip());
         let is_leftover = |name: &str| self.is_earlier(name) && Some(name) != point.as_deref();
         release(&session.cluster, source, &is_leftover).await?;
-        // Parts of a base are reused unread, so the repository must still have all of it.
-        if let Some(tree) = base {
+        // Parts of a base are reused unread, so the repository must still have all of it. A tree
+        // checks that while it waits for its diff.
+        if let Some(tree) = base.filter(|_| !matches!(source, Source::Tree { .. })) {
             base = session.repository.mark_tree(tree).await.ok().and(base);
         }
         let saved = match source {

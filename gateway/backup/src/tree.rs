@@ -156,12 +156,13 @@ pub async fn save(
         let found = Subvolumes::new(cluster, fs).get(name).await?;
         (record.size, record.metadata) = (found.size, found.metadata);
     }
-    let mut since = None;
-    if let Some(base) = base {
-        let old: Record = repository.load_json(base, RECORD).await?;
+    let find_base = async {
+        let base = base?;
+        let old: Record = repository.load_json(base, RECORD).await.ok()?;
         let snapshot = snapshots.iter().find(|one| old.id == record.id && one.id == old.point);
-        since = snapshot.zip(Some(repository.node(base, FILES).await?));
-    }
+        snapshot.zip(Some(base))
+    };
+    let since = find_base.await;
     let read = async |files: &FileSystem| read::root(session, files, &tree, &point, since).await;
     let root = mounted(cluster, (fs, by_id.as_deref()), READER_PLACE, read).await?;
     if session.skipped.get() > 0 {

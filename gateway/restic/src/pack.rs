@@ -12,6 +12,8 @@ pub const BLOB_BYTES_MAX: usize = 1 << 30;
 /// In a pack's list this is a flag beside the kind. In other files it is the first byte.
 const COMPRESSED: u8 = 2;
 const ZSTD_LEVEL: i32 = 3;
+/// Most of a compressed tree is its hashes, which no level shortens.
+const TREE_ZSTD_LEVEL: i32 = 1;
 /// A backup has up to six packs in memory.
 const PACK_BYTES: usize = 8 << 20;
 const PACK_BLOBS_MAX: usize = 10_000;
@@ -44,10 +46,10 @@ impl Blob {
 }
 
 /// For a small file, a new compressor would cost more than the compression.
-fn compress(content: &[u8]) -> std::io::Result<Vec<u8>> {
+fn compress(content: &[u8], level: i32) -> std::io::Result<Vec<u8>> {
     thread_local!(static COMPRESSOR: RefCell<Compressor<'static>> = RefCell::default());
     COMPRESSOR.with_borrow_mut(|compressor| {
-        compressor.set_compression_level(ZSTD_LEVEL)?;
+        compressor.set_compression_level(level)?;
         compressor.compress(content)
     })
 }
@@ -64,7 +66,7 @@ impl Codec {
         if !self.compresses {
             return self.key.seal(json);
         }
-        self.key.seal(&[vec![COMPRESSED], compress(json)?].concat())
+        self.key.seal(&[vec![COMPRESSED], compress(json, ZSTD_LEVEL)?].concat())
     }
 
     pub fn open_file(&self, sealed: &[u8]) -> Result<Vec<u8>> {
@@ -77,7 +79,8 @@ impl Codec {
 
     pub fn seal_blob(&self, kind: BlobKind, id: Id, content: &[u8]) -> Result<(Blob, Vec<u8>)> {
         ensure!(content.len() < BLOB_BYTES_MAX, "a directory's list exceeds 1 GiB: split it");
-        let frame = self.compresses.then(|| compress(content));
+        let level = if kind == BlobKind::Tree { TREE_ZSTD_LEVEL } else { ZSTD_LEVEL };
+        let frame = self.compresses.then(|| compress(content, level));
         // `restic prune` would repack every tree that is not compressed.
         let pays = |frame: &Vec<u8>| frame.len() < content.len() || kind == BlobKind::Tree;
         let frame = frame.transpose()?.filter(pays);

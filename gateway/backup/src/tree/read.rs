@@ -82,12 +82,18 @@ pub async fn root(
     files: &FileSystem,
     tree: &Tree,
     point: &Snapshot,
-    base: Option<(&Snapshot, Node)>,
+    base: Option<(&Snapshot, Id)>,
 ) -> Result<Node> {
     let (mut changed, mut since, mut old) = (Changed::default(), None, None);
-    if let Some((snapshot, root)) = base {
-        match diff(session, tree, snapshot, point).await {
-            Ok(found) => (changed, since, old) = (found, Some(snapshot), Some(Box::new(root))),
+    if let Some((snapshot, base)) = base {
+        let whole_root = async {
+            session.repository.mark_tree(base).await?;
+            session.repository.node(base, FILES).await
+        };
+        match tokio::try_join!(diff(session, tree, snapshot, point), whole_root) {
+            Ok((found, root)) => {
+                (changed, since, old) = (found, Some(snapshot), Some(Box::new(root)))
+            }
             Err(error) => session.note(format!("tree @{} is read in full: {error}", tree.id())),
         }
     }
