@@ -285,8 +285,16 @@ fn a_flood_of_handshakes_is_held_off() {
             client.send(osd(0, &server), ping(seq as u64));
         }
         // All get in: most had to prove their address first.
-        for _ in &clients {
-            received(&server).await;
+        let mut waiting = std::collections::BTreeSet::from_iter(0..clients.len() as u64);
+        while !waiting.is_empty() {
+            match server.next_event().await {
+                MessengerEvent::Received { packet, .. } => {
+                    assert!(waiting.remove(&packet.request.seq))
+                }
+                // A slow handshake is raced by one over TCP, and the later of the two is closed.
+                MessengerEvent::SessionOpened(_) | MessengerEvent::SessionClosed { .. } => {}
+                other => panic!("{other:?}"),
+            }
         }
         let full = MessengerConfig { sessions_max: 0, ..cluster.config("osd.1") };
         let full = Messenger::bind(full).unwrap();
