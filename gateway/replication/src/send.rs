@@ -167,6 +167,19 @@ impl Sender<'_> {
             + u32::from(version.lock.is_some_and(|lock| lock.hold)) * LogEntry::HELD)
     }
 
+    /// Whether the destination shows a retention that is at least as long and as strict.
+    async fn is_retained(&self, key: &[u8], version: &Version, id: &str) -> Result<bool> {
+        let Some((mode, until)) = retention(version) else { return Ok(true) };
+        let request = self.request("GET", key).query("retention", "").query("versionId", id);
+        let theirs = match self.run.client.send(&request).await {
+            Err(error) if !error.is_transient() => return Ok(false),
+            reply => reply?.xml("Retention")?,
+        };
+        let time = |text: &str| OffsetDateTime::parse(text, &Rfc3339).ok();
+        Ok([mode, "COMPLIANCE"].contains(&theirs.text_of("Mode"))
+            && time(theirs.text_of("RetainUntilDate")) >= time(&until))
+    }
+
     /// Returns false if the other side has changed the version too, so that the entry must stay.
     async fn amend(&self, entry: &LogEntry, saved: &Saved, id: &str) -> Result<bool> {
         let repeated = self.to_repeat(entry, saved.version(), id).await?;
@@ -184,13 +197,13 @@ impl Sender<'_> {
             let request = request.query(parameter, "").query("versionId", id).body(document);
             let mut reply = self.run.client.send(&request).await;
             if event == LogEntry::RETAINED && reply.as_ref().is_err_and(|it| !it.is_transient()) {
-                if !entry.has(event) {
-                    // The destination's retention is longer, and stays.
+                if entry.has(event) {
+                    // Only a shorter retention needs this right, which the key may lack on purpose.
+                    let request = request.header("x-amz-bypass-governance-retention", "true");
+                    reply = self.run.client.send(&request).await;
+                } else if self.is_retained(&entry.key, saved.version(), id).await? {
                     continue;
                 }
-                // Only a shorter retention needs this right, which the key may lack on purpose.
-                let request = request.header("x-amz-bypass-governance-retention", "true");
-                reply = self.run.client.send(&request).await;
             }
             match reply {
                 // The destination has deleted its copy, which is its own decision.

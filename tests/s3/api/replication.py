@@ -88,6 +88,24 @@ class Replication(TwoStores):
         self.assertEqual(there.get_object_legal_hold(**held)["LegalHold"]["Status"], "ON")
         self.assertEqual(there.get_object_tagging(**held)["TagSet"], tags(a="b")["TagSet"])
 
+    def test_a_resync_keeps_a_longer_retention_and_fails_on_a_refused_one(self):
+        here, there = self.here, self.there
+        self.connect()
+        here.replicate({})
+        longer, shorter = here.put("longer"), here.put("shorter")
+        for version, hours in ((longer, 3), (shorter, 1)):
+            here.amend(version, 2)
+            here.sync()
+            there.amend(version, hours)
+        kept = there.get_object_retention(**longer)["Retention"]
+        there.put_bucket_policy(Policy=policy({
+            "Effect": "Deny", "Principal": "*", "Action": "s3:PutObjectRetention",
+            "Resource": f"arn:aws:s3:::{self.bucket}/shorter"}))
+        nacre(*here.command("resync"))
+        fails("job", "run", here.job)
+        self.assertEqual((here.status(longer), here.status(shorter)), ("COMPLETED", "FAILED"))
+        self.assertEqual(there.get_object_retention(**longer)["Retention"], kept)
+
     def test_rules_select_versions(self):
         here, there = self.here, self.there
         versions = [here.put("all/unversioned"), here.put("new/old")]
