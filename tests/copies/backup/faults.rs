@@ -124,6 +124,8 @@ fn a_backup_that_needs_a_damaged_directory_is_incomplete() -> Result<()> {
         let id = trees.and_then(|pack| pack["id"].as_str()).context("no trees")?;
         // The first tree is the empty list of snapshots.
         script(cluster, &format!("echo damage | dd conv=notrunc of=$(ls vault/data/*/{id})"))?;
+        cluster.line("restore vault image:rbd/db --to rbd/back")?;
+        script(cluster, "nacre image export rbd/back - | cmp disk")?;
         cluster
             .line_fails("backup run vault image:rbd/db", &["incomplete", "backup verify", id])?;
         cluster.line_fails("backup run vault image:rbd/db --full", &["incomplete", id])

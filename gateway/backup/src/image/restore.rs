@@ -30,7 +30,8 @@ fn stamp(tree: Id, snapshots: &[nacre_client::image::Snapshot]) -> String {
 async fn load_record(repository: &Repository, tree: Id) -> Result<Record> {
     let mut record: Record = repository.load_json(tree, RECORD).await?;
     let directory = repository.node(tree, "snapshots").await?.subtree.unwrap_or_default();
-    let nodes = repository.load_tree(directory).await?;
+    // The record names the same trees, so damage to their list need not fail the restore.
+    let nodes = repository.load_tree(directory).await.unwrap_or_default();
     let trees = BTreeMap::from_iter(nodes.into_iter().map(|node| (node.name, node.subtree)));
     for snapshot in &mut record.snapshots {
         let found = trees.get(component(&snapshot.name).as_bytes());
