@@ -121,19 +121,23 @@ pub struct AddArgs {
 
 #[derive(Args, Default)]
 pub struct RateLimit {
-    /// Transfer at most this much per second to and from the repository, such as 50M.
+    /// Transfer at most this much per second to and from the repository, such as 50M. 0 is no limit.
     #[arg(long, value_name = "SIZE", value_parser = parse_rate)]
     pub rate_limit: Option<u64>,
 }
 
 fn parse_rate(text: &str) -> Result<u64, String> {
     let rate = nacre_types::parse_size(text)?;
-    if rate < RATE_MIN { Err("give at least 64K".into()) } else { Ok(rate) }
+    if (1..RATE_MIN).contains(&rate) {
+        Err("give at least 64K, or 0 for no limit".into())
+    } else {
+        Ok(rate)
+    }
 }
 
 impl RateLimit {
     pub(crate) fn apply(&self, session: &Session) {
-        session.repository.backend.bytes_per_second.set(self.rate_limit);
+        session.repository.backend.bytes_per_second.set(self.rate_limit.filter(|&rate| rate > 0));
     }
 }
 

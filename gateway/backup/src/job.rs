@@ -72,7 +72,8 @@ impl Schedule {
         let verify_percent = verify_percent.unwrap_or(VERIFY_PERCENT_DEFAULT);
         ensure!(verify_percent <= 100, "the share to verify must be from 0 to 100 percent");
         let job = |kind, name: &str, spec: Spec, every_seconds, offset_seconds| {
-            let bytes_per_second = self.limit.rate_limit.or(spec.bytes_per_second);
+            let bytes_per_second =
+                self.limit.rate_limit.or(spec.bytes_per_second).filter(|&rate| rate > 0);
             let spec = serde_json::to_string(&Spec { bytes_per_second, ..spec })?;
             let remote = checked_id(Kind::Backup, &self.repository)?;
             let mut add = Add::new(checked_id(kind, name)?, Some(remote), spec, every_seconds);
