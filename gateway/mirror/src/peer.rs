@@ -68,11 +68,15 @@ impl Settings {
     }
 
     pub(crate) fn site(&self, pool: &Pool, namespace: &str) -> Site {
+        self.site_keeping_scope(pool, namespace).pool_wide(self.all)
+    }
+
+    /// For settings that are only the defaults: its mirrors keep [`Record::is_pool_wide`].
+    pub(crate) fn site_keeping_scope(&self, pool: &Pool, namespace: &str) -> Site {
         match &self.fs {
             Some(fs) => Site::subvolumes(pool, fs, to_write("mirror")),
             None => Site::images(&pool.with_namespace(namespace), to_write("mirror")),
         }
-        .pool_wide(self.all)
     }
 
     pub(crate) async fn namespaces(&self, pool: &Pool) -> Result<Vec<String>> {

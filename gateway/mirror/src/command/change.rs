@@ -89,16 +89,34 @@ impl Change {
             let added = add_uncopied(&mut records, &settings, &pool, &session.pool).await;
             failures.extend(added.unwrap_or_else(|error| vec![sentence(&error)]));
         }
+        let takes_over = matches!(self, Change::Promote | Change::Force) && target.is_whole();
         for ((namespace, _), record) in &records {
             if target.is_whole() && !self.concerns(record) {
                 continue;
             }
-            let (site, path) = (
-                settings.site(&pool, namespace).connecting(connect.clone()),
-                settings.path(namespace, &record.name),
-            );
+            let site = settings.site_keeping_scope(&pool, namespace).connecting(connect.clone());
+            let site = if has_job && !takes_over { site.pool_wide(settings.all) } else { site };
+            let path = settings.path(namespace, &record.name);
             let peer = session.as_ref().map(|session| session.site(&settings, namespace));
-            match Box::pin(self.apply(&site, &record.id, peer.as_ref(), &link)).await {
+            let work = async {
+                if let Some(peer) = &peer {
+                    site.compare(&record.id, peer).await?;
+                }
+                // This comes first, because a repeated command skips what is promoted already.
+                let widens = takes_over && has_job && record.is_pool_wide && !settings.all;
+                if widens && self.may_promote(&site.get(&record.id).await?) {
+                    settings.all = true;
+                    match peer::configure(cluster, &settings).await {
+                        Ok(()) => {
+                            lines.push(format!("All of {} is mirrored from here.", target.name))
+                        }
+                        Err(error) => failures
+                            .push(format!("{}: run `nacre mirror enable`", sentence(&error))),
+                    }
+                }
+                self.apply(&site, &record.id, peer.as_ref(), &link).await
+            };
+            match Box::pin(work).await {
                 Ok(result) => {
                     lines.push(format!("{path} {result}."));
                     changed.push(path);
@@ -106,21 +124,15 @@ impl Change {
                 Err(error) => failures.push(format!("{path}: {}", sentence(&error))),
             }
         }
-        let takes_over = matches!(self, Change::Promote | Change::Force) && target.is_whole();
-        let was_wide = records.values().any(|it| it.is_pool_wide && !it.is_primary());
-        if takes_over && was_wide && has_job && !settings.all && !changed.is_empty() {
-            match peer::configure(cluster, &Settings { all: true, ..settings }).await {
-                Ok(()) => lines.push(format!("All of {} is mirrored from here.", target.name)),
-                Err(error) => {
-                    failures.push(format!("{}: run `nacre mirror enable`", sentence(&error)))
-                }
-            }
-        }
         if !failures.is_empty() {
             bail!("{}", [failures, lines].concat().join("\n"));
         }
         lines.extend(changed.is_empty().then(|| "No mirror here needs that.".into()));
         Ok((json!({ "changed": changed }), lines.join("\n")))
+    }
+
+    fn may_promote(self, record: &Record) -> bool {
+        self == Change::Force || matches!(record.state(), State::Finishing | State::Promotable)
     }
 
     fn concerns(self, record: &Record) -> bool {
@@ -139,9 +151,6 @@ impl Change {
         peer: Option<&Site>,
         link: &Link,
     ) -> Result<String> {
-        if let Some(peer) = peer {
-            site.compare(id, peer).await?;
-        }
         let result = match self {
             Change::Disable => site.disable(id).await.map(|()| "is no longer mirrored")?,
             Change::Demote => site.demote(id).await.map(|()| "is read-only here")?,
