@@ -93,6 +93,20 @@ class Import(TwoStores):
         self.assertEqual(self.keys(), ["key"])
         self.assertEqual(self.gateway.send("GET", f"/{self.bucket}/key")[0], 403)
 
+    def test_a_default_retention_is_only_tightened(self):
+        def retain(side, mode, days):
+            side.put_object_lock_configuration(ObjectLockConfiguration={
+                "ObjectLockEnabled": "Enabled",
+                "Rule": {"DefaultRetention": {"Mode": mode, "Days": days}}})
+
+        self.there.create_bucket(ObjectLockEnabledForBucket=True)
+        for mode, days, expected in (("COMPLIANCE", 5, 5), ("COMPLIANCE", 4, 5),
+                                     ("GOVERNANCE", 9, 5), ("COMPLIANCE", 6, 6)):
+            retain(self.there, mode, days)
+            nacre(*self.importing)
+            rule = self.here.get_object_lock_configuration()["ObjectLockConfiguration"]["Rule"]
+            self.assertEqual(rule["DefaultRetention"], {"Mode": "COMPLIANCE", "Days": expected})
+
     def test_hidden_locks_fail_the_import(self):
         self.there.create_bucket(ObjectLockEnabledForBucket=True)
         self.there.put("key", ObjectLockLegalHoldStatus="ON")

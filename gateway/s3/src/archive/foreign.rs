@@ -87,14 +87,24 @@ fn stricter(
     }
 }
 
-/// Whether a document would end a bucket's default of SSE-KMS, or its default retention.
-fn weakens(record: &BucketRecord, name: &str, document: &str) -> bool {
-    let has = |document: &str| match name {
-        ENCRYPTION => document.contains(">aws:kms"),
-        OBJECT_LOCK => document.contains("<DefaultRetention>"),
-        _ => false,
-    };
-    record.setting(name).is_some_and(has) && !has(document)
+/// The key of a bucket whose default is SSE-KMS.
+fn kms_key(record: &BucketRecord) -> Option<Option<String>> {
+    let all: ServerSideEncryptionConfiguration = crate::settings::read(record, ENCRYPTION)?;
+    let default = all.rules.into_iter().next()?.apply_server_side_encryption_by_default?;
+    default.sse_algorithm.as_str().starts_with("aws:kms").then_some(default.kms_master_key_id)
+}
+
+/// Whether a document would replace a bucket's default KMS key, or loosen its default retention.
+fn weakens(record: &BucketRecord, name: &str, document: &str) -> Result<bool> {
+    if ![ENCRYPTION, OBJECT_LOCK].contains(&name) {
+        return Ok(false);
+    }
+    let mut changed = record.clone();
+    changed.set(name, Some(checked(name, document)?));
+    let [old, new] = [record, &changed].map(|it| crate::lock::standard(it, 0).unwrap_or_default());
+    Ok(new.until_ms < old.until_ms
+        || new.retention < old.retention
+        || kms_key(record).is_some_and(|key| kms_key(&changed) != Some(key)))
 }
 
 fn describe(mut headers: HeaderMap, notes: &mut Vec<String>) -> Result<Object> {
@@ -138,8 +148,8 @@ impl Archive {
             Some(document) if name == PUBLIC_ACCESS => {
                 Some(write(&stricter(parse(&checked(name, document)?)?, &bucket.record))?)
             }
-            Some(document) if weakens(&bucket.record, name, document) => {
-                return refuse("the bucket keeps its own, which is stricter");
+            Some(document) if weakens(&bucket.record, name, document)? => {
+                return refuse("the bucket keeps its own, which may be stricter");
             }
             Some(policy) if name == POLICY => {
                 let policy = super::buckets::rename(policy, source, &bucket.name);
