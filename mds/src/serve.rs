@@ -89,6 +89,7 @@ pub(crate) async fn serve(
             reporter.metrics.count_event(&event);
             mds.step(cluster.now(), event, &mut out);
         }
+        storage.note_mounts(mds.all_sessions());
         for effect in out.take() {
             match effect {
                 Effect::Send { to, seq, message } => service.send(to, seq, message),

@@ -1,5 +1,6 @@
 //! Carries out what the machine asks of the cluster.
 
+mod mounts;
 mod moved;
 pub(crate) mod reader;
 mod rewrite;
@@ -10,6 +11,7 @@ use crate::event::{Answer, Rights, Task};
 use crate::place::Place;
 use crate::record::namespace;
 use bytes::Bytes;
+use futures_util::future::join;
 use nacre_admin::fs_snapshots::CAP_SERVICE;
 use nacre_admin::fs_tree::{RequireLevel, Tree};
 use nacre_admin::subvolume::manager_refusal;
@@ -48,6 +50,7 @@ pub struct Storage {
     pub metadata_naming: Naming,
     pub data_naming: Naming,
     moved: moved::Moved,
+    mounts: RefCell<mounts::MountList>,
 }
 
 impl Storage {
@@ -76,6 +79,7 @@ impl Storage {
             metadata_naming: Naming::metadata(tree),
             data_naming: Naming::data(tree),
             moved: moved::Moved::default(),
+            mounts: RefCell::default(),
         };
         if !mutant!(SnapshotsForgotten) {
             storage.preserve_table(&tree.snapshots);
@@ -189,7 +193,9 @@ impl Storage {
             }
             Task::WriteJournal { segment, offset, bytes } => {
                 let object = self.metadata_naming.own(&self.metadata(), &segment.object_name());
-                object.write(*offset, bytes.clone()).await?;
+                let (batch, mounts) =
+                    join(object.write(*offset, bytes.clone()), self.store_mounts()).await;
+                batch.and(mounts)?;
                 Ok(Answer::Done)
             }
             Task::RemoveJournal(segment) => done(

@@ -88,8 +88,12 @@ fn a_rollback_replaces_a_damaged_journal_and_fences_its_mounts() -> Result<()> {
         let second = stranded.sh(&format!("{CHANGE}; mkdir .snap/t; {DESCRIBE}"))?;
         ["mds.a", "mds.b"].iter().try_for_each(|server| cluster.dev("kill", server))?;
         damage_journal(cluster)?;
-        ["mds.a", "mds.b"].iter().try_for_each(|server| cluster.dev("start", server))?;
-        cluster.line("fs subvolume snapshot rollback files a s --yes")?;
+        stranded.signal(libc::SIGSTOP)?;
+        let rolled_back = ["mds.a", "mds.b"]
+            .iter()
+            .try_for_each(|server| cluster.dev("start", server))
+            .and_then(|()| cluster.line("fs subvolume snapshot rollback files a s --yes"));
+        stranded.signal(libc::SIGCONT).and(rolled_back)?;
         says(&cluster.line("osd blocklist ls")?, &["client.stranded"])?;
         let script = format!("{DESCRIBE}; mkdir later .snap/u; cd .snap/t; {DESCRIBE}");
         assert_eq!(in_subvolume(cluster, "a", &script)?, first + &second);

@@ -1,7 +1,9 @@
 //! When a machine may be dropped without a fence, so that its subvolume can close.
 
 use super::Mds;
+use crate::sessions::Session;
 use nacre_admin::text::printable;
+use std::collections::BTreeMap;
 
 /// Mounts that a refusal names.
 const NAMED_MAX: usize = 5;
@@ -10,6 +12,10 @@ impl Mds {
     pub(crate) fn is_mounted(&self) -> bool {
         let is_used = !self.sessions.is_empty() || !self.graces.is_empty();
         is_used && !nacre_types::mutant!(MountedSubvolumeClosed)
+    }
+
+    pub(crate) fn all_sessions(&self) -> &BTreeMap<u64, Session> {
+        &self.sessions
     }
 
     /// The first mounts, such as `client.web at h1:/mnt`.

@@ -42,7 +42,14 @@ impl Storage {
     pub(super) async fn salvage(&self) -> Result<Reader<'_>, OpError> {
         let (mut present, mut mounts) = match self.open_unless_damaged(SnapId::HEAD).await? {
             Some(present) => (present, Mounts::new()),
-            None => (Reader::without_journal(self).await?, self.returning_mounts().await),
+            None => {
+                let mut mounts = self.returning_mounts().await;
+                match self.listed_mounts().await {
+                    Err(error) if is_passing(error.code) => return Err(error),
+                    listed => mounts.extend(listed.unwrap_or_default()),
+                }
+                (Reader::without_journal(self).await?, mounts)
+            }
         };
         mounts.extend(self.stored_mounts(&present.main));
         for (entity, client) in mounts {
@@ -71,7 +78,7 @@ impl Storage {
             .collect()
     }
 
-    /// The mounts that try to resume a session, which only the lost journal may have recorded.
+    /// The mounts that try to resume a session. Below level 3, only the journal may record them.
     async fn returning_mounts(&self) -> Mounts {
         let (service, mut mounts) = (Service::open(&self.cluster, self.tree), Mounts::new());
         let mut end = pin!(self.cluster.sleep(LISTEN_TIME));
