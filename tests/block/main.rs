@@ -5,5 +5,6 @@ mod devices;
 mod fencing;
 mod namespaces;
 mod owners;
+mod tls;
 mod trash;
 mod volumes;

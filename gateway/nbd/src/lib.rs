@@ -31,5 +31,5 @@ mod stats;
 
 pub use config::{Config, ConfigError};
 pub use export::{ExportError, ExportInfo, Exports};
-pub use server::{Reactor, Server, StopHandle};
+pub use server::{Reactor, Server, StopHandle, TlsSettings};
 pub use stats::Stats;

@@ -18,20 +18,25 @@ use std::sync::Arc;
 use nacre_gateway::listener::{ACCEPT_RETRY, ListenError, Peer, UnixSocket, tune_tcp};
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, ToSocketAddrs};
+use tokio::net::{TcpListener, TcpStream, ToSocketAddrs};
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_local;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
 
 use crate::config::{Config, ConfigError};
 use crate::export::Exports;
 use crate::session::budget::ServerBudget;
-use crate::session::{SessionContext, serve};
+use crate::session::{SessionContext, serve, tls};
 use crate::stats::{Counters, Stats};
 use reactor::{Reactors, Socket};
 
 /// Buffer of a UNIX socket in either direction: a queue of 32 reads of 128 KiB. TCP's buffers are
 /// left alone: setting them would switch off their growth.
 const UNIX_BUFFER_BYTES: usize = 4 << 20;
+
+/// The certificates of a TLS listener, which can change while it serves.
+pub type TlsSettings = watch::Receiver<Arc<ServerConfig>>;
 
 /// Serves exports. Cheap to clone; the clones are one server.
 #[derive(Clone)]
@@ -130,6 +135,24 @@ impl Server {
         &self,
         address: impl ToSocketAddrs + std::fmt::Debug,
     ) -> Result<SocketAddr, ListenError> {
+        self.listen(address, None).await
+    }
+
+    /// Like [`Server::serve_tcp`], but every client must start TLS first. A new connection gets the
+    /// newest of `settings`, which decide whom it admits.
+    pub async fn serve_tls(
+        &self,
+        address: SocketAddr,
+        settings: TlsSettings,
+    ) -> Result<SocketAddr, ListenError> {
+        self.listen(address, Some(settings)).await
+    }
+
+    async fn listen(
+        &self,
+        address: impl ToSocketAddrs + std::fmt::Debug,
+        tls: Option<TlsSettings>,
+    ) -> Result<SocketAddr, ListenError> {
         let name = format!("{address:?}");
         let bind = async {
             let listener = TcpListener::bind(address).await?;
@@ -138,11 +161,11 @@ impl Server {
         };
         let (listener, local) =
             bind.await.map_err(|source| ListenError::Tcp { address: name, source })?;
-        self.accept_tcp(listener, local);
+        self.accept_tcp(listener, local, tls);
         Ok(local)
     }
 
-    fn accept_tcp(&self, listener: TcpListener, local: SocketAddr) {
+    fn accept_tcp(&self, listener: TcpListener, local: SocketAddr, tls: Option<TlsSettings>) {
         let server = self.clone();
         self.spawn(async move {
             let name = format!("tcp:{local}");
@@ -150,7 +173,10 @@ impl Server {
                 match tune_tcp(&stream).and_then(|()| stream.local_addr()) {
                     Ok(local) => {
                         let origin = Peer::Tcp { local, remote: peer };
-                        server.serve_socket(stream, peer.to_string(), origin);
+                        match tls.as_ref().map(|settings| settings.borrow().clone().into()) {
+                            Some(tls) => server.start_tls(stream, tls, peer.to_string(), origin),
+                            None => server.serve_socket(stream, peer.to_string(), origin),
+                        }
                     }
                     Err(error) => tracing::warn!(%peer, %error, "cannot set up the connection"),
                 }
@@ -168,12 +194,31 @@ impl Server {
         self.admit(peer, Peer::Unknown, session);
     }
 
-    fn serve_socket(&self, mut socket: impl Socket, peer: String, origin: Peer) {
-        let reactors = self.shared.reactors.clone();
-        self.admit(peer, origin, async move |context| match reactors {
+    fn serve_socket(&self, socket: impl Socket, peer: String, origin: Peer) {
+        let server = self.clone();
+        self.admit(peer, origin, async move |context| server.run_session(context, socket).await);
+    }
+
+    fn start_tls(&self, stream: TcpStream, acceptor: TlsAcceptor, peer: String, origin: Peer) {
+        let server = self.clone();
+        self.admit(peer, origin, async move |context: SessionContext| {
+            let accepted = tokio::select! {
+                () = context.stopped() => return,
+                accepted = tls::accept(&context, stream, acceptor) => accepted,
+            };
+            if let Ok(Some((stream, flags))) = accepted.map_err(|error| error.log(&context.peer)) {
+                server
+                    .run_session(SessionContext { tls_flags: Some(flags), ..context }, stream)
+                    .await;
+            }
+        });
+    }
+
+    async fn run_session(&self, context: SessionContext, mut socket: impl Socket) {
+        match &self.shared.reactors {
             Some(all) => all.serve(context, socket).await,
             None => drop(serve(context, &mut socket, None).await),
-        });
+        }
     }
 
     fn admit(
@@ -205,6 +250,7 @@ impl Server {
             peer,
             origin,
             reactor: None,
+            tls_flags: None,
         };
         let counted = CountedConnection(Arc::clone(&shared.counters));
         self.spawn(async move {

@@ -19,10 +19,11 @@ use tokio::sync::watch;
 
 use crate::config::Config;
 use crate::export::Exports;
+use crate::protocol::option::ClientFlags;
 use crate::stats::Counters;
 use budget::ServerBudget;
-pub(crate) use handshake::Moved;
 use handshake::{Handshake, Negotiated, Outcome};
+pub(crate) use handshake::{Moved, tls};
 use transmission::Transmission;
 
 /// What a connection knows of its server.
@@ -40,10 +41,12 @@ pub(crate) struct SessionContext {
     pub(crate) origin: Peer,
     /// The table of reactors and the number of this one, if the connection can move.
     pub(crate) reactor: Option<(Placement, usize)>,
+    /// What the client said before it started TLS, if it has.
+    pub(crate) tls_flags: Option<ClientFlags>,
 }
 
 impl SessionContext {
-    async fn stopped(&self) {
+    pub(crate) async fn stopped(&self) {
         // An error means that the server is gone, which stops us as well.
         let _ = self.stop.clone().wait_for(|stop| *stop).await;
     }
@@ -68,10 +71,7 @@ pub(crate) async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
         }
         Ok(Outcome::Moved(moved)) => return Some(moved),
         Ok(Outcome::Ended) => tracing::debug!(peer, "connection ended during the handshake"),
-        Err(error) if error.is_io() => {
-            tracing::debug!(peer, %error, "connection lost during the handshake");
-        }
-        Err(error) => tracing::warn!(peer, %error, "connection closed during the handshake"),
+        Err(error) => error.log(peer),
     }
     None
 }
@@ -94,5 +94,5 @@ async fn transmit<S: AsyncRead + AsyncWrite + Unpin>(
         tracing::info!(peer, export = name, reason = %closed, "closed");
     }
     // The peer may be gone already; there is nobody left to tell.
-    let _ = stream.shutdown().await;
+    let _ = tokio::time::timeout(context.config.stall_timeout, stream.shutdown()).await;
 }

@@ -5,6 +5,8 @@
 //! until it has closed the connections that wrote, so a virtual machine that moves can open its disk
 //! at both places. See [`nacre_volumes::exported`].
 
+mod tls;
+
 use crate::gateways;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
@@ -53,10 +55,12 @@ pub struct ServeArgs {
     /// and write every exported image.
     #[arg(long, requires = "unix")]
     group: Option<String>,
-    /// TCP address to listen on; repeat for more. There is no encryption or authentication: any
-    /// client that connects can read and write every exported image.
+    /// TCP address to listen on; repeat for more. Without --tls-cert, any client that connects can
+    /// read and write every exported image.
     #[arg(long, value_name = "IP:PORT", group = "where")]
     listen: Vec<SocketAddr>,
+    #[command(flatten)]
+    tls: tls::TlsArgs,
     /// Suppress the warning about a --listen address other than loopback.
     #[arg(long)]
     unencrypted: bool,
@@ -73,7 +77,9 @@ impl NbdCommand {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
         let NbdCommand::Serve(args) = self;
         nacre_process::log::start();
-        if let Some(warning) = exposure(&args.listen).filter(|_| !args.unencrypted) {
+        if let Some(warning) =
+            exposure(&args.listen).filter(|_| !args.unencrypted && args.tls.tls_cert.is_none())
+        {
             tracing::warn!("{warning}");
         }
         let group = args.group.as_deref().map(group_id).transpose()?;
@@ -87,6 +93,7 @@ impl NbdCommand {
         let (reactors, others): (Vec<Reactor>, Vec<Local<Images>>) =
             others.collect::<anyhow::Result<_>>()?;
         block_on(async move {
+            let tls = args.tls.watch(&settings.credentials.ca_pem)?;
             let images = settings.connect().await?;
             // Answers now or says why not: a gateway that cannot reach its cluster should not look
             // as if it served.
@@ -107,7 +114,10 @@ impl NbdCommand {
                 tracing::info!("serving on {}", path.display());
             }
             for address in &args.listen {
-                let local = server.serve_tcp(*address).await?;
+                let local = match tls.clone() {
+                    Some(tls) => server.serve_tls(*address, tls).await?,
+                    None => server.serve_tcp(*address).await?,
+                };
                 tracing::info!("serving on {local}");
             }
             let pusher =
@@ -144,9 +154,9 @@ fn group_id(group: &str) -> anyhow::Result<u32> {
 fn exposure(addresses: &[SocketAddr]) -> Option<String> {
     let open = addresses.iter().find(|address| !address.ip().to_canonical().is_loopback())?;
     Some(format!(
-        "other machines reach {open}, and NBD over TCP has neither encryption nor a password: they \
-         can read and write every image. Use --unix, or 127.0.0.1 behind an SSH or WireGuard \
-         tunnel. If only trusted machines reach that address, --unencrypted silences this warning"
+        "other machines reach {open}, and NBD without TLS has neither encryption nor a password: \
+         they can read and write every image. Use --tls-cert or --unix. If only trusted machines \
+         reach that address, --unencrypted silences this warning"
     ))
 }
 

@@ -1,7 +1,7 @@
 //! The S3 gateway, and what it shares with the commands that manage its pool.
 
 mod background;
-mod certificate;
+pub(crate) mod certificate;
 pub mod serve;
 
 use nacre_admin::pool::Create;

@@ -53,7 +53,7 @@ pub const OPT_EXPORT_NAME: u32 = 1;
 pub const OPT_ABORT: u32 = 2;
 /// Asks for the names of all exports.
 pub const OPT_LIST: u32 = 3;
-/// Asks to go on under TLS, which this server does not have.
+/// Asks to go on under TLS.
 pub const OPT_STARTTLS: u32 = 5;
 /// Asks about an export without choosing it.
 pub const OPT_INFO: u32 = 6;
@@ -82,6 +82,8 @@ pub const REP_ERR_UNSUP: u32 = (1 << 31) + 1;
 pub const REP_ERR_POLICY: u32 = (1 << 31) + 2;
 /// The option's data is malformed, or the option is out of place.
 pub const REP_ERR_INVALID: u32 = (1 << 31) + 3;
+/// The server accepts the option only after `OPT_STARTTLS`.
+pub const REP_ERR_TLS_REQD: u32 = (1 << 31) + 5;
 /// The export that the option names is not available.
 pub const REP_ERR_UNKNOWN: u32 = (1 << 31) + 6;
 /// The server is stopping.

@@ -4,7 +4,7 @@
 //! export therefore share one open export, as they do on a single reactor.
 
 use std::io;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd as _, OwnedFd};
 use std::rc::Rc;
 
 use nacre_gateway::reactors::Placement;
@@ -12,6 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_local;
+use tokio_rustls::server::TlsStream;
 
 use crate::export::Exports;
 use crate::session::{self, Moved, SessionContext};
@@ -70,16 +71,26 @@ impl Reactors {
     fn start<S: Socket>(
         &self,
         context: &SessionContext,
-        socket: OwnedFd,
+        socket: S::Parked,
         moved: Option<Moved>,
-    ) -> oneshot::Receiver<io::Result<Option<(OwnedFd, Moved)>>> {
+    ) -> oneshot::Receiver<io::Result<Option<(S::Parked, Moved)>>> {
         let number = moved.as_ref().map_or(0, Moved::reactor);
         let reactor = Some((self.placement.clone(), number));
-        let SessionContext { config, budget, counters, stop, peer, origin, .. } = context.clone();
+        let SessionContext { config, budget, counters, stop, peer, origin, tls_flags, .. } =
+            context.clone();
         let (sender, result) = oneshot::channel();
         let job = move |exports: Rc<dyn Exports>| {
-            let context =
-                SessionContext { exports, config, budget, counters, stop, peer, origin, reactor };
+            let context = SessionContext {
+                exports,
+                config,
+                budget,
+                counters,
+                stop,
+                peer,
+                origin,
+                reactor,
+                tls_flags,
+            };
             let served = async move {
                 let mut socket = S::register(socket)?;
                 let moved = session::serve(context, &mut socket, moved).await;
@@ -95,11 +106,15 @@ impl Reactors {
 
 /// A stream that can leave one runtime and enter another.
 pub(super) trait Socket: AsyncRead + AsyncWrite + Unpin + Sized + 'static {
-    fn deregister(self) -> io::Result<OwnedFd>;
-    fn register(socket: OwnedFd) -> io::Result<Self>;
+    type Parked: Send;
+
+    fn deregister(self) -> io::Result<Self::Parked>;
+    fn register(socket: Self::Parked) -> io::Result<Self>;
 }
 
 impl Socket for UnixStream {
+    type Parked = OwnedFd;
+
     fn deregister(self) -> io::Result<OwnedFd> {
         self.into_std().map(OwnedFd::from)
     }
@@ -110,11 +125,28 @@ impl Socket for UnixStream {
 }
 
 impl Socket for TcpStream {
+    type Parked = OwnedFd;
+
     fn deregister(self) -> io::Result<OwnedFd> {
         self.into_std().map(OwnedFd::from)
     }
 
     fn register(socket: OwnedFd) -> io::Result<Self> {
         TcpStream::from_std(socket.into())
+    }
+}
+
+/// The TLS state cannot be taken off its socket, so a duplicate replaces that in the new runtime.
+impl Socket for TlsStream<TcpStream> {
+    type Parked = Self;
+
+    fn deregister(self) -> io::Result<Self> {
+        Ok(self)
+    }
+
+    fn register(mut stream: Self) -> io::Result<Self> {
+        let (socket, _) = stream.get_mut();
+        *socket = TcpStream::register(socket.as_fd().try_clone_to_owned()?)?;
+        Ok(stream)
     }
 }

@@ -3,6 +3,8 @@
 //! All of it is bounded: each option's data, the number of options, and the time the client takes.
 //! What the server itself takes to look an export up is not counted against the client.
 
+pub(crate) mod tls;
+
 use std::future::Future;
 use std::io;
 use std::rc::Rc;
@@ -72,13 +74,22 @@ pub(crate) enum Error {
     Timeout(std::time::Duration),
     #[error("export {0:?}: {1}")]
     Export(String, ExportError),
+    #[error("the client did not ask for TLS, which is required")]
+    Plaintext,
+    #[error("TLS: {0}")]
+    Tls(io::Error),
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
 impl Error {
-    pub(crate) fn is_io(&self) -> bool {
-        matches!(self, Error::Io(_))
+    pub(crate) fn log(&self, peer: &str) {
+        match self {
+            Error::Io(error) => {
+                tracing::debug!(peer, %error, "connection lost during the handshake")
+            }
+            error => tracing::warn!(peer, %error, "connection closed during the handshake"),
+        }
     }
 }
 
@@ -120,11 +131,19 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Handshake<'a, S> {
                 None => self.negotiate(moved.flags, moved.options_left).await,
             };
         }
+        let flags = match self.context.tls_flags {
+            Some(flags) => flags,
+            None => self.greet().await?,
+        };
+        self.negotiate(flags, MAX_OPTIONS).await
+    }
+
+    async fn greet(&mut self) -> Result<ClientFlags, Error> {
         self.out.extend_from_slice(&greeting());
         self.send().await?;
         let mut flags = [0; CLIENT_FLAGS_BYTES];
         self.receive(&mut flags).await?;
-        self.negotiate(ClientFlags::decode(flags)?, MAX_OPTIONS).await
+        Ok(ClientFlags::decode(flags)?)
     }
 
     async fn negotiate(mut self, flags: ClientFlags, options_max: usize) -> Result<Outcome, Error> {
@@ -209,8 +228,11 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Handshake<'a, S> {
             }
             ClientOption::ListMetaContext(request) => self.list_meta_context(option, request).await,
             ClientOption::SetMetaContext(request) => self.set_meta_context(option, request).await,
+            ClientOption::StartTls if self.context.tls_flags.is_some() => {
+                self.reply(option).error(REP_ERR_INVALID, "TLS is negotiated already");
+            }
             ClientOption::StartTls => {
-                self.reply(option).error(REP_ERR_UNSUP, "TLS is not supported");
+                self.reply(option).error(REP_ERR_UNSUP, "TLS is not supported on this socket");
             }
             ClientOption::Unknown(unknown) => {
                 self.reply(option).error(REP_ERR_UNSUP, &format!("unknown option {unknown}"));
@@ -444,9 +466,11 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Handshake<'a, S> {
 
     async fn send(&mut self) -> Result<(), Error> {
         let timeout = Error::Timeout(self.context.config.handshake_timeout);
-        timeout_at(self.deadline, self.stream.write_all(&self.out))
-            .await
-            .map_err(|_| timeout)??;
+        let send = async {
+            self.stream.write_all(&self.out).await?;
+            self.stream.flush().await
+        };
+        timeout_at(self.deadline, send).await.map_err(|_| timeout)??;
         self.out.clear();
         Ok(())
     }

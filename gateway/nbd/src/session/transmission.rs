@@ -262,6 +262,12 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Transmission<'a, S> {
                 Step::Fill => match self.input.poll_fill(cx, self.stream) {
                     Poll::Ready(Ok(0)) => self.end_of_stream(),
                     Poll::Ready(Ok(_)) => moved = true,
+                    // A TLS client has closed its socket without an alert.
+                    Poll::Ready(Err(error))
+                        if error.kind() == std::io::ErrorKind::UnexpectedEof =>
+                    {
+                        self.end_of_stream()
+                    }
                     Poll::Ready(Err(error)) => self.broken(error),
                     Poll::Pending => return moved,
                 },
@@ -429,8 +435,15 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Transmission<'a, S> {
                     self.broken(error);
                     return true;
                 }
-                Poll::Pending => break,
+                Poll::Pending => return moved,
             }
+        }
+        // TLS keeps what the socket has not taken.
+        if !self.peer_gone
+            && let Poll::Ready(Err(error)) = Pin::new(&mut *self.stream).poll_flush(cx)
+        {
+            self.broken(error);
+            return true;
         }
         moved
     }

@@ -17,7 +17,7 @@ const DAY_S: i64 = 86_400;
 const RENEW_BEFORE_S: i64 = 120 * DAY_S;
 const WARN_BEFORE_S: i64 = 14 * DAY_S;
 const FILE_BYTES_MAX: u64 = 1 << 20;
-const POLL_PERIOD: Duration = Duration::from_secs(2);
+pub const POLL_PERIOD: Duration = Duration::from_secs(2);
 const RENEW_RETRY: Duration = Duration::from_secs(60);
 
 pub enum Source {
@@ -34,7 +34,7 @@ pub struct Certificate {
     failure: RefCell<Option<String>>,
 }
 
-fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
+pub fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let read = std::fs::File::open(path)
         .and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
