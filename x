@@ -22,7 +22,7 @@ BUILD_PACKAGES=(build-essential pkg-config protobuf-compiler libclang-dev clang)
 UP_PACKAGES=(libnbd-bin qemu-utils)
 DEB_PACKAGES=(binutils dpkg-dev git)
 LINT_PACKAGES=(git node-typescript pycodestyle pyflakes3 shellcheck)
-TEST_PACKAGES=(acl attr ceph-base curl fio git libnbd-bin openssl qemu-utils fuse3 e2fsprogs xfsprogs btrfs-progs mount
+TEST_PACKAGES=(acl attr ceph-base cryptsetup-bin curl fio git libnbd-bin openssl qemu-utils fuse3 e2fsprogs xfsprogs btrfs-progs mount
     fdisk iproute2 libisal2 nftables python3 python3-boto3 python3-libnbd rclone restic rsync s3cmd sqlite3
     libcephfs-dev librbd-dev python3-cephfs python3-rbd qemu-block-extra)
 OPTIONAL_TEST_PACKAGES=(awscli chromium chromium-driver python3-selenium)
@@ -53,6 +53,7 @@ provided() {
         attr) has setfattr ;;
         ceph-base) has crushtool ;;
         chromium-driver) has chromedriver ;;
+        cryptsetup-bin) has cryptsetup ;;
         fdisk) has sfdisk ;;
         fuse3) has fusermount3 ;;
         e2fsprogs) has mkfs.ext4 ;;

@@ -5,6 +5,7 @@
 mod clones;
 mod copies;
 mod docker;
+mod encryption;
 mod formatting;
 mod kubelet;
 mod publishing;

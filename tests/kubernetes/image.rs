@@ -56,6 +56,7 @@ fn the_image_runs_what_the_daemons_need_and_is_the_same_each_time() -> anyhow::R
         "mkfs.ext4 -V",
         "mkfs.xfs -V",
         "mkfs.btrfs --version",
+        "cryptsetup --version",
         "e2fsck -V",
         "xfs_growfs -V",
         "btrfs --version",

@@ -52,6 +52,11 @@ impl Calls {
 }
 
 impl<S> Call<'_, S> {
+    /// The request with the fields that its type leaves out.
+    pub fn encoded(&self) -> Bytes {
+        self.request.clone()
+    }
+
     /// For what is answered from memory: has a place even where all others are taken, so that a
     /// busy driver does not look dead.
     pub async fn quick<Q, A, F>(self, function: impl FnOnce(Arc<S>, Q) -> F) -> Answer

@@ -3,6 +3,7 @@
 //!
 //! A parameter is accepted only if the volume behaves as it asks.
 
+use crate::encryption;
 use crate::proto::Map;
 use crate::refused::Refused;
 use crate::usage::Backend;
@@ -12,6 +13,8 @@ const BLOCK_DRIVER: &str = "rook-ceph.rbd.csi.ceph.com";
 const FILE_DRIVER: &str = "rook-ceph.cephfs.csi.ceph.com";
 /// The names of Rook's drivers, for block volumes and for shared volumes.
 pub const ROOK_DRIVERS: [&str; 2] = [BLOCK_DRIVER, FILE_DRIVER];
+
+pub(crate) const SHARED_ENCRYPTION: &str = "shared volumes cannot be encrypted: use a block volume";
 
 const CLUSTER_ID: &str = "clusterID";
 const IMAGE_FORMAT: &str = "imageFormat";
@@ -53,6 +56,8 @@ impl Compatibility {
     /// The same for a StorageClass.
     pub fn storage_class(&self, given: &Map) -> Result<Map, Refused> {
         let mut rest = self.snapshot_class(given)?;
+        let is_encrypted = encryption::take_parameters(&mut rest)?;
+        rest.extend(is_encrypted.then(|| (NewVolume::ENCRYPTED.into(), "true".into())));
         match (self.driver.as_str(), Backend::of_class(given)) {
             (FILE_DRIVER, Backend::Image) => Err(Refused::invalid(format!(
                 "a StorageClass of {FILE_DRIVER} needs the parameter fsName"
@@ -64,8 +69,16 @@ impl Compatibility {
                 take_data_pool(&mut rest);
                 take_image_parameters(&mut rest).map(|()| rest)
             }
+            (_, Backend::Subvolume) if is_encrypted => Err(Refused::invalid(SHARED_ENCRYPTION)),
             (_, Backend::Subvolume) => Ok(rest),
         }
+    }
+
+    /// Release 0.1.0 mounted these whatever their attributes, which cannot be edited.
+    pub fn is_lenient(&self, handle: &str, attributes: &Map) -> bool {
+        handle.contains([':', '/'])
+            && !attributes.contains_key("rootPath")
+            && !ROOK_DRIVERS.contains(&self.driver.as_str())
     }
 
     /// Checks the attributes of a PersistentVolume, and returns the id of the volume that it means.
@@ -73,15 +86,11 @@ impl Compatibility {
         let get = |name: &str| attributes.get(name).map(String::as_str);
         // Every id of this driver has one of these, and needs no attributes.
         let is_id = handle.contains([':', '/']);
-        // Release 0.1.0 mounted these whatever their attributes, which cannot be edited.
-        if is_id && get("rootPath").is_none() && !ROOK_DRIVERS.contains(&self.driver.as_str()) {
+        if self.is_lenient(handle, attributes) {
             return Ok(handle.into());
         }
         let mut rest = self.snapshot_class(attributes)?;
         take_image_parameters(&mut rest)?;
-        if get("encrypted").is_some_and(|value| value != "false") {
-            return Err(Refused::invalid("encrypted volumes are not supported"));
-        }
         match (get(NewVolume::FS_NAME), get("rootPath"), get("pool")) {
             (Some(file_system), Some(path), _) => shared_id(file_system, path),
             (_, None, _) if is_id => Ok(handle.into()),

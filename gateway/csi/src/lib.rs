@@ -16,7 +16,7 @@
 //! - Every call may be repeated, by anybody, several at a time, and be cut short anywhere.
 //! - Each but a stream is answered within 10 s. What takes longer goes on; the same call again gets
 //!   its outcome.
-//! - Secrets are not even decoded.
+//! - Of all secrets, only the passphrases of a volume that is being staged are decoded.
 
 mod calls;
 mod ceph;
@@ -24,6 +24,7 @@ mod check;
 mod config;
 mod controller;
 mod driver;
+mod encryption;
 mod extensions;
 mod identity;
 pub mod kubernetes;

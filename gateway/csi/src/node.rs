@@ -3,6 +3,7 @@
 //! What is attached and mounted is asked of the kernel each time. Only aliases are stored.
 
 mod aliases;
+mod keys;
 mod publish;
 mod restage;
 mod stage;
@@ -12,9 +13,10 @@ use crate::NodeConfig;
 use crate::ceph::Compatibility;
 use crate::proto::*;
 use crate::refused::Refused;
-use nacre_node::{Joined, Mounts};
+use nacre_node::{Joined, Mounts, Passphrases};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 pub(crate) use stage::{CLAIM, READ_ONLY};
 
@@ -28,6 +30,8 @@ pub(crate) struct Node {
     ceph: Compatibility,
     /// The directory of the aliases.
     aliases: PathBuf,
+    /// The passphrases of the staged volumes, for replacing a lost device.
+    keys: Mutex<BTreeMap<String, Passphrases>>,
 }
 
 impl Node {
@@ -35,7 +39,15 @@ impl Node {
     /// business.
     pub fn new(config: NodeConfig, ceph: Compatibility, aliases: PathBuf) -> Node {
         let NodeConfig { name, volumes_max, mounts, .. } = config;
-        Node { name, volumes_max, mounts, works: Joined::default(), ceph, aliases }
+        Node {
+            name,
+            volumes_max,
+            mounts,
+            works: Joined::default(),
+            ceph,
+            aliases,
+            keys: Mutex::default(),
+        }
     }
 
     /// Answers `NodeGetCapabilities`, with the same list on every machine.

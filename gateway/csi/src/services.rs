@@ -90,7 +90,10 @@ impl Services {
                 match method {
                     "NodeGetCapabilities" => calls.quick(Node::capabilities).await,
                     "NodeGetInfo" => calls.quick(Node::info).await,
-                    "NodeStageVolume" => calls.run(Node::stage).await,
+                    "NodeStageVolume" => {
+                        let encoded = calls.encoded();
+                        calls.run(|node, request| node.stage(request, encoded)).await
+                    }
                     "NodeUnstageVolume" => calls.run(Node::unstage).await,
                     "NodePublishVolume" => calls.run(Node::publish).await,
                     "NodeUnpublishVolume" => calls.run(Node::unpublish).await,

@@ -65,7 +65,12 @@ pub fn parse(name: &str, options: BTreeMap<String, String>) -> Result<Wishes, Re
                 value.parse::<FileSystem>()?;
                 volume.parameters.insert(option, value);
             }
-            "pool" | "encrypted" => drop(volume.parameters.insert(option, value)),
+            "encrypted" => {
+                return Err(invalid(
+                    "only Kubernetes volumes can be encrypted: Docker passes no secret".into(),
+                ));
+            }
+            "pool" => drop(volume.parameters.insert(option, value)),
             "fs" => drop(volume.parameters.insert(NewVolume::FS_NAME.into(), value)),
             root if ROOT_OPTIONS.contains(&root) => drop(volume.parameters.insert(option, value)),
             _ => return Err(invalid(unknown(&option))),

@@ -18,6 +18,7 @@ use crate::attached::{Attached, Served, Stage, follow_size, now_ms};
 use crate::disk::{Disk, Disks};
 use crate::keeper::Keeper;
 use crate::kernel::{BlockDevice, Driver, file, nbd, ublk};
+use crate::luks::Mapping;
 use crate::mounts::bound_node;
 use crate::mounts::read_only::view_of;
 use crate::record::{Place, Record};
@@ -408,6 +409,9 @@ impl Node {
         let _turn = slot.turn.lock().await;
         let device = slot.device.borrow().as_ref().map(|attached| attached.device.clone());
         let Some(device) = device else { return Ok(()) };
+        if let Some(mapping) = Mapping::find(volume, &device.path())? {
+            mapping.close().await?;
+        }
         if let Some(view) = view_of(&device.path())? {
             view.detach().await?;
         }
@@ -419,6 +423,11 @@ impl Node {
     pub async fn force_detach(&self, volume: &str) -> Result<(), Refusal> {
         let slot = self.slot(volume);
         let device = slot.device.borrow().as_ref().map(|attached| attached.device.clone());
+        if let Some(device) = &device
+            && let Some(mapping) = Mapping::find(volume, &device.path())?
+        {
+            check_unpublished(&mapping.device).await?;
+        }
         if let Some(device) = device.filter(BlockDevice::is_there) {
             check_unpublished(&device).await?;
         }
@@ -432,6 +441,9 @@ impl Node {
         };
         let view = view_of(&device.path())?;
         device.force_detach(file).await?;
+        if let Some(mapping) = Mapping::find(volume, &device.path())? {
+            mapping.close_later().await?;
+        }
         if let Some(view) = view {
             view.end().await?;
         }

@@ -51,6 +51,15 @@ where
     I: IntoIterator<Item = A>,
     A: AsRef<OsStr>,
 {
+    run_with_input(program, arguments, Stdio::null()).await
+}
+
+/// Like [`run`], with a standard input.
+pub async fn run_with_input(
+    program: &str,
+    arguments: impl IntoIterator<Item = impl AsRef<OsStr>>,
+    input: Stdio,
+) -> Result<Output, Refusal> {
     let mut line = program.to_owned();
     let mut command = Command::new(program);
     for argument in arguments {
@@ -62,8 +71,10 @@ where
         .env_clear()
         .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
         .env("LC_ALL", "C")
+        // In a container, device-mapper would wait for ever for the host's udev.
+        .env("DM_DISABLE_UDEV", "1")
         .current_dir("/")
-        .stdin(Stdio::null())
+        .stdin(input)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         // Whoever types Ctrl-C means this process, not a file system that is being made.
@@ -95,6 +106,7 @@ fn missing(program: &str, error: &io::Error) -> Refusal {
         "mkfs.xfs" | "xfs_growfs" | "xfs_logprint" => "xfsprogs",
         "mkfs.btrfs" | "btrfs" => "btrfs-progs",
         "mount" | "umount" | "losetup" => "mount",
+        "cryptsetup" => "cryptsetup-bin",
         "blkid" => "util-linux",
         _ => "coreutils",
     };

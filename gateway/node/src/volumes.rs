@@ -128,6 +128,8 @@ pub struct NewVolume {
 impl NewVolume {
     /// The parameter that asks for a shared volume, and names its file system.
     pub const FS_NAME: &'static str = "fsName";
+    /// The parameter, always `true`, of a volume that its nodes encrypt with LUKS.
+    pub const ENCRYPTED: &'static str = "encrypted";
 }
 
 /// What a volume's first content is taken from, by id.

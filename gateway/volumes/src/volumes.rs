@@ -9,6 +9,7 @@
 
 mod blocks;
 mod catalogue;
+mod encryption;
 mod groups;
 mod id;
 mod making;

@@ -18,11 +18,11 @@ use tonic::Code;
 
 /// The state that a failed mkfs left in earlier releases, and the one that a crash leaves now.
 const OLD_STATE: &str = "formatting";
-const STATE: &str = "mkfs-started";
+pub const STATE: &str = "mkfs-started";
 const DATA: &[u8] = b"the only copy";
 
 /// Sets a volume's state, and writes `DATA` at `offset` through the client library.
-fn interrupt(site: &Site, name: &str, state: &str, offset: Option<u64>) -> Result<()> {
+pub fn interrupt(site: &Site, name: &str, state: &str, offset: Option<u64>) -> Result<()> {
     let credentials: Credentials = Credentials::load(&site.cluster.dir().join("admin.nacre"))?;
     block_on(async {
         let connection = connect(credentials, Duration::from_secs(60)).await?;

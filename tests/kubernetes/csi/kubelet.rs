@@ -58,6 +58,8 @@ pub struct Node<'a> {
     name: &'static str,
     /// The binary of the next daemon.
     pub program: PathBuf,
+    /// The content of the node-stage Secret.
+    pub secrets: Map,
     daemon: Option<Process>,
     keeper: Option<Process>,
 }
@@ -161,6 +163,7 @@ impl Site {
             driver_options: self.driver_options,
             name,
             program,
+            secrets: Map::new(),
             daemon: None,
             keeper: None,
         };
@@ -292,13 +295,9 @@ impl Node<'_> {
     }
 
     pub fn stage(&self, volume: &Volume, usage: &VolumeCapability) -> Result<PathBuf> {
-        let request: NodeStageVolumeRequest = NodeStageVolumeRequest {
-            volume_id: volume.volume_id.clone(),
-            staging_target_path: text(&self.staging_path(volume)),
-            volume_capability: Some(usage.clone()),
-            volume_context: volume.volume_context.clone(),
-            publish_context: Map::new(),
-        };
+        let (id, path) = (volume.volume_id.clone(), text(&self.staging_path(volume)));
+        let (secrets, context) = (self.secrets.clone(), volume.volume_context.clone());
+        let request = StageRequest(id, path, Some(usage.clone()), secrets, context);
         call::<()>(&self.socket(), "Node/NodeStageVolume", request)?;
         Ok(self.staging_path(volume))
     }
@@ -388,6 +387,16 @@ impl Drop for Node<'_> {
     }
 }
 
+/// The driver's own type has no secrets.
+#[derive(Clone, Message)]
+struct StageRequest(
+    #[prost(string, tag = "1")] String,
+    #[prost(string, tag = "3")] String,
+    #[prost(message, optional, tag = "4")] Option<VolumeCapability>,
+    #[prost(btree_map = "string, string", tag = "5")] Map,
+    #[prost(btree_map = "string, string", tag = "6")] Map,
+);
+
 /// A message of the protocol.
 pub trait Reply: Message + Default + Clone + 'static {}
 
@@ -458,7 +467,8 @@ fn spawn(cluster: &Cluster, program: &Path, arguments: &[&str]) -> Result<Proces
     let log: File = File::options().create(true).append(true).open(cluster.path("log"))?;
     let mut command: Command = Command::new(program);
     with_reactors(&mut command).args(arguments).current_dir(cluster.path(""));
-    command.env("NACRE_CLUSTER", cluster.path(CREDENTIAL)).env("NACRE_DRIVER", "loop");
+    command.env("NACRE_CLUSTER", cluster.path(CREDENTIAL));
+    command.env("NACRE_DRIVER", std::env::var("NACRE_DRIVER").as_deref().unwrap_or("loop"));
     Ok(Process(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?))
 }
 

@@ -91,7 +91,9 @@ fn block_volumes(site: &Site, node: &mut Node<'_>) -> Result<()> {
         ("clusterID=other", "rook-ceph"),
         ("imageFormat=1", "must be \"2\""),
         ("imageFeatures=layering,journaling", "\"journaling\" is not supported"),
-        ("encrypted=true", "unknown parameter"),
+        ("encrypted=yes", "must be \"true\""),
+        ("encrypted=true encryptionKMSID=vault", "encryptionKMSID is not supported"),
+        ("encrypted=true encryptionType=file", "must be \"block\""),
         ("fsName=files", FILES),
     ] {
         let created = create(site, &format!("{BLOCK_CLASS} {parameter}"), &mount);

@@ -1,7 +1,7 @@
 //! The CSI driver and the Docker plugin of a release, through an upgrade of the cluster.
 
-use crate::csi::docker;
 use crate::csi::kubelet::{MIB, RWO, Site, usage};
+use crate::csi::{docker, encryption};
 use anyhow::{Result, ensure};
 use nacre_tests::cluster::wait_for;
 use nacre_tests::releases::{self, Release};
@@ -57,6 +57,8 @@ fn upgrade_the_driver(old: &Release) -> Result<()> {
     site.delete(&restored)?;
 
     site.restart_controller(&nacre())?;
+    let encrypted = encryption::create(&site, "encrypted", 32, None)?;
+    ensure!(node.stage(&encrypted, &ext4).is_err(), "an old node has mounted plaintext");
     node.program = nacre();
     node.restart()?;
     node.unpublish(&volume, "running")?;

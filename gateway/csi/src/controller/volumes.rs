@@ -221,7 +221,11 @@ pub(super) fn described(volume: nacre_node::Volume) -> Volume {
     Volume {
         capacity_bytes: check::signed(volume.bytes),
         volume_id: volume.id,
-        volume_context: Map::new(),
+        volume_context: volume
+            .parameters
+            .into_iter()
+            .filter(|(name, _)| name == NewVolume::ENCRYPTED)
+            .collect(),
         content_source: content_source.map(|r#type| VolumeContentSource { r#type: Some(r#type) }),
         accessible_topology: Vec::new(),
     }

@@ -42,7 +42,10 @@ impl Node {
                 loaded => loaded.map_err(failed)?,
             },
         };
-        if let Err(Refusal { kind, message }) = self.stage_as(volume, staged, usage, attach).await {
+        let keys = self.staged_keys().get(volume).cloned();
+        if let Err(Refusal { kind, message }) =
+            self.stage_as(volume, staged, usage, attach, keys).await
+        {
             let advice =
                 if kind == Kind::InUse { ". Delete the pods that still use it" } else { "" };
             let text = format!("cannot replace the volume's failed device: {message}{advice}");

@@ -5,8 +5,9 @@ use crate::check;
 use crate::proto::*;
 use crate::refused::Refused;
 use crate::usage::{Access, Usage};
+use bytes::Bytes;
 use nacre_node::mounts::Stage;
-use nacre_node::{Attach, Refusal, is_shared};
+use nacre_node::{Attach, Passphrases, Refusal, is_shared};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ impl Node {
     pub async fn stage(
         self: Arc<Self>,
         mut request: NodeStageVolumeRequest,
+        encoded: Bytes,
     ) -> Result<NodeStageVolumeResponse, Refused> {
         check::text("volume_id", &request.volume_id)?;
         check::map("volume_context", &request.volume_context)?;
@@ -41,9 +43,11 @@ impl Node {
                 request.volume_id
             )));
         }
+        let keys = self.keys_for(&handle, &request, encoded).await?;
         self.set_alias(&handle, &request.volume_id).await?;
         let attach = Attach { read_only, shared: usage.shared, purpose };
-        self.stage_as(&request.volume_id, &path, &usage, attach).await?;
+        self.stage_as(&request.volume_id, &path, &usage, attach, keys.clone()).await?;
+        self.staged_keys().extend(Some(request.volume_id.clone()).zip(keys));
         self.forget_restage(&request.volume_id)?;
         Ok(NodeStageVolumeResponse {})
     }
@@ -54,9 +58,10 @@ impl Node {
         path: &Path,
         usage: &Usage,
         attach: Attach,
+        keys: Option<Passphrases>,
     ) -> Result<(), Refusal> {
         match usage.access.clone() {
-            Access::Block => self.mounts.attach(volume, attach).await.map(drop),
+            Access::Block => self.mounts.attach_with(volume, attach, keys).await.map(drop),
             Access::Shared(mut options) => {
                 options.read_only = attach.read_only;
                 self.mounts.stage_shared(volume, path, options).await
@@ -64,7 +69,7 @@ impl Node {
             Access::Mount(mounted) => {
                 let wanted =
                     Stage { attach, file_system: mounted.file_system, options: mounted.flags };
-                self.mounts.stage(volume, path, wanted).await.map(drop)
+                self.mounts.stage_with(volume, path, wanted, keys).await.map(drop)
             }
         }
     }
@@ -78,6 +83,7 @@ impl Node {
         let path = check::path("staging_target_path", &request.staging_target_path)?;
         let volume = self.resolve(&request.volume_id)?;
         self.mounts.unstage(&volume, &path).await?;
+        self.staged_keys().remove(&volume);
         self.forget_restage(&volume)?;
         self.remove_alias(&request.volume_id)?;
         Ok(NodeUnstageVolumeResponse {})

@@ -151,18 +151,14 @@ impl BlockDevice {
         }
     }
 
-    /// Takes it away. `InUse` while it is mounted or open, with whoever has it; the kernel would
-    /// otherwise say that it is gone, and keep it.
-    pub async fn detach(&self) -> Result<(), Refusal> {
-        if !self.is_there() {
-            return Ok(());
-        }
+    /// `InUse` while it is mounted or open, with whoever has it.
+    pub(crate) async fn check_unused(&self) -> Result<(), Refusal> {
         let number = self.number().map_err(|error| Refusal::internal("a block device", error))?;
         let deadline = Instant::now() + RELEASE_TIMEOUT;
         loop {
             let holders = holders(number).await?;
             if holders.is_empty() && !self.is_claimed().await? {
-                break;
+                return Ok(());
             }
             if Instant::now() > deadline {
                 let users = match holders.is_empty() {
@@ -174,6 +170,15 @@ impl BlockDevice {
             }
             tokio::time::sleep(LOOK_PERIOD).await;
         }
+    }
+
+    /// Takes it away. `InUse` while it is mounted or open, with whoever has it; the kernel would
+    /// otherwise say that it is gone, and keep it.
+    pub async fn detach(&self) -> Result<(), Refusal> {
+        if !self.is_there() {
+            return Ok(());
+        }
+        self.check_unused().await?;
         // A process that is closing the device, and writing its cache back, is no holder any more.
         let idle = async {
             while self.requests_in_flight() > 0 {

@@ -12,6 +12,7 @@ mod bind;
 mod file_system;
 mod fsid;
 mod offline_resize;
+mod plaintext;
 pub(crate) mod read_only;
 mod replay;
 mod share_options;
@@ -34,7 +35,10 @@ pub use views::View;
 
 use crate::aside::aside;
 use crate::joined::{Joined, Step};
-use crate::{Attach, Condition, Device, Devices, Kind, Refusal, Shares, Volumes, is_shared};
+use crate::{
+    Attach, Condition, Device, Devices, Kind, Passphrases, Refusal, Shares, Volumes, is_shared,
+};
+use plaintext::{Plaintext, unlocked};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,6 +65,7 @@ pub struct Stage {
 pub struct Mounts {
     volumes: Arc<dyn Volumes>,
     devices: Arc<dyn Devices>,
+    plaintext: Plaintext,
     shares: Option<Arc<dyn Shares>>,
     works: Joined,
     statistics: Joined,
@@ -71,7 +76,9 @@ impl Mounts {
     /// call asks the kernel what there is.
     pub fn new(volumes: Arc<dyn Volumes>, devices: Arc<dyn Devices>) -> Mounts {
         let statistics = Joined::new(STATISTICS_PATIENCE);
-        Mounts { volumes, devices, shares: None, works: Joined::default(), statistics }
+        let plaintext = Plaintext { volumes: volumes.clone(), below: devices, keys: None };
+        let devices = Arc::new(plaintext.clone());
+        Mounts { volumes, devices, plaintext, shares: None, works: Joined::default(), statistics }
     }
 
     /// Sets how long a caller waits for a work before it gets `Unavailable`; 9 s by default.
@@ -92,6 +99,16 @@ impl Mounts {
 
     /// Attaches a volume as a raw device, for `bind_device`. `unstage` gives it back.
     pub async fn attach(&self, volume: &str, options: Attach) -> Result<Device, Refusal> {
+        self.attach_with(volume, options, None).await
+    }
+
+    /// Like [`Mounts::attach`]. With `keys` the volume is encrypted, and the device its plaintext.
+    pub async fn attach_with(
+        &self,
+        volume: &str,
+        mut options: Attach,
+        keys: Option<Passphrases>,
+    ) -> Result<Device, Refusal> {
         let mut what = format!("attaching volume {volume}");
         if options.read_only {
             what += " for reading";
@@ -99,7 +116,8 @@ impl Mounts {
         if options.shared {
             what += " with others";
         }
-        let (volumes, devices) = (self.volumes.clone(), self.devices.clone());
+        let is_encrypted: bool = keys.is_some();
+        let (volumes, devices) = (self.volumes.clone(), self.plaintext.with(keys, &mut options));
         let id: String = volume.to_owned();
         self.work(volume, &what, async move |_| {
             let mut there: Option<Device> = stage::attached(&*devices, &id).await?;
@@ -107,6 +125,12 @@ impl Mounts {
             {
                 read_only::remove(&lost).await?;
                 devices.detach(&id).await?;
+            }
+            if !options.read_only && is_encrypted {
+                let device: Device = devices.attach(&id, options).await?;
+                // The volume is attached, so the caller must stage it again or unstage it.
+                let retry = |refusal: Refusal| Refusal { kind: Kind::Unavailable, ..refusal };
+                return volumes.note_formatting(&id, true).await.map(|()| device).map_err(retry);
             }
             if !options.read_only && there.is_none() {
                 // What is written to a raw device is data, not an unfinished file system.
@@ -126,6 +150,17 @@ impl Mounts {
         target: &Path,
         wanted: Stage,
     ) -> Result<Device, Refusal> {
+        self.stage_with(volume, target, wanted, None).await
+    }
+
+    /// Like [`Mounts::stage`]. With `keys` the volume is encrypted.
+    pub async fn stage_with(
+        &self,
+        volume: &str,
+        target: &Path,
+        mut wanted: Stage,
+        keys: Option<Passphrases>,
+    ) -> Result<Device, Refusal> {
         check_options(&wanted.options)?;
         let mut what = format!("mounting volume {volume} on {}", target.display());
         if let Some(kind) = wanted.file_system {
@@ -140,7 +175,8 @@ impl Mounts {
         if !wanted.options.is_empty() {
             what += &format!(" with {}", wanted.options.join(","));
         }
-        let (volumes, devices) = (self.volumes.clone(), self.devices.clone());
+        let (volumes, devices) =
+            (self.volumes.clone(), self.plaintext.with(keys, &mut wanted.attach));
         let (id, target) = (volume.to_owned(), target.to_owned());
         self.work(volume, &what, async move |step| {
             stage::stage((&*volumes, &*devices), &id, &target, &wanted, &step).await
@@ -263,9 +299,16 @@ impl Mounts {
 
     async fn device(&self, volume: &str) -> Result<Device, Refusal> {
         let devices = self.devices.list().await?;
-        devices.into_iter().find(|device| device.volume == volume).ok_or_else(|| {
-            Refusal::new(Kind::NotFound, format!("volume {volume} is not attached to this machine"))
-        })
+        devices
+            .into_iter()
+            .find(|device| device.volume == volume)
+            .ok_or_else(|| {
+                Refusal::new(
+                    Kind::NotFound,
+                    format!("volume {volume} is not attached to this machine"),
+                )
+            })
+            .and_then(unlocked)
     }
 
     /// Does a work of which there is one at a time for each volume. If it takes long, the refusal

@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 struct Stored {
     snapshot: Snapshot,
     pool: Pool,
+    header_bytes: u64,
     content: Parent,
     /// The same state in the volume's own image, unless the snapshot's image was flattened.
     origin: Option<Parent>,
@@ -24,11 +25,11 @@ impl Catalogue {
             return invalid(format!("{id} is of a shared volume, which has no blocks"));
         }
         let (snapshot, found) = (self.find_snapshot(id).await?, self.locate(id).await?);
-        let name = parts(id).1;
+        let (name, header_bytes) = (parts(id).1, found.header_bytes());
         let number = found.image.snapshot(name.unwrap_or(CONTENT)).map_err(refusal)?.id;
         let content = Parent { image: found.image.id, snapshot: number };
         let origin = if name.is_some() { Some(content.clone()) } else { found.image.parent };
-        Ok(Stored { snapshot, pool: found.pool, content, origin })
+        Ok(Stored { snapshot, pool: found.pool, header_bytes, content, origin })
     }
 
     pub(super) async fn blocks(
@@ -49,7 +50,7 @@ impl Catalogue {
                 Some(target.pool.snapshot_changes(image, None, *snapshot).await.map_err(refusal)?)
             }
         };
-        Ok((size, pages(changes, start..size)))
+        Ok((size, pages(changes, start..size, target.header_bytes)))
     }
 }
 
@@ -69,8 +70,9 @@ async fn between(base: &Stored, target: &Stored) -> Result<Option<Changes>> {
     if_found(changes.await).map_err(refusal)
 }
 
-/// Without `changes`, all of the range may differ.
-fn pages(changes: Option<Changes>, range: Range<u64>) -> BlockPages {
+/// Without `changes`, all of the range may differ. Offsets count from the end of the header.
+fn pages(changes: Option<Changes>, range: Range<u64>, header_bytes: u64) -> BlockPages {
+    let range = range.start + header_bytes..range.end + header_bytes;
     let (sender, receiver) = mpsc::channel(1);
     tokio::task::spawn_local(async move {
         let mut changes = changes.map(|changes| changes.within(range.clone()));
@@ -83,6 +85,9 @@ fn pages(changes: Option<Changes>, range: Range<u64>) -> BlockPages {
             if let Ok(Some(ranges)) = &mut page {
                 ranges.iter_mut().for_each(|one| one.start = one.start.max(range.start));
                 ranges.retain(|one| !one.is_empty());
+                ranges
+                    .iter_mut()
+                    .for_each(|one| *one = one.start - header_bytes..one.end - header_bytes);
             }
             let is_last = !matches!(page, Ok(Some(_)));
             if sender.send(page).await.is_err() || is_last {

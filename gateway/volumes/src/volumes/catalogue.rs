@@ -10,7 +10,7 @@ use crate::opening::{beside_others, machine};
 use crate::roster::Roster;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use nacre_client::{Cluster, ErrorCode, Pool};
-use nacre_node::{Content, Kind, Page, Refusal, Volume};
+use nacre_node::{Content, Kind, NewVolume, Page, Refusal, Volume};
 use nacre_types::PoolId;
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub(super) const POOL: &str = "pool";
 /// What a volume is to be formatted with: kept for whoever mounts it.
 const FILE_SYSTEM: &str = "fstype";
 /// What makers of volumes may say beside name, size and source.
-pub const PARAMETERS: &[&str] = &[POOL];
+pub const PARAMETERS: &[&str] = &[POOL, NewVolume::ENCRYPTED];
 /// What becomes of a volume that is removed: `trash` keeps it for a day.
 pub(super) const DELETION: &str = "deletion";
 pub(super) const NOW: &str = "now";
@@ -81,14 +81,14 @@ impl Catalogue {
             found.pool.namespace(),
             &found.image.id,
         )
-        .to_string()
+        .handle(found.is_encrypted())
     }
 
     pub(super) async fn pool_of(&self, parameters: &BTreeMap<String, String>) -> Result<Pool> {
         let known = |name: &str| PARAMETERS.contains(&name) || name == FILE_SYSTEM;
         if let Some(unknown) = parameters.keys().find(|name| !known(name)) {
             return invalid(format!(
-                "'{unknown}' is not a parameter of block volumes: the only one is '{POOL}'"
+                "'{unknown}' is not a parameter of block volumes: there are '{POOL}' and 'encrypted'"
             ));
         }
         let name = parameters.get(POOL).unwrap_or(&self.pool);
@@ -162,7 +162,7 @@ impl Catalogue {
             id: self.id(&found),
             source: found.source(),
             parameters: found.parameters(),
-            bytes: found.image.size,
+            bytes: found.usable_bytes(),
             holder: (!holders.is_empty()).then(|| holders.join(", ")),
             node: owners.first().and_then(|owner| machine(&owner.place)).map(str::to_owned),
             name: found.image.name,
@@ -193,6 +193,7 @@ impl Catalogue {
     pub async fn grow(&self, id: &str, bytes: u64) -> Result<Volume> {
         check_no_snapshot(id, "expand")?;
         let found = self.locate(id).await?;
+        let bytes = bytes.saturating_add(found.header_bytes());
         let bytes = bytes.checked_next_multiple_of(SIZE_STEP).unwrap_or(bytes);
         if found.image.size < bytes {
             let open = found.pool.open_image(&found.image.name, beside_others("node serve")).await;

@@ -66,7 +66,7 @@ impl Catalogue {
                 (GROUP_ATTEMPT, attempt.clone()),
                 (GROUP_MEMBERS, origins.len().to_string()),
             ];
-            let notes = notes.map(|(name, text)| (name.to_owned(), text)).into();
+            let notes = origin.snapshot_notes(notes);
             let name = format!("{group}-{}{SNAPSHOT_SUFFIX}", origin.image.id);
             let made = origin.pool.clone_image_with(&origin.image.name, &cut, &name, notes).await;
             made.map_err(refusal)?;

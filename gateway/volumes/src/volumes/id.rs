@@ -1,4 +1,7 @@
 //! Ids of volumes: `1:CLUSTER:POOL:IMAGE`, which a rename does not change. `:NAMESPACE` may follow.
+//!
+//! That of an encrypted volume begins with `e:`. A node of 0.2.0 then does not find the volume, which
+//! it would otherwise use without encryption.
 
 use std::fmt;
 use std::str::FromStr;
@@ -18,6 +21,10 @@ pub struct VolumeId {
 impl VolumeId {
     pub fn new(fsid: &str, pool: u32, namespace: &str, image: &str) -> VolumeId {
         VolumeId { cluster: short(fsid), pool, image: image.into(), namespace: namespace.into() }
+    }
+
+    pub(super) fn handle(&self, is_encrypted: bool) -> String {
+        if is_encrypted { self.to_string().replacen('1', "e", 1) } else { self.to_string() }
     }
 
     pub fn is_of(&self, fsid: &str) -> bool {
@@ -45,7 +52,7 @@ impl FromStr for VolumeId {
         let (version, cluster, pool, image) = (next()?, next()?, next()?, next()?);
         let namespace = next().unwrap_or_default();
         let hex = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_hexdigit());
-        if version != "1" || !hex(cluster) || !hex(image) || parts.next().is_some() {
+        if !matches!(version, "1" | "e") || !hex(cluster) || !hex(image) || parts.next().is_some() {
             return Err(());
         }
         let pool = pool.parse().map_err(|_| ())?;

@@ -35,10 +35,11 @@ impl Catalogue {
         if origin.as_ref().is_some_and(|origin| origin.pool.namespace() != pool.namespace()) {
             return invalid(format!("the source of '{}' is in another namespace", wanted.name));
         }
+        let header_bytes = self.check_encryption(&wanted, origin.as_ref()).await?;
         let least = match (wanted.bytes_min, &origin) {
             (0, None) => SIZE_DEFAULT,
             (bytes, None) => bytes,
-            (bytes, Some(origin)) => bytes.max(origin.image.size),
+            (bytes, Some(origin)) => bytes.max(origin.usable_bytes()),
         };
         let bytes = least.checked_next_multiple_of(SIZE_STEP).unwrap_or(least);
         if wanted.bytes_max.is_some_and(|most| most < bytes) {
@@ -68,7 +69,7 @@ impl Catalogue {
             }
             let made = match &origin {
                 None => {
-                    let options = CreateOptions::new(bytes);
+                    let options = CreateOptions::new(bytes.saturating_add(header_bytes));
                     pool.create_image_with(&wanted.name, options, metadata.clone()).await
                 }
                 Some(origin) => {
@@ -167,7 +168,8 @@ impl Catalogue {
             return differs(format!("its parameters are {:?}", found.parameters()));
         }
         // It may have grown since, or have been cut short before it could.
-        let has = found.image.size.max(found.note(BYTES).and_then(|b| b.parse().ok()).unwrap_or(0));
+        let has =
+            found.usable_bytes().max(found.note(BYTES).and_then(|b| b.parse().ok()).unwrap_or(0));
         if has < bytes || wanted.bytes_max.is_some_and(|most| most < has) {
             return differs(format!("it has {has} bytes"));
         }
@@ -177,7 +179,11 @@ impl Catalogue {
             self.uncut(&origin, name).await?;
         }
         let id = self.id(&found);
-        if found.image.size < has { self.grow(&id, has).await } else { self.volume(found).await }
+        if found.usable_bytes() < has {
+            self.grow(&id, has).await
+        } else {
+            self.volume(found).await
+        }
     }
 }
 

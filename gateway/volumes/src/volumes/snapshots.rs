@@ -32,7 +32,7 @@ impl Catalogue {
             _ => {
                 let cut = self.cut(&origin, &image).await?;
                 let notes = [(KIND, SNAPSHOT.to_owned()), (SOURCE, source.clone())];
-                let notes = notes.map(|(name, text)| (name.to_owned(), text)).into();
+                let notes = origin.snapshot_notes(notes);
                 let parent = &origin.image.name;
                 origin.pool.clone_image_with(parent, &cut, &image, notes).await.map_err(refusal)?
             }
@@ -72,7 +72,7 @@ impl Catalogue {
             id: self.id(&found),
             name: name.into(),
             volume,
-            bytes: found.image.size,
+            bytes: found.usable_bytes(),
             created_ms: found.image.created_ms,
             group: found.note(GROUP).map(str::to_owned),
         }
@@ -97,7 +97,7 @@ impl Catalogue {
             id: id.into(),
             name: name.into(),
             volume: self.id(&found),
-            bytes: taken.size,
+            bytes: taken.size.saturating_sub(found.header_bytes()),
             created_ms: taken.created_ms,
             group: None,
         })

@@ -111,7 +111,14 @@ fn class(object: &mut Value, driver_field: &str) -> Result<Vec<String>, Invalid>
     let snapshots = driver_field == "driver";
     let mut notes = Vec::new();
     let Some(Value::Object(parameters)) = object.get_mut("parameters") else { return Ok(notes) };
+    let is_encrypted = !shared && !snapshots && parameters.contains_key("encrypted");
     for (key, value) in std::mem::take(parameters) {
+        let is_for_luks = matches!(key.as_str(), "encrypted" | "encryptionType")
+            || key.starts_with("csi.storage.k8s.io/node-stage-secret-name");
+        if is_encrypted && is_for_luks {
+            parameters.insert(key, value);
+            continue;
+        }
         let path = format!("parameters.{}", key.escape_debug());
         let reason = match key.as_str() {
             "clusterID" => "the driver serves one cluster",

@@ -291,7 +291,7 @@ parameters: {pool: fast, clusterID: a, csi.storage.k8s.io/node-stage-secret-name
     assert_eq!(objects[2]["texts"], json!(["0400", "no"]));
 
     for (old, new, expected) in [
-        ("clusterID", "encrypted", "document 2: parameters.encrypted"),
+        ("clusterID", "encryptionKMSID", "document 2: parameters.encryptionKMSID"),
         ("size", "sise", "document 1: spec.replicated.sise"),
         ("CephBlockPool", "CephNFS", "no equivalent"),
         ("uid: a}", "uid: a", "invalid YAML"),
