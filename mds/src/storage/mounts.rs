@@ -17,6 +17,7 @@ const BYTES_MAX: u64 = 4 << 20;
 pub(super) struct MountList {
     /// The number of sessions and the newest ID. IDs only grow, so any change shows in these.
     version: Option<(usize, Option<u64>)>,
+    changes: u64,
     unstored: Option<Bytes>,
 }
 
@@ -35,16 +36,16 @@ impl Storage {
         {
             let line = |one: &Session| format!("{}\n", Fence::run(one.entity.clone(), one.client));
             let lines = String::from_iter(sessions.values().map(line));
-            *list = MountList { version, unstored: Some(lines.into()) };
+            *list = MountList { version, changes: list.changes + 1, unstored: Some(lines.into()) };
         }
     }
 
     pub(super) async fn store_mounts(&self) -> Result<(), OpError> {
         let Some(lines) = self.mounts.borrow().unstored.clone() else { return Ok(()) };
-        let version = self.mounts.borrow().version;
+        let changes = self.mounts.borrow().changes;
         Box::pin(self.mount_list().write_full(lines)).await?;
         let mut list = self.mounts.borrow_mut();
-        if list.version == version {
+        if list.changes == changes {
             list.unstored = None;
         }
         Ok(())

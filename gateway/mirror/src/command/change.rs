@@ -132,7 +132,9 @@ impl Change {
     }
 
     fn may_promote(self, record: &Record) -> bool {
-        self == Change::Force || matches!(record.state(), State::Finishing | State::Promotable)
+        self == Change::Force && !record.points.is_empty()
+            || record.role() == Role::Copy
+                && matches!(record.state(), State::Finishing | State::Promotable)
     }
 
     fn concerns(self, record: &Record) -> bool {

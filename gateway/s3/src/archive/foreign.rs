@@ -5,7 +5,7 @@ use super::{Archive, Result, refuse};
 use crate::attributes::Attributes;
 use crate::describe::{self, value};
 use crate::digest::Algorithm;
-use crate::encryption::{Envelope, KEY_ID, SSE};
+use crate::encryption::{Envelope, KEY_ID, SSE, key_name};
 use crate::requests::settings::{check_ownership, check_policy, cors_document, tags_document};
 use crate::settings::{CORS, ENCRYPTION, OBJECT_LOCK, OWNERSHIP, POLICY, PUBLIC_ACCESS, TAGS};
 use crate::settings::{is_owner_enforced, parse, public_access, write};
@@ -88,10 +88,11 @@ fn stricter(
 }
 
 /// The key of a bucket whose default is SSE-KMS.
-fn kms_key(record: &BucketRecord) -> Option<Option<String>> {
+fn kms_key(record: &BucketRecord) -> Option<String> {
     let all: ServerSideEncryptionConfiguration = crate::settings::read(record, ENCRYPTION)?;
     let default = all.rules.into_iter().next()?.apply_server_side_encryption_by_default?;
-    default.sse_algorithm.as_str().starts_with("aws:kms").then_some(default.kms_master_key_id)
+    let name = key_name(default.kms_master_key_id.as_deref().unwrap_or_default());
+    default.sse_algorithm.as_str().starts_with("aws:kms").then(|| name.to_string())
 }
 
 /// Whether a document would replace a bucket's default KMS key, or loosen its default retention.
