@@ -91,13 +91,13 @@ fn only_clients_with_a_certificate_of_the_ca_reach_an_image() -> Result<()> {
     fails(&mut connect("none")).and(logged("no certificates"))?;
     fails(&mut connect("stranger")).and(logged("invalid peer certificate"))?;
 
-    run(&mut shell("rm -r other stranger/client-*; mkdir other"))?;
-    let second_ca = steps[0].replace("CN=nbd-", "CN=second-");
-    run(&mut shell(&format!("cd other\n{second_ca}cp pki/client-* ../stranger")))?;
     // A broken certificate of the server must not delay a revocation.
     fs::write(cluster.path("pki/server-cert.pem"), "")?;
     run(&mut shell(REVOKE))?;
     logged("server-cert.pem was not reloaded").and(logged("reloaded pki/ca-cert.pem"))?;
     fails(&mut connect("pki")).and(logged("Revoked"))?;
-    run(&mut connect("stranger")).map(drop)
+    run(&mut connect("stranger"))?;
+    fs::write(cluster.path("pki/ca-cert.pem"), "")?;
+    logged("new connections are refused")?;
+    fails(&mut connect("stranger")).map(drop)
 }

@@ -24,7 +24,7 @@ use crate::stats::Counters;
 use budget::ServerBudget;
 use handshake::{Handshake, Negotiated, Outcome};
 pub(crate) use handshake::{Moved, tls};
-use transmission::Transmission;
+use transmission::{Closed, Transmission};
 
 /// What a connection knows of its server.
 #[derive(Clone)]
@@ -94,5 +94,7 @@ async fn transmit<S: AsyncRead + AsyncWrite + Unpin>(
         tracing::info!(peer, export = name, reason = %closed, "closed");
     }
     // The peer may be gone already; there is nobody left to tell.
-    let _ = tokio::time::timeout(context.config.stall_timeout, stream.shutdown()).await;
+    if !matches!(closed, Closed::DrainTimeout { .. } | Closed::Stalled { .. }) {
+        let _ = tokio::time::timeout(context.config.stall_timeout, stream.shutdown()).await;
+    }
 }

@@ -8,7 +8,7 @@ use nacre_s3::Certificates;
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::server::{NoServerSessionStorage, ResolvesServerCertUsingSni, WebPkiClientVerifier};
 use rustls::{RootCertStore, ServerConfig};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -44,40 +44,40 @@ impl TlsArgs {
         })?;
         let first = settings(own.clone(), &read(&clients)?, &cluster_ca)
             .with_context(|| format!("cannot use {}", clients.display()))?;
-        let (sender, receiver) = watch::channel(first);
-        let shared = own.clone();
-        follow([clients], move |[pem]| {
-            Ok(sender.send(settings(shared.clone(), pem, &cluster_ca)?)?)
+        let mut closed = ServerConfig::clone(&first);
+        closed.cert_resolver = Arc::new(ResolvesServerCertUsingSni::new());
+        let ((sender, receiver), closed, shared) =
+            (watch::channel(first), Arc::new(closed), own.clone());
+        follow(vec![clients], move |files| {
+            // The change may have been meant to revoke a client.
+            let new = files.and_then(|files| settings(shared.clone(), &files[0], &cluster_ca));
+            sender.send_replace(new.as_ref().unwrap_or(&closed).clone());
+            new.map(drop).context("new connections are refused until it is corrected")
         });
-        follow([chain, key], move |[chain, key]| {
-            own.replace(chain, key).map_err(anyhow::Error::msg)
+        follow(vec![chain, key], move |files| {
+            files.and_then(|files| own.replace(&files[0], &files[1]).map_err(anyhow::Error::msg))
         });
         Ok(Some(receiver))
     }
 }
 
-/// Calls `apply` whenever the files differ from those that it last accepted.
-fn follow<const N: usize>(
-    paths: [PathBuf; N],
-    apply: impl Fn(&[Vec<u8>; N]) -> Result<()> + 'static,
-) {
+/// Calls `apply` with the contents of the files when they change, and again while it fails.
+fn follow(paths: Vec<PathBuf>, apply: impl Fn(Result<Vec<Vec<u8>>>) -> Result<()> + 'static) {
     tokio::task::spawn_local(async move {
-        let (name, mut in_use, mut failure) = (paths[0].display(), None, None);
-        let mut reload = || {
-            let mut contents = [const { Vec::new() }; N];
-            for (content, path) in contents.iter_mut().zip(&paths) {
-                *content = read(path)?;
-            }
-            if in_use.as_ref() != Some(&contents) {
-                apply(&contents)?;
-                in_use.replace(contents).inspect(|_| tracing::info!("reloaded {name}"));
-            }
-            anyhow::Ok(())
-        };
+        let (name, mut seen, mut failure) = (paths[0].display(), None, None);
         loop {
-            let last = std::mem::replace(&mut failure, reload().err().map(|it| format!("{it:#}")));
-            if let Some(why) = failure.as_ref().filter(|_| failure != last) {
-                tracing::warn!("{name} was not reloaded: {why}");
+            let files: Result<Vec<_>> = paths.iter().map(|path| read(path)).collect();
+            let before = seen.replace(files.as_ref().ok().cloned());
+            if before != seen || failure.is_some() {
+                let last =
+                    std::mem::replace(&mut failure, apply(files).err().map(|it| format!("{it:#}")));
+                match &failure {
+                    Some(why) if failure != last => {
+                        tracing::warn!("{name} was not reloaded: {why}")
+                    }
+                    None if before.is_some() => tracing::info!("reloaded {name}"),
+                    _ => {}
+                }
             }
             tokio::time::sleep(POLL_PERIOD).await;
         }
