@@ -48,6 +48,7 @@ const TESTS: &[(&str, &str, Runs)] = &[
     ("guide/shared-volumes.md", "tests/docker/shared", Runs::Numbers(&[3, 4])),
     ("guide/snapshots.md", "tests/files/snapshots.rs", Runs::Section("File system snapshots")),
     ("guide/subvolumes.md", "tests/files/subvolumes.rs", Runs::Plain),
+    ("guide/encrypted-volumes.md", "tests/kubernetes/guide", Runs::Numbers(&[1, 2])),
     ("guide/iscsi.md", "tests/ceph/iscsi", Runs::Language("sh")),
     ("guide/virtual-machines.md", "tests/ceph/libvirt", Runs::Numbers(&[1, 2, 3, 4, 5])),
     ("guide/moving-in.md", "tests/ceph/streams", Runs::Language("sh")),

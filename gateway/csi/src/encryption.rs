@@ -43,7 +43,25 @@ struct Secrets {
 /// Reads the passphrases from an encoded `NodeStageVolumeRequest`.
 pub(crate) fn passphrases(request: Bytes) -> Result<Passphrases, Refused> {
     let damaged = |_| Refused::invalid("the values of the node-stage Secret must be UTF-8");
-    let secrets = Secrets::decode(request).map_err(damaged)?.all;
+    of_secret(&Secrets::decode(request).map_err(damaged)?.all)
+}
+
+#[derive(Message)]
+#[prost(skip_debug)]
+struct Publication {
+    #[prost(btree_map = "string, string", tag = "7")]
+    secrets: Map,
+    #[prost(btree_map = "string, string", tag = "8")]
+    attributes: Map,
+}
+
+/// The passphrases in an encoded `NodePublishVolumeRequest`, which need not have any.
+pub(crate) fn published_passphrases(request: Bytes) -> Option<Passphrases> {
+    let Publication { secrets, mut attributes } = Publication::decode(request).ok()?;
+    take_parameters(&mut attributes).ok()?.then(|| of_secret(&secrets).ok())?
+}
+
+fn of_secret(secrets: &Map) -> Result<Passphrases, Refused> {
     let current = secrets.get(PASSPHRASE).ok_or_else(|| {
         Refused::invalid(format!(
             "an encrypted volume needs {PASSPHRASE} in the Secret that its StorageClass names in \

@@ -16,7 +16,7 @@
 //! - Every call may be repeated, by anybody, several at a time, and be cut short anywhere.
 //! - Each but a stream is answered within 10 s. What takes longer goes on; the same call again gets
 //!   its outcome.
-//! - Of all secrets, only the passphrases of a volume that is being staged are decoded.
+//! - Of all secrets, only those that may hold the passphrase of a volume are decoded.
 
 mod calls;
 mod ceph;

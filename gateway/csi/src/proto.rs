@@ -3,6 +3,7 @@
 //! They are written by hand, with the numbers of the published protocol files, and hold what this
 //! driver reads and says. Fields that are missing here are skipped when a message is decoded.
 //! **Secrets are missing on purpose**: what was never decoded cannot reach a log or an error.
+//! The module `encryption` reads passphrases apart from these types.
 
 mod capability;
 mod controller;

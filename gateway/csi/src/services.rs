@@ -95,7 +95,10 @@ impl Services {
                         calls.run(|node, request| node.stage(request, encoded)).await
                     }
                     "NodeUnstageVolume" => calls.run(Node::unstage).await,
-                    "NodePublishVolume" => calls.run(Node::publish).await,
+                    "NodePublishVolume" => {
+                        let encoded = calls.encoded();
+                        calls.run(|node, request| node.publish(request, encoded)).await
+                    }
                     "NodeUnpublishVolume" => calls.run(Node::unpublish).await,
                     "NodeExpandVolume" => calls.run(Node::expand).await,
                     "NodeGetVolumeStats" => calls.run(Node::stats).await,

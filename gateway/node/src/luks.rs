@@ -80,14 +80,28 @@ async fn opens(device: &Device, how: &str, passphrase: &str) -> Result<bool, Ref
         output if output.code == EXIT_WRONG_PASSPHRASE => Ok(false),
         output if output.err.contains("not a valid LUKS device") => {
             let text = format!(
-                "volume '{}' has no LUKS header, and gets none because it is read-only, holds data, \
-                 has a snapshot or is a clone: copy its data into a new encrypted volume",
+                "volume '{}' has no LUKS header, and gets none because it is read-only, holds data \
+                 or is a clone: copy its data into a new encrypted volume",
                 device.name
             );
             Err(Refusal::new(Kind::Invalid, text))
         }
         output => output.success().map(|_| true),
     }
+}
+
+async fn open_with_either(device: &Device, how: &str, keys: &Passphrases) -> Result<(), Refusal> {
+    for passphrase in [&keys.current].into_iter().chain(&keys.previous) {
+        if opens(device, how, passphrase).await? {
+            return Ok(());
+        }
+    }
+    let text = format!(
+        "the passphrase does not open volume '{}'. If it has changed, or the volume is a clone, \
+         give the earlier one as previousEncryptionPassphrase. A final line break counts",
+        device.name
+    );
+    Err(Refusal::new(Kind::Invalid, text))
 }
 
 /// Writes a header with a new volume key, and then zeroes at the start of the data.
@@ -113,6 +127,21 @@ pub(crate) async fn format(device: &Device, keys: &Passphrases) -> Result<(), Re
     aside(move || zero().map_err(|error| Refusal::internal("cannot write the volume", error)))
         .await?;
     mapping.close().await
+}
+
+/// Where the data of a device begins, which another program may have formatted.
+pub(crate) async fn header_bytes(device: &Device, keys: &Passphrases) -> Result<u64, Refusal> {
+    open_with_either(device, "--test-passphrase", keys).await?;
+    let dump =
+        run("cryptsetup", ["luksDump".as_ref(), device.path.as_os_str()]).await?.success()?.out;
+    let number = |label: &str| {
+        let rest = dump.lines().find_map(|line| line.trim_start().strip_prefix(label))?;
+        rest.split_whitespace().next()?.parse::<u64>().ok()
+    };
+    let of_luks1 = || number("Payload offset:")?.checked_mul(512);
+    number("offset:")
+        .or_else(of_luks1)
+        .ok_or_else(|| Refusal::internal(&device.name, "its LUKS header names no data offset"))
 }
 
 /// Replaces the previous passphrase. One of the two opens the volume after every step.
@@ -189,18 +218,8 @@ impl Mapping {
         // With the volume key in the kernel's keyring, a resize would need the passphrase.
         let how = find()?
             .map_or(format!("{name} {mode} --disable-keyring"), |_| "--test-passphrase".into());
-        for passphrase in [&keys.current].into_iter().chain(&keys.previous) {
-            if opens(device, &how, passphrase).await? {
-                return find()?
-                    .ok_or_else(|| Refusal::internal(&name, "the mapping has disappeared"));
-            }
-        }
-        let text = format!(
-            "the passphrase does not open volume '{}'. If it has changed, or the volume is a clone, \
-             give the earlier one as previousEncryptionPassphrase. A final line break counts",
-            device.name
-        );
-        Err(Refusal::new(Kind::Invalid, text))
+        open_with_either(device, &how, keys).await?;
+        find()?.ok_or_else(|| Refusal::internal(&name, "the mapping has disappeared"))
     }
 
     /// Describes the plaintext as the volume's device.

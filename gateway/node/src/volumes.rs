@@ -75,6 +75,13 @@ pub trait Volumes: Send + Sync {
     /// been done. `Exists` if the volume holds data that is not an unfinished file system.
     fn note_formatting(&self, id: &str, done: bool) -> Call<'_, ()>;
 
+    /// Notes that a volume which was not created encrypted has a LUKS header of this size. Its
+    /// sizes, offsets and clones are those of an encrypted one from then on.
+    fn note_encrypted(&self, id: &str, _header_bytes: u64) -> Call<'_, ()> {
+        let text = format!("{id} cannot be encrypted here");
+        Box::pin(std::future::ready(Err(Refusal::new(Kind::Unsupported, text))))
+    }
+
     /// `None` where volumes have neither mirrors nor lists of changed blocks.
     fn copies(&self) -> Option<&dyn Copies> {
         None

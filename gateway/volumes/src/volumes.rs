@@ -185,6 +185,13 @@ impl Volumes for ClusterVolumes {
     }
 
     #[inline]
+    fn note_encrypted(&self, id: &str, header_bytes: u64) -> Call<'_, ()> {
+        let id = id.to_owned();
+        self.0
+            .call(async move |images: Rc<Catalogue>| images.note_encrypted(&id, header_bytes).await)
+    }
+
+    #[inline]
     fn content(&self, id: &str) -> Call<'_, Content> {
         let id = id.to_owned();
         self.0.call(async move |images: Rc<Catalogue>| images.content(&id).await)

@@ -101,6 +101,14 @@ fn changed_blocks_are_exact_and_outlive_their_volume() -> Result<()> {
     refused(delta(&old, &new, 17 * MIB, 0), Code::OutOfRange)?;
     refused(delta("rbd/db@absent", &new, 0, 0), Code::NotFound)?;
 
+    // The offsets are those of the plaintext, which begins after the header.
+    let encrypted = crate::csi::encryption::create(&site, "encrypted", 16, None)?;
+    let device = File::options().write(true).open(node.image(&["map", "rbd/encrypted"])?.trim())?;
+    [0, 20 << 20].into_iter().try_for_each(|offset| device.write_all_at(&[1; 4096], offset))?;
+    device.sync_all().map(|()| drop(device))?;
+    node.image(&["unmap", "rbd/encrypted"])?;
+    assert_eq!(blocks(&site, "Allocated", snapshot(&site, &encrypted, "header")?)?, [[second]]);
+
     site.cluster.line("pool create other --size 1 --pg-num 4")?;
     let source = ContentSource::Snapshot(SnapshotSource { snapshot_id: new.clone() });
     let restored = site.create_with(CreateVolumeRequest {

@@ -101,6 +101,7 @@ fn nothing_falls_back_to_plaintext() -> Result<()> {
     says(&refused(node.stage(&plain, &ext4), Code::InvalidArgument)?, &["no LUKS header"])?;
     // Earlier releases ignored the attribute, and a PersistentVolume cannot be edited.
     node.secrets.clear();
+    refused(node.stage(&plain, &usage("raw", RWO)), Code::InvalidArgument)?;
     node.pod(&plain, &ext4, |pod| read(&pod.join("file")))
 }
 
@@ -141,6 +142,7 @@ fn a_shared_raw_volume_changes_its_passphrase_and_opens_without_nacre() -> Resul
     let (volume, raw) = (create(&site, "db", 8, None)?, usage("raw", Mode::MultiNodeMultiWriter));
     node.pod(&volume, &raw, |device| {
         write(device)?;
+        other.stage(&volume, &raw)?;
         other.pod(&volume, &raw, read)?;
         let reader = node.publish(&volume, &raw, "reader", true)?;
         site.expand(&volume, 12 * MIB)?;
@@ -180,6 +182,7 @@ fn interrupted_steps_and_lost_devices_keep_the_data() -> Result<()> {
     node.secrets = secrets(&[SECOND]);
     refused(node.stage(&volume, &raw), Code::InvalidArgument)?;
 
+    node.secrets.clear();
     let close = "DM_DISABLE_UDEV=1 cryptsetup close $(grep -h ^nacre- /sys/block/dm-*/dm/name)";
     shell(&site, close)?;
     read(&node.publish(&volume, &raw, "pod", false)?)?;
@@ -192,13 +195,41 @@ fn interrupted_steps_and_lost_devices_keep_the_data() -> Result<()> {
     );
     shell(&site, &add)?;
     node.restart()?;
+    node.secrets.clear();
     refused(node.publish(&volume, &raw, "pod", false), Code::InvalidArgument)?;
     node.secrets = secrets(&[SECOND, FIRST]);
-    node.stage(&volume, &raw)?;
+    node.publish(&volume, &raw, "pod", false)?;
+    node.unpublish(&volume, "pod")?;
     node.image(&["unmap", "--force", "rbd/db"])?;
     check_released(&site, &node)?;
     node.secrets = secrets(&[FIRST]);
     refused(node.stage(&volume, &raw), Code::InvalidArgument)?;
     node.secrets = secrets(&[SECOND]);
     node.pod(&volume, &raw, read)
+}
+
+#[test]
+fn an_image_that_another_program_encrypted_grows_and_is_cloned() -> Result<()> {
+    let Some([site]) = site_with_dm_crypt()? else { return Ok(()) };
+    let (mut node, raw) = (site.node("a")?, usage("raw", RWO));
+    node.secrets = secrets(&[FIRST]);
+    for kind in ["luks1", "luks2"] {
+        let script = format!(
+            "truncate -s 10M {kind}; printf '{FIRST}' | cryptsetup luksFormat -q -d - --type {kind} \
+             --offset 4096 --pbkdf pbkdf2 --pbkdf-force-iterations 1000 {kind}"
+        );
+        shell(&site, &script)?;
+        site.cluster.line(&format!("image import {kind} rbd/{kind}"))?;
+        let volume_context = [("encrypted".into(), "true".into())].into();
+        let volume =
+            Volume { volume_id: format!("rbd/{kind}"), volume_context, ..Volume::default() };
+        node.pod(&volume, &raw, write)?;
+        let snapshot = Some(site.snapshot(&volume, kind)?);
+        refused(site.create("plain", 12 * MIB, &raw, snapshot.clone()), Code::InvalidArgument)?;
+        node.pod(&create(&site, &format!("{kind}-clone"), 9, snapshot)?, &raw, |device| {
+            assert_eq!(File::open(device)?.seek(SeekFrom::End(0))?, 9 << 20);
+            read(device)
+        })?;
+    }
+    Ok(())
 }

@@ -58,7 +58,7 @@ pub struct Node<'a> {
     name: &'static str,
     /// The binary of the next daemon.
     pub program: PathBuf,
-    /// The content of the node-stage Secret.
+    /// The content of the node-stage and node-publish Secrets.
     pub secrets: Map,
     daemon: Option<Process>,
     keeper: Option<Process>,
@@ -309,13 +309,10 @@ impl Node<'_> {
         pod: &str,
         readonly: bool,
     ) -> Result<PathBuf> {
-        let request: NodePublishVolumeRequest = NodePublishVolumeRequest {
-            volume_id: volume.volume_id.clone(),
-            staging_target_path: text(&self.staging_path(volume)),
-            target_path: text(&self.path(pod)),
-            volume_capability: Some(usage.clone()),
-            readonly,
-        };
+        let [staged, target] = [self.staging_path(volume), self.path(pod)].map(|path| text(&path));
+        let Volume { volume_id: id, volume_context: context, .. } = volume.clone();
+        let (usage, secrets) = (Some(usage.clone()), self.secrets.clone());
+        let request = PublishRequest(id, staged, target, usage, readonly, secrets, context);
         call::<()>(&self.socket(), "Node/NodePublishVolume", request)?;
         Ok(self.path(pod))
     }
@@ -387,7 +384,7 @@ impl Drop for Node<'_> {
     }
 }
 
-/// The driver's own type has no secrets.
+/// The driver's own types have no secrets.
 #[derive(Clone, Message)]
 struct StageRequest(
     #[prost(string, tag = "1")] String,
@@ -395,6 +392,17 @@ struct StageRequest(
     #[prost(message, optional, tag = "4")] Option<VolumeCapability>,
     #[prost(btree_map = "string, string", tag = "5")] Map,
     #[prost(btree_map = "string, string", tag = "6")] Map,
+);
+
+#[derive(Clone, Message)]
+struct PublishRequest(
+    #[prost(string, tag = "1")] String,
+    #[prost(string, tag = "3")] String,
+    #[prost(string, tag = "4")] String,
+    #[prost(message, optional, tag = "5")] Option<VolumeCapability>,
+    #[prost(bool, tag = "6")] bool,
+    #[prost(btree_map = "string, string", tag = "7")] Map,
+    #[prost(btree_map = "string, string", tag = "8")] Map,
 );
 
 /// A message of the protocol.

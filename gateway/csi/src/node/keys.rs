@@ -5,6 +5,7 @@ use crate::ceph::SHARED_ENCRYPTION;
 use crate::encryption::{passphrases, take_parameters};
 use crate::proto::NodeStageVolumeRequest;
 use crate::refused::Refused;
+use crate::usage::{Access, Usage};
 use bytes::Bytes;
 use nacre_node::{Content, NewVolume, Passphrases, is_shared};
 use std::collections::BTreeMap;
@@ -21,14 +22,20 @@ impl Node {
         handle: &str,
         request: &NodeStageVolumeRequest,
         encoded: Bytes,
+        usage: &Usage,
     ) -> Result<Option<Passphrases>, Refused> {
         let (id, attributes) = (&request.volume_id, &request.volume_context);
+        if !attributes.contains_key(NewVolume::ENCRYPTED) {
+            return Ok(None);
+        }
         let keys = take_parameters(&mut attributes.clone()).and_then(|is_asked| match is_asked {
             true if is_shared(id) => Err(Refused::invalid(SHARED_ENCRYPTION)),
             true => passphrases(encoded).map(Some),
             false => Ok(None),
         });
+        // A mount refuses a LUKS image, but the user of a raw device would overwrite its header.
         if let Err(Refused { message, .. }) = &keys
+            && !matches!(usage.access, Access::Block)
             && self.ceph.is_lenient(handle, attributes)
             && self.may_be_in_plain_use(id).await?
         {

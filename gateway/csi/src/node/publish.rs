@@ -27,6 +27,7 @@ impl Node {
     pub async fn publish(
         self: Arc<Self>,
         mut request: NodePublishVolumeRequest,
+        encoded: bytes::Bytes,
     ) -> Result<NodePublishVolumeResponse, Refused> {
         request.volume_id = self.resolve(&request.volume_id)?;
         let target = check::path("target_path", &request.target_path)?;
@@ -36,7 +37,7 @@ impl Node {
             return Err(Refused::new(Code::FailedPrecondition, text));
         }
         let staged = check::path("staging_target_path", &request.staging_target_path)?;
-        self.restage_if_lost(&request.volume_id, &staged, &usage).await?;
+        self.restage_if_lost(&request.volume_id, &staged, &usage, encoded).await?;
         let read_only = request.readonly || usage.read_only;
         let wanted = Wanted { volume: request.volume_id, staged, target, usage, read_only };
         if wanted.usage.alone {

@@ -5,6 +5,7 @@
 //! complete. That also tells such a volume from one that was never staged.
 
 use super::Node;
+use crate::encryption::published_passphrases;
 use crate::names::mapped;
 use crate::refused::Refused;
 use crate::usage::Usage;
@@ -24,6 +25,7 @@ impl Node {
         volume: &str,
         staged: &Path,
         usage: &Usage,
+        request: bytes::Bytes,
     ) -> Result<(), Refused> {
         let record = self.restage_record(volume)?;
         let failed = |error| Refusal::internal(&record.to_string_lossy(), error);
@@ -42,7 +44,8 @@ impl Node {
                 loaded => loaded.map_err(failed)?,
             },
         };
-        let keys = self.staged_keys().get(volume).cloned();
+        let keys =
+            published_passphrases(request).or_else(|| self.staged_keys().get(volume).cloned());
         if let Err(Refusal { kind, message }) =
             self.stage_as(volume, staged, usage, attach, keys).await
         {

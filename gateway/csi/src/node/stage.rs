@@ -43,7 +43,7 @@ impl Node {
                 request.volume_id
             )));
         }
-        let keys = self.keys_for(&handle, &request, encoded).await?;
+        let keys = self.keys_for(&handle, &request, encoded, &usage).await?;
         self.set_alias(&handle, &request.volume_id).await?;
         let attach = Attach { read_only, shared: usage.shared, purpose };
         self.stage_as(&request.volume_id, &path, &usage, attach, keys.clone()).await?;

@@ -64,7 +64,7 @@ impl Plaintext {
             let text = format!(
                 "volume {id} is encrypted, and its passphrase was not given: its PersistentVolume \
                  needs the attribute encrypted: \"true\" and a nodeStageSecretRef. If it has both, \
-                 delete all pods that use it on this node"
+                 scale its workload to zero until this node has unmounted it"
             );
             return Err(Refusal::new(Kind::Invalid, text));
         }
@@ -81,6 +81,7 @@ impl Plaintext {
         let (is_writer, is_shared) = (!options.read_only, options.shared);
         if is_writer
             && is_shared
+            && attached(&*self.below, id).await?.is_none()
             && self.volumes.find(id).await?.holder.is_none()
             && (keys.is_changing() || self.volumes.content(id).await? != Content::Data)
         {
@@ -91,6 +92,12 @@ impl Plaintext {
         let device = self.attach_below(id, options).await?;
         if is_writer && !is_shared {
             self.prepare(&device, keys).await?;
+        }
+        let is_noted = async || {
+            self.volumes.find(id).await.map(|it| it.parameters.contains_key(NewVolume::ENCRYPTED))
+        };
+        if is_writer && !is_noted().await? {
+            self.volumes.note_encrypted(id, luks::header_bytes(&device, keys).await?).await?;
         }
         let mapping = Mapping::open(&device, keys, Use::Data).await?;
         unlocked(describe(device, &[mapping]))

@@ -190,6 +190,13 @@ async fn prepare(
             }
             Ok((kind, interrupted && !device.read_only))
         }
+        (Content::Data, Found::Other(other)) if other == "crypto_LUKS" => refuse(
+            Kind::Invalid,
+            format!(
+                "volume '{name}' is encrypted: it needs a PersistentVolume with the attribute \
+                 encrypted: \"true\", and encryptionPassphrase in its nodeStageSecretRef"
+            ),
+        ),
         (Content::Data, Found::Other(other)) => refuse(
             Kind::Invalid,
             format!("volume '{name}' holds no file system but a {other}: use it as a raw device"),
@@ -199,7 +206,8 @@ async fn prepare(
             format!(
                 "volume '{name}' has no known file system, and is not formatted because it holds \
                  data, has a snapshot or is a clone. To discard what it holds, map the volume \
-                 with 'nacre image map' and run mkfs on its device"
+                 with 'nacre image map' and run mkfs on its device, after 'cryptsetup open' if it \
+                 is encrypted"
             ),
         ),
         (Content::Blank, Found::FileSystem(_) | Found::Other(_)) => refuse(

@@ -81,7 +81,7 @@ impl Catalogue {
             found.pool.namespace(),
             &found.image.id,
         )
-        .handle(found.is_encrypted())
+        .handle(found.was_created_encrypted())
     }
 
     pub(super) async fn pool_of(&self, parameters: &BTreeMap<String, String>) -> Result<Pool> {

@@ -8,14 +8,28 @@ use nacre_client::image::Metadata;
 use nacre_node::{LUKS_HEADER_BYTES, NewVolume};
 use nacre_types::Feature;
 
+/// The size of the header of an image that a node has found encrypted, and of its descendants.
+const HEADER: &str = "volume.luks-header";
+
 impl Found {
-    pub fn is_encrypted(&self) -> bool {
+    /// This never changes, so it can be a part of the volume's ID.
+    pub fn was_created_encrypted(&self) -> bool {
         self.parameters().contains_key(NewVolume::ENCRYPTED)
+    }
+
+    fn is_encrypted(&self) -> bool {
+        self.header_bytes() > 0
     }
 
     /// What the image has beyond the volume's size.
     pub fn header_bytes(&self) -> u64 {
-        if self.is_encrypted() { LUKS_HEADER_BYTES } else { 0 }
+        let noted = self.note(HEADER).and_then(|text| text.parse::<u32>().ok());
+        noted.map_or(LUKS_HEADER_BYTES * u64::from(self.was_created_encrypted()), u64::from)
+    }
+
+    /// The metadata that a clone inherits.
+    pub fn header_note(&self) -> Option<(String, String)> {
+        self.note(HEADER).map(|bytes| (HEADER.into(), bytes.into()))
     }
 
     /// The size that the volume's user sees.
@@ -29,11 +43,24 @@ impl Found {
             (notes.map(|(name, text)| (name.to_owned(), text)).into(), self.parameters());
         inherited.retain(|name, _| name == NewVolume::ENCRYPTED);
         note_parameters(&mut notes, &inherited);
+        notes.extend(self.header_note());
         notes
     }
 }
 
 impl Catalogue {
+    pub(super) async fn note_encrypted(&self, id: &str, header_bytes: u64) -> Result<()> {
+        let found = self.locate(id).await?;
+        if found.header_bytes() == header_bytes {
+            return Ok(());
+        }
+        let change = found.pool.change_image_metadata(&found.image.name, |metadata| {
+            metadata.insert(HEADER.into(), header_bytes.to_string());
+            Ok(())
+        });
+        change.await.map(drop).map_err(refusal)
+    }
+
     /// Checks a new volume's encryption, and returns the size of its header.
     pub(super) async fn check_encryption(
         &self,
@@ -44,7 +71,7 @@ impl Catalogue {
         if let Some(source) = source.filter(|source| source.is_encrypted() != asked.is_some()) {
             let not = if source.is_encrypted() { "" } else { "not " };
             return invalid(format!(
-                "the source of '{}' was {not}created encrypted, and a clone shares its blocks: use a \
+                "the source of '{}' is {not}encrypted, and a clone shares its blocks: use a \
                  StorageClass that is {not}encrypted, or copy the data in a pod",
                 wanted.name
             ));

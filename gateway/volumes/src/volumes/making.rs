@@ -51,6 +51,7 @@ impl Catalogue {
             (BYTES.to_owned(), bytes.to_string()),
         ]);
         metadata.extend(wanted.source.as_ref().map(|one| (SOURCE.to_owned(), source_text(one))));
+        metadata.extend(origin.as_ref().and_then(Found::header_note));
         note_parameters(&mut metadata, &wanted.parameters);
         note_changeable(&mut metadata, &wanted.changeable);
         for _ in 0..RACES_MAX {

@@ -114,7 +114,8 @@ fn class(object: &mut Value, driver_field: &str) -> Result<Vec<String>, Invalid>
     let is_encrypted = !shared && !snapshots && parameters.contains_key("encrypted");
     for (key, value) in std::mem::take(parameters) {
         let is_for_luks = matches!(key.as_str(), "encrypted" | "encryptionType")
-            || key.starts_with("csi.storage.k8s.io/node-stage-secret-name");
+            || key.starts_with("csi.storage.k8s.io/node-stage-secret-name")
+            || key.starts_with("csi.storage.k8s.io/node-publish-secret-name");
         if is_encrypted && is_for_luks {
             parameters.insert(key, value);
             continue;

@@ -30,7 +30,7 @@ fn locate(source: &Value) -> Location<'_> {
         &start.split(':').collect::<Vec<_>>()[..],
     ) {
         (Some(name), _) | (_, &["fs", name] | &["fs", _, name, ..]) => Location::Filesystem(name),
-        (_, ["1", cluster, id, ..]) => Location::PoolId(cluster, id),
+        (_, ["1" | "e", cluster, id, ..]) => Location::PoolId(cluster, id),
         _ if handle.contains('/') => Location::Pool(start),
         _ => Location::Pool(attribute("pool").unwrap_or(start)),
     }
@@ -85,6 +85,7 @@ mod tests {
     fn every_form_of_handle_is_located() {
         for (handle, attributes, location) in [
             ("1:9a3f51c2:3:00ffee", json!({}), Location::PoolId("9a3f51c2", "3")),
+            ("e:9a3f51c2:3:00ffee", json!({}), Location::PoolId("9a3f51c2", "3")),
             ("rbd/db@monday", json!({}), Location::Pool("rbd")),
             ("db", json!({"pool": "rbd"}), Location::Pool("rbd")),
             ("fs:9a3f51c2:files:7", json!({}), Location::Filesystem("files")),
