@@ -112,6 +112,7 @@ fn files_stay_secret_through_growth_snapshots_and_clones() -> Result<()> {
     node.secrets = secrets(&[FIRST]);
     for (kind, mib) in FILE_SYSTEMS.into_iter().zip([16, 300, 256]) {
         let (volume, files) = (create(&site, kind, mib, None)?, usage(kind, RWO));
+        site.cluster.line(&format!("image snap create rbd/{kind}@blank"))?;
         node.stage(&volume, &files)?;
         let pod = node.publish(&volume, &files, "first", false)?;
         node.restart()?;

@@ -96,6 +96,10 @@ fn an_unfinished_format_is_repeated() -> Result<()> {
         interrupt(&site, &name, state, offset)?;
         node.pod(&volume, &usage("ext4", RWO), write)?;
     }
+    // A schedule or a mirror can come before the first pod.
+    let volume: Volume = site.create("early", 16 * MIB, &usage("ext4", RWO), None)?;
+    site.cluster.line("image snap create rbd/early@blank")?;
+    node.pod(&volume, &usage("ext4", RWO), write)?;
     // mkfs.xfs writes its superblock first, marked as in progress.
     let volume: Volume = site.create("xfs", 1, &usage("xfs", RWO), None)?;
     node.pod(&volume, &usage("raw", RWO), |device| {

@@ -3,7 +3,7 @@
 
 use super::making::SIZE_STEP;
 use super::mirrors::has_had_mirrors;
-use super::notes::{FORMATTING, Found, KIND, STATE, VOLUME, note_changeable};
+use super::notes::{BLANK_UNTIL, FORMATTING, Found, KIND, STATE, VOLUME, note_changeable};
 use super::{VolumeId, refusal};
 use crate::image_spec::ImageSpec;
 use crate::opening::{beside_others, machine};
@@ -286,13 +286,13 @@ impl Catalogue {
 
     pub async fn content(&self, id: &str) -> Result<Content> {
         let found = self.locate(id).await?;
-        if found.image.parent.is_some() || !found.image.snapshots.is_empty() {
+        if found.image.parent.is_some() {
             return Ok(Content::Data);
         }
         let usage = found.pool.image_usage(&found.image.name, &|_| ()).await.map_err(refusal)?;
         Ok(match usage.total() == 0 && usage.unknown_objects == 0 {
             true => Content::Blank,
-            false if found.note(STATE) == Some(FORMATTING) => Content::Formatting,
+            false if found.is_formatting() => Content::Formatting,
             false => Content::Data,
         })
     }
@@ -307,6 +307,9 @@ impl Catalogue {
             return Err(Refusal::new(Kind::Exists, text));
         }
         let change = found.pool.change_image_metadata(&found.image.name, |metadata| {
+            let newest = found.image.snapshots.iter().map(|one| one.id).max().filter(|_| !done);
+            metadata.remove(BLANK_UNTIL);
+            metadata.extend(newest.map(|id| (BLANK_UNTIL.into(), id.to_string())));
             match done {
                 true => metadata.remove(STATE),
                 false => metadata.insert(STATE.into(), FORMATTING.into()),

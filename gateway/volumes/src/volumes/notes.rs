@@ -16,6 +16,8 @@ pub const STATE: &str = "volume.state";
 /// The driver has started mkfs, and nobody else has opened the image for writing since. Earlier
 /// releases wrote `formatting`, which proves nothing: they left it on whatever was written later.
 pub const FORMATTING: &str = "mkfs-started";
+/// The ID of the newest snapshot at the start of mkfs. Up to it, all are empty.
+pub const BLANK_UNTIL: &str = "volume.blank-until";
 /// Begins the names of what was asked for when it was made.
 const PARAMETER: &str = "volume.parameter.";
 /// Begins the names of what may be changed later.
@@ -34,6 +36,14 @@ pub struct Found {
 impl Found {
     pub fn note(&self, name: &str) -> Option<&str> {
         self.image.metadata.get(name).map(String::as_str)
+    }
+
+    /// Whether mkfs has started, and no snapshot but a job's was taken since.
+    pub fn is_formatting(&self) -> bool {
+        let blank_until = self.note(BLANK_UNTIL).and_then(|id| id.parse::<u64>().ok());
+        let mut later = self.image.snapshots.iter().filter(|one| Some(one.id) > blank_until);
+        self.note(STATE) == Some(FORMATTING)
+            && later.all(|one| one.name.starts_with(".mirror.") || one.name.starts_with(".backup."))
     }
 
     pub fn source(&self) -> Option<Source> {
