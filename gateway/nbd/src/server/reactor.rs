@@ -18,6 +18,8 @@ use crate::export::Exports;
 use crate::session::{self, Moved, SessionContext};
 
 type Job = Box<dyn FnOnce(Rc<dyn Exports>) + Send>;
+/// A connection that has to continue on another reactor, or `None` if it has ended.
+type Moving<S> = io::Result<Option<(<S as Socket>::Parked, Moved)>>;
 
 /// A thread that serves connections for [`Server::with_reactors`](super::Server::with_reactors).
 pub struct Reactor {
@@ -73,7 +75,7 @@ impl Reactors {
         context: &SessionContext,
         socket: S::Parked,
         moved: Option<Moved>,
-    ) -> oneshot::Receiver<io::Result<Option<(S::Parked, Moved)>>> {
+    ) -> oneshot::Receiver<Moving<S>> {
         let number = moved.as_ref().map_or(0, Moved::reactor);
         let reactor = Some((self.placement.clone(), number));
         let SessionContext { config, budget, counters, stop, peer, origin, tls_flags, .. } =

@@ -107,6 +107,8 @@ fn settings(
     let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone())
         .with_crls(lists.ok().context(MALFORMED)?.into_iter().rev())
         .allow_unknown_revocation_status()
+        // Without hints a client shows even a wrong certificate, so the log can say what is wrong.
+        .clear_root_hint_subjects()
         .build()?;
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
