@@ -35,7 +35,9 @@ pub struct Passphrases {
 impl Passphrases {
     /// A volume that still has the `previous` one is changed to `current`.
     pub fn new(current: &str, previous: Option<&str>) -> Result<Passphrases, Refusal> {
-        let previous = previous.filter(|old| !old.is_empty() && *old != current);
+        // PBKDF2 ignores final zero bytes, so the change would remove the only key slot.
+        let differs = |old: &str| old.trim_end_matches('\0') != current.trim_end_matches('\0');
+        let previous = previous.filter(|old| !old.is_empty() && differs(old));
         if current.is_empty()
             || current.len().max(previous.map_or(0, str::len)) > PASSPHRASE_BYTES_MAX
         {
@@ -43,10 +45,6 @@ impl Passphrases {
             return Err(Refusal::new(Kind::Invalid, text));
         }
         Ok(Passphrases { current: current.into(), previous: previous.map(Arc::from) })
-    }
-
-    pub(crate) fn is_changing(&self) -> bool {
-        self.previous.is_some()
     }
 }
 
@@ -93,6 +91,9 @@ async fn opens(device: &Device, how: &str, passphrase: &str) -> Result<bool, Ref
 async fn open_with_either(device: &Device, how: &str, keys: &Passphrases) -> Result<(), Refusal> {
     for passphrase in [&keys.current].into_iter().chain(&keys.previous) {
         if opens(device, how, passphrase).await? {
+            if *passphrase != keys.current {
+                tracing::warn!(volume = device.name, "still has its previous passphrase");
+            }
             return Ok(());
         }
     }
@@ -110,6 +111,8 @@ pub(crate) async fn format(device: &Device, keys: &Passphrases) -> Result<(), Re
         let text = format!("volume '{}' needs at least 17 MiB to be encrypted", device.name);
         return Err(Refusal::new(Kind::OutOfRange, text));
     }
+    // Without device-mapper this fails, and the volume stays blank.
+    cryptsetup("status nacre", &[]).await?;
     // The sectors are those of a plain volume, which guests and direct I/O expect.
     let line = format!(
         "luksFormat {} --type luks2 --cipher aes-xts-plain64 --key-size 512 --sector-size 512 \

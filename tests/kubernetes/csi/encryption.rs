@@ -155,7 +155,7 @@ fn a_shared_raw_volume_changes_its_passphrase_and_opens_without_nacre() -> Resul
         says(&node.image(&["unmap", "--force", "rbd/db"]).unwrap_err().to_string(), &["published"])
     })?;
     let clone = create(&site, "clone", 12, Some(from_volume(&volume)))?;
-    other.pod(&volume, &raw, read)?;
+    other.pod(&volume, &usage("raw", RWO), read)?;
     says(&refused(node.stage(&volume, &raw), Code::InvalidArgument)?, &["does not open"])?;
     check_released(&site, &node)?;
     node.pod(&clone, &raw, read)?;
@@ -177,6 +177,7 @@ fn interrupted_steps_and_lost_devices_keep_the_data() -> Result<()> {
     // An unfinished header is replaced, but no header with data behind it.
     let volume = create(&site, "db", 8, None)?;
     interrupt(&site, "db", STATE, Some(4096))?;
+    refused(node.stage(&volume, &usage("raw", ROX)), Code::FailedPrecondition)?;
     node.pod(&volume, &raw, write)?;
     interrupt(&site, "db", STATE, None)?;
     node.stage(&volume, &raw)?;
@@ -225,6 +226,8 @@ fn an_image_that_another_program_encrypted_grows_and_is_cloned() -> Result<()> {
         let volume =
             Volume { volume_id: format!("rbd/{kind}"), volume_context, ..Volume::default() };
         node.pod(&volume, &raw, write)?;
+        let unaware = Volume { volume_context: Map::new(), ..volume.clone() };
+        refused(node.stage(&unaware, &raw), Code::InvalidArgument)?;
         let snapshot = Some(site.snapshot(&volume, kind)?);
         refused(site.create("plain", 12 * MIB, &raw, snapshot.clone()), Code::InvalidArgument)?;
         node.pod(&create(&site, &format!("{kind}-clone"), 9, snapshot)?, &raw, |device| {

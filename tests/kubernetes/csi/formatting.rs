@@ -96,7 +96,7 @@ fn an_unfinished_format_is_repeated() -> Result<()> {
         interrupt(&site, &name, state, offset)?;
         node.pod(&volume, &usage("ext4", RWO), write)?;
     }
-    // A schedule or a mirror can come before the first pod.
+    // A scheduled snapshot can come before the first pod.
     let volume: Volume = site.create("early", 16 * MIB, &usage("ext4", RWO), None)?;
     site.cluster.line("image snap create rbd/early@blank")?;
     node.pod(&volume, &usage("ext4", RWO), write)?;

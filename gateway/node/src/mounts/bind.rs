@@ -52,7 +52,8 @@ async fn show(source: &Path, target: &Path, read_only: bool, step: &Step) -> Res
         let kept = on.options.split(',').filter(|option| !matches!(*option, "rw" | "ro"));
         options = kept.fold(options + ",ro", |options, option| options + "," + option);
     }
-    run("mount", ["-o", &options, path(source)?, path(target)?]).await?.success()?;
+    // Without `-c`, mount takes a node in /dev/mapper for /dev/dm-N.
+    run("mount", ["-c", "-o", &options, path(source)?, path(target)?]).await?.success()?;
     if Table::read()?.top(target).is_some_and(same) {
         return Ok(());
     }

@@ -77,21 +77,30 @@ impl Plaintext {
         options: Attach,
         keys: &Passphrases,
     ) -> Result<Device, Refusal> {
-        // Only a sole writer may change the header.
+        // Only a sole writer may change the header. To become one would fence the idle writers of a
+        // shared volume, so only a new one is attached like that.
         let (is_writer, is_shared) = (!options.read_only, options.shared);
         if is_writer
             && is_shared
             && attached(&*self.below, id).await?.is_none()
             && self.volumes.find(id).await?.holder.is_none()
-            && (keys.is_changing() || self.volumes.content(id).await? != Content::Data)
+            && self.volumes.content(id).await? != Content::Data
         {
             let device = self.attach_below(id, Attach { shared: false, ..options.clone() }).await?;
             self.prepare(&device, keys).await?;
+            self.volumes.note_formatting(id, true).await?;
             self.below.detach(id).await?;
         }
         let device = self.attach_below(id, options).await?;
         if is_writer && !is_shared {
             self.prepare(&device, keys).await?;
+        } else if self.is_new(&device).await? {
+            // Another node may yet replace this header, and the volume key with it.
+            let text = format!(
+                "volume '{}' is not formatted yet: its first writer does that",
+                device.name
+            );
+            return Err(Refusal::new(Kind::InUse, text));
         }
         let is_noted = async || {
             self.volumes.find(id).await.map(|it| it.parameters.contains_key(NewVolume::ENCRYPTED))

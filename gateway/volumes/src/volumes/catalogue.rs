@@ -161,7 +161,7 @@ impl Catalogue {
         Ok(Volume {
             id: self.id(&found),
             source: found.source(),
-            parameters: found.parameters(),
+            parameters: found.present_parameters(),
             bytes: found.usable_bytes(),
             holder: (!holders.is_empty()).then(|| holders.join(", ")),
             node: owners.first().and_then(|owner| machine(&owner.place)).map(str::to_owned),

@@ -27,6 +27,12 @@ impl Found {
         noted.map_or(LUKS_HEADER_BYTES * u64::from(self.was_created_encrypted()), u64::from)
     }
 
+    /// The parameters as callers see them.
+    pub fn present_parameters(&self) -> Metadata {
+        let encrypted = self.is_encrypted().then(|| (NewVolume::ENCRYPTED.into(), "true".into()));
+        self.parameters().into_iter().chain(encrypted).collect()
+    }
+
     /// The metadata that a clone inherits.
     pub fn header_note(&self) -> Option<(String, String)> {
         self.note(HEADER).map(|bytes| (HEADER.into(), bytes.into()))
@@ -51,9 +57,6 @@ impl Found {
 impl Catalogue {
     pub(super) async fn note_encrypted(&self, id: &str, header_bytes: u64) -> Result<()> {
         let found = self.locate(id).await?;
-        if found.header_bytes() == header_bytes {
-            return Ok(());
-        }
         let change = found.pool.change_image_metadata(&found.image.name, |metadata| {
             metadata.insert(HEADER.into(), header_bytes.to_string());
             Ok(())

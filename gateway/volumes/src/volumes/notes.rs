@@ -38,12 +38,11 @@ impl Found {
         self.image.metadata.get(name).map(String::as_str)
     }
 
-    /// Whether mkfs has started, and no snapshot but a job's was taken since.
+    /// Whether mkfs has started, and no snapshot was taken since.
     pub fn is_formatting(&self) -> bool {
         let blank_until = self.note(BLANK_UNTIL).and_then(|id| id.parse::<u64>().ok());
-        let mut later = self.image.snapshots.iter().filter(|one| Some(one.id) > blank_until);
         self.note(STATE) == Some(FORMATTING)
-            && later.all(|one| one.name.starts_with(".mirror.") || one.name.starts_with(".backup."))
+            && self.image.snapshots.iter().all(|one| Some(one.id) <= blank_until)
     }
 
     pub fn source(&self) -> Option<Source> {

@@ -111,7 +111,11 @@ fn class(object: &mut Value, driver_field: &str) -> Result<Vec<String>, Invalid>
     let snapshots = driver_field == "driver";
     let mut notes = Vec::new();
     let Some(Value::Object(parameters)) = object.get_mut("parameters") else { return Ok(notes) };
+    parameters.retain(|key, value| key != "encrypted" || value != "false");
     let is_encrypted = !shared && !snapshots && parameters.contains_key("encrypted");
+    if is_encrypted {
+        notes.push("Kept the node's Secret: it must exist, and have encryptionPassphrase".into());
+    }
     for (key, value) in std::mem::take(parameters) {
         let is_for_luks = matches!(key.as_str(), "encrypted" | "encryptionType")
             || key.starts_with("csi.storage.k8s.io/node-stage-secret-name")
