@@ -12,11 +12,17 @@ use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const PAGE: &str = include_str!("../../docs/operations/images.md");
+/// The stranger's CA becomes an intermediate one, which is then revoked.
+const REVOKE_CA: &str = "openssl x509 -in other/pki/ca-cert.pem -CA pki/ca-cert.pem -CAkey pki/ca-key.pem > middle
+    ca -revoke middle; cat middle >> stranger/client-cert.pem
+    (openssl x509 -in pki/ca-cert.pem; cat middle; ca -gencrl -crldays 1) > new; mv new pki/ca-cert.pem";
+const CA: &str = "ca() { openssl ca -config config -name ca -md sha256 -cert pki/ca-cert.pem -keyfile pki/ca-key.pem \"$@\"; }";
+/// The newest list is neither first nor last, is indented, and does not start a line.
 const REVOKE: &str = "printf '[ca]\\ndatabase=index\\ncrlnumber=number\\n' > config
     touch index; echo 01 > number
-    ca() { openssl ca -config config -name ca -md sha256 -cert pki/ca-cert.pem -keyfile pki/ca-key.pem \"$@\"; }
-    (cat pki/ca-cert.pem other/pki/ca-cert.pem; ca -gencrl -crldays 1
-     ca -revoke pki/client-cert.pem >&2; ca -gencrl -crldays 1) > new
+    ca -gencrl -crldays 1 > older; ca -revoke pki/client-cert.pem
+    (cat pki/ca-cert.pem older; head -c -1 other/pki/ca-cert.pem
+     ca -gencrl -crldays 1 | sed 's/^/  /'; cat older) > new
     mv new pki/ca-cert.pem";
 
 #[test]
@@ -93,11 +99,19 @@ fn only_clients_with_a_certificate_of_the_ca_reach_an_image() -> Result<()> {
 
     // A broken certificate of the server must not delay a revocation.
     fs::write(cluster.path("pki/server-cert.pem"), "")?;
-    run(&mut shell(REVOKE))?;
+    run(&mut shell(&format!("{CA}\n{REVOKE}")))?;
     logged("server-cert.pem was not reloaded").and(logged("reloaded pki/ca-cert.pem"))?;
     fails(&mut connect("pki")).and(logged("Revoked"))?;
     run(&mut connect("stranger"))?;
-    fs::write(cluster.path("pki/ca-cert.pem"), "")?;
+    let replace_ca = |script: &str, admits: bool| {
+        run(&mut shell(&format!("{CA}\n{script}")))?;
+        wait_for(script, TIMEOUT, || Ok(run(&mut connect("stranger")).is_ok() == admits))
+    };
+    replace_ca(
+        "cp pki/ca-cert.pem good; openssl crl -in older -outform DER >> pki/ca-cert.pem",
+        false,
+    )?;
     logged("new connections are refused")?;
-    fails(&mut connect("stranger")).map(drop)
+    replace_ca("mv good pki/ca-cert.pem", true)?;
+    replace_ca(REVOKE_CA, false)
 }

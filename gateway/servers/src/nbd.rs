@@ -5,6 +5,7 @@
 //! until it has closed the connections that wrote, so a virtual machine that moves can open its disk
 //! at both places. See [`nacre_volumes::exported`].
 
+mod client_ca;
 mod tls;
 
 use crate::gateways;

@@ -1,15 +1,13 @@
 //! The files for NBD over TLS, which are read again when they change.
 
 use crate::s3::certificate::{POLL_PERIOD, read};
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Result, anyhow};
 use clap::Args;
 use nacre_nbd::TlsSettings;
 use nacre_s3::Certificates;
+use rustls::ServerConfig;
 use rustls::crypto::ring::default_provider;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
-use rustls::server::{NoServerSessionStorage, ResolvesServerCertUsingSni, WebPkiClientVerifier};
-use rustls::{RootCertStore, ServerConfig};
+use rustls::server::{NoServerSessionStorage, ResolvesServerCertUsingSni};
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -38,10 +36,13 @@ impl TlsArgs {
         else {
             return Ok(None);
         };
-        let cluster_ca = CertificateDer::from_pem_slice(cluster_ca.as_bytes())?;
+        let cluster_ca = pem::parse(cluster_ca)?.into_contents();
         let own = Certificates::new(&read(&chain)?, &read(&key)?).map_err(|why| {
             anyhow!("cannot use {} with {}: {why}", chain.display(), key.display())
         })?;
+        if own.not_after() < std::time::UNIX_EPOCH.elapsed()?.as_secs().cast_signed() {
+            tracing::warn!("{} has expired, so clients will refuse it", chain.display());
+        }
         let first = settings(own.clone(), &read(&clients)?, &cluster_ca)
             .with_context(|| format!("cannot use {}", clients.display()))?;
         let mut closed = ServerConfig::clone(&first);
@@ -87,32 +88,11 @@ fn follow(paths: Vec<PathBuf>, apply: impl Fn(Result<Vec<Vec<u8>>>) -> Result<()
 fn settings(
     own: Arc<Certificates>,
     clients_pem: &[u8],
-    cluster_ca: &CertificateDer<'_>,
+    cluster_ca: &[u8],
 ) -> Result<Arc<ServerConfig>> {
-    const MALFORMED: &str = "it is truncated or is not valid PEM";
-    let (provider, mut roots) = (Arc::new(default_provider()), RootCertStore::empty());
-    for ca in CertificateDer::pem_slice_iter(clients_pem) {
-        let ca = ca.ok().context(MALFORMED)?;
-        ensure!(
-            ca != *cluster_ca,
-            "it has the cluster's own CA, so any credential would reach all images of this \
-             gateway, even a revoked one: create a CA for the gateway's clients"
-        );
-        roots.add(ca)?;
-    }
-    ensure!(!roots.is_empty(), "it contains no certificate in PEM form");
-    let lists: Result<Vec<_>, _> =
-        CertificateRevocationListDer::pem_slice_iter(clients_pem).collect();
-    // Only the first list of a CA counts, and people append the newer one.
-    let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone())
-        .with_crls(lists.ok().context(MALFORMED)?.into_iter().rev())
-        .allow_unknown_revocation_status()
-        // Without hints a client shows even a wrong certificate, so the log can say what is wrong.
-        .clear_root_hint_subjects()
-        .build()?;
-    let mut config = ServerConfig::builder_with_provider(provider)
+    let mut config = ServerConfig::builder_with_provider(default_provider().into())
         .with_safe_default_protocol_versions()?
-        .with_client_cert_verifier(verifier)
+        .with_client_cert_verifier(super::client_ca::verifier(clients_pem, cluster_ca)?)
         .with_cert_resolver(own);
     // A resumed session would outlast its certificate.
     (config.session_storage, config.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
