@@ -14,6 +14,7 @@ use std::process::Command;
 use tonic::Code;
 
 const DATA: &str = "known plaintext of a tenant";
+const MAPPINGS: &str = "(grep -s ^nacre- /sys/block/dm-*/dm/name || true)";
 const FIRST: &str = "first pässphrase";
 const SECOND: &str = "second\npassphrase\n";
 
@@ -38,11 +39,16 @@ fn has_device_mapper() -> bool {
 }
 
 fn site_with_dm_crypt() -> Result<Option<[Site; 1]>> {
-    if !has_device_mapper() || !installed("cryptsetup") {
+    if !has_device_mapper() {
         eprintln!("skipped: this machine has no dm-crypt");
         return Ok(None);
     }
-    Site::small()
+    small_site()
+}
+
+fn small_site() -> Result<Option<[Site; 1]>> {
+    let Some([site]) = Site::small()?.filter(|_| installed("cryptsetup")) else { return Ok(None) };
+    shell(&site, &format!("{MAPPINGS} > mappings")).map(|_| Some([site]))
 }
 
 fn write(path: &Path) -> Result<()> {
@@ -63,12 +69,12 @@ fn shell(site: &Site, script: &str) -> Result<String> {
 
 fn check_released(site: &Site, node: &Node<'_>) -> Result<()> {
     ensure!(node.devices()?.is_empty(), "a device is left");
-    shell(site, "! grep -s ^nacre- /sys/block/dm-*/dm/name").map(drop)
+    shell(site, &format!("{MAPPINGS} | diff mappings -")).map(drop)
 }
 
 #[test]
 fn nothing_falls_back_to_plaintext() -> Result<()> {
-    let Some([site]) = Site::small()?.filter(|_| installed("cryptsetup")) else { return Ok(()) };
+    let Some([site]) = small_site()? else { return Ok(()) };
     let (mut node, ext4) = (site.node("a")?, usage("ext4", RWO));
     let volume = create(&site, "secret", 8, None)?;
     assert_eq!((volume.capacity_bytes, &volume), (8 * MIB, &create(&site, "secret", 8, None)?));
@@ -185,7 +191,8 @@ fn interrupted_steps_and_lost_devices_keep_the_data() -> Result<()> {
     refused(node.stage(&volume, &raw), Code::InvalidArgument)?;
 
     node.secrets.clear();
-    let close = "DM_DISABLE_UDEV=1 cryptsetup close $(grep -h ^nacre- /sys/block/dm-*/dm/name)";
+    let close = "cd /sys/block/$(basename $(realpath a/names/rbd/db))
+        DM_DISABLE_UDEV=1 cryptsetup close $(cat holders/*/dm/name)";
     shell(&site, close)?;
     read(&node.publish(&volume, &raw, "pod", false)?)?;
     node.unpublish(&volume, "pod")?;
