@@ -20,12 +20,17 @@ pub(super) fn find(device: &Device) -> Result<Option<BlockDevice>, Refusal> {
 pub(crate) fn view_of(device: &Path) -> Result<Option<BlockDevice>, Refusal> {
     let failed = |error| Refusal::internal("cannot list /sys/block", error);
     let name: &Path = device.strip_prefix("/dev").unwrap_or(device);
+    // For a dm-crypt mapping, losetup prefers the node in /dev/mapper.
+    let mapped = fs::read_to_string(Path::new("/sys/block").join(name).join("dm/name"));
+    let mapped: Option<PathBuf> = mapped.ok().map(|it| Path::new("mapper").join(it.trim_end()));
     for entry in fs::read_dir("/sys/block").map_err(failed)? {
         let entry: fs::DirEntry = entry.map_err(failed)?;
         let read = |file: &str| fs::read_to_string(entry.path().join(file)).unwrap_or_default();
         let backing: PathBuf = read("loop/backing_file").trim_end().into();
         // Without "/dev" if the container that created the view has ended.
-        let is_on_top: bool = backing == device || backing == Path::new("/").join(name);
+        let is_on_top: bool = backing == device
+            || backing == Path::new("/").join(name)
+            || mapped.as_ref().is_some_and(|node| backing.ends_with(node));
         if is_on_top && read("ro").trim_end() == "1" {
             return Ok(Some(BlockDevice::now(&entry.file_name().to_string_lossy())));
         }
