@@ -149,23 +149,24 @@ impl Overlay {
             return Ok(());
         }
         let sources: Vec<&Changes> = self.sources().collect();
-        let value = |key: &[u8]| sources.iter().find_map(|changes| changes.get(key)).flatten();
         let mut changed: Vec<_> =
             sources.iter().map(|changes| changes.keys_of(first, end).peekable()).collect();
-        // The next key that was changed, up to `last`.
+        // The next key that was changed, up to `last`, and its value by the newest source that has a say.
         let mut next = |last: Option<&[u8]>| {
             let heads =
                 changed.iter_mut().filter_map(|keys| keys.peek().map(|(key, _)| key.as_slice()));
             let key = heads.min().filter(|&key| last.is_none_or(|last| key <= last))?;
-            for keys in &mut changed {
-                keys.next_if(|(head, _)| *head == key);
+            let mut value = None;
+            for (keys, changes) in changed.iter_mut().zip(&sources) {
+                let own = keys.next_if(|(head, _)| *head == key).map(|(_, value)| value.as_ref());
+                value = value.or(own).or_else(|| changes.ranges().contains(key).then_some(None));
             }
-            Some(key)
+            Some((key, value.flatten()))
         };
         let mut stopped = false;
         kv.scan(first, end, &mut |key, old| {
-            while let Some(changed) = next(Some(key)) {
-                if let Some(new) = value(changed)
+            while let Some((changed, value)) = next(Some(key)) {
+                if let Some(new) = value
                     && !visit(changed, new)
                 {
                     stopped = true;
@@ -181,8 +182,8 @@ impl Overlay {
             stopped = !visit(key, old);
             !stopped
         })?;
-        while !stopped && let Some(changed) = next(None) {
-            stopped = value(changed).is_some_and(|new| !visit(changed, new));
+        while !stopped && let Some((changed, value)) = next(None) {
+            stopped = value.is_some_and(|new| !visit(changed, new));
         }
         Ok(())
     }
