@@ -17,6 +17,8 @@ use std::time::Duration;
 const REPORT_PERIOD: Duration = Duration::from_secs(10);
 /// The monitor kills a job that reports no progress for an hour.
 const JOB_LOCK_WAIT: Duration = Duration::from_secs(1_800);
+/// Every request has its reply by then, and the OSDs are busy trimming the previous snapshot.
+const GOODBYE_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// A source with more failures than this fails as a whole.
 const SKIPPED_MAX: u32 = 100;
@@ -69,14 +71,23 @@ impl Session {
         job: Option<&Job>,
         work: impl AsyncFnOnce(&Session) -> Result<T>,
     ) -> Result<T> {
-        let result = context.with_cluster(async |cluster: Cluster| {
+        let run = async |cluster: Cluster| {
             let session = Session::open(cluster, name).await?;
             session.repository.patience.set(job.map_or(context.timeout, |_| JOB_LOCK_WAIT));
             tokio::select! {
                 result = Box::pin(work(&session)) => result,
                 () = session.report_progress(job) => unreachable!("it never ends"),
             }
-        });
+        };
+        let result = nacre_net::reactor::block_on(async {
+            let connection = context.connect().await?;
+            let result = Box::pin(run(connection.cluster())).await;
+            if tokio::time::timeout(GOODBYE_TIMEOUT, connection.shutdown()).await.is_err() {
+                // The sessions are closed now, and this lets their last packets leave.
+                tokio::time::sleep(Duration::from_millis(2)).await;
+            }
+            result
+        })?;
         result.map_err(explain_old_leader)
     }
 

@@ -128,16 +128,22 @@ impl Context {
         }
     }
 
+    /// Connects on the present reactor.
+    pub async fn connect(&self) -> anyhow::Result<nacre_net::client::Connection> {
+        let credentials = self.credentials()?;
+        self.warn_if_stopped();
+        let connection = connect(credentials, self.timeout).await?.with_workers()?;
+        connection.cluster().observe_migrations(output::progress::migration);
+        Ok(connection)
+    }
+
     /// Connects, runs `work`, and disconnects in order.
     pub fn with_cluster<T, F>(&self, work: impl FnOnce(Cluster) -> F) -> anyhow::Result<T>
     where
         F: Future<Output = anyhow::Result<T>>,
     {
-        let credentials = self.credentials()?;
-        self.warn_if_stopped();
         block_on(async {
-            let connection = connect(credentials, self.timeout).await?.with_workers()?;
-            connection.cluster().observe_migrations(output::progress::migration);
+            let connection = self.connect().await?;
             let result = work(connection.cluster()).await;
             connection.shutdown().await;
             result
