@@ -79,8 +79,9 @@ impl Session {
                 () = session.report_progress(job) => unreachable!("it never ends"),
             }
         };
+        let credentials = context.credentials()?;
         let result = nacre_net::reactor::block_on(async {
-            let connection = context.connect().await?;
+            let connection = context.connect(credentials).await?;
             let result = Box::pin(run(connection.cluster())).await;
             if tokio::time::timeout(GOODBYE_TIMEOUT, connection.shutdown()).await.is_err() {
                 // The sessions are closed now, and this lets their last packets leave.

@@ -128,9 +128,11 @@ impl Context {
         }
     }
 
-    /// Connects on the present reactor.
-    pub async fn connect(&self) -> anyhow::Result<nacre_net::client::Connection> {
-        let credentials = self.credentials()?;
+    /// Connects on the present reactor. Finding the credentials can need one of its own.
+    pub async fn connect(
+        &self,
+        credentials: Credentials,
+    ) -> anyhow::Result<nacre_net::client::Connection> {
         self.warn_if_stopped();
         let connection = connect(credentials, self.timeout).await?.with_workers()?;
         connection.cluster().observe_migrations(output::progress::migration);
@@ -142,8 +144,9 @@ impl Context {
     where
         F: Future<Output = anyhow::Result<T>>,
     {
+        let credentials = self.credentials()?;
         block_on(async {
-            let connection = self.connect().await?;
+            let connection = self.connect(credentials).await?;
             let result = work(connection.cluster()).await;
             connection.shutdown().await;
             result
