@@ -21,6 +21,8 @@ const PASSPHRASE_BYTES_MAX: usize = 4096;
 const KDF: &str =
     "--pbkdf argon2id --pbkdf-memory 32768 --pbkdf-parallel 1 --pbkdf-force-iterations 8";
 const KEY_FILE: &str = "/proc/self/fd/0";
+/// Under the same name, cryptsetup 2.6 ignores the offset and adds the old passphrase again.
+const NEW_KEY_FILE: &str = "/proc/self/fd/./0";
 const EXIT_WRONG_PASSPHRASE: i32 = 2;
 /// Unwritten blocks decrypt to noise, in which `blkid` would now and then find a signature.
 const ZEROED_BYTES: u64 = 1 << 20;
@@ -152,9 +154,11 @@ pub(crate) async fn change_passphrase(device: &Device, keys: &Passphrases) -> Re
     let (path, Some(old)) = (device.path.display(), &keys.previous) else { return Ok(()) };
     while opens(device, "--test-passphrase", old).await? {
         if !opens(device, "--test-passphrase", &keys.current).await? {
-            let line = format!("luksAddKey {path} {KEY_FILE} {KDF}");
+            let line = format!("luksAddKey {path} {NEW_KEY_FILE} {KDF}");
             cryptsetup(&line, &[old, &keys.current]).await?.success()?;
-            continue;
+            if !opens(device, "--test-passphrase", &keys.current).await? {
+                return Err(Refusal::internal(&device.name, "the new passphrase was not added"));
+            }
         }
         cryptsetup(&format!("luksRemoveKey {path}"), &[old]).await?.success()?;
         tracing::info!(volume = device.name, "changed its passphrase");
@@ -254,5 +258,28 @@ impl Mapping {
             view.end().await?;
         }
         run("cryptsetup", ["close", "--deferred", &self.name]).await?.success().map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_the_new_passphrase_opens_a_changed_header() {
+        if !nacre_tests::tool::installed("cryptsetup") {
+            return;
+        }
+        let file = tempfile::NamedTempFile::new().unwrap();
+        file.as_file().set_len(2 * LUKS_HEADER_BYTES).unwrap();
+        let (volume, name, number, bytes, read_only, purpose) = Default::default();
+        let (path, condition) = (file.path().to_owned(), crate::Condition::Good);
+        let device = Device { volume, name, path, number, bytes, read_only, purpose, condition };
+        let line = format!("luksFormat {} {KDF}", device.path.display());
+        cryptsetup(&line, &["öld"]).await.unwrap().success().unwrap();
+        change_passphrase(&device, &Passphrases::new("new\n", Some("öld")).unwrap()).await.unwrap();
+        for (passphrase, expected) in [("new\n", true), ("öld", false)] {
+            assert_eq!(opens(&device, "--test-passphrase", passphrase).await, Ok(expected));
+        }
     }
 }

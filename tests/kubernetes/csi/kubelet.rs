@@ -25,8 +25,6 @@ pub const RWO: Mode = Mode::SingleNodeMultiWriter;
 pub const ROX: Mode = Mode::MultiNodeReaderOnly;
 /// For anything that must happen, on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(180);
-/// A change of passphrase derives ten keys, and an emulated CPU takes 10 to 20 s for each.
-const CALL_TIMEOUT: Duration = Duration::from_secs(600);
 pub const DRIVER: &str = "csi.nacre.io";
 pub const CREDENTIAL: &str = "kubernetes.nacre";
 
@@ -423,7 +421,7 @@ fn call<A: Reply>(socket: &Path, method: &str, request: impl Reply) -> Result<A>
 fn stream<A: Reply>(socket: &Path, method: &str, request: impl Reply) -> Result<Vec<A>> {
     let package: &str = if method.starts_with('/') { "" } else { "/csi.v1." };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let deadline: Instant = Instant::now() + CALL_TIMEOUT;
+    let deadline: Instant = Instant::now() + TIMEOUT;
     runtime.block_on(async {
         let endpoint: Endpoint = Endpoint::from_shared(format!("unix://{}", socket.display()))?;
         let channel: Channel = endpoint.connect().await?;
