@@ -8,7 +8,7 @@ use nacre_types::mutant::Mutant;
 
 /// Seeds that a bug may take here: how many it does take is luck, and falls anew with each change
 /// of what is simulated.
-const SEEDS: u64 = 40;
+const SEEDS: u64 = 80;
 
 const QUICK: &[&str] = &[
     "disks-share-image",
